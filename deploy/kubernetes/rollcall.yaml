@@ -3,7 +3,7 @@
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: rollcall
+  name: "rollcall"
   labels:
     app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall
@@ -18,22 +18,11 @@ spec:
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: rollcall
+  name: "rollcall"
   labels:
     app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall
 data:
-  # Optional settings, explained in docs/guides/kubernetes.md: "unique_service_ids": true if pods return with the same
-  # service ID and a new address; "registration_scope": "host" for clients such as Nomad.
-  rollcall.json: |
-    {
-      "datacenter": "dc1",
-      "leave_after_terminate": true,
-      "log_json": true,
-      "performance": {
-        "leave_drain_time": "5s"
-      }
-    }
   # The number of servers that bootstrap the cluster. It is kept here so that scaling does not restart the pods.
   servers: "3"
 ---
@@ -42,7 +31,7 @@ data:
 apiVersion: v1
 kind: Service
 metadata:
-  name: rollcall
+  name: "rollcall"
   labels:
     app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall
@@ -97,7 +86,7 @@ spec:
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: rollcall
+  name: "rollcall"
   labels:
     app.kubernetes.io/instance: rollcall
     app.kubernetes.io/name: rollcall
@@ -115,11 +104,20 @@ spec:
         app.kubernetes.io/instance: rollcall
         app.kubernetes.io/name: rollcall
       annotations:
-        checksum/config: 67b7a5c2c2934679fa4f2c731ccd6535531fb18ca708abe4ef31c2dfaca3ec20
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "8500"
-        prometheus.io/path: /v1/agent/metrics
         prometheus.io/param_format: prometheus
+        prometheus.io/path: /v1/agent/metrics
+        prometheus.io/port: "8500"
+        prometheus.io/scrape: "true"
+        # The server's settings. See "Connect workloads" in docs/guides/kubernetes.md for "use_client_address": true.
+        rollcall/settings: |
+          {
+            "datacenter": "dc1",
+            "leave_after_terminate": true,
+            "log_json": true,
+            "performance": {
+              "leave_drain_time": "5s"
+            }
+          }
     spec:
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
@@ -141,7 +139,7 @@ spec:
                     app.kubernetes.io/name: rollcall
       containers:
         - name: rollcall
-          image: rollcall:0.2.0
+          image: "rollcall:0.2.0"
           imagePullPolicy: IfNotPresent
           args:
             - agent
@@ -161,10 +159,10 @@ spec:
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
             - name: SERVERS
-              valueFrom: {configMapKeyRef: {name: rollcall, key: servers}}
+              valueFrom: {configMapKeyRef: {name: "rollcall", key: servers}}
             # The cluster encryption key. Without it, any pod that can reach port 8300 can join as a server.
             - name: ROLLCALL_ENCRYPT
-              valueFrom: {secretKeyRef: {name: rollcall, key: encrypt, optional: true}}
+              valueFrom: {secretKeyRef: {name: "rollcall", key: encrypt, optional: true}}
           ports:
             - {name: http, containerPort: 8500}
             - {name: dns, containerPort: 8600, protocol: UDP}
@@ -204,7 +202,12 @@ spec:
             - {name: config, mountPath: /etc/rollcall.d, readOnly: true}
       volumes:
         - name: config
-          configMap: {name: rollcall, items: [{key: rollcall.json, path: rollcall.json}]}
+          projected:
+            defaultMode: 0440
+            sources:
+              - downwardAPI:
+                  items:
+                    - {path: rollcall.json, fieldRef: {fieldPath: "metadata.annotations['rollcall/settings']"}}
   volumeClaimTemplates:
     - metadata:
         name: data

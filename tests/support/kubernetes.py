@@ -17,15 +17,18 @@ import subprocess
 from pathlib import Path
 from typing import Any, Self
 
+from tests.support import network
 from tests.support.harness import TIMEOUT_S, Response, until
 from tests.support.network import CLIENT
 from tests.support.programs import conda_program, require
 
 PORT = 6443
+SERVICE_RANGE = "10.96.0.0/16"
 ADMIN_TOKEN = "administrator"
 ISSUER = "https://kubernetes.default.svc.cluster.local"
 START_TIMEOUT_S = 180
 COMMAND_TIMEOUT_S = 600
+PROXY_SYSCTLS = {"ip_forward": "1", "conf/all/send_redirects": "0", "conf/br0/send_redirects": "0"}
 NODE_CAPACITY = {"cpu": "64", "memory": "256Gi", "pods": "10000"}
 
 
@@ -42,6 +45,9 @@ class ControlPlane:
     The constructor returns when the API server is ready. Each program logs to directory/NAME.log.
     Without the controller manager, nothing creates EndpointSlices or default service accounts.
     """
+
+    # The exceptions of call() while the API server is down or starting.
+    UNAVAILABLE = (OSError, http.client.HTTPException, AssertionError)
 
     def __init__(
         self, programs: Path, directory: Path, controllers: bool = False, scheduler: bool = False
@@ -143,13 +149,33 @@ class ControlPlane:
             f"--service-account-key-file={self._signing_key}",
             f"--service-account-signing-key-file={self._signing_key}",
             f"--service-account-issuer={ISSUER}",
-            "--service-cluster-ip-range=10.96.0.0/16,fd96::/112",
+            f"--service-cluster-ip-range={SERVICE_RANGE},fd96::/112",
+            "--feature-gates=PodTopologyLabelsAdmission=true",  # the default from Kubernetes 1.35
         )
         self._wait_for("/readyz")
         self._wait_for("/api/v1/namespaces/default")
 
     def kill_api_server(self) -> None:
         self._kill("kube-apiserver")
+
+    def start_proxy(self, node: str) -> None:
+        """Start kube-proxy, so that cluster IPs work in this network namespace. It needs root."""
+        require("iptables")
+        for name, value in PROXY_SYSCTLS.items():
+            Path("/proc/sys/net/ipv4", name).write_text(value)
+        network.ip([f"route add {SERVICE_RANGE} dev br0"])
+        self._start(
+            "kube-proxy",
+            f"--kubeconfig={self.kubeconfig}",
+            f"--hostname-override={node}",
+            f"--cluster-cidr={network.SUBNET}0/24",
+            "--proxy-mode=iptables",
+            # These flags keep it from changing settings of the machine.
+            "--conntrack-max-per-core=0",
+            "--conntrack-tcp-timeout-established=0",
+            "--conntrack-tcp-timeout-close-wait=0",
+            "--oom-score-adj=0",
+        )
 
     def request(
         self, method: str, path: str, body: object = None, token: str = ADMIN_TOKEN

@@ -16,7 +16,8 @@ CONDA_PACKAGES = {
     "coredns": "coredns",
     "prometheus": "prometheus",
     "consul_1_7": "consul=1.7.3",
-    "kubectl": "kubernetes-client=1.34 kubernetes-server=1.34 kubernetes-helm=4 etcd",
+    "kubectl": "kubernetes-client=1.34 kubernetes-node=1.34 kubernetes-server=1.34 "
+    "kubernetes-helm=4 etcd",
 }
 
 

@@ -1,3 +1,10 @@
+# Replaces the release's name in the names of all objects. Set it at the first installation if this chart is a
+# dependency of another chart, because the volumes keep the name.
+fullnameOverride: ""
+
+servers:
+  enabled: true # false installs no servers, for servers outside the Kubernetes cluster
+
 # The number of servers: 1, 3 or 5. Three servers tolerate one failure.
 replicas: 3
 
@@ -18,7 +25,8 @@ tls:
   http: false # also serve plain HTTP on port 8500
 
 # Server settings; see docs/reference/configuration.md. They are stored in a Secret, so they can include tokens.
-# See "Settings for clients" in docs/guides/kubernetes.md for these two:
+# See "Settings for clients" in docs/guides/kubernetes.md for these:
+#   use_client_address: true   # pods register without an address
 #   unique_service_ids: true   # pods return with the same service ID and a new address
 #   registration_scope: host   # clients such as Nomad deregister services that they do not know
 config: {}
@@ -28,6 +36,15 @@ configSecret: "" # the name of an existing Secret with additional .json or .hcl 
 # A fixed clusterIP gives CoreDNS a stable address to forward to.
 service:
   annotations: {}
+fallbackService:
+  clusterIP: "" # a fixed second address for CoreDNS
+
+# How the chart's other workloads reach the HTTP API. The defaults suit the chart's own servers.
+api:
+  address: "" # with servers.enabled=false: a URL such as https://registry.example.com:8501
+  caSecret: "" # the name of a Secret with ca.crt
+  serverName: "" # the name in the servers' certificate, if it is not the host of the address
+  clientSecret: "" # the name of a Secret with tls.crt and tls.key, if the servers require client certificates
 
 storage:
   size: 1Gi # allow 128 MiB for the log, plus three times the size of the state
@@ -58,7 +75,7 @@ volumeMounts: []
 client:
   enabled: false
   dataPath: /var/lib/rollcall-agent # a directory of the host, so that registrations survive the pod
-  caSecret: "" # with tls.secret: the name of a Secret that has only ca.crt
+  caSecret: "" # if the servers use TLS: the name of a Secret that has only ca.crt
   config: {} # agent settings, such as acl.tokens; they are stored in a Secret
   configSecret: "" # the name of an existing Secret with additional configuration files
   resources:

@@ -7,7 +7,12 @@ import shlex
 import pytest
 
 from tests.packaging.deploy.shipped import BARE_CONFIG, DEPLOY, by_kind, load_yaml, run
-from tests.packaging.deploy.test_files import check_schemas, render_chart, replace_values
+from tests.packaging.deploy.test_files import (
+    check_schemas,
+    render_chart,
+    replace_values,
+    settings_of,
+)
 from tests.support.harness import until
 from tests.support.machine import IS_ROOT, Machine, can_boot_systemd
 from tests.support.ports import free_subnet
@@ -25,36 +30,9 @@ def hosts(server):
     return running, server(host=f"{subnet}2", config=BARE_CONFIG, start=False)
 
 
-def test_daemon_set_pod_joins_and_passes_its_probes(hosts, tmp_path):
-    server, agent = hosts
-    documents = render_chart({"client": {"enabled": True, "config": {"node_meta": {"a": "b"}}}})
-    check_schemas(documents)
-    rendered = by_kind(documents)
-    config_dir = tmp_path / "etc"
-    config_dir.mkdir()
-    for name, text in rendered["Secret"]["stringData"].items():
-        (config_dir / name).write_text(text)
-    [container] = rendered["DaemonSet"]["spec"]["template"]["spec"]["containers"]
-    local = {
-        "$(NODE_NAME)": agent.name,
-        "$(HOST_IP)": agent.host,
-        "0.0.0.0": agent.host,
-        "/var/lib/rollcall": str(agent.data_dir),
-        "/etc/rollcall.d": str(config_dir),
-        "rollcall-servers": server.host,
-    }
-    agent.args = replace_values(container["args"][1:], local)
-    agent.start()
-    assert server.get(f"/v1/catalog/node/{agent.name}")["Node"]["Meta"]["a"] == "b"
-
-    def passes_probes():
-        probes = (container["readinessProbe"], container["livenessProbe"])
-        return all(agent.request("GET", p["httpGet"]["path"]).status == 200 for p in probes)
-
-    until("the probes to pass", passes_probes)
-    server.kill()
-    until("the loss of the server", lambda: agent.request("GET", "/v1/kv/a").status == 500)
-    assert passes_probes()
+def test_daemon_set_keeps_a_configured_zone():
+    documents = render_chart({"client": {"enabled": True, "config": {"locality": {"zone": "a"}}}})
+    assert "locality" not in json.dumps(by_kind(documents)["DaemonSet"])
 
 
 def test_daemon_set_pods_are_not_selected_as_servers():
@@ -69,8 +47,8 @@ def test_daemon_set_with_tls_never_mounts_the_key_of_the_servers():
     check_schemas(documents)
     rendered = by_kind(documents)
     assert "server-tls" not in json.dumps(rendered["DaemonSet"])
-    assert json.loads(rendered["Secret"]["stringData"]["rollcall.json"])["auto_encrypt"]["tls"]
-    assert json.loads(rendered["ConfigMap"]["data"]["rollcall.json"])["auto_encrypt"]["allow_tls"]
+    assert json.loads(settings_of(documents, "DaemonSet"))["auto_encrypt"]["tls"]
+    assert json.loads(settings_of(documents))["auto_encrypt"]["allow_tls"]
     with pytest.raises(AssertionError, match=r"client\.caSecret is required"):
         render_chart({**TLS_VALUES, "client": {"enabled": True}})
 

@@ -1,6 +1,6 @@
 """The start commands, configurations, manifests, Helm chart and systemd unit in deploy/ work.
 
-The commands of containers and pods run as plain processes, with local paths and addresses.
+The commands of containers run as plain processes, with local paths and addresses.
 """
 
 import json
@@ -76,6 +76,8 @@ volumes: [{name: extra, emptyDir: {}}]
 volumeMounts: [{name: extra, mountPath: /extra}]
 serviceMonitor: {enabled: true, labels: {release: prometheus}, tokenSecret: token}
 alerts: {enabled: true}
+fallbackService: {clusterIP: 10.96.0.54}
+api: {clientSecret: client}
 """
 RESTRICTED_VOLUME_TYPES = {
     *("configMap", "csi", "downwardAPI", "emptyDir"),
@@ -84,6 +86,7 @@ RESTRICTED_VOLUME_TYPES = {
 VALUES_ADDED_LATER = """
 service podDisruptionBudget serviceMonitor alerts podLabels podAnnotations env volumes volumeMounts
 topologySpread affinity priorityClassName serviceAccountName configSecret
+fullnameOverride servers fallbackService api
 """
 
 
@@ -102,8 +105,6 @@ def start_commands(cluster, commands, hostnames, config="{}"):
         config_dir.mkdir()
         (config_dir / "rollcall.json").write_text(config)
         local = {
-            "$(POD_NAME)": node.name,
-            "$(POD_IP)": node.host,
             "0.0.0.0": node.host,
             "/var/lib/rollcall": str(node.data_dir),
             "/etc/rollcall.d": str(config_dir),
@@ -124,12 +125,12 @@ def compose_services():
     return list(compose["services"].values())
 
 
-def pod_container():
-    return by_kind(manifests())["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]
+def rendered_pod(documents, kind="StatefulSet"):
+    return by_kind(documents)[kind]["spec"]["template"]
 
 
-def config_map():
-    return by_kind(manifests())["ConfigMap"]["data"]
+def settings_of(documents, kind="StatefulSet"):
+    return rendered_pod(documents, kind)["metadata"]["annotations"]["rollcall/settings"]
 
 
 def test_image_command_starts_a_server_that_passes_the_health_check(cluster, binary):
@@ -165,24 +166,6 @@ def test_compose_services_form_a_cluster(cluster):
     start_commands(cluster, [s["command"] for s in services], [s["hostname"] for s in services])
 
 
-def test_pods_form_a_cluster_and_pass_their_probes(cluster):
-    stateful_set, container, data = (
-        by_kind(manifests())["StatefulSet"],
-        pod_container(),
-        config_map(),
-    )
-    name, spec = stateful_set["metadata"]["name"], stateful_set["spec"]
-    hosts = [f"{name}-{n}.{spec['serviceName']}" for n in range(spec["replicas"])]
-    args = replace_values(container["args"], {"$(SERVERS)": data["servers"]})
-    args.remove(f"-retry-join={spec['serviceName']}")  # needs the cluster DNS of test_pods.py
-    args += [f"-retry-join={host}" for host in hosts[1:]]
-    servers = start_commands(cluster, [args] * len(hosts), hosts, data["rollcall.json"])
-    for probe in ("startupProbe", "readinessProbe", "livenessProbe"):
-        path = container[probe]["httpGet"]["path"]
-        for node in servers:
-            until(probe, lambda n=node, p=path: n.request("GET", p).status == 200, 15)
-
-
 def test_configuration_files_are_valid(binary):
     for_other_programs = {"dist", "helm", "monitoring"}
     files = DEPLOY.rglob("*.json")
@@ -190,18 +173,6 @@ def test_configuration_files_are_valid(binary):
     assert len(paths) >= 4
     for path in paths:
         run(binary, "validate", path)
-
-
-def test_pod_configuration_is_valid(binary, tmp_path):
-    (tmp_path / "rollcall.json").write_text(config_map()["rollcall.json"])
-    run(binary, "validate", tmp_path)
-    values = {
-        "$(SERVERS)": config_map()["servers"],
-        "$(POD_NAME)": "rollcall-0",
-        "$(POD_IP)": "127.0.0.1",
-        "/etc/rollcall.d": str(tmp_path),
-    }
-    run(binary, "validate", *replace_values(pod_container()["args"][1:], values))
 
 
 def test_compose_configuration_is_valid(binary):
@@ -251,11 +222,11 @@ def test_chart_renders_valid_manifests_with_all_values(binary, tmp_path):
     assert "ServiceMonitor" in rendered
     alerts = load_yaml((DEPLOY / "monitoring/alerts.yaml").read_text())
     assert [rendered["PrometheusRule"]["spec"]] == alerts
-    assert "t-1" not in json.dumps(rendered["ConfigMap"]), "the token belongs in the Secret"
+    assert "t-1" not in json.dumps([rendered["ConfigMap"], rendered["StatefulSet"]])
 
     secret = rendered["Secret"]["stringData"]["values.json"]
     assert json.loads(secret) == values["config"]
-    (tmp_path / "rollcall.json").write_text(config_map()["rollcall.json"])
+    (tmp_path / "rollcall.json").write_text(settings_of(documents))
     (tmp_path / "values.json").write_text(secret)
     run(binary, "validate", "-quiet", tmp_path)
 
@@ -266,16 +237,13 @@ def test_chart_renders_valid_manifests_with_all_values(binary, tmp_path):
         ("replica", {"replica": 3}),
         ("servers", {"tls": {"servers": "maybe"}}),
         ("replicas", {"replicas": "three"}),
+        ("retry_join", {"servers": {"enabled": False}, "client": {"enabled": True}}),
     ],
-    ids=["unknown-key", "unknown-choice", "wrong-type"],
+    ids=["unknown-key", "unknown-choice", "wrong-type", "agents-without-servers"],
 )
 def test_chart_rejects_an_invalid_value(name, values):
     with pytest.raises(AssertionError, match=f"(?s)Error: .*{name}"):
         render_chart(values)
-
-
-def rendered_pod(documents):
-    return by_kind(documents)["StatefulSet"]["spec"]["template"]
 
 
 @pytest.mark.parametrize("tag", [20261225, 0.2, 0, "1.10"])
@@ -328,6 +296,32 @@ def test_chart_works_as_a_conditional_dependency(tmp_path, enabled):
     (tmp_path / "values.yaml").write_text(json.dumps({"rollcall": {"enabled": enabled}}))
     documents = load_yaml(run(conda_program("helm"), "template", "rollcall", tmp_path))
     assert documents == (manifests() if enabled else [])
+
+
+def test_chart_uses_the_release_name_only_in_labels_with_a_name_override():
+    [values] = load_yaml(ALL_CHART_VALUES)
+    values |= {"fullnameOverride": "other", "client": {"enabled": True, "caSecret": "ca"}}
+    documents = render_chart(values)
+    assert all(document["metadata"]["name"].startswith("other") for document in documents)
+    assert not re.search(
+        r'rollcall-(0|servers|config)|Ref": {"name": "rollcall', json.dumps(documents)
+    )
+
+
+@pytest.mark.parametrize(
+    ("config", "probe"),
+    [
+        ({"verify_incoming": True}, "exec"),
+        ({"verify_incoming_https": True}, "exec"),
+        ({"tls": {"defaults": {"verify_incoming": True}}}, "exec"),
+        ({"verify_incoming": True, "tls": {"https": {"verify_incoming": False}}}, "httpGet"),
+        ({"tls": {"internal_rpc": {"verify_incoming": True}}}, "httpGet"),
+    ],
+)
+def test_chart_uses_command_probes_if_https_requires_a_client_certificate(config, probe):
+    pod = rendered_pod(render_chart({"tls": {"secret": "s"}, "config": config}))
+    [container] = pod["spec"]["containers"]
+    assert all(probe in container[f"{kind}Probe"] for kind in ("startup", "readiness", "liveness"))
 
 
 def documented_manifests():
@@ -388,9 +382,9 @@ def test_chart_enables_tls_in_steps_that_each_restart_the_pods():
     ]
     templates = set()
     for tls, outgoing, incoming, http_port in steps:
-        rendered = by_kind(render_chart({"tls": tls}))
-        templates.add(json.dumps(rendered["StatefulSet"]["spec"]["template"]))
-        config = json.loads(rendered["ConfigMap"]["data"]["rollcall.json"])
+        documents = render_chart({"tls": tls})
+        templates.add(json.dumps(rendered_pod(documents)))
+        config = json.loads(settings_of(documents))
         rpc = config.get("tls", {}).get("internal_rpc", {})
         assert rpc.get("verify_outgoing", False) == outgoing, tls
         assert rpc.get("verify_incoming", False) == incoming, tls

@@ -1,31 +1,32 @@
 {{- /* `helm upgrade --reuse-values` passes the previous release's values, which can lack `client`. */}}
 {{- $client := .Values.client | default dict }}
 {{- if $client.enabled }}
-{{- $name := printf "%s-client" .Release.Name }}
+{{- $fullname := include "rollcall.fullname" . }}
+{{- $name := printf "%s-client" $fullname }}
+{{- $hasServers := include "rollcall.hasServers" . }}
 {{- /* Another name keeps these pods out of the servers' Services. */}}
-{{- $labels := dict "app.kubernetes.io/name" "rollcall-client" "app.kubernetes.io/instance" .Release.Name }}
+{{- $labels := include "rollcall.labels" (list . "rollcall-client") | fromYaml }}
+{{- $userConfig := $client.config | default dict }}
+{{- $settings := dict "root" . "name" $name "labels" $labels "config" $userConfig "configSecret" $client.configSecret }}
+{{- $ownZone := or (dig "locality" "zone" "" $userConfig) (dig "node_meta" "zone" "" $userConfig) }}
+{{- if not (or $hasServers $userConfig.retry_join $client.configSecret) }}
+{{- fail "client.config.retry_join is required with servers.enabled=false; set it to the addresses of the servers" }}
+{{- end }}
 {{- $config := dict "log_json" true "datacenter" .Values.datacenter }}
 {{- /* A replaced pod can take longer than a restart. Its node then turns critical, but is not removed. */}}
 {{- $_ := set $config "leave_on_terminate" false }}
 {{- $_ := set $config "advertise_reconnect_timeout" "1h" }}
 {{- $tls := and .Values.tls.secret (ne (.Values.tls.servers | default "require") "accept") }}
+{{- if not $hasServers }}
+{{- $tls = $client.caSecret }}
+{{- end }}
 {{- if $tls }}
 {{- $_ := required "client.caSecret is required with tls.secret, because the servers' key must not reach the other nodes" $client.caSecret }}
 {{- $rpc := dict "ca_file" "/etc/rollcall/tls/ca.crt" "verify_outgoing" true "verify_server_hostname" true }}
 {{- $_ := set $config "tls" (dict "internal_rpc" $rpc) }}
 {{- $_ := set $config "auto_encrypt" (dict "tls" true) }}
 {{- end }}
-# The settings of the client agents. They can include tokens.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: {{ $name }}
-  labels: {{- toYaml $labels | nindent 4 }}
-stringData:
-  rollcall.json: |
-    {{- toPrettyJson $config | nindent 4 }}
-  values.json: |
-    {{- toPrettyJson ($client.config | default dict) | nindent 4 }}
+{{- include "rollcall.settingsSecrets" $settings }}
 ---
 apiVersion: apps/v1
 kind: DaemonSet
@@ -43,16 +44,12 @@ spec:
         prometheus.io/port: "8500"
         prometheus.io/path: /v1/agent/metrics
         prometheus.io/param_format: prometheus
-        checksum/config: {{ toJson (list $config $client.config) | sha256sum | quote }}
+        rollcall/settings: |
+          {{- toPrettyJson $config | nindent 10 }}
     spec:
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 8500
-        runAsGroup: 8500
-        fsGroup: 8500
-        seccompProfile: {type: RuntimeDefault}
+      securityContext: {{- include "rollcall.podSecurityContext" . | nindent 8 }}
       {{- with $client.priorityClassName }}
       priorityClassName: {{ quote . }}
       {{- end }}
@@ -76,6 +73,7 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL], add: [CHOWN]}
+          resources: {{- toYaml ($client.resources | default dict) | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/rollcall}
       containers:
@@ -89,14 +87,21 @@ spec:
             - -client=0.0.0.0
             - -data-dir=/var/lib/rollcall
             - -config-dir=/etc/rollcall.d
-            - -retry-join={{ .Release.Name }}-servers
+            {{- if $hasServers }}
+            - -retry-join={{ $fullname }}-servers
+            {{- end }}
+            {{- if not $ownZone }}
+            - -hcl=locality { zone = "$(NODE_ZONE)" }
+            {{- end }}
           env:
             - name: NODE_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            - name: NODE_ZONE # Kubernetes 1.35 and later copy this label from the node to the pod
+              valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
             - name: HOST_IP
               valueFrom: {fieldRef: {fieldPath: status.hostIP}}
             - name: ROLLCALL_ENCRYPT
-              valueFrom: {secretKeyRef: {name: {{ quote .Release.Name }}, key: encrypt, optional: true}}
+              valueFrom: {secretKeyRef: {name: {{ quote $fullname }}, key: encrypt, optional: true}}
           ports:
             - {name: http, containerPort: 8500, hostPort: 8500}
             - {name: dns, containerPort: 8600, hostPort: 8600, protocol: UDP}
@@ -110,10 +115,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          securityContext: {{- include "rollcall.containerSecurityContext" . | nindent 12 }}
           resources: {{- toYaml ($client.resources | default dict) | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/rollcall}
@@ -126,14 +128,7 @@ spec:
           hostPath:
             path: {{ $client.dataPath | default "/var/lib/rollcall-agent" | quote }}
             type: DirectoryOrCreate
-        - name: config
-          projected:
-            defaultMode: 0440
-            sources:
-              - secret: {name: {{ $name }}}
-              {{- with $client.configSecret }}
-              - secret: {name: {{ quote . }}}
-              {{- end }}
+        {{- include "rollcall.settingsVolume" $settings | nindent 8 }}
         {{- if $tls }}
         - name: tls
           secret: {secretName: {{ quote $client.caSecret }}, items: [{key: ca.crt, path: ca.crt}]}

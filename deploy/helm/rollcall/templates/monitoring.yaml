@@ -1,11 +1,12 @@
-{{- $labels := dict "app.kubernetes.io/name" "rollcall" "app.kubernetes.io/instance" .Release.Name }}
-{{- $plain := or .Values.tls.http (not .Values.tls.secret) }}
+{{- $labels := include "rollcall.labels" (list . "rollcall") | fromYaml }}
+{{- $name := include "rollcall.fullname" . }}
+{{- $plain := not (include "rollcall.httpsOnly" .) }}
 {{- with .Values.serviceMonitor }}
-{{- if .enabled }}
+{{- if and .enabled (include "rollcall.hasServers" $) }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:
-  name: {{ quote $.Release.Name }}
+  name: {{ quote $name }}
   labels: {{- toYaml (merge (dict) $labels (.labels | default dict)) | nindent 4 }}
 spec:
   selector:
@@ -20,6 +21,10 @@ spec:
       tlsConfig:
         ca: {secret: {name: {{ quote $.Values.tls.secret }}, key: ca.crt}}
         serverName: server.{{ $.Values.datacenter }}.consul
+        {{- with ($.Values.api | default dict).clientSecret }}
+        cert: {secret: {name: {{ quote . }}, key: tls.crt}}
+        keySecret: {name: {{ quote . }}, key: tls.key}
+        {{- end }}
       {{- end }}
       {{- with .tokenSecret }}
       authorization: {credentials: {name: {{ quote . }}, key: token}}
@@ -33,7 +38,7 @@ spec:
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ quote .Release.Name }}
+  name: {{ quote $name }}
   labels: {{- toYaml (merge (dict) $labels (.Values.alerts.labels | default dict)) | nindent 4 }}
 spec: {{- .Files.Get "alerts.yaml" | fromYaml | toYaml | nindent 2 }}
 {{- end }}

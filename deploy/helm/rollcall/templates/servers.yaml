@@ -1,5 +1,9 @@
-{{- $labels := dict "app.kubernetes.io/name" "rollcall" "app.kubernetes.io/instance" .Release.Name }}
-{{- $name := .Release.Name }}
+{{- if include "rollcall.hasServers" . }}
+{{- include "rollcall.checkVolumes" . }}
+{{- $labels := include "rollcall.labels" (list . "rollcall") | fromYaml }}
+{{- $name := include "rollcall.fullname" . }}
+{{- $settings := dict "root" . "name" $name "labels" $labels "config" .Values.config "configSecret" .Values.configSecret }}
+{{- $mutualTLS := include "rollcall.requiresClientCertificate" . }}
 {{- $http := dict "name" "http" "port" 8500 "scheme" "HTTP" }}
 {{- $config := dict "log_json" true "datacenter" .Values.datacenter }}
 {{- /* A stopping pod serves requests until the Service has removed it. A pod that does not return was scaled down. */}}
@@ -28,24 +32,14 @@ metadata:
   name: {{ quote $name }}
   labels: {{- toYaml $labels | nindent 4 }}
 data:
-  # Optional settings, explained in docs/guides/kubernetes.md: "unique_service_ids": true if pods return with the same
-  # service ID and a new address; "registration_scope": "host" for clients such as Nomad.
-  rollcall.json: |
-    {{- toPrettyJson $config | nindent 4 }}
   # The number of servers that bootstrap the cluster. It is kept here so that scaling does not restart the pods.
   servers: {{ .Values.replicas | quote }}
-{{- with .Values.config }}
----
-# The settings from the value `config`. They can include tokens, and are read after the file above.
-apiVersion: v1
-kind: Secret
-metadata:
-  name: {{ $name }}-config
-  labels: {{- toYaml $labels | nindent 4 }}
-stringData:
-  values.json: |
-    {{- toPrettyJson . | nindent 4 }}
-{{- end }}
+  {{- if hasKey (include "rollcall.mountedSettings" $settings | fromJson) (print "ConfigMap/" $name) }}
+  {{- with dig "data" "rollcall.json" "" (lookup "v1" "ConfigMap" .Release.Namespace $name) }}
+  rollcall.json: {{ toJson . }} # for the pods of chart 0.1.0 that are still running
+  {{- end }}
+  {{- end }}
+{{- include "rollcall.settingsSecrets" $settings }}
 ---
 # The Service for clients: HTTP, and DNS on the standard port.
 apiVersion: v1
@@ -75,8 +69,11 @@ kind: Service
 metadata:
   name: {{ $name }}-fallback
   # Another name keeps the ServiceMonitor from scraping each pod twice.
-  labels: {{- toYaml (merge (dict "app.kubernetes.io/name" "rollcall-fallback") $labels) | nindent 4 }}
+  labels: {{- include "rollcall.labels" (list . "rollcall-fallback") | nindent 4 }}
 spec:
+  {{- with (.Values.fallbackService | default dict).clusterIP }}
+  clusterIP: {{ quote . }}
+  {{- end }}
   publishNotReadyAddresses: true
   {{- with pick $service "ipFamilyPolicy" "ipFamilies" }}
   {{- toYaml . | nindent 2 }}
@@ -141,17 +138,14 @@ spec:
       {{- range $key, $value := .Values.podAnnotations }}
       {{- $_ := set $annotations $key $value }}
       {{- end }}
-      {{- $_ := set $annotations "checksum/config" (toJson (list $config .Values.config) | sha256sum) }}
-      annotations: {{- toYaml $annotations | nindent 8 }}
+      annotations: {{- toYaml (omit $annotations "rollcall/settings") | nindent 8 }}
+        # The server's settings. See "Connect workloads" in docs/guides/kubernetes.md for "use_client_address": true.
+        rollcall/settings: |
+          {{- toPrettyJson $config | nindent 10 }}
     spec:
       terminationGracePeriodSeconds: 30
       automountServiceAccountToken: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 8500
-        runAsGroup: 8500
-        fsGroup: 8500
-        seccompProfile: {type: RuntimeDefault}
+      securityContext: {{- include "rollcall.podSecurityContext" . | nindent 8 }}
       {{- with .Values.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}
@@ -244,6 +238,12 @@ spec:
             - {name: CONSUL_TLS_SERVER_NAME, value: server.{{ .Values.datacenter }}.consul}
             {{- end }}
             {{- end }}
+            {{- if and $mutualTLS (not $replaced.CONSUL_CLIENT_CERT) }}
+            - {name: CONSUL_CLIENT_CERT, value: /etc/rollcall/tls/tls.crt}
+            {{- end }}
+            {{- if and $mutualTLS (not $replaced.CONSUL_CLIENT_KEY) }}
+            - {name: CONSUL_CLIENT_KEY, value: /etc/rollcall/tls/tls.key}
+            {{- end }}
             {{- with .Values.env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -255,29 +255,33 @@ spec:
             - {name: dns, containerPort: 8600, protocol: UDP}
             - {name: dns-tcp, containerPort: 8600}
             - {name: server, containerPort: 8300}
+          {{- $ready := printf `httpGet: {path: "/v1/status/ready?prefer-leader", port: %s, scheme: %s}` $http.name $http.scheme }}
+          {{- $alive := printf "httpGet: {path: /v1/status/leader, port: %s, scheme: %s}" $http.name $http.scheme }}
+          {{- if $mutualTLS }}
+          {{- /* The kubelet cannot present a client certificate. */}}
+          {{- $ready = "exec: {command: [rollcall, ready, -prefer-leader]}" }}
+          {{- $alive = "exec: {command: [rollcall, catalog, datacenters]}" }}
+          {{- end }}
           # A pod becomes ready when it has joined and the cluster can tolerate the next restart, so a bad
           # update stops at the first pod. A partitioned pod is not ready. A pod that knows that no server
           # has a leader stays ready, because it still serves stale reads.
           readinessProbe:
-            httpGet: {path: "/v1/status/ready?prefer-leader", port: {{ $http.name }}, scheme: {{ $http.scheme }}}
+            {{ $ready }}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
           # The port stays closed while a restored state is verified. This allows an hour for it.
           startupProbe:
-            httpGet: {path: /v1/status/leader, port: {{ $http.name }}, scheme: {{ $http.scheme }}}
+            {{ $alive }}
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 1800
           livenessProbe:
-            httpGet: {path: /v1/status/leader, port: {{ $http.name }}, scheme: {{ $http.scheme }}}
+            {{ $alive }}
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          securityContext: {{- include "rollcall.containerSecurityContext" . | nindent 12 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/rollcall}
@@ -289,21 +293,7 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
-        - name: config
-          {{- if or .Values.config .Values.configSecret }}
-          projected:
-            defaultMode: 0440
-            sources:
-              - configMap: {name: {{ quote $name }}, items: [{key: rollcall.json, path: rollcall.json}]}
-              {{- if .Values.config }}
-              - secret: {name: {{ $name }}-config}
-              {{- end }}
-              {{- with .Values.configSecret }}
-              - secret: {name: {{ quote . }}}
-              {{- end }}
-          {{- else }}
-          configMap: {name: {{ quote $name }}, items: [{key: rollcall.json, path: rollcall.json}]}
-          {{- end }}
+        {{- include "rollcall.settingsVolume" $settings | nindent 8 }}
         {{- if .Values.tls.secret }}
         - name: tls
           secret: {secretName: {{ quote .Values.tls.secret }}, defaultMode: 0440}
@@ -321,3 +311,4 @@ spec:
         {{- end }}
         resources:
           requests: {storage: {{ .Values.storage.size }}}
+{{- end }}

@@ -3,7 +3,6 @@
 import collections
 import http.client
 import itertools
-import random
 import threading
 import time
 
@@ -11,10 +10,10 @@ CLIENTS = 4
 
 
 class Load:
-    """endpoints() returns the servers behind the Service. Half of the clients use keep-alive."""
+    """address is the cluster IP of the Service. Half of the clients use keep-alive."""
 
-    def __init__(self, endpoints):
-        self.endpoints, self.stopped, self.lock = endpoints, threading.Event(), threading.Lock()
+    def __init__(self, address):
+        self.address, self.stopped, self.lock = address, threading.Event(), threading.Lock()
         self.acknowledged = set()
         self.reset_statistics()
         self.threads = [threading.Thread(target=self.write, args=(n,)) for n in range(CLIENTS)]
@@ -37,15 +36,13 @@ class Load:
     def write(self, client):
         connection = None
         for number in itertools.count(1):
-            if self.stopped.wait(0.005):
+            if self.stopped.wait(0.02):
                 break
             key = f"load/{client}/{number}"
             try:
                 if connection is None or connection.sock is None:
-                    if not (servers := self.endpoints()):
-                        continue
                     # The short timeout applies to the address of a pod that no longer exists.
-                    connection = random.choice(servers).connect(timeout_s=1)
+                    connection = http.client.HTTPConnection(self.address, 8500, timeout=1)
                     connection.connect()
                     connection.sock.settimeout(10)
                 connection.request("PUT", f"/v1/kv/{key}", str(number))
@@ -75,6 +72,6 @@ class Load:
         for thread in self.threads:
             thread.join()
 
-    def lost_keys(self, server):
-        """Return the acknowledged keys that the server lacks. Call stop() first."""
-        return self.acknowledged - set(server.get("/v1/kv/load/?keys&consistent", timeout_s=20))
+    def lost_keys(self, pod):
+        """Return the acknowledged keys that a pod lacks. Call stop() first."""
+        return self.acknowledged - set(pod.get("/v1/kv/load/?keys&consistent") or [])

@@ -1,0 +1,113 @@
+{{- /*
+Templates that the workloads share. Each takes the chart's context, unless its comment names other arguments.
+`helm upgrade --reuse-values` passes only the previous release's values, so every newer value needs a default here.
+*/}}
+
+{{- /* The name of the StatefulSet and the Service, and the prefix of all other names. */}}
+{{- define "rollcall.fullname" }}
+{{- .Values.fullnameOverride | default .Release.Name }}
+{{- end }}
+
+{{- /* The labels and selector of a workload. Arguments: the context and a name, such as "rollcall-client". */}}
+{{- define "rollcall.labels" }}
+{{- toYaml (dict "app.kubernetes.io/name" (index . 1) "app.kubernetes.io/instance" (index . 0).Release.Name) }}
+{{- end }}
+
+{{- /* The quoted image reference. */}}
+{{- define "rollcall.image" }}
+{{- /* A number from a values file is a float, which toString would print as 2.0261225e+07. */}}
+{{- $tag := .Values.image.tag }}
+{{- if not (or (kindIs "string" $tag) (kindIs "invalid" $tag)) }}
+{{- $tag = toJson $tag }}
+{{- end }}
+{{- printf "%s:%s" .Values.image.repository (default .Chart.AppVersion $tag) | quote }}
+{{- end }}
+
+{{- define "rollcall.podSecurityContext" -}}
+runAsNonRoot: true
+runAsUser: 8500
+runAsGroup: 8500
+fsGroup: 8500
+seccompProfile: {type: RuntimeDefault}
+{{- end }}
+
+{{- define "rollcall.containerSecurityContext" -}}
+allowPrivilegeEscalation: false
+readOnlyRootFilesystem: true
+capabilities: {drop: [ALL]}
+{{- end }}
+
+{{- /* "true" if the chart installs servers, and otherwise empty. */}}
+{{- define "rollcall.hasServers" }}
+{{- if dig "enabled" true (.Values.servers | default dict) }}true{{ end }}
+{{- end }}
+
+{{- /* "true" if the chart's servers serve HTTPS and no plain HTTP. */}}
+{{- define "rollcall.httpsOnly" }}
+{{- if and (include "rollcall.hasServers" .) .Values.tls.secret (not .Values.tls.http) }}true{{ end }}
+{{- end }}
+
+{{- /* "true" if the chart's servers accept only clients that present a certificate. */}}
+{{- define "rollcall.requiresClientCertificate" }}
+{{- $config := .Values.config | default dict }}
+{{- $default := dig "tls" "defaults" "verify_incoming" $config.verify_incoming $config }}
+{{- $required := dig "tls" "https" "verify_incoming" (or $config.verify_incoming_https $default) $config }}
+{{- if and (include "rollcall.httpsOnly" .) $required }}true{{ end }}
+{{- end }}
+
+{{- /* The URL of the servers' HTTP API. */}}
+{{- define "rollcall.apiAddress" }}
+{{- $address := (.Values.api | default dict).address }}
+{{- $host := printf "%s.%s" (include "rollcall.fullname" .) .Release.Namespace }}
+{{- if or $address (not (include "rollcall.hasServers" .)) }}
+{{- required "api.address is required with servers.enabled=false; set it to the URL of the servers" $address }}
+{{- else if include "rollcall.httpsOnly" . }}
+{{- printf "https://%s:8501" $host }}
+{{- else }}
+{{- printf "http://%s:8500" $host }}
+{{- end }}
+{{- end }}
+
+{{- /* The name of the Secret whose ca.crt verifies the HTTP API, or empty. */}}
+{{- define "rollcall.apiCASecret" }}
+{{- $own := ternary .Values.tls.secret "" (not (empty (include "rollcall.httpsOnly" .))) }}
+{{- (.Values.api | default dict).caSecret | default $own }}
+{{- end }}
+
+{{- /* The variables with which a `rollcall` command in another pod reaches the servers. */}}
+{{- define "rollcall.apiEnv" }}
+{{- $api := .Values.api | default dict -}}
+- {name: ROLLCALL_HTTP_ADDR, value: {{ include "rollcall.apiAddress" . | quote }}}
+{{- if include "rollcall.apiCASecret" . }}
+- {name: CONSUL_CACERT, value: /etc/rollcall/api/ca.crt}
+{{- end }}
+{{- if $api.serverName }}
+- {name: CONSUL_TLS_SERVER_NAME, value: {{ quote $api.serverName }}}
+{{- else if and (include "rollcall.httpsOnly" .) (not $api.address) }}
+- {name: CONSUL_TLS_SERVER_NAME, value: server.{{ .Values.datacenter }}.consul}
+{{- end }}
+{{- if $api.clientSecret }}
+- {name: CONSUL_CLIENT_CERT, value: /etc/rollcall/api/tls.crt}
+- {name: CONSUL_CLIENT_KEY, value: /etc/rollcall/api/tls.key}
+{{- else if include "rollcall.requiresClientCertificate" . }}
+{{- fail "api.clientSecret is required, because the servers verify client certificates; set it to a Secret with tls.crt and tls.key" }}
+{{- end }}
+{{- end }}
+
+{{- /* The volume with the files of rollcall.apiEnv, or empty. Mount "api" at /etc/rollcall/api. It omits the servers' key. */}}
+{{- define "rollcall.apiVolume" }}
+{{- $sources := list }}
+{{- with include "rollcall.apiCASecret" . }}
+{{- $sources = append $sources (dict "secret" (dict "name" . "items" (list (dict "key" "ca.crt" "path" "ca.crt")))) }}
+{{- end }}
+{{- with (.Values.api | default dict).clientSecret }}
+{{- $items := list (dict "key" "tls.crt" "path" "tls.crt") (dict "key" "tls.key" "path" "tls.key") }}
+{{- $sources = append $sources (dict "secret" (dict "name" . "items" $items)) }}
+{{- end }}
+{{- with $sources -}}
+- name: api
+  projected:
+    defaultMode: 0440
+    sources: {{- toYaml . | nindent 6 }}
+{{- end }}
+{{- end }}
