@@ -106,7 +106,7 @@ def main():
         signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # a pipe to head ends without a traceback
         for suite in suites:
             level = f"{LONG}-{suite.part}" if suite.level == LONG else suite.level
-            print(f"{level:15}{suite.name:36} {suite.command.format(**variables)}")
+            print(f"{level:16}{suite.name:36} {suite.command.format(**variables)}")
         return 0
     seed = choose_seed(args.names)
     for name in ("MAKEFLAGS", "PYTHONDONTWRITEBYTECODE"):
