@@ -23,6 +23,7 @@ const struct cli_group cli_groups[] = {
     {"catalog", "List datacenters, nodes and services"},
     {"completion", "Print a shell completion script"},
     {"follow", "Migrate from a running Consul, and back"},
+    {"kubernetes", "Register Kubernetes Services in the catalog"},
     {"kv", "Read and write the KV store"},
     {"operator", "Inspect and repair the server cluster"},
     {"routes", "Inspect routes and generate gateway configurations"},

@@ -135,6 +135,8 @@ int cli_no_arguments(const struct cli_call *call);
     X(cli_join)                          \
     X(cli_keygen)                        \
     X(cli_keyring)                       \
+    X(cli_kubernetes_status)             \
+    X(cli_kubernetes_sync)               \
     X(cli_kv_delete)                     \
     X(cli_kv_export)                     \
     X(cli_kv_get)                        \

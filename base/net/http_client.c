@@ -255,6 +255,8 @@ static int on_value(http_parser *p, const char *at, size_t n)
         keep(a, a->warnings, sizeof a->warnings, at, n);
     } else if (is_field(a, "X-Route-Errors")) {
         keep(a, a->route_errors, sizeof a->route_errors, at, n);
+    } else if (is_field(a, "Retry-After")) {
+        keep(a, a->retry_after, sizeof a->retry_after, at, n);
     } else if (is_field(a, "Location") && a->transfer != NULL && a->transfer->location != NULL) {
         if (!a->in_value) {
             buf_reset(a->transfer->location);

@@ -91,6 +91,7 @@ struct http_answer {
     struct http_rights rights;
     char warnings[1100]; /* X-Definition-Warnings; cut to fit */
     char route_errors[300]; /* X-Route-Errors */
+    char retry_after[16];   /* Retry-After */
     char cure[300];      /* http_cure() */
     bool complete;       /* private, as all below */
     char field[40];      /* the name of the header field that comes, as far as it fits */

@@ -149,7 +149,7 @@ static bool continue_while_session_lives(struct key_lock *lock, int rc)
         client->failures = 0;
         return true;
     }
-    if (rc != E_CONN || key_lock_lease_age_ms(lock) / 1000 >= SESSION_EXPIRY_S ||
+    if (rc != E_CONN || client->fenced || key_lock_lease_age_ms(lock) / 1000 >= SESSION_EXPIRY_S ||
         client->failures / client->n_servers >= SESSION_EXPIRY_S) {
         return false;
     }
@@ -161,9 +161,10 @@ static bool continue_while_session_lives(struct key_lock *lock, int rc)
 
 static int create_named_session(struct lock_client *client, const char *name, struct errmsg *e)
 {
-    json_t *definition = json_pack("{s:s,s:s,s:s}", "Name", name, "TTL", session_ttl, "LockDelay",
-                                   session_lock_delay);
-    if (client->n_servers > 1) {
+    json_t *definition =
+        json_pack("{s:s,s:s,s:s}", "Name", name, "TTL", client->fenced ? "10s" : session_ttl,
+                  "LockDelay", client->fenced ? "0s" : session_lock_delay);
+    if (client->n_servers > 1 || client->fenced) {
         /* The session must outlive the server that creates it. Without memory it does not. */
         (void)json_object_set_new(definition, "NodeChecks", json_array());
     }

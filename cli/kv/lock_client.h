@@ -31,6 +31,10 @@ struct lock_client {
     uint64_t limit;            /* the number of concurrent holders */
     uint64_t retries; /* consecutive failures of all addresses that are tolerated while holding */
     struct lock_client_lease *lease; /* borrowed; zeroed at first */
+    /* The holder starts each transaction with check-session. The session then has no lock delay and
+     * a shorter TTL, and the holder calls lock_client_acquire() again to renew it, and after an
+     * error. */
+    bool fenced;
     /* private */
     struct semaphore semaphore; /* with a limit of 1, only its member `lock` is used */
     struct http_server servers[HTTP_SERVERS_MAX];
@@ -43,6 +47,11 @@ struct lock_client {
 
 /* Creates a session called @name. After a success, the caller must call lock_client_close(). */
 int lock_client_open(struct lock_client *client, const char *name, struct errmsg *e);
+
+static inline const char *lock_client_session(const struct lock_client *client)
+{
+    return client->semaphore.lock.session;
+}
 
 /* Waits for the lock for up to @timeout_ms, or indefinitely if that is 0. Returns the errors of
  * key_lock_acquire(). */

@@ -30,6 +30,8 @@ NOT_RUN = {
     "follow take-over",
     "force-leave",
     "join",
+    "kubernetes status",
+    "kubernetes sync",
     "login",
     "logout",
     "monitor",

@@ -58,6 +58,7 @@ LAYERS = [
     ["cli/follow"],
     ["cli/gateway"],
     ["cli/sync"],
+    ["cli/kubernetes"],
     ["cli/commands"],
 ]
 LAYER_OF = {folder: number for number, layer in enumerate(LAYERS) for folder in layer}

@@ -1,0 +1,269 @@
+/* kubernetes sync and kubernetes status: flags, help and output. */
+#include "base/clock.h"
+#include "base/date.h"
+#include "base/duration.h"
+#include "base/escape.h"
+#include "cli/api_call.h"
+#include "cli/command.h"
+#include "cli/gateway/gateway_flags.h"
+#include "cli/kubernetes/kube_status.h"
+#include "cli/kubernetes/kube_sync.h"
+
+enum {
+    CLUSTER_LENGTH_MAX = 59, /* "k8s-" and the name form a DNS label */
+    NAMESPACE_LENGTH_MAX = 63,
+    SCAN_INTERVAL_DEFAULT_S = 60,
+    EXIT_UNHEALTHY = 2,
+};
+
+struct kubernetes_values {
+    struct kube_sync_options sync;
+    const char *scan_interval, *format;
+    bool once, purge, ready;
+};
+
+#define ROW(flag, kind, member, value, help) \
+    {flag, FLAG_##kind, offsetof(struct kubernetes_values, member), value, help}
+
+/* Returns true if @value is a DNS label. Otherwise prints an error. */
+static bool kubernetes_is_label(const char *flag, const char *value, size_t length_max)
+{
+    const size_t length = strspn(value, "abcdefghijklmnopqrstuvwxyz0123456789-");
+    if (length == 0 || length > length_max || value[length] != '\0') {
+        (void)cli_error(
+            "-%s must be one name of 1 to %zu lowercase letters, digits and dashes, not \"%s\"",
+            flag, length_max, value);
+        return false;
+    }
+    return true;
+}
+
+/* ---- sync ---- */
+
+static const struct flag kubernetes_sync_flags[] = {
+    ROW("cluster",
+        STRING,
+        sync.cluster,
+        "name",
+        "Name of the Kubernetes cluster. The instances belong to the node k8s-NAME. Required."),
+    ROW("all",
+        BOOL,
+        sync.selection.all,
+        NULL,
+        "Also select Services without the annotation service-sync, except for those of Rollcall "
+        "and in the namespaces kube-*."),
+    ROW("namespace",
+        LIST,
+        sync.selection.namespaces,
+        "name",
+        "Select only Services in this namespace. Can be repeated. The default is all namespaces."),
+    ROW("omit-namespace",
+        BOOL,
+        sync.selection.omit_namespace,
+        NULL,
+        "Name a service NAME instead of NAME-NAMESPACE."),
+    ROW("kubernetes-url",
+        STRING,
+        sync.api.url,
+        "url",
+        "URL of the API server. In a pod, the default is the pod's own cluster, with its service "
+        "account."),
+    ROW("kubernetes-ca-file",
+        STRING,
+        sync.api.ca_file,
+        "file",
+        "CA certificates that verify the API server. With -kubernetes-url, the default is the "
+        "system's CAs."),
+    ROW("kubernetes-token-file",
+        STRING,
+        sync.api.token_file,
+        "file",
+        "File with a service account token. It is read again for each request."),
+    ROW("scan-interval",
+        STRING,
+        scan_interval,
+        "duration",
+        "Time between scans of the catalog for changes that others made. The default is 60s."),
+    ROW("dry-run", BOOL, sync.dry_run, NULL, "Print the changes without making them, and exit."),
+    ROW("once", BOOL, once, NULL, "Make the changes and exit, instead of watching."),
+    ROW("purge",
+        BOOL,
+        purge,
+        NULL,
+        "Delete the cluster's node with all its instances, and exit. Stop the sync first."),
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+static int kubernetes_sync_run(struct cli_call *call)
+{
+    struct kubernetes_values *v = call->values;
+    if (cli_no_arguments(call) != 0) {
+        return 1;
+    }
+    if (v->sync.cluster == NULL) {
+        return cli_misuse(call, "-cluster is required");
+    }
+    v->sync.scan_interval_s =
+        gateway_flag_seconds("scan-interval", v->scan_interval, SCAN_INTERVAL_DEFAULT_S);
+    bool valid = v->sync.scan_interval_s > 0 &&
+                 kubernetes_is_label("cluster", v->sync.cluster, CLUSTER_LENGTH_MAX);
+    for (size_t i = 0; valid && i < v->sync.selection.namespaces.n; i++) {
+        valid = kubernetes_is_label("namespace", v->sync.selection.namespaces.items[i],
+                                    NAMESPACE_LENGTH_MAX);
+    }
+    if (!valid) {
+        return 1;
+    }
+    if (v->purge) {
+        return kube_sync_purge(&call->client, &v->sync);
+    }
+    return v->once || v->sync.dry_run ? kube_sync_once(&call->client, &v->sync)
+                                      : kube_sync_forever(&call->client, &v->sync);
+}
+
+const struct cli_command cli_kubernetes_sync = {
+    .name = "kubernetes sync",
+    .args = "-cluster=NAME [options]",
+    .synopsis = "Register the Services of a Kubernetes cluster",
+    .help =
+        "Watches Services and EndpointSlices, and keeps their instances, health, ports, zones and "
+        "routes in the catalog. It selects the Services that have the consul-k8s-compatible "
+        "annotation "
+        "consul.hashicorp.com/service-sync: \"true\". While the API server cannot be read, the "
+        "catalog "
+        "is left unchanged.\n\n"
+        "Several processes with the same flags can run on different hosts. One is active, and the "
+        "others are standbys.",
+    .example = "rollcall kubernetes sync -cluster=prod -namespace=shop -all",
+    .flags = kubernetes_sync_flags,
+    .values_size = sizeof(struct kubernetes_values),
+    .http = true,
+    .long_running = true,
+    .run = kubernetes_sync_run,
+};
+
+/* ---- status ---- */
+
+static const struct flag kubernetes_status_flags[] = {
+    ROW("cluster", STRING, sync.cluster, "name", "Show only this cluster."),
+    ROW("format", STRING, format, "{pretty|json}", "Output format. The default is pretty."),
+    ROW("ready",
+        BOOL,
+        ready,
+        NULL,
+        "With -cluster: only check that a sync on this host reaches both Kubernetes and Rollcall, "
+        "as the "
+        "active process or as a standby. For the startup probe of its pod."),
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+static void kubernetes_print_cluster(struct buf *out, const json_t *status)
+{
+    const char *active = answer_str(status, "Active");
+    escape_line(out, "Cluster:    %s", answer_str(status, "Cluster"));
+    escape_line(out, "Active:     %s",
+                active[0] != '\0' ? active : "none, so the instances are not updated");
+    size_t i;
+    json_t *value;
+    json_array_foreach(json_object_get(status, "Standby"), i, value)
+    {
+        escape_line(out, "Standby:    %s", kube_str(value));
+    }
+    escape_line(out, "Services:   %lld", answer_int(status, "Services"));
+    escape_line(out, "Instances:  %lld", answer_int(status, "Instances"));
+    int64_t since_ns = 0;
+    if (date_parse(slice_str(answer_str(status, "OutdatedSince")), &since_ns) == 0) {
+        struct buf age = BUF_INIT;
+        duration_format(&age, (clock_wall_ns() / 1000000000 - since_ns / 1000000000) * 1000000000);
+        escape_line(out, "Outdated:   for %.*s: %s", SLICE_ARGS(age),
+                    answer_str(status, "OutdatedReason"));
+        buf_fini(&age);
+    }
+    json_t *errors = json_object_get(status, "Errors");
+    const char *name;
+    json_object_foreach(errors, name, value)
+    {
+        escape_line(out, "Error:      %s: %s", name, kube_str(value));
+    }
+    if (answer_int(status, "ErrorCount") > (long long)json_object_size(errors)) {
+        escape_line(out, "Error:      %lld Services have errors in total",
+                    answer_int(status, "ErrorCount"));
+    }
+}
+
+static void kubernetes_print_clusters(struct buf *out, const json_t *clusters)
+{
+    for (size_t i = 0; i < json_array_size(clusters); i++) {
+        buf_add_str(out, i > 0 ? "\n" : "");
+        kubernetes_print_cluster(out, json_array_get(clusters, i));
+    }
+}
+
+static int kubernetes_check_ready(const struct http_client *client, const char *cluster)
+{
+    struct errmsg e = {"no sync of this host has a session; see its log"};
+    json_t *hosts = NULL;
+    bool ready = false;
+    const char *session;
+    json_t *host;
+    (void)kube_status_processes(client, cluster, &hosts, &e); /* an error finds no host */
+    json_object_foreach(hosts, session, host)
+    {
+        ready = ready || kube_status_is_own_host(kube_str(host));
+    }
+    json_decref(hosts);
+    return ready ? 0 : cli_error("Not ready: %s", e.text);
+}
+
+static int kubernetes_status_run(struct cli_call *call)
+{
+    const struct kubernetes_values *v = call->values;
+    const char *cluster = v->sync.cluster;
+    if (cli_no_arguments(call) != 0 ||
+        (cluster != NULL && !kubernetes_is_label("cluster", cluster, CLUSTER_LENGTH_MAX))) {
+        return 1;
+    }
+    if (v->format != NULL && strcmp(v->format, "json") != 0 && strcmp(v->format, "pretty") != 0) {
+        return cli_error("-format must be pretty or json, not \"%s\"", v->format);
+    }
+    if (v->ready) {
+        return cluster != NULL ? kubernetes_check_ready(&call->client, cluster)
+                               : cli_misuse(call, "-ready needs -cluster");
+    }
+    struct errmsg e;
+    json_t *clusters = NULL;
+    int status = kube_status_read(&call->client, cluster, &clusters, &e) == 0
+                     ? answer_print(v->format, clusters, kubernetes_print_clusters)
+                     : cli_error("Error reading the status: %s", e.text);
+    if (status == 0 && json_array_size(clusters) == 0) {
+        (void)cli_error(
+            "No sync has reported, or the token cannot read the keys below " KUBE_KEY_PREFIX);
+        status = EXIT_UNHEALTHY;
+    }
+    for (size_t i = 0; status == 0 && i < json_array_size(clusters); i++) {
+        const json_t *one = json_array_get(clusters, i);
+        const bool healthy = answer_str(one, "Active")[0] != '\0' &&
+                             answer_int(one, "ErrorCount") == 0 &&
+                             json_object_get(one, "OutdatedSince") == NULL;
+        status = healthy ? 0 : EXIT_UNHEALTHY;
+    }
+    json_decref(clusters);
+    return status;
+}
+
+const struct cli_command cli_kubernetes_status = {
+    .name = "kubernetes status",
+    .args = "[options]",
+    .synopsis = "Show the state of each Kubernetes sync",
+    .help =
+        "Shows the active process and the standbys of each cluster, and the Services that have "
+        "errors. "
+        "Exits with 2 if no process is active, the instances are outdated or a Service has an "
+        "error, and "
+        "with 1 if the status cannot be read.",
+    .example = "rollcall kubernetes status -cluster=prod",
+    .flags = kubernetes_status_flags,
+    .values_size = sizeof(struct kubernetes_values),
+    .http = true,
+    .run = kubernetes_status_run,
+};

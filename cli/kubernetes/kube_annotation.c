@@ -1,0 +1,264 @@
+/* Metadata and routes are validated with the server's own functions, so that a transaction does not
+ * fail because of them. */
+#include "cli/kubernetes/kube_annotation.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "api/json/registration_parts.h"
+#include "base/text/flags.h"
+#include "cli/api_call.h"
+#include "cli/sync/sync_driver.h"
+#include "registry/feature.h"
+#include "registry/routes/route_message.h"
+#include "registry/routes/route_publish.h"
+
+#define META_ANNOTATION KUBE_ANNOTATION "service-meta-"
+#define SPACES " \t\r\n"
+
+enum {
+    SERVICE_NAME_MAX = 253,
+    VALUE_SIZE_MAX = 32 * 1024,
+    SHARED_META_MAX = REG_META_PAIRS_MAX - 4, /* an instance adds four keys */
+};
+
+static struct slice annotation_trim(struct slice text)
+{
+    while (text.len > 0 && strchr(SPACES, text.p[0]) != NULL) {
+        text = slice_from(text, 1);
+    }
+    while (text.len > 0 && strchr(SPACES, text.p[text.len - 1]) != NULL) {
+        text.len--;
+    }
+    return text;
+}
+
+/* Returns the number in @text if it is from 1 to 65535, and otherwise 0. */
+static json_int_t annotation_number(const char *text)
+{
+    const long number = strtol(text, NULL, 10);
+    return text[strspn(text, "0123456789")] == '\0' && number <= UINT16_MAX ? number : 0;
+}
+
+static int annotation_sync(json_t *service, const char *value, struct errmsg *e)
+{
+    (void)service;
+    bool selected;
+    return flags_parse_bool(value, &selected) == 0
+               ? 0
+               : err_set(e, E_INVAL, "\"%.64s\" must be \"true\" or \"false\"", value);
+}
+
+static int annotation_name(json_t *service, const char *value, struct errmsg *e)
+{
+    const size_t length =
+        strspn(value, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.");
+    if (value[length] != '\0' || length > SERVICE_NAME_MAX) {
+        return err_set(e, E_INVAL, "\"%.64s\" must have at most %d letters, digits and -_.", value,
+                       SERVICE_NAME_MAX);
+    }
+    kube_set(kube_child(service, "template"), "Service", json_string(value));
+    return 0;
+}
+
+static int annotation_port(json_t *service, const char *value, struct errmsg *e)
+{
+    const json_t *ports = json_object_get(service, "ports");
+    for (size_t i = 0; i < json_array_size(ports); i++) {
+        if (strcmp(answer_str(json_array_get(ports, i), "name"), value) == 0) {
+            kube_set(service, "port", json_string(value));
+            return 0;
+        }
+    }
+    if (annotation_number(value) == 0) {
+        return err_set(e, E_INVAL,
+                       "\"%.64s\" must be the name of one of the Service's ports, or a port number",
+                       value);
+    }
+    kube_set(service, "port", json_integer(annotation_number(value)));
+    return 0;
+}
+
+static int annotation_weight(json_t *service, const char *value, struct errmsg *e)
+{
+    if (annotation_number(value) == 0) {
+        return err_set(e, E_INVAL, "\"%.64s\" must be a number from 1 to 65535", value);
+    }
+    kube_set(kube_get(service, "template", "Weights"), "Passing",
+             json_integer(annotation_number(value)));
+    return 0;
+}
+
+/* Commas separate the tags, and "\," is a comma in a tag. */
+static int annotation_tags(json_t *service, const char *value, struct errmsg *e)
+{
+    char tag[VALUE_SIZE_MAX];
+    size_t length = 0;
+    (void)e;
+    for (size_t i = 0, end = strlen(value); i <= end; i++) {
+        if (value[i] != ',' && value[i] != '\0') {
+            i += value[i] == '\\' && value[i + 1] == ',';
+            tag[length++] = value[i];
+            continue;
+        }
+        const struct slice trimmed = annotation_trim(slice_of(tag, length));
+        if (trimmed.len > 0) {
+            kube_append(kube_get(service, "template", "Tags"), kube_text(trimmed));
+        }
+        length = 0;
+    }
+    return 0;
+}
+
+static int annotation_address(json_t *service, const char *value, struct errmsg *e)
+{
+    kube_set(service, "pods", json_true());
+    return strcmp(value, "pod") == 0 ? 0 : err_set(e, E_INVAL, "\"%.64s\" must be \"pod\"", value);
+}
+
+static void on_route(void *arg, const struct reg_route *route)
+{
+    (void)arg;
+    (void)route;
+}
+
+static void on_route_error(void *arg, const char *where, const char *text)
+{
+    struct errmsg *e = arg;
+    if (e->text[0] == '\0') {
+        const bool is_meta = slice_starts(slice_str(where), SLICE_LIT("Meta "));
+        (void)err_set(e, E_INVAL, "%s%s: %s", is_meta ? META_ANNOTATION : "",
+                      is_meta ? where + strlen("Meta ") : where,
+                      route_message(slice_str(text)).text);
+    }
+}
+
+/* Each line is a route, unless it is empty or starts with "#". */
+static int annotation_routes(json_t *service, const char *value, struct errmsg *e)
+{
+    json_t *template = kube_child(service, "template");
+    json_t *routes = json_array();
+    kube_set(template, "Routes", routes);
+    e->text[0] = '\0';
+    for (unsigned number = 1; *value != '\0' && e->text[0] == '\0'; number++) {
+        const size_t length = strcspn(value, "\n");
+        const struct slice line = annotation_trim(slice_of(value, length));
+        value += length + (value[length] != '\0');
+        if (line.len > 0 && line.p[0] != '#') {
+            char where[32];
+            (void)snprintf(where, sizeof where, "line %u", number);
+            const struct route_about about = {
+                .where = where, .source = ROUTE_BODY, .rules = FEATURE_VERSION};
+            (void)route_text(line, &about, &(struct route_sink){on_route, on_route_error, e});
+            kube_append(routes, kube_text(line));
+        }
+    }
+    /* The catalog does not return Routes, so a scan compares this hash. */
+    char hash[SYNC_HASH_SIZE];
+    (void)sync_json_hash(routes, hash); /* it fails only for NULL */
+    kube_set(kube_child(template, "Meta"), "external-k8s-routes", json_string(hash));
+    return e->text[0] == '\0' ? 0 : E_INVAL;
+}
+
+static const struct {
+    const char *name;
+    int (*apply)(json_t *service, const char *value, struct errmsg *e);
+} annotation_table[] = {
+    {KUBE_ANNOTATION "service-sync", annotation_sync},
+    {KUBE_ANNOTATION "service-name", annotation_name},
+    {KUBE_ANNOTATION "service-port", annotation_port},
+    {KUBE_ANNOTATION "service-tags", annotation_tags},
+    {KUBE_ANNOTATION "service-weight", annotation_weight},
+    {"rollcall/address", annotation_address},
+    {"rollcall/routes", annotation_routes},
+};
+
+/* An empty value counts as absent, because templates often produce one. */
+static int annotation_apply(json_t *service,
+                            const char *name,
+                            const json_t *value,
+                            struct errmsg *e)
+{
+    const struct slice text = slice_of(kube_str(value), json_string_length(value));
+    if (slice_starts(slice_str(name), SLICE_LIT(META_ANNOTATION))) {
+        kube_set(kube_get(service, "template", "Meta"), name + strlen(META_ANNOTATION),
+                 kube_text(text));
+        return 0;
+    }
+    for (size_t i = 0; i < sizeof annotation_table / sizeof annotation_table[0]; i++) {
+        if (strcmp(name, annotation_table[i].name) != 0) {
+            continue;
+        }
+        if (text.len > VALUE_SIZE_MAX) {
+            return err_set(e, E_INVAL, "the value is longer than %d bytes", VALUE_SIZE_MAX);
+        }
+        json_t *trimmed = kube_text(annotation_trim(text));
+        const char *string = kube_str(trimmed);
+        const int rc = string[0] != '\0' ? annotation_table[i].apply(service, string, e) : 0;
+        json_decref(trimmed);
+        return rc;
+    }
+    return slice_starts(slice_str(name), SLICE_LIT("rollcall/"))
+               ? err_set(e, E_INVAL, "the name must be rollcall/routes or rollcall/address")
+               : 0;
+}
+
+static int annotation_check_meta(const json_t *meta, struct errmsg *e)
+{
+    if (json_object_size(meta) > SHARED_META_MAX) {
+        return err_set(e, E_INVAL, META_ANNOTATION "*: there are %zu keys too many",
+                       json_object_size(meta) - SHARED_META_MAX);
+    }
+    size_t count = 0;
+    const char **keys = answer_sorted(meta, &count);
+    struct buf memory = BUF_INIT;
+    struct reg_list_builder pairs;
+    reg_list_begin(&pairs, &memory);
+    for (size_t i = 0; keys != NULL && i < count; i++) {
+        reg_list_add(&pairs, slice_str(keys[i]));
+        reg_list_add(&pairs, slice_str(answer_str(meta, keys[i])));
+    }
+    const struct reg_service instance = {.meta = reg_list_end(&pairs)};
+    struct define_error invalid = {.status = 0};
+    if (define_meta_check(instance.meta, 400, META_ANNOTATION "*: ", &invalid) == 0) {
+        route_publish(&instance, FEATURE_VERSION,
+                      &(struct route_sink){on_route, on_route_error, &invalid.text});
+    }
+    free(keys);
+    buf_fini(&memory);
+    /* Other keys, such as base_path, are routes only if the servers import them. */
+    const bool relevant =
+        slice_starts(slice_str(invalid.text.text), SLICE_LIT(META_ANNOTATION "*")) ||
+        slice_starts(slice_str(invalid.text.text), SLICE_LIT(META_ANNOTATION "route-"));
+    return relevant ? err_set(e, E_INVAL, "%s", invalid.text.text) : 0;
+}
+
+int kube_annotations_apply(json_t *service, json_t *annotations, struct errmsg *e)
+{
+    const char *name;
+    json_t *value;
+    json_object_foreach(annotations, name, value)
+    {
+        if (annotation_apply(service, name, value, e) != 0) {
+            err_prefix(e, "%s", name);
+            return E_INVAL;
+        }
+    }
+    json_t *template = kube_child(service, "template");
+    json_t *meta = kube_child(template, "Meta");
+    if (slice_ieq(slice_str(answer_str(template, "Service")), SLICE_LIT("consul"))) {
+        return err_set(e, E_INVAL,
+                       KUBE_ANNOTATION "service-name: the name \"consul\" belongs to the servers");
+    }
+    /* consul-k8s publishes the Service's own port numbers like this. */
+    const json_t *ports = json_object_get(service, "ports");
+    for (size_t i = 0; i < json_array_size(ports) && json_object_size(meta) < SHARED_META_MAX;
+         i++) {
+        char key[80];
+        (void)snprintf(key, sizeof key, "port-%s", answer_str(json_array_get(ports, i), "name"));
+        if (json_object_get(meta, key) == NULL) {
+            kube_set(meta, key, json_sprintf("%lld", answer_int(json_array_get(ports, i), "port")));
+        }
+    }
+    return annotation_check_meta(meta, e);
+}

@@ -1,0 +1,242 @@
+/* A target is an object with the members `health`, `endpoint` (of a pod or on a node), `ports` (in
+ * the catalog's form), and one address for each family. Several endpoints are merged into a target:
+ * a pod has the health of its newest endpoint, and another target that of its best one. */
+#include "cli/kubernetes/kube_mapping.h"
+
+#include <stdio.h>
+
+#include "cli/api_call.h"
+
+enum { PORTS_MAX = 64 };
+
+static const char *mapping_endpoint_text(const json_t *endpoint, enum kube_endpoint_field field)
+{
+    return kube_str(json_array_get(endpoint, field));
+}
+
+static enum kube_health mapping_endpoint_health(const json_t *endpoint)
+{
+    return (enum kube_health)json_integer_value(json_array_get(endpoint, ENDPOINT_HEALTH));
+}
+
+enum kube_health kube_mapping_health(const json_t *target)
+{
+    return (enum kube_health)answer_int(target, "health");
+}
+
+static json_t *mapping_port(const char *name, json_int_t number, bool is_default)
+{
+    return json_pack("{s:s, s:I, s:b}", "Name", name[0] != '\0' ? name : "default", "Port", number,
+                     "Default", is_default);
+}
+
+/* Returns the ports of a target in the Service's order, or NULL if it lacks the default port. The
+ * numbers come from @slice, or else from the member @field of the Service's ports. */
+static json_t *mapping_ports(const json_t *service, const json_t *slice, const char *field)
+{
+    const json_t *all = json_object_get(service, "ports");
+    const json_t *wanted = json_object_get(service, "port");
+    const json_int_t wanted_number = json_integer_value(wanted);
+    json_t *ports = kube_new(json_array());
+    bool has_default = false;
+    for (size_t i = 0; i < json_array_size(all); i++) {
+        const char *name = answer_str(json_array_get(all, i), "name");
+        const json_int_t number = slice != NULL ? json_integer_value(kube_get(slice, "ports", name))
+                                                : answer_int(json_array_get(all, i), field);
+        const bool is_default = wanted == NULL           ? i == 0
+                                : json_is_string(wanted) ? strcmp(name, kube_str(wanted)) == 0
+                                                         : number == wanted_number && !has_default;
+        if (number > 0 && (is_default || json_array_size(ports) - has_default < PORTS_MAX - 1)) {
+            kube_append(ports, mapping_port(name, number, is_default));
+            has_default = has_default || is_default;
+        }
+    }
+    if (!has_default && wanted_number > 0) {
+        for (size_t left = json_array_size(ports); left > 0; left--) {
+            if (strcmp(answer_str(json_array_get(ports, left - 1), "Name"), "default") == 0) {
+                (void)json_array_remove(ports, left - 1); /* the wanted number needs that name */
+            }
+        }
+        kube_append(ports, mapping_port("", wanted_number, true));
+    } else if (!has_default && json_array_size(all) > 0) {
+        json_decref(ports);
+        return NULL;
+    }
+    return ports;
+}
+
+/* Returns the target @name, after it has received @ports, which may be NULL, and @health. */
+static json_t *mapping_add_target(json_t *targets,
+                                  const char *name,
+                                  json_t *ports,
+                                  enum kube_health health)
+{
+    json_t *target = kube_child(targets, name);
+    kube_set(target, "health", json_integer(health));
+    if (ports != NULL) {
+        kube_set(target, "ports", json_incref(ports));
+    }
+    return target;
+}
+
+/* A host name counts as an IPv4 address. */
+static void mapping_add_address(json_t *target, json_t *address)
+{
+    if (kube_str(address)[0] != '\0') {
+        kube_set(target, strchr(kube_str(address), ':') != NULL ? "IPv6" : "IPv4",
+                 json_incref(address));
+    }
+}
+
+static void mapping_add_pods(json_t *targets, const json_t *service, const json_t *slice)
+{
+    json_t *ports = mapping_ports(service, slice, NULL);
+    size_t i;
+    json_t *endpoint;
+    json_array_foreach(json_object_get(slice, "endpoints"), i, endpoint)
+    {
+        const char *pod = mapping_endpoint_text(endpoint, ENDPOINT_POD);
+        const char *name = pod[0] != '\0' ? pod : mapping_endpoint_text(endpoint, ENDPOINT_ADDRESS);
+        json_t *target =
+            mapping_add_target(targets, name, ports, mapping_endpoint_health(endpoint));
+        mapping_add_address(target, json_array_get(endpoint, ENDPOINT_ADDRESS));
+        kube_set(target, "endpoint", json_incref(endpoint));
+        kube_set(target, "pod", json_boolean(pod[0] != '\0'));
+    }
+    json_decref(ports);
+}
+
+static void mapping_add_nodes(json_t *targets,
+                              const json_t *service,
+                              const json_t *slice,
+                              const json_t *nodes)
+{
+    json_t *ports = mapping_ports(service, NULL, "nodePort");
+    size_t i;
+    json_t *endpoint;
+    json_array_foreach(json_object_get(slice, "endpoints"), i, endpoint)
+    {
+        const char *name = mapping_endpoint_text(endpoint, ENDPOINT_NODE);
+        const enum kube_health health = mapping_endpoint_health(endpoint);
+        const json_t *earlier = json_object_get(targets, name);
+        if (name[0] == '\0' || (earlier != NULL && kube_mapping_health(earlier) <= health)) {
+            continue;
+        }
+        json_t *target = mapping_add_target(targets, name, ports, health);
+        kube_set(target, "endpoint", json_incref(endpoint));
+        char key[KUBE_KEY_SIZE];
+        (void)snprintf(key, sizeof key, ".%s", name);
+        const json_t *addresses = json_object_get(nodes, key);
+        for (size_t left = json_array_size(addresses); left > 0; left--) {
+            mapping_add_address(target, json_array_get(addresses, left - 1)); /* the first wins */
+        }
+    }
+    json_decref(ports);
+}
+
+static void mapping_add_balancers(json_t *targets, const json_t *service, json_t *slices)
+{
+    enum kube_health health = KUBE_NOT_READY;
+    const char *key;
+    json_t *slice;
+    size_t i;
+    json_t *item;
+    json_object_foreach(slices, key, slice)
+    {
+        json_array_foreach(json_object_get(slice, "endpoints"), i, item)
+        {
+            health = mapping_endpoint_health(item) == KUBE_READY ? KUBE_READY : health;
+        }
+    }
+    json_t *ports = mapping_ports(service, NULL, "port");
+    json_array_foreach(json_object_get(service, "addresses"), i, item)
+    {
+        mapping_add_address(mapping_add_target(targets, kube_str(item), ports, health), item);
+    }
+    json_decref(ports);
+}
+
+json_t *kube_mapping_targets(const json_t *service, json_t *slices, const json_t *nodes)
+{
+    /* Without valid annotations, the existing instances can be of either kind. */
+    const bool is_unknown = json_object_get(service, "template") == NULL;
+    const bool has_addresses = json_object_get(service, "addresses") != NULL;
+    const bool has_node_ports =
+        !has_addresses && strcmp(answer_str(service, "type"), "NodePort") == 0;
+    const bool of_pods =
+        json_object_get(service, "pods") != NULL || !(has_addresses || has_node_ports);
+    json_t *targets = kube_new(json_object());
+    const char *key;
+    json_t *slice;
+    json_object_foreach(slices, key, slice)
+    {
+        if (of_pods || is_unknown) {
+            mapping_add_pods(targets, service, slice);
+        }
+        if (has_node_ports && (!of_pods || is_unknown)) {
+            mapping_add_nodes(targets, service, slice, nodes);
+        }
+    }
+    if (has_addresses && (!of_pods || is_unknown)) {
+        mapping_add_balancers(targets, service, slices);
+    }
+    return targets;
+}
+
+static void mapping_add_meta(json_t *meta, const char *key, const char *value)
+{
+    if (value[0] != '\0') {
+        kube_set(meta, key, json_string(value));
+    }
+}
+
+static json_int_t mapping_default_port(const json_t *ports)
+{
+    for (size_t i = 0; i < json_array_size(ports); i++) {
+        if (json_is_true(json_object_get(json_array_get(ports, i), "Default"))) {
+            return answer_int(json_array_get(ports, i), "Port");
+        }
+    }
+    return 0;
+}
+
+json_t *kube_mapping_instance(const json_t *service, const json_t *target, const char *id)
+{
+    json_t *template = json_object_get(service, "template");
+    json_t *ports = json_object_get(target, "ports");
+    json_t *ipv4 = json_object_get(target, "IPv4");
+    json_t *ipv6 = json_object_get(target, "IPv6");
+    if (template == NULL || ports == NULL || (ipv4 == NULL && ipv6 == NULL)) {
+        return NULL;
+    }
+    const bool prefers_ipv6 = strcmp(answer_str(service, "family"), "IPv6") == 0;
+    json_t *instance = kube_new(json_copy(template));
+    kube_set(instance, "ID", json_string(id));
+    kube_set(instance, "Address",
+             json_incref(ipv4 == NULL || (prefers_ipv6 && ipv6 != NULL) ? ipv6 : ipv4));
+    if (json_array_size(ports) > 0) {
+        kube_set(instance, "Ports", json_incref(ports));
+    }
+    if (ipv4 != NULL && ipv6 != NULL) {
+        const json_int_t port = mapping_default_port(ports);
+        kube_set(instance, "TaggedAddresses",
+                 json_pack("{s:{s:O, s:I}, s:{s:O, s:I}}", "lan_ipv4", "Address", ipv4, "Port",
+                           port, "lan_ipv6", "Address", ipv6, "Port", port));
+    }
+    const json_t *endpoint = json_object_get(target, "endpoint");
+    const char *zone = mapping_endpoint_text(endpoint, ENDPOINT_ZONE);
+    if (zone[0] != '\0') {
+        kube_set(instance, "Locality", json_pack("{s:s}", "Zone", zone));
+    }
+    json_t *meta = json_copy(json_object_get(template, "Meta"));
+    kube_set(instance, "Meta", meta);
+    mapping_add_meta(meta, "external-k8s-topology-zone", zone);
+    mapping_add_meta(meta, "external-k8s-node-name",
+                     mapping_endpoint_text(endpoint, ENDPOINT_NODE));
+    if (json_is_true(json_object_get(target, "pod"))) {
+        mapping_add_meta(meta, "external-k8s-ref-kind", "Pod");
+        mapping_add_meta(meta, "external-k8s-ref-name",
+                         mapping_endpoint_text(endpoint, ENDPOINT_POD));
+    }
+    return instance;
+}

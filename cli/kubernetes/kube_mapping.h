@@ -1,0 +1,21 @@
+/* Maps a reduced Service and its EndpointSlices (kube_object.h) to service instances. Pure.
+ *
+ * A target is a pod, a node or a load balancer's address. Its instance has the ID KEY.NAME, where
+ * KEY is the key of the Service. */
+#ifndef CLI_KUBERNETES_KUBE_MAPPING_H_
+#define CLI_KUBERNETES_KUBE_MAPPING_H_
+
+#include "cli/kubernetes/kube_object.h"
+
+/* Returns a new object with the targets of @service by their names. @slices has the Service's
+ * slices in the order of their last change, and may be NULL. @nodes has all nodes by their keys. */
+json_t *kube_mapping_targets(const json_t *service, json_t *slices, const json_t *nodes);
+
+enum kube_health kube_mapping_health(const json_t *target);
+
+/* Returns the new service definition of @target for /v1/txn. Returns NULL if the Service has no
+ * template, or the target lacks an address or the default port. An instance that already exists
+ * then keeps its definition. */
+json_t *kube_mapping_instance(const json_t *service, const json_t *target, const char *id);
+
+#endif

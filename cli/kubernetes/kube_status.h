@@ -1,0 +1,46 @@
+/* The keys and sessions through which the processes of a sync find each other and report.
+ *
+ *     rollcall/kubernetes/CLUSTER/.lock    held by the active process
+ *     rollcall/kubernetes/CLUSTER/status   JSON, written by the active process when it changes
+ *
+ * A process has a session while it follows the API server. The session's name has its host. */
+#ifndef CLI_KUBERNETES_KUBE_STATUS_H_
+#define CLI_KUBERNETES_KUBE_STATUS_H_
+
+#include "cli/kubernetes/kube_catalog.h"
+
+#define KUBE_KEY_PREFIX "rollcall/kubernetes/"
+
+enum { KUBE_SESSION_NAME_SIZE = 256 };
+
+/* Writes the name of the session of a process on @host, or on this host if @host is NULL. */
+void kube_status_session_name(const char *cluster,
+                              const char *host,
+                              char name[KUBE_SESSION_NAME_SIZE]);
+bool kube_status_is_own_host(const char *host);
+
+/* Sets *@hosts to a new object with the host of each process of @cluster, by its session ID. */
+int kube_status_processes(const struct http_client *client,
+                          const char *cluster,
+                          json_t **hosts,
+                          struct errmsg *e);
+
+/* Sets *@clusters to a new array with the status of @cluster, or of all clusters if it is NULL.
+ * Each status has the stored members, and Cluster, Active and Standby. */
+int kube_status_read(const struct http_client *client,
+                     const char *cluster,
+                     json_t **clusters,
+                     struct errmsg *e);
+
+/* Returns the new status to store. @outdated_since_ns applies if @state is not current. */
+json_t *kube_status_new(const struct kube_catalog *catalog,
+                        const struct kube_cache_state *state,
+                        int64_t outdated_since_ns);
+
+/* Stores @status as the lock holder. */
+int kube_status_write(struct kube_catalog *catalog,
+                      const char *cluster,
+                      json_t *status,
+                      struct errmsg *e);
+
+#endif
