@@ -1,0 +1,235 @@
+"""`rollcall kubernetes sync` against the recorded responses of a real API server."""
+
+import copy
+import signal
+
+import pytest
+
+from tests.support.harness import TIMEOUT_S, until
+from tests.system.kubernetes.recorded_api import RecordedApi
+from tests.system.kubernetes.sync import (
+    EXPECTED,
+    NODE,
+    PREFIX,
+    RULES,
+    SELECTED,
+    Sync,
+    instances,
+    status,
+    wait_for_instances,
+)
+
+
+@pytest.fixture
+def api():
+    created = RecordedApi()
+    yield created
+    created.close()
+
+
+def once(node, api, *flags, **options):
+    return node.output(
+        "kubernetes", "sync", "-cluster=test", *api.flags, "-once", *flags, **options
+    )
+
+
+def states(node, service="web"):
+    prefix = f"shop.{service}."
+    found = instances(node).items()
+    return {key.removeprefix(prefix): fields[-1] for key, fields in found if key.startswith(prefix)}
+
+
+def test_services_become_instances(server, api, tmp_path):
+    node = server(acl=True)
+    token = node.create_token(RULES)
+    assert "15 instances to create" in once(node, api, "-dry-run", token=token)
+    assert not instances(node) and not status(node)
+    (tmp_path / "token").write_bytes("service-account\r\n".encode("utf-8-sig"))
+    once(node, api, f"-kubernetes-token-file={tmp_path / 'token'}", token=token)
+    assert instances(node) == EXPECTED
+    assert api.requests[-1][2]["Authorization"] == "Bearer service-account"
+    assert token not in str(api.requests)
+
+    [web] = node.get("/v1/health/service/web-shop?passing&zone=a")
+    assert web["Service"]["Tags"] == ["k8s", "v1", "a,b"]
+    assert web["Service"]["Weights"]["Passing"] == 5
+    assert (
+        web["Service"]["Meta"].items()
+        >= {
+            "external-source": "kubernetes",
+            "external-k8s-ns": "shop",
+            "external-k8s-ref-name": "web-1",
+            "external-k8s-node-name": "node-a",
+            "port-http": "80",
+        }.items()
+    )
+    routes = {(route["Path"], route.get("Port", "")) for route in node.get("/v1/routes")}
+    assert routes == {("/orders/{id}", ""), ("/files/", ""), ("/admin/", "admin")}
+    assert "0 instances created, 0 updated, 0 deleted" in once(node, api, token=token)
+
+    assert "15 instances" in node.output(
+        "kubernetes", "sync", "-cluster=test", "-purge", token=token
+    )
+    assert node.get(f"/v1/catalog/node/{NODE}") is None
+    assert "No sync has reported" in node.output("kubernetes", "status", status=2)
+
+
+def test_selection_and_names(server, api):
+    node = server()
+
+    def names(*flags):
+        once(node, api, *flags)
+        return {fields[0] for fields in instances(node).values()}
+
+    selected = {"web", "store", "peers", "edge", "public", "manual"}
+    assert names("-all", "-omit-namespace") == {*selected, "plain", "kubernetes"}
+    for kind, address in (("A", "10.1.0.1"), ("AAAA", "fd01::1")):
+        records = node.query("store.service.consul", kind).answer
+        assert address in {record.address for rrset in records for record in rrset}
+    assert names("-all", "-namespace=default") == {"kubernetes-default"}
+
+
+def test_scan_repairs_changes_of_others(server, api):
+    node = server()
+    once(node, api)
+    register = {"Node": NODE, "SkipNodeUpdate": True}
+    [changed, *_] = node.get("/v1/health/service/store")
+    service = {**changed["Service"], "Address": "10.9.9.9", "Port": 0}
+    node.put("/v1/catalog/register", {**register, "Service": service})
+    node.put("/v1/catalog/register", {**register, "Service": {"Service": "stray"}})
+    node.put("/v1/catalog/deregister", {"Node": NODE, "ServiceID": "shop.web.web-1"})
+    node.put("/v1/catalog/deregister", {"Node": NODE, "CheckID": "service:shop.web.web-3"})
+    assert "1 instances created, 2 updated, 1 deleted" in once(node, api)
+    assert instances(node) == EXPECTED
+
+
+def test_node_of_another_owner_is_refused(server, api):
+    node = server()
+    once(node, api)
+    api.recording["namespace"]["metadata"]["uid"] = "another"
+    api.objects["services"].clear()
+    assert "belongs to another Kubernetes cluster" in once(node, api, status=1)
+    with Sync(node, api.flags) as sync:
+        assert sync.process.wait(TIMEOUT_S) == 1
+    assert instances(node) == EXPECTED
+    node.put("/v1/catalog/register", {"Node": "k8s-sync", "Address": "127.0.0.1"})
+    assert "another program" in node.output(
+        "kubernetes", "sync", "-cluster=sync", "-purge", status=1
+    )
+
+
+def test_events_are_followed_and_errors_remove_nothing(server, api):
+    node = server()
+    faults = {
+        "ClusterRole": (403, api.recording["forbidden"]),
+        "429": (429, "Too many requests, please try again later.\n", {"Retry-After": 1}),
+        "not a list": (200, {}),
+        "not a EndpointSliceList": (200, {"kind": "Table", "items": []}),
+    }
+    with Sync(node, [*api.flags, f"-kubernetes-token-file={node.directory}/token"]) as sync:
+        sync.wait_logged("No such file")
+        (node.directory / "token").write_text("secret")
+        wait_for_instances(node, EXPECTED)
+        assert node.output("kubernetes", "status", "-cluster=test", "-ready") == ""
+        api.play("ready")
+        until("the ready pod", lambda: states(node)["web-3"] == "passing")
+        before = instances(node)
+        for message, fault in faults.items():
+            # The first page is delivered, and the second one fails.
+            api.fault = lambda resource, query, fault=fault: (
+                resource == "endpointslices" and "continue" in query and fault
+            )
+            api.send("endpointslices", api.recording["expired"])
+            sync.wait_logged(message)
+            api.fault = lambda resource, query: None
+            sync.wait_logged("Resumed reading", list(faults).index(message) + 2)
+        assert instances(node) == before and "delete" not in sync.log()
+
+        api.play("terminating")
+        until("the terminating pod", lambda: states(node)["web-1"] == "critical")
+        api.play("deleted")
+        until("the removal", lambda: states(node) == {"web-2": "passing", "web-3": "passing"})
+        api.send("services", {"type": "DELETED", "object": api.objects["services"]["web"]})
+        until("the removal", lambda: not states(node))
+        until("the status", lambda: status(node)["Services"] == 5)
+        assert "secret" not in sync.log()
+    assert "none" in node.output("kubernetes", "status", status=2)
+
+
+INVALID = {
+    PREFIX + "service-sync": "yes",
+    PREFIX + "service-name": "a b",
+    PREFIX + "service-port": "htpp",
+    PREFIX + "service-weight": "0",
+    PREFIX + "service-tags": "x" * 40000,
+    PREFIX + "service-meta-a.b": "c",
+    PREFIX + "service-meta-route-x": "GET /x auth=maybe",
+    "rollcall/routes": "GET /a\nGET orders",
+    "rollcall/address": "node",
+    "rollcall/route": "GET /a",
+}
+
+
+def test_invalid_annotations_are_named(server, api):
+    node = server()
+    for number, (name, value) in enumerate(INVALID.items()):
+        service = copy.deepcopy(api.objects["services"]["plain"])
+        service["metadata"] |= {"name": f"bad{number}", "annotations": {**SELECTED, name: value}}
+        api.send("services", {"type": "ADDED", "object": service})
+    once(node, api, status=1)
+    assert instances(node) == EXPECTED
+    errors = status(node)["Errors"]
+    for number, name in enumerate(INVALID):
+        assert name.replace("meta-a.b", "meta-*") in errors[f"shop/bad{number}"]
+    assert "line 2" in errors["shop/bad7"] and "a.b" in errors["shop/bad5"]
+
+
+def test_invalid_annotation_keeps_the_previous_settings(server, api):
+    node = server()
+    with Sync(node, api.flags):
+        wait_for_instances(node, EXPECTED)
+        api.annotate("web", {"rollcall/routes": "GET orders"})
+        until("the error", lambda: status(node).get("Errors"))
+        assert "shop/web: rollcall/routes: line 1" in node.output("kubernetes", "status", status=2)
+        api.play("ready")
+        until("the ready pod", lambda: states(node)["web-3"] == "passing")
+
+    # A new process does not know these settings, so it updates only the health.
+    api.play("terminating")
+    api.play("deleted")
+    once(node, api, status=1)
+    assert states(node) == {"web-1": "critical", "web-2": "passing", "web-3": "passing"}
+    assert len(node.get("/v1/routes")) == 3
+    api.annotate("web", {"rollcall/routes": ""})
+    once(node, api)
+    assert "web-1" not in states(node) and len(node.get("/v1/routes")) == 1
+
+
+def test_rejected_service_is_left_unchanged(server, api):
+    node = server(acl=True)
+    once(node, api)
+    token = node.create_token(RULES + 'service "web-shop" { policy = "read" }')
+    for step in ("ready", "terminating", "deleted"):
+        api.play(step)
+    assert "shop/web: Permission denied" in once(node, api, token=token, status=1)
+    assert states(node) == {"web-1": "passing", "web-2": "passing", "web-3": "critical"}
+    assert states(node, "dual") == {"web-2": "passing", "web-3": "passing"}
+
+
+def test_former_holder_changes_nothing(server, api):
+    """The second process has the first one's host name, and so ends its session."""
+    node, outdated = server(), RecordedApi()
+    try:
+        with Sync(node, outdated.flags) as first:
+            wait_for_instances(node, EXPECTED)
+            assert "another process holds the lock" in once(node, api, status=1)
+            first.process.send_signal(signal.SIGSTOP)
+            with Sync(node, api.flags) as second:
+                second.wait_logged("is active")
+                outdated.play("terminating")
+                first.process.send_signal(signal.SIGCONT)
+                first.wait_logged("is a standby")
+                assert instances(node) == EXPECTED
+            until("the standby's write", lambda: states(node)["web-1"] == "critical")
+    finally:
+        outdated.close()
