@@ -297,7 +297,7 @@ test-all: quick-deps
 ## make bench           run the benchmarks and compare the results with their targets; ARGS="--quick 'kv-*'" selects some
 .PHONY: bench
 bench: all $(B)/bench-load $(B)/light-agents
-	@deploy/install-packages python3 python3-dnspython
+	@deploy/install-packages python3 python3-dnspython python3-pytest
 	@tests/bench/run $(B)/rollcall $(ARGS)
 
 ## make soak            run a cluster under load and faults for HOURS=1 or SECONDS=; SEED= repeats a fault schedule

@@ -8,7 +8,7 @@ __all__ = ["CASES"]
 
 TOPICS = (
     "peers growth churn dns blocking checks cluster feed history held https disk large routes "
-    "agents forwarding"
+    "agents forwarding kubernetes"
 )
 
 for topic in TOPICS.split():
