@@ -91,13 +91,15 @@ int http_environment_token(const char *token, const char *file, char **out, stru
     if (token == NULL) {
         return file != NULL ? environment_read_token(file, out, e) : 0;
     }
-    if (token[0] == '\0') {
-        return 0;
-    }
-    if (strpbrk(token, "\r\n") != NULL) {
+    /* A Kubernetes Secret that was created from a file ends with a line break. */
+    const size_t length = strcspn(token, "\r\n");
+    if (token[length + strspn(token + length, "\r\n")] != '\0') {
         return err_set(e, E_INVAL, "the token contains a line break");
     }
-    *out = strdup(token);
+    if (length == 0) {
+        return 0;
+    }
+    *out = strndup(token, length);
     return *out == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
 }
 
