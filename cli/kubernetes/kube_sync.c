@@ -155,6 +155,20 @@ static int kube_sync_report(struct kube_sync *s, struct errmsg *e)
     return 0;
 }
 
+/* Scans the node, and refuses flags that would remove all its instances. */
+static int kube_sync_first_scan(struct kube_sync *s, struct errmsg *e)
+{
+    const int rc = kube_catalog_scan(&s->catalog, e);
+    if (rc == 0 && s->state.services == 0 && s->catalog.instances > 0 && !s->options->dry_run) {
+        return err_set(
+            e, E_INVAL,
+            "no Service is selected, but the node %s has %zu instances; check -namespace "
+            "and -all, or remove them with -purge",
+            s->node, s->catalog.instances);
+    }
+    return rc;
+}
+
 /* ---- -once, -dry-run and -purge ---- */
 
 static int kube_sync_require_lock(struct kube_sync *s, struct errmsg *e)
@@ -177,7 +191,7 @@ static int kube_sync_apply_once(struct kube_sync *s, struct errmsg *e)
     }
     s->state = kube_cache_state(&s->cache);
     rc = rc != 0 ? rc : kube_sync_require_lock(s, e);
-    rc = rc != 0 ? rc : kube_catalog_scan(&s->catalog, e);
+    rc = rc != 0 ? rc : kube_sync_first_scan(s, e);
     for (bool more = true; rc == 0 && more;) {
         rc = kube_catalog_update(&s->catalog, e);
         more = rc == E_AGAIN;
@@ -245,12 +259,24 @@ int kube_sync_purge(struct http_client *client, const struct kube_sync_options *
 
 /* ---- the loop ---- */
 
-/* Refuses a node of another cluster, also as a standby. Then ends the session of an earlier process
- * on this host, so that a restart after a crash does not wait for that session to expire. */
+/* The servers authorize a transaction before they evaluate it. One with an unknown session
+ * therefore tests the token's permissions for the node and the keys, and changes nothing. */
+static int kube_sync_check_token(struct kube_sync *s, struct errmsg *e)
+{
+    json_t *status = kube_new(json_object());
+    s->catalog.session = "00000000-0000-0000-0000-000000000000";
+    const int rc = kube_status_write(&s->catalog, s->options->cluster, status, e);
+    json_decref(status);
+    return rc == E_DENIED && strstr(e->text, "Permission denied") == NULL ? 0 : rc;
+}
+
+/* Checks the flags and the token, so that a faulty process never becomes a standby. Then ends the
+ * session of an earlier process on this host, so that a restart need not wait for its expiry. */
 static int kube_sync_start(struct kube_sync *s, struct errmsg *e)
 {
     json_t *hosts = NULL;
-    int rc = kube_catalog_scan(&s->catalog, e);
+    int rc = kube_sync_first_scan(s, e);
+    rc = rc != 0 ? rc : kube_sync_check_token(s, e);
     rc = rc != 0 ? rc : kube_status_processes(s->catalog.client, s->options->cluster, &hosts, e);
     const char *session;
     json_t *host;

@@ -41,14 +41,14 @@ def states(node, service="web"):
 
 def test_services_become_instances(server, api, tmp_path):
     node = server(acl=True)
-    token = node.create_token(RULES)
+    token = node.create_token(RULES) + "\n"  # as in a Secret that was created from a file
     assert "15 instances to create" in once(node, api, "-dry-run", token=token)
     assert not instances(node) and not status(node)
     (tmp_path / "token").write_bytes("service-account\r\n".encode("utf-8-sig"))
     once(node, api, f"-kubernetes-token-file={tmp_path / 'token'}", token=token)
     assert instances(node) == EXPECTED
     assert api.requests[-1][2]["Authorization"] == "Bearer service-account"
-    assert token not in str(api.requests)
+    assert token.strip() not in str(api.requests)
 
     [web] = node.get("/v1/health/service/web-shop?passing&zone=a")
     assert web["Service"]["Tags"] == ["k8s", "v1", "a,b"]
@@ -87,6 +87,8 @@ def test_selection_and_names(server, api):
         records = node.query("store.service.consul", kind).answer
         assert address in {record.address for rrset in records for record in rrset}
     assert names("-all", "-namespace=default") == {"kubernetes-default"}
+    assert "no Service is selected" in once(node, api, "-all", "-namespace=typo", status=1)
+    assert len(instances(node)) == 1
 
 
 def test_scan_repairs_changes_of_others(server, api):
@@ -214,6 +216,15 @@ def test_rejected_service_is_left_unchanged(server, api):
     assert "shop/web: Permission denied" in once(node, api, token=token, status=1)
     assert states(node) == {"web-1": "passing", "web-2": "passing", "web-3": "critical"}
     assert states(node, "dual") == {"web-2": "passing", "web-3": "passing"}
+
+
+def test_process_with_a_wrong_token_is_not_ready(server, api):
+    node = server(acl=True)
+    with Sync(node, api.flags, node.create_token(RULES.replace(NODE, "other"))) as sync:
+        sync.wait_logged("'node:write'")
+        assert "Not ready" in node.output(
+            "kubernetes", "status", "-cluster=test", "-ready", status=1
+        )
 
 
 def test_former_holder_changes_nothing(server, api):
