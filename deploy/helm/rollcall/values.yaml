@@ -39,7 +39,7 @@ service:
 fallbackService:
   clusterIP: "" # a fixed second address for CoreDNS
 
-# How the chart's other workloads reach the HTTP API. The defaults suit the chart's own servers.
+# How the sync reaches the HTTP API. The defaults suit the chart's own servers.
 api:
   address: "" # with servers.enabled=false: a URL such as https://registry.example.com:8501
   caSecret: "" # the name of a Secret with ca.crt
@@ -78,6 +78,21 @@ client:
   caSecret: "" # if the servers use TLS: the name of a Secret that has only ca.crt
   config: {} # agent settings, such as acl.tokens; they are stored in a Secret
   configSecret: "" # the name of an existing Secret with additional configuration files
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {memory: 256Mi}
+  nodeSelector: {}
+  tolerations: []
+  priorityClassName: ""
+
+# Registers Kubernetes Services in the catalog; see docs/guides/kubernetes-sync.md.
+sync:
+  enabled: false
+  cluster: "" # required: a name for this Kubernetes cluster, which no other one uses with the same servers
+  all: false # also select Services without the annotation consul.hashicorp.com/service-sync
+  namespaces: [] # select only Services in these namespaces
+  omitNamespace: false # name a service NAME instead of NAME-NAMESPACE
+  tokenSecret: "" # with ACLs: the name of a Secret whose key `token` holds the sync's token
   resources:
     requests: {cpu: 10m, memory: 32Mi}
     limits: {memory: 256Mi}

@@ -78,6 +78,7 @@ serviceMonitor: {enabled: true, labels: {release: prometheus}, tokenSecret: toke
 alerts: {enabled: true}
 fallbackService: {clusterIP: 10.96.0.54}
 api: {clientSecret: client}
+sync: {enabled: true, cluster: a, namespaces: [b], tokenSecret: c, priorityClassName: high}
 """
 RESTRICTED_VOLUME_TYPES = {
     *("configMap", "csi", "downwardAPI", "emptyDir"),
@@ -86,7 +87,7 @@ RESTRICTED_VOLUME_TYPES = {
 VALUES_ADDED_LATER = """
 service podDisruptionBudget serviceMonitor alerts podLabels podAnnotations env volumes volumeMounts
 topologySpread affinity priorityClassName serviceAccountName configSecret
-fullnameOverride servers fallbackService api
+fullnameOverride servers fallbackService api sync
 """
 
 
@@ -238,8 +239,9 @@ def test_chart_renders_valid_manifests_with_all_values(binary, tmp_path):
         ("servers", {"tls": {"servers": "maybe"}}),
         ("replicas", {"replicas": "three"}),
         ("retry_join", {"servers": {"enabled": False}, "client": {"enabled": True}}),
+        ("sync.cluster", {"sync": {"enabled": True}}),
     ],
-    ids=["unknown-key", "unknown-choice", "wrong-type", "agents-without-servers"],
+    ids=["unknown-key", "unknown-choice", "wrong-type", "agents-without-servers", "unnamed-sync"],
 )
 def test_chart_rejects_an_invalid_value(name, values):
     with pytest.raises(AssertionError, match=f"(?s)Error: .*{name}"):

@@ -57,7 +57,9 @@ class Cluster:
         output = ""
         for line in commands.replace("\\\n", "").strip().splitlines():
             if match := re.match(r" *kubectl (?:-n \S+ )?exec (\S+) -- (.*)", line):
-                result = self.server(match[1]).exec(*shlex.split(match[2]))
+                kind, _, name = match[1].rpartition("/")
+                pod = self.kubelet.running(name)[0] if kind else self.server(name)
+                result = pod.exec(*shlex.split(match[2]))
                 assert result.returncode == 0, result.stderr
                 output += result.stdout
             else:

@@ -20,10 +20,11 @@ from tests.support.network import CLIENT, SUBNET, ip
 
 BACKOFF_S = 3  # before a container is started again
 EXEC_SETUP_S = 3  # added to the timeout of a command probe, for the mounts
-# Arguments: the root, its mode, pairs of mount option and source and target, "--", the command.
+# Arguments: the root, its mode, the host name, each mount's option, source and target, "--" and
+# the command.
 ENTER_ROOT = """
 set -e
-mount --bind "$1" "$1"; cd "$1"; mode=$2; shift 2
+mount --bind "$1" "$1"; cd "$1"; mode=$2; hostname "$3"; shift 3
 while [ "$1" != -- ]; do mount -o "$1" "$2" ".$3"; shift 3; done
 shift; mount -o "remount,bind,$mode" .; exec chroot . "$@"
 """
@@ -163,8 +164,9 @@ class Pod(threading.Thread):
         added = "".join(f",+{c.lower()}" for c in context.get("capabilities", {}).get("add", []))
         return [
             *self.inside,
-            *("unshare", "--mount", "sh", "-c", ENTER_ROOT, "sh", root),
+            *("unshare", "--mount", "--uts", "sh", "-c", ENTER_ROOT, "sh", root),
             "ro" if context.get("readOnlyRootFilesystem") else "rw",
+            self.name,
             *(word for mount in mounts for word in mount),
             *("--", "setpriv", "--no-new-privs", f"--bounding-set=-all{added}"),
             f"--reuid={context.get('runAsUser', 0)}",

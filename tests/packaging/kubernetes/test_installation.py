@@ -7,45 +7,13 @@ import time
 
 import pytest
 
-from tests.packaging.kubernetes.cluster import CHART, OBSERVATION_S
+from tests.packaging.kubernetes.cluster import CHART, GUIDE, OBSERVATION_S
 from tests.packaging.kubernetes.pod import http_get
 from tests.support.harness import until
 
 pytestmark = [pytest.mark.long, pytest.mark.release]
 
-# A further workload of the chart, which reaches the servers through the shared templates.
-WORKLOAD = """
-{{- $labels := include "rollcall.labels" (list . "workload") }}
-apiVersion: apps/v1
-kind: Deployment
-metadata: {name: workload}
-spec:
-  selector:
-    matchLabels: {{- $labels | nindent 6 }}
-  template:
-    metadata:
-      labels: {{- $labels | nindent 8 }}
-    spec:
-      securityContext: {{- include "rollcall.podSecurityContext" . | nindent 8 }}
-      containers:
-        - name: workload
-          image: {{ include "rollcall.image" . }}
-          command: [sleep, infinity]
-          securityContext: {{- include "rollcall.containerSecurityContext" . | nindent 12 }}
-          env: {{- include "rollcall.apiEnv" . | nindent 12 }}
-          {{- with include "rollcall.apiVolume" . }}
-          volumeMounts: [{name: api, mountPath: /etc/rollcall/api, readOnly: true}]
-      volumes: {{- . | nindent 8 }}
-          {{- end }}
-"""
-TOKEN_DIRECTORY = "/var/run/secrets/kubernetes.io/serviceaccount"
-
-
-@pytest.fixture
-def chart_with_workload(tmp_path):
-    chart = shutil.copytree(CHART, tmp_path / "chart")
-    (chart / "templates/workload.yaml").write_text(WORKLOAD)
-    return chart
+SYNC = {"enabled": True, "cluster": "prod"}
 
 
 def ready_pod(kube, label):
@@ -83,17 +51,17 @@ def test_guide_turns_on_the_console(kube):
     assert http_get(kube.servers()[0].address, 8500, "/ui/")[0] == 200
 
 
-def test_certificate_has_all_names_and_probes_present_it(kube, chart_with_workload):
+def test_certificate_has_all_names_and_probes_present_it(kube):
     kube.follow_guide("## Enable TLS")
     kube.wait_rolled_out()
     kube.shell("rollcall tls cert create -client")
     pair = "--cert=dc1-client-consul-0.pem --key=dc1-client-consul-0-key.pem"
     kube.shell(f"kubectl create secret tls client {pair}")
     config = {"tls": {"https": {"verify_incoming": True}}}
-    notes = kube.upgrade({"config": config, "api": {"clientSecret": "client"}}, chart_with_workload)
+    notes = kube.upgrade({"config": config, "api": {"clientSecret": "client"}, "sync": SYNC})
     kube.wait_rolled_out()
     assert http_get(kube.servers()[0].address, 8501, "/v1/status/leader", https=True)[0] == 0
-    pod = ready_pod(kube, "workload")
+    pod = ready_pod(kube, "rollcall-sync")
     assert "rollcall-0" in wait_output(pod, "rollcall", "members")
     suffixes = ["", ".default", ".default.svc", ".default.svc.cluster.local"]
     urls = [f"https://rollcall{kind}{end}:8501" for kind in ("", "-fallback") for end in suffixes]
@@ -161,16 +129,65 @@ def test_agents_with_the_key_of_a_removed_release_are_not_ready(kube):
     kube.wait_agents()
 
 
-def test_workloads_use_servers_outside_the_cluster(kube, network, chart_with_workload):
+def test_workloads_use_servers_outside_the_cluster(kube, network):
     host = network.add_host()
     outside = network.create_server(host=host)
     client = {"enabled": True, "config": {"retry_join": [outside.server_address]}}
     api = {"address": f"http://{outside.http_address}"}
-    kube.install({"servers": {"enabled": False}, "client": client, "api": api}, chart_with_workload)
+    kube.install(
+        {"servers": {"enabled": False}, "client": client, "api": api, "sync": SYNC | {"all": True}}
+    )
     assert (kube.names("statefulsets"), kube.names("services")) == ([], ["kubernetes"])
     kube.wait_agents()
-    pod = ready_pod(kube, "workload")
+    pod = ready_pod(kube, "rollcall-sync")
     until("all members", lambda: output(pod, "rollcall", "members").count("alive") == 4)
-    request = 'curl -fsS --cacert ca.crt -H "Authorization: Bearer $(cat token)" https://$1/api'
-    script = f"cd {TOKEN_DIRECTORY} && {request}"
-    assert "APIVersions" in wait_output(pod, "sh", "-c", script, "sh", "kubernetes.default.svc")
+    until("the Service", lambda: outside.get("/v1/health/service/kubernetes-default?passing"))
+
+
+def test_sync_follows_its_guide_and_a_faulty_update_stops(kube):
+    def instances():
+        return json.loads(management("/v1/health/service/web-default?passing"))
+
+    def management(path, *options):
+        header = "X-Consul-Token: management"
+        return output(
+            kube.servers()[0], "curl", "-fsS", "-H", header, *options, f"localhost:8500{path}"
+        )
+
+    def add_token(name, rules):
+        management("/v1/acl/policy", "-XPUT", "-d", json.dumps({"Name": name, "Rules": rules}))
+        body = json.dumps({"Policies": [{"Name": name}]})
+        secret = json.loads(management("/v1/acl/token", "-XPUT", "-d", body))["SecretID"]
+        kube.kubectl("create", "secret", "generic", name, f"--from-literal=token={secret}\n")
+
+    def syncs():
+        return kube.kubelet.running("rollcall-sync")
+
+    guide = (GUIDE.parent / "kubernetes-sync.md").read_text()
+    rules = re.search(r"```text\n(.*?)```", guide, re.DOTALL)[1]
+    acl = {
+        "enabled": True,
+        "default_policy": "deny",
+        "tokens": {"initial_management": "management"},
+    }
+    kube.install({"replicas": 1, "config": {"acl": acl}, "sync": {"tokenSecret": "right"}})
+    kube.wait_rolled_out()
+    add_token("right", rules)
+    add_token("wrong", rules.replace("k8s-prod", "k8s-other"))
+    kube.kubectl(
+        "run", "web", "--image=web", "--port=80", "--expose", "--command", "--", "sleep", "infinity"
+    )
+    assert "Standby:" in kube.follow(re.search(r"(?:^    [^\n]+\n)+", guide, re.MULTILINE)[0])
+    before = until("the instance", instances)
+
+    for faulty in ({"tokenSecret": "wrong"}, {"namespaces": ["misspelled"]}):
+        working = set(syncs())
+        with kube.faulty_update(syncs):
+            kube.upgrade({"sync": faulty})
+        assert working < set(syncs()) and instances() == before
+        kube.helm("rollback", "rollcall")
+        until("the rollback", lambda pods=working: set(syncs()) == pods)
+    kube.upgrade({"sync": {"all": True}})
+    kube.kubectl("rollout", "status", "deployment", "rollcall-sync", "--timeout=4m")
+    until("the other Service", lambda: "kubernetes-default" in management("/v1/catalog/services"))
+    assert instances() == before and "rollcall" not in management("/v1/catalog/services")

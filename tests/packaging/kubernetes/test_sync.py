@@ -93,7 +93,7 @@ def test_real_cluster_gives_the_recorded_catalog(control_plane, server):
 def test_faults_remove_nothing(control_plane, cluster, client_agent):
     """The processes use a client agent and a list of servers, with ACLs."""
     plane, servers = control_plane(controllers=True), cluster(acl=True)
-    agent = client_agent(servers, config={"acl": {"tokens": {"agent": servers[0].token}}})
+    agent = client_agent(servers, acl=True)
     token = servers[0].create_token(RULES)
     example.create(plane)
     flags = [*example.sync_flags(plane), "-scan-interval=5s"]

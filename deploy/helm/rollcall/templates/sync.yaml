@@ -1,0 +1,104 @@
+{{- /* `helm upgrade --reuse-values` passes the previous release's values, which can lack `sync`. */}}
+{{- $sync := .Values.sync | default dict }}
+{{- if $sync.enabled }}
+{{- $cluster := required "sync.cluster is required with sync.enabled; set it to a name that no other Kubernetes cluster uses" $sync.cluster }}
+{{- $name := printf "%s-sync" (include "rollcall.fullname" .) }}
+{{- $role := printf "%s:%s" $name .Release.Namespace }}
+{{- $labels := include "rollcall.labels" (list . "rollcall-sync") }}
+{{- $resources := dict "requests" (dict "cpu" "10m" "memory" "32Mi") "limits" (dict "memory" "256Mi") }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: {{ $name }}
+  labels: {{- $labels | nindent 4 }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $role }}
+  labels: {{- $labels | nindent 4 }}
+rules:
+  - {apiGroups: [""], resources: [services, nodes], verbs: [list, watch]}
+  - {apiGroups: [discovery.k8s.io], resources: [endpointslices], verbs: [list, watch]}
+  - {apiGroups: [""], resources: [namespaces], resourceNames: [kube-system], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $role }}
+  labels: {{- $labels | nindent 4 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ quote $role }}}
+subjects:
+  - {kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote .Release.Namespace }}}
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  labels: {{- $labels | nindent 4 }}
+spec:
+  replicas: 2 # one active process and one standby
+  strategy:
+    rollingUpdate: {maxSurge: 1, maxUnavailable: 0}
+  selector:
+    matchLabels: {{- $labels | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- $labels | nindent 8 }}
+    spec:
+      serviceAccountName: {{ $name }}
+      enableServiceLinks: false
+      securityContext: {{- include "rollcall.podSecurityContext" . | nindent 8 }}
+      {{- with $sync.priorityClassName }}
+      priorityClassName: {{ quote . }}
+      {{- end }}
+      {{- with .Values.image.pullSecrets }}
+      imagePullSecrets: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with $sync.nodeSelector }}
+      nodeSelector: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      {{- with $sync.tolerations }}
+      tolerations: {{- toYaml . | nindent 8 }}
+      {{- end }}
+      topologySpreadConstraints: # a node failure should affect only one process
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {{- $labels | nindent 14 }}
+      containers:
+        - name: sync
+          image: {{ include "rollcall.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          args:
+            - kubernetes
+            - sync
+            - -cluster={{ $cluster }}
+            {{- if $sync.all }}
+            - -all
+            {{- end }}
+            {{- range $sync.namespaces }}
+            - -namespace={{ . }}
+            {{- end }}
+            {{- if $sync.omitNamespace }}
+            - -omit-namespace
+            {{- end }}
+          env: {{- include "rollcall.apiEnv" . | nindent 12 }}
+            {{- with $sync.tokenSecret }}
+            - name: ROLLCALL_HTTP_TOKEN
+              valueFrom: {secretKeyRef: {name: {{ quote . }}, key: token}}
+            {{- end }}
+          # A later outage of Kubernetes or Rollcall must not restart the pod, so there is no other probe.
+          startupProbe:
+            exec: {command: [rollcall, kubernetes, status, -cluster={{ $cluster }}, -ready]}
+            periodSeconds: 2
+            timeoutSeconds: 10
+            failureThreshold: 900
+          securityContext: {{- include "rollcall.containerSecurityContext" . | nindent 12 }}
+          resources: {{- toYaml ($sync.resources | default $resources) | nindent 12 }}
+          {{- with include "rollcall.apiVolume" . }}
+          volumeMounts: [{name: api, mountPath: /etc/rollcall/api, readOnly: true}]
+      volumes: {{- . | nindent 8 }}
+          {{- end }}
+{{- end }}
