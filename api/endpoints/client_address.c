@@ -129,6 +129,36 @@ static bool is_short_name(struct slice host)
            memchr(host.p, ':', host.len) == NULL;
 }
 
+/* Removes a dash and @min to @max characters from the end of *@name, if Kubernetes could have
+ * generated them. Its alphabet has no vowels, so that it never forms a word. */
+static bool cut_generated_suffix(struct slice *name, size_t min, size_t max)
+{
+    static const char alphabet[] = "bcdfghjklmnpqrstvwxz2456789";
+    size_t start = name->len;
+    while (start > 0 && memchr(alphabet, name->p[start - 1], sizeof alphabet - 1) != NULL) {
+        start--;
+    }
+    const size_t length = name->len - start;
+    name->len = start > 0 ? start - 1 : 0;
+    return length >= min && length <= max && start > 1 && name->p[start - 1] == '-';
+}
+
+/* Cluster DNS does not resolve the name of a Deployment's pod, so only that pod can use it. */
+static bool is_deployment_pod(struct slice host)
+{
+    return cut_generated_suffix(&host, 5, 5) && cut_generated_suffix(&host, 6, 10);
+}
+
+/* A name such as "db" is more likely a dependency, even if the ID is "orders-db". */
+static bool is_plain_word(struct slice host)
+{
+    size_t letters = 0;
+    while (letters < host.len && isalpha((unsigned char)host.p[letters])) {
+        letters++;
+    }
+    return letters == host.len;
+}
+
 /* Returns true if the ID of @s ends with @host, or with @host and the port. An ID that equals the
  * service's name is not specific to a host. */
 static bool id_names_host(const struct reg_service *s, struct slice host)
@@ -137,7 +167,7 @@ static bool id_names_host(const struct reg_service *s, struct slice host)
     (void)snprintf(text, sizeof text, "%d", (int)s->port);
     const struct slice port = slice_str(text);
     const struct slice id = reg_owned_said(s->id, s->address);
-    if (slice_ieq(id, s->name)) {
+    if (slice_ieq(id, s->name) || is_plain_word(host)) {
         return false;
     }
     return ends_with_word(id, host) ||
@@ -178,7 +208,8 @@ static void rewrite_local_target(struct api_req *r,
         return;
     }
     const bool is_own_name = is_short_name(target.host) &&
-                             (slice_ieq(target.host, sole_host) || id_names_host(s, target.host));
+                             (slice_ieq(target.host, sole_host) || is_deployment_pod(target.host) ||
+                              id_names_host(s, target.host));
     if (!is_own_name && !means_this_machine(target.host)) {
         return;
     }

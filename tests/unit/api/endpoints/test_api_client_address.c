@@ -117,6 +117,7 @@ static void local_targets_are_rewritten(void **state)
         {"'H2PING':'localhost.localdomain:81'", "10.1.0.7:81 localhost.localdomain"},
         {"'GRPC':'pod-0:81'", "10.1.0.7:81"},
         {"'GRPC':'pod-0:81','GRPCUseTLS':true", "10.1.0.7:81 pod-0"},
+        {"'GRPC':'web-7d9f8b6c5-x2k4q:81'", "10.1.0.7:81"},
         {"'GRPC':'only-host:80'", "10.1.0.7:80"},
         {"'HTTP':'http://only-host/'", "http://10.1.0.7/"},
     };
@@ -131,14 +132,15 @@ static void other_targets_are_kept(void **state)
 {
     (void)state;
     static const char *const targets[] = {
-        "db:5432",       "od-0:81",     "web:81",       "pod-0.:80", "auth.test:80",
-        "127.a.test:80", "10.1.0.8:80", "[fd00::8]:80", "localhost", "[::1:80",
+        "db:5432",     "od-0:81",      "web:81",    "pod-0.:80", "auth.test:80", "127.a.test:80",
+        "10.1.0.8:80", "[fd00::8]:80", "localhost", "[::1:80",   "db-https:81",  "-x2k4q:81",
     };
     char check[64];
     for (size_t i = 0; i < COUNT(targets); i++) {
         (void)snprintf(check, sizeof check, "'TCP':'%s'", targets[i]);
         assert_target(POD, "web-pod-0", "", check, targets[i]);
     }
+    assert_target(POD, "web-db", "", "'TCP':'db:81'", "db:81");
     assert_target(POD, "web", "", "'TCP':'web:81'", "web:81");
     assert_target(POD, "web", "", "'HTTP':'/health'", "/health");
     assert_target(POD, "far", "10.1.0.8", "'TCP':':80'", ":80");
