@@ -241,7 +241,13 @@ def test_chart_renders_valid_manifests_with_all_values(binary, tmp_path):
         ("retry_join", {"servers": {"enabled": False}, "client": {"enabled": True}}),
         ("sync.cluster", {"sync": {"enabled": True}}),
     ],
-    ids=["unknown-key", "unknown-choice", "wrong-type", "agents-without-servers", "unnamed-sync"],
+    ids=[
+        "unknown-key",
+        "unknown-choice",
+        "wrong-type",
+        "agents-without-servers",
+        "unnamed-sync",
+    ],
 )
 def test_chart_rejects_an_invalid_value(name, values):
     with pytest.raises(AssertionError, match=f"(?s)Error: .*{name}"):
@@ -252,6 +258,22 @@ def test_chart_rejects_an_invalid_value(name, values):
 def test_chart_accepts_a_numeric_image_tag(tag):
     [container] = rendered_pod(render_chart({"image": {"tag": tag}}))["spec"]["containers"]
     assert container["image"] == f"rollcall:{tag}"
+
+
+@pytest.mark.parametrize("release", ["a" * 53, "123", "my.registry"])
+def test_chart_rejects_a_release_name_that_kubernetes_would_reject_later(release):
+    with pytest.raises(AssertionError, match="set fullnameOverride"):
+        run(conda_program("helm"), "template", release, DEPLOY / "helm/rollcall")
+
+
+def test_chart_gives_all_pods_the_datacenter_of_the_settings():
+    values = {"tls": {"secret": "s"}, "config": {"datacenter": "eu"}}
+    values |= {
+        "client": {"enabled": True, "caSecret": "ca"},
+        "sync": {"enabled": True, "cluster": "a"},
+    }
+    assert "server.dc1" not in json.dumps(render_chart(values))
+    assert "dc1" not in json.dumps(by_kind(render_chart(values))["DaemonSet"])
 
 
 def test_chart_accepts_a_numeric_image_tag_on_the_command_line():

@@ -5,7 +5,17 @@ Templates that the workloads share. Each takes the chart's context, unless its c
 
 {{- /* The name of the StatefulSet and the Service, and the prefix of all other names. */}}
 {{- define "rollcall.fullname" }}
-{{- .Values.fullnameOverride | default .Release.Name }}
+{{- $name := .Values.fullnameOverride | default .Release.Name }}
+{{- /* A pod's revision label has the StatefulSet's name, 11 further characters, and at most 63 in all. */}}
+{{- if not (regexMatch "^[a-z]([-a-z0-9]{0,50}[a-z0-9])?$" $name) }}
+{{- fail (printf "the name %q must start with a letter and have at most 52 lowercase letters, digits and dashes; set fullnameOverride" $name) }}
+{{- end }}
+{{- $name }}
+{{- end }}
+
+{{- /* The servers' datacenter. Their settings take precedence over the chart's value. */}}
+{{- define "rollcall.datacenter" }}
+{{- (.Values.config | default dict).datacenter | default .Values.datacenter }}
 {{- end }}
 
 {{- /* The labels and selector of a workload. Arguments: the context and a name, such as "rollcall-client". */}}
@@ -84,7 +94,7 @@ capabilities: {drop: [ALL]}
 {{- if $api.serverName }}
 - {name: CONSUL_TLS_SERVER_NAME, value: {{ quote $api.serverName }}}
 {{- else if and (include "rollcall.httpsOnly" .) (not $api.address) }}
-- {name: CONSUL_TLS_SERVER_NAME, value: server.{{ .Values.datacenter }}.consul}
+- {name: CONSUL_TLS_SERVER_NAME, value: server.{{ include "rollcall.datacenter" . }}.consul}
 {{- end }}
 {{- if $api.clientSecret }}
 - {name: CONSUL_CLIENT_CERT, value: /etc/rollcall/api/tls.crt}

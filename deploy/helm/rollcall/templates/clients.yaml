@@ -12,7 +12,7 @@
 {{- if not (or $hasServers $userConfig.retry_join $client.configSecret) }}
 {{- fail "client.config.retry_join is required with servers.enabled=false; set it to the addresses of the servers" }}
 {{- end }}
-{{- $config := dict "log_json" true "datacenter" .Values.datacenter }}
+{{- $config := dict "log_json" true "datacenter" (include "rollcall.datacenter" .) }}
 {{- /* A replaced pod can take longer than a restart. Its node then turns critical, but is not removed. */}}
 {{- $_ := set $config "leave_on_terminate" false }}
 {{- $_ := set $config "advertise_reconnect_timeout" "1h" }}

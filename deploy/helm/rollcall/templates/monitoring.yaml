@@ -20,7 +20,7 @@ spec:
       scheme: https
       tlsConfig:
         ca: {secret: {name: {{ quote $.Values.tls.secret }}, key: ca.crt}}
-        serverName: server.{{ $.Values.datacenter }}.consul
+        serverName: server.{{ include "rollcall.datacenter" $ }}.consul
         {{- with ($.Values.api | default dict).clientSecret }}
         cert: {secret: {name: {{ quote . }}, key: tls.crt}}
         keySecret: {name: {{ quote . }}, key: tls.key}

@@ -235,7 +235,7 @@ spec:
             - {name: CONSUL_CACERT, value: /etc/rollcall/tls/ca.crt}
             {{- end }}
             {{- if not $replaced.CONSUL_TLS_SERVER_NAME }}
-            - {name: CONSUL_TLS_SERVER_NAME, value: server.{{ .Values.datacenter }}.consul}
+            - {name: CONSUL_TLS_SERVER_NAME, value: server.{{ include "rollcall.datacenter" . }}.consul}
             {{- end }}
             {{- end }}
             {{- if and $mutualTLS (not $replaced.CONSUL_CLIENT_CERT) }}
