@@ -211,6 +211,13 @@ static void fix_external(struct api_req *r,
                                                json_quote(r, check->probe.target)));
         return;
     }
+    if (slice_is(check->type, "kubernetes-readiness")) {
+        out->fix =
+            "The check follows the readiness of pods in Kubernetes. If they are ready, "
+            "check the sync.";
+        out->command = "rollcall kubernetes status";
+        return;
+    }
     out->fix = handler_printf(r,
                               "No server runs check \"%.*s\". The client that registered the check "
                               "must set its status to passing.",
