@@ -61,14 +61,22 @@ static int annotation_name(json_t *service, const char *value, struct errmsg *e)
     return 0;
 }
 
-static int annotation_port(json_t *service, const char *value, struct errmsg *e)
+static bool annotation_is_port(const json_t *service, struct slice name)
 {
     const json_t *ports = json_object_get(service, "ports");
     for (size_t i = 0; i < json_array_size(ports); i++) {
-        if (strcmp(answer_str(json_array_get(ports, i), "name"), value) == 0) {
-            kube_set(service, "port", json_string(value));
-            return 0;
+        if (slice_is(name, answer_str(json_array_get(ports, i), "name"))) {
+            return true;
         }
+    }
+    return false;
+}
+
+static int annotation_port(json_t *service, const char *value, struct errmsg *e)
+{
+    if (annotation_is_port(service, slice_str(value))) {
+        kube_set(service, "port", json_string(value));
+        return 0;
     }
     if (annotation_number(value) == 0) {
         return err_set(e, E_INVAL,
@@ -116,18 +124,32 @@ static int annotation_address(json_t *service, const char *value, struct errmsg 
     return strcmp(value, "pod") == 0 ? 0 : err_set(e, E_INVAL, "\"%.64s\" must be \"pod\"", value);
 }
 
+/* Receives the routes of a Service, and keeps the first error. */
+struct route_review {
+    const json_t *service;
+    struct errmsg error;
+};
+
 static void on_route(void *arg, const struct reg_route *route)
 {
-    (void)arg;
-    (void)route;
+    struct route_review *review = arg;
+    if (review->error.text[0] == '\0' && route->port.len > 0 && !slice_is(route->port, "default") &&
+        !annotation_is_port(review->service, route->port)) {
+        (void)err_set(&review->error, E_INVAL,
+                      "%sport=%.*s must be the name of one of the Service's ports",
+                      route->source == ROUTE_META ? META_ANNOTATION "route-*: " : "",
+                      SLICE_ARGS(route->port));
+    }
 }
 
+/* Metadata keys such as base_path are routes only if the servers import them. */
 static void on_route_error(void *arg, const char *where, const char *text)
 {
-    struct errmsg *e = arg;
-    if (e->text[0] == '\0') {
-        const bool is_meta = slice_starts(slice_str(where), SLICE_LIT("Meta "));
-        (void)err_set(e, E_INVAL, "%s%s: %s", is_meta ? META_ANNOTATION : "",
+    struct route_review *review = arg;
+    const bool is_meta = slice_starts(slice_str(where), SLICE_LIT("Meta route-"));
+    if (review->error.text[0] == '\0' &&
+        (is_meta || slice_starts(slice_str(where), SLICE_LIT("line ")))) {
+        (void)err_set(&review->error, E_INVAL, "%s%s: %s", is_meta ? META_ANNOTATION : "",
                       is_meta ? where + strlen("Meta ") : where,
                       route_message(slice_str(text)).text);
     }
@@ -139,8 +161,8 @@ static int annotation_routes(json_t *service, const char *value, struct errmsg *
     json_t *template = kube_child(service, "template");
     json_t *routes = json_array();
     kube_set(template, "Routes", routes);
-    e->text[0] = '\0';
-    for (unsigned number = 1; *value != '\0' && e->text[0] == '\0'; number++) {
+    struct route_review review = {.service = service};
+    for (unsigned number = 1; *value != '\0'; number++) {
         const size_t length = strcspn(value, "\n");
         const struct slice line = annotation_trim(slice_of(value, length));
         value += length + (value[length] != '\0');
@@ -149,7 +171,7 @@ static int annotation_routes(json_t *service, const char *value, struct errmsg *
             (void)snprintf(where, sizeof where, "line %u", number);
             const struct route_about about = {
                 .where = where, .source = ROUTE_BODY, .rules = FEATURE_VERSION};
-            (void)route_text(line, &about, &(struct route_sink){on_route, on_route_error, e});
+            (void)route_text(line, &about, &(struct route_sink){on_route, on_route_error, &review});
             kube_append(routes, kube_text(line));
         }
     }
@@ -157,6 +179,7 @@ static int annotation_routes(json_t *service, const char *value, struct errmsg *
     char hash[SYNC_HASH_SIZE];
     (void)sync_json_hash(routes, hash); /* it fails only for NULL */
     kube_set(kube_child(template, "Meta"), "external-k8s-routes", json_string(hash));
+    *e = review.error;
     return e->text[0] == '\0' ? 0 : E_INVAL;
 }
 
@@ -203,7 +226,7 @@ static int annotation_apply(json_t *service,
                : 0;
 }
 
-static int annotation_check_meta(const json_t *meta, struct errmsg *e)
+static int annotation_check_meta(const json_t *service, const json_t *meta, struct errmsg *e)
 {
     if (json_object_size(meta) > SHARED_META_MAX) {
         return err_set(e, E_INVAL, META_ANNOTATION "*: there are %zu keys too many",
@@ -219,18 +242,17 @@ static int annotation_check_meta(const json_t *meta, struct errmsg *e)
         reg_list_add(&pairs, slice_str(answer_str(meta, keys[i])));
     }
     const struct reg_service instance = {.meta = reg_list_end(&pairs)};
-    struct define_error invalid = {.status = 0};
-    if (define_meta_check(instance.meta, 400, META_ANNOTATION "*: ", &invalid) == 0) {
-        route_publish(&instance, FEATURE_VERSION,
-                      &(struct route_sink){on_route, on_route_error, &invalid.text});
+    struct define_error invalid;
+    struct route_review review = {.service = service};
+    if (define_meta_check(instance.meta, 400, META_ANNOTATION "*: ", &invalid) != 0) {
+        review.error = invalid.text;
     }
+    route_publish(&instance, FEATURE_VERSION,
+                  &(struct route_sink){on_route, on_route_error, &review});
     free(keys);
     buf_fini(&memory);
-    /* Other keys, such as base_path, are routes only if the servers import them. */
-    const bool relevant =
-        slice_starts(slice_str(invalid.text.text), SLICE_LIT(META_ANNOTATION "*")) ||
-        slice_starts(slice_str(invalid.text.text), SLICE_LIT(META_ANNOTATION "route-"));
-    return relevant ? err_set(e, E_INVAL, "%s", invalid.text.text) : 0;
+    *e = review.error;
+    return e->text[0] == '\0' ? 0 : E_INVAL;
 }
 
 int kube_annotations_apply(json_t *service, json_t *annotations, struct errmsg *e)
@@ -260,5 +282,5 @@ int kube_annotations_apply(json_t *service, json_t *annotations, struct errmsg *
             kube_set(meta, key, json_sprintf("%lld", answer_int(json_array_get(ports, i), "port")));
         }
     }
-    return annotation_check_meta(meta, e);
+    return annotation_check_meta(service, meta, e);
 }

@@ -27,6 +27,7 @@ enum {
 /* An entry is an array. */
 enum entry_field {
     ENTRY_HASH,
+    ENTRY_ADDRESS,
     ENTRY_HEALTH,     /* enum kube_health; KUBE_HEALTH_STATES if the check is missing or altered */
     ENTRY_MISSING_MS, /* the time since which it has no target, or 0 */
 };
@@ -36,7 +37,7 @@ static const struct {
 } checks[KUBE_HEALTH_STATES] = {
     [KUBE_READY] = {"passing", "The endpoint is ready in Kubernetes"},
     [KUBE_NOT_READY] = {"critical", "The endpoint is not ready in Kubernetes"},
-    [KUBE_TERMINATING] = {"critical", "The endpoint is terminating in Kubernetes"},
+    [KUBE_TERMINATING] = {"critical", "The endpoint is terminating or gone in Kubernetes"},
 };
 
 void kube_catalog_init(struct kube_catalog *catalog)
@@ -67,11 +68,6 @@ static void entry_set_number(json_t *entry, enum entry_field field, json_int_t n
     (void)json_integer_set(json_array_get(entry, field), number); /* it is an integer */
 }
 
-static json_t *entry_new(json_int_t hash, enum kube_health health)
-{
-    return kube_new(json_pack("[I, i, i]", hash, (int)health, 0));
-}
-
 /* Hashes the fields that are equal in a definition and in the catalog's response. */
 static json_int_t catalog_hash(const json_t *instance)
 {
@@ -86,6 +82,17 @@ static json_int_t catalog_hash(const json_t *instance)
     (void)sync_json_hash(values, hash); /* it fails only for NULL */
     json_decref(values);
     return (json_int_t)(strtoull(hash, NULL, 16) >> 1U);
+}
+
+/* Returns a new entry for the definition @instance, or without one for that of the entry @previous.
+ */
+static json_t *entry_new(const json_t *instance, const json_t *previous, enum kube_health health)
+{
+    json_t *address = instance != NULL ? json_object_get(instance, "Address")
+                                       : json_array_get(previous, ENTRY_ADDRESS);
+    const json_int_t hash =
+        instance != NULL ? catalog_hash(instance) : entry_number(previous, ENTRY_HASH);
+    return kube_new(json_pack("[I, O?, i, i]", hash, address, (int)health, 0));
 }
 
 /* ---- the scan ---- */
@@ -107,8 +114,7 @@ static void on_scanned_instance(void *arg, json_t *instance)
 {
     struct kube_catalog *catalog = arg;
     const char *id = answer_str(instance, "ID");
-    kube_set(catalog_entries_of(catalog, id), id,
-             entry_new(catalog_hash(instance), KUBE_HEALTH_STATES));
+    kube_set(catalog_entries_of(catalog, id), id, entry_new(instance, NULL, KUBE_HEALTH_STATES));
     catalog->instances++;
 }
 
@@ -275,9 +281,10 @@ static void catalog_record(struct kube_catalog *catalog, const json_t *change, s
         catalog->instances--;
         return;
     }
+    const char *name = answer_str(change, "name");
     const bool is_new = json_object_get(entries, id) == NULL;
-    escape_line(log, "%s %s (%s)", is_new ? "create" : "update", id,
-                checks[entry_number(entry, ENTRY_HEALTH)].status);
+    escape_line(log, "%s %s (%s%s%s)", is_new ? "create" : "update", id, name,
+                name[0] != '\0' ? ", " : "", checks[entry_number(entry, ENTRY_HEALTH)].status);
     kube_set(entries, id, json_incref(entry));
     catalog->created += is_new;
     catalog->updated += !is_new;
@@ -358,7 +365,8 @@ static int catalog_change(struct kube_catalog *catalog,
                       "Status", checks[health].status, "Output", checks[health].output));
     }
     kube_append(catalog->batch,
-                json_pack("{s:s, s:s, s:s%, s:i, s:o*}", "key", key, "id", id, "text", text.p,
+                json_pack("{s:s, s:s, s:s, s:s%, s:i, s:o*}", "name",
+                          answer_str(instance, "Service"), "key", key, "id", id, "text", text.p,
                           text.len, "ops", instance != NULL ? 2 : 1, "entry", entry));
     catalog->batch_size += text.len;
     buf_fini(&text);
@@ -378,15 +386,17 @@ static int catalog_compare_target(struct kube_catalog *catalog,
     (void)snprintf(id, sizeof id, "%s.%s", key, name);
     json_t *entry = kube_get(catalog->entries, key, id);
     json_t *instance = kube_mapping_instance(service, target, id);
-    const json_int_t hash =
-        instance != NULL ? catalog_hash(instance) : entry_number(entry, ENTRY_HASH);
-    const enum kube_health health = kube_mapping_health(target);
-    const bool differs = entry == NULL ? instance != NULL
-                                       : hash != entry_number(entry, ENTRY_HASH) ||
-                                             health != entry_number(entry, ENTRY_HEALTH);
+    /* A definition that cannot be replaced must not pass with an address that is no longer its own.
+     */
+    const bool has_moved =
+        instance == NULL && strcmp(kube_mapping_address(service, target),
+                                   kube_str(json_array_get(entry, ENTRY_ADDRESS))) != 0;
+    json_t *wanted =
+        entry_new(instance, entry, has_moved ? KUBE_TERMINATING : kube_mapping_health(target));
     entry_set_number(entry, ENTRY_MISSING_MS, 0);
-    const int rc =
-        differs ? catalog_change(catalog, key, id, instance, entry_new(hash, health), e) : 0;
+    const bool differs = (entry != NULL || instance != NULL) && !json_equal(entry, wanted);
+    const int rc = differs ? catalog_change(catalog, key, id, instance, json_incref(wanted), e) : 0;
+    json_decref(wanted);
     json_decref(instance);
     return rc;
 }
@@ -416,9 +426,8 @@ static int catalog_compare_surplus(struct kube_catalog *catalog,
     if (keep && is_terminating) {
         return 0;
     }
-    return catalog_change(
-        catalog, key, id, NULL,
-        keep ? entry_new(entry_number(entry, ENTRY_HASH), KUBE_TERMINATING) : NULL, e);
+    return catalog_change(catalog, key, id, NULL,
+                          keep ? entry_new(NULL, entry, KUBE_TERMINATING) : NULL, e);
 }
 
 static int catalog_compare(struct kube_catalog *catalog, const char *key, struct errmsg *e)

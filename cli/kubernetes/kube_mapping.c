@@ -24,6 +24,15 @@ enum kube_health kube_mapping_health(const json_t *target)
     return (enum kube_health)answer_int(target, "health");
 }
 
+const char *kube_mapping_address(const json_t *service, const json_t *target)
+{
+    const char *primary = kube_str(json_array_get(json_object_get(service, "families"), 0));
+    const char *other = json_object_get(target, "IPv4") != NULL ? "IPv4" : "IPv6";
+    const bool prefers_ipv6 =
+        strcmp(primary, "IPv6") == 0 && json_object_get(target, "IPv6") != NULL;
+    return answer_str(target, prefers_ipv6 ? "IPv6" : other);
+}
+
 static json_t *mapping_port(const char *name, json_int_t number, bool is_default)
 {
     return json_pack("{s:s, s:I, s:b}", "Name", name[0] != '\0' ? name : "default", "Port", number,
@@ -79,26 +88,28 @@ static json_t *mapping_add_target(json_t *targets,
     return target;
 }
 
-/* A host name counts as an IPv4 address. */
 static void mapping_add_address(json_t *target, json_t *address)
 {
     if (kube_str(address)[0] != '\0') {
-        kube_set(target, strchr(kube_str(address), ':') != NULL ? "IPv6" : "IPv4",
-                 json_incref(address));
+        kube_set(target, kube_object_family(kube_str(address)), json_incref(address));
     }
 }
 
 static void mapping_add_pods(json_t *targets, const json_t *service, const json_t *slice)
 {
     json_t *ports = mapping_ports(service, slice, NULL);
+    const char *first = answer_str(json_array_get(json_object_get(service, "ports"), 0), "name");
+    const long long port = json_integer_value(kube_get(slice, "ports", first));
     size_t i;
     json_t *endpoint;
     json_array_foreach(json_object_get(slice, "endpoints"), i, endpoint)
     {
         const char *pod = mapping_endpoint_text(endpoint, ENDPOINT_POD);
-        const char *name = pod[0] != '\0' ? pod : mapping_endpoint_text(endpoint, ENDPOINT_ADDRESS);
-        json_t *target =
-            mapping_add_target(targets, name, ports, mapping_endpoint_health(endpoint));
+        char name[KUBE_KEY_SIZE]; /* one host can have several endpoints with different ports */
+        (void)snprintf(name, sizeof name, "%.253s-%lld",
+                       mapping_endpoint_text(endpoint, ENDPOINT_ADDRESS), port);
+        json_t *target = mapping_add_target(targets, pod[0] != '\0' ? pod : name, ports,
+                                            mapping_endpoint_health(endpoint));
         mapping_add_address(target, json_array_get(endpoint, ENDPOINT_ADDRESS));
         kube_set(target, "endpoint", json_incref(endpoint));
         kube_set(target, "pod", json_boolean(pod[0] != '\0'));
@@ -126,9 +137,10 @@ static void mapping_add_nodes(json_t *targets,
         kube_set(target, "endpoint", json_incref(endpoint));
         char key[KUBE_KEY_SIZE];
         (void)snprintf(key, sizeof key, ".%s", name);
-        const json_t *addresses = json_object_get(nodes, key);
-        for (size_t left = json_array_size(addresses); left > 0; left--) {
-            mapping_add_address(target, json_array_get(addresses, left - 1)); /* the first wins */
+        const json_t *families = json_object_get(service, "families");
+        for (size_t k = 0; k < json_array_size(families); k++) {
+            mapping_add_address(target,
+                                kube_get(nodes, key, kube_str(json_array_get(families, k))));
         }
     }
     json_decref(ports);
@@ -209,11 +221,9 @@ json_t *kube_mapping_instance(const json_t *service, const json_t *target, const
     if (template == NULL || ports == NULL || (ipv4 == NULL && ipv6 == NULL)) {
         return NULL;
     }
-    const bool prefers_ipv6 = strcmp(answer_str(service, "family"), "IPv6") == 0;
     json_t *instance = kube_new(json_copy(template));
     kube_set(instance, "ID", json_string(id));
-    kube_set(instance, "Address",
-             json_incref(ipv4 == NULL || (prefers_ipv6 && ipv6 != NULL) ? ipv6 : ipv4));
+    kube_set(instance, "Address", json_string(kube_mapping_address(service, target)));
     if (json_array_size(ports) > 0) {
         kube_set(instance, "Ports", json_incref(ports));
     }

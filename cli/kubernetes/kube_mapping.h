@@ -12,6 +12,8 @@
 json_t *kube_mapping_targets(const json_t *service, json_t *slices, const json_t *nodes);
 
 enum kube_health kube_mapping_health(const json_t *target);
+/* Returns the address in the primary family if @target has one, or else its other one, or "". */
+const char *kube_mapping_address(const json_t *service, const json_t *target);
 
 /* Returns the new service definition of @target for /v1/txn. Returns NULL if the Service has no
  * template, or the target lacks an address or the default port. An instance that already exists

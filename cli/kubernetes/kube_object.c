@@ -83,10 +83,9 @@ static json_t *object_reduce_service(const json_t *object, const struct kube_sel
         "Tags", "k8s", "Meta", "external-source", "kubernetes", "external-k8s-ns", namespace,
         "Weights", "Passing", 1, "Warning", 1));
     json_t *service = kube_new(
-        json_pack("{s:s, s:s, s:O*, s:o*, s:o}", "type", answer_str(spec, "type"), "family",
-                  kube_str(json_array_get(json_object_get(spec, "ipFamilies"), 0)), "ports",
-                  json_object_get(spec, "ports"), "addresses", object_service_addresses(object),
-                  "template", template));
+        json_pack("{s:s, s:O*, s:O*, s:o*, s:o}", "type", answer_str(spec, "type"), "families",
+                  json_object_get(spec, "ipFamilies"), "ports", json_object_get(spec, "ports"),
+                  "addresses", object_service_addresses(object), "template", template));
     struct errmsg e;
     if (kube_annotations_apply(service, kube_get(object, "metadata", "annotations"), &e) != 0) {
         kube_set(service, "error", kube_text(slice_str(e.text)));
@@ -142,14 +141,16 @@ static json_t *object_reduce_slice(const json_t *object)
 static json_t *object_reduce_node(const json_t *object)
 {
     static const char *const types[] = {"ExternalIP", "InternalIP"};
-    json_t *addresses = kube_new(json_array());
-    for (size_t type = 0; type < 2 && json_array_size(addresses) == 0; type++) {
+    json_t *addresses = kube_new(json_object());
+    for (size_t type = 0; type < 2; type++) {
         size_t i;
         json_t *item;
         json_array_foreach(kube_get(object, "status", "addresses"), i, item)
         {
-            if (strcmp(answer_str(item, "type"), types[type]) == 0) {
-                kube_append(addresses, json_string(answer_str(item, "address")));
+            const char *address = answer_str(item, "address");
+            if (strcmp(answer_str(item, "type"), types[type]) == 0 && address[0] != '\0' &&
+                json_object_get(addresses, kube_object_family(address)) == NULL) {
+                kube_set(addresses, kube_object_family(address), json_string(address));
             }
         }
     }

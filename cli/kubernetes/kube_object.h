@@ -1,11 +1,11 @@
 /* Reduces Kubernetes objects to the fields that the sync uses, and validates annotations. Pure.
  *
- * Service        type, family (the primary one), ports [{name, port, nodePort}], addresses (of the
- *                load balancer, or external), pods (true: register the pods), port (the default:
- *                a name or a number), template (the fields that all its instances share), and error
- *                (the first invalid annotation; `template` is then missing)
- * EndpointSlice  service (its key), ports {name: number}, endpoints [enum kube_endpoint_field]
- * Node           an array of its external addresses, or else of its internal ones
+ * Service        type, families (the primary first), ports [{name, port, nodePort}], addresses (of
+ * the load balancer, or external), pods (true: register the pods), port (the default: a name or a
+ * number), template (the fields that all its instances share), and error (the first invalid
+ * annotation; `template` is then missing) EndpointSlice  service (its key), ports {name: number},
+ * endpoints [enum kube_endpoint_field] Node           {family: its first external address, or else
+ * its first internal one}
  *
  * The key of an object is NAMESPACE.NAME. The name of a namespace or a Service has no dot. */
 #ifndef CLI_KUBERNETES_KUBE_OBJECT_H_
@@ -35,6 +35,12 @@ struct kube_selection {
     bool all;                    /* a Service without the annotation service-sync is selected */
     bool omit_namespace;         /* from the default name of a service */
 };
+
+/* A host name counts as an IPv4 address. */
+static inline const char *kube_object_family(const char *address)
+{
+    return strchr(address, ':') != NULL ? "IPv6" : "IPv4";
+}
 
 void kube_object_key(const json_t *object, char key[KUBE_KEY_SIZE]);
 

@@ -159,7 +159,7 @@ static int kube_sync_report(struct kube_sync *s, struct errmsg *e)
 static int kube_sync_first_scan(struct kube_sync *s, struct errmsg *e)
 {
     const int rc = kube_catalog_scan(&s->catalog, e);
-    if (rc == 0 && s->state.services == 0 && s->catalog.instances > 0 && !s->options->dry_run) {
+    if (rc == 0 && s->state.services == 0 && s->catalog.instances > 0) {
         return err_set(
             e, E_INVAL,
             "no Service is selected, but the node %s has %zu instances; check -namespace "
@@ -249,9 +249,10 @@ int kube_sync_purge(struct http_client *client, const struct kube_sync_options *
         (void)snprintf(text, sizeof text, "/v1/kv/%s/?recurse", s.prefix);
         rc = rc != 0 ? rc : kube_sync_send(&s, "DELETE", text, "", &e);
     }
-    (void)snprintf(text, sizeof text, "%s %zu instances of the node %s.\n",
-                   options->dry_run ? "Dry run: would delete" : "Deleted", s.catalog.instances,
-                   s.node);
+    (void)snprintf(
+        text, sizeof text, "%s %zu instances of the node %s.%s\n",
+        options->dry_run ? "Dry run: would delete" : "Deleted", s.catalog.instances, s.node,
+        s.catalog.instances == 0 ? " To list the clusters, run: rollcall kubernetes status" : "");
     kube_sync_fini(&s);
     return rc == 0 ? cli_print_text(text)
                    : cli_error("Error purging %s: %s", options->cluster, e.text);
@@ -306,6 +307,7 @@ static int kube_sync_follow(struct kube_sync *s, struct errmsg *e)
         (void)cli_error("This process is a standby, and waits for the lock %s", s->lock_key);
     }
     if (rc != 0) {
+        s->is_reported = false;
         return rc == E_TIMEOUT ? 0 : rc;
     }
     const uint64_t start_ms = clock_mono_ms();
@@ -321,20 +323,28 @@ static int kube_sync_follow(struct kube_sync *s, struct errmsg *e)
     return rc;
 }
 
-/* Reports the outage once, and ends the session if it lasts. */
+/* Ends the session if the outage lasts. The process that was active reports the outage, and
+ * acquires the lock briefly for each new cause, until another process holds it. */
 static int kube_sync_hold(struct kube_sync *s, struct errmsg *e)
 {
+    const uint64_t now_ms = clock_mono_ms();
     if (s->outdated_since_ms == 0) {
-        s->outdated_since_ms = clock_mono_ms();
+        s->outdated_since_ms = now_ms;
         s->outdated_since_ns = clock_wall_ns();
     }
-    const bool is_new = json_object_get(s->status, "OutdatedSince") == NULL;
-    const bool lasts = clock_mono_ms() - s->outdated_since_ms >= OUTDATED_MAX_MS;
-    const int rc = s->is_active && (is_new || lasts) ? kube_sync_report(s, e) : 0;
-    if (lasts) {
+    const json_t *reported = json_object_get(s->status, "OutdatedReason");
+    int rc = 0;
+    if ((s->is_active || (s->is_reported && reported != NULL)) && now_ms >= s->status_at_ms &&
+        strcmp(kube_str(reported), s->state.error.text) != 0) {
+        rc = kube_sync_lock(s, e);
+        rc = rc != 0 ? rc : kube_sync_report(s, e);
+        s->is_reported = rc != E_TIMEOUT;
+        s->status_at_ms = now_ms + STATUS_INTERVAL_MS;
+    }
+    if (now_ms - s->outdated_since_ms >= OUTDATED_MAX_MS) {
         kube_sync_end_session(s);
     }
-    return rc;
+    return rc == E_TIMEOUT ? 0 : rc;
 }
 
 /* Prints @error unless it repeats @previous. An empty @error means that @action works. */

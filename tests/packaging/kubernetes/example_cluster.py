@@ -81,7 +81,7 @@ def create(plane):
     add_namespace(plane)
     plane.add_node("node-a", "a", "10.0.0.1")
     plane.add_node("node-b", "b", "10.0.0.2")
-    addresses = [{"type": "InternalIP", "address": "10.0.0.1"}]
+    addresses = [{"type": "InternalIP", "address": each} for each in ("fd00::1", "10.0.0.1")]
     addresses += [{"type": "ExternalIP", "address": f"192.0.2.{n}"} for n in (1, 2)]
     plane.call("PATCH", "/api/v1/nodes/node-a/status", {"status": {"addresses": addresses}})
     add_pod(plane, 1, "node-a")
@@ -115,6 +115,8 @@ def create(plane):
 
     sql = {"name": "sql", "port": 5432}
     add_service(plane, "manual", {"ports": [sql]}, {**SELECTED, PREFIX + "service-port": "5433"})
-    add_slice(plane, "manual", "by-address", "IPv4", [{"addresses": ["10.2.0.1"]}], [sql])
+    for number in (1, 2):
+        ports = [{**sql, "port": number}]
+        add_slice(plane, "manual", f"port-{number}", "IPv4", [{"addresses": ["10.2.0.1"]}], ports)
     add_slice(plane, "manual", "by-name", "FQDN", [{"addresses": ["db.example"]}], [{}])
     add_slice(plane, "manual", "empty", "IPv4", None, None)

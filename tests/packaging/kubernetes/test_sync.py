@@ -119,6 +119,9 @@ def test_faults_remove_nothing(control_plane, cluster, client_agent):
             until("the end of both sessions", lambda: not node.get("/v1/session/list"))
             report = node.output("kubernetes", "status", status=2)
             assert "Outdated:" in report and "connection refused" in report
+            (plane.directory / "token").rename(plane.directory / "moved")
+            until("the new cause", lambda: "No such file" in status(node)["OutdatedReason"])
+            (plane.directory / "moved").rename(plane.directory / "token")
             plane.start_api_server()
             follows_a_change()
 

@@ -33,8 +33,9 @@ EXPECTED = {
     "shop.edge.node-b": ("edge-shop", "10.0.0.2", "default=30080", "b", "passing"),
     "shop.public.192.0.2.80": ("public-shop", "192.0.2.80", "default=443", None, "passing"),
     "shop.public.lb.example.org": ("public-shop", "lb.example.org", "default=443", None, "passing"),
-    "shop.manual.10.2.0.1": ("manual-shop", "10.2.0.1", "default=5433 sql=5432", None, "passing"),
-    "shop.manual.db.example": ("manual-shop", "db.example", "default=5433", None, "passing"),
+    "shop.manual.10.2.0.1-1": ("manual-shop", "10.2.0.1", "default=5433 sql=1", None, "passing"),
+    "shop.manual.10.2.0.1-2": ("manual-shop", "10.2.0.1", "default=5433 sql=2", None, "passing"),
+    "shop.manual.db.example-0": ("manual-shop", "db.example", "default=5433", None, "passing"),
 }  # fmt: skip
 
 

@@ -1,6 +1,7 @@
 """`rollcall kubernetes sync` against the recorded responses of a real API server."""
 
 import copy
+import json
 import signal
 
 import pytest
@@ -42,7 +43,7 @@ def states(node, service="web"):
 def test_services_become_instances(server, api, tmp_path):
     node = server(acl=True)
     token = node.create_token(RULES) + "\n"  # as in a Secret that was created from a file
-    assert "15 instances to create" in once(node, api, "-dry-run", token=token)
+    assert "16 instances to create" in once(node, api, "-dry-run", token=token)
     assert not instances(node) and not status(node)
     (tmp_path / "token").write_bytes("service-account\r\n".encode("utf-8-sig"))
     once(node, api, f"-kubernetes-token-file={tmp_path / 'token'}", token=token)
@@ -63,11 +64,13 @@ def test_services_become_instances(server, api, tmp_path):
             "port-http": "80",
         }.items()
     )
+    assert not any("lan_ipv6" in str(entry) for entry in node.get("/v1/health/service/edge-shop"))
+    assert "rollcall kubernetes status" in node.cli("explain", "web-shop").stdout.decode()
     routes = {(route["Path"], route.get("Port", "")) for route in node.get("/v1/routes")}
     assert routes == {("/orders/{id}", ""), ("/files/", ""), ("/admin/", "admin")}
     assert "0 instances created, 0 updated, 0 deleted" in once(node, api, token=token)
 
-    assert "15 instances" in node.output(
+    assert "16 instances" in node.output(
         "kubernetes", "sync", "-cluster=test", "-purge", token=token
     )
     assert node.get(f"/v1/catalog/node/{NODE}") is None
@@ -169,6 +172,7 @@ INVALID = {
     "rollcall/routes": "GET /a\nGET orders",
     "rollcall/address": "node",
     "rollcall/route": "GET /a",
+    PREFIX + "service-meta-route-*": "GET /a port=absent",
 }
 
 
@@ -176,7 +180,10 @@ def test_invalid_annotations_are_named(server, api):
     node = server()
     for number, (name, value) in enumerate(INVALID.items()):
         service = copy.deepcopy(api.objects["services"]["plain"])
-        service["metadata"] |= {"name": f"bad{number}", "annotations": {**SELECTED, name: value}}
+        service["metadata"] |= {
+            "name": f"bad{number}",
+            "annotations": {**SELECTED, name.replace("*", "y"): value},
+        }
         api.send("services", {"type": "ADDED", "object": service})
     once(node, api, status=1)
     assert instances(node) == EXPECTED
@@ -202,6 +209,10 @@ def test_invalid_annotation_keeps_the_previous_settings(server, api):
     once(node, api, status=1)
     assert states(node) == {"web-1": "critical", "web-2": "passing", "web-3": "passing"}
     assert len(node.get("/v1/routes")) == 3
+    slices = api.objects["endpointslices"]
+    slices |= json.loads(json.dumps(slices).replace("10.1.0.2", "10.1.0.22"))
+    once(node, api, status=1)
+    assert states(node)["web-2"] == "critical"  # it has the pod's previous address
     api.annotate("web", {"rollcall/routes": ""})
     once(node, api)
     assert "web-1" not in states(node) and len(node.get("/v1/routes")) == 1
