@@ -302,7 +302,6 @@ static int kube_sync_follow(struct kube_sync *s, struct errmsg *e)
     rc = rc != 0 ? rc : kube_sync_lock(s, e);
     if (s->is_active && !was_active) {
         (void)cli_error("This process is active, and writes the node %s", s->node);
-        s->scan_at_ms = 0;
     } else if (rc == E_TIMEOUT && (was_active || !had_session)) {
         (void)cli_error("This process is a standby, and waits for the lock %s", s->lock_key);
     }
@@ -372,10 +371,8 @@ static int kube_sync_step(struct kube_sync *s, struct errmsg *e)
     if (failed || s->state.current) {
         kube_sync_log(&s->registry_error, "writing to Rollcall", failed ? e : &(struct errmsg){""});
     }
-    if (failed) {
-        s->scan_at_ms = s->lock_at_ms = 0; /* the outcome of a write can be unknown */
-    }
-    if (failed || !s->is_active) {
+    if (failed || !s->is_active) { /* another process may write, or a write's outcome is unknown */
+        s->scan_at_ms = s->lock_at_ms = 0;
         kube_catalog_skip(&s->catalog);
     }
     s->pause_ms = failed ? MIN(MAX(2 * s->pause_ms, PAUSE_MIN_MS), PAUSE_MAX_MS) : 0;
