@@ -94,7 +94,7 @@ def test_dist_accepts_only_a_small_static_pie(tmp_path, flag, size, message):
     [
         ("deploy/helm/rollcall/Chart.yaml", r"^(?:version|appVersion): (\S+)"),
         ("deploy/debian/changelog", r"\Arollcall \((.*?)\)"),
-        ("deploy/kubernetes/rollcall.yaml", r"image: rollcall:(\S+)"),
+        ("deploy/kubernetes/rollcall.yaml", r'image: "rollcall:(\S+)"'),
         ("deploy/man/*.[13]", r'^\.TH .*"Rollcall (.*?)"'),
         ("docs/guides/*.md", r"\brollcall:(\d+\.\d+\.\d+)"),
     ],
