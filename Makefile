@@ -245,7 +245,7 @@ unit-bins: $(UNIT_BINS)
 replay-bins: $(FUZZ:tests/fuzz/fuzz_%.c=$(B)/$(UNIT_TREE)/tests/fuzz/replay_%)
 fuzz-bins: $(FUZZ_BINS) $(B)/fuzz/cli/main.o
 tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/raft/test_raft_cluster \
-		$(B)/tsan/tests/unit/registry/storage/test_registry_give_back $(B)/tsan/tests/unit/registry/test_registry_readers \
+		$(B)/tsan/tests/unit/registry/disk/test_registry_give_back $(B)/tsan/tests/unit/registry/core/test_registry_readers \
 		$(B)/tsan/tests/unit/registry/lookups/test_registry_demand \
 		$(patsubst %,$(B)/tsan/tests/unit/client/test_client_%,calls tasks tls)
 

@@ -14,7 +14,7 @@
 #include "base/log/log.h"
 #include "cluster/certificates/holder.h"
 #include "registry/acl/acl_book.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 struct agent_trust {
     struct agent_trust_options options;

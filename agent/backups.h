@@ -10,7 +10,7 @@
 
 #include "base/err.h"
 #include "raft/repl.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 struct backups;
 

@@ -14,10 +14,10 @@
 #include "base/clock.h"
 #include "base/log/metrics.h"
 #include "base/version.h"
+#include "registry/core/capacity.h"
 #include "registry/federation.h"
-#include "registry/migration.h"
-#include "registry/query.h"
-#include "registry/storage/capacity.h"
+#include "registry/operator/migration.h"
+#include "registry/query/query.h"
 
 /* name, help, label or NULL. */
 #define GAUGES(X)                                                                                  \

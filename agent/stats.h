@@ -11,7 +11,7 @@
 #include "raft/repl.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/cluster.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 /* Where the figures come from; borrowed. */
 struct stats {

@@ -14,7 +14,7 @@ uint32_t crc32c_join(uint32_t a, uint32_t b, uint64_t n);
 
 /* 64-bit FNV-1a, extended by a byte at a time: hash64_step() over a key's bytes gives the hash of
  * each of its prefixes on the way. The values live in memory only, never on disk or
- * wire, but for what the state hash is made of (registry/statehash.h, which has a version). */
+ * wire, but for what the state hash is made of (registry/core/statehash.h, which has a version). */
 #define HASH64_INIT 0xcbf29ce484222325u
 static inline uint64_t hash64_step(uint64_t h, unsigned char c)
 {

@@ -17,7 +17,7 @@
 #include "base/tls/tls_identity.h"
 #include "registry/acl/acl_config.h"
 #include "registry/catalog/zone_map.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 struct dns;
 struct reg_client;

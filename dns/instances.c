@@ -5,11 +5,11 @@
  * most CHASED_MAX records in a plan, so that a web of aliases cannot blow an answer up. */
 #include "dns/instances.h"
 
-#include "registry/catalog/ports.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/zone.h"
 #include "registry/catalog/zone_rule.h"
-#include "registry/instance_changes.h"
+#include "registry/ports.h"
+#include "registry/query/instance_changes.h"
 
 enum { CHASED_MAX = 256 }; /* records that aliases lead to, in one plan */
 

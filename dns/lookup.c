@@ -12,13 +12,13 @@
 #include "dns/instances.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_mode.h"
-#include "registry/acl/visibility.h"
 #include "registry/cache/cache.h"
 #include "registry/catalog/service_names.h"
-#include "registry/instance_changes.h"
 #include "registry/lookups/demand.h"
 #include "registry/prepared/prepared_failover.h"
 #include "registry/prepared/prepared_token.h"
+#include "registry/query/instance_changes.h"
+#include "registry/query/visibility.h"
 
 enum {
     ALIASES_MAX = 16,   /* instances with a host name: the answer has one of so many, at random */

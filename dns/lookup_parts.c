@@ -4,7 +4,7 @@
 #include <assert.h>
 
 #include "base/encoding.h"
-#include "registry/catalog/wan_address.h"
+#include "registry/wan_address.h"
 
 void lookup_dep_add(struct lookup *lookup, enum reg_watch_kind kind, struct slice name)
 {

@@ -7,7 +7,7 @@
 
 #include "dns/dns.h"
 #include "dns/wire.h"
-#include "registry/acl/acl.h"
+#include "registry/acl.h"
 
 struct dns_once {
     struct slice name; /* as people write it: "web.service.consul" */

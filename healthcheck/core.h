@@ -30,7 +30,7 @@
 #include "healthcheck/probes/probe.h"
 #include "healthcheck/threshold.h"
 #include "healthcheck/ttl.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 #include "registry/remote_probe.h"
 
 enum {

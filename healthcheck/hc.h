@@ -15,8 +15,8 @@
 
 #include "base/err.h"
 #include "base/tls/tls_identity.h"
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 struct hc;
 struct reg_cache_port;

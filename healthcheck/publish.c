@@ -21,7 +21,7 @@
 #include "base/hash.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
-#include "registry/snapshot/restore_pending.h"
+#include "registry/catalog/restore_pending.h"
 
 /* Beyond options.outputs_max each further output is cut to so many bytes. */
 enum { CUT_TO = 256 };

@@ -7,7 +7,7 @@
 #include "healthcheck/core.h"
 
 #include "base/log/log.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
 
 static void on_expired(struct hc_leases *set, struct slice id)
 {

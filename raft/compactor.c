@@ -6,7 +6,7 @@
 #include "base/err.h"
 #include "base/log/log.h"
 #include "base/log/task_metric.h"
-#include "registry/storage/erasure.h"
+#include "registry/disk/erasure.h"
 
 /* The delay doubles after each failure, up to its maximum. A full disk is retried at a fixed short
  * interval, because it needs the space that can be reclaimed without a new file. */

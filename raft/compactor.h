@@ -4,7 +4,7 @@
 #define RAFT_COMPACTOR_H_
 
 #include "base/worker.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 /* The schedule of one kind of work. */
 struct compactor_task {

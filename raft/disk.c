@@ -9,7 +9,7 @@
 
 #include "base/log/log.h"
 #include "raft/core.h"
-#include "registry/storage/capacity.h"
+#include "registry/core/capacity.h"
 
 enum {
     DISK_CHECK_MS = 1000,

@@ -1,4 +1,4 @@
-/* Observes elections, and produces this server's report of each (registry/cluster_event.h).
+/* Observes elections, and produces this server's report of each (registry/history/cluster_event.h).
  *
  * The new leader reports at once. It may just have started and know nothing about the outage, so
  * the followers that saw the previous leader report a little later. If no server saw the previous
@@ -13,7 +13,7 @@
 #define RAFT_ELECTION_WATCH_H_
 
 #include "registry/cluster.h"
-#include "registry/cluster_event.h"
+#include "registry/history/cluster_event.h"
 
 enum {
     ELECTION_FOLLOWER_DELAY_MS = 500,

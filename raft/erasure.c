@@ -11,9 +11,9 @@
 #include "raft/erasure.h"
 
 #include "raft/core.h"
+#include "registry/disk/erasure.h"
 #include "registry/feature.h"
 #include "registry/history/history.h"
-#include "registry/storage/erasure.h"
 
 enum {
     NOOP_INTERVAL_MS = 100,

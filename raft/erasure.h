@@ -1,6 +1,6 @@
 /* Erases purged data from this server's Raft log, and reports the erasure on all servers.
  *
- * The store erases its own files (registry/storage/erasure.h). This module removes the log entries
+ * The store erases its own files (registry/disk/erasure.h). This module removes the log entries
  * up to the purge, and combines both results into the status that servers exchange. All functions
  * run on the core thread. */
 #ifndef RAFT_ERASURE_H_

@@ -19,8 +19,8 @@
 #include "base/slice.h"
 #include "raft/compactor.h"
 #include "raft/reclaim.h"
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 enum {
     FSM_SOFT = 32,

@@ -21,8 +21,8 @@
 #include "base/log/metrics.h"
 #include "raft/core.h"
 #include "registry/catalog/warmup.h"
+#include "registry/disk/upgrade.h"
 #include "registry/history/history.h"
-#include "registry/storage/upgrade.h"
 
 static_assert(PROPOSER_PERISHABLE_MAX_MS + REG_STALL_MS < CORE_CALL_MS,
               "the leader drops a forwarded command before its sender gives up");

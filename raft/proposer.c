@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "base/err.h"
-#include "registry/history/author.h"
-#include "registry/write_scope.h"
+#include "registry/author.h"
+#include "registry/machine/write_scope.h"
 
 void proposer_init(struct proposer *proposer)
 {

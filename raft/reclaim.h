@@ -6,7 +6,7 @@
 #define RAFT_RECLAIM_H_
 
 #include "base/worker.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 struct reclaim {
     /* Private. */

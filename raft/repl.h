@@ -11,8 +11,8 @@
 
 #include "base/err.h"
 #include "registry/cluster.h"
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 #include "transport/trust.h"
 
 struct reg_leader_calls;

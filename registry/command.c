@@ -7,9 +7,9 @@
 
 #include "base/err.h"
 #include "registry/acl/acl_object.h"
-#include "registry/history/author.h"
+#include "registry/author.h"
+#include "registry/machine/write_scope.h"
 #include "registry/prepared/prepared.h"
-#include "registry/write_scope.h"
 
 enum { BATCH_VERSION = 1, BATCH_COUNT_AT = 4 };
 

@@ -42,7 +42,7 @@ enum reg_command_type {
     REG_CMD_CHECK_STATUS, /* what a prober found */
     REG_CMD_KV,
     REG_CMD_SESSION,            /* a session begins or ends */
-    REG_CMD_EVENT,              /* a user event: registry/event.h */
+    REG_CMD_EVENT,              /* a user event: registry/kv/event.h */
     REG_CMD_COORD,              /* a node's coordinate: registry/catalog/coord.h */
     REG_CMD_TXN,                /* several operations: all or none */
     REG_CMD_PREPARED,           /* a prepared query: registry/prepared/prepared.h */
@@ -50,12 +50,12 @@ enum reg_command_type {
     REG_CMD_MOVE = 25,          /* one instance moves to another server: registry/catalog/move.h */
     REG_CMD_UPTIME = 26,        /* advances the deregistration timers: registry/catalog/uptime.h */
     REG_CMD_SUPERSEDE = 28,     /* remove a stale entry of an ID: registry/catalog/superseded.h */
-    REG_CMD_AUTOPILOT = 32,     /* registry/autopilot.h */
-    REG_CMD_STATE_HASH,         /* what the leader's state is: registry/statehash.h */
+    REG_CMD_AUTOPILOT = 32,     /* registry/operator/autopilot.h */
+    REG_CMD_STATE_HASH,         /* what the leader's state is: registry/core/statehash.h */
     REG_CMD_ACL,                /* tokens, policies and the like: registry/acl/acl_object.h */
     REG_CMD_HISTORY,            /* forget some of the past: registry/history/history.h */
-    REG_CMD_ELECTION = 40,      /* a report of an election: registry/cluster_event.h */
-    REG_CMD_MIGRATION = 44,     /* a live migration from Consul: registry/migration.h */
+    REG_CMD_ELECTION = 40,      /* a report of an election: registry/history/cluster_event.h */
+    REG_CMD_MIGRATION = 44,     /* a live migration from Consul: registry/operator/migration.h */
     REG_CMD_RESTORE_BEGIN = 48, /* a restore: what is to come ... */
     REG_CMD_RESTORE_ROWS,       /* ... some rows ... */
     REG_CMD_RESTORE_END         /* ... that was all: put them in the place of all there is */
@@ -229,8 +229,8 @@ struct reg_batch {
     uint32_t count;
     int64_t wall_ns;
     struct rd rest;
-    struct slice by; /* who sent the command that was read last: registry/history/author.h */
-    struct slice scope; /* of that command: registry/write_scope.h */
+    struct slice by; /* who sent the command that was read last: registry/author.h */
+    struct slice scope; /* of that command: registry/machine/write_scope.h */
 };
 /* Returns 0 or E_CORRUPT. */
 int reg_batch_open(struct slice entry, struct reg_batch *batch);

@@ -58,11 +58,11 @@ enum {
 
     FEATURE_CLIENT_AGENTS = 11, /* servers accept client agents, and instances can move to them */
 
-    FEATURE_MIGRATION = 12,       /* the cluster can follow Consul (registry/migration.h) */
+    FEATURE_MIGRATION = 12,       /* the cluster can follow Consul (registry/operator/migration.h) */
     FEATURE_ACL_REPLICATION = 12, /* a secondary datacenter stores the primary's ACL objects */
     FEATURE_ROUTE_FALLBACK = 12,  /* a change of a fallback key is a change of the routes */
 
-    FEATURE_WRITE_SCOPE = 13,      /* commands carry a scope (registry/write_scope.h) */
+    FEATURE_WRITE_SCOPE = 13,      /* commands carry a scope (registry/machine/write_scope.h) */
     FEATURE_HEARTBEAT_OWNER = 13,  /* a forwarded heartbeat has conditions for its check */
     FEATURE_LOGIN_INDEX = 13,      /* a login or logout fails if its object was replaced */
     FEATURE_LIVE_EVENTS = 13,      /* a restore leaves the user events unchanged */

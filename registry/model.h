@@ -104,7 +104,7 @@ struct reg_service {
     uint64_t create_index;
     uint64_t modify_index;
     struct slice routes; /* JSON text, or empty: registry/routes/route_publish.h */
-    struct slice ports;  /* several by name, of which `port` is the default one; registry/catalog/ports.h */
+    struct slice ports;  /* several by name, of which `port` is the default one; registry/ports.h */
 };
 
 enum reg_status { REG_PASSING, REG_WARNING, REG_CRITICAL, REG_STATUS_OTHER };

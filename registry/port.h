@@ -16,8 +16,8 @@
 #include "base/buf.h"
 #include "base/list.h"
 #include "base/queue.h"
+#include "registry/author.h"
 #include "registry/command.h"
-#include "registry/history/author.h"
 
 /* What comes back through a reply queue. */
 struct reg_reply {

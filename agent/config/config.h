@@ -68,7 +68,7 @@ struct config_settings {
 enum { CONFIG_ITEMS_MAX = 4096, CONFIG_FILE_MAX = 16 * 1024 * 1024, CONFIG_SERVERS_MAX = 64 };
 enum { CONFIG_SERF_LAN = 8301 }; /* ports.serf_lan unless it is set */
 
-/* Initial values of what is stored in the cluster: registry/autopilot.h. */
+/* Initial values of what is stored in the cluster: registry/operator/autopilot.h. */
 struct config_autopilot {
     bool cleanup_dead_servers;
     bool disable_upgrade_migration;

@@ -5,8 +5,8 @@
 #define AGENT_IMPORT_CONSUL_REGISTER_H_
 
 #include "agent/import/consul_dir.h"
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 struct consul_target {
     struct slice node;

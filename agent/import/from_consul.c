@@ -15,8 +15,8 @@
 #include "base/log/task_metric.h"
 #include "registry/catalog/imported_check.h"
 #include "registry/feature.h"
-#include "registry/members.h"
-#include "registry/query.h"
+#include "registry/query/members.h"
+#include "registry/query/query.h"
 
 #define IMPORT_LOG "agent.import"
 #define IMPORT_MARKER "consul-imported"

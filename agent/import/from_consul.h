@@ -7,8 +7,8 @@
 #define AGENT_IMPORT_FROM_CONSUL_H_
 
 #include "agent/config/config.h"
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 struct from_consul;
 

@@ -9,7 +9,7 @@
 #include "base/log/log.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/acl/acl_replica.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 
 enum {
     POLL_MS = 100, /* while another server leads, or a command runs */

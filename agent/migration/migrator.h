@@ -5,9 +5,9 @@
 #include <stdatomic.h>
 
 #include "registry/acl/acl_config.h"
+#include "registry/core/store.h"
 #include "registry/federation.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 /* Everything is borrowed until migrator_stop(). */
 struct migrator_options {

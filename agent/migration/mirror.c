@@ -1,7 +1,7 @@
 /* Tokens are mirrored before the catalog, because registrations with them may already be waiting.
  * The caches record only completed work, so they stay valid after an error. */
 #include "agent/migration/migrator_private.h"
-#include "registry/history/author.h"
+#include "registry/author.h"
 
 enum { BATCH_COMMANDS_MAX = 256, BATCH_SIZE = 192 * 1024 };
 

@@ -3,8 +3,8 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/acl/acl_replica.h"
-#include "registry/members.h"
 #include "registry/prepared/prepared.h"
+#include "registry/query/members.h"
 #include "registry/routes/route.h"
 
 static bool preconditions_is_management(const json_t *token)

@@ -10,8 +10,8 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/rand.h"
-#include "registry/kv/cluster_session.h"
-#include "registry/members.h"
+#include "registry/cluster_session.h"
+#include "registry/query/members.h"
 #include "registry/snapshot/restore_options.h"
 
 enum {

@@ -8,8 +8,8 @@
 #include "agent/config/config.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/cluster.h"
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 struct acl_setup {
     struct acl_config config;

@@ -9,7 +9,7 @@
 
 #include "agent/reconciler/propose.h"
 #include "api/json/registration.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 struct sync {
     const struct definitions *all;

@@ -7,8 +7,8 @@
 #define AGENT_DEFINITIONS_SYNC_H_
 
 #include "agent/config/config.h"
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 /* Write through the log what differs, one command for each definition, and wait. @c is finished.
  * A rejected definition does not stop the others. Returns the first error, which @e explains.

@@ -7,7 +7,7 @@
 #include "base/log/log.h"
 #include "base/vector.h"
 #include "registry/catalog/imported_check.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 #include "registry/snapshot/snapshot.h"
 
 enum { COMMANDS_MAX = 256 }; /* for each call, so that the leader's other work is not delayed */

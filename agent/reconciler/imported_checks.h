@@ -3,8 +3,8 @@
 #ifndef AGENT_RECONCILER_IMPORTED_CHECKS_H_
 #define AGENT_RECONCILER_IMPORTED_CHECKS_H_
 
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 /* Zeroed at first. */
 struct imported_checks {

@@ -6,7 +6,7 @@
 #include "agent/reconciler/tasks.h"
 #include "base/clock.h"
 #include "base/log/log.h"
-#include "registry/autopilot.h"
+#include "registry/operator/autopilot.h"
 #include "registry/snapshot/snapshot.h"
 
 enum {

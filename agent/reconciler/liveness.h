@@ -14,7 +14,7 @@
 #define AGENT_LIVENESS_H_
 
 #include "base/net/url.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 #include "registry/remote_probe.h"
 
 enum liveness_state {

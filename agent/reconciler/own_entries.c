@@ -11,7 +11,7 @@
 #include "agent/config/config_cluster.h"
 #include "agent/reconciler/propose.h"
 #include "base/log/log.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum { RENAMES_MAX = 100000 }; /* commands; each moves on by some 256 instances */
 

@@ -6,8 +6,8 @@
 
 #include "agent/config/config.h"
 #include "base/err.h"
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 struct own_server {
     const struct config *config;

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "agent/reconciler/raft_id.h"
+#include "registry/catalog/restore_pending.h"
+#include "registry/cluster_session.h"
 #include "registry/command.h"
-#include "registry/kv/cluster_session.h"
-#include "registry/snapshot/restore_pending.h"
 
 static const struct slice check_id = {"serfHealth", 10};
 

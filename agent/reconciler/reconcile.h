@@ -13,13 +13,13 @@
  * Only nodes that servers registered themselves count (service "consul" of origin
  * REG_ORIGIN_SYSTEM). Cluster-owned instances of a server that fails or goes move to the others
  * first (registry/catalog/owned.h), so that none of them is ever seen on a critical node. Cluster-owned
- * sessions (registry/kv/cluster_session.h) move with the same command. */
+ * sessions (registry/cluster_session.h) move with the same command. */
 #ifndef AGENT_RECONCILE_H_
 #define AGENT_RECONCILE_H_
 
 #include "registry/catalog/owned.h"
 #include "registry/cluster.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum {
     /* A server of the configuration that was never heard counts as failed this long after we began

@@ -10,8 +10,8 @@
 #include "agent/reconciler/registrations.h"
 #include "base/err.h"
 #include "registry/cluster.h"
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 struct reconciler;
 

@@ -10,7 +10,7 @@
 #include "agent/reconciler/propose.h"
 #include "agent/reconciler/registrations_file.h"
 #include "base/log/log.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum {
     NOTED_MAX = 64 * 1024 * 1024, /* bytes; what is beyond has to register again */

@@ -11,8 +11,8 @@
 #ifndef AGENT_REGISTRATIONS_H_
 #define AGENT_REGISTRATIONS_H_
 
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 struct registrations;
 

@@ -6,7 +6,7 @@
 #ifndef AGENT_SHARED_IDS_H_
 #define AGENT_SHARED_IDS_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum {
     SHARED_IDS_MAX = 262144, /* entries; further ones wait until there is space */

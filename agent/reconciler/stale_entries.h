@@ -7,8 +7,8 @@
 #ifndef AGENT_STALE_ENTRIES_H_
 #define AGENT_STALE_ENTRIES_H_
 
+#include "registry/core/store.h"
 #include "registry/remote_probe.h"
-#include "registry/store.h"
 
 /* All pointers are borrowed until stale_entries_stop(). */
 struct stale_entries_options {

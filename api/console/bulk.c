@@ -7,10 +7,10 @@
 #include "api/console/health/service_row.h"
 #include "api/endpoints/common.h"
 #include "base/date.h"
-#include "registry/acl/visibility.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/service_names.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
+#include "registry/query/visibility.h"
 
 static const struct decode_field request_fields[] = {
     DECODE_FIELD("Service", STR, struct bulk_request, service),

@@ -8,13 +8,13 @@
 #include "api/console/health/transitions.h"
 #include "api/explain/deregistered.h"
 #include "base/hash.h"
-#include "registry/acl/visibility.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/restored_check.h"
 #include "registry/catalog/superseded.h"
 #include "registry/history/changelog.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
+#include "registry/query/visibility.h"
 
 enum {
     SHUTDOWN_MS = 60 * 1000,     /* between the deregistration of a check and of its instance */

@@ -4,7 +4,7 @@
 #include "api/gateways/route_table.h"
 #include "registry/feature.h"
 #include "registry/history/history.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 #include "registry/routes/route.h"
 
 static void release_view(void *arg)

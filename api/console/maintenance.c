@@ -9,9 +9,9 @@
 #include "api/console/bulk.h"
 #include "api/console/handlers.h"
 #include "base/clock.h"
-#include "registry/acl/visibility.h"
 #include "registry/history/changelog.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
+#include "registry/query/visibility.h"
 
 #define DEFAULT_REASON                                                                             \
     "Maintenance mode is enabled for this service, but no reason was provided. This is a default " \

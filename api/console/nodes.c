@@ -5,7 +5,7 @@
 #include "api/endpoints/common.h"
 #include "registry/catalog/zone.h"
 #include "registry/history/history.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 
 enum { NODE_MARKS = 120 };
 

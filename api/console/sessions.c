@@ -6,7 +6,7 @@
 #include "api/endpoints/key_listing.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
-#include "registry/kv/held.h"
+#include "registry/query/held.h"
 
 struct session_row {
     struct slice key;

@@ -2,7 +2,7 @@
  * put it where the secret belongs. */
 #include "api/endpoints/acl_secret.h"
 
-#include "registry/acl/acl.h"
+#include "registry/acl.h"
 #include "registry/acl/acl_config.h"
 #include "registry/history/history.h"
 

@@ -7,9 +7,9 @@
 #include "api/endpoints/handlers.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
-#include "registry/acl/visibility.h"
 #include "registry/catalog/imported_check.h"
 #include "registry/catalog/maintenance.h"
+#include "registry/query/visibility.h"
 
 /* ---- reading ---- */
 

@@ -6,8 +6,8 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/json/render.h"
-#include "registry/acl/visibility.h"
 #include "registry/catalog/maintenance.h"
+#include "registry/query/visibility.h"
 
 /* From best to worst. */
 enum verdict { PASSING, WARNING, CRITICAL, MAINTENANCE };

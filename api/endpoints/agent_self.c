@@ -8,7 +8,7 @@
 #include "base/text/json.h"
 #include "registry/acl/acl_config.h"
 #include "registry/catalog/maintenance.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 
 static void str(struct json *j, const char *key, const char *value)
 {

@@ -2,10 +2,10 @@
  * to requests, and adds the rules for transactions and for the agent's IDs. */
 #include "api/endpoints/authorize_catalog.h"
 
-#include "registry/acl/visibility.h"
 #include "registry/catalog/catalog_acl.h"
 #include "registry/catalog/owned.h"
 #include "registry/kv/reserved_keys.h"
+#include "registry/query/visibility.h"
 
 static const struct slice none = {NULL, 0};
 

@@ -8,8 +8,8 @@
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
 #include "registry/catalog/instance_groups.h"
-#include "registry/catalog/wan_address.h"
-#include "registry/acl/visibility.h"
+#include "registry/query/visibility.h"
+#include "registry/wan_address.h"
 
 /* The node of the current row. */
 struct row_node {

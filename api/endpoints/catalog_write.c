@@ -3,7 +3,7 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/handlers.h"
 #include "base/log/log.h"
-#include "registry/write_scope.h"
+#include "registry/machine/write_scope.h"
 
 #define ARGS(s) (int)(s).len, (s).len == 0 ? "" : (s).p
 

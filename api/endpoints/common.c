@@ -6,7 +6,7 @@
 
 #include "api/endpoints/key_listing.h"
 #include "base/text/json.h"
-#include "registry/acl/visibility.h"
+#include "registry/query/visibility.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_message.h"
 

@@ -3,13 +3,13 @@
  *
  * The list's index is no counter but the exclusive or of the two halves of the last event's id, as
  * in Consul: clients compute it too. */
-#include "registry/event.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/json/regex.h"
 #include "base/encoding.h"
 #include "base/rand.h"
 #include "base/text/json.h"
+#include "registry/kv/event.h"
 
 /* What Consul's gossip can carry: an event's name, and its form on the wire. */
 enum { EVENT_WIRE_FIXED = 13 + 1 + 3 + 39 + 2 + 2 + 2 + 2 };

@@ -1,7 +1,7 @@
 #include "api/endpoints/key_listing.h"
 
 #include "api/endpoints/common.h"
-#include "registry/acl/visibility.h"
+#include "registry/query/visibility.h"
 
 struct key_listing key_listing_of(const struct api_server *server,
                                   const struct acl *acl,

@@ -1,4 +1,4 @@
-/* The key listing rule (registry/acl/visibility.h) for requests that name a prefix. */
+/* The key listing rule (registry/query/visibility.h) for requests that name a prefix. */
 #ifndef API_ENDPOINTS_KEY_LISTING_H_
 #define API_ENDPOINTS_KEY_LISTING_H_
 

@@ -7,7 +7,7 @@
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
 #include "base/duration.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 #include "registry/snapshot/snapshot.h"
 
 static void add_tag(struct reg_list_builder *lb, const char *key, const char *value)

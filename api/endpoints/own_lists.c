@@ -7,8 +7,8 @@
  * such as this server's own machine, are listed what is on this server's node, as everybody is
  * without it: many look for services of other hosts there. */
 #include "api/endpoints/common.h"
-#include "registry/acl/visibility.h"
 #include "registry/catalog/owned.h"
+#include "registry/query/visibility.h"
 
 bool own_is_by_host(struct api_req *r)
 {

@@ -6,7 +6,7 @@
 #include "api/json/session_body.h"
 #include "base/clock.h"
 #include "base/rand.h"
-#include "registry/kv/cluster_session.h"
+#include "registry/cluster_session.h"
 
 enum { RENEW_RETRIES_MAX = 3 };
 

@@ -8,7 +8,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "base/text/json.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
 
 /* Returns true if this server reaches @server, directly or through the leader. */
 static bool is_reachable(const struct reg_server *server)

@@ -10,7 +10,7 @@
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/txn_catalog.h"
 #include "api/json/render.h"
-#include "registry/kv/txn_read.h"
+#include "registry/txn/txn_read.h"
 
 #define COUNT(a) (sizeof(a) / sizeof(a)[0])
 

@@ -8,11 +8,11 @@
 #include "api/history/author_name.h"
 #include "base/clock.h"
 #include "base/date.h"
+#include "registry/catalog/agent_marks.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/superseded.h"
-#include "registry/gc/agent_marks.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 
 enum {
     WINDOW_MS = 3600 * 1000, /* an older deregistration is unlikely to be a mistake */

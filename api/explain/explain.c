@@ -11,7 +11,7 @@
 #include "api/gateways/route_render.h"
 #include "api/history/author_name.h"
 #include "base/net/http_client.h"
-#include "registry/acl/visibility.h"
+#include "registry/query/visibility.h"
 
 enum { LIMIT_DEFAULT = 200, LIMIT_MAX = 10000, TAGS_SHOWN = 100 };
 

@@ -8,7 +8,7 @@
 #include "base/net/url.h"
 #include "base/text/json.h"
 #include "base/text/shell.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 
 enum { BASE_URL_MAX = 600 }; /* bytes of ?here */
 

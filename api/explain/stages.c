@@ -8,11 +8,11 @@
 #include "base/net/url.h"
 #include "base/text/labels.h"
 #include "registry/acl/acl_rules.h"
-#include "registry/acl/visibility.h"
-#include "registry/catalog/ports.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/zone.h"
 #include "registry/history/history.h"
+#include "registry/ports.h"
+#include "registry/query/visibility.h"
 
 #define NO_ADDRESS "neither the instance nor its node has an address"
 

@@ -5,9 +5,9 @@
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
 #include "api/gateways/route_render.h"
-#include "registry/acl/visibility.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/zone.h"
+#include "registry/query/visibility.h"
 
 static struct zone_share explain_query_share(const struct explain *x)
 {

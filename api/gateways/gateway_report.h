@@ -5,7 +5,7 @@
 #ifndef API_GATEWAYS_GATEWAY_REPORT_H_
 #define API_GATEWAYS_GATEWAY_REPORT_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum {
     GATEWAYS_MAX = 1024,            /* of which there is a report */

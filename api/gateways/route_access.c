@@ -6,9 +6,9 @@
 #include "base/hash.h"
 #include "registry/acl/acl_book.h"
 #include "registry/acl/acl_grant.h"
-#include "registry/acl/visibility.h"
 #include "registry/history/acl_previous.h"
 #include "registry/history/history.h"
+#include "registry/query/visibility.h"
 #include "registry/routes/route_fallback.h"
 
 /* The findings for routes, or for instances. */

@@ -2,9 +2,9 @@
  * more where what the cluster owns and the rest take turns. */
 #include "api/gateways/route_backend.h"
 
-#include "registry/catalog/ports.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/zone.h"
+#include "registry/ports.h"
 
 static bool backend_node_passes(struct reg_reader *rd, const struct reg_service *s)
 {

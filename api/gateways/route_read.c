@@ -9,8 +9,8 @@
 #include "api/gateways/route_path.h"
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_render.h"
-#include "registry/acl/visibility.h"
 #include "registry/catalog/service_names.h"
+#include "registry/query/visibility.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_message.h"
 

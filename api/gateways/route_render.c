@@ -16,7 +16,7 @@
 #include "api/gateways/route_zone.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
-#include "registry/acl/visibility.h"
+#include "registry/query/visibility.h"
 #include "registry/routes/route_check.h"
 
 static const struct route_format formats[] = {

@@ -12,8 +12,8 @@
 #include "api/http/endpoint.h"
 #include "base/encoding.h"
 #include "base/hash.h"
+#include "registry/disk/erasure.h"
 #include "registry/snapshot/snapshot.h"
-#include "registry/storage/erasure.h"
 
 enum { EXACT = 0xff }; /* a byte that no path holds, behind the whole path */
 

@@ -4,7 +4,7 @@
 
 #include "api/http/endpoint.h"
 #include "base/text/json.h"
-#include "registry/history/author.h"
+#include "registry/author.h"
 
 /* Returns true if the caller has acl:read. */
 bool author_tokens_are_visible(const struct api_req *r);

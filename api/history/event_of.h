@@ -4,9 +4,9 @@
 
 #include "api/history/event.h"
 #include "api/http/endpoint.h"
-#include "registry/cluster_event.h"
 #include "registry/history/acl_changelog.h"
 #include "registry/history/changelog.h"
+#include "registry/history/cluster_event.h"
 
 struct event_source {
     struct api_req *r;

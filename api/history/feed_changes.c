@@ -3,8 +3,8 @@
 #include "api/history/feed.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
-#include "registry/acl/visibility.h"
 #include "registry/catalog/service_names.h"
+#include "registry/query/visibility.h"
 #include "registry/snapshot/snapshot.h"
 
 struct feed_writer {

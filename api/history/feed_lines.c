@@ -1,8 +1,8 @@
 /* Formats the lines of the feed, and writes the whole state for a reset. */
 #include "api/history/feed.h"
 #include "api/json/render.h"
-#include "registry/acl/visibility.h"
 #include "registry/history/history_purge.h"
+#include "registry/query/visibility.h"
 
 static void close_line(struct feed_target *t)
 {

@@ -1,8 +1,8 @@
-/* For api/ only: admission of a serving loop's writes (registry/storage/admission.h). */
+/* For api/ only: admission of a serving loop's writes (registry/machine/admission.h). */
 #ifndef API_HTTP_CAPACITY_H_
 #define API_HTTP_CAPACITY_H_
 
-#include "registry/storage/admission.h"
+#include "registry/machine/admission.h"
 
 struct api_loop;
 

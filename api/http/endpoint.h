@@ -25,7 +25,7 @@
 #include "registry/cluster.h"
 #include "registry/lookups/demand.h"
 #include "registry/port.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum api_method {
     API_GET = 1,
@@ -165,7 +165,7 @@ struct api_server {
     struct reg_read_barrier *read_barrier;
     struct reg_cluster *cluster; /* NULL in tests: this server is all there is */
     struct reg_client *client;   /* of a client agent (registry/client_agent.h); NULL on a server */
-    struct reg_members *members; /* of a server (registry/members.h); may be NULL */
+    struct reg_members *members; /* of a server (registry/query/members.h); may be NULL */
     struct reg_federation *federation; /* of a server (registry/federation.h); may be NULL */
     const char *primary_datacenter;    /* NULL: this one */
     const char *wan_address;           /* the IP address for other datacenters; NULL: @address */

@@ -18,9 +18,9 @@
 #include "base/err.h"
 #include "base/log/metrics.h"
 #include "base/text/json.h"
+#include "registry/author.h"
 #include "registry/federation.h"
-#include "registry/history/author.h"
-#include "registry/write_scope.h"
+#include "registry/machine/write_scope.h"
 
 void request_add_json(const struct request *r, struct answer *a, struct slice json)
 {

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "api/json/decode.h"
-#include "registry/catalog/ports.h"
+#include "registry/ports.h"
 
 static uint64_t of_bytes(const void *p, size_t n)
 {

@@ -4,8 +4,8 @@
 
 #include "api/json/mesh_types.h"
 #include "api/json/registration.h"
-#include "registry/catalog/ports.h"
-#include "registry/kv/cluster_session.h"
+#include "registry/cluster_session.h"
+#include "registry/ports.h"
 
 #define FIELD SCHEMA_FIELD
 #define OMIT_EMPTY SCHEMA_OMIT_EMPTY
@@ -258,7 +258,7 @@ struct session_object session_object_of(const struct reg_session *session)
     if (reg_session_shows_default_check(session)) {
         object.stored.node_checks.raw = SLICE_LIT("\1\0\12\0\0\0serfHealth");
     }
-    if (reg_list_count(session->service_checks) == 1) { /* see registry/kv/cluster_session.h */
+    if (reg_list_count(session->service_checks) == 1) { /* see registry/cluster_session.h */
         object.stored.service_checks.raw = slice_of(NULL, 0);
     }
     return object;

@@ -1,6 +1,6 @@
 /* Several ports of one service, each with a name (Consul 1.22). */
 #include "api/json/registration_parts.h"
-#include "registry/catalog/ports.h"
+#include "registry/ports.h"
 
 /* What is wrong with the port @i of @ports; NULL: nothing. */
 static const char *port_fault(const struct define_port *ports, unsigned i)

@@ -6,7 +6,7 @@
 
 #include "api/json/decode.h"
 #include "api/json/mesh_types.h"
-#include "registry/catalog/ports.h"
+#include "registry/ports.h"
 
 static bool schema_object_is_empty(const struct schema_field *table, const void *record)
 {

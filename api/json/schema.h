@@ -15,7 +15,7 @@ enum schema_type {
     SCHEMA_TEXT,      /* struct slice */
     SCHEMA_BYTES,     /* struct slice; base64 in JSON */
     SCHEMA_NAMES,     /* struct slice with commas; an array in Consul */
-    SCHEMA_PORTS,     /* struct slice, as in registry/catalog/ports.h */
+    SCHEMA_PORTS,     /* struct slice, as in registry/ports.h */
     SCHEMA_JSON,      /* struct slice with an object; `nested` may list its members */
     SCHEMA_MESH,      /* the same, with the members of `mesh` */
     SCHEMA_STRINGS,   /* struct reg_list, as are the next four */

@@ -10,8 +10,8 @@
 #include "base/hash.h"
 #include "base/vector.h"
 #include "registry/catalog/imported_check.h"
-#include "registry/catalog/ports.h"
-#include "registry/members.h"
+#include "registry/ports.h"
+#include "registry/query/members.h"
 
 /* Consul ignores the case of node names and IDs. */
 static uint64_t catalog_name_hash(struct slice name)

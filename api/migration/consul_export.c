@@ -4,10 +4,10 @@
 #include <sys/param.h>
 
 #include "api/migration/consul_export_private.h"
-#include "registry/kv/cluster_session.h"
-#include "registry/members.h"
-#include "registry/migration.h"
+#include "registry/cluster_session.h"
+#include "registry/operator/migration.h"
 #include "registry/prepared/prepared_token.h"
+#include "registry/query/members.h"
 #include "registry/routes/route.h"
 
 struct slice export_node_name(struct exporter *x, struct slice node, bool is_exported)

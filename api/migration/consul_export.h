@@ -8,7 +8,7 @@
 #include "api/migration/consul_base.h"
 #include "api/migration/consul_report.h"
 #include "registry/acl/acl_config.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 struct consul_export_options {
     struct reg_reader *reader; /* inside a read transaction */

@@ -2,7 +2,7 @@
 #include "api/migration/consul_export_private.h"
 #include "api/migration/node_content.h"
 #include "base/hash_map.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
 
 struct exported_node {
     struct exporter *x;

@@ -4,7 +4,7 @@
 #include "api/json/mesh_types.h"
 #include "api/migration/consul_export_private.h"
 #include "base/duration.h"
-#include "registry/catalog/ports.h"
+#include "registry/ports.h"
 
 void export_note(const struct exporter *x, struct consul_report *report, const char *field)
 {

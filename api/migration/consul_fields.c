@@ -9,7 +9,7 @@
 #include "base/date.h"
 #include "base/duration.h"
 #include "base/log/log.h"
-#include "registry/catalog/ports.h"
+#include "registry/ports.h"
 
 #define SECOND_NS INT64_C(1000000000)
 #define YEAR_1_TO_1970_S INT64_C(62135596800)

@@ -1,7 +1,7 @@
 #include "api/migration/consul_hosts.h"
 
-#include "registry/members.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
+#include "registry/query/members.h"
 
 bool consul_hosts_has_agent(struct reg_reader *reader, struct slice node)
 {

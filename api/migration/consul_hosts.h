@@ -2,7 +2,7 @@
 #ifndef API_MIGRATION_CONSUL_HOSTS_H_
 #define API_MIGRATION_CONSUL_HOSTS_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum { CONSUL_HOSTS_LISTED = 100 };
 

@@ -1,7 +1,7 @@
 #include "api/migration/consul_request.h"
 
 #include "api/json/objects.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
 
 /* The records have no node name, so their tables omit this member. */
 static void request_begin(struct json *j, struct slice node)

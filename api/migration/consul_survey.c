@@ -9,8 +9,8 @@
 #include "base/vector.h"
 #include "registry/acl/acl_object.h"
 #include "registry/acl/acl_rules.h"
-#include "registry/members.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
+#include "registry/query/members.h"
 
 enum { EXAMPLES_MAX = 5, NAME_SHOWN_MAX = 48, DEFAULT_VALUE_SIZE_MAX = 512 * 1024 };
 

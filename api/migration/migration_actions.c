@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/text/json.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
 
 #define SECOND_NS INT64_C(1000000000)
 

@@ -7,7 +7,7 @@
 #include "base/text/json.h"
 #include "base/vector.h"
 #include "registry/acl/acl_mode.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
 
 static void status_render_hosts(struct api_req *r,
                                 const struct reg_migration *state,

@@ -7,8 +7,8 @@
 #include "api/migration/consul_json.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
-#include "registry/members.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
+#include "registry/query/members.h"
 
 enum record_kind { RECORD_NODE, RECORD_SERVICE, RECORD_CHECK };
 

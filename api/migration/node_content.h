@@ -8,7 +8,7 @@
 #include "api/migration/consul_fields.h"
 #include "api/migration/consul_import.h"
 #include "base/vector.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum node_view {
     NODE_VIEW_STORED,   /* all fields */

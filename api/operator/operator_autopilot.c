@@ -6,7 +6,7 @@
 #include "api/endpoints/handlers.h"
 #include "api/json/render.h"
 #include "base/text/json.h"
-#include "registry/autopilot.h"
+#include "registry/operator/autopilot.h"
 
 /* ---- autopilot: the configuration ---- */
 

@@ -8,7 +8,7 @@
 #include "api/endpoints/handlers.h"
 #include "base/text/json.h"
 #include "registry/feature.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 
 enum { RELEASES_MAX = 16 }; /* agents of further releases are counted as unknown */
 

@@ -1,8 +1,8 @@
 #include "api/snapshot/snapshot_health.h"
 
 #include "registry/catalog/maintenance.h"
-#include "registry/query.h"
-#include "registry/snapshot/restore_pending.h"
+#include "registry/catalog/restore_pending.h"
+#include "registry/query/query.h"
 
 /* Returns how many checks of @it are pending, and ends it. *@others receives the number of the
  * remaining checks. */

@@ -12,9 +12,9 @@
 #include "base/text/json.h"
 #include "base/text/moment.h"
 #include "registry/catalog/service_names.h"
+#include "registry/core/capacity.h"
 #include "registry/history/history.h"
 #include "registry/snapshot/snapshot.h"
-#include "registry/storage/capacity.h"
 
 enum { MIB = 1024 * 1024, PLAN_MEMORY_MAX = 64 * MIB, PLAN_FILE_MAX = 2047 * MIB };
 

@@ -15,7 +15,7 @@
 #include "cli/snapshot/consul_output.h"
 #include "cli/snapshot/snapshot.h"
 #include "registry/catalog/coord.h"
-#include "registry/event.h"
+#include "registry/kv/event.h"
 #include "registry/snapshot/archive.h"
 #include "registry/snapshot/snapshot.h"
 

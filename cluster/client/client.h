@@ -9,7 +9,7 @@
 #include "cluster/client/client_state.h"
 #include "cluster/connection.h"
 #include "registry/cache/zone_subnets.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 struct cluster_client;
 

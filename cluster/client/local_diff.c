@@ -3,7 +3,7 @@
 #include "cluster/client/local_diff.h"
 
 #include "registry/catalog/maintenance.h"
-#include "registry/snapshot/restore_pending.h"
+#include "registry/catalog/restore_pending.h"
 
 /* The servers truncate an output to 64 KiB, at the start of a character. */
 enum { OUTPUT_TRUNCATED_FROM = 64 * 1024 - 4 };

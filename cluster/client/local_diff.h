@@ -11,14 +11,14 @@
  *     present   other tags, with EnableTagOverride                   adopt the tags
  *     present   another status                                       adopt the status
  *
- * The evidence is a mark (registry/gc/agent_marks.h). Older servers have no marks, so a
+ * The evidence is a mark (registry/catalog/agent_marks.h). Older servers have no marks, so a
  * removal that the agent has seen on its current connection is evidence too. */
 #ifndef CLUSTER_CLIENT_LOCAL_DIFF_H_
 #define CLUSTER_CLIENT_LOCAL_DIFF_H_
 
 #include "base/hash_map.h"
 #include "cluster/client/local_entry.h"
-#include "registry/gc/agent_marks.h"
+#include "registry/catalog/agent_marks.h"
 
 enum local_action {
     LOCAL_NONE,

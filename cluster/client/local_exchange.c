@@ -7,7 +7,7 @@
 #include "cluster/client/local_parts.h"
 
 #include "base/log/log.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 
 enum {
     CALL_SIZE_MAX = 256 * 1024, /* bytes; no further command is added to a larger call */

@@ -13,8 +13,8 @@
 #include "cluster/client/server_link.h"
 #include "registry/acl/acl_config.h"
 #include "registry/cache/update.h"
+#include "registry/core/store.h"
 #include "registry/port.h"
-#include "registry/store.h"
 
 enum {
     LOCAL_RESPONSE_MS = 1000, /* how long a response waits for the servers */

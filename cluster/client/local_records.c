@@ -5,7 +5,7 @@
 #include "base/log/log.h"
 #include "registry/cache/cache.h"
 #include "registry/cache/rejected.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 void local_records_read(struct local_node *node, const struct local_entry *entry, struct buf *out)
 {

@@ -9,7 +9,7 @@
 #include "cluster/client/server_link.h"
 #include "registry/acl/acl_config.h"
 #include "registry/cache/update.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 struct local_sync;
 

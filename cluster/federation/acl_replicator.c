@@ -15,7 +15,7 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_replica.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
 
 enum {
     PAUSE_FACTOR = 4, /* times the duration of the comparison, which limits its share of a core */

@@ -7,7 +7,7 @@
 #include "cluster/federation/acl_diff.h"
 #include "cluster/federation/wan_protocol.h"
 #include "registry/acl/acl_replica.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
 
 enum { WATCHES = 3, WAIT_TICKS = 30 };
 

@@ -2,7 +2,7 @@
 #include "cluster/federation/fallback_protocol.h"
 
 #include "base/clock.h"
-#include "registry/acl/visibility.h"
+#include "registry/query/visibility.h"
 #include "registry/routes/route_fallback.h"
 
 enum { RESPONSE_BYTES_MAX = 512 * 1024 };

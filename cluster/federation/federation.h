@@ -8,8 +8,8 @@
 #include "cluster/connection.h"
 #include "cluster/shared_barrier.h"
 #include "registry/acl/acl_book.h"
+#include "registry/core/store.h"
 #include "registry/federation.h"
-#include "registry/store.h"
 
 struct federation;
 

@@ -9,7 +9,7 @@
 #include "cluster/connection.h"
 #include "cluster/federation/federation.h"
 #include "registry/client_agent.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 struct agent_listener;
 struct reg_leader_calls;

@@ -16,7 +16,7 @@
 #include "cluster/server/server_coordinates.h"
 #include "cluster/server/vetting.h"
 #include "cluster/shared_barrier.h"
-#include "registry/storage/admission.h"
+#include "registry/machine/admission.h"
 
 /*     NEW ─► SYNCING ─► JOINING ─► ADMITTED     a control connection
  *      └───► DETACHING                          a tunnel

@@ -9,7 +9,7 @@
 #include <uv.h>
 
 #include "cluster/protocol.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 struct membership;
 struct member;
@@ -37,7 +37,7 @@ void membership_stop(struct membership *membership);
 bool membership_is_idle(const struct membership *membership);
 void membership_free(struct membership *membership);
 
-/* Returns the interface for the HTTP API (registry/members.h). */
+/* Returns the interface for the HTTP API (registry/query/members.h). */
 struct reg_members *membership_interface(struct membership *membership);
 /* Returns the number of client agents in the datacenter, as of the leader's last response. */
 uint32_t membership_count(const struct membership *membership);

@@ -14,7 +14,7 @@
 #define CLUSTER_SERVER_MEMBERSHIP_PROTOCOL_H_
 
 #include "cluster/server/membership.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 
 /* The identity that an agent claims, and the record that it wants in the catalog. */
 struct member_claim {

@@ -6,8 +6,8 @@
 #define CLUSTER_SERVER_SERVER_COORDINATES_H_
 
 #include "cluster/coordinates_driver.h"
-#include "registry/members.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
+#include "registry/query/members.h"
 
 /* All pointers are borrowed until the loop has ended. */
 struct server_coordinates_options {

@@ -8,10 +8,10 @@
 #include "registry/acl/acl_denial.h"
 #include "registry/catalog/catalog_acl.h"
 #include "registry/catalog/maintenance.h"
-#include "registry/catalog/ports.h"
-#include "registry/decoded.h"
+#include "registry/machine/decoded.h"
+#include "registry/machine/write_scope.h"
+#include "registry/ports.h"
 #include "registry/routes/route_json.h"
-#include "registry/write_scope.h"
 
 enum {
     VERSION_TEXT_MAX = 31,

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
-#include "registry/autopilot.h"
+#include "registry/operator/autopilot.h"
 
 /* RULES_MS is well below the second for which `ready -settled` waits before its final request. */
 enum { RULES_MS = 250, DRAIN_MS = 1000, MS_NS = 1000000 };

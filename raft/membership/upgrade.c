@@ -12,7 +12,7 @@
 
 #include "base/log/log.h"
 #include "raft/core.h"
-#include "registry/storage/upgrade.h"
+#include "registry/disk/upgrade.h"
 
 enum {
     RECORD_RETRY_MS = 1000,

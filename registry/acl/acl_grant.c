@@ -5,7 +5,7 @@
 
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_rules.h"
-#include "registry/reader.h"
+#include "registry/core/reader_state.h"
 #include "registry/snapshot/snapshot.h"
 
 struct grant {

@@ -8,9 +8,9 @@
 #include <stddef.h>
 
 #include "registry/acl/acl_rows.h"
+#include "registry/core/reader_state.h"
 #include "registry/gc/orphans.h"
-#include "registry/reader.h"
-#include "registry/storage/scan.h"
+#include "registry/query/scan.h"
 
 /* In the order in which they are stored: new ones go to the end of a new version. */
 static const size_t texts[] = {

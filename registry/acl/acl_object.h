@@ -8,7 +8,7 @@
 #ifndef REGISTRY_ACL_OBJECT_H_
 #define REGISTRY_ACL_OBJECT_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum reg_acl_kind {
     REG_ACL_TOKEN = 1,

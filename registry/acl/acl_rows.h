@@ -3,7 +3,7 @@
 #define REGISTRY_ACL_ROWS_H_
 
 #include "registry/acl/acl_object.h"
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* T_ACL: @kind and id. T_ACL_KEYS: @kind and name. */
 void acl_id_key(struct key *k, enum reg_acl_kind kind, struct slice id);

@@ -10,7 +10,7 @@
 #define REGISTRY_ACL_RULES_H_
 
 #include "base/err.h"
-#include "registry/acl/acl.h"
+#include "registry/acl.h"
 
 enum { ACL_TEXT_MAX = 512 * 1024 }; /* bytes of one policy */
 

@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "base/text/hcl.h"
-#include "registry/acl/acl.h"
+#include "registry/acl.h"
 
 struct translation {
     struct buf *out;

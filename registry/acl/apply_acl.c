@@ -2,10 +2,10 @@
  * whether rules can be parsed and names are well-formed was looked at before (api/acl_*.c). */
 #include "registry/acl/acl_rows.h"
 #include "registry/acl/acl_salts.h"
-#include "registry/gc/collector.h"
+#include "registry/core/log_clock.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 #include "registry/gc/orphans.h"
-#include "registry/passing.h"
 
 enum { REAPED_MAX = REG_BATCH_COMMANDS_MAX }; /* tokens that expired: as many as an entry brings */
 

@@ -11,7 +11,7 @@
 #include "base/vector.h"
 #include "registry/cache/cache_private.h"
 #include "registry/catalog/rows.h"
-#include "registry/storage/checkpoint.h"
+#include "registry/disk/checkpoint.h"
 
 /* A cache of another format is discarded. */
 enum { CACHE_FORMAT = 1 };

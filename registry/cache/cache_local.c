@@ -9,10 +9,10 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "registry/author.h"
 #include "registry/cache/cache_private.h"
 #include "registry/catalog/rows.h"
-#include "registry/history/author.h"
-#include "registry/write_scope.h"
+#include "registry/machine/write_scope.h"
 
 enum {
     /* The flags of a registration that concern only the local node. */

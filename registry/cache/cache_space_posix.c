@@ -7,7 +7,7 @@
 #include <fcntl.h>
 
 #include "registry/cache/cache_private.h"
-#include "registry/storage/capacity.h"
+#include "registry/core/capacity.h"
 
 enum {
     RESERVE_BYTES = 4 * 1024 * 1024,

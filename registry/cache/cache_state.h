@@ -3,7 +3,7 @@
 #ifndef REGISTRY_CACHE_CACHE_STATE_H_
 #define REGISTRY_CACHE_CACHE_STATE_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* Frees @state, which may be NULL. */
 void cache_state_free(struct cache_state *state);

@@ -9,8 +9,8 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_object.h"
 #include "registry/cache/record_key.h"
+#include "registry/catalog/agent_marks.h"
 #include "registry/catalog/warmup.h"
-#include "registry/gc/agent_marks.h"
 #include "registry/snapshot/snapshot.h"
 
 struct reading {

@@ -3,8 +3,8 @@
 
 #include "registry/cache/cache_private.h"
 #include "registry/catalog/rows.h"
-#include "registry/instance_log.h"
-#include "registry/reader.h"
+#include "registry/core/reader_state.h"
+#include "registry/query/instance_log.h"
 
 static struct slice rejected_key(struct key *key, bool is_service, struct slice id)
 {

@@ -10,8 +10,8 @@
 #include "registry/cache/update.h"
 
 #include "registry/acl/acl_object.h"
-#include "registry/catalog/ports.h"
 #include "registry/catalog/warmup.h"
+#include "registry/ports.h"
 
 /* A cache counts on from the highest index that it has received, which must leave room for that. */
 #define UPDATE_INDEX_MAX (UINT64_C(1) << 62)

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/encoding.h"
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 size_t ip_parse(struct slice text, uint8_t ip[IP_MAX])
 {

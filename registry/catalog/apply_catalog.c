@@ -10,19 +10,19 @@
  *            service, or SERVICE of each name on the node; AGENT if the definition changed */
 #include <string.h>
 
+#include "registry/catalog/agent_marks.h"
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/owner.h"
+#include "registry/catalog/rejoin.h"
+#include "registry/catalog/restore_pending.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
-#include "registry/gc/agent_marks.h"
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/deferred_index.h"
-#include "registry/gc/rejoin.h"
 #include "registry/gc/resume_cursor.h"
 #include "registry/kv/session_parts.h"
-#include "registry/snapshot/restore_pending.h"
 
 static const struct slice none = {NULL, 0};
 

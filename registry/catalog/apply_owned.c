@@ -7,7 +7,7 @@
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/resume_cursor.h"
 #include "registry/kv/session_parts.h"
 

@@ -5,7 +5,7 @@
  * many one command deletes some, and says that there are more: then it is sent again. The new
  * checks come with the first, so the instance is never without any. */
 #include "registry/catalog/owner.h"
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 
 static bool is_among(struct slice id, const struct reg_check *checks, unsigned n)

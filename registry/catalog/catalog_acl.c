@@ -1,7 +1,7 @@
 /* Each public function opens one read transaction, in which the static functions run. */
 #include "registry/catalog/catalog_acl.h"
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 /* Requires write access to a name of the request. */
 static const char *catalog_need(const struct catalog_caller *caller,

@@ -8,7 +8,7 @@
 #ifndef REGISTRY_CATALOG_CATALOG_ACL_H_
 #define REGISTRY_CATALOG_CATALOG_ACL_H_
 
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 struct catalog_caller {
     struct reg *store;

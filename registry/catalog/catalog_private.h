@@ -4,7 +4,7 @@
 #define REGISTRY_CATALOG_PRIVATE_H_
 
 #include "registry/catalog/departed.h"
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 struct catalog_state {
     struct names nodes; /* the nodes with services to notify at the end of the entry */

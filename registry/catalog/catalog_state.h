@@ -3,7 +3,7 @@
 #ifndef REGISTRY_CATALOG_STATE_H_
 #define REGISTRY_CATALOG_STATE_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* Return the initial state, or NULL if memory is exhausted. */
 struct catalog_state *catalog_state_new(void);

@@ -9,7 +9,7 @@
 #ifndef REGISTRY_CONDITION_H_
 #define REGISTRY_CONDITION_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 /* Their numbers are told to clients. */
 enum reg_state {

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "registry/catalog/rows.h"
-#include "registry/reader.h"
-#include "registry/storage/scan.h"
+#include "registry/core/reader_state.h"
+#include "registry/query/scan.h"
 
 static const struct slice none = {NULL, 0};
 

@@ -6,7 +6,7 @@
 #ifndef REGISTRY_COORD_H_
 #define REGISTRY_COORD_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum {
     REG_COORD_DIMENSIONS = 8,

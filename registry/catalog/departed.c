@@ -12,8 +12,8 @@
 #include "registry/catalog/addresses.h"
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/owned.h"
+#include "registry/core/state.h"
 #include "registry/gc/expiring_rows.h"
-#include "registry/state.h"
 
 /* A mark is rewritten at most this often, because registrars repeat their registrations. */
 #define MARK_REFRESH_NS ((int64_t)3600 * 1000000000)

@@ -6,12 +6,12 @@
 #include "registry/catalog/handover.h"
 
 #include "registry/catalog/addresses.h"
+#include "registry/catalog/agent_marks.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/warmup.h"
-#include "registry/gc/agent_marks.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 
 enum { NODES_AT_ADDRESS_MAX = 256 }; /* that one registration examines */
 

@@ -4,10 +4,10 @@
 
 #include "base/hash.h"
 #include "base/hash_map.h"
-#include "registry/acl/visibility.h"
-#include "registry/instance_changes.h"
-#include "registry/instance_index.h"
-#include "registry/reader.h"
+#include "registry/core/reader_state.h"
+#include "registry/query/instance_changes.h"
+#include "registry/query/instance_index.h"
+#include "registry/query/visibility.h"
 
 enum { INDEXED_MIN = 256, INDEXED_MAX = 1000000 /* instances, at about 80 bytes each */ };
 enum { GROUP_HASH, ID_HASH };

@@ -6,7 +6,7 @@
 #ifndef REGISTRY_CATALOG_INSTANCE_GROUPS_H_
 #define REGISTRY_CATALOG_INSTANCE_GROUPS_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 struct instance_groups;
 

@@ -5,7 +5,7 @@
 
 #include "base/date.h"
 #include "registry/command.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 #include "registry/routes/route_json.h"
 
 bool reg_is_maintenance(const struct reg_check *c)

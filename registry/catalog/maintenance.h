@@ -6,7 +6,7 @@
 #ifndef REGISTRY_MAINTENANCE_H_
 #define REGISTRY_MAINTENANCE_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 /* Is @c the maintenance of a node, or of an instance? */
 bool reg_is_maintenance(const struct reg_check *c);

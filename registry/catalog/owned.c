@@ -7,8 +7,8 @@
 #include "base/hash.h"
 #include "registry/catalog/addresses.h"
 #include "registry/catalog/departed.h"
-#include "registry/reader.h"
-#include "registry/state.h"
+#include "registry/core/reader_state.h"
+#include "registry/core/state.h"
 
 void reg_command_rehome(struct buf *b, const struct reg_rehome *c)
 {

@@ -19,7 +19,7 @@
 #ifndef REGISTRY_OWNED_H_
 #define REGISTRY_OWNED_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum { REG_REHOME_MAX = 512 }; /* instances that one REG_CMD_REHOME moves */
 

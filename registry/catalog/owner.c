@@ -8,8 +8,8 @@
 #include <stdio.h>
 
 #include "base/hash.h"
+#include "registry/catalog/agent_marks.h"
 #include "registry/catalog/rows.h"
-#include "registry/gc/agent_marks.h"
 #include "registry/gc/resume_cursor.h"
 
 enum { PART_MAX = 128, PART_LOOKS = 4096 };

@@ -10,7 +10,7 @@
 #ifndef REGISTRY_OWNER_H_
 #define REGISTRY_OWNER_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* Did a server register this node for itself? */
 bool owner_is_server(struct reg *r, struct slice node);

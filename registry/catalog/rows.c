@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "registry/catalog/addresses.h"
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 #include "registry/gc/range_tombstone.h"
-#include "registry/instance_log.h"
+#include "registry/query/instance_log.h"
 #include "registry/routes/routes.h"
 
 enum { DEAD_LOOKED_AT = 4 };

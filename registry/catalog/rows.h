@@ -7,7 +7,7 @@
 #ifndef REGISTRY_ROWS_H_
 #define REGISTRY_ROWS_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* Look-ups. False when there is none. */
 bool rows_find_node(struct reg *r, struct slice name, struct reg_node *out);

@@ -5,11 +5,11 @@
 #include <assert.h>
 #include <string.h>
 
-#include "registry/acl/visibility.h"
+#include "registry/core/reader_state.h"
 #include "registry/gc/live.h"
-#include "registry/history/mvcc.h"
-#include "registry/reader.h"
-#include "registry/storage/scan.h"
+#include "registry/query/scan.h"
+#include "registry/query/visibility.h"
+#include "registry/storage/mvcc.h"
 
 void reg_service_names(struct reg_reader *rd, struct reg_iter *it)
 {

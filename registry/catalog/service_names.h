@@ -5,7 +5,7 @@
 #ifndef REGISTRY_SERVICE_NAMES_H_
 #define REGISTRY_SERVICE_NAMES_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 struct reg_service_name {
     struct slice key; /* the name as keys have it: in lower case, and shortened if it is long. It

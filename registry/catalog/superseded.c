@@ -13,7 +13,7 @@
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/rows.h"
-#include "registry/reader.h"
+#include "registry/core/reader_state.h"
 
 void reg_command_supersede(struct buf *b, const struct reg_supersede *c)
 {

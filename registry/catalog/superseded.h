@@ -13,7 +13,7 @@
 #ifndef REGISTRY_SUPERSEDED_H_
 #define REGISTRY_SUPERSEDED_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum { REG_REPLACED_MAX = 128 }; /* entries that one registration command replaces */
 

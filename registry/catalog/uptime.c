@@ -9,8 +9,8 @@
 
 #include <string.h>
 
-#include "registry/reader.h"
-#include "registry/state.h"
+#include "registry/core/reader_state.h"
+#include "registry/core/state.h"
 
 enum { MARKS_MAX = 128 };
 

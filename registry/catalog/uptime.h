@@ -10,7 +10,7 @@
 #ifndef REGISTRY_UPTIME_H_
 #define REGISTRY_UPTIME_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 struct reg;
 

@@ -12,8 +12,8 @@
 #include "base/duration.h"
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/rows.h"
-#include "registry/gc/collector.h"
-#include "registry/reader.h"
+#include "registry/core/reader_state.h"
+#include "registry/gc/budget.h"
 
 enum { STEPS_AT_ONCE = 128 /* of an entry; the next ones make the others */ };
 #define LEAST_NS ((int64_t)1000000000)

@@ -8,7 +8,7 @@
 #ifndef REGISTRY_WARMUP_H_
 #define REGISTRY_WARMUP_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum { WARMUP_STEPS = 5 };
 #define WARMUP_MAX_NS ((int64_t)3600 * 1000000000) /* what is longer, or below 1 s, is none */

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "registry/acl/visibility.h"
+#include "registry/query/visibility.h"
 #include "registry/routes/route_json.h"
 
 static struct slice zone_of_locality(struct slice locality)

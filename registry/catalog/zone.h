@@ -5,7 +5,7 @@
 #ifndef REGISTRY_CATALOG_ZONE_H_
 #define REGISTRY_CATALOG_ZONE_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 #define ZONE_AWARE_KEY "zone-aware" /* in the metadata of an instance */
 

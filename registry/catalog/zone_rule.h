@@ -11,7 +11,7 @@
 #define REGISTRY_CATALOG_ZONE_RULE_H_
 
 #include "base/vector.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 /* An instance that the query returns when no zone is preferred. */
 struct zone_member {

@@ -2,7 +2,7 @@
  * first, so a key that names a dead session has not changed since the session was invalidated. */
 #include "registry/gc/dead_session.h"
 
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/gc_private.h"
 #include "registry/kv/session_parts.h"
 #include "registry/routes/routes.h"

@@ -7,7 +7,7 @@
 #ifndef REGISTRY_GC_DEFERRED_INDEX_H_
 #define REGISTRY_GC_DEFERRED_INDEX_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 struct deferred_index {
     struct key node;   /* its key in T_NODES */

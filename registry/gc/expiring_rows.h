@@ -5,7 +5,7 @@
 #ifndef REGISTRY_GC_EXPIRING_ROWS_H_
 #define REGISTRY_GC_EXPIRING_ROWS_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 struct expiring_set {
     const char *name;

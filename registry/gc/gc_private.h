@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 #include "registry/storage/tx_scan.h"
 
 struct gc_state {

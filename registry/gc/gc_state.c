@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/gc_private.h"
 
 struct gc_state *gc_state_new(void)

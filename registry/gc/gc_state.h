@@ -3,7 +3,7 @@
 #ifndef REGISTRY_GC_GC_STATE_H_
 #define REGISTRY_GC_GC_STATE_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* Return the initial state, or NULL if memory is exhausted. */
 struct gc_state *gc_state_new(void);

@@ -3,7 +3,7 @@
 #include "registry/gc/orphans.h"
 
 #include "registry/acl/acl_rows.h"
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/gc_private.h"
 #include "registry/gc/live.h"
 #include "registry/kv/kv_state.h"

@@ -8,7 +8,7 @@
 #define REGISTRY_GC_ORPHANS_H_
 
 #include "registry/acl/acl_object.h"
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* Return whether the stored object @a belongs to a deleted auth method. */
 bool acl_is_orphan(struct tx *tx, const struct reg_acl *a);

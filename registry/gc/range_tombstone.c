@@ -7,7 +7,7 @@
 
 #include <assert.h>
 
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/gc_private.h"
 
 /* Garbage collection processes the tables in the order of their letters. */

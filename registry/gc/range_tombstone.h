@@ -15,7 +15,7 @@
 #ifndef REGISTRY_GC_RANGE_TOMBSTONE_H_
 #define REGISTRY_GC_RANGE_TOMBSTONE_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 struct range_tombstone {
     enum table table;

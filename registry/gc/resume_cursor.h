@@ -7,7 +7,7 @@
 #ifndef REGISTRY_GC_RESUME_CURSOR_H_
 #define REGISTRY_GC_RESUME_CURSOR_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 enum resume_kind {
     RESUME_RENAME,        /* moving the instances of a renamed server */

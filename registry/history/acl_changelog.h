@@ -6,7 +6,7 @@
 #define REGISTRY_HISTORY_ACL_CHANGELOG_H_
 
 #include "registry/acl/acl_object.h"
-#include "registry/history/author.h"
+#include "registry/author.h"
 
 struct reg_acl_change {
     uint64_t index;

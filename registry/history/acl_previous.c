@@ -5,9 +5,9 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_mode.h"
+#include "registry/core/reader_state.h"
 #include "registry/history/history.h"
-#include "registry/history/mvcc.h"
-#include "registry/reader.h"
+#include "registry/storage/mvcc.h"
 
 enum { PREVIOUS_RULES_MAX = 4096 }; /* no older version is compiled after this many rules */
 

@@ -8,13 +8,13 @@
  * Garbage collection changes nothing that clients see, so the last step omits it. */
 #include "registry/history/changelog.h"
 
-#include "registry/acl/visibility.h"
+#include "registry/core/reader_state.h"
 #include "registry/gc/live.h"
 #include "registry/gc/range_tombstone.h"
 #include "registry/history/changelog_private.h"
 #include "registry/history/history_writer.h"
-#include "registry/history/mvcc_rows.h"
-#include "registry/reader.h"
+#include "registry/query/visibility.h"
+#include "registry/storage/mvcc_rows.h"
 #include "registry/storage/tx_scan.h"
 
 enum { KEY_KINDS = 1 << REG_KIND_KV, CATALOG_KINDS = KEY_KINDS - 1 };

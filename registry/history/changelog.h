@@ -8,7 +8,7 @@
 #ifndef REGISTRY_HISTORY_CHANGELOG_H_
 #define REGISTRY_HISTORY_CHANGELOG_H_
 
-#include "registry/history/author.h"
+#include "registry/author.h"
 #include "registry/history/history.h"
 #include "registry/model.h"
 

@@ -14,7 +14,7 @@
 #include "base/hash.h"
 #include "registry/history/changelog_private.h"
 #include "registry/history/history_writer.h"
-#include "registry/history/mvcc_lmdb.h"
+#include "registry/storage/mvcc_lmdb.h"
 
 enum {
     UNINDEXED_MAX = 256,   /* records; readers scan the journal for them */

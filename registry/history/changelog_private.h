@@ -3,8 +3,8 @@
 #define REGISTRY_HISTORY_CHANGELOG_PRIVATE_H_
 
 #include "registry/history/changelog.h"
-#include "registry/history/mvcc.h"
 #include "registry/storage/keys.h"
+#include "registry/storage/mvcc.h"
 
 struct tombstone_events;
 

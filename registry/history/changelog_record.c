@@ -3,7 +3,7 @@
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
 #include "registry/history/changelog_private.h"
-#include "registry/history/mvcc_rows.h"
+#include "registry/storage/mvcc_rows.h"
 
 const enum table changelog_tables[] = {[REG_KIND_NODE] = T_NODES,
                                        [REG_KIND_SERVICE] = T_SERVICES,

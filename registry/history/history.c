@@ -5,11 +5,11 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "registry/history/mvcc.h"
-#include "registry/history/mvcc_purge.h"
-#include "registry/passing.h"
-#include "registry/reader.h"
-#include "registry/storage/capacity.h"
+#include "registry/core/capacity.h"
+#include "registry/core/log_clock.h"
+#include "registry/core/reader_state.h"
+#include "registry/storage/mvcc.h"
+#include "registry/storage/mvcc_purge.h"
 
 enum {
     EXPIRE_ROWS = 64,           /* between two reads of the clock */

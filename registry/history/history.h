@@ -8,7 +8,7 @@
 #define REGISTRY_HISTORY_HISTORY_H_
 
 #include "base/err.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
 
 /* The values are stored in the log. The last three require FEATURE_ERASING_PURGE. */
 enum reg_history_verb {

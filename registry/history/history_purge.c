@@ -3,12 +3,12 @@
 #include "registry/history/history_purge.h"
 
 #include "registry/acl/acl_rows.h"
+#include "registry/core/reader_state.h"
+#include "registry/disk/erasure.h"
 #include "registry/gc/dead_session.h"
 #include "registry/history/history_writer.h"
-#include "registry/history/mvcc_purge.h"
-#include "registry/reader.h"
 #include "registry/routes/route_publish.h"
-#include "registry/storage/erasure.h"
+#include "registry/storage/mvcc_purge.h"
 
 enum {
     PURGE_KEY_VERSIONS = 100,    /* for each command */

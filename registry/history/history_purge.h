@@ -20,7 +20,7 @@ static inline bool reg_kv_is_purged(const struct reg_kv *kv)
 
 /* The progress of one purge. A purge is a series of commands, each of which erases a limited number
  * of versions. Its last command erases any version that is left, because servers can retain
- * different history, and requests the erasure of the files (registry/storage/erasure.h). */
+ * different history, and requests the erasure of the files (registry/disk/erasure.h). */
 struct reg_purge {
     bool is_token;
     struct slice name;             /* the key, or the token's accessor ID; borrowed */

@@ -3,8 +3,8 @@
 #ifndef REGISTRY_HISTORY_HISTORY_WRITER_H_
 #define REGISTRY_HISTORY_HISTORY_WRITER_H_
 
+#include "registry/core/state.h"
 #include "registry/history/history.h"
-#include "registry/state.h"
 
 /* Return the initial state, or NULL if memory is exhausted. free() releases it. */
 struct history_state *history_state_new(const struct reg_options *options);

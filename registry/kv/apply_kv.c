@@ -5,7 +5,7 @@
  * every server forgets the same ones at the same entry. */
 #include <string.h>
 
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"

@@ -4,9 +4,9 @@
  * not affected. One command moves a limited batch and stores a resume cursor (resume_cursor.h). */
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
+#include "registry/cluster_session.h"
 #include "registry/gc/live.h"
 #include "registry/gc/resume_cursor.h"
-#include "registry/kv/cluster_session.h"
 #include "registry/kv/session_parts.h"
 
 enum {

@@ -3,7 +3,7 @@
 #ifndef REGISTRY_KV_PRIVATE_H_
 #define REGISTRY_KV_PRIVATE_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 struct kv_state {
     bool in_txn;         /* a transaction is being applied */

@@ -3,7 +3,7 @@
 #ifndef REGISTRY_KV_STATE_H_
 #define REGISTRY_KV_STATE_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* Return the initial state, or NULL if memory is exhausted. */
 struct kv_state *kv_state_new(void);

@@ -1,7 +1,7 @@
 /* A session ends in the command that ends it or its reason to live: in the same transaction its
  * rows go, and the keys that it holds are released or deleted, each with a lock delay. Where that
  * is too much for one log entry it is left for later ones (dead_session.h). */
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 #include "registry/kv/kv_private.h"
 #include "registry/kv/session_parts.h"

@@ -6,8 +6,8 @@
 #include <sys/param.h>
 
 #include "registry/catalog/addresses.h"
+#include "registry/core/reader_state.h"
 #include "registry/lookups/demand_parts.h"
-#include "registry/reader.h"
 
 bool agent_lookups_are_urgent(struct reg *store)
 {

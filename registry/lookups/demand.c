@@ -11,8 +11,8 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "registry/acl/acl_object.h"
+#include "registry/core/reader_state.h"
 #include "registry/lookups/demand_parts.h"
-#include "registry/reader.h"
 
 enum {
     SETS_LEAST = 16,

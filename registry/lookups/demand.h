@@ -14,7 +14,7 @@
 #ifndef REGISTRY_DEMAND_H_
 #define REGISTRY_DEMAND_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum {
     DEMAND_PAIRS_MAX = 16384, /* of one thread */

@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "registry/core/state.h"
 #include "registry/feature.h"
 #include "registry/lookups/demand_parts.h"
 #include "registry/lookups/lookup_report.h"
-#include "registry/state.h"
 
 enum { VIEW_MS = 1000 };
 

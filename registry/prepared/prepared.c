@@ -3,10 +3,10 @@
 #include "registry/prepared/prepared.h"
 
 #include "base/rand.h"
+#include "registry/core/reader_state.h"
 #include "registry/gc/live.h"
 #include "registry/gc/orphans.h"
-#include "registry/reader.h"
-#include "registry/storage/scan.h"
+#include "registry/query/scan.h"
 
 static const struct slice none = {NULL, 0};
 

@@ -6,7 +6,7 @@
 #ifndef REGISTRY_PREPARED_H_
 #define REGISTRY_PREPARED_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum {
     REG_PREPARED_NAME_MAX = 1024, /* bytes */

@@ -2,7 +2,7 @@
  * them. route_merge.c does it. */
 #include "registry/routes/routes.h"
 
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
 #include "registry/routes/route_fallback.h"

@@ -2,12 +2,12 @@
  * fixed number of bytes, so that two contents are compared as bytes. */
 #include "registry/routes/route.h"
 
+#include "registry/core/reader_state.h"
 #include "registry/gc/live.h"
-#include "registry/history/mvcc.h"
-#include "registry/reader.h"
+#include "registry/query/scan.h"
 #include "registry/routes/route_check.h"
 #include "registry/routes/route_json.h"
-#include "registry/storage/scan.h"
+#include "registry/storage/mvcc.h"
 
 enum { VERSION = 1, TAIL = 1 + 8 + 4 + 8 + 8 };
 

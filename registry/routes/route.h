@@ -10,7 +10,7 @@
 #ifndef REGISTRY_ROUTE_H_
 #define REGISTRY_ROUTE_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 enum {
     ROUTE_PATH_MAX = 1024,

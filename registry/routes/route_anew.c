@@ -4,7 +4,7 @@
  * the routes from before the restore, as gateways could do nothing with none. */
 #include <string.h>
 
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"

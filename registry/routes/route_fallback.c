@@ -2,9 +2,9 @@
 #include "registry/routes/route_fallback.h"
 
 #include "base/text/json.h"
-#include "registry/acl/visibility.h"
-#include "registry/catalog/ports.h"
-#include "registry/catalog/wan_address.h"
+#include "registry/ports.h"
+#include "registry/query/visibility.h"
+#include "registry/wan_address.h"
 
 void route_fallback_key(struct buf *out, struct slice service)
 {

@@ -10,7 +10,7 @@
 #ifndef REGISTRY_ROUTES_ROUTE_FALLBACK_H_
 #define REGISTRY_ROUTES_ROUTE_FALLBACK_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 #include "registry/routes/route_json.h"
 
 #define ROUTE_FALLBACK_PREFIX "rollcall/fallback/"

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "base/log/log.h"
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
 #include "registry/routes/route_publish.h"

@@ -3,7 +3,7 @@
 #ifndef REGISTRY_ROUTE_MERGE_H_
 #define REGISTRY_ROUTE_MERGE_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* Where rows go: within apply, or into a file that is opened (then nobody is told). */
 struct route_target {

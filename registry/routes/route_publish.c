@@ -6,9 +6,9 @@
 
 #include "base/hash.h"
 #include "registry/command.h"
+#include "registry/core/state.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_metadata.h"
-#include "registry/state.h"
 
 static const struct slice tag_prefix = {"route:", 6};
 static const struct slice fabio_prefix = {"urlprefix-", 10};

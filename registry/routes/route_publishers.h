@@ -6,7 +6,7 @@
 #ifndef REGISTRY_ROUTES_ROUTE_PUBLISHERS_H_
 #define REGISTRY_ROUTES_ROUTE_PUBLISHERS_H_
 
-#include "registry/instance_index.h"
+#include "registry/query/instance_index.h"
 
 enum { ROUTE_PUBLISHERS_SERVICES = 32 };
 /* The values of a row: route_published(), and the instance's CreateIndex. */

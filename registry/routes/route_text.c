@@ -7,9 +7,9 @@
 
 #include "base/duration.h"
 #include "base/hash.h"
+#include "registry/core/state.h"
 #include "registry/routes/route_check.h"
 #include "registry/routes/route_json.h"
-#include "registry/state.h"
 
 enum { NAME_MAX = 64 };
 

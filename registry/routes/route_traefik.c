@@ -3,10 +3,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "registry/catalog/ports.h"
+#include "registry/core/state.h"
+#include "registry/ports.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_traefik.h"
-#include "registry/state.h"
 
 enum {
     CHAIN_DEEP = 4,   /* middlewares that are lists of others */

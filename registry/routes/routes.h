@@ -10,7 +10,7 @@
 #ifndef REGISTRY_ROUTES_H_
 #define REGISTRY_ROUTES_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* An instance is about to be written over @was, or to go (@now is NULL), or to come. */
 void routes_note_service(struct reg *r,

@@ -3,8 +3,8 @@
 #ifndef REGISTRY_ROUTES_PRIVATE_H_
 #define REGISTRY_ROUTES_PRIVATE_H_
 
+#include "registry/core/state.h"
 #include "registry/routes/route_publishers.h"
-#include "registry/state.h"
 
 struct routes_state {
     struct names pending; /* the services to merge at the end of the entry */

@@ -3,7 +3,7 @@
 #ifndef REGISTRY_ROUTES_STATE_H_
 #define REGISTRY_ROUTES_STATE_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 /* Return the initial state, or NULL if memory is exhausted. */
 struct routes_state *routes_state_new(void);

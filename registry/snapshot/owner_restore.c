@@ -6,7 +6,7 @@
  * side. */
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 
 /* A walk through a table aside. */

@@ -10,8 +10,8 @@
 #ifndef REGISTRY_RESTORE_H_
 #define REGISTRY_RESTORE_H_
 
+#include "registry/core/state.h"
 #include "registry/snapshot/statefile.h"
-#include "registry/state.h"
 
 /* Put the row (@k, @v) of @t, which are not in the map, in its place in the tables that @r->tx
  * shows, with the rows that lead to it. */

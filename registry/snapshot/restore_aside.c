@@ -17,15 +17,15 @@
 #include "base/log/log.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
+#include "registry/catalog/restore_pending.h"
 #include "registry/catalog/rows.h"
 #include "registry/history/history_writer.h"
-#include "registry/history/mvcc.h"
 #include "registry/routes/routes_state.h"
 #include "registry/snapshot/restore.h"
 #include "registry/snapshot/restore_options.h"
-#include "registry/snapshot/restore_pending.h"
 #include "registry/snapshot/snapshot_past.h"
 #include "registry/snapshot/snapshot_private.h"
+#include "registry/storage/mvcc.h"
 #include "registry/storage/sums.h"
 
 /* Nobody goes on with a restore after so long. */

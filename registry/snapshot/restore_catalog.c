@@ -14,12 +14,12 @@
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/owner.h"
+#include "registry/catalog/rejoin.h"
+#include "registry/catalog/restore_pending.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/live.h"
-#include "registry/gc/rejoin.h"
 #include "registry/snapshot/restore_merge.h"
 #include "registry/snapshot/restore_options.h"
-#include "registry/snapshot/restore_pending.h"
 
 static const struct slice none = {NULL, 0};
 static const struct slice serf_health = {"serfHealth", 10};

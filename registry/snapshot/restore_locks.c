@@ -6,12 +6,12 @@
  * act as a second holder. */
 #include <string.h>
 
+#include "registry/catalog/restore_pending.h"
 #include "registry/catalog/rows.h"
 #include "registry/kv/kv_state.h"
 #include "registry/kv/session_parts.h"
 #include "registry/snapshot/restore_merge.h"
 #include "registry/snapshot/restore_options.h"
-#include "registry/snapshot/restore_pending.h"
 
 /* The flags of a semaphore's keys in Consul's API client and in `rollcall lock`. */
 #define SEMAPHORE_FLAGS UINT64_C(0xe0f69a2baa414de0)

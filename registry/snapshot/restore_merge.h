@@ -10,7 +10,7 @@
 #ifndef REGISTRY_RESTORE_MERGE_H_
 #define REGISTRY_RESTORE_MERGE_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 struct merge {
     struct reg *r;

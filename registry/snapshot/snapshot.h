@@ -6,8 +6,8 @@
 #ifndef REGISTRY_SNAPSHOT_H_
 #define REGISTRY_SNAPSHOT_H_
 
+#include "registry/core/store.h"
 #include "registry/snapshot/archive.h"
-#include "registry/store.h"
 
 struct reg_snapshot_by {
     const char *server_id;

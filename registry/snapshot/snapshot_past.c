@@ -9,8 +9,8 @@
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
 #include "registry/history/history_writer.h"
-#include "registry/history/mvcc_rows.h"
 #include "registry/routes/route.h"
+#include "registry/storage/mvcc_rows.h"
 
 enum { NUMBER_KEY = 8 };
 

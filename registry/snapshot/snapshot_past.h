@@ -8,10 +8,10 @@
 #ifndef REGISTRY_SNAPSHOT_PAST_H_
 #define REGISTRY_SNAPSHOT_PAST_H_
 
-#include "registry/history/mvcc_archive.h"
+#include "registry/core/state.h"
 #include "registry/snapshot/snapshot_parts.h"
 #include "registry/snapshot/statefile.h"
-#include "registry/state.h"
+#include "registry/storage/mvcc_archive.h"
 
 /* Is it one of the two? */
 bool table_is_past(enum table t);

@@ -3,7 +3,7 @@
 #ifndef REGISTRY_SNAPSHOT_PRIVATE_H_
 #define REGISTRY_SNAPSHOT_PRIVATE_H_
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 
 struct snapshot_state {
     bool alone;                      /* the entry only starts or completes a restore */

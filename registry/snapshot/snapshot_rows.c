@@ -3,7 +3,7 @@
  * others, and the indexes of services are those that readers see. Keys go up within a table. */
 #include <stdlib.h>
 
-#include "registry/gc/collector.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
 #include "registry/gc/orphans.h"

@@ -7,8 +7,8 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "registry/core/state.h"
 #include "registry/snapshot/snapshot.h"
-#include "registry/state.h"
 
 enum { PATH_SIZE = 4096, LEAVE_SHARE = 16, LEAVE_MAX = 512 << 20 };
 

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "registry/history/mvcc_lmdb.h"
+#include "registry/storage/mvcc_lmdb.h"
 
 enum { F_SUBDATA = 2, ROOT_MAX = 64, NAME_SIZE = 64, KEY_MAX = 511, DROP_MAX = 8 };
 

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/log/log.h"
-#include "registry/history/mvcc_lmdb.h"
+#include "registry/storage/mvcc_lmdb.h"
 
 static const char *const table_names[TABLE_COUNT] = {
     "meta",

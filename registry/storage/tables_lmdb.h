@@ -8,7 +8,7 @@
 #include <stdatomic.h>
 
 #include "base/hash_map.h"
-#include "registry/history/mvcc_full_version.h"
+#include "registry/storage/mvcc_full_version.h"
 #include "registry/storage/sums.h"
 
 /* A key of T_VERSIONS, or none yet. */

@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
-#include "registry/acl/acl.h"
+#include "registry/acl.h"
 
 enum { NAMES = 4096, CHECKS = 20000000 };
 

@@ -15,9 +15,9 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/rand.h"
-#include "registry/history/author.h"
+#include "registry/author.h"
 #include "registry/history/history.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 #include "tests/bench/hold.h"
 
 enum { ROUNDS = 5, WRITES = 50000, KEYS = 20000, IN_ENTRY = 64, IN_SERVICE = 250, LOOKS = 200 };

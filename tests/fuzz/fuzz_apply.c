@@ -3,8 +3,8 @@
  * one, and those that pass become the entries of a new store. */
 #include <assert.h>
 
+#include "registry/core/state.h"
 #include "registry/gc/gc_private.h"
-#include "registry/state.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/store.h"
 
@@ -43,7 +43,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     test_store_open(&s);
     s.old_rules = batch.rules == 0;
     if (batch.rules >=
-        3) { /* what is left for later (registry/gc/collector.h) is all that can be */
+        3) { /* what is left for later (registry/gc/budget.h) is all that can be */
         s.reg->gc->inline_max_us = s.reg->gc->inline_rows_min = 0;
         s.reg->gc->step_us = 1;
     }

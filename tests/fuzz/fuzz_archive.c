@@ -10,8 +10,8 @@
 
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/coord.h"
-#include "registry/event.h"
 #include "registry/history/changelog.h"
+#include "registry/kv/event.h"
 #include "registry/prepared/prepared.h"
 #include "registry/routes/route.h"
 #include "registry/snapshot/snapshot.h"

@@ -6,7 +6,7 @@
 
 #include "registry/cache/cache.h"
 #include "registry/cache/export.h"
-#include "registry/gc/agent_marks.h"
+#include "registry/catalog/agent_marks.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/store.h"
 

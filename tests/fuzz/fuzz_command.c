@@ -6,9 +6,9 @@
 #include "base/err.h"
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
-#include "registry/cluster_event.h"
 #include "registry/command.h"
-#include "registry/migration.h"
+#include "registry/history/cluster_event.h"
+#include "registry/operator/migration.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

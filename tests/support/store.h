@@ -2,7 +2,7 @@
 #ifndef TESTS_SUPPORT_STORE_H_
 #define TESTS_SUPPORT_STORE_H_
 
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 struct test_store {
     struct reg *reg;

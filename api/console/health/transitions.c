@@ -4,9 +4,9 @@
 #include "api/console/health/transitions.h"
 
 #include "base/hash.h"
-#include "registry/acl/visibility.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
+#include "registry/query/visibility.h"
 #include "registry/snapshot/snapshot.h"
 
 uint64_t health_name_hash(struct slice name)

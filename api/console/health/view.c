@@ -1,7 +1,7 @@
 /* Filters and aggregates the instances of a snapshot. */
 #include "api/console/health/view.h"
 
-#include "registry/acl/visibility.h"
+#include "registry/query/visibility.h"
 
 static const enum reg_state worst_first[REG_STATES] = {REG_IS_CRITICAL, REG_IS_AWAY, REG_IS_WARNING,
                                                        REG_IS_MAINTAINED, REG_IS_PASSING};

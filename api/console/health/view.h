@@ -3,7 +3,7 @@
 #define API_CONSOLE_HEALTH_VIEW_H_
 
 #include "api/console/health/health_snapshot.h"
-#include "registry/acl/acl.h"
+#include "registry/acl.h"
 
 enum { VIEW_MARKS_MAX = 240 };
 

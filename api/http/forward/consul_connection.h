@@ -9,7 +9,7 @@
 
 #include "base/net/http_client.h"
 #include "registry/client_agent.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
 
 struct consul_connection {
     struct http_client client;

@@ -1,7 +1,7 @@
 #include "api/http/forward/consul_route.h"
 
 #include "base/text/json_member.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
 
 static bool route_is_below(const struct request *r, const char *prefix)
 {

@@ -1,4 +1,4 @@
-/* Decides which requests concern Consul's data during a live migration (registry/migration.h). */
+/* Decides which requests concern Consul's data during a live migration (registry/operator/migration.h). */
 #ifndef API_HTTP_FORWARD_CONSUL_ROUTE_H_
 #define API_HTTP_FORWARD_CONSUL_ROUTE_H_
 

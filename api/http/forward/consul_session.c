@@ -6,8 +6,8 @@
 
 #include "base/duration.h"
 #include "base/text/json_member.h"
-#include "registry/members.h"
-#include "registry/migration.h"
+#include "registry/operator/migration.h"
+#include "registry/query/members.h"
 
 static bool session_node_is_member(const struct request *r, struct slice node, bool *is_server)
 {

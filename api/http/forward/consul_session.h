@@ -1,7 +1,7 @@
 /* Translates session requests that a server forwards to Consul, and their responses.
  *
  * Consul knows a Rollcall member under another node name, and with another check in place of
- * serfHealth (registry/migration.h). Clients see only the original names. */
+ * serfHealth (registry/operator/migration.h). Clients see only the original names. */
 #ifndef API_HTTP_FORWARD_CONSUL_SESSION_H_
 #define API_HTTP_FORWARD_CONSUL_SESSION_H_
 

@@ -5,7 +5,7 @@
 #include "api/http/read/long_read.h"
 #include "api/http/request.h"
 #include "api/json/filter/filter.h"
-#include "registry/instance_changes.h"
+#include "registry/query/instance_changes.h"
 
 enum {
     BLOCK_INSTANCES = 32, /* an update splits a block only at twice this number */

@@ -25,7 +25,7 @@
 #include "base/err.h"
 #include "base/hash.h"
 #include "base/log/log.h"
-#include "registry/acl/visibility.h"
+#include "registry/query/visibility.h"
 
 enum {
     WAIT_JITTER = 16,

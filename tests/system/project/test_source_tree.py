@@ -7,7 +7,10 @@ from pathlib import Path
 
 from tests.support.harness import ROOT
 
-REGISTRY = "acl cache catalog gc history kv lookups prepared routes snapshot storage"
+REGISTRY = (
+    "acl cache catalog core disk gc history kv lookups machine operator prepared query routes "
+    "snapshot storage txn"
+)
 
 # The layers from the bottom up. A folder may include its own layer and the layers before it.
 LAYERS = [
@@ -129,7 +132,7 @@ def test_a_private_header_is_included_only_by_c_files_of_its_folder():
 
 
 def test_the_inside_of_the_store_is_hidden_from_other_folders():
-    reaching, size = {Path("registry/state.h")}, 0
+    reaching, size = {Path("registry/core/state.h")}, 0
     while len(reaching) > size:
         size = len(reaching)
         reaching |= {path for path, header in includes() if header in reaching}

@@ -16,7 +16,7 @@
 #include "cluster/server/vetting.h"
 #include "registry/cache/cache.h"
 #include "registry/cache/export.h"
-#include "registry/members.h"
+#include "registry/query/members.h"
 #include "tests/support/store.h"
 
 #define SHARED_ADDRESS "192.0.2.200" /* of all instances */

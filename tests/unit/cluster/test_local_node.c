@@ -9,7 +9,7 @@
 #include <cmocka.h>
 
 #include "cluster/client/local_state.h"
-#include "registry/gc/agent_marks.h"
+#include "registry/catalog/agent_marks.h"
 #include "tests/unit/cluster/local_host.h"
 
 static struct catalog catalog;

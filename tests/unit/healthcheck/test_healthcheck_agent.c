@@ -19,7 +19,7 @@
 #include "base/log/log.h"
 #include "healthcheck/hc.h"
 #include "registry/catalog/owned.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 
 #define NODE SLICE_LIT("node1")
 #define MS ((int64_t)1000000)

@@ -23,8 +23,8 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "raft/repl.h"
-#include "registry/query.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
+#include "registry/query/query.h"
 #include "tests/support/ports.h"
 
 enum { SERVERS = 5, PATH = 256, PATIENCE_MS = 60000 };

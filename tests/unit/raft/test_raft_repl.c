@@ -22,8 +22,8 @@
 #include "base/log/log.h"
 #include "raft/log/segment.h"
 #include "raft/repl.h"
-#include "registry/query.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
+#include "registry/query/query.h"
 
 enum { PATH = 512, SMALL = 64 * 1024 };
 

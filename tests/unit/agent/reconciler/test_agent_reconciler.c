@@ -12,13 +12,13 @@
 #include <pthread.h>
 #include <time.h>
 
-#include "agent/reconciler/reconciler.h"
 #include "agent/reconciler/own_entries.h"
 #include "agent/reconciler/raft_id.h"
 #include "agent/reconciler/reconcile.h"
+#include "agent/reconciler/reconciler.h"
 #include "base/log/log.h"
 #include "registry/acl/acl_mode.h"
-#include "registry/autopilot.h"
+#include "registry/operator/autopilot.h"
 #include "tests/support/store.h"
 
 static const char *const ids[] = {"00000000-0000-0000-0000-00000000000a",

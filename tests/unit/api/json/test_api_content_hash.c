@@ -9,7 +9,7 @@
 
 #include "api/json/content_hash.h"
 #include "api/json/decode.h"
-#include "registry/catalog/ports.h"
+#include "registry/ports.h"
 
 static struct reg_list list(struct buf *b, const char *const *items)
 {

@@ -10,7 +10,7 @@
 #include <cmocka.h>
 
 #include "api/json/registration.h"
-#include "registry/catalog/ports.h"
+#include "registry/ports.h"
 #include "tests/unit/api/api_memory.h"
 
 struct registered {

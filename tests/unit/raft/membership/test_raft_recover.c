@@ -18,8 +18,8 @@
 #include "raft/log/logstore.h"
 #include "raft/membership/recover.h"
 #include "raft/repl.h"
-#include "registry/query.h"
-#include "registry/store.h"
+#include "registry/core/store.h"
+#include "registry/query/query.h"
 #include "tests/support/raftlog.h"
 
 enum { A = RAFTLOG_A, B = RAFTLOG_B };

@@ -11,9 +11,9 @@
 
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
-#include "registry/gc/collector.h"
+#include "registry/core/state.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/gc_private.h"
-#include "registry/state.h"
 #include "tests/support/store.h"
 
 #define HOST "10.0.0.7"

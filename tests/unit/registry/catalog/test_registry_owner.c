@@ -11,7 +11,7 @@
 
 #include "base/err.h"
 #include "registry/catalog/owned.h"
-#include "registry/query.h"
+#include "registry/query/query.h"
 #include "tests/support/store.h"
 
 static struct test_store S;

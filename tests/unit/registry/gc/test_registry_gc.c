@@ -17,16 +17,16 @@
 
 #include "base/rand.h"
 #include "registry/acl/acl_object.h"
+#include "registry/core/reader_state.h"
+#include "registry/core/state.h"
+#include "registry/disk/checkpoint.h"
 #include "registry/gc/gc_private.h"
 #include "registry/gc/range_tombstone.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history.h"
 #include "registry/prepared/prepared.h"
-#include "registry/reader.h"
 #include "registry/routes/route.h"
 #include "registry/snapshot/snapshot.h"
-#include "registry/state.h"
-#include "registry/storage/checkpoint.h"
 #include "tests/support/store.h"
 
 enum {

@@ -9,8 +9,8 @@
 #include <cmocka.h>
 #include <zlib.h>
 
+#include "registry/core/reader_state.h"
 #include "registry/history/changelog_private.h"
-#include "registry/reader.h"
 #include "tests/support/store.h"
 
 static struct test_store store;

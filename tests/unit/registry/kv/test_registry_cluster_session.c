@@ -9,7 +9,7 @@
 
 #include "base/err.h"
 #include "registry/catalog/owned.h"
-#include "registry/kv/cluster_session.h"
+#include "registry/cluster_session.h"
 #include "tests/support/store.h"
 
 enum { MANY = 1200, COMMANDS_MAX = 20 };

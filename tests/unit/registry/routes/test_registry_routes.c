@@ -6,8 +6,8 @@
 #include <cmocka.h>
 #include <stdio.h>
 
+#include "registry/core/state.h"
 #include "registry/routes/route.h"
-#include "registry/state.h"
 #include "tests/support/store.h"
 
 static struct test_store S;

@@ -12,7 +12,7 @@
 
 #include "base/err.h"
 #include "registry/acl/acl_object.h"
-#include "registry/event.h"
+#include "registry/kv/event.h"
 #include "registry/routes/route.h"
 #include "registry/snapshot/snapshot.h"
 #include "registry/snapshot/tar.h"

@@ -12,11 +12,11 @@
 #include "base/err.h"
 #include "base/rand.h"
 #include "registry/catalog/condition.h"
+#include "registry/core/state.h"
 #include "registry/history/history.h"
 #include "registry/routes/route.h"
 #include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/snapshot.h"
-#include "registry/state.h"
 #include "registry/storage/sums.h"
 #include "tests/support/store.h"
 

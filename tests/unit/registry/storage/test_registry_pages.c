@@ -10,7 +10,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include "registry/state.h"
+#include "registry/core/state.h"
 #include "registry/storage/pages.h"
 #include "tests/support/store.h"
 

@@ -16,7 +16,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "registry/storage/checkpoint.h"
+#include "registry/disk/checkpoint.h"
 #include "registry/storage/selftest.h"
 #include "tests/support/store.h"
 

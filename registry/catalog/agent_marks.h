@@ -1,0 +1,40 @@
+/* Marks tell a client agent what others did with its services and checks.
+ *
+ * A missing record is no evidence of a deregistration, because a recovery can lose a write. An
+ * unexpected record is no evidence of an undo either. From FEATURE_AGENT_REMOVALS on, both actions
+ * therefore leave a mark. Each entry has at most one, and an agent's own commands leave none.
+ *
+ * Marks belong to a node ID, and outlive the node. They identify an entry by a hash, because other
+ * agents that subscribe to the node receive them too. */
+#ifndef REGISTRY_GC_AGENT_MARKS_H_
+#define REGISTRY_GC_AGENT_MARKS_H_
+
+#include "registry/core/store.h"
+
+/* For how long an agent keeps the definition of a deregistered entry for an undo. */
+enum { REG_AGENT_UNDO_MS = 24 * 3600 * 1000 };
+
+enum reg_mark_action { REG_MARK_DEREGISTERED, REG_MARK_RESTORED, REG_MARK_ACTIONS };
+
+struct reg_mark {
+    uint64_t entry; /* reg_mark_entry() */
+    uint64_t index; /* of the command */
+    uint8_t action; /* enum reg_mark_action */
+};
+
+uint64_t reg_mark_entry(bool is_service, struct slice id);
+/* Appends the encoded marks of a node to @out. Call it in a read transaction. */
+void reg_marks_read(struct reg_reader *rd, struct slice node_id, struct buf *out);
+/* Decodes the next mark. Returns false at the end, or if the input is invalid. */
+bool reg_marks_next(struct rd *in, struct reg_mark *out);
+
+/* ---- for the state machine only ---- */
+
+/* Marks @entry if it exists and a client agent owns it. */
+void agent_marks_add(struct reg *r,
+                     const struct reg_deregister *entry,
+                     enum reg_mark_action action);
+/* Deletes some expired marks. Call it once for each log entry. */
+void agent_marks_expire(struct reg *r);
+
+#endif

@@ -1,0 +1,103 @@
+/* The clock of the log, for all that lasts a while: it adds up the time that passed between entries
+ * (command.h). All servers come to the same time, and nobody's time of day can end a lock's delay
+ * early or late.
+ *
+ * It began with the time of day, and its times look like one: older servers, which go by that, find
+ * the same rows. While there is one, all do as it does. The clock is in a row of T_META, with the
+ * entry that it belongs to:
+ *
+ *     "clock" -> u64 Raft index, i64 ns
+ *
+ * If that is not the entry before this one, an older server has applied some, and the clock begins
+ * anew, on all servers at the same entry: an entry's rules are the same for all.
+ *
+ * From FEATURE_CLOCK_FILTER on, a second row holds the filter that compares the entries' wall time
+ * with this clock. An outage of the whole cluster looks like a jump, which only delays deletions.
+ *
+ *     "clock-jump" -> i64 trusted offset, i64 pending offset, i64 pending since */
+#include "registry/core/log_clock.h"
+
+#include "base/jump_filter.h"
+#include "registry/core/state.h"
+
+static const struct slice clock_key = {"clock", 5};
+static const struct slice jump_key = {"clock-jump", 10};
+
+/* The clock at the entry @raft_index; false: it stood still then. */
+static bool clock_read(struct reg *r, uint64_t raft_index, int64_t *ns)
+{
+    struct slice v;
+    if (!tx_get(r->tx, T_META, clock_key, &v)) {
+        return false;
+    }
+    struct rd it = rd_of(v);
+    uint64_t at = rd_u64(&it);
+    *ns = (int64_t)rd_u64(&it);
+    stored_must(rd_done(&it) ? 0 : E_CORRUPT, "clock");
+    return at == raft_index;
+}
+
+static struct jump_filter jump_filter_read(struct reg *r)
+{
+    struct jump_filter filter = {.started = false};
+    struct slice v;
+    if (r->rules >= FEATURE_CLOCK_FILTER && tx_get(r->tx, T_META, jump_key, &v)) {
+        struct rd it = rd_of(v);
+        filter.started = true;
+        filter.trusted_offset_ns = (int64_t)rd_u64(&it);
+        filter.pending_offset_ns = (int64_t)rd_u64(&it);
+        filter.pending_since_ns = (int64_t)rd_u64(&it);
+        stored_must(rd_done(&it) ? 0 : E_CORRUPT, "clock");
+    }
+    return filter;
+}
+
+/* @restarted: the log clock has begun anew, so the stored offsets no longer apply. */
+static void jump_filter_step(struct reg *r, int64_t wall_ns, bool restarted)
+{
+    struct jump_filter filter = jump_filter_read(r);
+    filter.started = filter.started && !restarted;
+    if (!jump_filter_update(&filter, wall_ns, r->clock_ns)) {
+        return;
+    }
+    buf_reset(&r->scratch);
+    buf_put_u64(&r->scratch, (uint64_t)filter.trusted_offset_ns);
+    buf_put_u64(&r->scratch, (uint64_t)filter.pending_offset_ns);
+    buf_put_u64(&r->scratch, (uint64_t)filter.pending_since_ns);
+    stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "clock");
+    tx_put(r->tx, T_META, jump_key, buf_slice(&r->scratch));
+}
+
+int64_t clock_confirmed_ns(struct reg *r)
+{
+    const struct jump_filter filter = jump_filter_read(r);
+    return jump_filter_time(&filter, r->wall_ns, r->clock_ns);
+}
+
+void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_index)
+{
+    r->clock_ns = batch->wall_ns;
+    if (batch->rules < FEATURE_LOG_CLOCK) {
+        return;
+    }
+    int64_t before;
+    const bool continues = clock_read(r, r->state.raft_index, &before);
+    if (continues) {
+        r->clock_ns = before + batch->passed * REG_STEP_NS;
+    }
+    buf_reset(&r->scratch);
+    buf_put_u64(&r->scratch, raft_index);
+    buf_put_u64(&r->scratch, (uint64_t)r->clock_ns);
+    stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "clock");
+    tx_put(r->tx, T_META, clock_key, buf_slice(&r->scratch));
+    if (batch->rules >= FEATURE_CLOCK_FILTER) {
+        jump_filter_step(r, batch->wall_ns, !continues);
+    }
+}
+
+bool clock_is_before(const struct reg *r, int64_t until_ns, int64_t lasts_ns)
+{
+    /* What is further away was written by another clock: in an archive, or by an older server. */
+    return r->clock_ns < until_ns &&
+           (r->rules < FEATURE_LOG_CLOCK || until_ns - r->clock_ns <= lasts_ns);
+}

@@ -1,0 +1,170 @@
+/* Marks lie between entries: a multiple of REG_HASH_EVERY may be an entry that carries no command,
+ * which the store never sees. So the first entry at or behind it closes the window.
+ *
+ *     entries   ... 1021 1023 | 1025 ...            1024 is a barrier
+ *     marks                  1024: all below it
+ */
+#include "registry/core/statehash.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/log/log.h"
+#include "registry/core/state.h"
+
+static uint64_t mix(uint64_t h, uint64_t v)
+{
+    return hash64_mix((h ^ v) * 0x9e3779b97f4a7c15u + 1);
+}
+
+void state_hash_init(struct state_hash *h)
+{
+    *h = (struct state_hash){.whole = true};
+}
+
+void state_hash_encode(struct buf *b, const struct state_hash *h)
+{
+    buf_put_u8(b, REG_HASH_VERSION);
+    buf_put_u8(b, h->whole ? 1 : 0);
+    buf_put_u64(b, h->chain);
+    buf_put_u64(b, h->checked);
+    for (int i = 0; i < REG_HASH_MARKS; i++) {
+        buf_put_u64(b, h->marks[i].raft_index);
+        buf_put_u64(b, h->marks[i].hash);
+    }
+}
+
+int state_hash_decode(struct rd *r, struct state_hash *h)
+{
+    memset(h, 0, sizeof *h);
+    if (rd_u8(r) != REG_HASH_VERSION) {
+        (void)rd_raw(r, rd_left(r)); /* whatever it is */
+        return 0;
+    }
+    h->whole = rd_u8(r) != 0;
+    h->chain = rd_u64(r);
+    h->checked = rd_u64(r);
+    for (int i = 0; i < REG_HASH_MARKS; i++) {
+        h->marks[i].raft_index = rd_u64(r);
+        h->marks[i].hash = rd_u64(r);
+    }
+    return rd_ok(r) ? 0 : E_CORRUPT;
+}
+
+static void close_window(struct state_hash *h, uint64_t raft_index)
+{
+    memmove(&h->marks[0], &h->marks[1], sizeof h->marks - sizeof h->marks[0]);
+    h->marks[REG_HASH_MARKS - 1] = (struct state_mark){
+        .raft_index = raft_index,
+        .hash = !h->whole       ? 0
+                : h->chain != 0 ? h->chain
+                                : 1,
+    };
+    h->chain = 0;
+    h->whole = true;
+}
+
+void state_hash_entry(struct state_hash *h,
+                      uint64_t before,
+                      uint64_t raft_index,
+                      uint64_t raft_term,
+                      struct slice entry)
+{
+    if (raft_index / REG_HASH_EVERY != before / REG_HASH_EVERY) {
+        close_window(h, raft_index - raft_index % REG_HASH_EVERY);
+    }
+    h->chain = mix(h->chain, raft_index);
+    h->chain = mix(h->chain, raft_term);
+    h->chain = mix(h->chain, crc32c(0, entry.p, entry.len));
+}
+
+void state_hash_command(struct state_hash *h, uint8_t type, const struct reg_result *result)
+{
+    h->chain = mix(h->chain, type);
+    h->chain = mix(h->chain, (uint64_t)(int64_t)result->status);
+    h->chain = mix(h->chain, (result->ok ? 1u : 0u) | (result->changed ? 2u : 0u));
+    h->chain = mix(h->chain, result->index);
+}
+
+void state_hash_touch(struct state_hash *h, uint64_t key)
+{
+    h->chain = mix(h->chain, key);
+}
+
+/* ---- through the log ---- */
+
+static void put_command(struct buf *cmd, const struct state_mark *m)
+{
+    size_t at = reg_command_begin(cmd, REG_CMD_STATE_HASH);
+    buf_put_u8(cmd, REG_HASH_VERSION);
+    buf_put_u64(cmd, m->raft_index);
+    buf_put_u64(cmd, m->hash);
+    reg_command_end(cmd, at);
+}
+
+static void compare(const struct state_hash *h, uint64_t raft_index, uint64_t theirs)
+{
+    for (int i = 0; i < REG_HASH_MARKS; i++) {
+        const struct state_mark *m = &h->marks[i];
+        if (m->raft_index == raft_index && m->hash != 0 && theirs != 0 && m->hash != theirs) {
+            log_fatal("registry",
+                      "The state of this server differs from the leader's, exiting. Delete this "
+                      "server's data directory so that it rejoins the cluster: raft_index=%" PRIu64
+                      " local_hash=%016" PRIx64 " leader_hash=%016" PRIx64,
+                      raft_index, m->hash, theirs);
+        }
+    }
+}
+
+int state_claim_decode(struct slice body, struct state_claim *c)
+{
+    struct rd in = rd_of(body);
+    c->version = rd_u8(&in);
+    c->mark.raft_index = rd_u64(&in);
+    c->mark.hash = rd_u64(&in);
+    return rd_done(&in) ? 0 : E_CORRUPT;
+}
+
+void apply_state_hash(struct reg *r, const struct state_claim *c)
+{
+    struct state_hash *h = &r->state.hash;
+    if (c->version == REG_HASH_VERSION) {
+        compare(h, c->mark.raft_index, c->mark.hash);
+    }
+    h->checked = c->mark.raft_index > h->checked ? c->mark.raft_index : h->checked;
+}
+
+void state_hash_publish(struct reg *r)
+{
+    pthread_mutex_lock(&r->hash_lock);
+    memcpy(r->hash_marks, r->state.hash.marks, sizeof r->hash_marks);
+    if (r->state.hash.checked > r->hash_proposed) {
+        r->hash_proposed = r->state.hash.checked;
+    }
+    pthread_mutex_unlock(&r->hash_lock);
+}
+
+void reg_state_hash(struct reg *r, uint64_t *raft_index, uint64_t *hash)
+{
+    pthread_mutex_lock(&r->hash_lock);
+    *raft_index = r->hash_marks[REG_HASH_MARKS - 1].raft_index;
+    *hash = r->hash_marks[REG_HASH_MARKS - 1].hash;
+    pthread_mutex_unlock(&r->hash_lock);
+}
+
+bool reg_state_hash_due(struct reg *r, struct buf *cmd)
+{
+    bool due = false;
+    pthread_mutex_lock(&r->hash_lock);
+    for (int i = 0; i < REG_HASH_MARKS && !due; i++) {
+        const struct state_mark *m = &r->hash_marks[i];
+        due = m->hash != 0 && m->raft_index > r->hash_proposed;
+        if (due) {
+            put_command(cmd, m);
+            r->hash_proposed = m->raft_index;
+        }
+    }
+    pthread_mutex_unlock(&r->hash_lock);
+    return due;
+}

@@ -1,0 +1,93 @@
+/* The settings are a map with one key, whose value is u64 timeout, u16 port, the version, u8
+ * feature version and the release. 0.1.0 omits and ignores the last two. */
+#include "registry/query/members.h"
+
+#include "registry/feature.h"
+
+#define SETTINGS_KEY "member"
+
+bool reg_node_is_server(struct reg_reader *rd, struct slice node)
+{
+    struct reg_service service;
+    const struct acl *filter = reg_read_as(rd, NULL);
+    const bool found = reg_service_find(rd, node, SLICE_LIT("consul"), &service);
+    (void)reg_read_as(rd, filter);
+    return found && service.origin == REG_ORIGIN_SYSTEM;
+}
+
+/* Returns false if @node is not a client agent. */
+static bool member_find_health(struct reg_reader *rd, struct slice node, struct reg_check *out)
+{
+    const struct acl *filter = reg_read_as(rd, NULL);
+    const bool found = reg_check_find(rd, node, SLICE_LIT(REG_SERF_HEALTH), out);
+    (void)reg_read_as(rd, filter);
+    return found && out->origin == REG_ORIGIN_SYSTEM && !reg_node_is_server(rd, node);
+}
+
+bool reg_node_is_client_agent(struct reg_reader *rd, struct slice node)
+{
+    struct reg_check health;
+    return member_find_health(rd, node, &health);
+}
+
+bool reg_member_read(struct reg_reader *rd, const struct reg_node *node, struct reg_member *out)
+{
+    struct reg_check health;
+    if (!member_find_health(rd, node->name, &health)) {
+        return false;
+    }
+    *out = (struct reg_member){
+        .name = node->name,
+        .id = node->id,
+        .address = node->address,
+        .status =
+            reg_status_of(health.status) == REG_PASSING ? REG_SERVER_ALIVE : REG_SERVER_FAILED,
+        .since_ms = reg_since_of(&health).ms,
+    };
+    struct rd settings = rd_of(reg_map_value(health.probe.header, SETTINGS_KEY));
+    out->settings.reconnect_timeout_ms = rd_u64(&settings);
+    out->settings.port = rd_u16(&settings);
+    out->settings.version = rd_bytes(&settings);
+    out->settings.feature_version = rd_u8(&settings);
+    out->settings.release = rd_bytes(&settings);
+    return true;
+}
+
+bool reg_member_releases_are_known(const struct reg_cluster_view *view)
+{
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *server = &view->servers[i];
+        if (server->status == REG_SERVER_ALIVE && server->feature_version != 0 &&
+            server->feature_version < FEATURE_FILE_VERSIONS) {
+            return false;
+        }
+    }
+    return true;
+}
+
+struct reg_check reg_member_health(struct slice node,
+                                   const struct reg_member_settings *settings,
+                                   struct buf *storage)
+{
+    struct buf value = BUF_INIT;
+    struct reg_list_builder map;
+    buf_put_u64(&value, settings->reconnect_timeout_ms);
+    buf_put_u16(&value, settings->port);
+    buf_put_bytes(&value, settings->version);
+    buf_put_u8(&value, settings->feature_version);
+    buf_put_bytes(&value, settings->release);
+    storage->failed = storage->failed || !buf_ok(&value);
+    reg_list_begin(&map, storage);
+    reg_list_add(&map, SLICE_LIT(SETTINGS_KEY));
+    reg_list_add(&map, buf_slice(&value));
+    buf_fini(&value);
+    return (struct reg_check){
+        .node = node,
+        .check_id = SLICE_LIT(REG_SERF_HEALTH),
+        .name = SLICE_LIT("Serf Health Status"),
+        .status = SLICE_LIT("passing"),
+        .output = SLICE_LIT("Agent alive and reachable"),
+        .probe.header = reg_list_end(&map),
+        .origin = REG_ORIGIN_SYSTEM,
+    };
+}
