@@ -16,6 +16,7 @@
 #ifndef CLUSTER_HANDSHAKE_H_
 #define CLUSTER_HANDSHAKE_H_
 
+#include "cluster/certificates/messages.h"
 #include "transport/keyring.h"
 
 enum {
@@ -69,25 +70,5 @@ int handshake_reply_decode(struct slice in, struct handshake_reply *out);
 /* Returns why an agent and a server with these flags cannot connect, or NULL. With @is_wan, the
  * agent is a server too. */
 const char *handshake_mismatch(unsigned agent_flags, unsigned server_flags, bool is_wan);
-
-/* A request for an automatic certificate. */
-struct certificate_request {
-    bool due; /* false: issue one only if the presented certificate is not valid */
-    struct slice node;
-    struct slice token;
-    struct slice public_key; /* SubjectPublicKeyInfo in DER */
-    struct slice dns_names;  /* separated by commas */
-    struct slice addresses;  /* likewise */
-};
-void certificate_request_encode(struct buf *out, const struct certificate_request *request);
-int certificate_request_decode(struct slice in, struct certificate_request *out);
-
-/* The response to a request. Both fields are empty if no certificate was needed. */
-struct certificate_grant {
-    struct slice chain; /* in PEM */
-    struct slice error;
-};
-void certificate_grant_encode(struct buf *out, const struct certificate_grant *grant);
-int certificate_grant_decode(struct slice in, struct certificate_grant *out);
 
 #endif

@@ -8,6 +8,7 @@
 
 #include "agent/config/config_load.h"
 #include "cluster/certificates/signer.h"
+#include "transport/keyring.h"
 
 static const char *first(const char *own, const char *otherwise)
 {

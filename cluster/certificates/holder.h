@@ -6,7 +6,7 @@
 #ifndef CLUSTER_CERTIFICATES_HOLDER_H_
 #define CLUSTER_CERTIFICATES_HOLDER_H_
 
-#include "cluster/handshake.h"
+#include "cluster/certificates/messages.h"
 
 struct certificate_holder;
 

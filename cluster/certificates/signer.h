@@ -5,7 +5,7 @@
 #ifndef CLUSTER_CERTIFICATES_SIGNER_H_
 #define CLUSTER_CERTIFICATES_SIGNER_H_
 
-#include "cluster/handshake.h"
+#include "cluster/certificates/messages.h"
 
 struct certificate_signer;
 struct evp_pkey_st;
