@@ -18,6 +18,7 @@
 #include "base/files.h"
 #include "base/log/log.h"
 #include "base/rates.h"
+#include "registry/machine/machine.h"
 #include "registry/storage/mapping.h"
 #include "registry/storage/selftest.h"
 

@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/task_metric.h"
+#include "registry/machine/machine.h"
 
 /* For this long at most, the first requests wait in the sockets for a connection to a server. */
 enum { FIRST_CONNECTION_MS = 1000 };

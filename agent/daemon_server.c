@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log/log.h"
+#include "registry/machine/machine.h"
 #include "registry/storage/mapping.h"
 
 /* Time limits of daemon_retire_server(). */

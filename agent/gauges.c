@@ -15,6 +15,7 @@
 #include "base/log/metrics.h"
 #include "base/version.h"
 #include "registry/core/capacity.h"
+#include "registry/disk/disk.h"
 #include "registry/federation.h"
 #include "registry/operator/migration.h"
 #include "registry/query/query.h"
@@ -197,7 +198,7 @@ static void set_raft(const struct stats *s)
     gauges_set_one(s, GAUGE_LEADER, info.leader ? 1 : 0);
     gauges_set_one(s, GAUGE_HEALTHY, view.healthy ? 1 : 0);
     gauges_set_one(s, GAUGE_TOLERANCE, view.failure_tolerance);
-    const uint8_t active = reg_rules(s->store);
+    const uint8_t active = reg_feature_version(s->store);
     gauges_set_one(s, GAUGE_FEATURES, active);
     gauges_set_one(s, GAUGE_UNFINALIZED, feature_upgrade_is_pending(active));
 }

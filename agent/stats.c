@@ -10,6 +10,7 @@
 
 #include "agent/machine.h"
 #include "base/version.h"
+#include "registry/disk/disk.h"
 #include "registry/query/query.h"
 
 /* Where the pairs go, with room for one number. */

@@ -12,6 +12,7 @@
 #include "registry/acl/acl_mode.h"
 #include "registry/cluster.h"
 #include "registry/core/store.h"
+#include "registry/federation.h"
 
 /* Where the figures come from; borrowed. */
 struct stats {

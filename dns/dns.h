@@ -17,6 +17,7 @@
 #include "base/tls/tls_identity.h"
 #include "registry/acl/acl_config.h"
 #include "registry/catalog/zone_map.h"
+#include "registry/port.h"
 #include "registry/query/query.h"
 
 struct dns;

@@ -234,7 +234,8 @@ size_t dns_respond_forwarded(struct dns_responder *responder,
                              size_t max)
 {
     struct dns_query query;
-    if (request->tunnel != NULL || reg_reader_rules(responder->rd) < FEATURE_FORWARDED_ZONE ||
+    if (request->tunnel != NULL ||
+        reg_reader_feature_version(responder->rd) < FEATURE_FORWARDED_ZONE ||
         dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER) {
         return 0;
     }

@@ -356,7 +356,8 @@ static struct hc_proposal *proposal_new(struct hc *hc)
  * own. A server that cannot read that may lead this cluster. */
 static void proposal_sign(const struct hc_check *check, struct buf *cmd)
 {
-    if (list_empty(&check->waiters) || reg_rules(check->hc->options.store) < FEATURE_HISTORY) {
+    if (list_empty(&check->waiters) ||
+        reg_feature_version(check->hc->options.store) < FEATURE_HISTORY) {
         return;
     }
     struct reg_reply *newest = container_of(check->waiters.prev, struct reg_reply, link);

@@ -40,7 +40,8 @@ struct address_request {
 
 static bool round_is_supported(const struct hc *hc)
 {
-    return hc->options.peers != NULL && reg_rules(hc->options.store) >= FEATURE_CONFIRMED_FAILURES;
+    return hc->options.peers != NULL &&
+           reg_feature_version(hc->options.store) >= FEATURE_CONFIRMED_FAILURES;
 }
 
 /* Appends the names of the other live servers, at most @max, and returns their number. */

@@ -6,6 +6,7 @@
 #include "base/err.h"
 #include "base/log/log.h"
 #include "base/log/task_metric.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/erasure.h"
 
 /* The delay doubles after each failure, up to its maximum. A full disk is retried at a fixed short

@@ -10,6 +10,7 @@
 #include "base/log/log.h"
 #include "raft/core.h"
 #include "registry/core/capacity.h"
+#include "registry/disk/disk.h"
 
 enum {
     DISK_CHECK_MS = 1000,

@@ -11,6 +11,7 @@
 #include "raft/erasure.h"
 
 #include "raft/core.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/erasure.h"
 #include "registry/feature.h"
 #include "registry/history/history.h"
@@ -77,7 +78,7 @@ static void propose_noop(struct repl *repl)
     struct erasure *erasure = &repl->erasure;
     const uint64_t now_ms = core_now_ms(repl);
     if (erasure->noop_busy || now_ms < erasure->noop_ms ||
-        reg_rules(repl->options.store) < FEATURE_ERASING_PURGE) {
+        reg_feature_version(repl->options.store) < FEATURE_ERASING_PURGE) {
         return;
     }
     erasure->noop_ms = now_ms + NOOP_INTERVAL_MS;

@@ -13,6 +13,10 @@
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "base/thread.h"
+#include "registry/batch.h"
+#include "registry/disk/disk.h"
+#include "registry/machine/machine.h"
+#include "registry/snapshot/snapshot.h"
 
 /* What restores have left goes by the way: so little at once that no write waits long for it. */
 enum { TIDY_NS = 2000000, TIDY_EACH_NS = 5000000 };

@@ -14,6 +14,7 @@
 #include "base/thread.h"
 #include "raft/core.h"
 #include "raft/installing.h"
+#include "registry/disk/disk.h"
 
 /* A state that has arrived has to be put in place, and then the log behind it is asked for. */
 enum { CATCH_UP_MS = 60 * 1000 };

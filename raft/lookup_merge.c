@@ -98,7 +98,7 @@ static void request_report(struct lookup_round *round, const struct raft_server 
     (void)snprintf(call->server->name, sizeof call->server->name, "%s",
                    peer != NULL && peer->has_hello ? peer->hello.name : member->address);
     if (peer != NULL && core_now_ms(repl) < peer->heard_ms + TIMEOUT_MS &&
-        reg_rules(repl->options.store) >= FEATURE_MERGED_LOOKUPS) {
+        reg_feature_version(repl->options.store) >= FEATURE_MERGED_LOOKUPS) {
         round->n_pending++;
         relay_send(repl, member->id, CALL_LOOKUPS, slice_of(NULL, 0), TIMEOUT_MS, on_report, call);
     }

@@ -6,7 +6,7 @@
 #include <inttypes.h>
 
 #include "base/log/log.h"
-#include "registry/core/store.h"
+#include "registry/disk/disk.h"
 
 enum { THRESHOLD_NEVER = 1u << 30 /* entries: our own thresholds come first */ };
 

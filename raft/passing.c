@@ -3,6 +3,7 @@
  * what lasts a while takes longer, never less. */
 #include "raft/passing.h"
 
+#include "registry/batch.h"
 #include "registry/command.h"
 
 void passing_listen(struct passing *passing, uint64_t index, uint64_t now_ns)

@@ -20,9 +20,11 @@
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "raft/core.h"
+#include "registry/batch.h"
 #include "registry/catalog/warmup.h"
 #include "registry/disk/upgrade.h"
 #include "registry/history/history.h"
+#include "registry/machine/machine.h"
 
 static_assert(PROPOSER_PERISHABLE_MAX_MS + REG_STALL_MS < CORE_CALL_MS,
               "the leader drops a forwarded command before its sender gives up");
@@ -171,9 +173,9 @@ static bool propose_next_entry(struct repl *repl)
     if (proposer_join(&propose->waiting, clock_wall_ns(), version, &flight->batch) != 0) {
         log_fatal("raft", "Out of memory for a log entry, exiting");
     }
-    reg_batch_set_passed(flight->batch.entry,
-                         passing_tell(&propose->passing, repl->raft.current_term,
-                                      repl->guard.barrier.index, clock_mono_ns()));
+    reg_batch_set_elapsed(flight->batch.entry,
+                          passing_tell(&propose->passing, repl->raft.current_term,
+                                       repl->guard.barrier.index, clock_mono_ns()));
     const struct raft_buffer buf = {flight->batch.entry, flight->batch.len};
     flight->busy = true;
     flight->began_ns = clock_mono_ns();
@@ -285,7 +287,7 @@ static void propose_election_report(struct repl *repl)
         return;
     }
     const uint64_t now_ms = core_now_ms(repl);
-    const uint8_t stored_rules = reg_rules(repl->options.store);
+    const uint8_t stored_rules = reg_feature_version(repl->options.store);
     const bool has_leader = core_leads(repl) || core_leader(repl) != 0;
     election_watch_step(&propose->elections, &repl->view, has_leader ? repl->raft.current_term : 0,
                         stored_rules == 0, now_ms);

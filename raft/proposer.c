@@ -8,6 +8,8 @@
 
 #include "base/err.h"
 #include "registry/author.h"
+#include "registry/batch.h"
+#include "registry/machine/commands.h"
 #include "registry/machine/write_scope.h"
 
 void proposer_init(struct proposer *proposer)
@@ -148,7 +150,7 @@ int proposer_join(struct proposer *proposer,
     reg_batch_end(&out, n);
     assert(buf_ok(&out) && out.len == len);
     batch->count = n;
-    reg_batch_set_rules(out.p, rules);
+    reg_batch_set_feature_version(out.p, rules);
     batch->entry = buf_take(&out, &batch->len);
     return 0;
 }

@@ -3,7 +3,9 @@
 #include <time.h>
 
 #include "base/err.h"
+#include "base/list.h"
 #include "base/log/log.h"
+#include "registry/disk/disk.h"
 
 static uint64_t reclaim_step(struct worker *worker)
 {

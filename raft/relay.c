@@ -27,7 +27,7 @@ static uint64_t relay_leader(const struct repl *repl, uint64_t id)
 {
     const uint64_t leader = core_leader(repl);
     const bool usable = leader != 0 && leader != id &&
-                        reg_rules(repl->options.store) >= FEATURE_RELAYED_CALLS &&
+                        reg_feature_version(repl->options.store) >= FEATURE_RELAYED_CALLS &&
                         relay_is_direct(repl, peers_find(repl->peers, leader));
     return usable ? leader : 0;
 }

@@ -107,7 +107,7 @@ static bool renew_ask(struct repl *repl, struct renew_wait *w, uint64_t whom)
         buf_put_bytes(&body, w->q->by.address);
         buf_put_bytes(&body, w->q->by.server);
         const bool conditional = w->q->has_owner || w->q->create_index != 0 || w->q->same_status;
-        if (conditional && reg_rules(repl->options.store) >= FEATURE_HEARTBEAT_OWNER) {
+        if (conditional && reg_feature_version(repl->options.store) >= FEATURE_HEARTBEAT_OWNER) {
             buf_put_u64(&body, w->q->create_index);
             buf_put_u8(&body, w->q->same_status);
             buf_put_u8(&body, w->q->has_owner);

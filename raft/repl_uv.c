@@ -23,6 +23,8 @@
 #include "base/version.h"
 #include "raft/installing.h"
 #include "raft/membership/identity.h"
+#include "registry/disk/disk.h"
+#include "registry/machine/commands.h"
 
 enum {
     ELECTION_MS = 500,

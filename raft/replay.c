@@ -7,6 +7,8 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "registry/disk/disk.h"
+#include "registry/machine/machine.h"
 
 void replay_shown(struct repl *repl)
 {

@@ -8,6 +8,7 @@
 
 #include "base/log/log.h"
 #include "raft/core.h"
+#include "registry/machine/commands.h"
 
 enum { LOG_MS = 1000 }; /* whoever sends such things may send a lot of them */
 

@@ -18,6 +18,8 @@
 
 #include "base/buf.h"
 
+enum { ACL_SECRET_MAX = 255 }; /* bytes */
+
 enum acl_resource {
     /* One rule for all of it. */
     ACL_ACL,

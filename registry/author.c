@@ -6,7 +6,6 @@
 
 #include "base/err.h"
 #include "registry/command.h"
-#include "registry/machine/write_scope.h"
 
 enum { SIGNED = 0x80, HEAD = 5, TYPE_OFFSET = 4, LENGTH_SIZE = 2 };
 

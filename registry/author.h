@@ -16,10 +16,7 @@ struct reg_author {
     struct slice server;   /* the node name of the server that received the request */
     struct slice note;     /* the client's reason for the change */
 };
-enum {
-    REG_AUTHOR_MAX = 255,   /* bytes; longer fields are truncated */
-    REG_COMMAND_TYPE = 0x3f /* a command's type without the bits for its author and its scope */
-};
+enum { REG_AUTHOR_MAX = 255 }; /* bytes; longer fields are truncated */
 
 /* Sign the encoded @command, unless that would make it too large for the log. */
 void reg_command_sign(struct buf *command, const struct reg_author *by);

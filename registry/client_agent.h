@@ -7,8 +7,7 @@
 #define REGISTRY_CLIENT_AGENT_H_
 
 #include "base/tls/tls.h"
-#include "registry/acl/acl_config.h"
-#include "registry/cache/update.h"
+#include "registry/acl.h"
 #include "registry/port.h"
 
 /* A request to add a name to the cache. */

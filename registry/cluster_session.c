@@ -75,18 +75,3 @@ bool reg_session_is_allowed(const struct acl *acl,
     const struct slice item = ownership_item(s);
     return item.len > 1 && acl_may(acl, ACL_SESSION, slice_of(item.p + 1, item.len - 1), access);
 }
-
-bool reg_node_has_session(struct reg_reader *rd,
-                          struct slice node,
-                          bool (*matches)(const struct reg_session *s))
-{
-    struct reg_iter it;
-    struct reg_session session;
-    bool found = false;
-    reg_node_sessions(rd, &it, node);
-    while (!found && reg_sessions_next(&it, &session)) {
-        found = matches(&session);
-    }
-    reg_iter_end(&it);
-    return found;
-}

@@ -15,7 +15,7 @@
 #define REGISTRY_CLUSTER_SESSION_H_
 
 #include "registry/acl.h"
-#include "registry/query/query.h"
+#include "registry/model.h"
 
 /* Makes @s cluster-owned. Its only node check, if any, must be the default one. The new lists point
  * into @storage, which must be empty. Returns 0, or E_NOMEM with @s unchanged. */
@@ -37,10 +37,5 @@ bool reg_session_shows_default_check(const struct reg_session *s);
 bool reg_session_is_allowed(const struct acl *acl,
                             const struct reg_session *s,
                             enum acl_access access);
-
-/* Returns true if @matches is true for a session of @node. Call it inside a read transaction. */
-bool reg_node_has_session(struct reg_reader *rd,
-                          struct slice node,
-                          bool (*matches)(const struct reg_session *s));
 
 #endif

@@ -1,294 +1,136 @@
-/* Commands are encoded with the record codec of model.c, so a field added to a record is carried by
- * the log without further ado. */
+/* Commands contain records in their stored form (model.c), so the log carries a new field of a
+ * record without a change here. */
 #include "registry/command.h"
 
 #include <assert.h>
+#include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
-#include "base/err.h"
-#include "registry/acl/acl_object.h"
+#include "base/rand.h"
 #include "registry/author.h"
-#include "registry/machine/write_scope.h"
-#include "registry/prepared/prepared.h"
 
-enum { BATCH_VERSION = 1, BATCH_COUNT_AT = 4 };
+enum { LENGTH_SIZE = 4 };
 
-/* A command's length is known only at its end: the first leaves room, the second fills it in. */
+/* ---- Framing ---- */
+
+/* Reserves the length that precedes a command or a record, and returns its offset. */
+static size_t length_begin(struct buf *b)
+{
+    const size_t at = b->len;
+    buf_put_u32(b, 0);
+    return at;
+}
+
+static void length_write(char *to, size_t len)
+{
+    for (size_t i = 0; i < LENGTH_SIZE; i++) {
+        to[i] = (char)(len >> (8 * i));
+    }
+}
+
+/* Sets the length at @at to the number of bytes that were appended after it. */
+static void length_end(struct buf *b, size_t at)
+{
+    if (buf_ok(b)) {
+        length_write(b->p + at, b->len - at - LENGTH_SIZE);
+    }
+}
+
 size_t reg_command_begin(struct buf *b, enum reg_command_type type)
 {
-    size_t at = b->len;
-    buf_put_u32(b, 0);
+    const size_t at = length_begin(b);
     buf_put_u8(b, (uint8_t)type);
     return at;
 }
 
-static void put_u32_at(struct buf *b, size_t at, uint32_t v)
-{
-    if (!buf_ok(b)) {
-        return;
-    }
-    for (size_t i = 0; i < 4; i++) {
-        b->p[at + i] = (char)(v >> (8 * i));
-    }
-}
-
 void reg_command_end(struct buf *b, size_t at)
 {
-    size_t len = b->len - at - 4;
-    if (len > REG_COMMAND_SIZE_MAX) {
-        b->failed = true;
-    }
-    put_u32_at(b, at, (uint32_t)len);
+    b->failed = b->failed || b->len - at - LENGTH_SIZE > REG_COMMAND_SIZE_MAX;
+    length_end(b, at);
 }
+
+int reg_command_open(struct slice encoded, struct reg_command *out)
+{
+    struct rd in = rd_of(encoded);
+    const struct slice content = rd_bytes(&in);
+    if (!rd_done(&in) || content.len == 0 || content.len > REG_COMMAND_SIZE_MAX) {
+        return E_CORRUPT;
+    }
+    out->type = (uint8_t)content.p[0];
+    out->body = slice_from(content, 1);
+    if (write_scope_split(&out->type, &out->body, &out->scope) != 0) {
+        return E_CORRUPT;
+    }
+    return reg_author_split(&out->type, &out->body, &out->author);
+}
+
+int write_scope_split(uint8_t *type, struct slice *body, struct slice *scope)
+{
+    *scope = (struct slice){NULL, 0};
+    if ((*type & WRITE_SCOPE_BIT) == 0) {
+        return 0;
+    }
+    if (body->len < LENGTH_SIZE) {
+        return E_CORRUPT;
+    }
+    struct rd end = rd_of(slice_from(*body, body->len - LENGTH_SIZE));
+    const size_t size = rd_u32(&end);
+    if (size > body->len - LENGTH_SIZE) {
+        return E_CORRUPT;
+    }
+    body->len -= LENGTH_SIZE + size;
+    *scope = (struct slice){body->p + body->len, size};
+    *type ^= WRITE_SCOPE_BIT;
+    return 0;
+}
+
+struct slice write_scope_strip(struct slice command, char head[REG_COMMAND_HEAD])
+{
+    uint8_t type = (uint8_t)command.p[LENGTH_SIZE];
+    struct slice body = slice_from(command, REG_COMMAND_HEAD);
+    struct slice scope;
+    (void)write_scope_split(&type, &body, &scope); /* an error changes nothing */
+    length_write(head, body.len + 1);
+    head[LENGTH_SIZE] = (char)type;
+    return body;
+}
+
+void result_fail(struct reg_result *out, int status, const char *fmt, ...)
+{
+    va_list ap;
+    out->status = status;
+    out->ok = false;
+    va_start(ap, fmt);
+    (void)vsnprintf(out->text, sizeof out->text, fmt, ap); /* a long message is truncated */
+    va_end(ap);
+}
+
+/* ---- The catalog ---- */
 
 void reg_command_register(struct buf *b, const struct reg_register *c)
 {
     assert(c->n_checks <= REG_CHECKS_MAX);
-    size_t at = reg_command_begin(b, REG_CMD_REGISTER);
+    const size_t at = reg_command_begin(b, REG_CMD_REGISTER);
     buf_put_u32(b, c->flags);
-    /* each record behind its length */
-    size_t mark = b->len;
-    buf_put_u32(b, 0);
+    size_t mark = length_begin(b);
     reg_node_encode(b, &c->node);
-    put_u32_at(b, mark, (uint32_t)(b->len - mark - 4));
+    length_end(b, mark);
     if ((c->flags & REG_REG_SERVICE) != 0) {
-        mark = b->len;
-        buf_put_u32(b, 0);
+        mark = length_begin(b);
         reg_service_encode(b, &c->service);
-        put_u32_at(b, mark, (uint32_t)(b->len - mark - 4));
+        length_end(b, mark);
     }
     buf_put_u16(b, (uint16_t)c->n_checks);
     for (unsigned i = 0; i < c->n_checks; i++) {
-        mark = b->len;
-        buf_put_u32(b, 0);
+        mark = length_begin(b);
         reg_check_encode(b, &c->checks[i]);
-        put_u32_at(b, mark, (uint32_t)(b->len - mark - 4));
+        length_end(b, mark);
     }
     if ((c->flags & REG_REG_REPLACE_AUTHORIZED) != 0) {
         buf_put_u64(b, c->authorized_index);
     }
     reg_command_end(b, at);
-}
-
-void reg_command_deregister(struct buf *b, const struct reg_deregister *c)
-{
-    size_t at = reg_command_begin(b, REG_CMD_DEREGISTER);
-    buf_put_bytes(b, c->node);
-    buf_put_bytes(b, c->service_id);
-    buf_put_bytes(b, c->check_id);
-    reg_command_end(b, at);
-}
-
-void reg_command_check_status(struct buf *b, const struct reg_check_status *c)
-{
-    size_t at = reg_command_begin(b, REG_CMD_CHECK_STATUS);
-    buf_put_bytes(b, c->node);
-    buf_put_bytes(b, c->check_id);
-    buf_put_bytes(b, c->status);
-    buf_put_bytes(b, c->output);
-    buf_put_u64(b, c->create_index);
-    if (c->modify_index != 0) { /* older logs have no such field */
-        buf_put_u64(b, c->modify_index);
-    }
-    reg_command_end(b, at);
-}
-
-static bool has_session(const struct reg_kv_op *c)
-{
-    return c->verb == REG_KV_LOCK || c->verb == REG_KV_UNLOCK || c->verb == REG_KV_CHECK_SESSION;
-}
-
-static void put_kv_op(struct buf *b, const struct reg_kv_op *c)
-{
-    buf_put_u8(b, c->verb);
-    buf_put_bytes(b, c->key);
-    buf_put_u64(b, c->flags);
-    buf_put_u64(b, c->index);
-    buf_put_bytes(b, c->value);
-    if (has_session(c)) { /* older verbs have no such field */
-        buf_put_bytes(b, c->session);
-    }
-}
-
-void reg_command_kv(struct buf *b, const struct reg_kv_op *c)
-{
-    size_t at = reg_command_begin(b, REG_CMD_KV);
-    put_kv_op(b, c);
-    reg_command_end(b, at);
-}
-
-/* Older servers look at this text only if the verb is unknown. */
-static const struct slice free_ids_mark = {"free", 4};
-
-static void put_txn_op(struct buf *b, const struct reg_txn_op *op)
-{
-    if (op->kind == REG_TXN_KV) {
-        put_kv_op(b, &op->kv);
-        return;
-    }
-    buf_put_u8(b, op->kind);
-    buf_put_u8(b, op->verb);
-    buf_put_bytes(b, op->free_ids ? free_ids_mark : op->unknown);
-    size_t mark = b->len;
-    buf_put_u32(b, 0);
-    switch ((enum reg_txn_kind)op->kind) {
-        case REG_TXN_NODE:
-            reg_node_encode(b, &op->node);
-            break;
-        case REG_TXN_SERVICE:
-            reg_service_encode(b, &op->service);
-            break;
-        case REG_TXN_CHECK:
-            reg_check_encode(b, &op->check);
-            break;
-        case REG_TXN_KV:
-            break;
-    }
-    put_u32_at(b, mark, (uint32_t)(b->len - mark - 4));
-}
-
-void reg_command_txn(struct buf *b, const struct reg_txn *c)
-{
-    assert(c->n <= REG_TXN_OPS_MANY);
-    size_t at = reg_command_begin(b, REG_CMD_TXN);
-    buf_put_u16(b, (uint16_t)c->n);
-    for (unsigned i = 0; i < c->n; i++) {
-        put_txn_op(b, &c->ops[i]);
-    }
-    reg_command_end(b, at);
-}
-
-void reg_command_session(struct buf *b, const struct reg_session_op *c)
-{
-    size_t at = reg_command_begin(b, REG_CMD_SESSION);
-    buf_put_u8(b, c->verb);
-    size_t mark = b->len;
-    buf_put_u32(b, 0);
-    reg_session_encode(b, &c->session);
-    put_u32_at(b, mark, (uint32_t)(b->len - mark - 4));
-    reg_command_end(b, at);
-}
-
-void reg_command_body(struct buf *b, enum reg_command_type type, const struct buf *body)
-{
-    size_t at = reg_command_begin(b, type);
-    buf_add_slice(b, buf_slice(body));
-    b->failed = b->failed || !buf_ok(body);
-    reg_command_end(b, at);
-}
-
-void reg_command_restore(struct buf *b, enum reg_command_type type, const struct reg_restore *c)
-{
-    size_t at = reg_command_begin(b, type);
-    buf_put_u64(b, c->id);
-    buf_put_u64(b, c->count);
-    buf_put_bytes(b, c->bytes);
-    reg_command_end(b, at);
-}
-
-void reg_batch_begin(struct buf *b, int64_t wall_ns)
-{
-    assert(b->len == 0);
-    buf_put_u8(b, BATCH_VERSION);
-    buf_put_u8(b, FEATURE_VERSION);
-    buf_put_u16(b, 0);
-    buf_put_u32(b, 0); /* the count, see reg_batch_end() */
-    buf_put_u64(b, (uint64_t)wall_ns);
-}
-
-void reg_batch_end(struct buf *b, uint32_t count)
-{
-    put_u32_at(b, BATCH_COUNT_AT, count);
-    while (buf_ok(b) && b->len % 8 != 0) {
-        buf_put_u8(b, 0);
-    }
-}
-
-void reg_batch_set_rules(char *batch, uint8_t rules)
-{
-    batch[1] = (char)rules;
-}
-
-void reg_batch_set_passed(char *batch, uint16_t passed)
-{
-    batch[2] = (char)(passed & 0xff);
-    batch[3] = (char)(passed >> 8);
-}
-
-int reg_batch_open(struct slice entry, struct reg_batch *batch)
-{
-    struct rd r = rd_of(entry);
-    uint8_t version = rd_u8(&r);
-    batch->rules = rd_u8(&r);
-    batch->passed = rd_u16(&r);
-    batch->count = rd_u32(&r);
-    batch->wall_ns = (int64_t)rd_u64(&r);
-    batch->rest = r;
-    return rd_ok(&r) && version == BATCH_VERSION && batch->count <= REG_BATCH_COMMANDS_MAX
-               ? 0
-               : E_CORRUPT;
-}
-
-int reg_batch_next(struct reg_batch *batch, uint8_t *type, struct slice *body)
-{
-    if (batch->count == 0) {
-        return rd_left(&batch->rest) < 8 ? E_EOF : E_CORRUPT;
-    }
-    uint32_t len = rd_u32(&batch->rest);
-    if (len < 1 || len > REG_COMMAND_SIZE_MAX) {
-        return E_CORRUPT;
-    }
-    *type = rd_u8(&batch->rest);
-    *body = rd_raw(&batch->rest, len - 1);
-    if (!rd_ok(&batch->rest) || write_scope_split(type, body, &batch->scope) != 0) {
-        return E_CORRUPT;
-    }
-    batch->count--;
-    return reg_author_split(type, body, &batch->by);
-}
-
-bool reg_command_is_alone(struct slice command)
-{
-    struct rd r = rd_of(command);
-    (void)rd_u32(&r); /* its length */
-    uint8_t type = rd_u8(&r) & REG_COMMAND_TYPE;
-    return type == REG_CMD_RESTORE_BEGIN || type == REG_CMD_RESTORE_END;
-}
-
-/* Is it a transaction that deletes one entry of the catalog? What follows the type is in @r. */
-static bool deletes_one(struct rd r)
-{
-    uint16_t n = rd_u16(&r);
-    uint8_t kind = rd_u8(&r);
-    return n == 1 && kind >= REG_TXN_NODE && rd_u8(&r) == REG_TXN_DELETE;
-}
-
-enum reg_growth reg_command_growth(struct slice command)
-{
-    struct rd r = rd_of(command);
-    (void)rd_u32(&r); /* its length */
-    uint8_t type = rd_u8(&r) & REG_COMMAND_TYPE;
-    struct rd body = r;
-    uint8_t verb = rd_u8(&r); /* if it has one */
-    bool sets = verb == REG_KV_SET || verb == REG_KV_CAS || verb == REG_KV_LOCK;
-    switch (type) {
-        case REG_CMD_REGISTER:
-            return REG_GROWS_LIVE;
-        case REG_CMD_TXN:
-            return deletes_one(body) ? REG_GROWS_NOT : REG_GROWS_LIVE;
-        case REG_CMD_SESSION:
-            return verb == REG_SESSION_CREATE ? REG_GROWS_LIVE : REG_GROWS_NOT;
-        case REG_CMD_KV:
-            return sets ? REG_GROWS_ROWS : REG_GROWS_NOT;
-        case REG_CMD_PREPARED:
-            return verb != REG_PREPARED_DELETE ? REG_GROWS_ROWS : REG_GROWS_NOT;
-        case REG_CMD_ACL: /* each login makes a token */
-            return verb == REG_ACL_CREATE || verb == REG_ACL_UPDATE || verb == REG_ACL_REPLICATE
-                       ? REG_GROWS_ROWS
-                                                                    : REG_GROWS_NOT;
-        default:
-            return REG_GROWS_NOT;
-    }
 }
 
 int reg_register_open(struct slice body, struct reg_register *c, struct rd *checks)
@@ -326,6 +168,15 @@ int reg_register_decode(struct slice body,
     return rd_done(&r) ? 0 : E_CORRUPT;
 }
 
+void reg_command_deregister(struct buf *b, const struct reg_deregister *c)
+{
+    const size_t at = reg_command_begin(b, REG_CMD_DEREGISTER);
+    buf_put_bytes(b, c->node);
+    buf_put_bytes(b, c->service_id);
+    buf_put_bytes(b, c->check_id);
+    reg_command_end(b, at);
+}
+
 int reg_deregister_decode(struct slice body, struct reg_deregister *c)
 {
     struct rd r = rd_of(body);
@@ -333,6 +184,20 @@ int reg_deregister_decode(struct slice body, struct reg_deregister *c)
     c->service_id = rd_bytes(&r);
     c->check_id = rd_bytes(&r);
     return rd_done(&r) ? 0 : E_CORRUPT;
+}
+
+void reg_command_check_status(struct buf *b, const struct reg_check_status *c)
+{
+    const size_t at = reg_command_begin(b, REG_CMD_CHECK_STATUS);
+    buf_put_bytes(b, c->node);
+    buf_put_bytes(b, c->check_id);
+    buf_put_bytes(b, c->status);
+    buf_put_bytes(b, c->output);
+    buf_put_u64(b, c->create_index);
+    if (c->modify_index != 0) { /* older logs have no such field */
+        buf_put_u64(b, c->modify_index);
+    }
+    reg_command_end(b, at);
 }
 
 int reg_check_status_decode(struct slice body, struct reg_check_status *c)
@@ -348,6 +213,25 @@ int reg_check_status_decode(struct slice body, struct reg_check_status *c)
     return rd_done(&r) && has == (c->modify_index != 0) ? 0 : E_CORRUPT;
 }
 
+/* ---- Keys and sessions ---- */
+
+static bool has_session(const struct reg_kv_op *c)
+{
+    return c->verb == REG_KV_LOCK || c->verb == REG_KV_UNLOCK || c->verb == REG_KV_CHECK_SESSION;
+}
+
+static void put_kv_op(struct buf *b, const struct reg_kv_op *c)
+{
+    buf_put_u8(b, c->verb);
+    buf_put_bytes(b, c->key);
+    buf_put_u64(b, c->flags);
+    buf_put_u64(b, c->index);
+    buf_put_bytes(b, c->value);
+    if (has_session(c)) { /* older verbs have no such field */
+        buf_put_bytes(b, c->session);
+    }
+}
+
 static void get_kv_op(struct rd *r, struct reg_kv_op *c)
 {
     c->verb = rd_u8(r);
@@ -358,11 +242,97 @@ static void get_kv_op(struct rd *r, struct reg_kv_op *c)
     c->session = has_session(c) ? rd_bytes(r) : slice_of(NULL, 0);
 }
 
+void reg_command_kv(struct buf *b, const struct reg_kv_op *c)
+{
+    const size_t at = reg_command_begin(b, REG_CMD_KV);
+    put_kv_op(b, c);
+    reg_command_end(b, at);
+}
+
 int reg_kv_op_decode(struct slice body, struct reg_kv_op *c)
 {
     struct rd r = rd_of(body);
     get_kv_op(&r, c);
     return rd_done(&r) ? 0 : E_CORRUPT;
+}
+
+void reg_command_session(struct buf *b, const struct reg_session_op *c)
+{
+    const size_t at = reg_command_begin(b, REG_CMD_SESSION);
+    buf_put_u8(b, c->verb);
+    size_t mark = length_begin(b);
+    reg_session_encode(b, &c->session);
+    length_end(b, mark);
+    reg_command_end(b, at);
+}
+
+int reg_session_op_decode(struct slice body, struct reg_session_op *c)
+{
+    struct rd r = rd_of(body);
+    c->verb = rd_u8(&r);
+    if (reg_session_decode(rd_bytes(&r), &c->session) != 0 ||
+        !reg_list_valid(c->session.node_checks) || !reg_list_valid(c->session.service_checks)) {
+        return E_CORRUPT;
+    }
+    return rd_done(&r) ? 0 : E_CORRUPT;
+}
+
+/* Consul prints the byte with Go's %#U. */
+static void session_id_fail(struct reg_result *out, char c)
+{
+    result_fail(out, E_INVAL,
+                "failed session lookup: index error: Invalid UUID: encoding/hex: invalid byte: "
+                "U+%04X '%c'",
+                (unsigned)(unsigned char)c, c);
+}
+
+bool reg_session_id_ok(struct slice id, struct reg_result *out)
+{
+    if (id.len != UUID_LEN) {
+        result_fail(out, E_INVAL, "failed session lookup: index error: UUID must be 36 characters");
+        return false;
+    }
+    for (size_t i = 0; i < id.len; i++) {
+        char c = slice_lower(id.p[i]);
+        bool hex = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
+        bool dash = i == 8 || i == 13 || i == 18 || i == 23;
+        if (dash ? c != '-' : !hex) {
+            session_id_fail(out, id.p[i]);
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ---- Transactions ---- */
+
+/* Older servers read this text only if the verb is unknown. */
+static const struct slice free_ids_mark = {"free", 4};
+
+static void put_txn_op(struct buf *b, const struct reg_txn_op *op)
+{
+    if (op->kind == REG_TXN_KV) {
+        put_kv_op(b, &op->kv);
+        return;
+    }
+    buf_put_u8(b, op->kind);
+    buf_put_u8(b, op->verb);
+    buf_put_bytes(b, op->free_ids ? free_ids_mark : op->unknown);
+    size_t mark = length_begin(b);
+    switch ((enum reg_txn_kind)op->kind) {
+        case REG_TXN_NODE:
+            reg_node_encode(b, &op->node);
+            break;
+        case REG_TXN_SERVICE:
+            reg_service_encode(b, &op->service);
+            break;
+        case REG_TXN_CHECK:
+            reg_check_encode(b, &op->check);
+            break;
+        case REG_TXN_KV:
+            break;
+    }
+    length_end(b, mark);
 }
 
 static int get_txn_op(struct rd *r, struct reg_txn_op *op)
@@ -395,6 +365,17 @@ static int get_txn_op(struct rd *r, struct reg_txn_op *op)
     return E_CORRUPT;
 }
 
+void reg_command_txn(struct buf *b, const struct reg_txn *c)
+{
+    assert(c->n <= REG_TXN_OPS_MANY);
+    const size_t at = reg_command_begin(b, REG_CMD_TXN);
+    buf_put_u16(b, (uint16_t)c->n);
+    for (unsigned i = 0; i < c->n; i++) {
+        put_txn_op(b, &c->ops[i]);
+    }
+    reg_command_end(b, at);
+}
+
 int reg_txn_decode(struct slice body, struct reg_txn *c, struct reg_txn_op *ops)
 {
     struct rd r = rd_of(body);
@@ -411,15 +392,15 @@ int reg_txn_decode(struct slice body, struct reg_txn *c, struct reg_txn_op *ops)
     return rd_done(&r) ? 0 : E_CORRUPT;
 }
 
-int reg_session_op_decode(struct slice body, struct reg_session_op *c)
+/* ---- Restores ---- */
+
+void reg_command_restore(struct buf *b, enum reg_command_type type, const struct reg_restore *c)
 {
-    struct rd r = rd_of(body);
-    c->verb = rd_u8(&r);
-    if (reg_session_decode(rd_bytes(&r), &c->session) != 0 ||
-        !reg_list_valid(c->session.node_checks) || !reg_list_valid(c->session.service_checks)) {
-        return E_CORRUPT;
-    }
-    return rd_done(&r) ? 0 : E_CORRUPT;
+    const size_t at = reg_command_begin(b, type);
+    buf_put_u64(b, c->id);
+    buf_put_u64(b, c->count);
+    buf_put_bytes(b, c->bytes);
+    reg_command_end(b, at);
 }
 
 int reg_restore_decode(struct slice body, struct reg_restore *c)

@@ -3,7 +3,7 @@
  * Servers of different releases must apply every log entry identically. The leader therefore writes
  * the cluster's feature version into each entry, and a feature is enabled if that version is at
  * least the feature's value. The state machine reads the version from `rules` in struct reg. Other
- * threads call reg_rules(). The version rises when an upgrade is finalized
+ * threads call reg_feature_version(). The version rises when an upgrade is finalized
  * (raft/membership/upgrade.h). Until then, the previous release must be able to read all files.
  *
  * The values are stored in the log, so they never change. To add a feature, give it the next
@@ -58,7 +58,7 @@ enum {
 
     FEATURE_CLIENT_AGENTS = 11, /* servers accept client agents, and instances can move to them */
 
-    FEATURE_MIGRATION = 12,       /* the cluster can follow Consul (registry/operator/migration.h) */
+    FEATURE_MIGRATION = 12, /* the cluster can follow Consul (registry/operator/migration.h) */
     FEATURE_ACL_REPLICATION = 12, /* a secondary datacenter stores the primary's ACL objects */
     FEATURE_ROUTE_FALLBACK = 12,  /* a change of a fallback key is a change of the routes */
 

@@ -9,6 +9,7 @@
 #include <stddef.h>
 
 #include "base/err.h"
+#include "base/hash.h"
 
 enum { RECORD_VERSION = 1, LIST_MAX = 65535 };
 
@@ -450,4 +451,11 @@ bool reg_list_valid(struct reg_list l)
         n++;
     }
     return rd_done(&it) && n == reg_list_count(l);
+}
+
+/* The server's hash is mixed before the key joins it: FNV alone would rank two servers alike for
+ * most keys, and one would inherit all from the other. */
+uint64_t reg_rendezvous(struct slice server, struct slice key)
+{
+    return hash64_mix(hash64(hash64_mix(hash64(HASH64_INIT, server)), key));
 }

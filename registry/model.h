@@ -243,4 +243,16 @@ bool reg_node_same(const struct reg_node *a, const struct reg_node *b);
 bool reg_service_same(const struct reg_service *a, const struct reg_service *b);
 bool reg_check_same(const struct reg_check *a, const struct reg_check *b);
 
+/* The records that a client agent subscribes to. The values are sent to the servers. */
+enum reg_cache_kind {
+    REG_CACHE_SYSTEM = 1, /* the ACL mode, the salt and the anonymous token; the name is empty */
+    REG_CACHE_NODE,       /* a node with its services and checks */
+    REG_CACHE_SERVICE,    /* the instances of a service with their nodes and checks */
+    REG_CACHE_TOKEN       /* a token with its roles and policies; the name is the secret's hash */
+};
+
+/* Rendezvous hashing: of several servers the one with the highest value has @key. When one goes,
+ * only its own keys move, evenly to the others. Pure; the same on each machine. */
+uint64_t reg_rendezvous(struct slice server, struct slice key);
+
 #endif

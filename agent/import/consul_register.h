@@ -5,7 +5,7 @@
 #define AGENT_IMPORT_CONSUL_REGISTER_H_
 
 #include "agent/import/consul_dir.h"
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 #include "registry/port.h"
 
 struct consul_target {

@@ -286,7 +286,7 @@ void from_consul_step(struct from_consul *import,
         .node = slice_str(config->node_name),
         .proposer = proposer,
         .scripts = config->enable_script_checks,
-        .named_ports = !config->server || reg_rules(store) >= FEATURE_NAMED_PORTS,
+        .named_ports = !config->server || reg_feature_version(store) >= FEATURE_NAMED_PORTS,
         .keep_tokens = !config->server};
     struct errmsg e = {"cannot open a store reader"};
     int rc = reg_reader_open(store, NULL, NULL, &target.reader);

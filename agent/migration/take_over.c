@@ -11,6 +11,7 @@
 #include "base/log/log.h"
 #include "base/rand.h"
 #include "registry/cluster_session.h"
+#include "registry/disk/restore_room.h"
 #include "registry/query/members.h"
 #include "registry/snapshot/restore_options.h"
 

@@ -239,7 +239,7 @@ int definitions_sync(const struct config *c,
                      .proposer = proposer,
                      .e = &(struct errmsg){""},
                      .written = written != NULL ? written : none_written,
-                     .ports = !c->server || reg_rules(store) >= FEATURE_NAMED_PORTS,
+                     .ports = !c->server || reg_feature_version(store) >= FEATURE_NAMED_PORTS,
                      .client_agent = !c->server};
     int rc = reg_reader_open(store, NULL, NULL, &s.reader);
     if (rc != 0) {

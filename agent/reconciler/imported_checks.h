@@ -3,7 +3,7 @@
 #ifndef AGENT_RECONCILER_IMPORTED_CHECKS_H_
 #define AGENT_RECONCILER_IMPORTED_CHECKS_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 #include "registry/port.h"
 
 /* Zeroed at first. */

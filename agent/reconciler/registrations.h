@@ -11,7 +11,7 @@
 #ifndef AGENT_REGISTRATIONS_H_
 #define AGENT_REGISTRATIONS_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 #include "registry/port.h"
 
 struct registrations;

@@ -54,7 +54,7 @@ static bool may_decide(struct stale_entries *s)
         s->table.entries[i].timers.silent_since_ms = 0;
     }
     return continuous && status.leads && !worker_is_stopping(&s->worker) &&
-           reg_rules(s->options.store) >= FEATURE_SUPERSEDED_INSTANCES;
+           reg_feature_version(s->options.store) >= FEATURE_SUPERSEDED_INSTANCES;
 }
 
 static void load_if_changed(struct stale_entries *s)

@@ -186,7 +186,7 @@ void bulk_apply(struct api_req *r, const char *log_sentence)
 
 static void write_consumers(struct api_req *r, struct json *j, struct slice service)
 {
-    const struct consumer_row *rows;
+    const struct reader_count_row *rows;
     const unsigned n = consumers_of(r, service, &rows);
     json_arr_member(j, "Readers");
     for (unsigned i = 0; i < n; i++) {

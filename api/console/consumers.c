@@ -39,15 +39,15 @@ static void add_consumer(struct buf *rows,
                          struct slice name,
                          bool service)
 {
-    const struct consumer_row out = {.name = name,
-                                     .is_service = service,
-                                     .how = demand_way_names[row->way],
-                                     .per_minute = row->per_minute,
-                                     .last_ms = row->last_s * 1000};
+    const struct reader_count_row out = {.name = name,
+                                         .is_service = service,
+                                         .how = demand_way_names[row->way],
+                                         .per_minute = row->per_minute,
+                                         .last_ms = row->last_s * 1000};
     buf_add(rows, &out, sizeof out);
 }
 
-static unsigned finish_rows(const struct buf *rows, const struct consumer_row **out)
+static unsigned finish_rows(const struct buf *rows, const struct reader_count_row **out)
 {
     *out = (const void *)rows->p;
     return buf_ok(rows) ? (unsigned)(rows->len / sizeof **out) : 0;
@@ -69,7 +69,7 @@ static void add_consumers(struct api_req *r, uint64_t subject, struct buf *rows)
     }
 }
 
-unsigned consumers_of(struct api_req *r, struct slice service, const struct consumer_row **out)
+unsigned consumers_of(struct api_req *r, struct slice service, const struct reader_count_row **out)
 {
     struct buf *rows = api_buf(r);
     struct reg_route route;
@@ -89,7 +89,7 @@ unsigned consumers_of(struct api_req *r, struct slice service, const struct cons
     return finish_rows(rows, out);
 }
 
-unsigned consumers_of_key(struct api_req *r, struct slice key, const struct consumer_row **out)
+unsigned consumers_of_key(struct api_req *r, struct slice key, const struct reader_count_row **out)
 {
     struct buf *rows = api_buf(r);
     if (acl_may(r->acl, ACL_KEY, key, ACL_READ)) {
@@ -98,7 +98,9 @@ unsigned consumers_of_key(struct api_req *r, struct slice key, const struct cons
     return finish_rows(rows, out);
 }
 
-unsigned dependencies_of(struct api_req *r, struct slice service, const struct consumer_row **out)
+unsigned dependencies_of(struct api_req *r,
+                         struct slice service,
+                         const struct reader_count_row **out)
 {
     const struct demand_view *view = lookups_of(r);
     struct buf *rows = api_buf(r);
@@ -147,7 +149,7 @@ static bool lacks_agent_lookups(const struct api_req *r, const struct demand_vie
         r->server->members->count(r->server->members, &all, &failed);
     }
     return (view->gaps & LOOKUP_GAP_OLD_AGENTS) != 0 || failed > 0 ||
-           (all > 0 && reg_rules(r->server->store) < FEATURE_AGENT_LOOKUPS);
+           (all > 0 && reg_feature_version(r->server->store) < FEATURE_AGENT_LOOKUPS);
 }
 
 void consumers_put_scope(struct api_req *r, struct json *j)

@@ -15,7 +15,7 @@
 
 enum { CONSUMERS_SHOWN_MAX = 1000 }; /* for one service; the most frequent ones */
 
-struct consumer_row {
+struct reader_count_row {
     struct slice name; /* of the consumer, or of the dependency */
     bool is_service;   /* @name is a service name */
     const char *how;   /* "http", "dns" or "gateway" */
@@ -24,12 +24,14 @@ struct consumer_row {
 };
 
 /* Sets @out to the consumers of @service, the most frequent first, and returns their number. */
-unsigned consumers_of(struct api_req *r, struct slice service, const struct consumer_row **out);
+unsigned consumers_of(struct api_req *r, struct slice service, const struct reader_count_row **out);
 /* Does the same for the clients that read @key, or other keys with its prefix up to the last "/".
  */
-unsigned consumers_of_key(struct api_req *r, struct slice key, const struct consumer_row **out);
+unsigned consumers_of_key(struct api_req *r, struct slice key, const struct reader_count_row **out);
 /* Does the same for the services that @service looks up. */
-unsigned dependencies_of(struct api_req *r, struct slice service, const struct consumer_row **out);
+unsigned dependencies_of(struct api_req *r,
+                         struct slice service,
+                         const struct reader_count_row **out);
 /* Writes the member "Lookups", which states the servers that the results above cover. */
 void consumers_put_scope(struct api_req *r, struct json *j);
 

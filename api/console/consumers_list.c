@@ -12,7 +12,7 @@ static void lookups_find(struct api_req *r, struct api_resource *res)
 
 static void add_rows(struct api_req *r,
                      struct listing *l,
-                     const struct consumer_row *rows,
+                     const struct reader_count_row *rows,
                      size_t n)
 {
     for (size_t i = 0; i < n; i++) {
@@ -30,7 +30,7 @@ static void add_rows(struct api_req *r,
 
 static void write_consumer(struct api_req *r, const void *data, struct json *j)
 {
-    const struct consumer_row *row = data;
+    const struct reader_count_row *row = data;
     const bool dependency = slice_is(r->tail, listing_dependencies.name);
     struct view health;
     const bool known = row->is_service && service_view(r, row->name, &health);
@@ -51,7 +51,7 @@ static void write_consumer(struct api_req *r, const void *data, struct json *j)
 static void consumers_each(struct api_req *r, struct listing *l)
 {
     const struct slice key = api_value(r, "key");
-    const struct consumer_row *rows;
+    const struct reader_count_row *rows;
     const unsigned n = key.len > 0 ? consumers_of_key(r, key, &rows)
                                    : consumers_of(r, api_value(r, "service"), &rows);
     add_rows(r, l, rows, n);
@@ -60,7 +60,7 @@ static void consumers_each(struct api_req *r, struct listing *l)
 static void dependencies_each(struct api_req *r, struct listing *l)
 {
     const struct slice reader = api_value(r, "reader");
-    const struct consumer_row *rows;
+    const struct reader_count_row *rows;
     const unsigned n = dependencies_of(r, reader.len > 0 ? reader : api_value(r, "service"), &rows);
     add_rows(r, l, rows, n);
 }
@@ -72,7 +72,7 @@ const struct listing_kind listing_consumers = {
     .sort = "-PerMinute",
     .resources = API_OF(ACL_SERVICE),
     .has_lookups = true,
-    .row_size = sizeof(struct consumer_row),
+    .row_size = sizeof(struct reader_count_row),
     .find = lookups_find,
     .each = consumers_each,
     .write = write_consumer,
@@ -85,7 +85,7 @@ const struct listing_kind listing_dependencies = {
     .sort = "-PerMinute",
     .resources = API_OF(ACL_SERVICE),
     .has_lookups = true,
-    .row_size = sizeof(struct consumer_row),
+    .row_size = sizeof(struct reader_count_row),
     .find = lookups_find,
     .each = dependencies_each,
     .write = write_consumer,

@@ -155,7 +155,7 @@ void maintenance_put(struct api_req *r)
         bulk_preview(r, maintenance_effect);
     } else if (bulk->in.enable && bulk->until_ns != 0 && bulk->until_ns <= clock_wall_ns()) {
         api_reply_error(r, 400, "Invalid Until: the time is in the past");
-    } else if (bulk->until_ns != 0 && reg_rules(r->server->store) < FEATURE_HISTORY) {
+    } else if (bulk->until_ns != 0 && reg_feature_version(r->server->store) < FEATURE_HISTORY) {
         api_reply_error(r, 503, "Until is unavailable until all servers are upgraded");
     } else {
         api_await_fresh(r, false, change_maintenance);

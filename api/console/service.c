@@ -31,7 +31,7 @@ void console_service_find(struct api_req *r, struct api_resource *res)
 
 static void put_dependencies(struct api_req *r, struct json *j, struct slice service)
 {
-    const struct consumer_row *rows;
+    const struct reader_count_row *rows;
     const unsigned n = dependencies_of(r, service, &rows);
     json_arr_member(j, "Reads");
     for (unsigned i = 0; i < n; i++) {

@@ -203,7 +203,7 @@ bool owned_is_of_client(struct api_req *r, const struct reg_service *s)
 /* Older servers would not find what is told apart. */
 static bool is_of_client(struct api_req *r, const struct reg_service *s)
 {
-    return reg_rules(r->server->store) >= FEATURE_OWNERSHIP && owned_is_of_client(r, s);
+    return reg_feature_version(r->server->store) >= FEATURE_OWNERSHIP && owned_is_of_client(r, s);
 }
 
 /* Return true if agent/service/ID shows @s to the caller. */

@@ -111,7 +111,7 @@ struct route_sink handler_judge_routes(struct route_verdict *v)
 
 void handler_tell_route_errors(struct api_req *r, const struct reg_service *s)
 {
-    const uint8_t rules = reg_rules(r->server->store);
+    const uint8_t rules = reg_feature_version(r->server->store);
     if (route_published(s, rules) == 0) {
         return;
     }
@@ -139,7 +139,7 @@ void handler_on_true(struct api_req *r, int status, const struct reg_result *res
 
 bool handler_ports_known(const struct api_req *r, const struct reg_service *s)
 {
-    return s->ports.len == 0 || reg_rules(r->server->store) >= FEATURE_NAMED_PORTS;
+    return s->ports.len == 0 || reg_feature_version(r->server->store) >= FEATURE_NAMED_PORTS;
 }
 
 void handler_register(struct api_req *r,
@@ -482,7 +482,7 @@ bool handler_uint(struct slice s, uint64_t *out)
 void handler_delete_in_parts(struct api_req *r, struct reg_txn_op *op)
 {
     if (op->kind == REG_TXN_NODE && op->verb == REG_TXN_DELETE) {
-        op->free_ids = reg_rules(r->server->store) >= FEATURE_PARTIAL_DELETE;
+        op->free_ids = reg_feature_version(r->server->store) >= FEATURE_PARTIAL_DELETE;
     }
 }
 

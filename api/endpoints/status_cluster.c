@@ -134,7 +134,7 @@ void status_cluster(struct api_req *r)
     }
     put_migration(r, &j);
     json_put_optional_bool(&j, "UpgradePending",
-                           feature_upgrade_is_pending(reg_rules(r->server->store)));
+                           feature_upgrade_is_pending(reg_feature_version(r->server->store)));
     put_servers(r, &j, view);
     json_obj_end(&j);
     api_reply_json(r, buf_slice(j.b));

@@ -58,7 +58,7 @@ bool deregistered_is_final(struct reg *store,
     reg_changelog_read_before(log);
     return reg_origin_is_agent(s->origin) && reg_node_find(rd, s->node, &node) &&
            reg_member_read(rd, &node, &agent) &&
-           (reg_rules(store) < FEATURE_AGENT_REMOVALS ||
+           (reg_feature_version(store) < FEATURE_AGENT_REMOVALS ||
             agent.settings.feature_version < FEATURE_AGENT_REMOVALS ||
             clock_wall_ns() / 1000000 - change->ms >= REG_AGENT_UNDO_MS);
 }

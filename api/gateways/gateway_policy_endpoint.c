@@ -35,7 +35,7 @@ void routes_policy_put(struct api_req *r)
     if (!api_allowed(r, ACL_KEY, r->tail, ACL_WRITE)) {
         return;
     }
-    if (reg_rules(r->server->store) < FEATURE_GATEWAY_POLICY) {
+    if (reg_feature_version(r->server->store) < FEATURE_GATEWAY_POLICY) {
         api_reply_error(r, 503, "A gateway policy cannot be set yet: " FEATURE_HINT);
         return;
     }

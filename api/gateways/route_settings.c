@@ -32,7 +32,7 @@ struct settings_cache {
 struct slice route_policy_text(struct api_req *r)
 {
     struct reg_kv entry;
-    if (reg_rules(r->server->store) < FEATURE_GATEWAY_POLICY) {
+    if (reg_feature_version(r->server->store) < FEATURE_GATEWAY_POLICY) {
         return slice_of(NULL, 0); /* all servers must generate the same configuration */
     }
     const struct acl *caller = reg_read_as(r->reader, NULL);

@@ -87,7 +87,7 @@ static int read_service(struct api_req *r,
             .where = "",
             .id = route.type == RJ_OBJECT ? swap_id(r, &route) : slice_of(NULL, 0),
             .source = ROUTE_KV,
-            .rules = reg_rules(r->server->store)};
+            .rules = reg_feature_version(r->server->store)};
         if (about.id.len == 0 || n >= ROUTES_PER_SERVICE_MAX) {
             return err_set(e, E_INVAL,
                            "routes must be objects with an ID, at most %d for each service",

@@ -44,7 +44,7 @@ void routes_service_put(struct api_req *r)
     const struct route_about about = {.where = "",
                                       .id = SLICE_LIT("x"),
                                       .source = ROUTE_KV,
-                                      .rules = reg_rules(r->server->store)};
+                                      .rules = reg_feature_version(r->server->store)};
     if (!to_key(r)) {
         return;
     }

@@ -64,7 +64,8 @@ static void propose_next(struct api_req *r)
     const bool is_token = request->purge.is_token;
     struct reg_kv current;
     reg_read_begin(r->reader);
-    const int rc = reg_purge_next(r->reader, &request->purge, reg_rules(r->server->store));
+    const int rc =
+        reg_purge_next(r->reader, &request->purge, reg_feature_version(r->server->store));
     request->key_exists = !is_token && reg_kv_find(r->reader, r->tail, &current);
     reg_read_end(r->reader);
     if (rc == 0) {
@@ -92,7 +93,7 @@ static void propose_next(struct api_req *r)
 
 static void start_purge(struct api_req *r, bool is_token)
 {
-    if (reg_rules(r->server->store) < FEATURE_HISTORY) {
+    if (reg_feature_version(r->server->store) < FEATURE_HISTORY) {
         api_reply_error(r, 503, "Purging history is unavailable until all servers are upgraded");
         return;
     }

@@ -23,6 +23,7 @@
 #include "registry/acl/acl_book.h"
 #include "registry/catalog/zone_map.h"
 #include "registry/cluster.h"
+#include "registry/federation.h"
 #include "registry/lookups/demand.h"
 #include "registry/port.h"
 #include "registry/query/query.h"

@@ -7,6 +7,7 @@
 
 #include "api/http/router.h"
 #include "base/log/metrics.h"
+#include "registry/machine/commands.h"
 
 enum { METHODS = 4, COMMAND_HEAD = 5, COMMAND_TYPES = REG_CMD_KV + 1 };
 

@@ -206,7 +206,7 @@ struct reg_author api_author(struct api_req *r)
 static void sign(struct request *r, struct buf *cmd)
 {
     char address[ACCESS_TEXT];
-    if (reg_rules(r->loop->server->store) < FEATURE_HISTORY) {
+    if (reg_feature_version(r->loop->server->store) < FEATURE_HISTORY) {
         return;
     }
     struct reg_author by = author(r, address);
@@ -260,8 +260,8 @@ void api_propose(struct api_req *pub,
     }
     sign(r, cmd);
     /* A client agent applies the command itself, and sends other commands to the servers. */
-    if (pub->acl != NULL &&
-        (pub->server->client != NULL || reg_rules(pub->server->store) >= FEATURE_WRITE_SCOPE)) {
+    if (pub->acl != NULL && (pub->server->client != NULL ||
+                             reg_feature_version(pub->server->store) >= FEATURE_WRITE_SCOPE)) {
         (void)write_scope_attach(pub->reader, pub->acl, r->loop->decoded, cmd); /* see the result */
     }
     if (!buf_ok(cmd)) {

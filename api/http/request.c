@@ -21,6 +21,7 @@
 #include "base/err.h"
 #include "base/log/log.h"
 #include "base/thread.h"
+#include "registry/disk/restore_room.h"
 #include "registry/snapshot/snapshot.h"
 
 /* An arena block beyond the first. */

@@ -229,7 +229,7 @@ static void action_propose(struct api_req *r)
     struct action *a = r->user;
     struct reg_migration_op op = {.verb = MIGRATION_SET};
     struct buf *command = api_buf(r);
-    if (reg_rules(r->server->store) < FEATURE_MIGRATION) {
+    if (reg_feature_version(r->server->store) < FEATURE_MIGRATION) {
         api_reply_error(r, 409, "The cluster cannot follow Consul yet: " FEATURE_HINT);
         return;
     }

@@ -127,7 +127,7 @@ static uint8_t upgrade_newest_version(const struct reg_cluster_view *view)
 void operator_upgrade_get(struct api_req *r)
 {
     const struct reg_cluster_view *view = handler_cluster(r);
-    const uint8_t active = reg_rules(r->server->store);
+    const uint8_t active = reg_feature_version(r->server->store);
     const uint8_t newest = upgrade_newest_version(view);
     const bool is_pending = active >= FEATURE_HISTORY && active < newest;
     struct json j = json_to(api_buf(r));
@@ -175,7 +175,8 @@ static void on_finalized(struct api_req *r, const struct reg_cluster_req *q)
 void operator_upgrade_finalize(struct api_req *r)
 {
     const struct reg_cluster_view *view = handler_cluster(r);
-    if (r->server->cluster == NULL || reg_rules(r->server->store) == upgrade_newest_version(view)) {
+    if (r->server->cluster == NULL ||
+        reg_feature_version(r->server->store) == upgrade_newest_version(view)) {
         operator_upgrade_get(r);
     } else if (view->leader_id != 0 && view->not_finalizable[0] != '\0') {
         /* A leader of 0.1.0 would not name the servers. */

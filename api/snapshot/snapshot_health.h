@@ -3,7 +3,7 @@
 #ifndef API_SNAPSHOT_SNAPSHOT_HEALTH_H_
 #define API_SNAPSHOT_SNAPSHOT_HEALTH_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 /* Returns true if the cluster has no live instance, except those that configuration files define.
  */

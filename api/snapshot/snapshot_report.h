@@ -7,7 +7,7 @@
 #define API_ENDPOINTS_SNAPSHOT_REPORT_H_
 
 #include "base/text/json.h"
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 enum {
     REPORT_TOKENS_MAX = 1000,    /* listed in each direction; the counts are complete */

@@ -34,6 +34,7 @@
 #include "base/log/metrics.h"
 #include "base/log/progress.h"
 #include "base/rand.h"
+#include "registry/disk/restore_room.h"
 #include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/snapshot.h"
 
@@ -144,7 +145,7 @@ static int propose_once(struct restoring *w, const struct buf *cmd, struct reg_r
 static bool may_repeat(const struct restoring *w, int rc)
 {
     bool leader = rc == E_UNKNOWN || rc == E_NOTLEADER || rc == E_TIMEOUT;
-    return leader && reg_rules(w->server->store) >= FEATURE_SHADOW_RESTORE;
+    return leader && reg_feature_version(w->server->store) >= FEATURE_SHADOW_RESTORE;
 }
 
 static int restoring_propose(struct restoring *w,
@@ -155,7 +156,8 @@ static int restoring_propose(struct restoring *w,
     struct reg_result result = {.status = 0};
     uint64_t until_ms = clock_mono_ms() + LEADER_MS;
     reg_command_restore(&cmd, type, c);
-    if (type == REG_CMD_RESTORE_END && reg_rules(w->server->store) >= FEATURE_CLUSTER_EVENTS) {
+    if (type == REG_CMD_RESTORE_END &&
+        reg_feature_version(w->server->store) >= FEATURE_CLUSTER_EVENTS) {
         reg_command_sign(&cmd, &w->by);
     }
     int rc = buf_ok(&cmd) ? propose_once(w, &cmd, &result) : E_NOMEM;
@@ -261,7 +263,7 @@ static bool is_kv_only(const struct restoring *w)
 static bool omits_deregistered(const struct restoring *w)
 {
     return w->options == 0 && w->past_from == 0 &&
-           reg_rules(w->server->store) >= FEATURE_RESTORE_MERGE;
+           reg_feature_version(w->server->store) >= FEATURE_RESTORE_MERGE;
 }
 
 /* The first reading: validates a row, and decides whether it is proposed. */
@@ -376,11 +378,12 @@ static int read_archive(struct restoring *w, struct errmsg *e)
 /* All of the archive is good. Can it be restored here? */
 static int check_fits(struct restoring *w)
 {
-    if (consul_import_is_active(w->consul) && reg_rules(w->server->store) < FEATURE_CLIENT_AGENTS) {
+    if (consul_import_is_active(w->consul) &&
+        reg_feature_version(w->server->store) < FEATURE_CLIENT_AGENTS) {
         return err_set(&w->e, E_UNSUPPORTED,
                        "the cluster cannot restore a Consul snapshot yet: " FEATURE_HINT);
     }
-    if (w->past_from != 0 && reg_rules(w->server->store) < FEATURE_HISTORY) {
+    if (w->past_from != 0 && reg_feature_version(w->server->store) < FEATURE_HISTORY) {
         return err_set(&w->e, E_UNSUPPORTED,
                        "the snapshot contains history, which some servers do not support: upgrade "
                        "all servers first, or restore a snapshot that was saved without -history");
@@ -409,7 +412,7 @@ static int examine_archive(struct restoring *w)
     if (rc != 0) {
         return err_set(&w->e, rc, "cannot read the current state: %s", err_text(rc));
     }
-    w->recovery = reg_rules(w->server->store) >= FEATURE_RESTORE_RECOVERY &&
+    w->recovery = reg_feature_version(w->server->store) >= FEATURE_RESTORE_RECOVERY &&
                   restore_health_is_recovery(w->report.reader);
     rc = read_archive(w, &w->e);
     if (report_end(&w->report, rc == 0 && !is_kv_only(w)) != 0 && rc == 0) {
@@ -660,12 +663,12 @@ static void start_restore(struct api_req *r, uint8_t options)
     w->skip_save = api_flag(r, "skip-save");
     w->options = options;
     w->is_secondary = r->server->primary_datacenter != NULL && !is_kv_only(w) &&
-                      reg_rules(r->server->store) >= FEATURE_SECONDARY_RESTORE;
+                      reg_feature_version(r->server->store) >= FEATURE_SECONDARY_RESTORE;
     w->by = api_author(r);
     if (w->by.note.len == 0 && (options & REG_RESTORE_KV_ONLY) != 0) {
         w->by.note = SLICE_LIT("KV store only");
     }
-    if (options != 0 && reg_rules(r->server->store) < FEATURE_RESTORE_MERGE) {
+    if (options != 0 && reg_feature_version(r->server->store) < FEATURE_RESTORE_MERGE) {
         api_reply_error(r, 400,
                         "a restore of only the KV store, or with ?trust-health, is not available "
                         "yet: " FEATURE_HINT);

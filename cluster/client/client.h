@@ -8,6 +8,7 @@
 
 #include "cluster/client/client_state.h"
 #include "cluster/connection.h"
+#include "registry/acl/acl_config.h"
 #include "registry/cache/zone_subnets.h"
 #include "registry/core/store.h"
 

@@ -6,6 +6,7 @@
 #include "cluster/client/local_state.h"
 #include "registry/cache/cache.h"
 #include "registry/cache/rebooted_check.h"
+#include "registry/machine/commands.h"
 
 enum {
     APPENDED_MIN = 256 * 1024, /* bytes that may be appended to a small snapshot */
@@ -319,7 +320,7 @@ uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
     if (journal_is_slow(node)) {
         list_splice(&node->queue, &node->unwritten);
     }
-    journal_follow_version(&node->journal, reg_rules(node->options.store));
+    journal_follow_version(&node->journal, reg_feature_version(node->options.store));
     const uint64_t late_ms = local_catalog_step(node);
     local_undo_restore(node);
     const uint64_t retry_ms = local_exchange_step(node);

@@ -5,6 +5,7 @@
 #include "base/log/log.h"
 #include "registry/cache/cache.h"
 #include "registry/cache/rejected.h"
+#include "registry/machine/commands.h"
 #include "registry/query/query.h"
 
 void local_records_read(struct local_node *node, const struct local_entry *entry, struct buf *out)
@@ -42,7 +43,7 @@ bool local_records_is_foreign(struct local_node *node, struct local_key key)
 void local_records_set_rejected(struct local_node *node, struct local_entry *entry, bool rejected)
 {
     const struct slice accepted = local_slice(entry->remote);
-    rejected = rejected && reg_rules(node->options.store) >= FEATURE_AGENT_VERSION;
+    rejected = rejected && reg_feature_version(node->options.store) >= FEATURE_AGENT_VERSION;
     if (rejected || entry->rejected) {
         reg_cache_set_rejected(node->options.store, entry->key.kind == LOCAL_SERVICE, entry->key.id,
                                rejected ? &accepted : NULL);

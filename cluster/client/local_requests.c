@@ -8,6 +8,7 @@
 
 #include "cluster/client/local_state.h"
 #include "registry/cache/cache.h"
+#include "registry/machine/commands.h"
 
 enum { FOREIGN_RESPONSE_MS = 10000 };
 
@@ -371,21 +372,18 @@ static int request_add_changes(struct local_node *node,
                                struct errmsg *e)
 {
     const struct slice command = buf_slice(&request->proposal->cmd);
-    if (reg_command_vet(node->decoded, command, e) != 0) {
+    struct reg_command parts;
+    if (reg_command_vet(node->decoded, command, e) != 0 || reg_command_open(command, &parts) != 0) {
         return E_INVAL;
     }
-    struct rd in = rd_of(command);
-    (void)rd_u32(&in); /* the length */
-    uint8_t type = rd_u8(&in);
-    struct slice body = rd_raw(&in, rd_left(&in));
-    (void)reg_author_split(&type, &body, &request->author); /* it has been vetted */
-    switch (type) {
+    request->author = parts.author;
+    switch (parts.type) {
         case REG_CMD_REGISTER:
-            return request_add_registration(node, request, body, e);
+            return request_add_registration(node, request, parts.body, e);
         case REG_CMD_DEREGISTER:
-            return request_add_deregistration(node, request, body, e);
+            return request_add_deregistration(node, request, parts.body, e);
         case REG_CMD_CHECK_STATUS:
-            return request_add_status(node, request, body, e);
+            return request_add_status(node, request, parts.body, e);
         default:
             return err_set(e, E_INVAL,
                            "A client agent can only change its own services and checks");

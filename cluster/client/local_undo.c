@@ -9,7 +9,8 @@ enum { RETAINED_SIZE_MAX = 4 * 1024 * 1024 }; /* beyond it, the oldest records a
 
 void local_undo_retain(struct local_node *node, struct local_entry *entry)
 {
-    const uint8_t version = reg_rules(node->options.store); /* 0 while the cache is empty */
+    const uint8_t version =
+        reg_feature_version(node->options.store); /* 0 while the cache is empty */
     if (version != 0 && version < FEATURE_AGENT_REMOVALS) {
         return;
     }

@@ -8,6 +8,7 @@
 
 #include "cluster/client/server_link.h"
 #include "registry/acl/acl_config.h"
+#include "registry/cache/update.h"
 #include "registry/client_agent.h"
 #include "registry/core/store.h"
 

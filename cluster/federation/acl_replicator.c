@@ -185,7 +185,8 @@ void replicator_on_response(struct federation *federation, const struct agent_re
     int rc = acl_diff_plan(reader, response->body, replicator->now_ns, &replicator->plan);
     if (rc == 0) {
         rc = acl_adoption_plan(reader, &federation->options.settings,
-                               reg_rules(federation->options.state.store), &replicator->plan, &e);
+                               reg_feature_version(federation->options.state.store),
+                               &replicator->plan, &e);
     }
     reg_read_end(reader);
     if (rc != 0) {
@@ -259,7 +260,7 @@ static void replicator_begin_round(struct federation *federation, const struct w
     const struct federation_state *state = &federation->options.state;
     char room[ACL_SECRET_MAX + 1];
     const struct slice token = acl_own_get(state->acl, ACL_OWN_REPLICATION, room);
-    const bool is_supported = reg_rules(state->store) >= FEATURE_ACL_REPLICATION;
+    const bool is_supported = reg_feature_version(state->store) >= FEATURE_ACL_REPLICATION;
     /* A new cluster agrees on its features only after its first election. */
     const bool is_new_leader = clock_mono_ms() - federation->replicator.elected_ms < STARTUP_MS;
     if (token.len == 0) {

@@ -99,7 +99,7 @@ void federation_refresh(struct federation *federation)
     federation->has_cluster = memcmp(view.cluster_id, no_cluster, sizeof no_cluster) != 0;
     federation->has_leader = view.leader_id != 0;
     federation->has_identities |=
-        reg_rules(federation->options.state.store) >= FEATURE_WAN_IDENTITY;
+        reg_feature_version(federation->options.state.store) >= FEATURE_WAN_IDENTITY;
     federation->directory.now_ms = (uint64_t)(clock_wall_ns() / 1000000);
     for (unsigned i = 0; i < view.n; i++) {
         if (view.servers[i].self) {

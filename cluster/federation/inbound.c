@@ -6,6 +6,7 @@
 
 #include "cluster/federation/acl_source.h"
 #include "cluster/federation/fallback_protocol.h"
+#include "registry/acl/acl_grant.h"
 
 enum { INBOUND_MAX = 4096, HELLO_TIMEOUT_TICKS = 5, SILENCE_TIMEOUT_TICKS = 15 };
 
@@ -114,7 +115,7 @@ static void inbound_on_hello(struct inbound *inbound, struct slice payload)
     }
     inbound->hello = hello;
     inbound->welcomed = true;
-    const uint8_t version = reg_rules(inbound->federation->options.state.store);
+    const uint8_t version = reg_feature_version(inbound->federation->options.state.store);
     const int rc = is_tunnel
                        ? cluster_conn_send(inbound->conn, AGENT_WELCOME, tunnel_welcome(version))
                        : federation_send_hello(inbound->federation, inbound->conn, AGENT_WELCOME);
@@ -206,7 +207,7 @@ static int inbound_take_call(struct inbound *inbound, struct slice payload)
         return inbound_respond_fallback(inbound, &call);
     }
     if (call.kind == AGENT_CALL_KEYRING &&
-        reg_rules(inbound->federation->options.state.store) >= FEATURE_WAN_KEYRING) {
+        reg_feature_version(inbound->federation->options.state.store) >= FEATURE_WAN_KEYRING) {
         return keyring_tasks_add(inbound->federation, inbound->conn, &call);
     }
     return wan_respond(inbound->conn, &(struct agent_response){
@@ -240,7 +241,7 @@ static bool inbound_on_progress(void *owner)
     if (inbound->welcomed) {
         inbound->silent_ticks = 0;
     }
-    return reg_rules(inbound->federation->options.state.store) >= FEATURE_FRAME_PROGRESS;
+    return reg_feature_version(inbound->federation->options.state.store) >= FEATURE_FRAME_PROGRESS;
 }
 
 static void inbound_on_failed(void *owner, const struct cluster_conn_error *error)

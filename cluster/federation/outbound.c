@@ -157,7 +157,7 @@ static bool link_on_progress(void *owner)
     if (link->welcomed) {
         link->waited_ticks = 0;
     }
-    return reg_rules(link->federation->options.state.store) >= FEATURE_FRAME_PROGRESS;
+    return reg_feature_version(link->federation->options.state.store) >= FEATURE_FRAME_PROGRESS;
 }
 
 static void link_on_frame(void *owner, uint8_t type, struct slice payload)

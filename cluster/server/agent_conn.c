@@ -231,7 +231,7 @@ static void agent_conn_poll_sync(struct agent_conn *agent)
     const struct agent_listener *listener = agent->listener;
     const bool expired = listener->awake_ms - agent->since_ms >= SYNC_TIMEOUT_MS;
     const bool at_barrier = !list_empty(&agent->sync.link);
-    const uint8_t version = reg_rules(listener->options.store);
+    const uint8_t version = reg_feature_version(listener->options.store);
     const bool ready = agent_conn_store_is_ready(agent);
     if (ready && (agent->hello.flags & AGENT_HELLO_SAME_CLUSTER) != 0 &&
         memcmp(listener->view.cluster_id, agent->hello.cluster, AGENT_CLUSTER_ID) != 0) {

@@ -11,6 +11,7 @@
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "base/thread.h"
+#include "registry/machine/commands.h"
 
 enum {
     SOCKETS_WAITING_MAX = 16384,

@@ -7,6 +7,7 @@
 #include "cluster/server/listener_private.h"
 
 #include "base/log/log.h"
+#include "registry/machine/commands.h"
 
 enum {
     /* All agents together leave room in the proposer's queue for the HTTP API. */

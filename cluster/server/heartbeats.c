@@ -50,7 +50,7 @@ static void heartbeats_read_status(struct agent_listener *listener)
     status->leader_age_ms = (uint32_t)MIN(freshness.age_ms, UINT32_MAX);
     status->heartbeat_ms = heartbeats_interval_ms(listener);
     status->agents = membership_count(listener->membership);
-    status->feature_version = reg_rules(listener->options.store);
+    status->feature_version = reg_feature_version(listener->options.store);
     status->n_servers = 0;
     for (unsigned i = 0; i < listener->view.n; i++) {
         const struct reg_server *server = &listener->view.servers[i];

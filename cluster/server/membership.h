@@ -9,7 +9,7 @@
 #include <uv.h>
 
 #include "cluster/protocol.h"
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 struct membership;
 struct member;

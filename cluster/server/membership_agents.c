@@ -230,7 +230,7 @@ static int member_report_claim(struct member *member,
                      hello->release},
         .node = hello->node,
     };
-    if (reg_rules(member->membership->options.store) >= FEATURE_AGENT_REMOVALS) {
+    if (reg_feature_version(member->membership->options.store) >= FEATURE_AGENT_REMOVALS) {
         claim.settings.feature_version = hello->feature_version;
     }
     struct buf encoded = BUF_INIT;

@@ -226,7 +226,7 @@ static void subscriber_send_header(struct subscriber *subscriber, struct reg_upd
     struct buf payload = BUF_INIT;
     update.store_index = publisher->store_index;
     update.restored_index = publisher->restored_index;
-    update.rules = reg_rules(publisher->options.store);
+    update.rules = reg_feature_version(publisher->options.store);
     reg_update_encode(&payload, &update);
     /* Without memory the payload is cut short, and the agent connects again. */
     subscriber->output.send(subscriber->owner, buf_slice(&payload));

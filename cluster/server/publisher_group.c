@@ -237,7 +237,7 @@ static struct reg_update publisher_group_header(const struct publisher_group *gr
                                .name = group->records.name,
                                .store_index = publisher->store_index,
                                .restored_index = publisher->restored_index,
-                               .rules = reg_rules(publisher->options.store),
+                               .rules = reg_feature_version(publisher->options.store),
                                .hash = group->records.hash,
                                .index = group->records.index,
                                .checks_index = group->records.checks_index};

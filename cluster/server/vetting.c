@@ -8,7 +8,7 @@
 #include "registry/acl/acl_denial.h"
 #include "registry/catalog/catalog_acl.h"
 #include "registry/catalog/maintenance.h"
-#include "registry/machine/decoded.h"
+#include "registry/machine/command_table.h"
 #include "registry/machine/write_scope.h"
 #include "registry/ports.h"
 #include "registry/routes/route_json.h"
@@ -514,7 +514,8 @@ int vet_command(const struct vet_context *context,
     rc = vet_decoded(&v, context->decoded);
     if (rc == 0 && out->len > 0) {
         vet_sign(&v, command);
-        if (v.needs_scope && v.token != NULL && reg_rules(context->store) >= FEATURE_WRITE_SCOPE) {
+        if (v.needs_scope && v.token != NULL &&
+            reg_feature_version(context->store) >= FEATURE_WRITE_SCOPE) {
             /* The state machine reports an exceeded scope. */
             (void)write_scope_attach(context->reader, v.token->acl, context->decoded, out);
         }

@@ -9,6 +9,7 @@
 
 #include <uv.h>
 
+#include "registry/acl/acl_config.h"
 #include "registry/client_agent.h"
 
 enum {

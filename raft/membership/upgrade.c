@@ -12,6 +12,7 @@
 
 #include "base/log/log.h"
 #include "raft/core.h"
+#include "registry/batch.h"
 #include "registry/disk/upgrade.h"
 
 enum {
@@ -48,7 +49,8 @@ static uint8_t upgrade_common_version(const struct repl *repl)
         if (members->servers[i].id != repl->options.id) {
             const struct peer *peer = peers_find(repl->peers, members->servers[i].id);
             const bool is_known = peer != NULL && peer->has_hello;
-            common = MIN(common, is_known ? peer->hello.rules : reg_rules(repl->options.store));
+            common = MIN(common,
+                         is_known ? peer->hello.rules : reg_feature_version(repl->options.store));
         }
     }
     return common;
@@ -56,7 +58,7 @@ static uint8_t upgrade_common_version(const struct repl *repl)
 
 uint8_t upgrade_entry_version(const struct repl *repl)
 {
-    const uint8_t active = reg_rules(repl->options.store);
+    const uint8_t active = reg_feature_version(repl->options.store);
     const uint8_t version =
         feature_upgrade_is_pending(active) ? active : upgrade_common_version(repl);
     return MAX(version, repl->upgrade.recorded);
@@ -95,7 +97,7 @@ bool upgrade_admits(struct repl *repl, const struct raft_message *message)
         struct reg_batch batch;
         if (entry->type == RAFT_COMMAND &&
             reg_batch_open(slice_of(entry->buf.base, entry->buf.len), &batch) == 0) {
-            version = MAX(version, batch.rules);
+            version = MAX(version, batch.feature_version);
         }
     }
     if (version > FEATURE_VERSION) {
@@ -280,7 +282,7 @@ static void upgrade_refuse_older_servers(struct repl *repl, uint8_t active)
 void upgrade_step(struct repl *repl)
 {
     struct upgrade *upgrade = &repl->upgrade;
-    const uint8_t active = reg_rules(repl->options.store);
+    const uint8_t active = reg_feature_version(repl->options.store);
     (void)upgrade_record(repl, active, NULL); /* after a state transfer; a failure is logged */
     if (active != upgrade->logged) {
         upgrade_log(upgrade, active);

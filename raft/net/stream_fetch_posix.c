@@ -28,6 +28,7 @@
 #include "base/log/progress.h"
 #include "base/thread.h"
 #include "raft/net/stream_io_posix.h"
+#include "registry/disk/disk.h"
 
 enum { RETURN_MS = 200 }; /* before it is dialled again */
 

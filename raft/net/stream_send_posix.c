@@ -23,6 +23,7 @@
 #include "base/rand.h"
 #include "base/thread.h"
 #include "raft/net/stream_io_posix.h"
+#include "registry/disk/disk.h"
 #include "registry/snapshot/snapshot.h"
 
 enum { CUT_EACH = 8 * 1024 * 1024, LOOK_MS = 100 };

@@ -13,6 +13,7 @@
 #include "base/buf.h"
 #include "base/err.h"
 #include "base/slice.h"
+#include "registry/acl.h"
 #include "registry/acl/acl_used.h"
 
 enum acl_own_token {
@@ -24,7 +25,6 @@ enum acl_own_token {
     ACL_OWN_DNS,          /* of DNS; empty: the default one */
     ACL_OWN_TOKENS
 };
-enum { ACL_SECRET_MAX = 255 };
 
 /* Who keeps secrets of tokens so that they can be read again: sealed for their accessor, with a key
  * that is not in the state. Any thread. */

@@ -2,6 +2,7 @@
 #ifndef REGISTRY_ACL_ACL_DENIAL_H_
 #define REGISTRY_ACL_ACL_DENIAL_H_
 
+#include "registry/acl.h"
 #include "registry/acl/acl_book.h"
 
 /* Appends @name in quotes. A long name is truncated. */

@@ -6,7 +6,6 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_rules.h"
 #include "registry/core/reader_state.h"
-#include "registry/snapshot/snapshot.h"
 
 struct grant {
     struct reg_reader *rd;

@@ -5,6 +5,7 @@
 #ifndef REGISTRY_ACL_GRANT_H_
 #define REGISTRY_ACL_GRANT_H_
 
+#include "registry/acl.h"
 #include "registry/acl/acl_object.h"
 
 /* Add the rules that @token grants in @datacenter. E_CORRUPT: a policy cannot be understood, @e

@@ -7,7 +7,9 @@
 
 #include <stddef.h>
 
+#include "registry/acl/acl_orphans.h"
 #include "registry/acl/acl_rows.h"
+#include "registry/core/history_read.h"
 #include "registry/core/reader_state.h"
 #include "registry/gc/orphans.h"
 #include "registry/query/scan.h"
@@ -73,12 +75,11 @@ int reg_acl_decode(struct slice s, struct reg_acl *a)
 
 void reg_command_acl(struct buf *b, const struct reg_acl_op *c)
 {
-    struct buf body = BUF_INIT;
-    buf_put_u8(&body, c->verb);
-    buf_put_u64(&body, c->reset);
-    reg_acl_encode(&body, &c->object);
-    reg_command_body(b, REG_CMD_ACL, &body);
-    buf_fini(&body);
+    const size_t at = reg_command_begin(b, REG_CMD_ACL);
+    buf_put_u8(b, c->verb);
+    buf_put_u64(b, c->reset);
+    reg_acl_encode(b, &c->object);
+    reg_command_end(b, at);
 }
 
 int reg_acl_op_decode(struct slice body, struct reg_acl_op *c)

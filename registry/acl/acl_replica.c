@@ -4,7 +4,6 @@
 #include "registry/acl/acl_book.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_salts.h"
-#include "registry/snapshot/snapshot.h"
 
 enum acl_origin acl_origin_of(const struct reg_acl *system)
 {

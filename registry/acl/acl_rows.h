@@ -24,4 +24,8 @@ void acl_replace(struct reg *r, const struct reg_acl *a);
 /* Remove the rows of the object, found or not (orphans.h); announce nothing. */
 void acl_take(struct reg *r, enum reg_acl_kind kind, struct slice id);
 
+void apply_acl(struct reg *r, const struct reg_acl_op *c, struct reg_result *out);
+/* Deletes a limited number of the tokens that have expired at the time of the entry. */
+void acl_reap(struct reg *r);
+
 #endif

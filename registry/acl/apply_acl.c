@@ -1,7 +1,9 @@
 /* Changes of the ACLs. What must be unique is looked at here, where nobody can come in between;
  * whether rules can be parsed and names are well-formed was looked at before (api/acl_*.c). */
+#include "registry/acl/acl_orphans.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/acl/acl_salts.h"
+#include "registry/core/index.h"
 #include "registry/core/log_clock.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"
@@ -270,14 +272,15 @@ static void drop_or_leave(struct reg *r, enum reg_acl_kind kind, struct slice me
     struct key k;
     acl_id_key(&k, kind, none);
     const unsigned max = gc_inline_count_max(r, COST_KEY_US);
-    if (max == UINT32_MAX || (kind != REG_ACL_TOKEN && r->rules < FEATURE_LAZY_DERIVED_DATA) ||
+    if (max == UINT32_MAX ||
+        (kind != REG_ACL_TOKEN && r->feature_version < FEATURE_LAZY_DERIVED_DATA) ||
         gc_allows_inline(r, live_count(r->tx, T_ACL, key_slice(&k), max), COST_KEY_US)) {
         drop_of_method(r, kind, method);
         return;
     }
     acl_orphans_start(r, kind);
     index_bump(r, reg_acl_watch(kind), none);
-    r->all = true;
+    r->all_changed = true;
 }
 
 static void destroy(struct reg *r, const struct reg_acl *a, struct reg_result *out)
@@ -327,7 +330,7 @@ static void bootstrap(struct reg *r, const struct reg_acl_op *c, struct reg_resu
     }
     struct acl_salts salts = {.count = 0};
     acl_salts_add(&salts, &system); /* creating moves what is in the map */
-    if (r->rules < FEATURE_EARLIER_SALTS || salts.count == 0) {
+    if (r->feature_version < FEATURE_EARLIER_SALTS || salts.count == 0) {
         salts.count = 1;
     }
     create(r, &c->object, out);
@@ -370,7 +373,7 @@ static void keep_salts(struct reg *r,
 {
     struct key tokens;
     acl_id_key(&tokens, REG_ACL_TOKEN, none);
-    if (r->rules >= FEATURE_EARLIER_SALTS && tx_any(r->tx, T_ACL, key_slice(&tokens))) {
+    if (r->feature_version >= FEATURE_EARLIER_SALTS && tx_any(r->tx, T_ACL, key_slice(&tokens))) {
         acl_salts_add(salts, system);
         acl_salts_add(salts, stored);
         acl_salts_assign(salts, system);
@@ -384,7 +387,7 @@ static void replicate(struct reg *r, const struct reg_acl *given, struct reg_res
     struct acl_salts salts = {.count = 0};
     const size_t secret_size = a.kind == REG_ACL_SYSTEM ? REG_ACL_SALT : REG_ACL_HASH;
     const bool has_secret = a.kind == REG_ACL_SYSTEM || a.kind == REG_ACL_TOKEN;
-    if (r->rules < FEATURE_ACL_REPLICATION ||
+    if (r->feature_version < FEATURE_ACL_REPLICATION ||
         (has_secret ? a.secret.len != secret_size : !has_name(a.kind) || a.name.len == 0)) {
         result_fail(out, E_INVAL, "This ACL object cannot be replicated");
         return;
@@ -408,7 +411,7 @@ static void replicate(struct reg *r, const struct reg_acl *given, struct reg_res
 static bool acl_op_is_outdated(struct reg *r, const struct reg_acl_op *c)
 {
     struct reg_acl stored;
-    if (r->rules < FEATURE_LOGIN_INDEX || c->reset == 0 ||
+    if (r->feature_version < FEATURE_LOGIN_INDEX || c->reset == 0 ||
         (c->verb != REG_ACL_CREATE && c->verb != REG_ACL_DELETE)) {
         return false;
     }

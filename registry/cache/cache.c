@@ -10,6 +10,7 @@
 
 #include "base/vector.h"
 #include "registry/cache/cache_private.h"
+#include "registry/cache/rejected.h"
 #include "registry/catalog/rows.h"
 #include "registry/disk/checkpoint.h"
 
@@ -18,15 +19,19 @@ enum { CACHE_FORMAT = 1 };
 
 static const struct slice cache_meta_key = {"cache", 5};
 
-void cache_state_free(struct cache_state *state)
+static void cache_state_free(struct cache_state *state)
 {
-    if (state == NULL) {
-        return;
-    }
     buf_fini(&state->node);
     buf_fini(&state->configured);
     free(state);
 }
+
+static const struct cache_hooks cache_hooks = {
+    .on_local_change = cache_on_local_change,
+    .lookup_instance = cache_lookup_instance,
+    .lookup_check = cache_lookup_check,
+    .free = cache_state_free,
+};
 
 void cache_begin(struct reg *r)
 {
@@ -140,6 +145,7 @@ int reg_cache_init(struct reg *r, const struct reg_node *local_node, struct errm
     if (r->cache == NULL) {
         return err_set(e, E_NOMEM, "out of memory");
     }
+    r->cache_hooks = &cache_hooks;
     buf_add_slice(&r->cache->node, local_node->name);
     if (!buf_ok(&r->cache->node)) {
         return err_set(e, E_NOMEM, "out of memory");
@@ -243,8 +249,8 @@ int reg_cache_apply_update(struct reg *r,
     if (rc != 0) {
         return rc;
     }
-    r->rules = MIN(update->rules, (uint8_t)FEATURE_VERSION);
-    (void)rules_note(r); /* the previous version does not matter */
+    r->feature_version = MIN(update->rules, (uint8_t)FEATURE_VERSION);
+    (void)feature_version_store(r); /* the previous version does not matter */
     /* Each connection starts with the local node. Its index is lower if writes were lost. */
     const bool starts_connection = update->status == REG_UPDATE_COMPLETE &&
                                    update->kind == REG_CACHE_NODE &&

@@ -9,7 +9,7 @@
 #define REGISTRY_CACHE_CACHE_H_
 
 #include "registry/cache/update.h"
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 /* Makes the open store @r the cache of @local_node, and writes that node's record. The cache starts
  * disconnected. Call it before any reader opens. @local_node is copied.

@@ -7,6 +7,7 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/cache/cache_private.h"
+#include "registry/core/index.h"
 
 static uint64_t cache_acl_key(enum reg_acl_kind kind, struct slice id)
 {

@@ -13,6 +13,7 @@
 #include "registry/cache/cache_private.h"
 #include "registry/cache/record_key.h"
 #include "registry/catalog/rows.h"
+#include "registry/core/index.h"
 
 /* ---- the stored records of a name ---- */
 

@@ -11,7 +11,10 @@
 #include "base/clock.h"
 #include "registry/author.h"
 #include "registry/cache/cache_private.h"
+#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/rows.h"
+#include "registry/core/index.h"
+#include "registry/machine/command_type.h"
 #include "registry/machine/write_scope.h"
 
 enum {
@@ -162,18 +165,6 @@ static void cache_local_check_status(struct reg *r,
     cache_settle_check(r, c->check_id, previous);
 }
 
-static bool cache_local_decode(struct reg *r, struct slice command, struct slice *scope)
-{
-    struct rd in = rd_of(command);
-    (void)rd_u32(&in); /* the length */
-    uint8_t type = rd_u8(&in);
-    struct slice body = rd_raw(&in, rd_left(&in));
-    struct slice author;
-    return rd_ok(&in) && write_scope_split(&type, &body, scope) == 0 &&
-           reg_author_split(&type, &body, &author) == 0 &&
-           reg_decode(&r->decoded, type, body) == 0 && reg_decoded_lacks(&r->decoded) == NULL;
-}
-
 static bool cache_local_allows(const struct reg *r, const struct reg_decoded *c)
 {
     switch (c->type) {
@@ -191,17 +182,19 @@ static bool cache_local_allows(const struct reg *r, const struct reg_decoded *c)
 
 void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_result *out)
 {
-    struct reg_decoded *c = &r->decoded;
-    struct slice scope;
+    struct reg_decoded *c = r->decoded;
+    struct reg_command parts;
+    const char *missing;
     cache_begin(r);
     *out = (struct reg_result){.ok = true, .index = r->state.index};
-    if (!cache_local_decode(r, command, &scope) || !cache_local_allows(r, c)) {
+    if (reg_command_open(command, &parts) != 0 || command_load(r, &parts, &missing) != 0 ||
+        missing != NULL || !cache_local_allows(r, c)) {
         result_fail(out, E_INVAL, "A client agent can only change its own services and checks");
         return;
     }
     const uint64_t touches = r->touches;
-    r->rules = LOCAL_RULES;
-    if (write_scope_rejects(r, scope, out)) {
+    r->feature_version = LOCAL_RULES;
+    if (write_scope_rejects(r, parts.scope, out)) {
         return;
     }
     if (c->type == REG_CMD_DEREGISTER) {

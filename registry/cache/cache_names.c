@@ -9,6 +9,7 @@
  * see, which differ only after a local command that no update follows. */
 #include "registry/acl/acl_object.h"
 #include "registry/cache/cache_private.h"
+#include "registry/core/index.h"
 #include "registry/core/reader_state.h"
 #include "registry/snapshot/snapshot_parts.h"
 

@@ -4,7 +4,7 @@
 #define REGISTRY_CACHE_CACHE_PRIVATE_H_
 
 #include "registry/cache/cache.h"
-#include "registry/cache/cache_state.h"
+#include "registry/watch.h"
 
 struct cache_state {
     struct buf node;       /* the name of the local node; immutable, so any thread may read it */
@@ -94,5 +94,8 @@ enum cache_space_use {
 };
 /* Allocates disk space for records of @bytes. Returns false if the disk is too full. */
 bool cache_space_reserve(struct reg *r, size_t bytes, enum cache_space_use use);
+
+/* Replaces index_bump() and index_drop() in a cache, whose indexes come from the servers. */
+void cache_on_local_change(struct reg *r, enum reg_watch_kind kind, struct slice name);
 
 #endif

@@ -9,6 +9,7 @@
 #include "registry/cache/cache_private.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/warmup.h"
+#include "registry/core/index.h"
 
 static const struct slice no_name = {NULL, 0};
 

@@ -8,6 +8,7 @@
 
 #include "registry/cache/cache_private.h"
 #include "registry/core/capacity.h"
+#include "registry/core/state.h"
 
 enum {
     RESERVE_BYTES = 4 * 1024 * 1024,

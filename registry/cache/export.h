@@ -7,7 +7,7 @@
 
 #include "base/hash_map.h"
 #include "registry/cache/update.h"
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 enum { REG_EXPORT_RECORDS_MAX = 131072 };
 

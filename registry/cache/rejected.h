@@ -5,7 +5,7 @@
 #ifndef REGISTRY_CACHE_REJECTED_H_
 #define REGISTRY_CACHE_REJECTED_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 /* Sets the encoded record that the servers have for the local entry @id. It is empty if they
  * have none. NULL ends the rejection. Readers see the change after reg_commit(). */

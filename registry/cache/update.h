@@ -6,13 +6,6 @@
 
 #include "registry/model.h"
 
-enum reg_cache_kind {
-    REG_CACHE_SYSTEM = 1, /* the ACL mode, the salt and the anonymous token; the name is empty */
-    REG_CACHE_NODE,       /* a node with its services and checks */
-    REG_CACHE_SERVICE,    /* the instances of a service with their nodes and checks */
-    REG_CACHE_TOKEN       /* a token with its roles and policies; the name is the secret's hash */
-};
-
 enum reg_update_status {
     REG_UPDATE_COMPLETE = 1, /* the items replace all records of the subscription */
     REG_UPDATE_CHANGES,      /* the items are the changed and the removed records */
@@ -41,7 +34,7 @@ struct reg_update {
     struct slice name;
     uint64_t store_index;    /* the server's index when it read the records */
     uint64_t restored_index; /* the server's reg_restored_index() */
-    uint8_t rules;           /* the server's reg_rules() */
+    uint8_t rules;           /* the server's reg_feature_version() */
     uint8_t denial;          /* enum reg_update_denial, with REG_UPDATE_DENIED */
     uint64_t hash;           /* identifies the records after this update; see reg_subscribe */
     uint64_t index;          /* of a service: that of REG_W_SERVICE */

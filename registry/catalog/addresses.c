@@ -6,6 +6,7 @@
 
 #include "base/encoding.h"
 #include "registry/core/state.h"
+#include "registry/storage/record_keys.h"
 
 size_t ip_parse(struct slice text, uint8_t ip[IP_MAX])
 {
@@ -27,14 +28,6 @@ size_t ip_parse(struct slice text, uint8_t ip[IP_MAX])
     }
     memmove(ip, ip + sizeof mapped, 4);
     return 4;
-}
-
-void addresses_prefix(struct key *k, bool services, const uint8_t *ip, size_t n)
-{
-    char text[1 + 2 * IP_MAX] = {services ? 's' : 'n'};
-    hex_encode(text + 1, ip, n);
-    key_reset(k);
-    key_id(k, slice_of(text, 1 + 2 * n));
 }
 
 /* Appends the distinct second components of the keys below @prefix. It skips a node's other rows,

@@ -16,9 +16,6 @@ enum { IP_MAX = 16 };
  * anything else. */
 size_t ip_parse(struct slice text, uint8_t ip[IP_MAX]);
 
-/* The first component of the keys of all nodes, or all services, at @ip. */
-void addresses_prefix(struct key *k, bool services, const uint8_t *ip, size_t n);
-
 /* Appends the lower-case names of the nodes that have @address, and of those that have an instance
  * with @address, each as buf_put_bytes() does. It appends at most @max names of either kind, and a
  * name may appear twice. A name that keys.h hashes appears in its hashed form. */

@@ -54,7 +54,7 @@ static bool marks_entry_has_agent(struct reg *r, const struct reg_deregister *en
 void agent_marks_add(struct reg *r, const struct reg_deregister *entry, enum reg_mark_action action)
 {
     struct reg_node node;
-    if (r->rules < FEATURE_AGENT_REMOVALS || !marks_entry_has_agent(r, entry) ||
+    if (r->feature_version < FEATURE_AGENT_REMOVALS || !marks_entry_has_agent(r, entry) ||
         !handover_is_client_node(r, entry->node) || !rows_find_node(r, entry->node, &node)) {
         return;
     }
@@ -73,7 +73,7 @@ void agent_marks_add(struct reg *r, const struct reg_deregister *entry, enum reg
 
 void agent_marks_expire(struct reg *r)
 {
-    if (r->rules >= FEATURE_AGENT_REMOVALS) {
+    if (r->feature_version >= FEATURE_AGENT_REMOVALS) {
         expiring_collect(r, &marks_set, MARKS_EXPIRED_AT_ONCE);
     }
 }

@@ -9,7 +9,7 @@
 #ifndef REGISTRY_GC_AGENT_MARKS_H_
 #define REGISTRY_GC_AGENT_MARKS_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 /* For how long an agent keeps the definition of a deregistered entry for an undo. */
 enum { REG_AGENT_UNDO_MS = 24 * 3600 * 1000 };

@@ -11,7 +11,10 @@
 #include <string.h>
 
 #include "registry/catalog/agent_marks.h"
+#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/apply_owned.h"
 #include "registry/catalog/catalog_private.h"
+#include "registry/catalog/coord.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rejoin.h"
@@ -19,10 +22,11 @@
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
+#include "registry/core/index.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/deferred_index.h"
 #include "registry/gc/resume_cursor.h"
-#include "registry/kv/session_parts.h"
+#include "registry/kv/sessions.h"
 
 static const struct slice none = {NULL, 0};
 
@@ -32,7 +36,7 @@ static const struct slice none = {NULL, 0};
  * commands: a node may have 100,000 of them, and a client as many changes. */
 static void bump_each_service(struct reg *r, struct slice node)
 {
-    names_note(&r->catalog->nodes, node);
+    name_set_add(&r->catalog->nodes, node);
 }
 
 static void bump_services_of(void *arg, struct slice node)
@@ -42,7 +46,7 @@ static void bump_services_of(void *arg, struct slice node)
     const unsigned n = rows_count_services(r, node, gc_inline_count_max(r, COST_NAME_US));
     if (!gc_allows_inline(r, n, COST_NAME_US)) {
         deferred_index_add(r, node, false);
-        r->all = true;
+        r->all_changed = true;
         return;
     }
     rows_service_names(r, node, &names);
@@ -55,7 +59,7 @@ static void bump_services_of(void *arg, struct slice node)
 
 void catalog_settle(struct reg *r)
 {
-    names_each(&r->catalog->nodes, bump_services_of, r);
+    name_set_drain(&r->catalog->nodes, bump_services_of, r);
     departed_expire(r);
     agent_marks_expire(r);
     rejoin_expire(r);
@@ -182,13 +186,14 @@ static void delete_node(struct reg *r, struct slice name)
     if (rows_keep_node(r, name, &keep, &n)) {
         rejoin_save(r, &n);
         sessions_evacuate(r, n.name);
-        if (r->rules >= FEATURE_RENAME_NOTICE) { /* older servers announce in the other order */
+        if (r->feature_version >=
+            FEATURE_RENAME_NOTICE) { /* older servers announce in the other order */
             sessions_end_of_node(r, n.name);
         }
         if (!lazy_delete_node(r, n.name)) {
             delete_entries(r, n.name);
         }
-        if (r->rules < FEATURE_RENAME_NOTICE) {
+        if (r->feature_version < FEATURE_RENAME_NOTICE) {
             sessions_end_of_node(r, n.name);
         }
         rows_drop_node(r, &n);
@@ -278,7 +283,7 @@ static bool ids_free(struct reg *r, const struct reg_register *c, struct reg_res
     struct reg_check k;
     bool named = (c->flags & REG_REG_SERVICE) != 0;
     struct slice taken = none;
-    if ((c->flags & REG_REG_FREE_IDS) == 0 || r->rules < FEATURE_FREE_IDS) {
+    if ((c->flags & REG_REG_FREE_IDS) == 0 || r->feature_version < FEATURE_FREE_IDS) {
         return true;
     }
     if (named && rows_find_service(r, c->node.name, c->service.id, &s) &&
@@ -402,7 +407,7 @@ static void write_check(struct reg *r, const struct reg_check *stated, const str
     struct reg_check now = *stated;
     const struct reg_check *const c = &now;
     now.since = slice_of(NULL, 0);
-    if (r->rules >= FEATURE_HISTORY) {
+    if (r->feature_version >= FEATURE_HISTORY) {
         const bool stays = was != NULL && slice_eq(was->status, c->status);
         const struct reg_since from =
             stays ? reg_since_of(was) : (struct reg_since){c->modify_index, r->wall_ns / 1000000};
@@ -422,9 +427,9 @@ static void write_check(struct reg *r, const struct reg_check *stated, const str
     if (was != NULL && !slice_eq(was->status, c->status)) {
         catalog_announce_status(r, was->status);
     }
-    if (was != NULL &&
-        (!slice_eq(was->service_id, c->service_id) ||
-         (r->rules >= FEATURE_RENAME_NOTICE && !slice_ieq(was->service_name, c->service_name)))) {
+    if (was != NULL && (!slice_eq(was->service_id, c->service_id) ||
+                        (r->feature_version >= FEATURE_RENAME_NOTICE &&
+                         !slice_ieq(was->service_name, c->service_name)))) {
         announce_check(r, was);
     }
     if (was == NULL || !definition_same(c, was)) {
@@ -476,7 +481,7 @@ static void register_check(struct reg *r, const struct reg_register *c, const st
  * registers instances, but on behalf of their original owners. */
 static bool is_from_registrar(const struct reg *r, const struct reg_register *c)
 {
-    return r->decoded.type == REG_CMD_REGISTER && c->service.origin == REG_ORIGIN_CLUSTER &&
+    return r->command_type == REG_CMD_REGISTER && c->service.origin == REG_ORIGIN_CLUSTER &&
            (c->flags & (REG_REG_OWN_IDS | REG_REG_BY_HOST)) == 0;
 }
 
@@ -511,7 +516,7 @@ static void register_all(struct reg *r, const struct reg_register *c, struct reg
     for (unsigned i = 0; i < c->n_checks; i++) {
         register_check(r, c, &c->checks[i]);
     }
-    if (r->decoded.type == REG_CMD_REGISTER) {
+    if (r->command_type == REG_CMD_REGISTER) {
         rejoin_restore_maintenance(r, c);
     }
 }

@@ -3,13 +3,16 @@
  * A move takes the rows of the instance and of its checks from under one node and puts them under
  * another. Nobody sees it on neither or on both: a commit is one transaction. It moves the indexes
  * of both nodes and of the service, and wakes the probers of both hosts (AGENT). */
+#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/apply_owned.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
+#include "registry/core/index.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/resume_cursor.h"
-#include "registry/kv/session_parts.h"
+#include "registry/kv/sessions.h"
 
 enum {
     RENAME_MAX = 256,  /* instances that one command moves */
@@ -39,7 +42,7 @@ static void move_check(struct reg *r, struct slice from, struct slice to, struct
     if (rows_keep_check(r, from, id, &keep, &c)) {
         const struct reg_since was = reg_since_of(&c);
         rows_drop_check(r, &c);
-        if (r->rules < FEATURE_OWNERSHIP) {
+        if (r->feature_version < FEATURE_OWNERSHIP) {
             sessions_end_of_check(r, c.node, c.check_id); /* later ones go along */
         }
         if (!rows_find_check(r, to, id, &other)) { /* else that one has the name */
@@ -68,7 +71,7 @@ static void move_instance(struct reg *r, struct slice from, struct slice to, str
             move_check(r, from, to, rd_bytes(&it));
         }
         it = rd_of(buf_slice(&ids));
-        while (r->rules >= FEATURE_OWNERSHIP && rd_left(&it) > 0) {
+        while (r->feature_version >= FEATURE_OWNERSHIP && rd_left(&it) > 0) {
             sessions_follow_check(r, from, to, rd_bytes(&it));
         }
         rows_drop_service(r, &s);
@@ -98,7 +101,7 @@ static bool gives_way(const struct reg *r,
     bool may = was->origin == REG_ORIGIN_CLUSTER ||
                (was->origin == REG_ORIGIN_AGENT && to->origin == REG_ORIGIN_CLUSTER);
     return may && (reg_service_same_place(was, to) ||
-                   (r->rules >= FEATURE_MOVED_INSTANCES && reg_owned_same(was, to)));
+                   (r->feature_version >= FEATURE_MOVED_INSTANCES && reg_owned_same(was, to)));
 }
 
 void owned_take(struct reg *r, struct slice node, const struct reg_service *s)
@@ -128,8 +131,8 @@ bool owned_went(struct reg *r, struct slice node, const struct reg_service *s, s
 {
     struct buf hosts = BUF_INIT;
     struct reg_service now;
-    if (r->rules < FEATURE_MOVED_INSTANCES || s->origin != REG_ORIGIN_CATALOG ||
-        !owner_is_server(r, node) || rows_find_service(r, node, s->id, &now)) {
+    if (r->feature_version < FEATURE_MOVED_INSTANCES || s->origin != REG_ORIGIN_CATALOG ||
+        !rows_node_is_server(r, node) || rows_find_service(r, node, s->id, &now)) {
         return false;
     }
     rows_server_nodes(r, &hosts);
@@ -164,7 +167,7 @@ bool owned_ids_free(struct reg *r, const struct reg_register *c, struct reg_resu
     struct buf hosts = BUF_INIT;
     struct reg_check k;
     struct slice taken = none;
-    if ((c->flags & REG_REG_OWN_IDS) == 0 || r->rules < FEATURE_OWNERSHIP) {
+    if ((c->flags & REG_REG_OWN_IDS) == 0 || r->feature_version < FEATURE_OWNERSHIP) {
         return true;
     }
     rows_server_nodes(r, &hosts);
@@ -249,7 +252,7 @@ void owned_rename(struct reg *r, struct slice from, struct slice to)
     struct along along;
     struct buf checks = BUF_INIT;
     struct reg_check c;
-    if (r->rules < FEATURE_OWNERSHIP) {
+    if (r->feature_version < FEATURE_OWNERSHIP) {
         return;
     }
     along_find(r, from, 0, &along);
@@ -335,7 +338,7 @@ bool owned_rename_some(struct reg *r, const struct reg_node *n)
     struct buf from = BUF_INIT;
     struct buf to = BUF_INIT;
     bool more = false;
-    if (r->rules < FEATURE_LAZY_DERIVED_DATA || !rows_find_node_by_id(r, n->id, &was)) {
+    if (r->feature_version < FEATURE_LAZY_DERIVED_DATA || !rows_find_node_by_id(r, n->id, &was)) {
         return false;
     }
     buf_add_slice(&from, was.name);
@@ -405,7 +408,7 @@ static struct slice choose(const struct plan *p, const struct reg_service *s)
 static bool consider(void *arg, const struct reg_service *s)
 {
     struct plan *p = arg;
-    if (p->looks++ == LOOKS_MAX && p->r->rules >= FEATURE_LAZY_DERIVED_DATA) {
+    if (p->looks++ == LOOKS_MAX && p->r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
         p->more = true;
         return false;
     }
@@ -437,7 +440,7 @@ void apply_rehome(struct reg *r, const struct reg_rehome *c, struct reg_result *
         struct slice id = rd_bytes(&it);
         move_instance(r, c->node, rd_bytes(&it), id);
     }
-    out->ok = p.more || sessions_rehome(r, c);
+    out->ok = p.more || sessions_rehome(r, c->node, c->to);
     buf_fini(&place);
     buf_fini(&p.last);
     buf_fini(&p.moves);

@@ -4,6 +4,7 @@
  * Others may stay among them, so there is no range of rows to mark (range_tombstone.h). Of very
  * many one command deletes some, and says that there are more: then it is sent again. The new
  * checks come with the first, so the instance is never without any. */
+#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/owner.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"
@@ -58,7 +59,7 @@ bool replace_checks(struct reg *r, const struct reg_register *c)
 {
     struct buf ids = BUF_INIT;
     struct reg_result unused = {.ok = true};
-    const bool parts = r->rules >= FEATURE_LAZY_DERIVED_DATA;
+    const bool parts = r->feature_version >= FEATURE_LAZY_DERIVED_DATA;
     unsigned max = parts ? gc_inline_count_max(r, COST_CHECK_US) - 1 : UINT32_MAX - 1;
     max = max > 0 ? max : 1;
     const unsigned n = replace_find(r, c, max, &ids);

@@ -8,7 +8,8 @@
 #ifndef REGISTRY_CATALOG_CATALOG_ACL_H_
 #define REGISTRY_CATALOG_CATALOG_ACL_H_
 
-#include "registry/core/store.h"
+#include "registry/acl.h"
+#include "registry/core/reader.h"
 
 struct catalog_caller {
     struct reg *store;

@@ -21,7 +21,7 @@ void catalog_state_free(struct catalog_state *s)
     free(s);
 }
 
-struct names *catalog_changed_nodes(struct reg *r)
+struct name_set *catalog_changed_nodes(struct reg *r)
 {
     return &r->catalog->nodes;
 }

@@ -2,7 +2,7 @@
 #include "registry/catalog/condition.h"
 
 #include "registry/catalog/maintenance.h"
-#include "registry/history/history.h"
+#include "registry/core/history_read.h"
 
 enum { LINE_MAX_BYTES = 240 };
 

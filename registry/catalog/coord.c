@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "registry/catalog/rows.h"
+#include "registry/core/index.h"
 #include "registry/core/reader_state.h"
 #include "registry/query/scan.h"
 
@@ -87,10 +88,9 @@ int reg_coord_decode(struct slice s, struct reg_coord *c)
 
 void reg_command_coord(struct buf *b, const struct reg_coord *c)
 {
-    struct buf body = BUF_INIT;
-    reg_coord_encode(&body, c);
-    reg_command_body(b, REG_CMD_COORD, &body);
-    buf_fini(&body);
+    const size_t at = reg_command_begin(b, REG_CMD_COORD);
+    reg_coord_encode(b, c);
+    reg_command_end(b, at);
 }
 
 /* ---- applying ---- */

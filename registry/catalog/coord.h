@@ -50,4 +50,8 @@ void reg_coord_set_read(struct reg_reader *rd, struct slice node, struct reg_coo
 /* The distance in the segment that both are in; infinite when there is none. */
 double reg_coord_set_distance(const struct reg_coord_set *a, const struct reg_coord_set *b);
 
+/* These are for the state machine. The second deletes the coordinates of a deleted node. */
+void apply_coord(struct reg *r, const struct reg_coord *c, struct reg_result *out);
+void coords_drop(struct reg *r, struct slice node);
+
 #endif

@@ -12,8 +12,10 @@
 #include "registry/catalog/addresses.h"
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/owned.h"
+#include "registry/core/log_clock.h"
 #include "registry/core/state.h"
 #include "registry/gc/expiring_rows.h"
+#include "registry/storage/record_keys.h"
 
 /* A mark is rewritten at most this often, because registrars repeat their registrations. */
 #define MARK_REFRESH_NS ((int64_t)3600 * 1000000000)
@@ -101,7 +103,7 @@ static void memory_clear(struct departed *d)
 static void departed_put(struct reg *r, struct slice key)
 {
     const int64_t expires_ns = r->clock_ns + DEPARTED_RETENTION_NS;
-    if (r->rules >= FEATURE_DEREGISTERED_IDS) {
+    if (r->feature_version >= FEATURE_DEREGISTERED_IDS) {
         expiring_put(r, &departed_set, key, slice_of(NULL, 0));
     } else {
         memory_put(&r->catalog->departed, key, expires_ns);
@@ -155,7 +157,7 @@ void departed_note_replaced(struct reg *r, const struct reg_service *s, bool by_
 
 void departed_expire(struct reg *r)
 {
-    if (r->rules < FEATURE_DEREGISTERED_IDS) {
+    if (r->feature_version < FEATURE_DEREGISTERED_IDS) {
         return;
     }
     if (r->catalog->departed.used &&

@@ -7,10 +7,14 @@
 
 #include "registry/catalog/addresses.h"
 #include "registry/catalog/agent_marks.h"
+#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/apply_owned.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/warmup.h"
+#include "registry/core/index.h"
+#include "registry/kv/sessions.h"
 #include "registry/query/members.h"
 
 enum { NODES_AT_ADDRESS_MAX = 256 }; /* that one registration examines */
@@ -26,7 +30,7 @@ struct handover {
 bool handover_is_client_node(struct reg *r, struct slice node)
 {
     struct reg_check health;
-    return r->rules >= FEATURE_CLIENT_AGENTS && !owner_is_server(r, node) &&
+    return r->feature_version >= FEATURE_CLIENT_AGENTS && !rows_node_is_server(r, node) &&
            rows_find_check(r, node, SLICE_LIT("serfHealth"), &health) &&
            health.origin == REG_ORIGIN_SYSTEM;
 }
@@ -167,7 +171,7 @@ static bool handover_is_same_instance(const struct handover *h, const struct reg
 static bool handover_is_host(const struct handover *h, struct slice name)
 {
     struct reg_node node;
-    return h->r->rules < FEATURE_AGENT_REMOVALS ||
+    return h->r->feature_version < FEATURE_AGENT_REMOVALS ||
            (rows_find_node(h->r, name, &node) && handover_same_address(node.address, h->address));
 }
 
@@ -191,7 +195,7 @@ static bool handover_is_ambiguous(const struct handover *h, struct slice nodes)
         if (!slice_ieq(node, previous) && handover_is_client_node(h->r, node) &&
             rows_find_service(h->r, node, h->id, &old) && handover_matches(h, node, &old)) {
             if (previous.len > 0) {
-                return h->r->rules >= FEATURE_AGENT_REMOVALS;
+                return h->r->feature_version >= FEATURE_AGENT_REMOVALS;
             }
             previous = node;
         }
@@ -268,7 +272,7 @@ void handover_take(struct reg *r, const struct reg_register *c)
     }
     owned_take(r, c->node.name, &c->service);
     /* After a restore, the agents themselves remove the instances that they no longer have. */
-    if (r->rules >= FEATURE_CLIENT_AGENTS && r->decoded.type == REG_CMD_REGISTER &&
+    if (r->feature_version >= FEATURE_CLIENT_AGENTS && r->command_type == REG_CMD_REGISTER &&
         c->service.origin == REG_ORIGIN_CLUSTER) {
         handover_to_server(r, c);
     }

@@ -128,7 +128,7 @@ static void groups_report_service(struct group_walk *walk,
         run = groups_run_length(row, end);
         const uint64_t count =
             walk->counts.failed ? run : *hash_map_find(&walk->counts, row->values[GROUP_HASH]);
-        if (count > 0 && consumer_row(walk->rd)) {
+        if (count > 0 && reader_count_row(walk->rd)) {
             groups_report(walk, row, count);
             (void)hash_map_put(&walk->counts, row->values[GROUP_HASH], 0); /* it is present */
         }
@@ -173,7 +173,7 @@ bool reg_instance_find_by_id(struct reg_reader *rd, struct slice id, struct reg_
     }
     const uint64_t hash = hash64(HASH64_INIT, id);
     for (size_t i = 0; !found && i < index->rows.len; i++) {
-        if (index->rows.items[i].values[ID_HASH] == hash && consumer_row(rd)) {
+        if (index->rows.items[i].values[ID_HASH] == hash && reader_count_row(rd)) {
             groups_read_row(rd, &index->rows.items[i], out);
             found = slice_eq(out->id, id) && reg_instance_is_visible(rd->as, out->name, out->node);
         }

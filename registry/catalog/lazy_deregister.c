@@ -3,11 +3,14 @@
  * watch key is touched, including the list of services. */
 #include <string.h>
 
+#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/rows.h"
+#include "registry/core/index.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/deferred_index.h"
 #include "registry/gc/live.h"
 #include "registry/gc/range_tombstone.h"
+#include "registry/kv/sessions.h"
 #include "registry/routes/route.h"
 #include "registry/routes/routes.h"
 #include "registry/routes/routes_state.h"
@@ -90,7 +93,7 @@ static void merge_routes_in(struct reg *r, enum table t, struct slice node)
     while (tx_seek(cursor, key_slice(&at), &k, &v)) {
         const struct slice service = route_service_of(t, v);
         if (index_has_node(r, T_BY_NAME, service, node, &at)) {
-            names_note(routes_pending(r), service);
+            name_set_add(routes_pending(r), service);
         }
     }
     tx_cursor_free(cursor);
@@ -122,14 +125,14 @@ static void merge_node_routes(struct reg *r, struct slice node)
 static void delete_node_services(struct reg *r, struct slice node)
 {
     struct key k;
-    if (r->rules < FEATURE_LAZY_DERIVED_DATA) {
+    if (r->feature_version < FEATURE_LAZY_DERIVED_DATA) {
         merge_node_routes(r, node);
     }
     if (range_tombstone_add(r, T_SERVICES, key_set_prefix(&k, node))) {
         index_bump(r, REG_W_INSTANCES, none);
         index_bump(r, REG_W_SERVICES, none);
         r->state.gone[REG_W_SERVICE] = r->state.index;
-        if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
+        if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
             routes_note_range_delete(r);
         }
     }
@@ -152,7 +155,7 @@ bool lazy_delete_node(struct reg *r, struct slice node)
     delete_node_checks(r, node);
     delete_node_services(r, node);
     deferred_index_add(r, node, true);
-    r->all = true;
+    r->all_changed = true;
     return true;
 }
 
@@ -208,7 +211,7 @@ bool lazy_delete_checks(struct reg *r, const struct reg_service *s)
     key_set_name(&k, s->node);
     key_id(&k, s->id);
     key_separator(&k);
-    if (r->rules < FEATURE_LAZY_DERIVED_DATA ||
+    if (r->feature_version < FEATURE_LAZY_DERIVED_DATA ||
         gc_allows_inline(r, live_count(r->tx, T_BY_INSTANCE, key_slice(&k), max), COST_CHECK_US)) {
         return false;
     }
@@ -226,7 +229,7 @@ bool lazy_delete_checks(struct reg *r, const struct reg_service *s)
         index_drop(r, REG_W_SERVICE_CHECKS, s->name);
     }
     r->state.gone[REG_W_SERVICE_CHECKS] = r->state.index;
-    r->all = true;
+    r->all_changed = true;
     buf_fini(&statuses);
     return true;
 }

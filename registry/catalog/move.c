@@ -1,10 +1,11 @@
 /* Decides whether an instance may move. apply_owned.c moves the rows. */
 #include "registry/catalog/move.h"
 
+#include "registry/catalog/apply_owned.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/live.h"
-#include "registry/kv/session_parts.h"
+#include "registry/kv/sessions.h"
 
 /* An instance whose sessions need more lookups than this stays on its server. */
 enum { SESSION_LOOKUPS_MAX = 8192 };
@@ -94,7 +95,7 @@ static bool sessions_can_follow(struct move_plan *plan, struct slice check_id)
 static const char *move_obstacle(struct reg *r, const struct reg_move *move)
 {
     struct reg_service service;
-    if (!owner_is_server(r, move->to) || !check_is_up(r, move->to, SLICE_LIT("serfHealth"))) {
+    if (!rows_node_is_server(r, move->to) || !check_is_up(r, move->to, SLICE_LIT("serfHealth"))) {
         return "the new server is not alive";
     }
     if (rows_find_service(r, move->to, move->service_id, &service)) {
@@ -122,7 +123,7 @@ void apply_move(struct reg *r, const struct reg_move *move, struct reg_result *o
     struct buf record = BUF_INIT;
     struct reg_service service;
     const int id_len = (int)move->service_id.len;
-    if (r->rules < FEATURE_CONFIRMED_FAILURES) {
+    if (r->feature_version < FEATURE_CONFIRMED_FAILURES) {
         result_fail(out, E_UNSUPPORTED, "Cannot move an instance until all servers are upgraded");
     } else if (!rows_keep_service(r, move->from, move->service_id, &record, &service) ||
                service.origin != REG_ORIGIN_CLUSTER) {

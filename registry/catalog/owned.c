@@ -26,13 +26,6 @@ int reg_rehome_decode(struct slice body, struct reg_rehome *c)
     return rd_done(&r) && (reg_list_absent(c->to) || reg_list_valid(c->to)) ? 0 : E_CORRUPT;
 }
 
-/* The server's hash is mixed before the key joins it: FNV alone would rank two servers alike for
- * most keys, and one would inherit all from the other. */
-uint64_t reg_rendezvous(struct slice server, struct slice key)
-{
-    return hash64_mix(hash64(hash64_mix(hash64(HASH64_INIT, server)), key));
-}
-
 bool reg_service_same_place(const struct reg_service *a, const struct reg_service *b)
 {
     return a->address.len > 0 && slice_eq(a->address, b->address) && a->port == b->port;

@@ -34,10 +34,6 @@ struct reg_rehome {
 void reg_command_rehome(struct buf *b, const struct reg_rehome *c);
 int reg_rehome_decode(struct slice body, struct reg_rehome *c); /* 0 or E_CORRUPT */
 
-/* Rendezvous hashing: of several servers the one with the highest value has @key. When one goes,
- * only its own keys move, evenly to the others. Pure; the same on each machine. */
-uint64_t reg_rendezvous(struct slice server, struct slice key);
-
 /* Are they the same instance, as far as address and port tell? One without an address is not. */
 bool reg_service_same_place(const struct reg_service *a, const struct reg_service *b);
 /* Are they one cluster-owned instance, of those with the same id? It may come back with another

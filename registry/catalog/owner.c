@@ -9,6 +9,7 @@
 
 #include "base/hash.h"
 #include "registry/catalog/agent_marks.h"
+#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/resume_cursor.h"
 
@@ -17,19 +18,13 @@ enum { PART_MAX = 128, PART_LOOKS = 4096 };
 /* May whoever writes records of origin @by not change the definition of one of origin @was? */
 static bool is_foreign(const struct reg *r, uint8_t was, uint8_t by)
 {
-    return r->rules >= FEATURE_OWNERSHIP && was != by &&
+    return r->feature_version >= FEATURE_OWNERSHIP && was != by &&
            (by == REG_ORIGIN_CATALOG || was == REG_ORIGIN_SYSTEM);
-}
-
-bool owner_is_server(struct reg *r, struct slice node)
-{
-    struct reg_service s;
-    return rows_find_service(r, node, SLICE_LIT("consul"), &s) && s.origin == REG_ORIGIN_SYSTEM;
 }
 
 bool owner_keeps_node(struct reg *r, struct slice node)
 {
-    return r->rules >= FEATURE_OWNERSHIP && owner_is_server(r, node);
+    return r->feature_version >= FEATURE_OWNERSHIP && rows_node_is_server(r, node);
 }
 
 /* ---- tags ---- */
@@ -75,7 +70,7 @@ static bool tags_are_noted(struct reg *r, const struct reg_service *was, struct 
 void owner_forget_service(struct reg *r, const struct reg_service *s)
 {
     struct key k;
-    if (r->rules >= FEATURE_OWNERSHIP && s->enable_tag_override) {
+    if (r->feature_version >= FEATURE_OWNERSHIP && s->enable_tag_override) {
         tags_key(&k, s);
         (void)tx_del(r->tx, T_INDEX, key_slice(&k)); /* as a rule there is none */
     }
@@ -92,7 +87,7 @@ void owner_keep_service(struct reg *r, const struct reg_service *was, struct reg
             tags_note(r, was);
             s->tags = tags;
         }
-    } else if (r->rules >= FEATURE_OWNERSHIP && s->enable_tag_override &&
+    } else if (r->feature_version >= FEATURE_OWNERSHIP && s->enable_tag_override &&
                tags_are_noted(r, was, tags)) {
         s->tags = was->tags;
     } else {
@@ -105,7 +100,7 @@ void owner_keep_service(struct reg *r, const struct reg_service *was, struct reg
 static bool owner_expects_result(const struct reg *r, const struct reg_check *c)
 {
     return c->probe.kind != REG_PROBE_NONE ||
-           (r->rules >= FEATURE_CLIENT_AGENTS && reg_origin_is_agent(c->origin) &&
+           (r->feature_version >= FEATURE_CLIENT_AGENTS && reg_origin_is_agent(c->origin) &&
             c->type.len > 0 && !slice_is(c->type, "maintenance"));
 }
 
@@ -126,7 +121,7 @@ bool owner_keep_check(const struct reg *r, const struct reg_check *was, struct r
 
 bool owner_keeps_replaced(const struct reg *r, const struct reg_check *c)
 {
-    return r->rules >= FEATURE_OWNERSHIP &&
+    return r->feature_version >= FEATURE_OWNERSHIP &&
            (c->origin != REG_ORIGIN_AGENT || slice_is(c->type, "maintenance"));
 }
 

@@ -12,8 +12,6 @@
 
 #include "registry/core/state.h"
 
-/* Did a server register this node for itself? */
-bool owner_is_server(struct reg *r, struct slice node);
 /* Does the node stay as it is when somebody else writes to it? */
 bool owner_keeps_node(struct reg *r, struct slice node);
 

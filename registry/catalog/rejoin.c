@@ -6,6 +6,7 @@
 
 #include "base/hash.h"
 #include "base/vector.h"
+#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/rows.h"
@@ -32,16 +33,17 @@ struct rejoin_scan {
 
 static uint64_t rejoin_fingerprint(const struct reg *r, const struct reg_service *service)
 {
-    return hash64(hash64(route_published(service, r->rules), service->name), service->meta.raw);
+    return hash64(hash64(route_published(service, r->feature_version), service->name),
+                  service->meta.raw);
 }
 
 static bool rejoin_visit_service(void *arg, const struct reg_service *service)
 {
     struct rejoin_scan *scan = arg;
     /* If the catalog API deletes the node, a plain instance returns as a new one, as in Consul. */
-    const bool is_new = scan->r->decoded.type == REG_CMD_TXN &&
+    const bool is_new = scan->r->command_type == REG_CMD_TXN &&
                         reg_list_count(service->meta) == 0 &&
-                        route_published(service, scan->r->rules) == 0;
+                        route_published(service, scan->r->feature_version) == 0;
     if (reg_origin_is_agent(service->origin) && !is_new) {
         buf_put_bytes(&scan->rows, service->id);
         buf_put_u32(&scan->rows, 2 * sizeof(uint64_t));
@@ -85,7 +87,7 @@ static void rejoin_write(struct rejoin_scan *scan,
 
 void rejoin_save(struct reg *r, const struct reg_node *node)
 {
-    if (r->rules < FEATURE_AGENT_REMOVALS || node->id.len == 0 ||
+    if (r->feature_version < FEATURE_AGENT_REMOVALS || node->id.len == 0 ||
         !handover_is_client_node(r, node->name)) {
         return;
     }
@@ -107,7 +109,7 @@ static bool rejoin_take(struct reg *r,
     struct reg_node node;
     struct key key;
     struct expiring_row row;
-    if (r->rules < FEATURE_AGENT_REMOVALS || !rows_find_node(r, node_name, &node) ||
+    if (r->feature_version < FEATURE_AGENT_REMOVALS || !rows_find_node(r, node_name, &node) ||
         !expiring_find(r->tx, expiring_key(&key, set, node.id, id), &row)) {
         return false;
     }
@@ -127,7 +129,7 @@ bool rejoin_awaits(struct reg *r, const struct reg_service *service)
     struct reg_node node;
     struct key key;
     struct expiring_row row;
-    return r->rules >= FEATURE_AGENT_REMOVALS && rejoin_is_from_agent(service) &&
+    return r->feature_version >= FEATURE_AGENT_REMOVALS && rejoin_is_from_agent(service) &&
            rows_find_node(r, service->node, &node) &&
            expiring_find(r->tx, expiring_key(&key, &rejoin_indexes, node.id, service->id), &row);
 }
@@ -186,7 +188,7 @@ void rejoin_restore_maintenance(struct reg *r, const struct reg_register *c)
 
 void rejoin_expire(struct reg *r)
 {
-    if (r->rules >= FEATURE_AGENT_REMOVALS) {
+    if (r->feature_version >= FEATURE_AGENT_REMOVALS) {
         expiring_collect(r, &rejoin_indexes, REJOIN_EXPIRED_AT_ONCE);
         expiring_collect(r, &rejoin_checks, REJOIN_EXPIRED_AT_ONCE);
     }

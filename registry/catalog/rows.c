@@ -10,422 +10,9 @@
 #include "registry/gc/range_tombstone.h"
 #include "registry/query/instance_log.h"
 #include "registry/routes/routes.h"
-
-enum { DEAD_LOOKED_AT = 4 };
+#include "registry/storage/record_keys.h"
 
 static const struct slice none = {NULL, 0};
-
-/* ---- keys ---- */
-
-static void node_key(struct key *k, struct slice node)
-{
-    key_reset(k);
-    key_name(k, node);
-}
-
-static void pair_key(struct key *k, struct slice node, struct slice id)
-{
-    node_key(k, node);
-    key_id(k, id);
-}
-
-/* (first, node, id), where the first two are names. */
-static void triple_key(struct key *k, struct slice first, struct slice node, struct slice id)
-{
-    key_reset(k);
-    key_name(k, first);
-    key_name(k, node);
-    key_id(k, id);
-}
-
-void rows_instance_key(struct key *k, const struct reg_check *c)
-{
-    pair_key(k, c->node, c->service_id);
-    key_id(k, c->check_id);
-}
-
-void rows_name_key(struct key *k, const struct reg_service *s)
-{
-    triple_key(k, s->name, s->node, s->id);
-}
-
-bool rows_service_key(struct key *k, const struct reg_check *c)
-{
-    triple_key(k, c->service_name, c->node, c->check_id);
-    return c->service_id.len > 0;
-}
-
-/* False: it follows no session. */
-static bool mirror_key(struct key *k, const struct reg_check *c)
-{
-    if (!slice_is(c->type, "session")) {
-        return false;
-    }
-    pair_key(k, c->node, c->probe.target);
-    key_id(k, c->check_id);
-    return true;
-}
-
-/* ---- look-ups ---- */
-
-bool rows_get_node(struct tx *tx, struct slice name, struct reg_node *out)
-{
-    struct key k;
-    struct slice v;
-    node_key(&k, name);
-    if (!tx_get(tx, T_NODES, key_slice(&k), &v)) {
-        return false;
-    }
-    stored_must(reg_node_decode(v, out), "node");
-    return true;
-}
-
-bool rows_get_node_by_id(struct tx *tx, struct slice id, struct reg_node *out)
-{
-    struct key k;
-    struct slice at;
-    struct slice v;
-    if (id.len == 0) {
-        return false;
-    }
-    node_key(&k, id);
-    if (!tx_get(tx, T_NODE_IDS, key_slice(&k), &at) || !tx_get(tx, T_NODES, at, &v)) {
-        return false;
-    }
-    stored_must(reg_node_decode(v, out), "node");
-    return true;
-}
-
-bool rows_get_service(struct tx *tx, struct slice node, struct slice id, struct reg_service *out)
-{
-    struct key k;
-    struct slice v;
-    pair_key(&k, node, id);
-    if (!live_get(tx, T_SERVICES, key_slice(&k), &v)) {
-        return false;
-    }
-    stored_must(reg_service_decode(v, out), "service");
-    return true;
-}
-
-bool rows_get_check(struct tx *tx, struct slice node, struct slice id, struct reg_check *out)
-{
-    struct key k;
-    struct slice v;
-    pair_key(&k, node, id);
-    if (!live_get(tx, T_CHECKS, key_slice(&k), &v)) {
-        return false;
-    }
-    stored_must(reg_check_decode(v, out), "check");
-    return true;
-}
-
-bool rows_find_node(struct reg *r, struct slice name, struct reg_node *out)
-{
-    return rows_get_node(r->tx, name, out);
-}
-
-bool rows_find_node_by_id(struct reg *r, struct slice id, struct reg_node *out)
-{
-    return rows_get_node_by_id(r->tx, id, out);
-}
-
-bool rows_find_service(struct reg *r, struct slice node, struct slice id, struct reg_service *out)
-{
-    return rows_get_service(r->tx, node, id, out);
-}
-
-bool rows_find_check(struct reg *r, struct slice node, struct slice id, struct reg_check *out)
-{
-    return rows_get_check(r->tx, node, id, out);
-}
-
-/* A copy of the bytes under @k; false when there are none. */
-static bool keep(struct reg *r, enum table t, const struct key *k, struct buf *to)
-{
-    struct slice v;
-    if (!live_get(r->tx, t, key_slice(k), &v)) {
-        return false;
-    }
-    buf_reset(to);
-    buf_add_slice(to, v);
-    stored_must(buf_ok(to) ? 0 : E_NOMEM, "record");
-    return true;
-}
-
-bool rows_keep_node(struct reg *r, struct slice name, struct buf *to, struct reg_node *out)
-{
-    struct key k;
-    node_key(&k, name);
-    if (!keep(r, T_NODES, &k, to)) {
-        return false;
-    }
-    stored_must(reg_node_decode(buf_slice(to), out), "node");
-    return true;
-}
-
-bool rows_keep_service(struct reg *r,
-                       struct slice node,
-                       struct slice id,
-                       struct buf *to,
-                       struct reg_service *out)
-{
-    struct key k;
-    pair_key(&k, node, id);
-    if (!keep(r, T_SERVICES, &k, to)) {
-        return false;
-    }
-    stored_must(reg_service_decode(buf_slice(to), out), "service");
-    return true;
-}
-
-bool rows_keep_check(struct reg *r,
-                     struct slice node,
-                     struct slice id,
-                     struct buf *to,
-                     struct reg_check *out)
-{
-    struct key k;
-    pair_key(&k, node, id);
-    if (!keep(r, T_CHECKS, &k, to)) {
-        return false;
-    }
-    stored_must(reg_check_decode(buf_slice(to), out), "check");
-    return true;
-}
-
-/* Passes over as many dead rows as @arg says. */
-static bool pass_over(void *arg)
-{
-    unsigned *left = arg;
-    return --*left > 0;
-}
-
-static bool any_under(struct reg *r, enum table t, struct slice name)
-{
-    struct key k;
-    struct slice key;
-    struct slice v;
-    unsigned left = DEAD_LOOKED_AT;
-    node_key(&k, name);
-    key_separator(&k);
-    struct live l = live_begin(r->tx, t, key_slice(&k));
-    if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
-        l.on_skip = pass_over;
-        l.arg = &left;
-    }
-    const bool any = live_seek(&l, l.within, &key, &v);
-    live_end(&l);
-    return any || left == 0;
-}
-
-bool rows_any_instance(struct reg *r, struct slice name)
-{
-    return any_under(r, T_BY_NAME, name);
-}
-
-bool rows_any_bound_check(struct reg *r, struct slice name)
-{
-    return any_under(r, T_BY_SERVICE, name);
-}
-
-bool rows_any_in_state(struct reg *r, struct slice status)
-{
-    return any_under(r, T_BY_STATE, status);
-}
-
-/* ---- ranges ---- */
-
-/* Append what @pick chooses of up to @max values under @prefix (a complete component). */
-static void collect_some(struct reg *r,
-                         enum table t,
-                         struct key *prefix,
-                         size_t max,
-                         struct buf *out,
-                         struct slice (*pick)(struct reg *r, struct slice value))
-{
-    key_separator(prefix);
-    struct live l = live_begin(r->tx, t, key_slice(prefix));
-    struct slice k;
-    struct slice v;
-    bool more = live_seek(&l, key_slice(prefix), &k, &v);
-    for (; more && max > 0 && txn_goes_on(r, STEPS_LOOK); max--) {
-        buf_put_bytes(out, pick(r, v));
-        more = live_next(&l, &k, &v);
-    }
-    live_end(&l);
-    stored_must(buf_ok(out) ? 0 : E_NOMEM, "list of rows");
-}
-
-static void collect(struct reg *r,
-                    enum table t,
-                    struct key *prefix,
-                    struct buf *out,
-                    struct slice (*pick)(struct reg *r, struct slice value))
-{
-    collect_some(r, t, prefix, SIZE_MAX, out, pick);
-}
-
-static struct slice pick_service_name(struct reg *r, struct slice value)
-{
-    struct reg_service s;
-    (void)r;
-    stored_must(reg_service_decode(value, &s), "service");
-    return s.name;
-}
-
-static struct slice pick_service_id(struct reg *r, struct slice value)
-{
-    struct reg_service s;
-    (void)r;
-    stored_must(reg_service_decode(value, &s), "service");
-    return s.id;
-}
-
-static struct slice pick_check_id(struct reg *r, struct slice value)
-{
-    struct reg_check c;
-    (void)r;
-    stored_must(reg_check_decode(value, &c), "check");
-    return c.check_id;
-}
-
-static struct slice pick_indexed_check_id(struct reg *r, struct slice value)
-{
-    struct slice record;
-    stored_must(tx_get(r->tx, T_CHECKS, value, &record) ? 0 : E_CORRUPT, "index of checks");
-    return pick_check_id(r, record);
-}
-
-unsigned rows_count_services(struct reg *r, struct slice node, unsigned max)
-{
-    struct key k;
-    node_key(&k, node);
-    key_separator(&k);
-    return live_count(r->tx, T_SERVICES, key_slice(&k), max);
-}
-
-void rows_service_names(struct reg *r, struct slice node, struct buf *out)
-{
-    struct key k;
-    node_key(&k, node);
-    collect(r, T_SERVICES, &k, out, pick_service_name);
-}
-
-void rows_service_ids(struct reg *r, struct slice node, struct buf *out)
-{
-    struct key k;
-    node_key(&k, node);
-    collect(r, T_SERVICES, &k, out, pick_service_id);
-}
-
-void rows_check_ids(struct reg *r, struct slice node, struct buf *out)
-{
-    struct key k;
-    node_key(&k, node);
-    collect(r, T_CHECKS, &k, out, pick_check_id);
-}
-
-void rows_instance_check_ids(struct reg *r,
-                             struct slice node,
-                             struct slice service_id,
-                             struct buf *out)
-{
-    struct key k;
-    pair_key(&k, node, service_id);
-    collect(r, T_BY_INSTANCE, &k, out, pick_indexed_check_id);
-}
-
-void rows_mirror_ids(struct reg *r,
-                     struct slice node,
-                     struct slice name,
-                     size_t max,
-                     struct buf *out)
-{
-    struct key k;
-    pair_key(&k, node, name);
-    collect_some(r, T_MIRRORS, &k, max, out, pick_indexed_check_id);
-}
-
-/* Anybody may call a service "consul", and some do. */
-void rows_server_nodes(struct reg *r, struct buf *out)
-{
-    struct key within;
-    struct slice k;
-    struct slice at;
-    struct slice record;
-    struct reg_service s;
-    node_key(&within, SLICE_LIT("consul"));
-    key_separator(&within);
-    struct live l = live_begin(r->tx, T_BY_NAME, key_slice(&within));
-    void *services = tx_cursor(r->tx, T_SERVICES);
-    for (bool more = live_seek(&l, l.within, &k, &at); more && txn_goes_on(r, STEPS_LOOK);
-         more = live_next(&l, &k, &at)) {
-        stored_must(tx_find(services, at, &record) ? 0 : E_CORRUPT, "index of services");
-        stored_must(reg_service_decode(record, &s), "service");
-        if (s.origin == REG_ORIGIN_SYSTEM) {
-            buf_put_bytes(out, s.node);
-        }
-    }
-    tx_cursor_free(services);
-    live_end(&l);
-    stored_must(buf_ok(out) ? 0 : E_NOMEM, "list of servers");
-}
-
-/* Where a walk through the rows of @node behind that with the id @after begins; @prefix: what they
- * have in common. */
-static struct key rows_after(struct slice node, struct slice after, struct key *prefix)
-{
-    struct key from;
-    node_key(prefix, node);
-    key_separator(prefix);
-    if (after.len == 0) {
-        return *prefix;
-    }
-    pair_key(&from, node, after);
-    from.p[from.len++] = '\0';
-    return from;
-}
-
-void rows_each_service(struct reg *r,
-                       struct slice node,
-                       struct slice after,
-                       bool (*each)(void *arg, const struct reg_service *s),
-                       void *arg)
-{
-    struct key prefix;
-    struct slice k;
-    struct slice v;
-    struct reg_service s;
-    const struct key from = rows_after(node, after, &prefix);
-    struct live l = live_begin(r->tx, T_SERVICES, key_slice(&prefix));
-    bool more = live_seek(&l, key_slice(&from), &k, &v);
-    while (more) {
-        stored_must(reg_service_decode(v, &s), "service");
-        more = each(arg, &s) && live_next(&l, &k, &v);
-    }
-    live_end(&l);
-}
-
-void rows_each_check(struct reg *r,
-                     struct slice node,
-                     struct slice after,
-                     bool (*each)(void *arg, const struct reg_check *c),
-                     void *arg)
-{
-    struct key prefix;
-    struct slice k;
-    struct slice v;
-    struct reg_check c;
-    const struct key from = rows_after(node, after, &prefix);
-    struct live l = live_begin(r->tx, T_CHECKS, key_slice(&prefix));
-    bool more = live_seek(&l, key_slice(&from), &k, &v);
-    while (more) {
-        stored_must(reg_check_decode(v, &c), "check");
-        more = each(arg, &c) && live_next(&l, &k, &v);
-    }
-    live_end(&l);
-}
 
 /* ---- writing ---- */
 
@@ -441,14 +28,14 @@ void rows_put_node(struct reg *r, const struct reg_node *n)
     struct reg_node was;
     bool is_new = !rows_find_node(r, n->name, &was);
     instance_log_node(r, n->name);
-    node_key(&k, n->name);
+    key_set_name(&k, n->name);
     addresses_put_node(r->tx, is_new ? NULL : &was, n, key_slice(&k));
     buf_reset(&r->scratch);
     reg_node_encode(&r->scratch, n);
     tx_put(r->tx, T_NODES, key_slice(&k), encoded(r));
     if (n->id.len > 0) {
         struct key id;
-        node_key(&id, n->id);
+        key_set_name(&id, n->id);
         tx_put(r->tx, T_NODE_IDS, key_slice(&id), key_slice(&k));
     }
 }
@@ -458,7 +45,7 @@ void rows_put_service(struct reg *r, const struct reg_service *s)
     struct key k;
     struct key name;
     struct reg_service was;
-    pair_key(&k, s->node, s->id);
+    rows_entry_key(&k, s->node, s->id);
     range_tombstone_split(r, T_SERVICES, key_slice(&k));
     bool is_new = !rows_find_service(r, s->node, s->id, &was);
     routes_note_service(r, is_new ? NULL : &was, s);
@@ -501,12 +88,12 @@ static bool check_index_key(unsigned n, struct key *k, const struct reg_check *c
             rows_instance_key(k, c);
             return true;
         case T_BY_STATE:
-            triple_key(k, c->status, c->node, c->check_id);
+            rows_state_key(k, c);
             return true;
         case T_BY_SERVICE:
             return rows_service_key(k, c);
         default:
-            return mirror_key(k, c);
+            return rows_mirror_key(k, c);
     }
 }
 
@@ -514,7 +101,7 @@ void rows_put_check(struct reg *r, const struct reg_check *c)
 {
     struct key k;
     struct key i;
-    pair_key(&k, c->node, c->check_id);
+    rows_entry_key(&k, c->node, c->check_id);
     instance_log_check(r, c);
     make_way(r, &k, c);
     buf_reset(&r->scratch);
@@ -537,7 +124,7 @@ void rows_unindex_node(struct reg *r, const struct reg_node *n)
 {
     struct key k;
     if (n->id.len > 0) {
-        node_key(&k, n->id);
+        key_set_name(&k, n->id);
         drop(r, T_NODE_IDS, &k);
     }
 }
@@ -571,7 +158,7 @@ void rows_drop_node(struct reg *r, const struct reg_node *n)
     instance_log_node(r, n->name);
     rows_unindex_node(r, n);
     addresses_drop_node(r->tx, n);
-    node_key(&k, n->name);
+    key_set_name(&k, n->name);
     drop(r, T_NODES, &k);
 }
 
@@ -586,7 +173,7 @@ void rows_take_service(struct reg *r, const struct reg_service *s)
     struct key k;
     rows_unindex_service(r, s);
     addresses_drop_service(r->tx, s);
-    pair_key(&k, s->node, s->id);
+    rows_entry_key(&k, s->node, s->id);
     drop(r, T_SERVICES, &k);
 }
 
@@ -594,7 +181,7 @@ void rows_drop_check(struct reg *r, const struct reg_check *c)
 {
     struct key k;
     rows_unindex_check(r, c, NULL);
-    pair_key(&k, c->node, c->check_id);
+    rows_entry_key(&k, c->node, c->check_id);
     drop(r, T_CHECKS, &k);
 }
 
@@ -613,7 +200,7 @@ void rows_rebuild_mirrors(struct tables *t)
         struct key at = {.len = k.len};
         stored_must(reg_check_decode(v, &check), "check");
         memcpy(at.p, k.p, k.len); /* a write moves the map */
-        if (mirror_key(&i, &check)) {
+        if (rows_mirror_key(&i, &check)) {
             tx_put(tx, T_MIRRORS, key_slice(&i), key_slice(&at));
         }
     }

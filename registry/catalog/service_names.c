@@ -7,6 +7,7 @@
 
 #include "registry/core/reader_state.h"
 #include "registry/gc/live.h"
+#include "registry/gc/live_index.h"
 #include "registry/query/scan.h"
 #include "registry/query/visibility.h"
 #include "registry/storage/mvcc.h"
@@ -43,7 +44,7 @@ bool reg_service_names_next(struct reg_iter *it, struct reg_service_name *out)
 {
     struct tx *tx = it->rd->tx;
     struct slice value;
-    bool more = it->cursor != NULL && consumer_row(it->rd);
+    bool more = it->cursor != NULL && reader_count_row(it->rd);
     while (more) {
         more = it->started ? tx_next(it->cursor, &out->key, &value)
                            : tx_seek(it->cursor, slice_of(NULL, 0), &out->key, &value);
@@ -53,7 +54,7 @@ bool reg_service_names_next(struct reg_iter *it, struct reg_service_name *out)
             out->changed = name_changed(it->rd, out->key, value);
             return true;
         }
-        more = more && consumer_row(it->rd);
+        more = more && reader_count_row(it->rd);
     }
     return false;
 }

@@ -10,6 +10,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/rows.h"
@@ -176,7 +177,7 @@ void superseded_note_registration(struct reg *r, struct slice node, struct slice
     struct reg_service s;
     struct siblings found;
     struct key k;
-    if (r->rules < FEATURE_SUPERSEDED_INSTANCES || r->decoded.type != REG_CMD_REGISTER ||
+    if (r->feature_version < FEATURE_SUPERSEDED_INSTANCES || r->command_type != REG_CMD_REGISTER ||
         !rows_find_service(r, node, id, &s) || s.origin != REG_ORIGIN_CLUSTER ||
         s.create_index == r->state.index) {
         return;
@@ -229,8 +230,8 @@ void apply_supersede(struct reg *r, const struct reg_supersede *c, struct reg_re
 
 static bool declares_unique(const struct reg *r, const struct reg_register *c)
 {
-    return r->rules >= FEATURE_SUPERSEDED_INSTANCES && (c->flags & REG_REG_SERVICE) != 0 &&
-           (c->flags & REG_REG_UNIQUE_ID) != 0;
+    return r->feature_version >= FEATURE_SUPERSEDED_INSTANCES &&
+           (c->flags & REG_REG_SERVICE) != 0 && (c->flags & REG_REG_UNIQUE_ID) != 0;
 }
 
 bool superseded_by(const struct reg *r,

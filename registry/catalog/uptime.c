@@ -88,11 +88,12 @@ static void marks_thin(struct marks *marks)
     memmove(&marks->at[victim], &marks->at[victim + 1], (marks->n - victim) * sizeof(struct mark));
 }
 
-void apply_uptime(struct reg *r, uint32_t step_max_ms)
+void apply_uptime(struct reg *r, const uint32_t *step_max_ms, struct reg_result *out)
 {
+    (void)out; /* the command cannot fail */
     struct marks marks;
     uint64_t uptime_ms = 0;
-    if (r->rules < FEATURE_UPTIME) {
+    if (r->feature_version < FEATURE_UPTIME) {
         return;
     }
     marks_load(r->tx, &marks);
@@ -101,7 +102,7 @@ void apply_uptime(struct reg *r, uint32_t step_max_ms)
                                      ? ((uint64_t)r->clock_ns - (uint64_t)marks.clock_ns) / 1000000
                                      : 0;
         uptime_ms = marks.at[marks.n - 1].uptime_ms;
-        uptime_ms += step_ms < step_max_ms ? step_ms : step_max_ms;
+        uptime_ms += step_ms < *step_max_ms ? step_ms : *step_max_ms;
     }
     if (marks.n == MARKS_MAX) {
         marks_thin(&marks);

@@ -3,7 +3,7 @@
  * A check stores the index and the wall-clock time of its last status change. The wall clock can
  * jump, and it advances while the cluster is stopped, so it must not decide a deregistration.
  * Instead, servers that run a deregistration timer propose REG_CMD_UPTIME periodically. Each of
- * these commands records a mark: its registry index and the uptime by the log clock (passing.c).
+ * these commands records a mark: its registry index and the uptime by the log clock (log_clock.c).
  *
  * A measured duration can be shorter than the real one, but never longer. Needs
  * FEATURE_UPTIME. */
@@ -20,7 +20,7 @@ void reg_command_uptime(struct buf *b, uint32_t step_max_ms);
 /* Returns 0 or E_CORRUPT. */
 int reg_uptime_decode(struct slice body, uint32_t *step_max_ms);
 /* Applies the command. For registry/ only. */
-void apply_uptime(struct reg *r, uint32_t step_max_ms);
+void apply_uptime(struct reg *r, const uint32_t *step_max_ms, struct reg_result *out);
 
 /* Returns the milliseconds of uptime since the command @index. Call it in a read transaction. */
 uint64_t reg_uptime_since_ms(struct reg_reader *rd, uint64_t index);

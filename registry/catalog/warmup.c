@@ -12,6 +12,8 @@
 #include "base/duration.h"
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/rows.h"
+#include "registry/core/index.h"
+#include "registry/core/log_clock.h"
 #include "registry/core/reader_state.h"
 #include "registry/gc/budget.h"
 
@@ -97,7 +99,7 @@ static void warming_put(struct reg *r, struct slice node, struct slice id, const
     buf_add(&next, NEXT, sizeof NEXT - 1);
     add_be(&next, (uint64_t)warming_due(w), 8);
     add_be(&next, r->state.index, 8);
-    add_be(&next, r->tomb_seq++, 4);
+    add_be(&next, r->tombstone_seq++, 4);
     buf_put_bytes(&names, node);
     buf_put_bytes(&names, id);
     stored_must(buf_ok(&next) && buf_ok(&names) ? 0 : E_NOMEM, "warm-up");
@@ -128,7 +130,7 @@ void warmup_note(struct reg *r, struct slice node, struct slice id)
 {
     struct reg_service s;
     struct warming w;
-    if (r->rules >= FEATURE_ROUTE_OPTIONS && id.len > 0 &&
+    if (r->feature_version >= FEATURE_ROUTE_OPTIONS && id.len > 0 &&
         ((rows_find_service(r, node, id, &s) && reg_warmup_ns(&s) > 0) ||
          (atomic_load(&r->catalog->warms) && warming_find(r->tx, node, id, &w)))) {
         buf_put_bytes(&r->catalog->warming, node);
@@ -167,7 +169,7 @@ static void warmup_judge(struct reg *r, struct slice node, struct slice id)
 void warmup_follow(struct reg *r, struct slice from, struct slice to, struct slice id)
 {
     struct warming w;
-    if (r->rules >= FEATURE_ROUTE_OPTIONS && warming_find(r->tx, from, id, &w)) {
+    if (r->feature_version >= FEATURE_ROUTE_OPTIONS && warming_find(r->tx, from, id, &w)) {
         warming_drop(r, from, id);
         warming_put(r, to, id, &w);
     }
@@ -239,7 +241,7 @@ void warmup_settle(struct reg *r)
         warmup_judge(r, node, rd_bytes(&it));
     }
     buf_reset(&r->catalog->warming);
-    for (unsigned i = 0; i < STEPS_AT_ONCE && r->rules >= FEATURE_ROUTE_OPTIONS &&
+    for (unsigned i = 0; i < STEPS_AT_ONCE && r->feature_version >= FEATURE_ROUTE_OPTIONS &&
                          atomic_load(&r->catalog->warms) && take_due(r, &due_ns, &names);
          i++) {
         struct rd in = rd_of(buf_slice(&names));

@@ -2,7 +2,7 @@
 #ifndef REGISTRY_CAPACITY_H_
 #define REGISTRY_CAPACITY_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 struct reg_capacity {
     uint64_t state; /* bytes */

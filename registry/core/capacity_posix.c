@@ -4,7 +4,6 @@
 #include <sys/statvfs.h>
 
 #include "registry/core/reader_state.h"
-#include "registry/disk/storage_private.h"
 #include "registry/storage/mvcc.h"
 
 uint64_t capacity_disk(const struct reg *r)
@@ -29,10 +28,10 @@ void reg_capacity(struct reg_reader *rd, struct reg_capacity *out)
     out->live = tx_count(rd->tx, T_CHECKS) + tx_count(rd->tx, T_SESSIONS);
     reg_read_end(rd);
     out->disk = capacity_disk(rd->reg);
-    atomic_store(&rd->reg->storage->measured_size, out->state);
+    atomic_store(&rd->reg->measured_size, out->state);
 }
 
 uint64_t capacity_last_measured(const struct reg_reader *rd)
 {
-    return atomic_load(&rd->reg->storage->measured_size);
+    return atomic_load(&rd->reg->measured_size);
 }

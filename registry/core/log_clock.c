@@ -41,7 +41,7 @@ static struct jump_filter jump_filter_read(struct reg *r)
 {
     struct jump_filter filter = {.started = false};
     struct slice v;
-    if (r->rules >= FEATURE_CLOCK_FILTER && tx_get(r->tx, T_META, jump_key, &v)) {
+    if (r->feature_version >= FEATURE_CLOCK_FILTER && tx_get(r->tx, T_META, jump_key, &v)) {
         struct rd it = rd_of(v);
         filter.started = true;
         filter.trusted_offset_ns = (int64_t)rd_u64(&it);
@@ -77,20 +77,20 @@ int64_t clock_confirmed_ns(struct reg *r)
 void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_index)
 {
     r->clock_ns = batch->wall_ns;
-    if (batch->rules < FEATURE_LOG_CLOCK) {
+    if (batch->feature_version < FEATURE_LOG_CLOCK) {
         return;
     }
     int64_t before;
     const bool continues = clock_read(r, r->state.raft_index, &before);
     if (continues) {
-        r->clock_ns = before + batch->passed * REG_STEP_NS;
+        r->clock_ns = before + batch->elapsed * REG_STEP_NS;
     }
     buf_reset(&r->scratch);
     buf_put_u64(&r->scratch, raft_index);
     buf_put_u64(&r->scratch, (uint64_t)r->clock_ns);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "clock");
     tx_put(r->tx, T_META, clock_key, buf_slice(&r->scratch));
-    if (batch->rules >= FEATURE_CLOCK_FILTER) {
+    if (batch->feature_version >= FEATURE_CLOCK_FILTER) {
         jump_filter_step(r, batch->wall_ns, !continues);
     }
 }
@@ -99,5 +99,5 @@ bool clock_is_before(const struct reg *r, int64_t until_ns, int64_t lasts_ns)
 {
     /* What is further away was written by another clock: in an archive, or by an older server. */
     return r->clock_ns < until_ns &&
-           (r->rules < FEATURE_LOG_CLOCK || until_ns - r->clock_ns <= lasts_ns);
+           (r->feature_version < FEATURE_LOG_CLOCK || until_ns - r->clock_ns <= lasts_ns);
 }

@@ -1,14 +1,14 @@
 /* An inbox holds up to INBOX_MAX change sets. A reader that does not look for longer than that is
  * told once that everything may have changed: it loses its cache, never a change. */
-#include "registry/core/reader_state.h"
+#include "registry/core/reader.h"
 
 #include <assert.h>
 #include <sched.h>
 #include <stdlib.h>
 
 #include "base/log/log.h"
-#include "registry/history/history.h"
-#include "registry/lookups/demand_parts.h"
+#include "registry/core/history_read.h"
+#include "registry/core/reader_state.h"
 #include "registry/recent_log.h"
 
 enum { INBOX_MAX = 512 };
@@ -48,7 +48,7 @@ void reg_reader_close(struct reg_reader *rd)
         return;
     }
     assert(!reader_reads(rd));
-    demand_leave(rd);
+    rd->reg->hooks->on_reader_close(rd);
     pthread_mutex_lock(&rd->reg->readers_lock);
     list_remove(&rd->link);
     pthread_mutex_unlock(&rd->reg->readers_lock);
@@ -176,9 +176,9 @@ void reg_reader_sync(struct reg_reader *rd)
     }
 }
 
-uint8_t reg_reader_rules(const struct reg_reader *rd)
+uint8_t reg_reader_feature_version(const struct reg_reader *rd)
 {
-    return reg_rules(rd->reg);
+    return reg_feature_version(rd->reg);
 }
 
 uint64_t reg_reader_seen(const struct reg_reader *rd)
@@ -246,7 +246,7 @@ void reg_read_bound(struct reg_reader *rd, uint64_t rows)
     rd->rows_left = rows;
 }
 
-bool consumer_row(struct reg_reader *rd)
+bool reader_count_row(struct reg_reader *rd)
 {
     rd->cut = rd->cut || rd->rows_left == 0;
     rd->rows_left -= rd->cut ? 0 : 1;
@@ -256,4 +256,14 @@ bool consumer_row(struct reg_reader *rd)
 bool reg_read_cut(const struct reg_reader *rd)
 {
     return rd->cut;
+}
+
+uint64_t reg_restored_index(struct reg_reader *rd)
+{
+    struct slice v;
+    if (!tx_get(rd->tx, T_META, restored_key, &v)) {
+        return 0;
+    }
+    struct rd r = rd_of(v);
+    return rd_u64(&r);
 }

@@ -1,9 +1,10 @@
 /* Readers: a read transaction, an inbox of changes and a watch table for each reading thread.
- * Header for registry/ only; the public part is in store.h. */
-#ifndef REGISTRY_READER_H_
-#define REGISTRY_READER_H_
+ * Header for registry/ only; the public part is in reader.h. */
+#ifndef REGISTRY_CORE_READER_STATE_H_
+#define REGISTRY_CORE_READER_STATE_H_
 
 #include "base/rand.h"
+#include "registry/core/reader.h"
 #include "registry/core/state.h"
 
 /* Compiled rights of a token, see acl_of_accessor(). */
@@ -59,7 +60,7 @@ static inline bool shows(struct reg_reader *rd, enum acl_resource resource, stru
 }
 
 /* A range is about to yield one more row; false: there were enough (reg_read_bound()). */
-bool consumer_row(struct reg_reader *rd);
+bool reader_count_row(struct reg_reader *rd);
 
 /* Writer thread: put @c into every inbox, publish its index, wake who waits for it. */
 void readers_announce(struct reg *r, struct reg_changes *c);

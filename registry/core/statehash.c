@@ -126,8 +126,9 @@ int state_claim_decode(struct slice body, struct state_claim *c)
     return rd_done(&in) ? 0 : E_CORRUPT;
 }
 
-void apply_state_hash(struct reg *r, const struct state_claim *c)
+void apply_state_hash(struct reg *r, const struct state_claim *c, struct reg_result *out)
 {
+    (void)out; /* a difference exits the process */
     struct state_hash *h = &r->state.hash;
     if (c->version == REG_HASH_VERSION) {
         compare(h, c->mark.raft_index, c->mark.hash);

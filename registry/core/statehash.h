@@ -61,7 +61,7 @@ struct state_claim {
 };
 int state_claim_decode(struct slice body, struct state_claim *c); /* 0 or E_CORRUPT */
 /* Ends the process when the state is not the proposer's. */
-void apply_state_hash(struct reg *r, const struct state_claim *c);
+void apply_state_hash(struct reg *r, const struct state_claim *c, struct reg_result *out);
 /* Let reg_state_hash() see what was committed. */
 void state_hash_publish(struct reg *r);
 

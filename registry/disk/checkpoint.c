@@ -16,6 +16,7 @@
 
 #include "base/hash.h"
 #include "base/log/log.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
 #include "registry/history/history_writer.h"
 

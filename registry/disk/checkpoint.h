@@ -1,5 +1,5 @@
 /* The checkpoint: to which moment the state goes back at each start. Header for registry/ only;
- * reg_checkpoint() and the like are in store.h.
+ * reg_checkpoint() and the like are in disk.h.
  *
  *     data-<k>.mdb    the state, LMDB; not synced but by a checkpoint
  *     checkpoint      which data file counts, and the root page of the transaction that is whole on
@@ -81,7 +81,7 @@ int checkpoint_make(struct reg *r, struct errmsg *e);
  * store. Call it before other threads use @r. */
 int checkpoint_discard(struct reg *r, struct errmsg *e);
 
-/* ---- store.c ---- */
+/* ---- storage_state.c ---- */
 
 /* Make the tables of @t anew that are derived from others. The last one to write there may have
  * been a version that did not know all of them, and left them as they were. */

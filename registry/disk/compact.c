@@ -24,6 +24,7 @@
 #include "base/log/log.h"
 #include "registry/core/reader_state.h"
 #include "registry/disk/checkpoint.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
 #include "registry/history/history_writer.h"
 #include "registry/snapshot/snapshot.h"

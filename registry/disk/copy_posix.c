@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/thread.h"
+#include "registry/disk/disk.h"
 #include "registry/history/history_writer.h"
 
 enum { PIPE_SIZE = 1024 * 1024 };

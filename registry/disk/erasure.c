@@ -17,6 +17,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "registry/core/index.h"
 #include "registry/core/reader_state.h"
 #include "registry/disk/storage_private.h"
 #include "registry/history/history_writer.h"
@@ -45,28 +46,23 @@ uint64_t reg_purged_index(struct reg_reader *reader)
     return rd_u64(&row);
 }
 
-void erasure_request(struct reg *reg)
-{
-    reg->storage->erasure_requested = reg->state.index;
-}
-
 void erasure_before_commit(struct reg *reg)
 {
     struct storage_state *storage = reg->storage;
-    if (storage->erasure_requested == 0) {
+    if (reg->purge_index == 0) {
         return;
     }
     buf_reset(&reg->scratch);
-    buf_put_u64(&reg->scratch, storage->erasure_requested);
+    buf_put_u64(&reg->scratch, reg->purge_index);
     buf_put_u64(&reg->scratch, reg->state.raft_index);
     stored_must(buf_ok(&reg->scratch) ? 0 : E_NOMEM, "erasure request");
     tx_put(reg->tx, T_META, request_key, buf_slice(&reg->scratch));
     /* reg_erase() needs the writer's turn, so it cannot read the tables before the commit. */
     pthread_mutex_lock(&storage->erasure_lock);
-    storage->erasure.index = storage->erasure_requested;
+    storage->erasure.index = reg->purge_index;
     storage->erasure.raft_index = reg->state.raft_index;
     pthread_mutex_unlock(&storage->erasure_lock);
-    storage->erasure_requested = 0;
+    reg->purge_index = 0;
 }
 
 void erasure_on_new_tables(struct reg *reg)

@@ -10,7 +10,7 @@
 #ifndef REGISTRY_STORAGE_ERASURE_H_
 #define REGISTRY_STORAGE_ERASURE_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 struct reg_erasure {
     uint64_t index;        /* the registry index of the newest purge; 0: there was none */
@@ -35,8 +35,6 @@ int reg_erase(struct reg *reg, struct errmsg *error);
 
 /* The remaining functions are for registry/ only, and run on the writer thread. */
 
-/* Request an erasure for the command that is being applied. */
-void erasure_request(struct reg *reg);
 /* Store a new request in the transaction that is about to commit. */
 void erasure_before_commit(struct reg *reg);
 /* Load the request from tables that were opened or received. */

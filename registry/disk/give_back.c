@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/disk/checkpoint.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
 
 #define MIB ((uint64_t)1024 * 1024)

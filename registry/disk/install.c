@@ -21,8 +21,8 @@
 #include "registry/catalog/catalog_state.h"
 #include "registry/core/reader_state.h"
 #include "registry/disk/checkpoint.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
-#include "registry/gc/gc_state.h"
 #include "registry/history/history_writer.h"
 #include "registry/snapshot/snapshot_state.h"
 #include "registry/storage/mapping.h"
@@ -115,11 +115,11 @@ static void switch_over(struct reg *r, struct fresh *f, const struct state *s)
     data_forget(r->dir, old_numbers[0]);
     data_forget(r->dir, old_numbers[1]); /* another one only if a checkpoint has failed */
     r->state = *s;
-    rules_load(r, f->pin);
+    feature_version_load(r, f->pin);
     snapshot_on_new_tables(r);
     history_on_new_tables(r);
     erasure_on_new_tables(r);
-    gc_publish_lag(r, state_lags(s));
+    atomic_store(&r->published_lag, state_lags(s));
     catalog_on_new_tables(r);
 }
 
@@ -141,7 +141,7 @@ static int install_settle(struct reg *r, struct fresh *f, const struct state *s,
 {
     pthread_mutex_lock(&r->storage->durable_lock); /* no checkpoint is under way */
     turn_take(&r->turn);
-    const uint8_t received = rules_stored(f->pin);
+    const uint8_t received = feature_version_stored(f->pin);
     f->c.required_version = MAX(r->storage->durable.required_version, received);
     if (f->c.required_version < FEATURE_FILE_VERSIONS) {
         f->c.required_version = 0;

@@ -10,6 +10,8 @@
 #include <unistd.h>
 
 #include "registry/core/state.h"
+#include "registry/disk/disk.h"
+#include "registry/disk/restore_room.h"
 #include "registry/history/history_writer.h"
 #include "registry/snapshot/snapshot.h"
 
@@ -45,8 +47,8 @@ static uint64_t free_inside(struct reg *r)
 
 static uint64_t needed(struct reg *r, uint64_t bytes)
 {
-    uint64_t all =
-        reg_rules(r) >= FEATURE_SHADOW_RESTORE ? bytes + bytes / 4 : bytes * OLD_RULES_COPIES;
+    uint64_t all = reg_feature_version(r) >= FEATURE_SHADOW_RESTORE ? bytes + bytes / 4
+                                                                    : bytes * OLD_RULES_COPIES;
     uint64_t there = free_inside(r);
     return all > there ? all - there : 0;
 }

@@ -23,14 +23,12 @@ struct storage_state {
     uint64_t number;              /* the number of the current data file */
     uint64_t last_number;         /* the highest number of any data file */
 
-    uint64_t erasure_requested;   /* the index of a purge in the open transaction, or 0 */
     pthread_mutex_t erasure_lock; /* protects the next field; no other lock is taken inside it */
     struct reg_erasure erasure;
 
     atomic_uint_fast64_t durable_index; /* durable.raft_index, for any thread */
     atomic_uint_fast64_t changed;       /* reg_changed() */
     atomic_uint_fast64_t given;         /* the bytes that reg_give_back() has reclaimed */
-    atomic_uint_fast64_t measured_size; /* capacity_last_measured() */
     atomic_bool leave;                  /* tells reg_give_back() to stop */
 };
 

@@ -4,12 +4,25 @@
 
 #include <stdlib.h>
 
+#include "registry/catalog/addresses.h"
+#include "registry/catalog/rows.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
 #include "registry/history/history_writer.h"
+#include "registry/routes/routes.h"
 #include "registry/snapshot/snapshot_state.h"
 #include "registry/storage/mapping.h"
 
 enum { READERS_DEFAULT = 126 };
+
+void derived_renew(struct tables *t)
+{
+    addresses_ensure(t);
+    rows_rebuild_mirrors(t);
+    routes_ensure(t);
+    history_validate(t);
+    tables_sum(t);
+}
 
 /* Revert the data file to the checkpoint. A copied directory is also verified. */
 static int revert_to_checkpoint(struct reg *r, struct errmsg *e)

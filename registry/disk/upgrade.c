@@ -8,7 +8,7 @@
 
 bool reg_upgrade_due(const struct reg *r, uint8_t version, struct buf *cmd)
 {
-    const uint8_t current = reg_rules(r);
+    const uint8_t current = reg_feature_version(r);
     const bool due = current != 0 && current < version; /* a new store gets entries anyway */
     if (due) {
         gc_command_noop(cmd);

@@ -1,10 +1,10 @@
-/* Garbage collection: each log entry completes some of the work that earlier commands deferred.
- * Only registry/ may use this header.
+/* The budgets that decide whether a command does its work immediately or defers it to garbage
+ * collection. Only registry/ may use this header, on the writer thread.
  *
- * Readers see the same data before and after a row is collected (live.h, index_get()). The amount
- * of work depends only on the state, so all servers collect the same rows in the same entry. */
-#ifndef REGISTRY_GC_COLLECTOR_H_
-#define REGISTRY_GC_COLLECTOR_H_
+ * The amount of work depends only on the state, so all servers collect the same rows in the same
+ * entry. */
+#ifndef REGISTRY_GC_BUDGET_H_
+#define REGISTRY_GC_BUDGET_H_
 
 #include "registry/gc/range_tombstone.h"
 
@@ -39,13 +39,21 @@ unsigned gc_inline_count_max(const struct reg *r, enum gc_cost row_cost_us);
 /* Return whether the entry has used its budget for immediate work. */
 bool gc_inline_is_full(const struct reg *r);
 
-/* Start an entry. If its feature version lacks lazy deletion, or is lower than the version that
- * deferred the pending work, complete all of that work now. */
-void gc_entry_begin(struct reg *r);
-/* Collect garbage for GC_STEP_US. Call it at the end of an entry. */
-void gc_step(struct reg *r);
-/* Remove the row @key, which @range covered. */
-void gc_collect_row(struct reg *r, const struct range_tombstone *range, struct slice key);
+/* Return the initial state, or NULL if memory is exhausted. free() releases it. */
+struct gc_state *gc_state_new(void);
+/* Start an entry. Return false if it must complete all pending work first, because its feature
+ * version lacks lazy deletion or is lower than the version that deferred the work. */
+bool gc_budget_reset(struct reg *r);
+/* Return the budget for the garbage collection at the end of an entry. */
+unsigned gc_step_budget_us(const struct reg *r);
+
+/* Record whether any work awaits garbage collection (state_lags()). */
+void gc_set_lag(struct reg *r, bool lags);
+/* Return whether work awaited garbage collection at some time during this entry. */
+bool gc_has_lagged(const struct reg *r);
+/* Return whether derived data is updated when its rows are collected. */
+bool gc_defers_derived_data(const struct reg *r);
+
 /* Allocate a sequence number, which distinguishes the key tombstones that are written later for one
  * command. */
 uint32_t gc_tombstone_seq_next(struct reg *r);

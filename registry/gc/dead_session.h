@@ -2,14 +2,11 @@
  *
  * A session is invalidated lazily if it holds many keys, or if many sessions are invalidated at
  * once. It is dead if a range tombstone covers its row in T_SESSION_BY_NODE, or one of its rows in
- * T_SESSION_BY_CHECK. Its keys still name it, but readers see them as released or deleted. To
- * *settle* a key is to store that result, together with the lock delay. */
+ * T_SESSION_BY_CHECK. Its keys still name it, but readers see them as released or deleted. */
 #ifndef REGISTRY_GC_DEAD_SESSION_H_
 #define REGISTRY_GC_DEAD_SESSION_H_
 
 #include "registry/gc/range_tombstone.h"
-
-enum { DEAD_SESSION_KEYS_MAX = 16 }; /* keys that one dead_session_collect() settles */
 
 /* Return whether the stored session @s is dead. If so, @out is its earliest tombstone. */
 bool dead_session_is(struct tx *tx, const struct reg_session *s, struct range_tombstone *out);
@@ -25,15 +22,5 @@ bool dead_session_view_key(struct tx *tx, struct reg_kv *e, struct range_tombsto
 bool dead_session_any(struct tx *tx);
 /* Count the keys that were deleted with their session, and that no tombstone of T_KV covers. */
 uint64_t dead_session_count_keys(struct tx *tx);
-
-/* Settle @key if a dead session holds it. Call it before changing the key. @key must not point into
- * a table. */
-void dead_session_settle_key(struct reg *r, struct slice key);
-/* Settle the key @e, which the command @index deleted, if its session was dead by then. Return
- * false if the session's invalidation had already deleted the key. */
-bool dead_session_settle_deleted_key(struct reg *r, struct reg_kv *e, uint64_t index);
-/* Settle one batch of the keys of the dead session @id. After the last batch, remove the session
- * and return true. */
-bool dead_session_collect(struct reg *r, struct slice id);
 
 #endif

@@ -3,7 +3,9 @@
  * the last second have one. */
 #include "registry/gc/deferred_index.h"
 
+#include "registry/gc/budget.h"
 #include "registry/gc/gc_private.h"
+#include "registry/gc/gc_rows.h"
 
 static void update_decode(struct slice k, struct slice v, struct deferred_index *update)
 {
@@ -22,7 +24,7 @@ void deferred_index_store(struct reg *r, const struct deferred_index *update)
     buf_put_u64(&row, update->checks);
     buf_put_bytes(&row, key_slice(&update->resume));
     gc_put_row(r, T_DEFERRED_INDEXES, key_slice(&update->node), &row);
-    state_set_lag(r, true);
+    gc_set_lag(r, true);
 }
 
 void deferred_index_find(struct tx *tx, struct slice node, struct deferred_index *out)

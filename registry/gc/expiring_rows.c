@@ -8,6 +8,8 @@
 #include <endian.h>
 #include <stdio.h>
 
+#include "registry/core/log_clock.h"
+
 struct expiring_count {
     uint64_t next_sequence;
     uint64_t rows;

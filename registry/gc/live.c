@@ -7,9 +7,9 @@
 
 #include <string.h>
 
-#include "registry/catalog/rows.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/orphans.h"
+#include "registry/storage/record_keys.h"
 #include "registry/storage/tx_scan.h"
 
 /* Return the table of the record that a row of @t refers to, or @t itself for a record. Return
@@ -64,11 +64,12 @@ static bool key_is_deleted_by_session(struct tx *tx, struct slice value)
 static bool query_is_dead(struct tx *tx, enum table t, struct slice value)
 {
     struct key k;
+    struct slice id;
     struct slice v = value;
     if (t == T_QUERY_NAMES && !tx_get(tx, T_QUERIES, key_set_name(&k, value), &v)) {
         return false; /* a snapshot can contain a name without a query */
     }
-    return prepared_is_orphan(tx, v);
+    return prepared_is_orphan(tx, v, &id);
 }
 
 /* Return whether the check with @key in T_CHECKS was deleted together with its instance. */

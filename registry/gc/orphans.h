@@ -2,28 +2,43 @@
  *
  * Tokens and binding rules are deleted with their auth method, and prepared queries with their
  * session. They are interleaved with records that stay, so a range tombstone cannot cover them. The
- * command deletes only the parent and starts a scan, which later entries complete (collector.h).
+ * command deletes only the parent and starts a scan, which later entries complete.
  * Until then, lookups hide a record whose parent is missing or newer than the record. */
 #ifndef REGISTRY_GC_ORPHANS_H_
 #define REGISTRY_GC_ORPHANS_H_
 
-#include "registry/acl/acl_object.h"
 #include "registry/core/state.h"
 
-/* Return whether the stored object @a belongs to a deleted auth method. */
-bool acl_is_orphan(struct tx *tx, const struct reg_acl *a);
-/* Start a scan for orphans of @kind, which is REG_ACL_TOKEN or REG_ACL_BINDING. */
-void acl_orphans_start(struct reg *r, enum reg_acl_kind kind);
+enum orphan_kind { ORPHAN_TOKENS, ORPHAN_BINDING_RULES, ORPHAN_QUERIES, ORPHAN_KINDS };
 
-/* Return whether the stored prepared query @record is bound to an invalidated session. */
-bool prepared_is_orphan(struct tx *tx, struct slice record);
-/* If the entry invalidated a session, delete the queries that are bound to it, or start a scan if
- * there are many queries. Call it at the end of each entry. */
-void prepared_orphans_start(struct reg *r);
+/* The records that one scan examines. */
+struct orphan_scan {
+    enum orphan_kind kind;
+    enum table table;
+    struct key prefix;
+    /* Return whether @record is an orphan, and set @id to its ID. */
+    bool (*is_orphan)(struct tx *tx, struct slice record, struct slice *id);
+    /* Delete a record without notifying watchers. */
+    void (*remove)(struct reg *r, enum orphan_kind kind, struct slice id);
+};
 
-/* Delete the orphans in the next batch of a scan. Return the cost, or 0 if no scan is pending. */
-unsigned orphans_collect(struct reg *r);
+struct orphan_batch {
+    unsigned steps; /* the examined rows plus one; 0 if the scan was not pending */
+    unsigned deleted;
+};
+
+/* Start a scan from its first row. */
+void orphans_start(struct reg *r, enum orphan_kind kind);
+bool orphans_are_pending(struct tx *tx, enum orphan_kind kind);
+/* Delete the orphans in the next batch of @scan, if it is pending. */
+struct orphan_batch orphans_continue(struct reg *r, const struct orphan_scan *scan);
+/* Delete all orphans of @scan immediately, and return their number. */
+unsigned orphans_delete_all(struct reg *r, const struct orphan_scan *scan);
 /* Cancel all scans, because a restore replaced all records. */
 void orphans_cancel(struct reg *r);
+
+/* Return whether the prepared query @record is bound to an invalidated session, and set @id to its
+ * ID. */
+bool prepared_is_orphan(struct tx *tx, struct slice record, struct slice *id);
 
 #endif

@@ -9,6 +9,7 @@
 
 #include "registry/gc/budget.h"
 #include "registry/gc/gc_private.h"
+#include "registry/gc/gc_rows.h"
 
 /* Garbage collection processes the tables in the order of their letters. */
 static const char table_letters[TABLE_COUNT] = {
@@ -126,7 +127,7 @@ static bool tombstone_put(struct reg *r,
     buf_put_bytes(&row, from);
     range_tombstone_key(&k, range->table, to);
     gc_put_row(r, T_RANGE_TOMBSTONES, key_slice(&k), &row);
-    state_set_lag(r, true);
+    gc_set_lag(r, true);
     return true;
 }
 
@@ -171,6 +172,6 @@ void range_tombstone_split(struct reg *r, enum table t, struct slice key)
     (void)tombstone_put(r, &range, key_slice(&range.from), key); /* either part can be empty */
     (void)tombstone_put(r, &range, key_slice(&next), key_slice(&range.to));
     if (tx_get(r->tx, t, key, &v)) {
-        gc_collect_row(r, &range, key);
+        r->hooks->collect_row(r, &range, key);
     }
 }

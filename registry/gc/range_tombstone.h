@@ -2,7 +2,7 @@
  *
  * All writes wait for the log entry that is being applied, so a command must not remove 100,000
  * rows. It stores one tombstone for their range of keys instead. The rows are then *dead*: readers
- * and later commands do not find them (live.h), and later entries remove them (collector.h).
+ * and later commands do not find them (live.h), and later entries remove them (registry/gc/).
  *
  * A tombstone describes a row only by its position, so it also applies within the command that
  * created it. Call range_tombstone_split() before writing a row that a tombstone may cover.

@@ -2,6 +2,7 @@
 #include "registry/gc/resume_cursor.h"
 
 #include "registry/gc/gc_private.h"
+#include "registry/gc/gc_rows.h"
 
 static const struct slice kind_names[RESUME_KINDS] = {
     [RESUME_RENAME] = {"renaming", 8},    [RESUME_RENAME_TARGET] = {"renamed", 7},
@@ -23,7 +24,7 @@ struct slice resume_cursor_get(struct reg *r,
 {
     struct key k;
     struct slice v;
-    if (r->rules >= FEATURE_LAZY_DERIVED_DATA &&
+    if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA &&
         tx_get(r->tx, T_META, cursor_key(&k, kind, node), &v)) {
         return gc_copy(id, v);
     }
@@ -33,7 +34,7 @@ struct slice resume_cursor_get(struct reg *r,
 void resume_cursor_put(struct reg *r, enum resume_kind kind, struct slice node, struct slice id)
 {
     struct key k;
-    if (r->rules < FEATURE_LAZY_DERIVED_DATA) {
+    if (r->feature_version < FEATURE_LAZY_DERIVED_DATA) {
         return;
     }
     if (id.len > 0) {

@@ -140,7 +140,7 @@ static void event_add(struct reg *r,
 
 void cluster_events_add_restore(struct reg *r, struct slice by)
 {
-    if (r->rules >= FEATURE_CLUSTER_EVENTS) {
+    if (r->feature_version >= FEATURE_CLUSTER_EVENTS) {
         event_add(r, REG_EVENT_RESTORE, &(struct reg_election){.term = 0}, by);
     }
 }
@@ -149,11 +149,12 @@ void cluster_events_add_restore(struct reg *r, struct slice by)
  * the quorum was lost. Later reports are ignored, because they can come from a server that was
  * partitioned from a working cluster. A leader that stalled and was not replaced reopens the
  * question, because that outage ends without an election. */
-void apply_election(struct reg *r, const struct reg_election *election, uint64_t raft_term)
+void apply_election(struct reg *r, const struct reg_election *election, struct reg_result *out)
 {
+    (void)out; /* a report is never rejected */
     const struct slice none = {NULL, 0};
     struct slice row;
-    if (r->rules < FEATURE_CLUSTER_EVENTS || election->term != raft_term) {
+    if (r->feature_version < FEATURE_CLUSTER_EVENTS || election->term != r->raft_term) {
         return;
     }
     struct rd in = rd_of(tx_get(r->tx, T_META, election_key, &row) ? row : none);

@@ -12,6 +12,7 @@
 
 struct reg;
 struct reg_reader;
+struct reg_result;
 
 enum {
     REG_CLUSTER_EVENTS_MAX = 1000,   /* the oldest events are deleted first */
@@ -63,8 +64,8 @@ bool reg_cluster_event_next(struct reg_reader *rd,
 
 /* The remaining functions are for the state machine. */
 
-/* Applies a report in a log entry of @raft_term. A report for another term is ignored. */
-void apply_election(struct reg *r, const struct reg_election *election, uint64_t raft_term);
+/* Applies a report if it is for the term of its log entry. */
+void apply_election(struct reg *r, const struct reg_election *election, struct reg_result *out);
 /* Records that the current command completed a restore. @by is its encoded author, or empty. */
 void cluster_events_add_restore(struct reg *r, struct slice by);
 /* Deletes the events that are older than the history or exceed REG_CLUSTER_EVENTS_MAX. */

@@ -1,5 +1,4 @@
-/* Maintains the history floor, which is the row "past" of T_META: u64 index, i64 time. Times come
- * from the journal (mvcc.h). They never decrease, even if the leader's clock does. */
+/* Records the history of each entry, and maintains the floor. */
 #include "registry/history/history_writer.h"
 
 #include <stdlib.h>
@@ -8,6 +7,7 @@
 #include "registry/core/capacity.h"
 #include "registry/core/log_clock.h"
 #include "registry/core/reader_state.h"
+#include "registry/history/cluster_event.h"
 #include "registry/storage/mvcc.h"
 #include "registry/storage/mvcc_purge.h"
 
@@ -18,8 +18,6 @@ enum {
     RETENTION_STEPS = 64        /* expiry scans all versions, so the floor rises in large steps */
 };
 #define DISK_FREE_MIN (UINT64_C(512) << 20) /* with fewer free bytes, history shrinks */
-
-static const struct slice floor_key = {"past", 4};
 
 /* The fields belong to the writer thread, unless they are atomic. */
 struct history_state {
@@ -56,73 +54,6 @@ void history_on_new_tables(struct reg *reg)
     reg->history->has_garbage = reg->history->size_max == 0;
 }
 
-struct reg_history history_floor(struct tx *tx)
-{
-    struct slice value = {NULL, 0};
-    const bool found = tx_get(tx, T_META, floor_key, &value);
-    struct rd in = rd_of(value);
-    struct reg_history floor = {.from_index = rd_u64(&in)};
-    floor.from_ms = (int64_t)rd_u64(&in);
-    stored_must(!found || rd_done(&in) ? 0 : E_CORRUPT, "history");
-    return floor;
-}
-
-void reg_history(struct reg_reader *reader, struct reg_history *out)
-{
-    *out = history_floor(reader->tx);
-    out->bytes = out->from_index != 0 ? mvcc_size(reader->tx) : 0;
-}
-
-uint64_t reg_index_at(struct reg_reader *reader, int64_t ms)
-{
-    const struct reg_history floor = history_floor(reader->tx);
-    struct journal_row row;
-    if (floor.from_index == 0 || ms < floor.from_ms) {
-        return 0;
-    }
-    const bool found = journal_at_time(reader->tx, ms, &row) && row.last > floor.from_index;
-    return found ? row.last : floor.from_index;
-}
-
-int64_t reg_time_of(struct reg_reader *reader, uint64_t index)
-{
-    const struct reg_history floor = history_floor(reader->tx);
-    struct journal_row row;
-    if (floor.from_index == 0 || index < floor.from_index) {
-        return 0;
-    }
-    const bool found = journal_at(reader->tx, index, &row) && row.last > floor.from_index;
-    return found ? row.ms : floor.from_ms;
-}
-
-int reg_read_at(struct reg_reader *reader, uint64_t index)
-{
-    struct state *state = &reader->state;
-    const uint64_t floor = history_floor(reader->tx).from_index;
-    if (floor == 0 || index < floor || index > state->index) {
-        return E_NOTFOUND;
-    }
-    tx_read_at(reader->tx, index);
-    tx_set_lag(reader->tx,
-               state_lags(state) || tx_any(reader->tx, T_RANGE_TOMBSTONES, slice_of(NULL, 0)));
-    state->index = index;
-    for (int i = 0; i < WATCH_KINDS; i++) {
-        state->wide[i] = MIN(state->wide[i], index);
-        state->gone[i] = MIN(state->gone[i], index);
-    }
-    return 0;
-}
-
-void reg_reader_stay(struct reg_reader *reader, uint64_t index)
-{
-    reader->stays_at = index;
-}
-
-bool reg_read_is_historical(const struct reg_reader *reader)
-{
-    return tx_read_index(reader->tx) != 0;
-}
-
 static int64_t entry_time_ms(const struct reg *reg)
 {
     return reg->wall_ns / 1000000;
@@ -131,7 +62,8 @@ static int64_t entry_time_ms(const struct reg *reg)
 void history_entry_begin(struct reg *reg, int64_t elapsed_ns)
 {
     if (reg->history->size_max == 0) {
-        (void)tx_del(reg->tx, T_META, floor_key); /* it exists only if history was enabled before */
+        (void)tx_del(reg->tx, T_META,
+                     history_floor_key); /* it exists only if history was enabled before */
         return;
     }
     mvcc_rewind(reg->tx, entry_time_ms(reg), elapsed_ns / 1000000);
@@ -151,8 +83,8 @@ void history_command(struct reg *reg, struct slice author)
 void history_validate(struct tables *tables)
 {
     struct tx *tx = tx_write_begin(tables);
-    if (!state_remembers(tx)) {
-        (void)tx_del(tx, T_META, floor_key); /* there may be none */
+    if (!state_has_history(tx)) {
+        (void)tx_del(tx, T_META, history_floor_key); /* there may be none */
     }
     tx_write_commit(tx);
 }
@@ -170,7 +102,7 @@ void history_restart_at(struct reg *reg, uint64_t index, int64_t ms)
     buf_put_u64(&reg->scratch, index);
     buf_put_u64(&reg->scratch, (uint64_t)ms);
     stored_must(buf_ok(&reg->scratch) ? 0 : E_NOMEM, "history");
-    tx_put(reg->tx, T_META, floor_key, buf_slice(&reg->scratch));
+    tx_put(reg->tx, T_META, history_floor_key, buf_slice(&reg->scratch));
     reg->history->has_garbage = true;
 }
 
@@ -221,7 +153,7 @@ static void check_limits(struct reg *reg, bool force)
 bool reg_history_due(struct reg *reg, struct buf *command)
 {
     const uint64_t index = atomic_exchange(&reg->history->next_floor, 0);
-    if (index == 0 || reg_rules(reg) < FEATURE_HISTORY) {
+    if (index == 0 || reg_feature_version(reg) < FEATURE_HISTORY) {
         return false;
     }
     reg_command_history(command,
@@ -261,6 +193,7 @@ void apply_history(struct reg *reg, const struct reg_history_op *op, struct reg_
                journal_at(reg->tx, op->index, &row)) {
         history_restart_at(reg, op->index, MAX(row.ms, floor.from_ms));
     }
+    cluster_events_expire(reg);
 }
 
 void history_entry_end(struct reg *reg)

@@ -4,9 +4,10 @@
 
 #include "registry/acl/acl_rows.h"
 #include "registry/core/reader_state.h"
-#include "registry/disk/erasure.h"
 #include "registry/gc/dead_session.h"
 #include "registry/history/history_writer.h"
+#include "registry/kv/session_collect.h"
+#include "registry/query/rows.h"
 #include "registry/routes/route_publish.h"
 #include "registry/storage/mvcc_purge.h"
 
@@ -111,14 +112,14 @@ void history_apply_purge(struct reg *reg, const struct reg_history_op *op)
     const bool is_last = op->verb == REG_HISTORY_ERASE_KEY || op->verb == REG_HISTORY_ERASE_TOKEN;
     struct key key;
     const struct mvcc_purge row = purged_row_of(reg->tx, is_token, op->key, &key);
-    reg->all = true; /* invalidates cached responses */
-    if (op->verb == REG_HISTORY_PURGE_KEY && reg->rules >= FEATURE_ERASING_PURGE) {
+    reg->all_changed = true; /* invalidates cached responses */
+    if (op->verb == REG_HISTORY_PURGE_KEY && reg->feature_version >= FEATURE_ERASING_PURGE) {
         /* Collect a lazily deleted row, so that the last command finds its value in history. */
         dead_session_settle_key(reg, op->key);
         range_tombstone_split(reg, T_KV, key_slice(&key));
     }
     if (is_last) {
-        erasure_request(reg);
+        reg->purge_index = reg->state.index;
     }
     if (row.floor == MVCC_PURGE_ALL) {
         return;

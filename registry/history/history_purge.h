@@ -29,7 +29,7 @@ struct reg_purge {
 };
 
 /* Set purge->command to the next command, after the previous one has been applied. Call it between
- * reg_read_begin() and reg_read_end(). @features is the result of reg_rules().
+ * reg_read_begin() and reg_read_end(). @features is the result of reg_feature_version().
  *
  * Returns 0; E_EOF if the purge is complete; or E_BUSY if the row awaits a garbage collection that
  * a purge cannot perform. */

@@ -41,7 +41,5 @@ void history_validate(struct tables *tables);
 /* Set the floor to the current index, or to @index at the time @ms. */
 void history_restart(struct reg *reg);
 void history_restart_at(struct reg *reg, uint64_t index, int64_t ms);
-/* Return the floor and its time, or zeros without history. It works in any transaction. */
-struct reg_history history_floor(struct tx *tx);
 
 #endif

@@ -1,15 +1,19 @@
-/* Keys and values, after Consul's rules (docs/internals/consul.md 4.1): a PUT that changes nothing moves
- * no index; a delete leaves a tombstone, so that the index of a prefix does not go back.
+/* Keys and values, after Consul's rules (docs/internals/consul.md 4.1): a PUT that changes nothing
+ * moves no index; a delete leaves a tombstone, so that the index of a prefix does not go back.
  *
- * Tombstones are forgotten 15 minutes after, by the clock of the log (passing.c): no timer, and
+ * Tombstones are forgotten 15 minutes after, by the clock of the log (log_clock.c): no timer, and
  * every server forgets the same ones at the same entry. */
 #include <string.h>
 
+#include "registry/core/index.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/dead_session.h"
-#include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
+#include "registry/kv/apply_kv.h"
 #include "registry/kv/reserved_keys.h"
+#include "registry/kv/session_collect.h"
+#include "registry/kv/sessions.h"
+#include "registry/query/rows.h"
 #include "registry/routes/routes.h"
 
 enum {
@@ -21,24 +25,6 @@ enum {
 
 static const struct slice none = {NULL, 0};
 static const struct slice routes = {"routes/", 7};
-
-bool kv_get_entry(struct tx *tx, struct slice key, struct reg_kv *out)
-{
-    struct key k;
-    struct slice v;
-    key_kv(&k, key);
-    if (!live_get(tx, T_KV, key_slice(&k), &v)) {
-        return false;
-    }
-    struct range_tombstone unused;
-    stored_must(reg_kv_decode(v, out), "key");
-    return dead_session_view_key(tx, out, &unused);
-}
-
-bool kv_find_entry(struct reg *r, struct slice key, struct reg_kv *out)
-{
-    return kv_get_entry(r->tx, key, out);
-}
 
 static void announce(struct reg *r, struct slice key)
 {
@@ -213,7 +199,7 @@ static void delete_one(struct reg *r, struct slice key)
     if (was.session.len > 0) {
         session_unhold(r, was.session, key);
     }
-    take_out(r, key, r->state.index, r->clock_ns, r->tomb_seq++);
+    take_out(r, key, r->state.index, r->clock_ns, r->tombstone_seq++);
     announce(r, key);
 }
 
@@ -222,17 +208,17 @@ void kv_take_out(struct reg *r, struct slice key, uint64_t index, int64_t clock_
     take_out(r, key, index, clock_ns, gc_tombstone_seq_next(r));
 }
 
-void kv_sweep(struct reg *r, struct slice record, uint64_t index, int64_t clock_ns)
+void kv_collect_key(struct reg *r, const struct range_tombstone *range, struct slice record)
 {
     struct reg_kv e;
     stored_must(reg_kv_decode(record, &e), "key");
-    if (!dead_session_settle_deleted_key(r, &e, index)) {
+    if (!dead_session_settle_deleted_key(r, &e, range->index)) {
         return;
     }
     if (e.session.len > 0) {
         session_unhold(r, e.session, e.key);
     }
-    kv_take_out(r, e.key, index, clock_ns);
+    kv_take_out(r, e.key, range->index, range->clock_ns);
     if (gc_defers_derived_data(r)) {
         routes_note_key(r, e.key);
     }
@@ -241,7 +227,7 @@ void kv_sweep(struct reg *r, struct slice record, uint64_t index, int64_t clock_
 /* Returns true if the deletion of @prefix must keep the reserved keys below it. */
 static bool tree_keeps_reserved(const struct reg *r, struct slice prefix)
 {
-    return r->rules >= FEATURE_RESERVED_KEYS && !kv_is_reserved(prefix) &&
+    return r->feature_version >= FEATURE_RESERVED_KEYS && !kv_is_reserved(prefix) &&
            slice_starts(SLICE_LIT(ROUTE_FALLBACK_PREFIX), prefix);
 }
 
@@ -298,7 +284,7 @@ static void bury_tree(struct reg *r, struct slice prefix)
     }
     if (range_tombstone_add(r, T_KV, prefix)) {
         index_bump(r, REG_W_KVS, none);
-        r->all = true;
+        r->all_changed = true;
         if (slice_starts(prefix, routes) || slice_starts(routes, prefix)) {
             routes_note_range_delete(r);
         }
@@ -352,7 +338,7 @@ static unsigned weigh_tree(struct reg *r, struct slice prefix, unsigned max)
 static void delete_tree(struct reg *r, struct slice prefix)
 {
     const unsigned max = gc_inline_count_max(r, COST_KEY_US);
-    const bool more = r->rules >= FEATURE_LAZY_DERIVED_DATA;
+    const bool more = r->feature_version >= FEATURE_LAZY_DERIVED_DATA;
     if (max == UINT32_MAX || prefix.len > KV_PLAIN_MAX || (!more && slice_starts(prefix, routes))) {
         delete_each(r, prefix);
         return;
@@ -468,7 +454,7 @@ static bool reap_one(struct reg *r)
     return true;
 }
 
-void apply_reap(struct reg *r)
+void kv_expire(struct reg *r)
 {
     for (int i = 0; i < REAP_AT_ONCE && reap_one(r); i++) {
     }

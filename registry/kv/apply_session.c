@@ -2,69 +2,14 @@
  * node. How they end is in session_end.c. */
 #include <string.h>
 
-#include "registry/catalog/rows.h"
+#include "registry/core/index.h"
 #include "registry/gc/live.h"
-#include "registry/kv/session_parts.h"
+#include "registry/kv/session_collect.h"
+#include "registry/kv/sessions.h"
+#include "registry/query/rows.h"
+#include "registry/storage/record_keys.h"
 
 static const struct slice none = {NULL, 0};
-
-/* ---- keys ---- */
-
-static void session_key(struct key *k, struct slice id)
-{
-    key_reset(k);
-    key_name(k, id);
-}
-
-void session_node_key(struct key *k, struct slice node, struct slice id)
-{
-    key_reset(k);
-    key_name(k, node);
-    key_name(k, id);
-}
-
-void session_check_key(struct key *k, struct slice node, struct slice check_id, struct slice id)
-{
-    key_reset(k);
-    key_name(k, node);
-    key_id(k, check_id);
-    key_name(k, id);
-}
-
-void session_held_key(struct key *k, struct slice id, struct slice kv_key)
-{
-    session_key(k, id);
-    key_id(k, kv_key);
-}
-
-/* ---- ids ---- */
-
-/* The text of a byte as Go's %#U prints it. */
-static void bad_byte(struct reg_result *out, char c)
-{
-    result_fail(out, E_INVAL,
-                "failed session lookup: index error: Invalid UUID: encoding/hex: invalid byte: "
-                "U+%04X '%c'",
-                (unsigned)(unsigned char)c, c);
-}
-
-bool reg_session_id_ok(struct slice id, struct reg_result *out)
-{
-    if (id.len != SESSION_ID_SIZE) {
-        result_fail(out, E_INVAL, "failed session lookup: index error: UUID must be 36 characters");
-        return false;
-    }
-    for (size_t i = 0; i < id.len; i++) {
-        char c = slice_lower(id.p[i]);
-        bool hex = (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
-        bool dash = i == 8 || i == 13 || i == 18 || i == 23;
-        if (dash ? c != '-' : !hex) {
-            bad_byte(out, id.p[i]);
-            return false;
-        }
-    }
-    return true;
-}
 
 /* ---- look-ups ---- */
 
@@ -72,7 +17,7 @@ static bool find(struct reg *r, struct slice id, struct reg_session *out)
 {
     struct key k;
     struct slice v;
-    session_key(&k, id);
+    key_set_name(&k, id);
     if (!live_get(r->tx, T_SESSIONS, key_slice(&k), &v)) {
         return false;
     }
@@ -155,7 +100,7 @@ static void link_check(struct reg *r, const struct reg_session *s, struct slice 
 {
     struct key k;
     struct key at;
-    session_key(&at, s->id);
+    key_set_name(&at, s->id);
     session_check_key(&k, s->node, check_id, s->id);
     range_tombstone_split(r, T_SESSION_BY_CHECK, key_slice(&k));
     tx_put(r->tx, T_SESSION_BY_CHECK, key_slice(&k), key_slice(&at));
@@ -172,7 +117,7 @@ static void unlink_check(struct reg *r, const struct reg_session *s, struct slic
 void session_drop(struct reg *r, const struct reg_session *s)
 {
     struct key k;
-    session_key(&k, s->id);
+    key_set_name(&k, s->id);
     (void)tx_del(r->tx, T_SESSIONS, key_slice(&k)); /* it was found */
     session_node_key(&k, s->node, s->id);
     (void)tx_del(r->tx, T_SESSION_BY_NODE, key_slice(&k)); /* likewise */
@@ -185,7 +130,7 @@ void session_take(struct reg *r, struct slice id)
     struct slice v;
     struct reg_session s;
     struct buf keep = BUF_INIT;
-    session_key(&k, id);
+    key_set_name(&k, id);
     if (tx_get(r->tx, T_SESSIONS, key_slice(&k), &v)) {
         buf_add_slice(&keep, v);
         stored_must(buf_ok(&keep) ? reg_session_decode(buf_slice(&keep), &s) : E_NOMEM, "session");
@@ -251,7 +196,7 @@ void session_put(struct reg *r, const struct reg_session *s)
 {
     struct key at;
     struct key k;
-    session_key(&at, s->id);
+    key_set_name(&at, s->id);
     buf_reset(&r->scratch);
     reg_session_encode(&r->scratch, s);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "record");
@@ -271,7 +216,7 @@ bool session_move(struct reg *r, struct slice id, struct slice to)
     struct slice v;
     struct buf keep = BUF_INIT;
     struct reg_session s;
-    session_key(&k, id);
+    key_set_name(&k, id);
     stored_must(tx_get(r->tx, T_SESSIONS, key_slice(&k), &v) ? 0 : E_CORRUPT, "index of sessions");
     buf_add_slice(&keep, v);
     stored_must(buf_ok(&keep) ? 0 : E_NOMEM, "record");

@@ -2,12 +2,12 @@
  *
  * A move changes only Node and ModifyIndex. Locks and leases refer to the session ID, so they are
  * not affected. One command moves a limited batch and stores a resume cursor (resume_cursor.h). */
-#include "registry/catalog/owner.h"
-#include "registry/catalog/rows.h"
 #include "registry/cluster_session.h"
 #include "registry/gc/live.h"
 #include "registry/gc/resume_cursor.h"
-#include "registry/kv/session_parts.h"
+#include "registry/kv/sessions.h"
+#include "registry/query/rows.h"
+#include "registry/storage/record_keys.h"
 
 enum {
     MOVES_MAX = 512,  /* sessions that one batch moves */
@@ -71,7 +71,7 @@ static bool collect_batch(struct reg *r, struct slice node, struct buf *ids)
 /* Moves the next batch of @from to the nodes @to. Returns true if more sessions follow. */
 static bool move_batch(struct reg *r, struct slice from, struct reg_list to)
 {
-    if (r->rules < FEATURE_CLUSTER_SESSIONS || reg_list_count(to) == 0) {
+    if (r->feature_version < FEATURE_CLUSTER_SESSIONS || reg_list_count(to) == 0) {
         return false;
     }
     struct buf ids = BUF_INIT;
@@ -137,19 +137,19 @@ static struct reg_list other_servers(struct reg *r, struct slice except, struct 
     return finish_nodes(&list);
 }
 
-bool sessions_rehome(struct reg *r, const struct reg_rehome *c)
+bool sessions_rehome(struct reg *r, struct slice from, struct reg_list servers)
 {
     struct buf storage = BUF_INIT;
     struct reg_list_builder list;
     struct slice name;
     struct reg_node node;
     reg_list_begin(&list, &storage);
-    for (struct rd it = reg_list_iter(c->to); reg_list_next(&it, &name);) {
-        if (!slice_ieq(name, c->node) && rows_find_node(r, name, &node)) {
+    for (struct rd it = reg_list_iter(servers); reg_list_next(&it, &name);) {
+        if (!slice_ieq(name, from) && rows_find_node(r, name, &node)) {
             reg_list_add(&list, name);
         }
     }
-    const bool more = move_batch(r, c->node, finish_nodes(&list));
+    const bool more = move_batch(r, from, finish_nodes(&list));
     buf_fini(&storage);
     return more;
 }
@@ -165,7 +165,7 @@ bool sessions_rename_batch(struct reg *r, struct slice from, struct slice to)
 void sessions_rename(struct reg *r, struct slice from, struct slice to)
 {
     struct buf storage = BUF_INIT;
-    if (r->rules >= FEATURE_CLUSTER_SESSIONS) {
+    if (r->feature_version >= FEATURE_CLUSTER_SESSIONS) {
         move_all(r, from, single_node(to, &storage));
     }
     buf_fini(&storage);
@@ -174,7 +174,7 @@ void sessions_rename(struct reg *r, struct slice from, struct slice to)
 void sessions_evacuate(struct reg *r, struct slice node)
 {
     struct buf storage = BUF_INIT;
-    if (r->rules >= FEATURE_CLUSTER_SESSIONS && owner_is_server(r, node)) {
+    if (r->feature_version >= FEATURE_CLUSTER_SESSIONS && rows_node_is_server(r, node)) {
         move_all(r, node, other_servers(r, node, &storage));
     }
     buf_fini(&storage);
@@ -183,7 +183,7 @@ void sessions_evacuate(struct reg *r, struct slice node)
 struct slice session_initial_node(struct reg *r, const struct reg_session *s, struct buf *storage)
 {
     struct reg_node node;
-    if (r->rules < FEATURE_CLUSTER_SESSIONS || !reg_session_is_movable(s) ||
+    if (r->feature_version < FEATURE_CLUSTER_SESSIONS || !reg_session_is_movable(s) ||
         rows_find_node(r, s->node, &node)) {
         return s->node;
     }

@@ -2,8 +2,9 @@
  * first. One more than is kept never stays: each apply removes what is too much. */
 #include "registry/kv/event.h"
 
+#include "registry/core/history_read.h"
+#include "registry/core/index.h"
 #include "registry/core/reader_state.h"
-#include "registry/history/history.h"
 #include "registry/query/scan.h"
 #include "registry/query/visibility.h"
 #include "registry/storage/mvcc.h"
@@ -38,10 +39,9 @@ int reg_event_decode(struct slice s, struct reg_event *e)
 
 void reg_command_event(struct buf *b, const struct reg_event *e)
 {
-    struct buf body = BUF_INIT;
-    reg_event_encode(&body, e);
-    reg_command_body(b, REG_CMD_EVENT, &body);
-    buf_fini(&body);
+    const size_t at = reg_command_begin(b, REG_CMD_EVENT);
+    reg_event_encode(b, e);
+    reg_command_end(b, at);
 }
 
 /* Remove the oldest events until @room more fit. */

@@ -42,4 +42,7 @@ bool reg_event_any_instance(struct reg_reader *rd,
                             bool (*matches)(void *arg, const struct reg_service *instance),
                             void *arg);
 
+/* Applies the command. For registry/ only. */
+void apply_event(struct reg *r, const struct reg_event *c, struct reg_result *out);
+
 #endif

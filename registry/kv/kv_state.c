@@ -1,19 +1,10 @@
-/* Creates and frees the state of sessions and transactions, and gives other subsystems access to
+/* Creates and frees the state of sessions, and gives other subsystems access to
  * it. */
 #include "registry/kv/kv_state.h"
 
 #include <stdlib.h>
 
 #include "registry/kv/kv_private.h"
-
-bool txn_goes_on(struct reg *r, uint32_t steps)
-{
-    if (!r->kv->in_txn) {
-        return true;
-    }
-    r->kv->txn_steps += steps;
-    return r->kv->txn_steps <= STEPS_MAX;
-}
 
 struct kv_state *kv_state_new(void)
 {
@@ -39,4 +30,9 @@ bool kv_take_sessions_ended(struct reg *r)
     const bool ended = r->kv->sessions_ended;
     r->kv->sessions_ended = false;
     return ended;
+}
+
+void kv_discard_ended_sessions(struct reg *r)
+{
+    buf_reset(&r->kv->ended);
 }

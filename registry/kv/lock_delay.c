@@ -1,9 +1,11 @@
 /* Lock delays: a key that its session's end has released cannot be locked again for a while. A
- * delay is a time by the clock of the log (passing.c), compared with that of the entry that wants
+ * delay is a time by the clock of the log (log_clock.c), compared with that of the entry that wants
  * the lock: no timer, the same answer on every server, and a restart forgets nothing. */
 #include <string.h>
 
-#include "registry/kv/session_parts.h"
+#include "registry/core/log_clock.h"
+#include "registry/kv/session_collect.h"
+#include "registry/kv/sessions.h"
 
 enum { DELAYS_REAPED = 512, ORDER_SIZE = 20 };
 #define LASTS_MAX_NS (REG_LOCK_DELAY_MAX_NS + REG_STEP_NS)
@@ -25,12 +27,12 @@ void lock_delay_put(struct reg *r, struct slice key, int64_t clock_ns, int64_t d
         return;
     }
     delay_ns = delay_ns > REG_LOCK_DELAY_MAX_NS ? REG_LOCK_DELAY_MAX_NS : delay_ns;
-    int64_t until =
-        clock_ns + delay_ns + (r->rules < FEATURE_LOG_CLOCK ? 0 : REG_STEP_NS); /* never early */
+    int64_t until = clock_ns + delay_ns +
+                    (r->feature_version < FEATURE_LOG_CLOCK ? 0 : REG_STEP_NS); /* never early */
     key_kv(&k, key);
     put_be(order, (uint64_t)until, 8);
     put_be(order + 8, r->state.index, 8);
-    put_be(order + 16, r->tomb_seq++, 4);
+    put_be(order + 16, r->tombstone_seq++, 4);
     buf_reset(&r->scratch);
     buf_put_u64(&r->scratch, (uint64_t)until);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "record");

@@ -6,12 +6,13 @@
  * deep. */
 #include <string.h>
 
-#include "registry/catalog/rows.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/dead_session.h"
-#include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
 #include "registry/kv/kv_private.h"
-#include "registry/kv/session_parts.h"
+#include "registry/kv/sessions.h"
+#include "registry/query/rows.h"
+#include "registry/storage/record_keys.h"
 
 enum {
     MIRRORS_MAX = 16,    /* checks that follow one session; there is one as a rule */
@@ -32,14 +33,13 @@ static void set_check(struct reg *r, const struct reg_session *s, struct slice i
     buf_printf(&output, alive ? "Session '%.*s' in force" : "Session '%.*s' is invalid",
                (int)s->id.len, s->id.p);
     stored_must(buf_ok(&output) ? 0 : E_NOMEM, "output of a check");
-    apply_check_status(r,
-                       &(struct reg_check_status){
-                           .node = s->node,
-                           .check_id = id,
-                           .status = alive ? SLICE_LIT("passing") : SLICE_LIT("critical"),
-                           .output = buf_slice(&output),
-                       },
-                       &unused);
+    const struct reg_check_status status = {
+        .node = s->node,
+        .check_id = id,
+        .status = alive ? SLICE_LIT("passing") : SLICE_LIT("critical"),
+        .output = buf_slice(&output),
+    };
+    r->hooks->set_check_status(r, &status, &unused);
     buf_fini(&output);
 }
 
@@ -51,7 +51,8 @@ static void tell(struct reg *r, const struct reg_session *s, bool alive)
         return; /* no check can name it */
     }
     rows_mirror_ids(r, s->node, s->name,
-                    r->rules < FEATURE_SESSION_CHECK_LIMIT ? SIZE_MAX : MIRRORS_MAX, &ids);
+                    r->feature_version < FEATURE_SESSION_CHECK_LIMIT ? SIZE_MAX : MIRRORS_MAX,
+                    &ids);
     for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
         set_check(r, s, rd_bytes(&it), alive);
     }

@@ -1,11 +1,15 @@
 /* A session ends in the command that ends it or its reason to live: in the same transaction its
  * rows go, and the keys that it holds are released or deleted, each with a lock delay. Where that
  * is too much for one log entry it is left for later ones (dead_session.h). */
+#include "registry/core/index.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"
+#include "registry/kv/apply_kv.h"
 #include "registry/kv/kv_private.h"
-#include "registry/kv/session_parts.h"
+#include "registry/kv/sessions.h"
+#include "registry/query/rows.h"
 #include "registry/routes/routes.h"
+#include "registry/storage/record_keys.h"
 
 enum { HELD_AT_ONCE = 1000, LOOKED_AT = 500 };
 
@@ -86,7 +90,7 @@ static bool bury_session(struct reg *r, const struct reg_session *s)
         gc_allows_inline(r, live_count(r->tx, T_HELD, key_slice(&k), max), COST_KEY_US)) {
         return false;
     }
-    if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
+    if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
         routes_note_range_delete(r);
     } else {
         let_go(r, s, SLICE_LIT("routes/"));
@@ -96,7 +100,7 @@ static bool bury_session(struct reg *r, const struct reg_session *s)
     }
     session_node_key(&k, s->node, s->id);
     (void)range_tombstone_add(r, T_SESSION_BY_NODE, key_slice(&k)); /* it is there */
-    r->all = true;
+    r->all_changed = true;
     return true;
 }
 
@@ -185,11 +189,12 @@ static bool bury_rest(struct reg *r,
 {
     struct key k;
     session_node_key(&k, node, none);
-    if (r->rules < FEATURE_LAZY_DELETE ||
-        (r->rules < FEATURE_LAZY_DERIVED_DATA && live_any(r->tx, T_MIRRORS, key_slice(&k)))) {
+    if (r->feature_version < FEATURE_LAZY_DELETE ||
+        (r->feature_version < FEATURE_LAZY_DERIVED_DATA &&
+         live_any(r->tx, T_MIRRORS, key_slice(&k)))) {
         return false;
     }
-    if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
+    if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
         routes_note_range_delete(r);
     } else {
         end_route_holders(r, t, prefix);
@@ -201,12 +206,12 @@ static bool bury_rest(struct reg *r,
         }
         index_bump(r, REG_W_SESSIONS, none);
         r->kv->sessions_ended = true;
-        r->all = true;
+        r->all_changed = true;
     }
     if (t == T_SESSION_BY_NODE) { /* so that its checks find them dead at once */
         (void)range_tombstone_add(r, T_SESSION_BY_CHECK, key_slice(prefix));
     }
-    if (r->rules >= FEATURE_LAZY_DERIVED_DATA) {
+    if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
         sessions_buried(r, node);
     }
     return true;

@@ -210,7 +210,7 @@ void demand_report(struct reg *r, struct buf *out)
     struct buf list = BUF_INIT;
     const int64_t now_s = clock_wall_ns() / 1000000000;
     uint8_t gaps = view_own_gaps(r->demand, now_s);
-    if (reg_rules(r) < FEATURE_AGENT_LOOKUPS) {
+    if (reg_feature_version(r) < FEATURE_AGENT_LOOKUPS) {
         gaps &= LOOKUP_GAP_TRUNCATED; /* older servers reject other flags */
     }
     view_take_all(r->demand, now_s, &list);

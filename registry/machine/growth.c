@@ -4,7 +4,9 @@
 
 #include "registry/author.h"
 #include "registry/catalog/maintenance.h"
-#include "registry/machine/decoded.h"
+#include "registry/machine/command_table.h"
+#include "registry/machine/command_type.h"
+#include "registry/prepared/prepared.h"
 
 enum {
     ROW_OVERHEAD = 128,  /* bytes for the key and the index rows of a record */
@@ -201,8 +203,9 @@ static void count_replaced_checks(struct estimate *e,
     reg_iter_end(&it);
 }
 
-static void count_registration(struct estimate *e, const struct reg_register *c)
+void estimate_registration(struct estimate *e, const struct reg_decoded *d)
 {
+    const struct reg_register *c = &d->reg;
     struct slice node = c->node.name;
     struct reg_service moved;
     if ((c->flags & REG_REG_NODE) != 0) {
@@ -327,10 +330,22 @@ static void count_txn(struct estimate *e, const struct reg_txn *txn)
     }
 }
 
+void estimate_txn(struct estimate *e, const struct reg_decoded *d)
+{
+    count_txn(e, &d->txn);
+}
+
+void estimate_key(struct estimate *e, const struct reg_decoded *d)
+{
+    const struct reg_txn_op op = {.kind = REG_TXN_KV, .kv = d->kv};
+    count_txn(e, &(struct reg_txn){.ops = &op, .n = 1});
+}
+
 /* ---- other records ---- */
 
-static void count_session(struct estimate *e, const struct reg_session_op *op)
+void estimate_session(struct estimate *e, const struct reg_decoded *d)
 {
+    const struct reg_session_op *op = &d->session;
     if (op->verb == REG_SESSION_CREATE) {
         reg_session_encode(&e->record, &op->session);
         count_lock(e, 0, take_size(e));
@@ -344,8 +359,9 @@ static uint64_t prepared_size(struct estimate *e, const struct reg_prepared *que
     return take_size(e);
 }
 
-static void count_prepared(struct estimate *e, const struct reg_prepared_op *op)
+void estimate_prepared(struct estimate *e, const struct reg_decoded *d)
 {
+    const struct reg_prepared_op *op = &d->prepared;
     struct reg_prepared stored;
     if (op->verb != REG_PREPARED_DELETE) {
         const bool exists = reg_prepared_find(e->rd, op->q.id, &stored);
@@ -363,8 +379,9 @@ static uint64_t acl_size(struct estimate *e, struct reg_acl object)
     return take_size(e);
 }
 
-static void count_acl(struct estimate *e, const struct reg_acl_op *op)
+void estimate_acl(struct estimate *e, const struct reg_decoded *d)
 {
+    const struct reg_acl_op *op = &d->acl;
     struct reg_acl stored;
     if (op->verb == REG_ACL_CREATE || op->verb == REG_ACL_UPDATE || op->verb == REG_ACL_REPLICATE) {
         const bool exists =
@@ -373,51 +390,53 @@ static void count_acl(struct estimate *e, const struct reg_acl_op *op)
     }
 }
 
-static void count_command(struct estimate *e, const struct reg_decoded *d)
+/* ---- Commands that cannot add to the state ---- */
+
+bool key_adds(struct rd body)
 {
-    switch (d->type) {
-        case REG_CMD_REGISTER:
-            count_registration(e, &d->reg);
-            break;
-        case REG_CMD_KV: {
-            const struct reg_txn_op op = {.kind = REG_TXN_KV, .kv = d->kv};
-            count_txn(e, &(struct reg_txn){.ops = &op, .n = 1});
-            break;
-        }
-        case REG_CMD_TXN:
-            count_txn(e, &d->txn);
-            break;
-        case REG_CMD_SESSION:
-            count_session(e, &d->session);
-            break;
-        case REG_CMD_PREPARED:
-            count_prepared(e, &d->prepared);
-            break;
-        case REG_CMD_ACL:
-            count_acl(e, &d->acl);
-            break;
-        default: /* the other commands delete records, or write records of a limited number */
-            break;
-    }
+    const uint8_t verb = rd_u8(&body);
+    return verb == REG_KV_SET || verb == REG_KV_CAS || verb == REG_KV_LOCK;
 }
+
+/* Only a transaction that deletes one entry of the catalog is known to add nothing. */
+bool txn_adds(struct rd body)
+{
+    const uint16_t n = rd_u16(&body);
+    const uint8_t kind = rd_u8(&body);
+    return n != 1 || kind < REG_TXN_NODE || rd_u8(&body) != REG_TXN_DELETE;
+}
+
+bool session_adds(struct rd body)
+{
+    return rd_u8(&body) == REG_SESSION_CREATE;
+}
+
+bool prepared_adds(struct rd body)
+{
+    return rd_u8(&body) != REG_PREPARED_DELETE;
+}
+
+bool acl_adds(struct rd body)
+{
+    const uint8_t verb = rd_u8(&body);
+    return verb == REG_ACL_CREATE || verb == REG_ACL_UPDATE || verb == REG_ACL_REPLICATE;
+}
+
+/* ---- The estimate ---- */
 
 int growth_estimate(struct reg_reader *rd, struct slice command, struct growth *out)
 {
     struct estimate e = {.rd = rd, .out = out, .record = BUF_INIT};
-    struct rd in = rd_of(command);
+    struct reg_command parts;
     *out = (struct growth){.added = 0};
-    (void)rd_u32(&in); /* the length */
-    uint8_t type = rd_u8(&in);
-    struct slice body = rd_raw(&in, rd_left(&in));
-    struct slice author;
-    if (reg_author_split(&type, &body, &author) != 0) {
+    if (reg_command_open(command, &parts) != 0) {
         return E_CORRUPT;
     }
     struct reg_decoded *d = reg_decoded_new();
-    const int rc = d == NULL ? E_NOMEM : reg_decode(d, type, body);
-    if (rc == 0) {
+    const int rc = d == NULL ? E_NOMEM : command_decode(d, &parts);
+    if (rc == 0 && command_type_of(d->type)->estimate != NULL) {
         reg_read_begin(rd);
-        count_command(&e, d);
+        command_type_of(d->type)->estimate(&e, d);
         reg_read_end(rd);
     }
     reg_decoded_free(d);

@@ -3,10 +3,10 @@
  * The estimate compares the records of the command with those in this server's store, and assumes
  * that the command succeeds. It counts encoded records, not pages or indexes. It decides only
  * whether a command is proposed, so servers need not agree on it. */
-#ifndef REGISTRY_GROWTH_H_
-#define REGISTRY_GROWTH_H_
+#ifndef REGISTRY_MACHINE_GROWTH_H_
+#define REGISTRY_MACHINE_GROWTH_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 /* Bytes that one session or lock may add and still use the reserve. Maintenance checks and check
  * outputs of up to this size are not counted at all: the existing records limit their number. */

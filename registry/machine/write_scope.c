@@ -9,10 +9,13 @@
 #include <assert.h>
 
 #include "registry/author.h"
+#include "registry/catalog/apply_owned.h"
 #include "registry/catalog/owner.h"
 #include "registry/core/reader_state.h"
+#include "registry/machine/command_type.h"
+#include "registry/prepared/prepared.h"
 
-enum { LENGTH_SIZE = 4, HEAD_SIZE = 5 };
+enum { TYPE_OFFSET = 4 };
 
 static_assert(ACL_NODE == 9 && ACL_QUERY == 10 && ACL_SERVICE == 11, "the log has these numbers");
 static_assert((int)REG_CMD_RESTORE_END < (int)WRITE_SCOPE_BIT, "no command type has the bit");
@@ -28,6 +31,7 @@ struct scope_walk {
     struct slice scope;
     const char *denial;
     unsigned operation; /* of a transaction, which has the denial */
+    struct reg *writer; /* only in the state machine */
     /* Only on the sender: */
     const struct acl *acl;
     struct buf collected;
@@ -143,7 +147,7 @@ static void scope_other_servers(struct scope_walk *walk, const struct reg_regist
 
 /* ---- commands ---- */
 
-static void scope_register(struct scope_walk *walk, const struct reg_register *c)
+static void scope_registration(struct scope_walk *walk, const struct reg_register *c)
 {
     const bool has_service = (c->flags & REG_REG_SERVICE) != 0;
     const uint8_t check_origin = c->n_checks > 0 ? c->checks[0].origin : REG_ORIGIN_CATALOG;
@@ -163,6 +167,31 @@ static void scope_register(struct scope_walk *walk, const struct reg_register *c
             scope_instance(walk, c->node.name, c->checks[i].service_id, false);
         }
     }
+}
+
+/* The state machine follows an instance that has moved, as apply_register() does. */
+bool scope_of_registration(struct scope_walk *walk, const struct reg_decoded *d)
+{
+    struct reg_register c = d->reg;
+    struct buf host = BUF_INIT;
+    if (walk->writer != NULL && (c.flags & REG_REG_SERVICE) != 0 &&
+        owned_went(walk->writer, c.node.name, &c.service, &host)) {
+        c.node.name = buf_slice(&host);
+        c.flags &= ~(uint32_t)REG_REG_NODE;
+    }
+    scope_registration(walk, &c);
+    buf_fini(&host);
+    return true;
+}
+
+bool scope_of_deregistration(struct scope_walk *walk, const struct reg_decoded *d)
+{
+    if (d->dereg.service_id.len > 0) {
+        scope_instance(walk, d->dereg.node, d->dereg.service_id, false);
+    } else {
+        scope_check(walk, d->dereg.node, d->dereg.check_id, false);
+    }
+    return true;
 }
 
 /* Returns false if @op changes no record of the catalog. */
@@ -185,38 +214,36 @@ static bool scope_operation(struct scope_walk *walk, const struct reg_txn_op *op
     return true;
 }
 
-/* Returns false if the command needs no scope. */
-static bool scope_command(struct scope_walk *walk, const struct reg_decoded *d)
+bool scope_of_txn(struct scope_walk *walk, const struct reg_decoded *d)
 {
-    struct reg_prepared query;
-    bool needs_scope = d->type != REG_CMD_TXN;
-    if (d->type == REG_CMD_REGISTER) {
-        scope_register(walk, &d->reg);
-    } else if (d->type == REG_CMD_DEREGISTER && d->dereg.service_id.len > 0) {
-        scope_instance(walk, d->dereg.node, d->dereg.service_id, false);
-    } else if (d->type == REG_CMD_DEREGISTER) {
-        scope_check(walk, d->dereg.node, d->dereg.check_id, false);
-    } else if (d->type == REG_CMD_TXN) {
-        for (unsigned i = 0; i < d->txn.n && walk->denial == NULL; i++) {
-            walk->operation = i;
-            needs_scope = scope_operation(walk, &d->txn.ops[i]) || needs_scope;
-        }
-    } else if (d->type == REG_CMD_PREPARED &&
-               reg_prepared_find(walk->reader, d->prepared.q.id, &query) &&
-               (query.name.len > 0 || query.template_type.len > 0)) {
-        scope_require(walk, ACL_QUERY, query.name);
+    bool needs_scope = false;
+    for (unsigned i = 0; i < d->txn.n && walk->denial == NULL; i++) {
+        walk->operation = i;
+        needs_scope = scope_operation(walk, &d->txn.ops[i]) || needs_scope;
     }
     return needs_scope;
 }
 
-/* Returns true if a command of @type can affect a record that @acl may not write. */
-static bool scope_restricts(const struct acl *acl, uint8_t type)
+bool scope_of_prepared(struct scope_walk *walk, const struct reg_decoded *d)
 {
-    if (type == REG_CMD_PREPARED) {
-        return !acl_check_all(acl, ACL_QUERY, ACL_WRITE);
+    struct reg_prepared query;
+    if (reg_prepared_find(walk->reader, d->prepared.q.id, &query) &&
+        (query.name.len > 0 || query.template_type.len > 0)) {
+        scope_require(walk, ACL_QUERY, query.name);
     }
-    return (type == REG_CMD_REGISTER || type == REG_CMD_DEREGISTER || type == REG_CMD_TXN) &&
-           !(acl_check_all(acl, ACL_SERVICE, ACL_WRITE) && acl_check_all(acl, ACL_NODE, ACL_WRITE));
+    return true;
+}
+
+/* Returns true if a command of @type can affect a record that @acl may not write. */
+static bool scope_restricts(const struct acl *acl, const struct command_type *type)
+{
+    for (unsigned resource = 0; type->scope_resources >> resource != 0; resource++) {
+        if ((type->scope_resources >> resource & 1) != 0 &&
+            !acl_check_all(acl, (enum acl_resource)resource, ACL_WRITE)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool write_scope_attach(struct reg_reader *reader,
@@ -224,26 +251,26 @@ bool write_scope_attach(struct reg_reader *reader,
                         struct reg_decoded *room,
                         struct buf *command)
 {
-    char head[HEAD_SIZE];
+    struct reg_command parts;
     if (acl == NULL || !buf_ok(command)) {
         return true;
     }
-    const uint8_t type = (uint8_t)command->p[LENGTH_SIZE] & REG_COMMAND_TYPE;
+    const struct command_type *type = command_type_of((uint8_t)command->p[TYPE_OFFSET]);
     if (!scope_restricts(acl, type)) {
         return true;
     }
-    if (reg_decode(room, type, reg_command_unsigned(buf_slice(command), head)) != 0) {
+    if (reg_command_open(buf_slice(command), &parts) != 0 || command_decode(room, &parts) != 0) {
         command->failed = true;
         return true;
     }
     struct scope_walk walk = {.reader = reader, .acl = acl, .collected = BUF_INIT};
     reg_read_begin(reader);
     const struct acl *filter = reg_read_as(reader, NULL);
-    const bool needs_scope = scope_command(&walk, room);
+    const bool needs_scope = type->scope(&walk, room);
     (void)reg_read_as(reader, filter);
     reg_read_end(reader);
     if (needs_scope) {
-        command->p[LENGTH_SIZE] = (char)(command->p[LENGTH_SIZE] | WRITE_SCOPE_BIT);
+        command->p[TYPE_OFFSET] = (char)(command->p[TYPE_OFFSET] | WRITE_SCOPE_BIT);
         buf_add_slice(command, walk.scope);
         buf_put_u32(command, (uint32_t)walk.scope.len);
         command->failed = command->failed || !buf_ok(&walk.collected);
@@ -253,61 +280,18 @@ bool write_scope_attach(struct reg_reader *reader,
     return walk.denial == NULL;
 }
 
-int write_scope_split(uint8_t *type, struct slice *body, struct slice *scope)
-{
-    *scope = (struct slice){NULL, 0};
-    if ((*type & WRITE_SCOPE_BIT) == 0) {
-        return 0;
-    }
-    if (body->len < LENGTH_SIZE) {
-        return E_CORRUPT;
-    }
-    struct rd end = rd_of(slice_from(*body, body->len - LENGTH_SIZE));
-    const size_t size = rd_u32(&end);
-    if (size > body->len - LENGTH_SIZE) {
-        return E_CORRUPT;
-    }
-    body->len -= LENGTH_SIZE + size;
-    *scope = (struct slice){body->p + body->len, size};
-    *type ^= WRITE_SCOPE_BIT;
-    return 0;
-}
-
-struct slice write_scope_strip(struct slice command, char head[HEAD_SIZE])
-{
-    uint8_t type = (uint8_t)command.p[LENGTH_SIZE];
-    struct slice body = slice_from(command, HEAD_SIZE);
-    struct slice scope;
-    (void)write_scope_split(&type, &body, &scope); /* an error changes nothing */
-    for (size_t i = 0; i < LENGTH_SIZE; i++) {
-        head[i] = (char)((body.len + 1) >> (8 * i));
-    }
-    head[LENGTH_SIZE] = (char)type;
-    return body;
-}
-
 bool write_scope_rejects(struct reg *r, struct slice scope, struct reg_result *out)
 {
-    if (scope.p == NULL) {
+    const struct command_type *type = command_type_of(r->command_type);
+    if (scope.p == NULL || type->scope == NULL) {
         return false;
     }
     /* This reader sees the earlier commands of the open transaction. */
     struct reg_reader reader = {
         .reg = r, .tx = r->tx, .use = READER_READS, .rows_left = UINT64_MAX};
-    struct scope_walk walk = {.reader = &reader, .scope = scope};
-    const struct reg_register *c = &r->decoded.reg;
-    struct buf host = BUF_INIT;
-    if (r->decoded.type == REG_CMD_REGISTER && (c->flags & REG_REG_SERVICE) != 0 &&
-        owned_went(r, c->node.name, &c->service, &host)) {
-        struct reg_register moved = *c; /* as in apply_register() */
-        moved.node.name = buf_slice(&host);
-        moved.flags &= ~(uint32_t)REG_REG_NODE;
-        scope_register(&walk, &moved);
-    } else {
-        (void)scope_command(&walk, &r->decoded); /* it has a scope */
-    }
-    buf_fini(&host);
-    if (walk.denial != NULL && r->decoded.type == REG_CMD_TXN) {
+    struct scope_walk walk = {.reader = &reader, .scope = scope, .writer = r};
+    (void)type->scope(&walk, r->decoded); /* the command has a scope */
+    if (walk.denial != NULL && r->command_type == REG_CMD_TXN) {
         struct buf errors = BUF_INIT;
         buf_put_u32(&errors, walk.operation);
         buf_put_bytes(&errors, slice_str(walk.denial));

@@ -10,9 +10,9 @@
 #ifndef REGISTRY_WRITE_SCOPE_H_
 #define REGISTRY_WRITE_SCOPE_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
-enum { WRITE_SCOPE_BIT = 0x40 };
+struct reg_decoded;
 
 /* Appends the scope of @acl to the encoded @command, unless it needs none. @command fails if it
  * becomes too large. Returns false if the command already exceeds the scope. It overwrites @room.
@@ -21,12 +21,6 @@ bool write_scope_attach(struct reg_reader *reader,
                         const struct acl *acl,
                         struct reg_decoded *room,
                         struct buf *command);
-
-/* Moves the scope of a command from @type and @body to @scope. Without a scope, @scope->p is NULL.
- * Returns 0 or E_CORRUPT. */
-int write_scope_split(uint8_t *type, struct slice *body, struct slice *scope);
-/* Returns the body of @command without its scope, and writes the matching header to @head. */
-struct slice write_scope_strip(struct slice command, char head[5]);
 
 /* In the state machine, returns true and fails @out if the decoded command exceeds @scope. A
  * transaction gets an error for its operation, and any other command gets E_DENIED. */

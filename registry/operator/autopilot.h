@@ -5,7 +5,7 @@
 #ifndef REGISTRY_AUTOPILOT_H_
 #define REGISTRY_AUTOPILOT_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 struct reg_autopilot {
     bool cleanup_dead_servers;

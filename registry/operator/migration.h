@@ -165,18 +165,16 @@ int reg_migration_op_decode(struct slice body, struct reg_migration_op *op);
 /* ---- for the writer in registry/ only ---- */
 
 struct tx;
-struct reg_decoded;
 
 void migration_load(struct tx *tx, struct reg_migration *out);
 void migration_store(struct reg *r, const struct reg_migration *state);
 void migration_store_report(struct reg *r, const struct reg_migration_report *report);
 
-void apply_migration(struct reg *r, const struct reg_migration_op *op, struct reg_result *out);
-/* Returns the registry index for the command of @type with @body, which is at least @next. */
-uint64_t migration_command_index(uint8_t type, struct slice body, uint64_t next);
-/* Returns true, and fails @out with E_BUSY, if @command writes a record that belongs to Consul. */
-bool migration_rejects(struct reg *r, const struct reg_decoded *command, struct reg_result *out);
-/* Likewise for the end of a restore, which may be that of a take-over. */
+/* Applies MIGRATION_SET. */
+void migration_set(struct reg *r, const struct reg_migration *next, struct reg_result *out);
+/* Returns the phase that applies to the current entry. */
+uint8_t migration_effective_phase(struct reg *r);
+/* Returns true, and fails @out, if the phase does not allow a restore or a take-over to end. */
 bool migration_rejects_restore(struct reg *r, bool is_take_over, struct reg_result *out);
 /* Enters MIGRATION_TAKEN_OVER, within the command that ends the restore of a take-over. */
 void migration_complete_take_over(struct reg *r);

@@ -3,96 +3,16 @@
 #include "registry/prepared/prepared.h"
 
 #include "base/rand.h"
+#include "registry/core/index.h"
 #include "registry/core/reader_state.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 #include "registry/gc/orphans.h"
+#include "registry/kv/kv_state.h"
+#include "registry/kv/sessions.h"
 #include "registry/query/scan.h"
 
 static const struct slice none = {NULL, 0};
-
-/* ---- records ---- */
-
-static void put_list(struct buf *b, struct reg_list l)
-{
-    buf_put_bytes(b, l.raw);
-}
-
-static struct reg_list get_list(struct rd *r)
-{
-    struct reg_list l = {rd_bytes(r)};
-    r->failed = r->failed || !reg_list_valid(l);
-    return l;
-}
-
-void reg_prepared_encode(struct buf *b, const struct reg_prepared *q)
-{
-    buf_put_u8(b, 1);
-    buf_put_bytes(b, q->id);
-    buf_put_bytes(b, q->name);
-    buf_put_bytes(b, q->session);
-    buf_put_bytes(b, q->token);
-    buf_put_bytes(b, q->template_type);
-    buf_put_bytes(b, q->template_regexp);
-    buf_put_u8(b, q->remove_empty_tags);
-    buf_put_bytes(b, q->service);
-    buf_put_u32(b, (uint32_t)q->failover_nearest);
-    put_list(b, q->failover_dcs);
-    buf_put_u8(b, q->only_passing);
-    put_list(b, q->ignore_checks);
-    buf_put_bytes(b, q->near);
-    put_list(b, q->tags);
-    put_list(b, q->node_meta);
-    put_list(b, q->service_meta);
-    buf_put_u8(b, q->connect);
-    buf_put_bytes(b, q->ttl);
-    buf_put_u64(b, q->create_index);
-    buf_put_u64(b, q->modify_index);
-}
-
-int reg_prepared_decode(struct slice s, struct reg_prepared *q)
-{
-    struct rd r = rd_of(s);
-    bool known = rd_u8(&r) == 1;
-    q->id = rd_bytes(&r);
-    q->name = rd_bytes(&r);
-    q->session = rd_bytes(&r);
-    q->token = rd_bytes(&r);
-    q->template_type = rd_bytes(&r);
-    q->template_regexp = rd_bytes(&r);
-    q->remove_empty_tags = rd_u8(&r) != 0;
-    q->service = rd_bytes(&r);
-    q->failover_nearest = (int32_t)rd_u32(&r);
-    q->failover_dcs = get_list(&r);
-    q->only_passing = rd_u8(&r) != 0;
-    q->ignore_checks = get_list(&r);
-    q->near = rd_bytes(&r);
-    q->tags = get_list(&r);
-    q->node_meta = get_list(&r);
-    q->service_meta = get_list(&r);
-    q->connect = rd_u8(&r) != 0;
-    q->ttl = rd_bytes(&r);
-    q->create_index = rd_u64(&r);
-    q->modify_index = rd_u64(&r);
-    return known && rd_done(&r) ? 0 : E_CORRUPT;
-}
-
-void reg_command_prepared(struct buf *b, const struct reg_prepared_op *c)
-{
-    struct buf body = BUF_INIT;
-    buf_put_u8(&body, c->verb);
-    reg_prepared_encode(&body, &c->q);
-    reg_command_body(b, REG_CMD_PREPARED, &body);
-    buf_fini(&body);
-}
-
-int reg_prepared_op_decode(struct slice body, struct reg_prepared_op *c)
-{
-    if (body.len == 0) {
-        return E_CORRUPT;
-    }
-    c->verb = (uint8_t)body.p[0];
-    return reg_prepared_decode(slice_of(body.p + 1, body.len - 1), &c->q);
-}
 
 /* ---- look-ups, in the writer's transaction or a reader's ---- */
 
@@ -167,7 +87,7 @@ bool reg_prepareds_next(struct reg_iter *it, struct reg_prepared *out)
     struct slice v;
     while (scan_next(it, &v)) {
         stored_must(reg_prepared_decode(v, out), "prepared query");
-        if (tx_lags(it->rd->tx) && prepared_is_orphan(it->rd->tx, v)) {
+        if (tx_lags(it->rd->tx) && prepared_is_orphan(it->rd->tx, v, &out->id)) {
             continue;
         }
         if (reg_prepared_shows(it->rd->as, out)) {
@@ -226,7 +146,7 @@ static void drop_name(struct reg *r, const struct reg_prepared *was)
     }
 }
 
-void prepared_take(struct reg *r, struct slice id)
+static void prepared_take(struct reg *r, struct slice id)
 {
     struct key k;
     struct slice v;
@@ -282,4 +202,46 @@ void apply_prepared(struct reg *r, const struct reg_prepared_op *c, struct reg_r
         prepared_take(r, c->q.id); /* with its name, be it dead */
         write_query(r, &c->q, had ? &created : NULL);
     }
+}
+
+/* ---- Queries of invalidated sessions ---- */
+
+static void prepared_remove_orphan(struct reg *r, enum orphan_kind kind, struct slice id)
+{
+    (void)kind; /* ORPHAN_QUERIES */
+    prepared_take(r, id);
+}
+
+/* Prepared queries have no index by session, because a cluster usually has few of them. */
+static const struct orphan_scan query_scan = {.kind = ORPHAN_QUERIES,
+                                              .table = T_QUERIES,
+                                              .is_orphan = prepared_is_orphan,
+                                              .remove = prepared_remove_orphan};
+
+void prepared_orphans_start(struct reg *r)
+{
+    if (!kv_take_sessions_ended(r)) {
+        return;
+    }
+    const unsigned max = gc_inline_count_max(r, COST_NAME_US);
+    const uint64_t n = tx_count(r->tx, T_QUERIES);
+    if (r->feature_version < FEATURE_LAZY_DERIVED_DATA ||
+        gc_allows_inline(r, n < max ? (unsigned)n : max, COST_NAME_US)) {
+        /* The state hash includes one notification for each deleted query. */
+        for (unsigned i = orphans_delete_all(r, &query_scan); i > 0; i--) {
+            index_bump(r, REG_W_QUERIES, none);
+        }
+    } else {
+        orphans_start(r, ORPHAN_QUERIES);
+        index_bump(r, REG_W_QUERIES, none);
+    }
+}
+
+unsigned prepared_orphans_collect(struct reg *r)
+{
+    const struct orphan_batch batch = orphans_continue(r, &query_scan);
+    if (batch.deleted > 0) {
+        index_bump(r, REG_W_QUERIES, none); /* the session can have been invalidated just now */
+    }
+    return batch.steps * COST_NAME_US;
 }

@@ -6,51 +6,8 @@
 #ifndef REGISTRY_PREPARED_H_
 #define REGISTRY_PREPARED_H_
 
+#include "registry/prepared_record.h"
 #include "registry/query/query.h"
-
-enum {
-    REG_PREPARED_NAME_MAX = 1024, /* bytes */
-    /* As the nearest N, which can be given only without targets: the list of datacenters has peer
-     * and datacenter of each target in turn. Servers that do not know this show it so. */
-    REG_PREPARED_TARGETS = -1
-};
-
-struct reg_prepared {
-    struct slice id;
-    struct slice name;
-    struct slice session;
-    struct slice token;
-    struct slice template_type; /* empty: no template */
-    struct slice template_regexp;
-    bool remove_empty_tags;
-    struct slice service;
-    int32_t failover_nearest; /* or REG_PREPARED_TARGETS */
-    struct reg_list failover_dcs;
-    bool only_passing;
-    struct reg_list ignore_checks;
-    struct slice near;
-    struct reg_list tags; /* "!tag": must not have it */
-    struct reg_list node_meta;
-    struct reg_list service_meta;
-    bool connect;
-    struct slice ttl; /* text; empty: none */
-    uint64_t create_index;
-    uint64_t modify_index;
-};
-
-enum reg_prepared_verb { REG_PREPARED_CREATE = 1, REG_PREPARED_UPDATE, REG_PREPARED_DELETE };
-
-struct reg_prepared_op {
-    uint8_t verb; /* enum reg_prepared_verb; DELETE needs only the id */
-    struct reg_prepared q;
-};
-
-/* Append the command; decode its body: 0 or E_CORRUPT. */
-void reg_command_prepared(struct buf *b, const struct reg_prepared_op *c);
-int reg_prepared_op_decode(struct slice body, struct reg_prepared_op *c);
-/* The stored form. Decoding: 0 or E_CORRUPT, views into @s. */
-void reg_prepared_encode(struct buf *b, const struct reg_prepared *q);
-int reg_prepared_decode(struct slice s, struct reg_prepared *q);
 
 struct key;
 /* Sets @k to the key of @q in the table of names. Returns false if @q has no row there. */
@@ -66,5 +23,14 @@ bool reg_prepared_shows(const struct acl *as, const struct reg_prepared *q);
 /* All queries, by id. */
 void reg_prepareds(struct reg_reader *rd, struct reg_iter *it);
 bool reg_prepareds_next(struct reg_iter *it, struct reg_prepared *out);
+
+/* The remaining functions are for the state machine. */
+
+void apply_prepared(struct reg *r, const struct reg_prepared_op *c, struct reg_result *out);
+/* If the entry invalidated a session, deletes the queries that are bound to it, or starts a scan if
+ * there are many queries (gc/orphans.h). Call it at the end of each entry. */
+void prepared_orphans_start(struct reg *r);
+/* Continues that scan. Returns the cost, or 0 if it is not pending. */
+unsigned prepared_orphans_collect(struct reg *r);
 
 #endif

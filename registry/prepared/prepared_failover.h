@@ -2,6 +2,7 @@
 #ifndef REGISTRY_PREPARED_PREPARED_FAILOVER_H_
 #define REGISTRY_PREPARED_PREPARED_FAILOVER_H_
 
+#include "registry/acl/acl_config.h"
 #include "registry/federation.h"
 #include "registry/prepared/prepared.h"
 

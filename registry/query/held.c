@@ -1,6 +1,6 @@
 #include "registry/query/held.h"
 
-#include "registry/history/history.h"
+#include "registry/core/history_read.h"
 #include "registry/query/scan.h"
 
 void reg_held(struct reg_reader *rd, struct reg_iter *it)

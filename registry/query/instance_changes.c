@@ -4,12 +4,13 @@
 
 #include "base/hash.h"
 #include "base/vector.h"
-#include "registry/catalog/rows.h"
 #include "registry/core/reader_state.h"
 #include "registry/gc/live.h"
 #include "registry/query/instance_log.h"
+#include "registry/query/rows.h"
 #include "registry/query/scan.h"
 #include "registry/storage/mvcc.h"
+#include "registry/storage/record_keys.h"
 
 /* ---- the writer ---- */
 

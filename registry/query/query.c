@@ -8,14 +8,13 @@
 #include <string.h>
 
 #include "base/log/log.h"
-#include "registry/cache/rejected.h"
-#include "registry/catalog/addresses.h"
 #include "registry/cluster_session.h"
 #include "registry/core/reader_state.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
 #include "registry/query/visibility.h"
 #include "registry/storage/mvcc.h"
+#include "registry/storage/record_keys.h"
 
 static_assert((int)REG_KEY_MAX >= (int)KEY_SIZE, "a prefix fits");
 
@@ -66,13 +65,6 @@ bool reg_node_find_either(struct reg_reader *rd, struct slice name_or_id, struct
     return reg_node_find(rd, name_or_id, out) || reg_node_find_id(rd, name_or_id, out);
 }
 
-static void pair_key(struct key *k, struct slice node, struct slice id)
-{
-    key_reset(k);
-    key_name(k, node);
-    key_id(k, id);
-}
-
 bool reg_service_find(struct reg_reader *rd,
                       struct slice node,
                       struct slice id,
@@ -80,7 +72,7 @@ bool reg_service_find(struct reg_reader *rd,
 {
     struct key k;
     struct slice v;
-    pair_key(&k, node, id);
+    rows_entry_key(&k, node, id);
     if (!get(rd, T_SERVICES, &k, &v)) {
         return false;
     }
@@ -95,7 +87,7 @@ bool reg_check_find(struct reg_reader *rd,
 {
     struct key k;
     struct slice v;
-    pair_key(&k, node, check_id);
+    rows_entry_key(&k, node, check_id);
     if (!get(rd, T_CHECKS, &k, &v)) {
         return false;
     }
@@ -163,7 +155,7 @@ void reg_iter_end(struct reg_iter *it)
 /* Rows that are passed over count for reg_read_bound(), too. */
 static bool on_passed(void *arg)
 {
-    return consumer_row(arg);
+    return reader_count_row(arg);
 }
 
 static struct live live_of(const struct reg_iter *it)
@@ -181,7 +173,7 @@ static bool step(struct reg_iter *it, struct slice *k, struct slice *v)
     if (it->cursor == NULL) {
         return false;
     }
-    if (!consumer_row(it->rd)) {
+    if (!reader_count_row(it->rd)) {
         return false;
     }
     const struct live l = live_of(it);
@@ -272,7 +264,7 @@ void reg_node_services_like(struct reg_reader *rd,
                             struct slice id)
 {
     struct key k;
-    pair_key(&k, node, id);
+    rows_entry_key(&k, node, id);
     range(rd, it, T_SERVICES, &k);
 }
 
@@ -297,7 +289,7 @@ bool reg_instances_next(struct reg_iter *it, struct reg_service *out)
     while (step_record(it, T_SERVICES, &v)) {
         stored_must(reg_service_decode(v, out), "service");
         if (it->rd->reg->cache != NULL && it->table != T_SERVICES &&
-            !cache_lookup_instance(it->rd, out)) {
+            !it->rd->reg->cache_hooks->lookup_instance(it->rd, out)) {
             continue;
         }
         if (passes_filter(it->rd, reg_instance_is_visible(it->rd->as, out->name, out->node))) {
@@ -356,7 +348,7 @@ void reg_node_checks_like(struct reg_reader *rd,
                           struct slice id)
 {
     struct key k;
-    pair_key(&k, node, id);
+    rows_entry_key(&k, node, id);
     range(rd, it, T_CHECKS, &k);
 }
 
@@ -366,7 +358,7 @@ void reg_instance_checks(struct reg_reader *rd,
                          struct slice service_id)
 {
     struct key k;
-    pair_key(&k, node, service_id);
+    rows_entry_key(&k, node, service_id);
     key_separator(&k);
     range(rd, it, T_BY_INSTANCE, &k);
 }
@@ -421,7 +413,7 @@ bool reg_checks_next(struct reg_iter *it, struct reg_check *out)
             continue;
         }
         if ((it->is_lookup || it->table == T_BY_SERVICE) && it->rd->reg->cache != NULL &&
-            !cache_lookup_check(it->rd, out)) {
+            !it->rd->reg->cache_hooks->lookup_check(it->rd, out)) {
             continue;
         }
         if (passes_filter(it->rd, reg_check_is_visible(it->rd->as, out))) {
@@ -573,4 +565,19 @@ bool reg_sessions_next(struct reg_iter *it, struct reg_session *out)
         }
     }
     return false;
+}
+
+bool reg_node_has_session(struct reg_reader *rd,
+                          struct slice node,
+                          bool (*matches)(const struct reg_session *s))
+{
+    struct reg_iter it;
+    struct reg_session session;
+    bool found = false;
+    reg_node_sessions(rd, &it, node);
+    while (!found && reg_sessions_next(&it, &session)) {
+        found = matches(&session);
+    }
+    reg_iter_end(&it);
+    return found;
 }

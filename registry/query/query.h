@@ -10,7 +10,8 @@
 #ifndef REGISTRY_QUERY_H_
 #define REGISTRY_QUERY_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
+#include "registry/watch.h"
 
 bool reg_node_find(struct reg_reader *rd, struct slice name, struct reg_node *out);
 bool reg_node_find_id(struct reg_reader *rd, struct slice uuid, struct reg_node *out);
@@ -137,6 +138,10 @@ size_t reg_kv_branch(struct reg_reader *rd, struct slice missing);
 void reg_sessions(struct reg_reader *rd, struct reg_iter *it);
 void reg_node_sessions(struct reg_reader *rd, struct reg_iter *it, struct slice node);
 bool reg_sessions_next(struct reg_iter *it, struct reg_session *out);
+/* Returns true if @matches is true for a session of @node. Call it inside a read transaction. */
+bool reg_node_has_session(struct reg_reader *rd,
+                          struct slice node,
+                          bool (*matches)(const struct reg_session *s));
 
 /* Index of a table-wide or named resource; @name as for reg_watch_key(). REG_W_KEY: the entry's
  * ModifyIndex, or for an absent key the index of the KV table. REG_W_PREFIX: the highest index

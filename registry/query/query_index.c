@@ -6,6 +6,7 @@
 #include "registry/core/reader_state.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
+#include "registry/gc/live_index.h"
 #include "registry/query/query.h"
 #include "registry/query/scan.h"
 #include "registry/recent_log.h"
@@ -32,7 +33,7 @@ static uint64_t dead_index(struct reg_reader *rd, struct slice prefix, const str
     const bool sessions = dead_session_any(tx);
     void *c = tx_cursor(tx, T_KV);
     bool more = tx_seek(c, key_slice(from), &k, &v);
-    while (more && slice_starts(k, key_slice(from)) && consumer_row(rd)) {
+    while (more && slice_starts(k, key_slice(from)) && reader_count_row(rd)) {
         struct reg_kv e;
         stored_must(reg_kv_decode(v, &e), "key");
         const bool below = slice_starts(e.key, prefix);

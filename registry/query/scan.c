@@ -28,7 +28,7 @@ bool scan_next(struct reg_iter *it, struct slice *value)
 {
     struct slice prefix = slice_of(it->prefix, it->prefix_len);
     struct slice key;
-    if (it->cursor == NULL || !consumer_row(it->rd)) {
+    if (it->cursor == NULL || !reader_count_row(it->rd)) {
         return false;
     }
     bool more =

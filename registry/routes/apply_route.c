@@ -2,8 +2,8 @@
  * them. route_merge.c does it. */
 #include "registry/routes/routes.h"
 
+#include "registry/core/index.h"
 #include "registry/gc/budget.h"
-#include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
 #include "registry/routes/route_fallback.h"
 #include "registry/routes/route_merge.h"
@@ -26,21 +26,21 @@ void routes_note_service(struct reg *r,
     if (r->cache != NULL) {
         return; /* a client agent forwards requests for routes */
     }
-    uint64_t before = was != NULL ? route_published(was, r->rules) : 0;
-    uint64_t after = now != NULL ? route_published(now, r->rules) : 0;
+    uint64_t before = was != NULL ? route_published(was, r->feature_version) : 0;
+    uint64_t after = now != NULL ? route_published(now, r->feature_version) : 0;
     bool renamed = was != NULL && now != NULL && !slice_ieq(was->name, now->name);
-    if (now != NULL && r->rules >= FEATURE_LAZY_DERIVED_DATA && gc_has_lagged(r)) {
-        names_note(&r->routes->pending,
-                   now->name); /* it may have had routes of which nothing was left */
+    if (now != NULL && r->feature_version >= FEATURE_LAZY_DERIVED_DATA && gc_has_lagged(r)) {
+        name_set_add(&r->routes->pending,
+                     now->name); /* it may have had routes of which nothing was left */
     }
     if (before == after && !renamed) {
         return;
     }
     if (before != 0) {
-        names_note(&r->routes->pending, was->name);
+        name_set_add(&r->routes->pending, was->name);
     }
     if (after != 0 && (before == 0 || renamed)) {
-        names_note(&r->routes->pending, now->name);
+        name_set_add(&r->routes->pending, now->name);
     }
 }
 
@@ -70,7 +70,8 @@ void routes_note_key(struct reg *r, struct slice key)
 {
     struct slice service;
     struct slice id;
-    if (r->rules >= FEATURE_ROUTE_FALLBACK && slice_starts(key, SLICE_LIT(ROUTE_FALLBACK_PREFIX))) {
+    if (r->feature_version >= FEATURE_ROUTE_FALLBACK &&
+        slice_starts(key, SLICE_LIT(ROUTE_FALLBACK_PREFIX))) {
         index_bump(r, REG_W_ROUTES, none);
         index_bump(r, REG_W_ROUTE_USE, none);
     }
@@ -78,11 +79,11 @@ void routes_note_key(struct reg *r, struct slice key)
         return;
     }
     if (id.len > 0) {
-        names_note(&r->routes->pending, service);
+        name_set_add(&r->routes->pending, service);
     } else {
         route_judge_key(r->tx, key);
         index_bump(r, REG_W_ROUTE_USE, none);
-        if (r->rules >= FEATURE_GATEWAY_POLICY && slice_is(key, ROUTE_POLICY_KEY)) {
+        if (r->feature_version >= FEATURE_GATEWAY_POLICY && slice_is(key, ROUTE_POLICY_KEY)) {
             index_bump(r, REG_W_ROUTES, none);
         }
     }
@@ -92,11 +93,11 @@ static unsigned settle(struct reg *r)
 {
     struct route_target to = {.tx = r->tx,
                               .r = r,
-                              .rules = r->rules,
+                              .rules = r->feature_version,
                               .index = r->state.index,
                               .seq = r->routes->route_seq,
                               .indexed = true};
-    names_each(&r->routes->pending, merge_service, &to);
+    name_set_drain(&r->routes->pending, merge_service, &to);
     r->routes->route_seq = to.seq;
     return to.cost_us;
 }
@@ -128,5 +129,5 @@ void routes_unblock_sweep(struct reg *r)
 void routes_note_range_delete(struct reg *r)
 {
     r->routes->routes_buried =
-        r->rules >= FEATURE_LAZY_DERIVED_DATA; /* before, they were merged already */
+        r->feature_version >= FEATURE_LAZY_DERIVED_DATA; /* before, they were merged already */
 }

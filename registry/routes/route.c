@@ -4,6 +4,7 @@
 
 #include "registry/core/reader_state.h"
 #include "registry/gc/live.h"
+#include "registry/query/rows.h"
 #include "registry/query/scan.h"
 #include "registry/routes/route_check.h"
 #include "registry/routes/route_json.h"

@@ -1,9 +1,10 @@
 /* All routes anew: for a file of a version that had none, after a restore, and when all servers
  * know what some did not (FEATURE_ROUTE_OPTIONS). Where that is much, later entries do it
- * (collector.h): T_META has a row that says how far they are. Until a service's turn comes it has
+ * (registry/gc/): T_META has a row that says how far they are. Until a service's turn comes it has
  * the routes from before the restore, as gateways could do nothing with none. */
 #include <string.h>
 
+#include "registry/core/index.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 #include "registry/routes/route_merge.h"
@@ -28,7 +29,7 @@ static void merge_service(void *arg, struct slice name)
 
 static void rebuild(struct route_target *to)
 {
-    struct names names = {.text = BUF_INIT};
+    struct name_set names = {.text = BUF_INIT};
     struct buf bad = BUF_INIT;
     struct slice k;
     struct slice v;
@@ -41,7 +42,7 @@ static void rebuild(struct route_target *to)
         struct reg_service s;
         stored_must(reg_service_decode(v, &s), "service");
         if (route_published(&s, to->rules) != 0) {
-            names_note(&names, s.name);
+            name_set_add(&names, s.name);
         }
     }
     tx_cursor_free(c);
@@ -56,7 +57,7 @@ static void rebuild(struct route_target *to)
             continue;
         }
         if (id.len > 0) {
-            names_note(&names, service);
+            name_set_add(&names, service);
         } else {
             buf_put_bytes(&bad, e.key);
         }
@@ -67,7 +68,7 @@ static void rebuild(struct route_target *to)
     while (rd_left(&it) > 0) {
         route_judge_key(to->tx, rd_bytes(&it));
     }
-    names_each(&names, merge_service, to);
+    name_set_drain(&names, merge_service, to);
     buf_fini(&bad);
     buf_fini(&names.text);
 }
@@ -87,7 +88,7 @@ static void anew_store(struct reg *r, const struct anew *a)
     stored_must(buf_ok(&row) ? 0 : E_NOMEM, "route cursor");
     tx_put(r->tx, T_META, anew_key, buf_slice(&row));
     buf_fini(&row);
-    state_set_lag(r, true);
+    gc_set_lag(r, true);
 }
 
 static bool anew_get(struct reg *r, struct anew *a)
@@ -121,19 +122,19 @@ static void anew_look(struct reg *r, enum table t, struct slice value, struct bu
     struct reg_kv e;
     if (t == T_ROUTES) {
         stored_must(reg_route_decode(value, &route), "route");
-        names_note(&r->routes->pending, route.service);
+        name_set_add(&r->routes->pending, route.service);
     } else if (t == T_ROUTE_ERRORS) {
         struct rd in = rd_of(value); /* route_merge.c */
         const struct slice service = rd_bytes(&in);
         if (service.len > 0) {
-            names_note(&r->routes->pending, service);
+            name_set_add(&r->routes->pending, service);
         } else {
             buf_add_slice(key, rd_bytes(&in));
         }
     } else if (t == T_SERVICES) {
         stored_must(reg_service_decode(value, &s), "service");
-        if (route_published(&s, r->rules) != 0) {
-            names_note(&r->routes->pending, s.name);
+        if (route_published(&s, r->feature_version) != 0) {
+            name_set_add(&r->routes->pending, s.name);
         }
     } else {
         stored_must(reg_kv_decode(value, &e), "key");
@@ -195,7 +196,7 @@ static bool anew_may(struct reg *r)
 {
     const unsigned max = gc_inline_count_max(r, COST_SERVICE_US);
     const uint64_t rows = tx_count(r->tx, T_SERVICES) + tx_count(r->tx, T_ROUTES);
-    return r->rules < FEATURE_LAZY_DERIVED_DATA ||
+    return r->feature_version < FEATURE_LAZY_DERIVED_DATA ||
            gc_allows_inline(r,
                             (rows < max ? (unsigned)rows : max) +
                                 live_count(r->tx, T_KV, SLICE_LIT("routes/"), max),
@@ -205,7 +206,8 @@ static bool anew_may(struct reg *r)
 void routes_rebuild(struct reg *r)
 {
     const struct anew begin = {.table = 0, .at = {.len = 0}};
-    struct route_target to = {.tx = r->tx, .r = r, .rules = r->rules, .index = r->state.index};
+    struct route_target to = {
+        .tx = r->tx, .r = r, .rules = r->feature_version, .index = r->state.index};
     if (anew_may(r)) {
         rebuild(&to);
     } else {
@@ -219,7 +221,7 @@ void routes_rebuild(struct reg *r)
 
 void routes_read_again(struct reg *r, uint8_t before)
 {
-    if (before < FEATURE_METADATA_ROUTES && r->rules >= FEATURE_METADATA_ROUTES) {
+    if (before < FEATURE_METADATA_ROUTES && r->feature_version >= FEATURE_METADATA_ROUTES) {
         /* An instance with a base path has published nothing so far, so all tables are read. */
         const uint64_t rows = tx_count(r->tx, T_SERVICES) + tx_count(r->tx, T_ROUTES) +
                               tx_count(r->tx, T_ROUTE_ERRORS);
@@ -228,7 +230,7 @@ void routes_read_again(struct reg *r, uint8_t before)
         }
         return;
     }
-    if (before >= FEATURE_ROUTE_OPTIONS || r->rules < FEATURE_ROUTE_OPTIONS) {
+    if (before >= FEATURE_ROUTE_OPTIONS || r->feature_version < FEATURE_ROUTE_OPTIONS) {
         return;
     }
     const struct anew begin = {.table = ANEW_PUBLISHED, .at = {.len = 0}};
@@ -246,7 +248,7 @@ void routes_ensure(struct tables *t)
     struct state s = {.index = 0};
     if (tx_count(tx, T_ROUTE_TOMBS) == 0 &&
         (!tx_get(tx, T_META, state_key, &v) || state_decode(v, &s) == 0)) {
-        struct route_target to = {.tx = tx, .rules = rules_stored(tx), .index = s.index};
+        struct route_target to = {.tx = tx, .rules = feature_version_stored(tx), .index = s.index};
         rebuild(&to);
     }
     tx_write_commit(tx);

@@ -12,8 +12,8 @@
 #include <stdlib.h>
 
 #include "base/log/log.h"
+#include "registry/core/index.h"
 #include "registry/gc/budget.h"
-#include "registry/gc/gc_state.h"
 #include "registry/gc/live.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/route_publishers.h"
@@ -551,7 +551,8 @@ void route_merge(struct route_target *to, struct slice name)
     write_routes(&m, to, &out);
     must_have(&m.errors);
     write_errors(&m, to, &out);
-    if (to->r != NULL && to->r->rules >= FEATURE_LAZY_DERIVED_DATA && gc_has_lagged(to->r)) {
+    if (to->r != NULL && to->r->feature_version >= FEATURE_LAZY_DERIVED_DATA &&
+        gc_has_lagged(to->r)) {
         out.content = out.content || out.left; /* route.c may have passed over what was not left */
         out.any = true;
     }

@@ -40,7 +40,7 @@ const struct instance_index *route_publishers_find(struct reg *r, struct slice p
 {
     struct publishing_service *service = publishers_slot(r, prefix);
     /* With `all`, this transaction has writes that the log of recent writes does not describe. */
-    if (r->all || !slice_eq(key_slice(&service->prefix), prefix)) {
+    if (r->all_changed || !slice_eq(key_slice(&service->prefix), prefix)) {
         return NULL;
     }
     const struct instance_source source = {.store = r,
@@ -50,8 +50,8 @@ const struct instance_index *route_publishers_find(struct reg *r, struct slice p
                                            .rows_max = INDEXED_MAX,
                                            .summarize = publishers_summarize,
                                            .arg = service};
-    const bool same_rules = service->rules == r->rules;
-    service->rules = r->rules;
+    const bool same_rules = service->rules == r->feature_version;
+    service->rules = r->feature_version;
     service->used_index = r->state.index;
     const bool current = (same_rules && instance_index_update(&service->index, &source)) ||
                          instance_index_build(&service->index, &source);

@@ -26,7 +26,7 @@ struct route_about {
     struct slice id;   /* of the first route, further ones get ".2", ".3"; empty: a hash of each */
     uint8_t source;
     uint8_t auth;  /* enum route_auth, for routes that do not set it */
-    uint8_t rules; /* by which it is read: feature version of the entry, or reg_rules() */
+    uint8_t rules; /* by which it is read: feature version of the entry, or reg_feature_version() */
     uint64_t revision;
 };
 

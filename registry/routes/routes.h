@@ -1,8 +1,8 @@
 /* The merge of what services publish into the table of routes. For registry/'s writer only.
  *
  * Derived in the log entry that changed a registration or a key below "routes/", once for each
- * service, after the entry's commands; where these are very many, in later ones (collector.h). What
- * comes out depends on the instances and keys that there are, not on the way there:
+ * service, after the entry's commands; where these are very many, in later ones (registry/gc/).
+ * What comes out depends on the instances and keys that there are, not on the way there:
  *
  * - a key of an operator wins over what instances publish;
  * - of what they publish the highest revision wins, then what the youngest instance says;
@@ -21,7 +21,7 @@ void routes_note_key(struct reg *r, struct slice key);
 /* Merge what was noted. */
 void routes_settle(struct reg *r);
 /* The same while rows are swept, which concern one service after another: not the last one alone,
- * as the next row may be of it. Returns its cost (collector.h). */
+ * as the next row may be of it. Returns its cost (registry/gc/). */
 unsigned routes_settle_some(struct reg *r);
 /* Merges the pending services if the last routes_sweep() could not continue without that. */
 void routes_unblock_sweep(struct reg *r);

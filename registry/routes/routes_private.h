@@ -3,14 +3,15 @@
 #ifndef REGISTRY_ROUTES_PRIVATE_H_
 #define REGISTRY_ROUTES_PRIVATE_H_
 
+#include "registry/core/name_set.h"
 #include "registry/core/state.h"
 #include "registry/routes/route_publishers.h"
 
 struct routes_state {
-    struct names pending; /* the services to merge at the end of the entry */
-    uint32_t route_seq;   /* orders the tombstones that one entry creates */
-    bool routes_buried;   /* a lazy delete in this entry affected routes */
-    bool sweep_waits;     /* the last routes_sweep() did nothing, because services are pending */
+    struct name_set pending; /* the services to merge at the end of the entry */
+    uint32_t route_seq;      /* orders the tombstones that one entry creates */
+    bool routes_buried;      /* a lazy delete in this entry affected routes */
+    bool sweep_waits;        /* the last routes_sweep() did nothing, because services are pending */
     struct route_publishers publishers;
 };
 

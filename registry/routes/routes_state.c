@@ -26,7 +26,7 @@ void routes_begin_entry(struct reg *r)
     r->routes->sweep_waits = false;
 }
 
-struct names *routes_pending(struct reg *r)
+struct name_set *routes_pending(struct reg *r)
 {
     return &r->routes->pending;
 }

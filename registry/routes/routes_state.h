@@ -3,6 +3,7 @@
 #ifndef REGISTRY_ROUTES_STATE_H_
 #define REGISTRY_ROUTES_STATE_H_
 
+#include "registry/core/name_set.h"
 #include "registry/core/state.h"
 
 /* Return the initial state, or NULL if memory is exhausted. */
@@ -13,6 +14,6 @@ void routes_state_free(struct routes_state *s);
 /* Prepare for the commands of a log entry. */
 void routes_begin_entry(struct reg *r);
 /* Return the services whose routes are merged at the end of the entry. The list is borrowed. */
-struct names *routes_pending(struct reg *r);
+struct name_set *routes_pending(struct reg *r);
 
 #endif

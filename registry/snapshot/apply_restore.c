@@ -17,8 +17,12 @@
 #include "registry/catalog/addresses.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
+#include "registry/core/index.h"
+#include "registry/gc/budget.h"
 #include "registry/gc/orphans.h"
 #include "registry/history/history_writer.h"
+#include "registry/kv/sessions.h"
+#include "registry/operator/migration.h"
 #include "registry/routes/routes.h"
 #include "registry/routes/routes_state.h"
 #include "registry/snapshot/restore.h"
@@ -42,7 +46,7 @@ static struct slice piece_key(char p[9], uint64_t n)
 static uint8_t take_options(const struct reg *r, struct reg_restore *c)
 {
     struct state_header h;
-    if (r->rules < FEATURE_RESTORE_MERGE || c->bytes.len == 0 ||
+    if (r->feature_version < FEATURE_RESTORE_MERGE || c->bytes.len == 0 ||
         state_header_decode(c->bytes, &h) == 0) {
         return 0;
     }
@@ -58,14 +62,15 @@ static void begin(struct reg *r, const struct reg_restore *command, struct reg_r
     const uint8_t options = take_options(r, &plain);
     if (state_header_decode(c->bytes, &h) != 0 || reg_snapshot_check_header(&h, NULL) != 0 ||
         (options & ~REG_RESTORE_OPTIONS) != 0 ||
-        (r->rules < FEATURE_MIGRATION && (options & REG_RESTORE_TAKE_OVER) != 0) ||
-        (r->rules < FEATURE_RESTORE_RECOVERY && (options & REG_RESTORE_RECOVERY) != 0) ||
-        (r->rules < FEATURE_SECONDARY_RESTORE && (options & REG_RESTORE_SECONDARY) != 0) ||
-        (r->rules < FEATURE_HISTORY && reg_snapshot_past(&h) != 0)) {
+        (r->feature_version < FEATURE_MIGRATION && (options & REG_RESTORE_TAKE_OVER) != 0) ||
+        (r->feature_version < FEATURE_RESTORE_RECOVERY && (options & REG_RESTORE_RECOVERY) != 0) ||
+        (r->feature_version < FEATURE_SECONDARY_RESTORE &&
+         (options & REG_RESTORE_SECONDARY) != 0) ||
+        (r->feature_version < FEATURE_HISTORY && reg_snapshot_past(&h) != 0)) {
         result_fail(out, E_UNSUPPORTED, "the snapshot has an unsupported format version");
         return;
     }
-    if (r->rules >= FEATURE_SHADOW_RESTORE) {
+    if (r->feature_version >= FEATURE_SHADOW_RESTORE) {
         aside_begin(r, c, options, out);
         return;
     }
@@ -260,7 +265,7 @@ static void take_wide_indexes(struct reg *r, const struct state_header *h)
         s->wide[i] = i < h->n_kinds ? h->wide[i] : 0;
         s->gone[i] = i < h->n_kinds ? h->gone[i] : 0;
     }
-    state_set_lag(r, false);
+    gc_set_lag(r, false);
 }
 
 /* reg_restored_index(), and which restore it was; older versions wrote only the first. */
@@ -289,14 +294,14 @@ void restore_drop_lag(struct reg *r)
     tx_clear(r->tx, T_DEFERRED_INDEXES);
     orphans_cancel(r);
     routes_forget_place(r);
-    state_set_lag(r, false);
+    gc_set_lag(r, false);
 }
 
 static void publish_restore(struct reg *r, const struct reg_restore *c, struct reg_result *out)
 {
     routes_rebuild(r);
-    names_cut(routes_pending(r), 0); /* what was noted meanwhile is among them */
-    r->all = true;
+    name_set_truncate(routes_pending(r), 0); /* what was noted meanwhile is among them */
+    r->all_changed = true;
     r->touches++;
     out->index = r->state.index;
     log_info("registry", "Restored a snapshot: rows=%llu index=%llu", (unsigned long long)c->count,
@@ -332,7 +337,7 @@ bool restore_replaces(enum table t, uint8_t options, bool past)
 
 bool restore_keeps(const struct reg *r, enum table t)
 {
-    return t == T_EVENTS && r->rules >= FEATURE_LIVE_EVENTS;
+    return t == T_EVENTS && r->feature_version >= FEATURE_LIVE_EVENTS;
 }
 
 bool reg_restore_is_kv_table(const char *table)
@@ -382,7 +387,7 @@ void restore_switch(struct reg *r,
         .r = r, .options = options, .previous_lags = tx_lags(r->tx), .servers = BUF_INIT};
     replace_tables(r, h, options);
     store_restored_index(r, c->id);
-    r->all = true;
+    r->all_changed = true;
     if ((options & REG_RESTORE_TAKE_OVER) != 0) {
         index_bump(r, REG_W_KVS, slice_of(NULL, 0));
         index_bump(r, REG_W_SESSIONS, slice_of(NULL, 0));
@@ -394,7 +399,8 @@ void restore_switch(struct reg *r,
         merge_locks(&m);
     } else {
         take_wide_indexes(r, h);
-        if (r->rules >= FEATURE_SECONDARY_RESTORE && (options & REG_RESTORE_SECONDARY) != 0) {
+        if (r->feature_version >= FEATURE_SECONDARY_RESTORE &&
+            (options & REG_RESTORE_SECONDARY) != 0) {
             merge_replicated_acls(&m);
         }
         merge_catalog(&m);
@@ -440,12 +446,9 @@ static void end(struct reg *r, const struct reg_restore *c, struct reg_result *o
     buf_fini(&registered);
 }
 
-void apply_restore(struct reg *r,
-                   enum reg_command_type type,
-                   const struct reg_restore *c,
-                   struct reg_result *out)
+void apply_restore(struct reg *r, const struct reg_restore *c, struct reg_result *out)
 {
-    switch (type) {
+    switch (r->command_type) {
         case REG_CMD_RESTORE_BEGIN:
             begin(r, c, out);
             return;

@@ -13,6 +13,7 @@
 #include <zlib.h>
 
 #include "base/encoding.h"
+#include "registry/core/state.h"
 #include "registry/snapshot/archive.h"
 #include "registry/snapshot/tar.h"
 

@@ -4,6 +4,7 @@
  * There may be 100,000 such entries, and most of them are in the archive as they are now. Those
  * need nothing, so they are passed over: both tables have the same order, and are walked side by
  * side. */
+#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/budget.h"
@@ -62,7 +63,7 @@ static bool is_renamed(struct reg *r, const struct reg_node *n)
 static bool may_compare(struct reg *r, struct slice nodes)
 {
     struct reg_node n;
-    bool may = r->rules >= FEATURE_LAZY_DERIVED_DATA;
+    bool may = r->feature_version >= FEATURE_LAZY_DERIVED_DATA;
     for (struct rd it = rd_of(nodes); may && rd_left(&it) > 0;) {
         stored_must(rows_find_node(r, rd_bytes(&it), &n) ? 0 : E_CORRUPT, "node of a server");
         may = !is_renamed(r, &n);
@@ -166,7 +167,7 @@ static void gather_rows(const struct gathering *g, enum table t, struct slice no
 void owner_gather(struct reg *r, bool aside, struct buf *out)
 {
     struct buf nodes = BUF_INIT;
-    if (r->rules < FEATURE_OWNERSHIP) {
+    if (r->feature_version < FEATURE_OWNERSHIP) {
         return;
     }
     rows_server_nodes(r, &nodes);

@@ -13,10 +13,13 @@
 #include "registry/core/state.h"
 #include "registry/snapshot/statefile.h"
 
+/* Applies one of the three commands of a restore. */
+void apply_restore(struct reg *r, const struct reg_restore *c, struct reg_result *out);
+
 /* Put the row (@k, @v) of @t, which are not in the map, in its place in the tables that @r->tx
  * shows, with the rows that lead to it. */
 void restore_put_row(struct reg *r, enum table t, struct slice k, struct slice v);
-/* What was left for later of the state before (collector.h) is gone with it. */
+/* What was left for later of the state before (registry/gc/) is gone with it. */
 void restore_drop_lag(struct reg *r);
 /* The tables hold the rows of an archive with the header @h: all that is left to do. @gathered: by
  * owner_gather(), before. */

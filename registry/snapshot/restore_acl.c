@@ -4,6 +4,7 @@
 #include "registry/acl/acl_replica.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/acl/acl_salts.h"
+#include "registry/core/index.h"
 #include "registry/snapshot/restore_merge.h"
 
 /* Removes the restored object with @key if the primary owns it. */

@@ -15,11 +15,13 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "registry/batch.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/rows.h"
 #include "registry/history/history_writer.h"
+#include "registry/operator/migration.h"
 #include "registry/routes/routes_state.h"
 #include "registry/snapshot/restore.h"
 #include "registry/snapshot/restore_options.h"
@@ -112,7 +114,7 @@ static bool aside_get(struct tx *tx, struct aside *a)
 /* The one that @c belongs to. */
 static bool aside_find(struct reg *r, const struct reg_restore *c, struct aside *a)
 {
-    return r->rules >= FEATURE_SHADOW_RESTORE && aside_get(r->tx, a) && a->id == c->id;
+    return r->feature_version >= FEATURE_SHADOW_RESTORE && aside_get(r->tx, a) && a->id == c->id;
 }
 
 static void aside_forget(struct reg *r)
@@ -165,8 +167,9 @@ static bool aside_put_pending(struct reg *r,
     struct reg_service s;
     struct buf pending = BUF_INIT;
     char since[REG_SINCE_SIZE];
-    const bool recovery = r->rules >= FEATURE_RESTORE_RECOVERY && options == REG_RESTORE_RECOVERY;
-    if (r->rules < FEATURE_RESTORE_MERGE || (options != 0 && !recovery) ||
+    const bool recovery =
+        r->feature_version >= FEATURE_RESTORE_RECOVERY && options == REG_RESTORE_RECOVERY;
+    if (r->feature_version < FEATURE_RESTORE_MERGE || (options != 0 && !recovery) ||
         reg_snapshot_past(h) != 0 || reg_check_decode(record, &c) != 0 || c.service_id.len == 0 ||
         reg_is_maintenance(&c) || (recovery && c.origin == REG_ORIGIN_CATALOG)) {
         return false;
@@ -206,7 +209,7 @@ static bool aside_put_row(struct reg *r,
         restore_put_row(r, t, k, v);
         return true;
     }
-    if (r->rules < FEATURE_HISTORY) {
+    if (r->feature_version < FEATURE_HISTORY) {
         return false; /* an older server has come, which does not know that table */
     }
     restore_put_past(r, past, h, t, k, v);
@@ -256,7 +259,7 @@ bool aside_add(struct reg *r, const struct reg_restore *c)
     p.damaged = p.damaged || !aside_put_rows(r, &h, a.options, c->bytes, &p.rows);
     tx_aside(r->tx, false);
     tx_set_lag(r->tx, lags);
-    names_cut(routes_pending(r), noted); /* nothing has changed yet */
+    name_set_truncate(routes_pending(r), noted); /* nothing has changed yet */
     p.pieces++;
     p.clock_ns = r->clock_ns;
     put_progress(r, &p);
@@ -267,7 +270,7 @@ bool aside_add(struct reg *r, const struct reg_restore *c)
 static bool has_ended(struct reg *r, uint64_t id, struct reg_result *out)
 {
     struct slice v;
-    if (r->rules < FEATURE_SHADOW_RESTORE || !tx_get(r->tx, T_META, restored_key, &v)) {
+    if (r->feature_version < FEATURE_SHADOW_RESTORE || !tx_get(r->tx, T_META, restored_key, &v)) {
         return false;
     }
     struct rd rd = rd_of(v);
@@ -292,7 +295,7 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
                     "the last command of a restore must be in a log entry of its own");
         return true;
     }
-    if (a.options != 0 && r->rules < FEATURE_RESTORE_MERGE) {
+    if (a.options != 0 && r->feature_version < FEATURE_RESTORE_MERGE) {
         aside_forget(r);
         result_fail(out, E_UNSUPPORTED, "a server running an older version has joined the cluster");
         return true;
@@ -313,7 +316,7 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
         result_fail(out, E_CORRUPT, "the snapshot contains corrupt rows");
         return true;
     }
-    if (r->rules >= FEATURE_RESTORE_MERGE) {
+    if (r->feature_version >= FEATURE_RESTORE_MERGE) {
         restore_switch(r, c, &h, a.options, out);
         return true;
     }
@@ -332,10 +335,11 @@ bool aside_end(struct reg *r, const struct reg_restore *c, struct reg_result *ou
  * says which. */
 static bool is_alone(struct reg_batch batch, uint8_t *type)
 {
-    struct slice body;
-    return batch.rules >= FEATURE_SHADOW_RESTORE && batch.count == 1 &&
-           reg_batch_next(&batch, type, &body) == 0 &&
-           (*type == REG_CMD_RESTORE_BEGIN || *type == REG_CMD_RESTORE_END);
+    struct reg_command command = {.type = 0};
+    const bool single = batch.feature_version >= FEATURE_SHADOW_RESTORE && batch.count == 1 &&
+                        reg_batch_next(&batch, &command) == 0;
+    *type = command.type;
+    return single && (*type == REG_CMD_RESTORE_BEGIN || *type == REG_CMD_RESTORE_END);
 }
 
 void restore_before_entry(struct reg *r, struct slice entry)
@@ -354,7 +358,7 @@ void restore_before_entry(struct reg *r, struct slice entry)
         return;
     }
     store_begin(r);
-    r->rules = batch.rules;
+    r->feature_version = batch.feature_version;
     const bool aside = aside_get(r->tx, &a);
     bool brings_history = false;
     if (aside) {
@@ -364,7 +368,7 @@ void restore_before_entry(struct reg *r, struct slice entry)
         brings_history =
             reg_snapshot_past(&h) != 0 && restore_replaces(T_VERSIONS, a.options, true);
     }
-    if (r->rules < FEATURE_RESTORE_MERGE) {
+    if (r->feature_version < FEATURE_RESTORE_MERGE) {
         owner_gather(r, aside, &r->snapshot->registered);
     } else if (aside && history_size_max(r) != 0 && !brings_history) {
         restore_plan_exchange(r, a.options, &r->snapshot->registered);
@@ -386,7 +390,7 @@ void restore_reap(struct reg *r)
         return;
     }
     get_progress(r, &p);
-    if (r->rules < FEATURE_SHADOW_RESTORE || r->clock_ns - p.clock_ns > IDLE_NS) {
+    if (r->feature_version < FEATURE_SHADOW_RESTORE || r->clock_ns - p.clock_ns > IDLE_NS) {
         aside_forget(r);
         log_warn("registry", "Discarded an incomplete restore: rows=%llu total_rows=%llu",
                  (unsigned long long)p.rows, (unsigned long long)a.rows);

@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include "registry/catalog/addresses.h"
+#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/apply_owned.h"
 #include "registry/catalog/catalog_state.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
@@ -17,6 +19,7 @@
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/rows.h"
+#include "registry/core/index.h"
 #include "registry/gc/live.h"
 #include "registry/snapshot/restore_merge.h"
 #include "registry/snapshot/restore_options.h"
@@ -31,14 +34,15 @@ static bool trusts_health(const struct merge *m)
 
 static bool is_recovery(const struct merge *m)
 {
-    return m->r->rules >= FEATURE_RESTORE_RECOVERY && (m->options & REG_RESTORE_RECOVERY) != 0;
+    return m->r->feature_version >= FEATURE_RESTORE_RECOVERY &&
+           (m->options & REG_RESTORE_RECOVERY) != 0;
 }
 
 /* A placeholder stays pending after a failed probe, which only changes its output. */
 static bool awaits_result(const struct reg *r, const struct reg_check *c)
 {
     return reg_check_is_pending(c) ||
-           (r->rules >= FEATURE_RESTORE_RECOVERY && reg_check_is_placeholder(c));
+           (r->feature_version >= FEATURE_RESTORE_RECOVERY && reg_check_is_placeholder(c));
 }
 
 /* ---- indexes of blocking queries ---- */
@@ -66,7 +70,7 @@ static void restored_check_announce(struct reg *r, const struct reg_check *c)
     index_bump(r, REG_W_NODE_CHECKS, c->node);
     catalog_announce_status(r, c->status);
     if (c->service_id.len == 0) {
-        names_note(catalog_changed_nodes(r), c->node);
+        name_set_add(catalog_changed_nodes(r), c->node);
     } else if (c->service_name.len > 0) {
         update_index(r, REG_W_SERVICE_CHECKS, c->service_name,
                      rows_any_bound_check(r, c->service_name));
@@ -189,7 +193,7 @@ static bool inherits(const struct merge *m, struct slice node, uint8_t origin)
         return false;
     }
     merge_use_previous(m, true);
-    const bool unused = owner_is_server(m->r, node) && rows_count_services(m->r, node, 2) == 1;
+    const bool unused = rows_node_is_server(m->r, node) && rows_count_services(m->r, node, 2) == 1;
     merge_use_previous(m, false);
     return unused;
 }
@@ -252,7 +256,8 @@ static bool may_return(const struct merge *m, const struct reg_service *s)
         /* A live server defines these itself. */
         return !is_live(m, s->node, none) || inherits(m, s->node, s->origin);
     }
-    bool replaced = m->r->rules >= FEATURE_RESTORE_HANDOVER && s->origin == REG_ORIGIN_CLUSTER &&
+    bool replaced = m->r->feature_version >= FEATURE_RESTORE_HANDOVER &&
+                    s->origin == REG_ORIGIN_CLUSTER &&
                     (has_successor_on_agent(m, s, true) || has_successor_on_agent(m, s, false));
     merge_use_previous(m, true);
     for (struct rd it = rd_of(buf_slice(&m->servers));
@@ -326,7 +331,7 @@ static void keep_node(struct reg *r, const struct reg_node *live)
     rows_put_node(r, live);
     index_bump(r, REG_W_NODES, none);
     index_bump(r, REG_W_NODE, live->name);
-    names_note(catalog_changed_nodes(r), live->name);
+    name_set_add(catalog_changed_nodes(r), live->name);
     buf_fini(&name);
     buf_fini(&record);
 }
@@ -351,7 +356,7 @@ static void keep_check(const struct merge *m, const struct reg_check *live)
     struct buf record = BUF_INIT;
     struct reg_check saved;
     const bool had = rows_keep_check(r, live->node, live->check_id, &record, &saved);
-    if (had && r->rules >= FEATURE_RESTORE_RECOVERY && reg_check_is_pending(live) &&
+    if (had && r->feature_version >= FEATURE_RESTORE_RECOVERY && reg_check_is_pending(live) &&
         live->service_id.len == 0 && saved.service_id.len == 0 && !needs_result(m, &saved)) {
         /* An earlier restore made this node check pending. It now gets its saved status. */
         catalog_announce_status(r, live->status);
@@ -438,7 +443,8 @@ static bool needs_placeholder(const struct merge *m, const struct reg_service *s
     if (trusts_health(m) || s->origin == REG_ORIGIN_SYSTEM || restored_is_guarded(m->r, s)) {
         return false;
     }
-    return !is_recovery(m) || (s->origin != REG_ORIGIN_CATALOG && !owner_is_server(m->r, s->node));
+    return !is_recovery(m) ||
+           (s->origin != REG_ORIGIN_CATALOG && !rows_node_is_server(m->r, s->node));
 }
 
 static void admit_service(const struct merge *m, const struct reg_service *s)

@@ -8,10 +8,13 @@
 
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/rows.h"
+#include "registry/core/index.h"
+#include "registry/kv/apply_kv.h"
 #include "registry/kv/kv_state.h"
-#include "registry/kv/session_parts.h"
+#include "registry/kv/sessions.h"
 #include "registry/snapshot/restore_merge.h"
 #include "registry/snapshot/restore_options.h"
+#include "registry/storage/record_keys.h"
 
 /* The flags of a semaphore's keys in Consul's API client and in `rollcall lock`. */
 #define SEMAPHORE_FLAGS UINT64_C(0xe0f69a2baa414de0)

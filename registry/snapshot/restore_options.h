@@ -14,7 +14,8 @@ enum {
     /* Instances that only the archive has keep their saved health. */
     REG_RESTORE_TRUST_HEALTH = 2,
     /* Replace only keys, sessions and prepared queries, without keeping live locks, and complete
-     * the take-over from Consul (registry/operator/migration.h). It can fail like REG_RESTORE_KV_ONLY. */
+     * the take-over from Consul (registry/operator/migration.h). It can fail like
+     * REG_RESTORE_KV_ONLY. */
     REG_RESTORE_TAKE_OVER = 4,
     /* Instances that nothing probes or renews keep their saved health. The proposer sets it if the
      * cluster has no instances, as after the loss of all servers. */

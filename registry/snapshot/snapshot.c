@@ -20,7 +20,6 @@
 
 enum { PIECE = 64 * 1024 }; /* bytes of state.bin gathered before they are compressed */
 
-const struct slice restored_key = {"restored", 8};
 
 bool table_is_data(enum table t)
 {
@@ -352,14 +351,4 @@ int reg_snapshot_check_row(const char *table, struct slice key, struct slice val
 {
     enum table t;
     return table_of_name(table, &t) && row_good(t, key, value) ? 0 : E_CORRUPT;
-}
-
-uint64_t reg_restored_index(struct reg_reader *rd)
-{
-    struct slice v;
-    if (!tx_get(rd->tx, T_META, restored_key, &v)) {
-        return 0;
-    }
-    struct rd r = rd_of(v);
-    return rd_u64(&r);
 }

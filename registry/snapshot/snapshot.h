@@ -69,26 +69,8 @@ int reg_spool_open(const struct reg *r, int *fd, struct errmsg *e);
  * disk, at most 512 MiB, is for those who write the log. UINT64_MAX: not known. */
 uint64_t reg_spool_room(int fd);
 
-/* ---- room for a restore ---- */
-
-/* Bytes of state.bin that are taken where the state may have @state_max (0: any): a little more,
- * since what is there may be above its bound. The second: with the past, which has a bound of its
- * own. */
-uint64_t reg_restore_max(uint64_t state_max);
-uint64_t reg_restore_max_past(const struct reg *r, uint64_t state_max);
-/* Has the disk room for a state of @bytes beside the one that is there? @fd: the archive, on the
- * same disk. 0, or E_NOSPACE: @e says what is needed and what to do. */
-int reg_restore_room(struct reg *r, int fd, uint64_t bytes, struct errmsg *e);
-/* The same with only the beginning of the archive in @fd, of @announced bytes in all (0: not
- * known): also E_TOOBIG. What it cannot tell yet is good. */
-int reg_restore_look(struct reg *r,
-                     int fd,
-                     uint64_t announced,
-                     uint64_t state_max,
-                     struct errmsg *e);
-
-/* Inside a read bracket: the registry index right after the last restore; 0: there was none. An
- * index below it that a client brings may be of a state that is no more. */
-uint64_t reg_restored_index(struct reg_reader *rd);
+/* Deletes shadow tables and expired history, for @budget_ns and at most one more row. Call it on
+ * the writer thread between commits. Returns true if work remains. */
+bool reg_tidy(struct reg *r, uint64_t budget_ns);
 
 #endif

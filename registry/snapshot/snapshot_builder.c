@@ -9,6 +9,7 @@
 #include "base/hash_map.h"
 #include "base/vector.h"
 #include "registry/core/state.h"
+#include "registry/kv/apply_kv.h"
 
 static const enum table TABLES[] = {T_NODES,   T_SERVICES,    T_CHECKS,       T_KV,
                                     T_TOMBS,   T_TOMB_ORDER,  T_SESSIONS,     T_ACL,

@@ -5,9 +5,6 @@
 #include "registry/snapshot/snapshot.h"
 #include "registry/storage/tables.h"
 
-/* The row of T_META that holds reg_restored_index(). */
-extern const struct slice restored_key;
-
 /* Is @t part of a snapshot? */
 bool table_is_data(enum table t);
 /* Call @each for every row of every data table, in the order of the header; @pos counts the tables

@@ -3,10 +3,15 @@
  * others, and the indexes of services are those that readers see. Keys go up within a table. */
 #include <stdlib.h>
 
+#include "registry/acl/acl_object.h"
+#include "registry/acl/acl_orphans.h"
+#include "registry/core/index.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
+#include "registry/gc/live_index.h"
 #include "registry/gc/orphans.h"
+#include "registry/kv/apply_kv.h"
 #include "registry/snapshot/snapshot_parts.h"
 
 struct rows {

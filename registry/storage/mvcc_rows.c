@@ -4,8 +4,9 @@
 
 #include <assert.h>
 
-#include "registry/catalog/rows.h"
 #include "registry/storage/keys.h"
+#include "registry/storage/record_keys.h"
+#include "registry/storage/stored.h"
 
 static_assert(TABLE_COUNT == 36, "decide whether the new table is versioned");
 static const enum mvcc_strategy strategies[TABLE_COUNT] = {[T_NODES] = MVCC_RECORD,

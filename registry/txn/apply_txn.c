@@ -6,7 +6,10 @@
 #include "registry/catalog/catalog_state.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
-#include "registry/kv/kv_private.h"
+#include "registry/kv/apply_kv.h"
+#include "registry/kv/kv_state.h"
+#include "registry/kv/sessions.h"
+#include "registry/query/rows.h"
 #include "registry/routes/routes_state.h"
 #include "registry/txn/apply_txn.h"
 
@@ -213,7 +216,8 @@ static bool on_row(struct txn *t)
 static bool is_bounded(const struct reg *r, const struct reg_txn *c)
 {
     bool deletes = c->n == 1 && c->ops[0].kind != REG_TXN_KV && c->ops[0].verb == REG_TXN_DELETE;
-    return r->rules >= FEATURE_TXN_WORK_LIMIT && !(deletes && r->rules >= FEATURE_UNLIMITED_DELETE);
+    return r->feature_version >= FEATURE_TXN_WORK_LIMIT &&
+           !(deletes && r->feature_version >= FEATURE_UNLIMITED_DELETE);
 }
 
 void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
@@ -221,7 +225,7 @@ void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
     struct txn t = {.r = r,
                     .tx = r->tx,
                     .scratch = &r->scratch,
-                    .steps = &r->kv->txn_steps,
+                    .steps = &r->txn_steps,
                     .goes_on = on_row,
                     .results = BUF_INIT,
                     .errors = BUF_INIT};
@@ -232,14 +236,14 @@ void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
     const size_t routes = routes_pending(r)->text.len;
     const size_t nodes = catalog_changed_nodes(r)->text.len;
     const uint64_t touches = r->touches;
-    const bool all = r->all;
+    const bool all = r->all_changed;
     check_delays(&t, c);
     tx_nest_begin(r->tx);
     if (t.errors.len == 0) {
-        r->kv->in_txn = is_bounded(r, c);
-        r->kv->txn_steps = 0;
+        r->in_txn = is_bounded(r, c);
+        r->txn_steps = 0;
         txn_run(&t, c);
-        r->kv->in_txn = false;
+        r->in_txn = false;
     }
     txn_end(&t, out);
     tx_nest_end(r->tx, out->ok);
@@ -248,10 +252,10 @@ void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
         tx_set_lag(r->tx, state_lags(&state));
         r->hashes.len = hashes;
         r->keys.len = keys;
-        names_cut(routes_pending(r), routes);
-        names_cut(catalog_changed_nodes(r), nodes);
-        buf_reset(&r->kv->ended);
+        name_set_truncate(routes_pending(r), routes);
+        name_set_truncate(catalog_changed_nodes(r), nodes);
+        kv_discard_ended_sessions(r);
         r->touches = touches;
-        r->all = all;
+        r->all_changed = all;
     }
 }

@@ -1,10 +1,13 @@
-/* For registry/apply_txn*.c and txn_read.c only: the halves of a transaction, keys and catalog.
+/* For registry/ only: the halves of a transaction, keys and catalog.
  * Both serve readers as well, so that an operation finds the same wherever it is evaluated. */
 #ifndef REGISTRY_APPLY_TXN_H_
 #define REGISTRY_APPLY_TXN_H_
 
 #include "registry/core/state.h"
 #include "registry/txn/txn_read.h"
+
+/* Applies the command, for machine/. */
+void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out);
 
 struct txn {
     struct reg *r; /* NULL: a reader's, whose operations change nothing */

@@ -7,8 +7,11 @@
 #include <string.h>
 
 #include "registry/catalog/agent_marks.h"
+#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/apply_owned.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
+#include "registry/core/index.h"
 #include "registry/txn/apply_txn.h"
 
 #define ARGS(s) (int)(s).len, (s).p == NULL ? "" : (s).p
@@ -140,7 +143,8 @@ static void set(struct reg *r, const struct reg_txn_op *op, struct reg_result *o
         case REG_TXN_KV:
             return;
     }
-    c.flags |= op->free_ids && r->rules >= FEATURE_TXN_FREE_IDS ? (uint32_t)REG_REG_FREE_IDS : 0;
+    c.flags |=
+        op->free_ids && r->feature_version >= FEATURE_TXN_FREE_IDS ? (uint32_t)REG_REG_FREE_IDS : 0;
     apply_register(r, &c, out);
     unwrap(out);
 }
@@ -156,7 +160,7 @@ static void txn_note_undo(struct reg *r, const struct reg_txn_op *op)
         entry = (struct reg_deregister){.node = op->check.node, .check_id = op->check.check_id};
         agent_marks_add(r, &entry, REG_MARK_RESTORED);
     } else if (op->kind == REG_TXN_CHECK && op->check.origin == REG_ORIGIN_SYSTEM &&
-               r->rules >= FEATURE_AGENT_REMOVALS) {
+               r->feature_version >= FEATURE_AGENT_REMOVALS) {
         index_touch(r, REG_W_NODE, SLICE_LIT("")); /* the leader reads the client agents again */
     }
 }
@@ -174,7 +178,7 @@ static void drop(struct reg *r, const struct reg_txn_op *op)
     }
     /* Without an id it would mean the node. */
     if (op->kind == REG_TXN_NODE || c.service_id.len > 0 || c.check_id.len > 0) {
-        owner_delete(r, &c, op->free_ids && r->rules >= FEATURE_PARTIAL_DELETE, &unused);
+        owner_delete(r, &c, op->free_ids && r->feature_version >= FEATURE_PARTIAL_DELETE, &unused);
     }
 }
 

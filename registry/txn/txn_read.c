@@ -20,7 +20,7 @@ static const uint32_t no_steps = 0;
 
 static bool on_row(struct txn *t)
 {
-    return consumer_row(container_of(t, struct reading, txn)->rd);
+    return reader_count_row(container_of(t, struct reading, txn)->rd);
 }
 
 bool reg_txn_reads(const struct reg_txn_op *op)

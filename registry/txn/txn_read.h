@@ -4,7 +4,7 @@
 #ifndef REGISTRY_TXN_READ_H_
 #define REGISTRY_TXN_READ_H_
 
-#include "registry/core/store.h"
+#include "registry/core/reader.h"
 
 enum { TXN_RESULTS_MAX = 16 * 1024 * 1024 /* bytes; more is an error */ };
 

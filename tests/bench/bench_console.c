@@ -12,6 +12,7 @@
 #include "base/rand.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/history.h"
+#include "registry/machine/machine.h"
 #include "tests/bench/hold.h"
 
 enum {

@@ -17,6 +17,7 @@
 #include "base/rand.h"
 #include "registry/author.h"
 #include "registry/history/history.h"
+#include "registry/machine/machine.h"
 #include "registry/query/query.h"
 #include "tests/bench/hold.h"
 

@@ -12,6 +12,7 @@
 #include "base/log/log.h"
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/owned.h"
+#include "registry/machine/machine.h"
 #include "tests/bench/hold.h"
 
 enum { AFTER = 2000 /* small writes */ };

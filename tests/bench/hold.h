@@ -4,6 +4,7 @@
 #ifndef TESTS_BENCH_HOLD_H_
 #define TESTS_BENCH_HOLD_H_
 
+#include "registry/batch.h"
 #include "registry/core/store.h"
 
 enum { HOLD_BATCH = REG_BATCH_COMMANDS_MAX, HOLD_ID = 48 };

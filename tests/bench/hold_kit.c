@@ -9,6 +9,8 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/acl/acl_object.h"
+#include "registry/machine/machine.h"
+#include "registry/snapshot/snapshot.h"
 
 struct reg *hold_store;
 static uint64_t hold_raft_index;
@@ -35,7 +37,7 @@ struct hold_took hold_flush(void)
     if (!buf_ok(&hold_batch)) {
         log_fatal("bench", "no memory");
     }
-    reg_batch_set_passed(hold_batch.p, 1);
+    reg_batch_set_elapsed(hold_batch.p, 1);
     const uint64_t begin = clock_mono_ns();
     const double cpu = cpu_ms();
     reg_apply(hold_store, ++hold_raft_index, 1, buf_slice(&hold_batch), results, HOLD_BATCH, &n);

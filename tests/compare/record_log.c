@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "tests/compare/recorded_log.h"
+#include "recorded_log.h"
 
 typedef void apply_fn(struct reg *r,
                       uint64_t raft_index,

@@ -9,9 +9,12 @@
 
 #include "base/hash.h"
 #include "base/vector.h"
-#include "tests/compare/recorded_log.h"
+#include "recorded_log.h"
 #if __has_include("registry/machine/growth.h")
+#include "registry/batch.h"
+#include "registry/machine/commands.h"
 #include "registry/machine/growth.h"
+#include "registry/snapshot/snapshot.h"
 #else
 #include "registry/storage/growth.h"
 #endif

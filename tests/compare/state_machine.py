@@ -31,7 +31,7 @@ ENTRIES_AS_RECORDED, ENTRIES_AT_EVERY_VERSION = 5000, 200
 
 
 def link(output, tree, inputs, wrapped):
-    flags = ["-std=c11", "-D_GNU_SOURCE", f"-I{tree}", f"-I{ROOT}", "-fuse-ld=lld", "-o", output]
+    flags = ["-std=c11", "-D_GNU_SOURCE", f"-I{tree}", "-fuse-ld=lld", "-o", output]
     flags += [f"-Wl,--wrap={name}" for name in wrapped]
     libraries = [*LIBS.replace("\\", "").split(), "-lcmocka"]
     subprocess.run(["gcc", *flags, *inputs, *libraries], check=True)

@@ -3,8 +3,10 @@
  * one, and those that pass become the entries of a new store. */
 #include <assert.h>
 
+#include "registry/batch.h"
 #include "registry/core/state.h"
 #include "registry/gc/gc_private.h"
+#include "registry/machine/commands.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/store.h"
 
@@ -15,13 +17,12 @@ static struct reg_decoded *room;
 /* The next command of @batch with its length, as servers send it. */
 static bool next(struct reg_batch *batch, struct slice *command)
 {
-    uint8_t type;
-    struct slice body;
+    struct reg_command parts;
     const char *at = batch->rest.p;
-    if (reg_batch_next(batch, &type, &body) != 0) {
+    if (reg_batch_next(batch, &parts) != 0) {
         return false;
     }
-    *command = slice_of(at, 5 + body.len);
+    *command = slice_of(at, 5 + parts.body.len);
     return true;
 }
 
@@ -41,8 +42,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return -1;
     }
     test_store_open(&s);
-    s.old_rules = batch.rules == 0;
-    if (batch.rules >=
+    s.old_rules = batch.feature_version == 0;
+    if (batch.feature_version >=
         3) { /* what is left for later (registry/gc/budget.h) is all that can be */
         s.reg->gc->inline_max_us = s.reg->gc->inline_rows_min = 0;
         s.reg->gc->step_us = 1;

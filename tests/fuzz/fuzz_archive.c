@@ -9,9 +9,11 @@
 #include <stdlib.h>
 
 #include "registry/acl/acl_object.h"
+#include "registry/batch.h"
 #include "registry/catalog/coord.h"
 #include "registry/history/changelog.h"
 #include "registry/kv/event.h"
+#include "registry/machine/machine.h"
 #include "registry/prepared/prepared.h"
 #include "registry/routes/route.h"
 #include "registry/snapshot/snapshot.h"

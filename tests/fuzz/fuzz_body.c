@@ -5,6 +5,7 @@
 
 #include "api/json/filter/filter_types.h"
 #include "api/json/registration.h"
+#include "registry/batch.h"
 #include "registry/command.h"
 #include "tests/unit/api/api_memory.h"
 
@@ -17,17 +18,16 @@ static void round_trip(const struct reg_register *c)
     struct buf batch = BUF_INIT;
     struct reg_batch b;
     struct reg_register back;
-    uint8_t type;
-    struct slice body;
+    struct reg_command parts;
     reg_batch_begin(&batch, 1);
     reg_command_register(&batch, c);
     reg_batch_end(&batch, 1);
     assert(buf_ok(&batch));
     int rc = reg_batch_open(buf_slice(&batch), &b);
     assert(rc == 0);
-    rc = reg_batch_next(&b, &type, &body);
-    assert(rc == 0 && type == REG_CMD_REGISTER);
-    rc = reg_register_decode(body, &back, checks, 1024);
+    rc = reg_batch_next(&b, &parts);
+    assert(rc == 0 && parts.type == REG_CMD_REGISTER);
+    rc = reg_register_decode(parts.body, &back, checks, 1024);
     assert(rc == 0 && back.n_checks == c->n_checks);
     buf_fini(&batch);
 }

@@ -7,6 +7,7 @@
 
 #include "cluster/server/vetting.h"
 #include "registry/cache/zone_subnets.h"
+#include "registry/machine/commands.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/store.h"
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/err.h"
+#include "registry/batch.h"
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
 #include "registry/command.h"
@@ -135,11 +136,10 @@ static void try_one(uint8_t type, struct slice body)
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct reg_batch batch;
-    uint8_t type;
-    struct slice body;
+    struct reg_command parts;
     if (reg_batch_open(slice_of((const char *)data, size), &batch) == 0) {
-        while (reg_batch_next(&batch, &type, &body) == 0) {
-            try_one(type, body);
+        while (reg_batch_next(&batch, &parts) == 0) {
+            try_one(parts.type, parts.body);
         }
     }
     return 0;

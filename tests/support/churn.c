@@ -10,6 +10,8 @@
 
 #include <cmocka.h>
 
+#include "registry/disk/disk.h"
+
 #define CHOOSE(churn, ...)                                  \
     churn_choose(churn, (const char *const[]){__VA_ARGS__}, \
                  sizeof((const char *const[]){__VA_ARGS__}) / sizeof(char *))

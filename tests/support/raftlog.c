@@ -7,6 +7,7 @@
 
 #include "raft/log/compat.h"
 #include "raft/log/votefile.h"
+#include "registry/batch.h"
 #include "registry/command.h"
 
 static void need(int rc, const char *what)

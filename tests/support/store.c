@@ -9,6 +9,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "registry/batch.h"
+#include "registry/disk/disk.h"
+#include "registry/machine/machine.h"
+
 static void need(bool ok, const char *what)
 {
     if (!ok) {
@@ -124,9 +128,9 @@ struct reg_result test_store_apply_after(struct test_store *s,
     buf_add_slice(&entry, buf_slice(cmd));
     reg_batch_end(&entry, 1);
     need(buf_ok(&entry) && buf_ok(cmd), "no memory");
-    reg_batch_set_passed(entry.p, (uint16_t)(steps > UINT16_MAX ? UINT16_MAX : steps));
+    reg_batch_set_elapsed(entry.p, (uint16_t)(steps > UINT16_MAX ? UINT16_MAX : steps));
     if (s->old_rules) {
-        reg_batch_set_rules(entry.p, 0);
+        reg_batch_set_feature_version(entry.p, 0);
     }
     reg_apply(s->reg, ++s->raft_index, 1, buf_slice(&entry), &result, 1, &n);
     reg_commit(s->reg);

@@ -122,7 +122,7 @@ unsigned service_routes(struct api_req *r, struct slice name)
 
 const struct health_service *service_cause(struct api_req *r, const struct view *v)
 {
-    const struct consumer_row *rows;
+    const struct reader_count_row *rows;
     const unsigned n = view_failing(v) > 0 ? dependencies_of(r, v->service->name, &rows) : 0;
     const struct health_service *cause = NULL;
     uint64_t earliest = v->decisive->index;
@@ -141,7 +141,7 @@ const struct health_service *service_cause(struct api_req *r, const struct view 
 struct service_consumers service_consumers(struct api_req *r, const struct view *v)
 {
     struct service_consumers out = {0};
-    const struct consumer_row *rows;
+    const struct reader_count_row *rows;
     const unsigned n = consumers_of(r, v->service->name, &rows);
     for (unsigned i = 0; i < n; i++) {
         unsigned k = i - MIN(i, DUPLICATE_DISTANCE);

@@ -27,6 +27,7 @@
 #include "base/log/metrics.h"
 #include "base/net/keepalive.h"
 #include "registry/client_agent.h"
+#include "registry/machine/commands.h"
 
 enum { BACKLOG = 4096, HANDLES = 5, GIVE_BACK_MIN = 1024 /* connections */ };
 

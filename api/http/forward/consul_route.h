@@ -1,4 +1,5 @@
-/* Decides which requests concern Consul's data during a live migration (registry/operator/migration.h). */
+/* Decides which requests concern Consul's data during a live migration
+ * (registry/operator/migration.h). */
 #ifndef API_HTTP_FORWARD_CONSUL_ROUTE_H_
 #define API_HTTP_FORWARD_CONSUL_ROUTE_H_
 

@@ -16,6 +16,7 @@
 #include <cmocka.h>
 
 #include "base/log/log.h"
+#include "registry/machine/commands.h"
 #include "tests/unit/cluster/local_model.h"
 
 static uint64_t first_seed = 1;

@@ -10,6 +10,7 @@
 
 #include "cluster/client/local_state.h"
 #include "registry/catalog/agent_marks.h"
+#include "registry/machine/commands.h"
 #include "tests/unit/cluster/local_host.h"
 
 static struct catalog catalog;

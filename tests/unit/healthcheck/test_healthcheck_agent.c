@@ -18,7 +18,9 @@
 #include "base/list.h"
 #include "base/log/log.h"
 #include "healthcheck/hc.h"
+#include "registry/batch.h"
 #include "registry/catalog/owned.h"
+#include "registry/machine/machine.h"
 #include "registry/query/query.h"
 
 #define NODE SLICE_LIT("node1")
@@ -52,8 +54,7 @@ static void apply_one(struct reg_proposal *p)
 {
     struct buf entry = BUF_INIT;
     struct reg_batch batch;
-    struct slice body;
-    uint8_t type;
+    struct reg_command parts;
     unsigned n;
     reg_batch_begin(&entry, 1);
     buf_add_slice(&entry, buf_slice(&p->cmd));
@@ -63,11 +64,11 @@ static void apply_one(struct reg_proposal *p)
     reg_commit(w.reg);
     assert_int_equal(n, 1);
     assert_int_equal(reg_batch_open(buf_slice(&entry), &batch), 0);
-    assert_int_equal(reg_batch_next(&batch, &type, &body), 0);
+    assert_int_equal(reg_batch_next(&batch, &parts), 0);
     buf_fini(&entry);
     pthread_mutex_lock(&w.lock);
     w.n_applied++;
-    w.n_statuses += type == REG_CMD_CHECK_STATUS;
+    w.n_statuses += parts.type == REG_CMD_CHECK_STATUS;
     pthread_mutex_unlock(&w.lock);
 }
 

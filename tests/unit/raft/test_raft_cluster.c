@@ -23,7 +23,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "raft/repl.h"
-#include "registry/core/store.h"
+#include "registry/machine/machine.h"
 #include "registry/query/query.h"
 #include "tests/support/ports.h"
 

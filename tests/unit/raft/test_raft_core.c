@@ -11,6 +11,7 @@
 #include "raft/log/entrymap.h"
 #include "raft/passing.h"
 #include "raft/proposer.h"
+#include "registry/batch.h"
 
 enum { PROPOSALS_MAX = 2000 };
 
@@ -113,14 +114,13 @@ static void batches_end_at_the_command_and_the_byte_limit(void **state)
             assert_int_equal(reg_batch_open(slice_of(batch.entry, batch.len), &rd), 0);
             assert_int_equal(rd.count, batch.count);
             assert_int_equal(rd.wall_ns, 1234567);
-            uint8_t type;
-            struct slice body;
-            while (reg_batch_next(&rd, &type, &body) == 0) {
-                assert_int_equal(type, REG_CMD_KV);
+            struct reg_command parts;
+            while (reg_batch_next(&rd, &parts) == 0) {
+                assert_int_equal(parts.type, REG_CMD_KV);
                 /* In the order they came, each with its proposal. */
                 struct list *link = list_pop(&batch.proposals);
                 assert_ptr_equal(link, &proposals[at].reply.link);
-                assert_int_equal(body.len, proposals[at].cmd.len - 5);
+                assert_int_equal(parts.body.len, proposals[at].cmd.len - 5);
                 at++;
             }
             assert_true(list_empty(&batch.proposals));

@@ -13,7 +13,9 @@
 #include "base/clock.h"
 #include "base/queue.h"
 #include "raft/fsm.h"
+#include "registry/batch.h"
 #include "registry/command.h"
+#include "registry/disk/disk.h"
 #include "tests/support/store.h"
 
 static struct fsm f;

@@ -22,7 +22,7 @@
 #include "base/log/log.h"
 #include "raft/log/segment.h"
 #include "raft/repl.h"
-#include "registry/core/store.h"
+#include "registry/machine/machine.h"
 #include "registry/query/query.h"
 
 enum { PATH = 512, SMALL = 64 * 1024 };

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "registry/batch.h"
 #include "registry/command.h"
 
 static struct reg_list list_of(struct buf *b, const char *const *items, size_t n)
@@ -162,28 +163,27 @@ static void batches_hold_what_was_put_and_refuse_every_cut(void **state)
     reg_batch_end(&b, 2);
     assert_int_equal(b.len % 8, 0);
     struct reg_batch batch;
-    uint8_t type;
-    struct slice body;
+    struct reg_command parts;
     struct reg_kv_op kv;
     struct reg_register reg;
     struct reg_check checks[1];
     assert_int_equal(reg_batch_open(buf_slice(&b), &batch), 0);
     assert_int_equal(batch.wall_ns, 1234567890123);
-    assert_int_equal(reg_batch_next(&batch, &type, &body), 0);
-    assert_int_equal(type, REG_CMD_KV);
-    assert_int_equal(reg_kv_op_decode(body, &kv), 0);
+    assert_int_equal(reg_batch_next(&batch, &parts), 0);
+    assert_int_equal(parts.type, REG_CMD_KV);
+    assert_int_equal(reg_kv_op_decode(parts.body, &kv), 0);
     assert_true(kv.flags == UINT64_MAX);
-    assert_int_equal(reg_batch_next(&batch, &type, &body), 0);
-    assert_int_equal(type, REG_CMD_REGISTER);
-    assert_int_equal(reg_register_decode(body, &reg, checks, 1), 0);
+    assert_int_equal(reg_batch_next(&batch, &parts), 0);
+    assert_int_equal(parts.type, REG_CMD_REGISTER);
+    assert_int_equal(reg_register_decode(parts.body, &reg, checks, 1), 0);
     assert_int_equal(reg.service.port, -1);
     assert_true(reg_check_same(&checks[0], &check));
-    assert_int_equal(reg_register_decode(body, &reg, checks, 0), E_CORRUPT); /* no room */
-    assert_int_equal(reg_batch_next(&batch, &type, &body), E_EOF);
+    assert_int_equal(reg_register_decode(parts.body, &reg, checks, 0), E_CORRUPT); /* no room */
+    assert_int_equal(reg_batch_next(&batch, &parts), E_EOF);
     for (size_t cut = 0; cut + 8 <= b.len; cut += 1) {
         int rc = reg_batch_open(slice_of(b.p, cut), &batch);
         while (rc == 0) {
-            rc = reg_batch_next(&batch, &type, &body);
+            rc = reg_batch_next(&batch, &parts);
         }
         if (rc != E_CORRUPT) {
             fail_msg("cut at %zu: got %s", cut, err_name(rc));

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "cluster/server/vetting.h"
-#include "registry/machine/decoded.h"
+#include "registry/machine/command_table.h"
 #include "tests/support/store.h"
 
 #define ACCESSOR "aaaaaaaa-0000-4000-8000-000000000001"

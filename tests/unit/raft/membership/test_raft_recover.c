@@ -18,7 +18,7 @@
 #include "raft/log/logstore.h"
 #include "raft/membership/recover.h"
 #include "raft/repl.h"
-#include "registry/core/store.h"
+#include "registry/machine/machine.h"
 #include "registry/query/query.h"
 #include "tests/support/raftlog.h"
 

@@ -18,6 +18,7 @@
 
 #include "base/hash.h"
 #include "raft/net/state_stream.h"
+#include "registry/disk/disk.h"
 #include "tests/support/store.h"
 
 static struct test_store Small; /* what is sent */

@@ -10,6 +10,7 @@
 #include "registry/acl/acl_book.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
+#include "registry/batch.h"
 #include "tests/support/store.h"
 
 #define TOKEN "11111111-1111-4111-8111-111111111111"

@@ -9,11 +9,14 @@
 
 #include <cmocka.h>
 
+#include "registry/batch.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
 #include "registry/core/state.h"
+#include "registry/disk/disk.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/gc_private.h"
+#include "registry/machine/machine.h"
 #include "tests/support/store.h"
 
 #define HOST "10.0.0.7"
@@ -32,8 +35,8 @@ static void apply_entry(struct buf *cmd, uint16_t steps)
     buf_add_slice(&entry, buf_slice(cmd));
     reg_batch_end(&entry, 1);
     assert_true(buf_ok(&entry));
-    reg_batch_set_rules(entry.p, rules);
-    reg_batch_set_passed(entry.p, steps);
+    reg_batch_set_feature_version(entry.p, rules);
+    reg_batch_set_elapsed(entry.p, steps);
     reg_apply(store.reg, ++store.raft_index, 1, buf_slice(&entry), &result, 1, &n);
     assert_int_equal(result.status, 0);
     buf_fini(&entry);

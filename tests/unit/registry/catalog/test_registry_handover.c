@@ -6,6 +6,8 @@
 
 #include <cmocka.h>
 
+#include "registry/batch.h"
+#include "registry/machine/machine.h"
 #include "tests/support/store.h"
 
 #define HOST "10.0.0.7"
@@ -41,7 +43,7 @@ static void apply(struct buf *command, uint8_t version)
     reg_batch_begin(&entry, 0);
     buf_add_slice(&entry, buf_slice(command));
     reg_batch_end(&entry, 1);
-    reg_batch_set_rules(entry.p, version);
+    reg_batch_set_feature_version(entry.p, version);
     reg_apply(store.reg, ++store.raft_index, 1, buf_slice(&entry), &result, 1, &n);
     reg_commit(store.reg);
     assert_int_equal(result.status, 0);

@@ -11,6 +11,7 @@
 
 #include "base/err.h"
 #include "registry/catalog/owned.h"
+#include "registry/machine/commands.h"
 #include "registry/query/query.h"
 #include "tests/support/store.h"
 
@@ -372,12 +373,12 @@ static void test_while_a_server_is_older_nobody_owns_anything(void **state)
 {
     (void)state;
     (void)put(&web);
-    assert_int_equal(reg_rules(S.reg), FEATURE_VERSION);
+    assert_int_equal(reg_feature_version(S.reg), FEATURE_VERSION);
     S.old_rules = true;
     (void)put(&script);
-    assert_int_equal(reg_rules(S.reg), 0);
+    assert_int_equal(reg_feature_version(S.reg), 0);
     test_store_reopen(&S, true);
-    assert_int_equal(reg_rules(S.reg), 0);
+    assert_int_equal(reg_feature_version(S.reg), 0);
     assert_string_equal(instance(), "0 0 primary");
     (void)put(&web);
     delete_by_catalog(REG_TXN_NODE, NULL);

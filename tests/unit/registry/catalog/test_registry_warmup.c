@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "registry/batch.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/warmup.h"
 #include "registry/command.h"

@@ -14,6 +14,7 @@
 
 #include "registry/core/state.h"
 #include "registry/gc/gc_private.h"
+#include "registry/machine/machine.h"
 #include "registry/routes/route.h"
 #include "tests/support/store.h"
 

@@ -11,7 +11,10 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "registry/batch.h"
 #include "registry/core/state.h"
+#include "registry/disk/disk.h"
+#include "registry/machine/machine.h"
 #include "tests/support/store.h"
 
 enum { EVERY = REG_HASH_EVERY, FATAL = 70 };

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "registry/disk/disk.h"
 #include "tests/support/store.h"
 
 enum { KEYS = 3000, VALUE = 300, PAGE = 4096 };

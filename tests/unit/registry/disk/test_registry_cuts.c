@@ -14,7 +14,12 @@
 #include <cmocka.h>
 
 #include "base/hash.h"
+#include "registry/batch.h"
 #include "registry/disk/checkpoint.h"
+#include "registry/disk/disk.h"
+#include "registry/gc/budget.h"
+#include "registry/machine/machine.h"
+#include "registry/snapshot/snapshot.h"
 #include "tests/support/store.h"
 #include "tests/unit/registry/storage/cut_disk.h"
 

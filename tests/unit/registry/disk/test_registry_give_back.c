@@ -11,7 +11,9 @@
 #include <cmocka.h>
 
 #include "registry/disk/checkpoint.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
+#include "registry/snapshot/snapshot.h"
 #include "tests/support/store.h"
 
 enum { KEYS = 200, MOVES = 5 };

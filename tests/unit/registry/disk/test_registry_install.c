@@ -14,6 +14,9 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "registry/batch.h"
+#include "registry/disk/disk.h"
+#include "registry/machine/machine.h"
 #include "registry/snapshot/snapshot.h"
 #include "tests/support/store.h"
 

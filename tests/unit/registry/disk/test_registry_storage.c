@@ -17,8 +17,11 @@
 #include <unistd.h>
 
 #include "base/rand.h"
+#include "registry/batch.h"
 #include "registry/disk/checkpoint.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
+#include "registry/machine/machine.h"
 #include "tests/support/store.h"
 
 enum { KEYS = 60, VALUE_SIZE = 600, LARGE_SIZE = 300000 };

@@ -7,7 +7,10 @@
 
 #include <cmocka.h>
 
+#include "registry/batch.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/upgrade.h"
+#include "registry/machine/machine.h"
 #include "tests/support/store.h"
 
 static void one_entry_raises_the_feature_version(void **state)
@@ -24,7 +27,7 @@ static void one_entry_raises_the_feature_version(void **state)
     reg_batch_begin(&entry, 0);
     reg_command_kv(&entry, &(struct reg_kv_op){.verb = REG_KV_SET, .key = SLICE_LIT("key")});
     reg_batch_end(&entry, 1);
-    reg_batch_set_rules(entry.p, FEATURE_VERSION - 1);
+    reg_batch_set_feature_version(entry.p, FEATURE_VERSION - 1);
     reg_apply(store.reg, ++store.raft_index, 1, buf_slice(&entry), &result, 1, &count);
     reg_commit(store.reg);
     buf_fini(&entry);
@@ -32,7 +35,7 @@ static void one_entry_raises_the_feature_version(void **state)
 
     assert_true(reg_upgrade_due(store.reg, FEATURE_VERSION, &command));
     assert_false(test_store_apply(&store, &command, 0).changed);
-    assert_int_equal(reg_rules(store.reg), FEATURE_VERSION);
+    assert_int_equal(reg_feature_version(store.reg), FEATURE_VERSION);
     assert_false(reg_upgrade_due(store.reg, FEATURE_VERSION, &command));
     buf_fini(&command);
     test_store_close(&store);
@@ -50,7 +53,7 @@ static void a_received_state_brings_its_feature_version(void **state)
     char *path = test_store_send(&sender, &receiver);
     assert_int_equal(reg_install(receiver.reg, path, NULL), 0);
     free(path);
-    assert_int_equal(reg_rules(receiver.reg), FEATURE_VERSION);
+    assert_int_equal(reg_feature_version(receiver.reg), FEATURE_VERSION);
     test_store_reopen(&receiver, true);
     assert_int_equal(reg_required_version(receiver.reg), FEATURE_VERSION);
     test_store_close(&receiver);

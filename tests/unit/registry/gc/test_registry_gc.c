@@ -17,13 +17,16 @@
 
 #include "base/rand.h"
 #include "registry/acl/acl_object.h"
+#include "registry/batch.h"
 #include "registry/core/reader_state.h"
 #include "registry/core/state.h"
 #include "registry/disk/checkpoint.h"
+#include "registry/disk/disk.h"
 #include "registry/gc/gc_private.h"
 #include "registry/gc/range_tombstone.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history.h"
+#include "registry/machine/machine.h"
 #include "registry/prepared/prepared.h"
 #include "registry/routes/route.h"
 #include "registry/snapshot/snapshot.h"
@@ -413,8 +416,8 @@ static struct reg_result apply_to(struct side *d, struct slice cmd, unsigned n, 
     reg_batch_begin(&entry, 1);
     buf_add_slice(&entry, cmd);
     reg_batch_end(&entry, n);
-    reg_batch_set_rules(entry.p, d->rules);
-    reg_batch_set_passed(entry.p, passed);
+    reg_batch_set_feature_version(entry.p, d->rules);
+    reg_batch_set_elapsed(entry.p, passed);
     reg_apply(d->s.reg, ++d->s.raft_index, 1, buf_slice(&entry), results, 8, &got);
     reg_commit(d->s.reg);
     assert_int_equal(got, n);

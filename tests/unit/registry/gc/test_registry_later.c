@@ -12,6 +12,8 @@
 
 #include "registry/core/state.h"
 #include "registry/gc/gc_private.h"
+#include "registry/kv/sessions.h"
+#include "registry/machine/machine.h"
 #include "registry/routes/route.h"
 #include "tests/support/store.h"
 
@@ -184,7 +186,7 @@ static const char *status_of(const char *id)
 static void end_all(void)
 {
     store_begin(S.reg);
-    S.reg->rules = FEATURE_VERSION;
+    S.reg->feature_version = FEATURE_VERSION;
     sessions_end_of_node(S.reg, SLICE_LIT("n"));
     sessions_settle(S.reg);
     reg_commit(S.reg);

@@ -12,6 +12,7 @@
 #include "base/rand.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history.h"
+#include "registry/snapshot/snapshot.h"
 #include "tests/support/store.h"
 
 enum { CHANGES = 600, KEYS = 7 };

@@ -10,7 +10,9 @@
 #include <zlib.h>
 
 #include "registry/core/reader_state.h"
+#include "registry/disk/disk.h"
 #include "registry/history/changelog_private.h"
+#include "registry/snapshot/snapshot.h"
 #include "tests/support/store.h"
 
 static struct test_store store;

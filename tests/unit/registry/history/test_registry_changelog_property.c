@@ -13,8 +13,10 @@
 
 #include "base/rand.h"
 #include "base/vector.h"
+#include "registry/batch.h"
 #include "registry/gc/gc_private.h"
 #include "registry/history/changelog.h"
+#include "registry/machine/machine.h"
 #include "registry/snapshot/snapshot.h"
 #include "registry/storage/tables_lmdb.h"
 #include "tests/support/store.h"

@@ -8,8 +8,10 @@
 
 #include <cmocka.h>
 
+#include "registry/batch.h"
 #include "registry/history/cluster_event.h"
 #include "registry/history/history.h"
+#include "registry/machine/machine.h"
 #include "tests/support/store.h"
 
 enum { HISTORY_BYTES = 1 << 26, COMMAND_HEAD = 5 };

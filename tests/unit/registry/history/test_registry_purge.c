@@ -13,9 +13,11 @@
 
 #include "base/rand.h"
 #include "registry/command.h"
+#include "registry/disk/disk.h"
 #include "registry/disk/erasure.h"
 #include "registry/feature.h"
 #include "registry/history/history_purge.h"
+#include "registry/snapshot/snapshot.h"
 #include "tests/support/store.h"
 
 #define SECRET "8f3a61c0d7secret"

@@ -9,6 +9,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "registry/batch.h"
 #include "tests/support/store.h"
 
 #define ID_A "0a1b2c3d-0000-4000-8000-00000000000a"

@@ -11,6 +11,8 @@
 
 #include "base/err.h"
 #include "base/rand.h"
+#include "registry/batch.h"
+#include "registry/machine/machine.h"
 #include "tests/support/store.h"
 
 static struct test_store S;

@@ -13,10 +13,13 @@
 #include <cmocka.h>
 
 #include "registry/acl/acl_book.h"
+#include "registry/batch.h"
 #include "registry/disk/checkpoint.h"
 #include "registry/disk/storage_private.h"
 #include "registry/gc/budget.h"
+#include "registry/machine/machine.h"
 #include "registry/routes/route.h"
+#include "registry/snapshot/snapshot.h"
 #include "registry/storage/tables_lmdb.h"
 #include "tests/support/store.h"
 
@@ -57,7 +60,7 @@ static void apply(struct buf *command, uint8_t rules)
     reg_batch_begin(&entry, 1);
     buf_add_slice(&entry, buf_slice(command));
     reg_batch_end(&entry, 1);
-    reg_batch_set_rules(entry.p, rules);
+    reg_batch_set_feature_version(entry.p, rules);
     reg_apply(store.reg, ++store.raft_index, 1, buf_slice(&entry), &result, 1, &n);
     assert_int_equal(result.status, 0);
     buf_fini(&entry);

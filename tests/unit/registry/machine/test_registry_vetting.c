@@ -10,8 +10,9 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
+#include "registry/batch.h"
 #include "registry/catalog/superseded.h"
-#include "registry/machine/decoded.h"
+#include "registry/machine/command_table.h"
 #include "tests/support/store.h"
 
 #define UUID "11111111-2222-3333-4444-555555555555"

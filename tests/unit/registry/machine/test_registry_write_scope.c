@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "registry/author.h"
+#include "registry/machine/commands.h"
 #include "registry/machine/write_scope.h"
 #include "tests/support/store.h"
 

@@ -6,7 +6,9 @@
 #include <cmocka.h>
 #include <stdio.h>
 
+#include "registry/batch.h"
 #include "registry/core/state.h"
+#include "registry/machine/machine.h"
 #include "registry/routes/route.h"
 #include "tests/support/store.h"
 

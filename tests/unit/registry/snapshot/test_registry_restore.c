@@ -11,9 +11,11 @@
 
 #include "base/err.h"
 #include "base/rand.h"
+#include "registry/batch.h"
 #include "registry/catalog/condition.h"
 #include "registry/core/state.h"
 #include "registry/history/history.h"
+#include "registry/machine/machine.h"
 #include "registry/routes/route.h"
 #include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/snapshot.h"
@@ -52,8 +54,8 @@ static struct reg_result apply(struct buf *cmd, unsigned n, int64_t passed_ns)
     buf_add_slice(&entry, buf_slice(cmd));
     reg_batch_end(&entry, n);
     assert_true(buf_ok(&entry));
-    reg_batch_set_rules(entry.p, rules);
-    reg_batch_set_passed(entry.p, (uint16_t)(passed_ns / REG_STEP_NS));
+    reg_batch_set_feature_version(entry.p, rules);
+    reg_batch_set_elapsed(entry.p, (uint16_t)(passed_ns / REG_STEP_NS));
     reg_apply(S.reg, ++S.raft_index, 1, buf_slice(&entry), results, 4, &got);
     reg_commit(S.reg);
     assert_int_equal(got, n);

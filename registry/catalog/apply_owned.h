@@ -1,0 +1,24 @@
+/* Moves cluster-owned instances (owned.h) between servers. Only registry/ may use this header, on
+ * the writer thread. */
+#ifndef REGISTRY_CATALOG_APPLY_OWNED_H_
+#define REGISTRY_CATALOG_APPLY_OWNED_H_
+
+#include "registry/catalog/owned.h"
+#include "registry/core/state.h"
+
+void apply_rehome(struct reg *r, const struct reg_rehome *c, struct reg_result *out);
+
+/* Removes the instance @s from any other server. Call it before registering @s on @node. */
+void owned_take(struct reg *r, struct slice node, const struct reg_service *s);
+/* Returns true if a catalog write of @s on the server @node refers to an instance that has moved.
+ * The name of its owning server is then in @to, which must be empty. */
+bool owned_went(struct reg *r, struct slice node, const struct reg_service *s, struct buf *to);
+/* Implements REG_REG_OWN_IDS. Returns false if an instance at another address has an ID of @c. */
+bool owned_ids_free(struct reg *r, const struct reg_register *c, struct reg_result *out);
+/* Moves the entries of a renamed server from the node @from to @to. */
+void owned_rename(struct reg *r, struct slice from, struct slice to);
+/* If a server with many instances registers as @n under a new name, moves a batch of them and
+ * returns true. Returns false if few or none are left. */
+bool owned_rename_some(struct reg *r, const struct reg_node *n);
+
+#endif
