@@ -34,7 +34,7 @@ bool route_is_active(const struct api_req *r, const struct reg_route *route);
 /* As of the reader's bracket, in which this is called. A read that is done on a thread begins with
  * the loop's table; if it has to make a newer one, the loop gets that when the request ends. NULL
  * without memory, or when there are more routes than a look on the loop may read
- * (registry/core/store.h): then the read is done on a thread. */
+ * (registry/core/reader.h): then the read is done on a thread. */
 const struct route_table *route_table(struct api_req *r);
 /* The same with the routes of @swap in it, for this request alone, which frees it. */
 const struct route_table *route_table_new(struct api_req *r, const struct route_swap *swap);

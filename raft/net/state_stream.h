@@ -9,7 +9,7 @@
  * Between HELLO and WELCOME there may be proofs, as between all servers. DATA has up to 256 KiB,
  * END a u64 size of the whole copy and a u32 CRC-32C of what came on this connection.
  *
- * What travels is a copy of the sender's state, made while it is sent (registry/core/store.h), at
+ * What travels is a copy of the sender's state, made while it is sent (registry/disk/disk.h), at
  * STREAM_RATE at most, so that sender and disks have time for their clients. The asker reads
  * WELCOME first in any case; REFUSED may come after it, instead of DATA. A stall of STREAM_STALL_S
  * seconds ends a stream on either side.

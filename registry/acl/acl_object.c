@@ -11,7 +11,6 @@
 #include "registry/acl/acl_rows.h"
 #include "registry/core/history_read.h"
 #include "registry/core/reader_state.h"
-#include "registry/gc/orphans.h"
 #include "registry/query/scan.h"
 
 /* In the order in which they are stored: new ones go to the end of a new version. */

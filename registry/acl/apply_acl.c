@@ -7,7 +7,6 @@
 #include "registry/core/log_clock.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"
-#include "registry/gc/orphans.h"
 
 enum { REAPED_MAX = REG_BATCH_COMMANDS_MAX }; /* tokens that expired: as many as an entry brings */
 

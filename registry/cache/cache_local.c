@@ -9,7 +9,6 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "registry/author.h"
 #include "registry/cache/cache_private.h"
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/rows.h"

@@ -11,7 +11,6 @@
 #include "registry/cache/cache_private.h"
 #include "registry/core/index.h"
 #include "registry/core/reader_state.h"
-#include "registry/snapshot/snapshot_parts.h"
 
 #define NAMES_PREFIX "cache-name"
 

@@ -11,7 +11,6 @@
 #include "registry/cache/record_key.h"
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/warmup.h"
-#include "registry/snapshot/snapshot.h"
 
 struct reading {
     const struct reg_export *previous;

@@ -5,12 +5,10 @@
  * of both nodes and of the service, and wakes the probers of both hosts (AGENT). */
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/apply_owned.h"
-#include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
 #include "registry/core/index.h"
-#include "registry/gc/budget.h"
 #include "registry/gc/resume_cursor.h"
 #include "registry/kv/sessions.h"
 

@@ -10,7 +10,6 @@
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/apply_owned.h"
 #include "registry/catalog/maintenance.h"
-#include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/catalog/warmup.h"
 #include "registry/core/index.h"

@@ -2,7 +2,6 @@
 #include "registry/catalog/move.h"
 
 #include "registry/catalog/apply_owned.h"
-#include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/live.h"
 #include "registry/kv/sessions.h"

@@ -5,8 +5,6 @@
 #include <string.h>
 
 #include "registry/catalog/addresses.h"
-#include "registry/gc/budget.h"
-#include "registry/gc/live.h"
 #include "registry/gc/range_tombstone.h"
 #include "registry/query/instance_log.h"
 #include "registry/routes/routes.h"

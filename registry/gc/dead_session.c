@@ -2,7 +2,6 @@
  * a key that names a dead session has not changed since the session was invalidated. */
 #include "registry/gc/dead_session.h"
 
-#include "registry/gc/budget.h"
 #include "registry/gc/gc_private.h"
 #include "registry/storage/record_keys.h"
 #include "registry/storage/tx_scan.h"

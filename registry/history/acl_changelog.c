@@ -6,7 +6,6 @@
 #include "registry/acl/acl_rows.h"
 #include "registry/core/reader_state.h"
 #include "registry/history/changelog.h"
-#include "registry/history/history_writer.h"
 #include "registry/storage/mvcc.h"
 
 enum { SCANNED_MAX = 200000 /* versions of each kind; logins can create many tokens */ };

@@ -12,7 +12,6 @@
 #include "registry/gc/live.h"
 #include "registry/gc/range_tombstone.h"
 #include "registry/history/changelog_private.h"
-#include "registry/history/history_writer.h"
 #include "registry/query/visibility.h"
 #include "registry/storage/mvcc_rows.h"
 #include "registry/storage/tx_scan.h"

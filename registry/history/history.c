@@ -6,7 +6,6 @@
 #include "base/clock.h"
 #include "registry/core/capacity.h"
 #include "registry/core/log_clock.h"
-#include "registry/core/reader_state.h"
 #include "registry/history/cluster_event.h"
 #include "registry/storage/mvcc.h"
 #include "registry/storage/mvcc_purge.h"

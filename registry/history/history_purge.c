@@ -4,7 +4,6 @@
 
 #include "registry/acl/acl_rows.h"
 #include "registry/core/reader_state.h"
-#include "registry/gc/dead_session.h"
 #include "registry/history/history_writer.h"
 #include "registry/kv/session_collect.h"
 #include "registry/query/rows.h"

@@ -7,7 +7,6 @@
 
 #include "registry/core/index.h"
 #include "registry/gc/budget.h"
-#include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
 #include "registry/kv/apply_kv.h"
 #include "registry/kv/reserved_keys.h"

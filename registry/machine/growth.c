@@ -2,7 +2,6 @@
  * transaction only the last operation on a record counts. */
 #include "registry/machine/growth.h"
 
-#include "registry/author.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/machine/command_table.h"
 #include "registry/machine/command_type.h"

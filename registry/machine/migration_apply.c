@@ -3,7 +3,6 @@
  * The commands inside a MIRROR command are applied by the usual functions, so indexes, history and
  * routes follow as for any other write. They share one registry index, like a transaction. */
 #include "registry/acl/acl_rows.h"
-#include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/machine/command_type.h"
 #include "registry/operator/migration.h"

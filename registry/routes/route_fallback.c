@@ -3,7 +3,6 @@
 
 #include "base/text/json.h"
 #include "registry/ports.h"
-#include "registry/query/visibility.h"
 #include "registry/wan_address.h"
 
 void route_fallback_key(struct buf *out, struct slice service)

@@ -5,7 +5,6 @@
 #include <stdio.h>
 
 #include "base/hash.h"
-#include "registry/command.h"
 #include "registry/core/state.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_metadata.h"

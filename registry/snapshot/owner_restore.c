@@ -7,7 +7,6 @@
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
-#include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 
 /* A walk through a table aside. */

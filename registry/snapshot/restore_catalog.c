@@ -15,7 +15,6 @@
 #include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
-#include "registry/catalog/owner.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/rows.h"

@@ -10,7 +10,6 @@
 #include "base/rand.h"
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/coord.h"
-#include "registry/core/reader_state.h"
 #include "registry/history/history_writer.h"
 #include "registry/kv/event.h"
 #include "registry/prepared/prepared.h"
@@ -19,7 +18,6 @@
 #include "registry/storage/pages.h"
 
 enum { PIECE = 64 * 1024 }; /* bytes of state.bin gathered before they are compressed */
-
 
 bool table_is_data(enum table t)
 {

@@ -13,7 +13,6 @@
 
 #include "base/durable.h"
 #include "base/log/log.h"
-#include "registry/snapshot/snapshot.h"
 #include "registry/snapshot/snapshot_file.h"
 
 enum { FLUSH_EACH = 8 * 1024 * 1024 };

@@ -10,7 +10,6 @@
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
 #include "registry/gc/live_index.h"
-#include "registry/gc/orphans.h"
 #include "registry/kv/apply_kv.h"
 #include "registry/snapshot/snapshot_parts.h"
 

@@ -1,4 +1,4 @@
-/* LMDB 0.9 with MDB_NOSYNC (durability is the log's, see store.h), MDB_NOTLS (a reader belongs to
+/* LMDB 0.9 with MDB_NOSYNC (durability is the log's, see disk.h), MDB_NOTLS (a reader belongs to
  * the object, not the thread) and MDB_NOSUBDIR. MDB_NOMEMINIT is not used: it would write what lay
  * in freed memory to the disk. No DUPSORT: its values share the limit of keys, 511 bytes,
  * and its cursors lack fixes in 0.9.24. */

@@ -2,14 +2,15 @@
 
 import functools
 import re
+import subprocess
 from collections import Counter
 from pathlib import Path
 
 from tests.support.harness import ROOT
 
 REGISTRY = (
-    "acl cache catalog core disk gc history kv lookups machine operator prepared query routes "
-    "snapshot storage txn"
+    "storage core gc query acl routes kv catalog txn prepared operator lookups history snapshot "
+    "disk machine cache"
 )
 
 # The layers from the bottom up. A folder may include its own layer and the layers before it.
@@ -20,14 +21,16 @@ LAYERS = [
     ["base/process"],
     ["base/net"],
     ["client"],
-    ["registry", *(f"registry/{name}" for name in REGISTRY.split())],
+    ["registry"],
+    *([f"registry/{name}"] for name in REGISTRY.split()),
     ["transport"],
     ["transport/discovery"],
     ["raft/log"],
     ["raft/net"],
     ["raft/guard"],
     ["raft", "raft/membership"],
-    ["cluster", "cluster/certificates"],
+    ["cluster/certificates"],
+    ["cluster"],
     ["cluster/client/dial"],
     ["cluster/federation"],
     ["cluster/server"],
@@ -69,8 +72,9 @@ LAYER_OF = {folder: number for number, layer in enumerate(LAYERS) for folder in 
 INDEPENDENT = {"raft", "cluster", "healthcheck", "dns", "api"}
 
 # These counts may only fall. Lower a limit when a change reduces its count.
-MUTUAL_INCLUDES_MAX = 38
-SHARED_NAMES_MAX = 470
+MUTUAL_CALLS_MAX = 19
+MUTUAL_INCLUDES_MAX = 11
+SHARED_NAMES_MAX = 456
 
 FILES_IN_FOLDER_MAX = 52
 DEFINITION = re.compile(r"^(?!#|typedef)[a-z][^\n;={}]*?\b(\w+)\((?:[^;{}]*?)\)\n\{", re.MULTILINE)
@@ -143,6 +147,32 @@ def test_few_folders_include_each_other():
     edges = {(folder(path), folder(header)) for path, header in includes()}
     pairs = sorted((a, b) for a, b in edges if a < b and (b, a) in edges)
     assert len(pairs) <= MUTUAL_INCLUDES_MAX, pairs
+
+
+def calls(binary):
+    """Return the symbols that each folder uses of each other folder, from the object files."""
+    trees = (binary.parent, ROOT / "build/obj", ROOT / "build/debug")
+    tree = next(tree for tree in trees if (tree / "libserver.a").exists())
+    programs = [path for path in sources() if path.suffix == ".c" and folder(path) != "client"]
+    objects = [path.with_suffix(".o") for path in programs]
+    listing = subprocess.check_output(["nm", "-APg", *objects], cwd=tree, text=True)
+    rows = [line.split()[:3] for line in listing.splitlines()]
+    homes = {name: folder(Path(path)) for path, name, kind in rows if kind != "U"}
+    edges = {}
+    for path, name, _ in rows:
+        caller = folder(Path(path))
+        if homes.get(name, caller) != caller:
+            edges.setdefault((caller, homes[name]), set()).add(name)
+    return edges
+
+
+def test_folders_call_lower_layers_and_few_call_each_other(binary):
+    """A header can declare the functions of another folder, which hides a cycle from the includes."""
+    edges = calls(binary)
+    mutual = {(a, b) for a, b in edges if (b, a) in edges}
+    assert ("registry/machine", "registry/catalog") in edges
+    assert not {(a, b): edges[a, b] for a, b in edges.keys() - mutual if LAYER_OF[a] < LAYER_OF[b]}
+    assert len(mutual) // 2 <= MUTUAL_CALLS_MAX, sorted(mutual)
 
 
 def test_threads_start_in_one_place():
