@@ -16,9 +16,9 @@
 #include "base/err.h"
 #include "base/tls/tls_identity.h"
 #include "registry/acl/acl_config.h"
-#include "registry/catalog/zone_map.h"
 #include "registry/port.h"
 #include "registry/query/query.h"
+#include "registry/zones/zone_map.h"
 
 struct dns;
 struct reg_client;

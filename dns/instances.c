@@ -6,10 +6,10 @@
 #include "dns/instances.h"
 
 #include "registry/catalog/warmup.h"
-#include "registry/catalog/zone.h"
-#include "registry/catalog/zone_rule.h"
 #include "registry/ports.h"
 #include "registry/query/instance_changes.h"
+#include "registry/zones/zone.h"
+#include "registry/zones/zone_rule.h"
 
 enum { CHASED_MAX = 256 }; /* records that aliases lead to, in one plan */
 

@@ -17,12 +17,12 @@
 #include "dns/recursors.h"
 #include "dns/text.h"
 #include "registry/cache/zone_subnets.h"
-#include "registry/catalog/zone.h"
 #include "registry/feature.h"
 #include "registry/federation.h"
 #include "registry/lookups/demand.h"
 #include "registry/port.h"
 #include "registry/prepared/prepared.h"
+#include "registry/zones/zone.h"
 
 static unsigned respond_metric(enum metric_kind kind,
                                const char *name,

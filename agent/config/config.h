@@ -23,7 +23,7 @@
 #include "base/net/unix_socket.h"
 #include "base/slice.h"
 #include "base/tls/tls_identity.h"
-#include "registry/catalog/zone_map.h"
+#include "registry/zones/zone_map.h"
 
 struct config_pair {
     const char *key;

@@ -9,8 +9,8 @@
 #include "api/history/author_name.h"
 #include "api/json/render.h"
 #include "base/text/moment.h"
-#include "registry/catalog/zone.h"
 #include "registry/history/changelog.h"
+#include "registry/zones/zone.h"
 
 /* A timeline has the newest steps, and follows a limited number of moves. */
 enum { TIMELINE_STEPS_MAX = 40, MOVES_MAX = 40 };

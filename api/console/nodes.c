@@ -3,9 +3,9 @@
 #include "api/console/health/view.h"
 #include "api/console/listing.h"
 #include "api/endpoints/common.h"
-#include "registry/catalog/zone.h"
 #include "registry/history/history.h"
 #include "registry/query/members.h"
+#include "registry/zones/zone.h"
 
 enum { NODE_MARKS = 120 };
 

@@ -6,9 +6,9 @@
 #include "api/endpoints/near.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
-#include "registry/catalog/zone.h"
-#include "registry/catalog/zone_rule.h"
 #include "registry/wan_address.h"
+#include "registry/zones/zone.h"
+#include "registry/zones/zone_rule.h"
 
 /* ---- lists of checks ---- */
 

@@ -15,11 +15,11 @@
 #include "registry/acl/acl_grant.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/coord.h"
-#include "registry/catalog/zone.h"
-#include "registry/catalog/zone_rule.h"
 #include "registry/prepared/prepared_run.h"
 #include "registry/prepared/prepared_token.h"
 #include "registry/wan_address.h"
+#include "registry/zones/zone.h"
+#include "registry/zones/zone_rule.h"
 
 /* ---- which of the three ---- */
 

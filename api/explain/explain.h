@@ -9,8 +9,8 @@
 
 #include "api/console/gateways.h"
 #include "registry/catalog/condition.h"
-#include "registry/catalog/zone_rule.h"
 #include "registry/routes/route.h"
+#include "registry/zones/zone_rule.h"
 
 enum explain_interface { EXPLAIN_HTTP, EXPLAIN_DNS, EXPLAIN_GATEWAY };
 

@@ -9,10 +9,10 @@
 #include "base/text/labels.h"
 #include "registry/acl/acl_rules.h"
 #include "registry/catalog/warmup.h"
-#include "registry/catalog/zone.h"
 #include "registry/history/history.h"
 #include "registry/ports.h"
 #include "registry/query/visibility.h"
+#include "registry/zones/zone.h"
 
 #define NO_ADDRESS "neither the instance nor its node has an address"
 

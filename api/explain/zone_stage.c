@@ -6,8 +6,8 @@
 #include "api/explain/explain.h"
 #include "api/gateways/route_render.h"
 #include "registry/catalog/warmup.h"
-#include "registry/catalog/zone.h"
 #include "registry/query/visibility.h"
+#include "registry/zones/zone.h"
 
 static struct zone_share explain_query_share(const struct explain *x)
 {

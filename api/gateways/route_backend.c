@@ -3,8 +3,8 @@
 #include "api/gateways/route_backend.h"
 
 #include "registry/catalog/warmup.h"
-#include "registry/catalog/zone.h"
 #include "registry/ports.h"
+#include "registry/zones/zone.h"
 
 static bool backend_node_passes(struct reg_reader *rd, const struct reg_service *s)
 {

@@ -1,8 +1,8 @@
 /* The split keeps the order within both groups, so that equal states give equal bytes. */
 #include "api/gateways/route_zone.h"
 
-#include "registry/catalog/zone.h"
-#include "registry/catalog/zone_rule.h"
+#include "registry/zones/zone.h"
+#include "registry/zones/zone_rule.h"
 
 bool route_zone_is_possible(const struct api_req *r)
 {

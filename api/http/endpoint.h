@@ -21,12 +21,12 @@
 #include "base/buf.h"
 #include "base/text/json.h"
 #include "registry/acl/acl_book.h"
-#include "registry/catalog/zone_map.h"
 #include "registry/cluster.h"
 #include "registry/federation.h"
 #include "registry/lookups/demand.h"
 #include "registry/port.h"
 #include "registry/query/query.h"
+#include "registry/zones/zone_map.h"
 
 enum api_method {
     API_GET = 1,

@@ -12,7 +12,7 @@
 #include "base/duration.h"
 #include "base/net/url.h"
 #include "registry/catalog/warmup.h"
-#include "registry/catalog/zone.h"
+#include "registry/zones/zone.h"
 
 enum { LABEL_MAX = 63, HOST_MAX = 253, PORT_MAX = 65535, SHOWN_MAX = 64, SENTENCE_MAX = 448 };
 

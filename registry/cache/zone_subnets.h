@@ -6,7 +6,7 @@
 #define REGISTRY_CACHE_ZONE_SUBNETS_H_
 
 #include "base/buf.h"
-#include "registry/catalog/zone_map.h"
+#include "registry/zones/zone_map.h"
 
 enum {
     ZONE_SUBNETS_SIZE_MAX = 96 * 1024, /* bytes of the encoding */

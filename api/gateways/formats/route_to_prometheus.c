@@ -4,7 +4,7 @@
 
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_render.h"
-#include "registry/catalog/zone.h"
+#include "registry/zones/zone.h"
 
 static void put(struct json *j, const char *key, struct slice s)
 {

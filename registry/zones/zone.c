@@ -1,6 +1,6 @@
 /* A Locality is stored as the JSON text that the client sent, so its member names can have any
  * case, as Consul's decoder allows. */
-#include "registry/catalog/zone.h"
+#include "registry/zones/zone.h"
 
 #include <stdint.h>
 

@@ -1,9 +1,9 @@
 /* The members are sorted by zone to count the distinct zones. Weights are measured in warm-up
  * steps, so that the rule needs no fractions. */
-#include "registry/catalog/zone_rule.h"
+#include "registry/zones/zone_rule.h"
 
 #include "registry/catalog/warmup.h"
-#include "registry/catalog/zone.h"
+#include "registry/zones/zone.h"
 
 struct zone_share zone_rule(struct zone_member *members, size_t count, struct slice zone)
 {

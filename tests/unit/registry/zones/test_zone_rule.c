@@ -9,8 +9,8 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
-#include "registry/catalog/zone_map.h"
-#include "registry/catalog/zone_rule.h"
+#include "registry/zones/zone_map.h"
+#include "registry/zones/zone_rule.h"
 
 enum { MEMBERS_MAX = 24, ZONES = 5, ROUNDS = 20000 };
 

@@ -1,6 +1,6 @@
 /* Subnets are sorted by prefix length, longest first, and then by address. A lookup is one binary
  * search for each prefix length that the map uses. */
-#include "registry/catalog/zone_map.h"
+#include "registry/zones/zone_map.h"
 
 #include <stdlib.h>
 
