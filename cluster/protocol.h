@@ -68,8 +68,8 @@ struct agent_hello {
     uint8_t flags;        /* enum agent_hello_flag */
     struct slice release; /* ROLLCALL_VERSION; 0.1.0 omits and ignores these two fields */
 };
-void agent_hello_encode(struct buf *out, const struct agent_hello *hello);
-int agent_hello_decode(struct slice payload, struct agent_hello *out);
+void agent_hello_encode(struct buf *out, const struct agent_hello *message);
+int agent_hello_decode(struct slice in, struct agent_hello *message);
 
 enum { AGENT_TUNNEL_SHARED = 1 }; /* the server accepts HTTP/2 on the tunnel */
 
@@ -77,8 +77,8 @@ enum { AGENT_TUNNEL_SHARED = 1 }; /* the server accepts HTTP/2 on the tunnel */
 struct agent_tunnel_hello {
     uint8_t ticket[AGENT_TICKET]; /* of the agent's control connection to the same server */
 };
-void agent_tunnel_hello_encode(struct buf *out, const struct agent_tunnel_hello *hello);
-int agent_tunnel_hello_decode(struct slice payload, struct agent_tunnel_hello *out);
+void agent_tunnel_hello_encode(struct buf *out, const struct agent_tunnel_hello *message);
+int agent_tunnel_hello_decode(struct slice in, struct agent_tunnel_hello *message);
 
 struct agent_server {
     struct slice name;
@@ -98,8 +98,8 @@ struct agent_status {
     struct agent_server servers[REG_SERVERS_MAX];
     uint8_t feature_version; /* of the cluster; it arrives as 0 below FEATURE_AGENT_VERSION */
 };
-void agent_status_encode(struct buf *out, const struct agent_status *status);
-int agent_status_decode(struct slice payload, struct agent_status *out);
+void agent_status_encode(struct buf *out, const struct agent_status *message);
+int agent_status_decode(struct slice in, struct agent_status *message);
 
 struct agent_welcome {
     uint8_t cluster[AGENT_CLUSTER_ID];
@@ -108,8 +108,8 @@ struct agent_welcome {
     struct agent_status status;   /* includes the servers */
     struct slice zone_subnets;    /* registry/cache/zone_subnets.h; earlier releases omit it */
 };
-void agent_welcome_encode(struct buf *out, const struct agent_welcome *welcome);
-int agent_welcome_decode(struct slice payload, struct agent_welcome *out);
+void agent_welcome_encode(struct buf *out, const struct agent_welcome *message);
+int agent_welcome_decode(struct slice in, struct agent_welcome *message);
 
 enum agent_refusal_reason {
     AGENT_REFUSED_OTHER = 1,    /* the operator must act, for example on another datacenter */
@@ -125,8 +125,8 @@ struct agent_refusal {
     struct slice text;         /* tells the operator what to do */
     struct slice other_server; /* "ip:port" of a server to try next, or empty */
 };
-void agent_refusal_encode(struct buf *out, const struct agent_refusal *refusal);
-int agent_refusal_decode(struct slice payload, struct agent_refusal *out);
+void agent_refusal_encode(struct buf *out, const struct agent_refusal *message);
+int agent_refusal_decode(struct slice in, struct agent_refusal *message);
 
 enum agent_call_kind {
     /* Body: u8 consistent. The response has no body. */
@@ -155,16 +155,16 @@ struct agent_call {
     uint8_t kind; /* enum agent_call_kind */
     struct slice body;
 };
-void agent_call_encode(struct buf *out, const struct agent_call *call);
-int agent_call_decode(struct slice payload, struct agent_call *out);
+void agent_call_encode(struct buf *out, const struct agent_call *message);
+int agent_call_decode(struct slice in, struct agent_call *message);
 
 struct agent_response {
     uint64_t id;
     int status; /* 0, or a negative error code */
     struct slice body;
 };
-void agent_response_encode(struct buf *out, const struct agent_response *response);
-int agent_response_decode(struct slice payload, struct agent_response *out);
+void agent_response_encode(struct buf *out, const struct agent_response *message);
+int agent_response_decode(struct slice in, struct agent_response *message);
 
 /* One command of AGENT_CALL_PROPOSE. The server proposes the commands of a call in their order. */
 struct agent_command {
@@ -173,9 +173,9 @@ struct agent_command {
     struct slice note;    /* the caller's ?note= */
     struct slice command; /* encoded by registry/command.h, without an author */
 };
-void agent_command_encode(struct buf *out, const struct agent_command *command);
-/* Decodes the next command of @body. The caller stops when rd_left() is 0. */
-int agent_command_decode(struct rd *body, struct agent_command *out);
+void agent_command_encode(struct buf *out, const struct agent_command *message);
+/* Decodes the next command of @in. The caller stops when rd_left() is 0. */
+int agent_command_decode(struct rd *in, struct agent_command *message);
 
 struct agent_result {
     int status;        /* reg_proposal.status. E_UNKNOWN: the command may still be applied */
@@ -185,8 +185,8 @@ struct agent_result {
     uint64_t index;    /* reg_result.index */
     struct slice text; /* explains @rejection */
 };
-void agent_result_encode(struct buf *out, const struct agent_result *result);
-/* Decodes the next result of @body. */
-int agent_result_decode(struct rd *body, struct agent_result *out);
+void agent_result_encode(struct buf *out, const struct agent_result *message);
+/* Decodes the next result of @in. */
+int agent_result_decode(struct rd *in, struct agent_result *message);
 
 #endif

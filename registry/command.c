@@ -9,45 +9,21 @@
 
 #include "base/rand.h"
 #include "registry/author.h"
-
-enum { LENGTH_SIZE = 4 };
+#include "registry/codec.h"
 
 /* ---- Framing ---- */
 
-/* Reserves the length that precedes a command or a record, and returns its offset. */
-static size_t length_begin(struct buf *b)
-{
-    const size_t at = b->len;
-    buf_put_u32(b, 0);
-    return at;
-}
-
-static void length_write(char *to, size_t len)
-{
-    for (size_t i = 0; i < LENGTH_SIZE; i++) {
-        to[i] = (char)(len >> (8 * i));
-    }
-}
-
-/* Sets the length at @at to the number of bytes that were appended after it. */
-static void length_end(struct buf *b, size_t at)
-{
-    if (buf_ok(b)) {
-        length_write(b->p + at, b->len - at - LENGTH_SIZE);
-    }
-}
-
 size_t reg_command_begin(struct buf *b, enum reg_command_type type)
 {
-    const size_t at = length_begin(b);
+    const size_t at = codec_length_begin(b);
     buf_put_u8(b, (uint8_t)type);
     return at;
 }
 
 void reg_command_end(struct buf *b, size_t at)
 {
-    b->failed = b->failed || b->len - at - LENGTH_SIZE > REG_COMMAND_SIZE_MAX;
-    length_end(b, at);
+    b->failed = b->failed || b->len - at - CODEC_LENGTH_SIZE > REG_COMMAND_SIZE_MAX;
+    codec_length_end(b, at);
 }
 
 int reg_command_open(struct slice encoded, struct reg_command *out)
@@ -71,15 +47,15 @@ int write_scope_split(uint8_t *type, struct slice *body, struct slice *scope)
     if ((*type & WRITE_SCOPE_BIT) == 0) {
         return 0;
     }
-    if (body->len < LENGTH_SIZE) {
+    if (body->len < CODEC_LENGTH_SIZE) {
         return E_CORRUPT;
     }
-    struct rd end = rd_of(slice_from(*body, body->len - LENGTH_SIZE));
+    struct rd end = rd_of(slice_from(*body, body->len - CODEC_LENGTH_SIZE));
     const size_t size = rd_u32(&end);
-    if (size > body->len - LENGTH_SIZE) {
+    if (size > body->len - CODEC_LENGTH_SIZE) {
         return E_CORRUPT;
     }
-    body->len -= LENGTH_SIZE + size;
+    body->len -= CODEC_LENGTH_SIZE + size;
     *scope = (struct slice){body->p + body->len, size};
     *type ^= WRITE_SCOPE_BIT;
     return 0;
@@ -87,12 +63,12 @@ int write_scope_split(uint8_t *type, struct slice *body, struct slice *scope)
 
 struct slice write_scope_strip(struct slice command, char head[REG_COMMAND_HEAD])
 {
-    uint8_t type = (uint8_t)command.p[LENGTH_SIZE];
+    uint8_t type = (uint8_t)command.p[CODEC_LENGTH_SIZE];
     struct slice body = slice_from(command, REG_COMMAND_HEAD);
     struct slice scope;
     (void)write_scope_split(&type, &body, &scope); /* an error changes nothing */
-    length_write(head, body.len + 1);
-    head[LENGTH_SIZE] = (char)type;
+    codec_length_write(head, body.len + 1);
+    head[CODEC_LENGTH_SIZE] = (char)type;
     return body;
 }
 
@@ -113,19 +89,13 @@ void reg_command_register(struct buf *b, const struct reg_register *c)
     assert(c->n_checks <= REG_CHECKS_MAX);
     const size_t at = reg_command_begin(b, REG_CMD_REGISTER);
     buf_put_u32(b, c->flags);
-    size_t mark = length_begin(b);
-    reg_node_encode(b, &c->node);
-    length_end(b, mark);
+    reg_node_nested_pack(b, &c->node);
     if ((c->flags & REG_REG_SERVICE) != 0) {
-        mark = length_begin(b);
-        reg_service_encode(b, &c->service);
-        length_end(b, mark);
+        reg_service_nested_pack(b, &c->service);
     }
     buf_put_u16(b, (uint16_t)c->n_checks);
     for (unsigned i = 0; i < c->n_checks; i++) {
-        mark = length_begin(b);
-        reg_check_encode(b, &c->checks[i]);
-        length_end(b, mark);
+        reg_check_nested_pack(b, &c->checks[i]);
     }
     if ((c->flags & REG_REG_REPLACE_AUTHORIZED) != 0) {
         buf_put_u64(b, c->authorized_index);
@@ -168,50 +138,24 @@ int reg_register_decode(struct slice body,
     return rd_done(&r) ? 0 : E_CORRUPT;
 }
 
-void reg_command_deregister(struct buf *b, const struct reg_deregister *c)
-{
-    const size_t at = reg_command_begin(b, REG_CMD_DEREGISTER);
-    buf_put_bytes(b, c->node);
-    buf_put_bytes(b, c->service_id);
-    buf_put_bytes(b, c->check_id);
-    reg_command_end(b, at);
-}
+COMMAND_CODEC(reg_deregister,
+              reg_command_deregister,
+              REG_CMD_DEREGISTER,
+              BYTES(node),
+              BYTES(service_id),
+              BYTES(check_id));
 
-int reg_deregister_decode(struct slice body, struct reg_deregister *c)
-{
-    struct rd r = rd_of(body);
-    c->node = rd_bytes(&r);
-    c->service_id = rd_bytes(&r);
-    c->check_id = rd_bytes(&r);
-    return rd_done(&r) ? 0 : E_CORRUPT;
-}
-
-void reg_command_check_status(struct buf *b, const struct reg_check_status *c)
-{
-    const size_t at = reg_command_begin(b, REG_CMD_CHECK_STATUS);
-    buf_put_bytes(b, c->node);
-    buf_put_bytes(b, c->check_id);
-    buf_put_bytes(b, c->status);
-    buf_put_bytes(b, c->output);
-    buf_put_u64(b, c->create_index);
-    if (c->modify_index != 0) { /* older logs have no such field */
-        buf_put_u64(b, c->modify_index);
-    }
-    reg_command_end(b, at);
-}
-
-int reg_check_status_decode(struct slice body, struct reg_check_status *c)
-{
-    struct rd r = rd_of(body);
-    c->node = rd_bytes(&r);
-    c->check_id = rd_bytes(&r);
-    c->status = rd_bytes(&r);
-    c->output = rd_bytes(&r);
-    c->create_index = rd_u64(&r);
-    bool has = rd_ok(&r) && rd_left(&r) > 0;
-    c->modify_index = has ? rd_u64(&r) : 0;
-    return rd_done(&r) && has == (c->modify_index != 0) ? 0 : E_CORRUPT;
-}
+/* Older logs have no modify_index. */
+COMMAND_CODEC(reg_check_status,
+              reg_command_check_status,
+              REG_CMD_CHECK_STATUS,
+              BYTES(node),
+              BYTES(check_id),
+              BYTES(status),
+              BYTES(output),
+              U64(create_index),
+              DEFAULT(modify_index, 0),
+              OPTIONAL(m->modify_index != 0, U64(modify_index), CHECK(m->modify_index != 0)));
 
 /* ---- Keys and sessions ---- */
 
@@ -220,62 +164,25 @@ static bool has_session(const struct reg_kv_op *c)
     return c->verb == REG_KV_LOCK || c->verb == REG_KV_UNLOCK || c->verb == REG_KV_CHECK_SESSION;
 }
 
-static void put_kv_op(struct buf *b, const struct reg_kv_op *c)
-{
-    buf_put_u8(b, c->verb);
-    buf_put_bytes(b, c->key);
-    buf_put_u64(b, c->flags);
-    buf_put_u64(b, c->index);
-    buf_put_bytes(b, c->value);
-    if (has_session(c)) { /* older verbs have no such field */
-        buf_put_bytes(b, c->session);
-    }
-}
+/* Older verbs have no session. */
+COMMAND_CODEC(reg_kv_op,
+              reg_command_kv,
+              REG_CMD_KV,
+              CLEAR(),
+              U8(verb),
+              BYTES(key),
+              U64(flags),
+              U64(index),
+              BYTES(value),
+              WHEN(has_session(m), BYTES(session)));
 
-static void get_kv_op(struct rd *r, struct reg_kv_op *c)
-{
-    c->verb = rd_u8(r);
-    c->key = rd_bytes(r);
-    c->flags = rd_u64(r);
-    c->index = rd_u64(r);
-    c->value = rd_bytes(r);
-    c->session = has_session(c) ? rd_bytes(r) : slice_of(NULL, 0);
-}
-
-void reg_command_kv(struct buf *b, const struct reg_kv_op *c)
-{
-    const size_t at = reg_command_begin(b, REG_CMD_KV);
-    put_kv_op(b, c);
-    reg_command_end(b, at);
-}
-
-int reg_kv_op_decode(struct slice body, struct reg_kv_op *c)
-{
-    struct rd r = rd_of(body);
-    get_kv_op(&r, c);
-    return rd_done(&r) ? 0 : E_CORRUPT;
-}
-
-void reg_command_session(struct buf *b, const struct reg_session_op *c)
-{
-    const size_t at = reg_command_begin(b, REG_CMD_SESSION);
-    buf_put_u8(b, c->verb);
-    size_t mark = length_begin(b);
-    reg_session_encode(b, &c->session);
-    length_end(b, mark);
-    reg_command_end(b, at);
-}
-
-int reg_session_op_decode(struct slice body, struct reg_session_op *c)
-{
-    struct rd r = rd_of(body);
-    c->verb = rd_u8(&r);
-    if (reg_session_decode(rd_bytes(&r), &c->session) != 0 ||
-        !reg_list_valid(c->session.node_checks) || !reg_list_valid(c->session.service_checks)) {
-        return E_CORRUPT;
-    }
-    return rd_done(&r) ? 0 : E_CORRUPT;
-}
+COMMAND_CODEC(reg_session_op,
+              reg_command_session,
+              REG_CMD_SESSION,
+              U8(verb),
+              NESTED(reg_session, session),
+              CHECK(reg_list_valid(m->session.node_checks) &&
+                    reg_list_valid(m->session.service_checks)));
 
 /* Consul prints the byte with Go's %#U. */
 static void session_id_fail(struct reg_result *out, char c)
@@ -312,27 +219,25 @@ static const struct slice free_ids_mark = {"free", 4};
 static void put_txn_op(struct buf *b, const struct reg_txn_op *op)
 {
     if (op->kind == REG_TXN_KV) {
-        put_kv_op(b, &op->kv);
+        reg_kv_op_pack(b, &op->kv);
         return;
     }
     buf_put_u8(b, op->kind);
     buf_put_u8(b, op->verb);
     buf_put_bytes(b, op->free_ids ? free_ids_mark : op->unknown);
-    size_t mark = length_begin(b);
     switch ((enum reg_txn_kind)op->kind) {
         case REG_TXN_NODE:
-            reg_node_encode(b, &op->node);
+            reg_node_nested_pack(b, &op->node);
             break;
         case REG_TXN_SERVICE:
-            reg_service_encode(b, &op->service);
+            reg_service_nested_pack(b, &op->service);
             break;
         case REG_TXN_CHECK:
-            reg_check_encode(b, &op->check);
+            reg_check_nested_pack(b, &op->check);
             break;
         case REG_TXN_KV:
             break;
     }
-    length_end(b, mark);
 }
 
 static int get_txn_op(struct rd *r, struct reg_txn_op *op)
@@ -342,7 +247,7 @@ static int get_txn_op(struct rd *r, struct reg_txn_op *op)
     if (op->kind < REG_TXN_NODE) {
         *r = begin;
         op->kind = REG_TXN_KV;
-        get_kv_op(r, &op->kv);
+        reg_kv_op_unpack(r, &op->kv);
         return 0;
     }
     op->verb = rd_u8(r);
@@ -394,20 +299,12 @@ int reg_txn_decode(struct slice body, struct reg_txn *c, struct reg_txn_op *ops)
 
 /* ---- Restores ---- */
 
+FIELDS(reg_restore, U64(id), U64(count), BYTES(bytes));
+DECODER(reg_restore_decode, reg_restore, E_CORRUPT, REJECT_TRAILING);
+
 void reg_command_restore(struct buf *b, enum reg_command_type type, const struct reg_restore *c)
 {
     const size_t at = reg_command_begin(b, type);
-    buf_put_u64(b, c->id);
-    buf_put_u64(b, c->count);
-    buf_put_bytes(b, c->bytes);
+    reg_restore_pack(b, c);
     reg_command_end(b, at);
-}
-
-int reg_restore_decode(struct slice body, struct reg_restore *c)
-{
-    struct rd r = rd_of(body);
-    c->id = rd_u64(&r);
-    c->count = rd_u64(&r);
-    c->bytes = rd_bytes(&r);
-    return rd_done(&r) ? 0 : E_CORRUPT;
 }

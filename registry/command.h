@@ -150,8 +150,8 @@ struct reg_deregister {
     struct slice service_id;
     struct slice check_id;
 };
-void reg_command_deregister(struct buf *b, const struct reg_deregister *c);
-int reg_deregister_decode(struct slice body, struct reg_deregister *c);
+void reg_command_deregister(struct buf *out, const struct reg_deregister *message);
+int reg_deregister_decode(struct slice in, struct reg_deregister *message);
 
 /* Stores the result of a check. */
 struct reg_check_status {
@@ -164,8 +164,8 @@ struct reg_check_status {
     uint64_t create_index;
     uint64_t modify_index;
 };
-void reg_command_check_status(struct buf *b, const struct reg_check_status *c);
-int reg_check_status_decode(struct slice body, struct reg_check_status *c);
+void reg_command_check_status(struct buf *out, const struct reg_check_status *message);
+int reg_check_status_decode(struct slice in, struct reg_check_status *message);
 
 /* ---- Keys and sessions ---- */
 
@@ -194,8 +194,8 @@ struct reg_kv_op {
     uint64_t index;
     struct slice session; /* only for LOCK, UNLOCK and CHECK_SESSION */
 };
-void reg_command_kv(struct buf *b, const struct reg_kv_op *c);
-int reg_kv_op_decode(struct slice body, struct reg_kv_op *c);
+void reg_command_kv(struct buf *out, const struct reg_kv_op *message);
+int reg_kv_op_decode(struct slice in, struct reg_kv_op *message);
 
 enum reg_session_verb { REG_SESSION_CREATE = 1, REG_SESSION_DESTROY };
 
@@ -203,8 +203,8 @@ struct reg_session_op {
     uint8_t verb;               /* enum reg_session_verb */
     struct reg_session session; /* DESTROY uses only the ID */
 };
-void reg_command_session(struct buf *b, const struct reg_session_op *c);
-int reg_session_op_decode(struct slice body, struct reg_session_op *c);
+void reg_command_session(struct buf *out, const struct reg_session_op *message);
+int reg_session_op_decode(struct slice in, struct reg_session_op *message);
 
 /* Returns true if @id is a well-formed session ID. Otherwise it sets the error in @out. */
 bool reg_session_id_ok(struct slice id, struct reg_result *out);
@@ -261,6 +261,6 @@ struct reg_restore {
     struct slice bytes; /* BEGIN: the header; ROWS: the rows (snapshot/statefile.h) */
 };
 void reg_command_restore(struct buf *b, enum reg_command_type type, const struct reg_restore *c);
-int reg_restore_decode(struct slice body, struct reg_restore *c);
+int reg_restore_decode(struct slice in, struct reg_restore *message);
 
 #endif

@@ -23,9 +23,9 @@ struct member_claim {
     struct reg_member_settings settings;
     struct reg_node node;
 };
-void member_claim_encode(struct buf *out, const struct member_claim *claim);
+void member_claim_encode(struct buf *out, const struct member_claim *message);
 /* Also returns E_PROTO if the name, ID, address or version is invalid. */
-int member_claim_decode(struct slice in, struct member_claim *out);
+int member_claim_decode(struct slice in, struct member_claim *message);
 
 /* The current state of one connection. */
 struct connection_event {
@@ -36,8 +36,8 @@ struct connection_event {
     uint8_t loss;       /* enum member_loss, if the connection has ended */
     struct slice claim; /* encoded; empty if the connection has ended without a leave */
 };
-void connection_event_encode(struct buf *out, const struct connection_event *event);
-int connection_event_decode(struct rd *in, struct connection_event *out);
+void connection_event_encode(struct buf *out, const struct connection_event *message);
+int connection_event_decode(struct rd *in, struct connection_event *message);
 
 struct membership_report {
     uint64_t term;
@@ -71,7 +71,7 @@ struct membership_message {
     };
 };
 void membership_message_encode(struct buf *out, const struct membership_message *message);
-int membership_message_decode(struct slice in, struct membership_message *out);
+int membership_message_decode(struct slice in, struct membership_message *message);
 
 enum member_verdict_kind {
     VERDICT_REGISTERED = 1, /* the leader's catalog has the node, and serfHealth passes */
@@ -85,8 +85,8 @@ struct member_verdict {
     uint8_t reason; /* enum agent_refusal_reason, with VERDICT_REFUSED */
     struct slice text;
 };
-void member_verdict_encode(struct buf *out, const struct member_verdict *verdict);
-int member_verdict_decode(struct rd *in, struct member_verdict *out);
+void member_verdict_encode(struct buf *out, const struct member_verdict *message);
+int member_verdict_decode(struct rd *in, struct member_verdict *message);
 
 /* An agent that was removed from the catalog. */
 struct member_departure {
@@ -94,8 +94,8 @@ struct member_departure {
     bool listed;              /* false: agent/members does not show it */
     uint64_t age_ms;
 };
-void member_departure_encode(struct buf *out, const struct member_departure *departure);
-int member_departure_decode(struct rd *in, struct member_departure *out);
+void member_departure_encode(struct buf *out, const struct member_departure *message);
+int member_departure_decode(struct rd *in, struct member_departure *message);
 
 /* The response to a report. */
 struct membership_summary {
@@ -105,7 +105,7 @@ struct membership_summary {
     struct slice verdicts;   /* struct member_verdict */
     struct slice departures; /* struct member_departure */
 };
-void membership_summary_encode(struct buf *out, const struct membership_summary *summary);
-int membership_summary_decode(struct slice in, struct membership_summary *out);
+void membership_summary_encode(struct buf *out, const struct membership_summary *message);
+int membership_summary_decode(struct slice in, struct membership_summary *message);
 
 #endif
