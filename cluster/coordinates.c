@@ -10,6 +10,8 @@
 #include <math.h>
 #include <string.h>
 
+#include "base/codec.h"
+
 enum { RELAXATIONS = 500 };
 
 static const double HEIGHT_MIN_S = 1e-5; /* as in Consul */
@@ -19,70 +21,25 @@ static const double ERROR_MAX = 1.5; /* as in Consul */
 
 /* ---- encoding ---- */
 
-static void survey_put_coordinate(struct buf *out, const struct reg_coord *coordinate)
-{
-    struct buf record = BUF_INIT;
-    reg_coord_encode(&record, coordinate);
-    out->failed = out->failed || !buf_ok(&record);
-    buf_put_bytes(out, buf_slice(&record));
-    buf_fini(&record);
-}
+NESTABLE(reg_coord);
 
-static bool survey_read_coordinate(struct rd *in, struct reg_coord *out)
-{
-    const int rc = reg_coord_decode(rd_bytes(in), out);
-    out->node = slice_of(NULL, 0);
-    out->segment = slice_of(NULL, 0);
-    return rc == 0 && reg_coord_valid(out);
-}
+/* NOLINTBEGIN(bugprone-macro-parentheses): the argument is the name of a member */
+#define COORDINATE(member)                                               \
+    (NESTED(reg_coord, member), DEFAULT(member.node, slice_of(NULL, 0)), \
+     DEFAULT(member.segment, slice_of(NULL, 0)), CHECK(reg_coord_valid(&m->member)))
+/* NOLINTEND(bugprone-macro-parentheses) */
 
-void coordinate_survey_encode(struct buf *out, const struct coordinate_survey *survey)
-{
-    buf_put_u8(out, survey->incomplete);
-    buf_put_u8(out, survey->has_stored);
-    if (survey->has_stored) {
-        survey_put_coordinate(out, &survey->stored);
-    }
-    buf_put_u8(out, (uint8_t)survey->n_landmarks);
-    for (unsigned i = 0; i < survey->n_landmarks; i++) {
-        const struct landmark *landmark = &survey->landmarks[i];
-        buf_put_bytes(out, slice_str(landmark->host));
-        buf_put_u16(out, landmark->port);
-        survey_put_coordinate(out, &landmark->coordinate);
-    }
-}
+FIELDS(landmark, TEXT(host), CHECK(m->host[0] != '\0'), U16(port), COORDINATE(coordinate));
 
-static bool survey_read_landmark(struct rd *in, struct landmark *out)
-{
-    const struct slice host = rd_bytes(in);
-    if (host.len == 0 || host.len >= sizeof out->host || memchr(host.p, '\0', host.len) != NULL) {
-        return false;
-    }
-    memcpy(out->host, host.p, host.len);
-    out->port = rd_u16(in);
-    return survey_read_coordinate(in, &out->coordinate);
-}
-
-int coordinate_survey_decode(struct slice payload, struct coordinate_survey *out)
-{
-    struct rd in = rd_of(payload);
-    memset(out, 0, sizeof *out);
-    out->incomplete = rd_u8(&in) != 0;
-    out->has_stored = rd_u8(&in) != 0;
-    if (out->has_stored && !survey_read_coordinate(&in, &out->stored)) {
-        return E_PROTO;
-    }
-    const unsigned count = rd_u8(&in);
-    if (count > LANDMARKS_MAX) {
-        return E_PROTO;
-    }
-    for (; out->n_landmarks < count; out->n_landmarks++) {
-        if (!survey_read_landmark(&in, &out->landmarks[out->n_landmarks])) {
-            return E_PROTO;
-        }
-    }
-    return rd_ok(&in) ? 0 : E_PROTO;
-}
+CODEC(coordinate_survey,
+      E_PROTO,
+      ALLOW_TRAILING,
+      CLEAR(),
+      BOOL(incomplete),
+      BOOL(has_stored),
+      WHEN(m->has_stored, COORDINATE(stored)),
+      ENUM8(n_landmarks),
+      EACH(landmark, landmarks, n_landmarks));
 
 /* ---- the solver ---- */
 

@@ -25,9 +25,9 @@ struct coordinate_survey {
     struct landmark landmarks[LANDMARKS_MAX];
 };
 
-void coordinate_survey_encode(struct buf *out, const struct coordinate_survey *survey);
+void coordinate_survey_encode(struct buf *out, const struct coordinate_survey *message);
 /* Returns 0 or E_PROTO. It ignores trailing bytes. */
-int coordinate_survey_decode(struct slice payload, struct coordinate_survey *out);
+int coordinate_survey_decode(struct slice in, struct coordinate_survey *message);
 
 /* Computes the coordinate that best fits the measured landmarks. A server without landmarks is at
  * the origin. Returns false if no measurement is usable. */

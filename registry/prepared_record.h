@@ -42,9 +42,9 @@ struct reg_prepared_op {
 };
 
 /* The decoders return 0 or E_CORRUPT, and their results point into the input. */
-void reg_command_prepared(struct buf *b, const struct reg_prepared_op *c);
-int reg_prepared_op_decode(struct slice body, struct reg_prepared_op *c);
-void reg_prepared_encode(struct buf *b, const struct reg_prepared *q);
-int reg_prepared_decode(struct slice s, struct reg_prepared *q);
+void reg_command_prepared(struct buf *out, const struct reg_prepared_op *message);
+int reg_prepared_op_decode(struct slice in, struct reg_prepared_op *message);
+void reg_prepared_encode(struct buf *out, const struct reg_prepared *message);
+int reg_prepared_decode(struct slice in, struct reg_prepared *message);
 
 #endif

@@ -15,15 +15,15 @@ struct certificate_request {
     struct slice dns_names;  /* separated by commas */
     struct slice addresses;  /* likewise */
 };
-void certificate_request_encode(struct buf *out, const struct certificate_request *request);
-int certificate_request_decode(struct slice in, struct certificate_request *out);
+void certificate_request_encode(struct buf *out, const struct certificate_request *message);
+int certificate_request_decode(struct slice in, struct certificate_request *message);
 
 /* The response to a request. Both fields are empty if no certificate was needed. */
 struct certificate_grant {
     struct slice chain; /* in PEM */
     struct slice error;
 };
-void certificate_grant_encode(struct buf *out, const struct certificate_grant *grant);
-int certificate_grant_decode(struct slice in, struct certificate_grant *out);
+void certificate_grant_encode(struct buf *out, const struct certificate_grant *message);
+int certificate_grant_decode(struct slice in, struct certificate_grant *message);
 
 #endif

@@ -2,33 +2,31 @@
 #include "cluster/federation/fallback_protocol.h"
 
 #include "base/clock.h"
+#include "base/codec.h"
 #include "registry/query/visibility.h"
 #include "registry/routes/route_fallback.h"
 
 enum { RESPONSE_BYTES_MAX = 512 * 1024 };
 
-void fallback_request_encode(struct buf *out, const struct fallback_request *request)
+static bool fallback_services_are_valid(struct slice services)
 {
-    buf_put_bytes(out, request->token);
-    buf_put_u8(out, request->translates);
-    buf_put_bytes(out, request->services);
-}
-
-int fallback_request_decode(struct slice body, struct fallback_request *out)
-{
-    struct rd in = rd_of(body);
-    out->token = rd_bytes(&in);
-    out->translates = rd_u8(&in) != 0;
-    out->services = rd_bytes(&in);
     unsigned count = 0;
-    for (struct rd names = rd_of(out->services); rd_left(&names) > 0;) {
+    for (struct rd names = rd_of(services); rd_left(&names) > 0;) {
         const struct slice name = rd_bytes(&names);
         if (name.len == 0 || name.len > REG_NAME_MAX || ++count > FALLBACK_SERVICES_MAX) {
-            return E_PROTO;
+            return false;
         }
     }
-    return rd_ok(&in) ? 0 : E_PROTO;
+    return true;
 }
+
+CODEC(fallback_request,
+      E_PROTO,
+      ALLOW_TRAILING,
+      BYTES(token),
+      BOOL(translates),
+      BYTES(services),
+      CHECK(fallback_services_are_valid(m->services)));
 
 static int fallback_deny(struct buf *out)
 {

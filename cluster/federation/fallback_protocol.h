@@ -15,9 +15,9 @@ struct fallback_request {
     bool translates;
     struct slice services; /* by buf_put_bytes() */
 };
-void fallback_request_encode(struct buf *out, const struct fallback_request *request);
-/* Returns 0 or E_PROTO. The slices of @out point into @body. */
-int fallback_request_decode(struct slice body, struct fallback_request *out);
+void fallback_request_encode(struct buf *out, const struct fallback_request *message);
+/* Returns 0 or E_PROTO. The slices of @message point into @in. */
+int fallback_request_decode(struct slice in, struct fallback_request *message);
 
 /* Appends the response from the local store, which may be stale. @tokens is NULL without ACLs.
  * Returns 0, or E_DENIED with the reason in @out. A result that ACLs leave empty is denied. */

@@ -2,23 +2,17 @@
  * therefore works while each side has the primary key of the other. */
 #include "cluster/federation/keyring_protocol.h"
 
-void keyring_request_encode(struct buf *out, const struct reg_keyring *request)
-{
-    buf_put_u8(out, (uint8_t)request->op);
-    buf_put_u8(out, request->only_verifies);
-    buf_put_bytes(out, request->key);
-    buf_put_bytes(out, request->token);
-}
+#include "base/codec.h"
 
-int keyring_request_decode(struct slice body, struct reg_keyring *out)
-{
-    struct rd in = rd_of(body);
-    const uint8_t op = rd_u8(&in);
-    *out = (struct reg_keyring){.op = (enum reg_keyring_op)op, .only_verifies = rd_u8(&in) != 0};
-    out->key = rd_bytes(&in);
-    out->token = rd_bytes(&in);
-    return rd_ok(&in) && op <= REG_KEYRING_REMOVE ? 0 : E_PROTO;
-}
+FIELDS(reg_keyring,
+       CLEAR(),
+       ENUM8(op),
+       CHECK(m->op <= REG_KEYRING_REMOVE),
+       BOOL(only_verifies),
+       BYTES(key),
+       BYTES(token));
+ENCODER(keyring_request_encode, reg_keyring);
+DECODER(keyring_request_decode, reg_keyring, E_PROTO, ALLOW_TRAILING);
 
 void keyring_result_encode(struct buf *out, const struct reg_keyring *result)
 {

@@ -8,10 +8,10 @@
 #include "base/buf.h"
 #include "registry/cluster.h"
 
-/* Appends the operation, the key, the token and `only_verifies` of @request. */
-void keyring_request_encode(struct buf *out, const struct reg_keyring *request);
-/* The slices of @out point into @body. */
-int keyring_request_decode(struct slice body, struct reg_keyring *out);
+/* Appends the operation, the key, the token and `only_verifies` of @message. */
+void keyring_request_encode(struct buf *out, const struct reg_keyring *message);
+/* The slices of @message point into @in. */
+int keyring_request_decode(struct slice in, struct reg_keyring *message);
 /* Appends the number of servers and the keys of @result. */
 void keyring_result_encode(struct buf *out, const struct reg_keyring *result);
 int keyring_result_decode(struct slice body, struct reg_keyring *out);

@@ -4,16 +4,14 @@
 #include <arpa/inet.h>
 #include <stdio.h>
 
-/* Reads a text without control characters that fits into @size bytes with its terminator. */
-static void wan_read_text(struct rd *in, char *out, size_t size)
+#include "base/codec.h"
+
+static bool wan_text_is_printable(const char *text)
 {
-    const struct slice text = rd_bytes(in);
-    memset(out, 0, size);
-    in->failed = in->failed || text.len >= size;
-    for (size_t i = 0; !in->failed && i < text.len; i++) {
-        in->failed = (unsigned char)text.p[i] < ' ' || text.p[i] == 0x7f;
-        out[i] = text.p[i];
+    while ((unsigned char)*text >= ' ' && *text != 0x7f) {
+        text++;
     }
+    return *text == '\0';
 }
 
 static bool wan_server_is_valid(const struct reg_wan_server *server)
@@ -22,35 +20,30 @@ static bool wan_server_is_valid(const struct reg_wan_server *server)
     const char *datacenter = server->datacenter;
     return datacenter[0] != '\0' &&
            datacenter[strspn(datacenter, "abcdefghijklmnopqrstuvwxyz0123456789_-")] == '\0' &&
-           server->name[0] != '\0' && server->port != 0 &&
+           wan_text_is_printable(server->name) && wan_text_is_printable(server->node_id) &&
+           wan_text_is_printable(server->version) && server->name[0] != '\0' && server->port != 0 &&
            (inet_pton(AF_INET, server->host, &address) == 1 ||
             inet_pton(AF_INET6, server->host, &address) == 1);
 }
 
-void wan_server_encode(struct buf *out, const struct reg_wan_server *server)
-{
-    buf_put_bytes(out, slice_str(server->datacenter));
-    buf_put_bytes(out, slice_str(server->name));
-    buf_put_bytes(out, slice_str(server->node_id));
-    buf_put_bytes(out, slice_str(server->version));
-    buf_put_bytes(out, slice_str(server->host));
-    buf_put_u16(out, server->port);
-    buf_put_u16(out, server->serf_port);
-}
+FIELDS(reg_wan_server,
+       CLEAR(),
+       TEXT(datacenter),
+       TEXT(name),
+       TEXT(node_id),
+       TEXT(version),
+       TEXT(host),
+       U16(port),
+       U16(serf_port),
+       CHECK(wan_server_is_valid(m)));
+ENCODER(wan_server_encode, reg_wan_server);
 
 bool wan_server_next(struct rd *in, struct reg_wan_server *out)
 {
     if (rd_left(in) == 0) {
         return false;
     }
-    wan_read_text(in, out->datacenter, sizeof out->datacenter);
-    wan_read_text(in, out->name, sizeof out->name);
-    wan_read_text(in, out->node_id, sizeof out->node_id);
-    wan_read_text(in, out->version, sizeof out->version);
-    wan_read_text(in, out->host, sizeof out->host);
-    out->port = rd_u16(in);
-    out->serf_port = rd_u16(in);
-    in->failed = in->failed || !wan_server_is_valid(out);
+    reg_wan_server_unpack(in, out);
     return rd_ok(in);
 }
 
@@ -76,13 +69,8 @@ int wan_hello_decode(struct slice payload, struct wan_hello *out)
     return wan_hello_next(&in, out) ? 0 : E_PROTO;
 }
 
-void wan_status_encode(struct buf *out, const struct wan_status *status)
+static void wan_replication_pack(struct buf *out, const struct reg_acl_replication *replication)
 {
-    buf_put_u8(out, status->has_leader);
-    buf_put_u8(out, status->has_lists);
-    buf_put_bytes(out, status->cluster_names);
-    buf_put_bytes(out, status->servers);
-    const struct reg_acl_replication *replication = &status->acl_replication;
     buf_put_u8(out, replication->running);
     if (replication->running) {
         buf_put_u64(out, replication->index);
@@ -90,12 +78,18 @@ void wan_status_encode(struct buf *out, const struct wan_status *status)
         buf_put_u64(out, (uint64_t)replication->last_error_ns);
         buf_put_bytes(out, slice_str(replication->last_error));
     }
-    buf_put_u8(out, status->is_leader);
-    if (status->removals.len + status->identities.len > 0) {
-        buf_put_bytes(out, status->removals);
-    }
-    if (status->identities.len > 0) {
-        buf_put_bytes(out, status->identities);
+}
+
+static void wan_replication_unpack(struct rd *in, struct reg_acl_replication *replication)
+{
+    replication->running = rd_u8(in) != 0;
+    if (replication->running) {
+        replication->index = rd_u64(in);
+        replication->last_success_ns = (int64_t)(rd_u64(in) & INT64_MAX);
+        replication->last_error_ns = (int64_t)(rd_u64(in) & INT64_MAX);
+        const struct slice error = rd_bytes(in);
+        (void)snprintf(replication->last_error, sizeof replication->last_error, "%.*s",
+                       SLICE_ARGS(error));
     }
 }
 
@@ -116,28 +110,19 @@ static bool wan_status_has_valid_lists(const struct wan_status *status)
            n_servers <= REG_WAN_MEMBERS_MAX;
 }
 
-int wan_status_decode(struct slice payload, struct wan_status *out)
-{
-    struct rd in = rd_of(payload);
-    out->has_leader = rd_u8(&in) != 0;
-    out->has_lists = rd_u8(&in) != 0;
-    out->cluster_names = rd_bytes(&in);
-    out->servers = rd_bytes(&in);
-    struct reg_acl_replication *replication = &out->acl_replication;
-    *replication = (struct reg_acl_replication){.running = rd_u8(&in) != 0};
-    if (replication->running) {
-        replication->index = rd_u64(&in);
-        replication->last_success_ns = (int64_t)(rd_u64(&in) & INT64_MAX);
-        replication->last_error_ns = (int64_t)(rd_u64(&in) & INT64_MAX);
-        const struct slice error = rd_bytes(&in);
-        (void)snprintf(replication->last_error, sizeof replication->last_error, "%.*s",
-                       SLICE_ARGS(error));
-    }
-    out->is_leader = rd_left(&in) > 0 && rd_u8(&in) != 0;
-    out->removals = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
-    out->identities = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
-    return rd_ok(&in) && wan_status_has_valid_lists(out) ? 0 : E_PROTO;
-}
+CODEC(wan_status,
+      E_PROTO,
+      ALLOW_TRAILING,
+      CLEAR(),
+      BOOL(has_leader),
+      BOOL(has_lists),
+      BYTES(cluster_names),
+      BYTES(servers),
+      FIELD(wan_replication, acl_replication),
+      OPTIONAL(true, BOOL(is_leader)),
+      OPTIONAL(m->removals.len + m->identities.len > 0, BYTES(removals)),
+      OPTIONAL(m->identities.len > 0, BYTES(identities)),
+      CHECK(wan_status_has_valid_lists(m)));
 
 int wan_respond(struct cluster_conn *conn, const struct agent_response *response)
 {

@@ -39,11 +39,11 @@ struct wan_status {
     struct slice identities; /* the servers with a confirmed cluster ID, by wan_hello_encode() */
     struct reg_acl_replication acl_replication; /* `running` only if the sender replicates */
 };
-void wan_status_encode(struct buf *out, const struct wan_status *status);
-/* The slices of @out point into @payload. */
-int wan_status_decode(struct slice payload, struct wan_status *out);
+void wan_status_encode(struct buf *out, const struct wan_status *message);
+/* The slices of @message point into @in. */
+int wan_status_decode(struct slice in, struct wan_status *message);
 
-void wan_server_encode(struct buf *out, const struct reg_wan_server *server);
+void wan_server_encode(struct buf *out, const struct reg_wan_server *message);
 /* Decodes the next server of a list. Returns false at its end. @in fails if it is malformed. */
 bool wan_server_next(struct rd *in, struct reg_wan_server *out);
 

@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "base/codec.h"
 #include "raft/net/wire.h"
 
 enum { ENTRY_ALIGN = 8, VOTE_DISRUPT = 1, VOTE_PRE = 2, VOTE_FLAGS = VOTE_DISRUPT | VOTE_PRE };
@@ -150,6 +151,10 @@ static int get_entries(struct rd *in, uint32_t n, size_t size, struct raft_appen
 
 /* ---- messages ---- */
 
+/* The library's terms, indexes and IDs are not uint64_t. */
+CODEC_INTEGER(wire_number, unsigned long long, 64);
+#define NUMBER(member) FIELD(wire_number, member)
+
 static void put_append_entries(struct buf *out, const struct raft_append_entries *ae)
 {
     if (ae->n_entries > WIRE_ENTRIES_MAX) {
@@ -181,20 +186,7 @@ static int get_append_entries(struct rd *in, struct raft_append_entries *ae)
     return rc != 0 || n == 0 ? rc : get_entries(in, n, size, ae);
 }
 
-static void put_append_entries_result(struct buf *out, const struct raft_append_entries_result *r)
-{
-    buf_put_u64(out, r->term);
-    buf_put_u64(out, r->rejected);
-    buf_put_u64(out, r->last_log_index);
-}
-
-static int get_append_entries_result(struct rd *in, struct raft_append_entries_result *r)
-{
-    r->term = rd_u64(in);
-    r->rejected = rd_u64(in);
-    r->last_log_index = rd_u64(in);
-    return 0;
-}
+FIELDS(raft_append_entries_result, NUMBER(term), NUMBER(rejected), NUMBER(last_log_index));
 
 static void put_request_vote(struct buf *out, const struct raft_request_vote *v)
 {
@@ -287,20 +279,7 @@ static int get_install_snapshot(struct rd *in, struct raft_install_snapshot *s)
     return 0;
 }
 
-static void put_timeout_now(struct buf *out, const struct raft_timeout_now *t)
-{
-    buf_put_u64(out, t->term);
-    buf_put_u64(out, t->last_log_index);
-    buf_put_u64(out, t->last_log_term);
-}
-
-static int get_timeout_now(struct rd *in, struct raft_timeout_now *t)
-{
-    t->term = rd_u64(in);
-    t->last_log_index = rd_u64(in);
-    t->last_log_term = rd_u64(in);
-    return 0;
-}
+FIELDS(raft_timeout_now, NUMBER(term), NUMBER(last_log_index), NUMBER(last_log_term));
 
 /* What the later line's structs hold beyond ours. It looks at the layout of votes only; zeros mean
  * no optional features. */
@@ -325,7 +304,7 @@ void wire_message_encode(struct buf *out, const struct raft_message *m)
             put_append_entries(out, &m->append_entries);
             break;
         case RAFT_IO_APPEND_ENTRIES_RESULT:
-            put_append_entries_result(out, &m->append_entries_result);
+            raft_append_entries_result_pack(out, &m->append_entries_result);
             break;
         case RAFT_IO_REQUEST_VOTE:
             put_request_vote(out, &m->request_vote);
@@ -337,7 +316,7 @@ void wire_message_encode(struct buf *out, const struct raft_message *m)
             put_install_snapshot(out, &m->install_snapshot);
             break;
         case RAFT_IO_TIMEOUT_NOW:
-            put_timeout_now(out, &m->timeout_now);
+            raft_timeout_now_pack(out, &m->timeout_now);
             break;
         default: /* a type of a later library, which the others would not know */
             out->failed = true;
@@ -351,7 +330,8 @@ static int get_message(struct rd *in, struct raft_message *m)
         case RAFT_IO_APPEND_ENTRIES:
             return get_append_entries(in, &m->append_entries);
         case RAFT_IO_APPEND_ENTRIES_RESULT:
-            return get_append_entries_result(in, &m->append_entries_result);
+            raft_append_entries_result_unpack(in, &m->append_entries_result);
+            return 0;
         case RAFT_IO_REQUEST_VOTE:
             return get_request_vote(in, &m->request_vote);
         case RAFT_IO_REQUEST_VOTE_RESULT:
@@ -359,7 +339,8 @@ static int get_message(struct rd *in, struct raft_message *m)
         case RAFT_IO_INSTALL_SNAPSHOT:
             return get_install_snapshot(in, &m->install_snapshot);
         case RAFT_IO_TIMEOUT_NOW:
-            return get_timeout_now(in, &m->timeout_now);
+            raft_timeout_now_unpack(in, &m->timeout_now);
+            return 0;
         default:
             return E_PROTO;
     }

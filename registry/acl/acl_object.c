@@ -5,90 +5,51 @@
  *     'x', BE u64 ns, id      tokens in the order in which they expire */
 #include "registry/acl/acl_object.h"
 
-#include <stddef.h>
-
 #include "registry/acl/acl_orphans.h"
 #include "registry/acl/acl_rows.h"
+#include "registry/codec.h"
 #include "registry/core/history_read.h"
 #include "registry/core/reader_state.h"
 #include "registry/query/scan.h"
 
-/* In the order in which they are stored: new ones go to the end of a new version. */
-static const size_t texts[] = {
-    offsetof(struct reg_acl, id),          offsetof(struct reg_acl, name),
-    offsetof(struct reg_acl, description), offsetof(struct reg_acl, secret),
-    offsetof(struct reg_acl, rules),       offsetof(struct reg_acl, method),
-    offsetof(struct reg_acl, type),        offsetof(struct reg_acl, selector),
-    offsetof(struct reg_acl, bind_name),   offsetof(struct reg_acl, config),
-    offsetof(struct reg_acl, locality),
-};
-static const size_t lists[] = {
-    offsetof(struct reg_acl, datacenters), offsetof(struct reg_acl, policies),
-    offsetof(struct reg_acl, roles),       offsetof(struct reg_acl, services),
-    offsetof(struct reg_acl, nodes),       offsetof(struct reg_acl, templates),
-};
-enum { TEXTS = sizeof texts / sizeof texts[0], LISTS = sizeof lists / sizeof lists[0] };
+/* A new field goes to the end, with a new version. */
+CODEC(reg_acl,
+      E_CORRUPT,
+      REJECT_TRAILING,
+      VERSION(1),
+      U8(kind),
+      BOOL(local),
+      BYTES(id),
+      BYTES(name),
+      BYTES(description),
+      BYTES(secret),
+      BYTES(rules),
+      BYTES(method),
+      BYTES(type),
+      BYTES(selector),
+      BYTES(bind_name),
+      BYTES(config),
+      BYTES(locality),
+      VALID_LIST(datacenters),
+      VALID_LIST(policies),
+      VALID_LIST(roles),
+      VALID_LIST(services),
+      VALID_LIST(nodes),
+      VALID_LIST(templates),
+      I64(created_ns),
+      I64(expires_ns),
+      I64(ttl_ns),
+      U64(create_index),
+      U64(modify_index),
+      CHECK(m->kind >= REG_ACL_TOKEN && m->kind < REG_ACL_KINDS && m->id.len > 0));
 
-void reg_acl_encode(struct buf *b, const struct reg_acl *a)
-{
-    const char *base = (const char *)a;
-    buf_put_u8(b, 1);
-    buf_put_u8(b, a->kind);
-    buf_put_u8(b, a->local);
-    for (size_t i = 0; i < TEXTS; i++) {
-        buf_put_bytes(b, *(const struct slice *)(const void *)(base + texts[i]));
-    }
-    for (size_t i = 0; i < LISTS; i++) {
-        buf_put_bytes(b, ((const struct reg_list *)(const void *)(base + lists[i]))->raw);
-    }
-    buf_put_u64(b, (uint64_t)a->created_ns);
-    buf_put_u64(b, (uint64_t)a->expires_ns);
-    buf_put_u64(b, (uint64_t)a->ttl_ns);
-    buf_put_u64(b, a->create_index);
-    buf_put_u64(b, a->modify_index);
-}
-
-int reg_acl_decode(struct slice s, struct reg_acl *a)
-{
-    struct rd r = rd_of(s);
-    char *base = (char *)a;
-    bool good = rd_u8(&r) == 1;
-    a->kind = rd_u8(&r);
-    a->local = rd_u8(&r) != 0;
-    for (size_t i = 0; i < TEXTS; i++) {
-        *(struct slice *)(void *)(base + texts[i]) = rd_bytes(&r);
-    }
-    for (size_t i = 0; i < LISTS; i++) {
-        struct reg_list l = {rd_bytes(&r)};
-        *(struct reg_list *)(void *)(base + lists[i]) = l;
-        good = good && reg_list_valid(l);
-    }
-    a->created_ns = (int64_t)rd_u64(&r);
-    a->expires_ns = (int64_t)rd_u64(&r);
-    a->ttl_ns = (int64_t)rd_u64(&r);
-    a->create_index = rd_u64(&r);
-    a->modify_index = rd_u64(&r);
-    good = good && a->kind >= REG_ACL_TOKEN && a->kind < REG_ACL_KINDS && a->id.len > 0;
-    return good && rd_done(&r) ? 0 : E_CORRUPT;
-}
-
-void reg_command_acl(struct buf *b, const struct reg_acl_op *c)
-{
-    const size_t at = reg_command_begin(b, REG_CMD_ACL);
-    buf_put_u8(b, c->verb);
-    buf_put_u64(b, c->reset);
-    reg_acl_encode(b, &c->object);
-    reg_command_end(b, at);
-}
-
-int reg_acl_op_decode(struct slice body, struct reg_acl_op *c)
-{
-    struct rd r = rd_of(body);
-    c->verb = rd_u8(&r);
-    c->reset = rd_u64(&r);
-    bool good = rd_ok(&r) && c->verb >= REG_ACL_CREATE && c->verb <= REG_ACL_REPLICATE;
-    return good ? reg_acl_decode(rd_raw(&r, rd_left(&r)), &c->object) : E_CORRUPT;
-}
+COMMAND_CODEC(reg_acl_op,
+              reg_command_acl,
+              REG_CMD_ACL,
+              U8(verb),
+              U64(reset),
+              FIELD(reg_acl, object),
+              CHECK(m->verb >= REG_ACL_CREATE && m->verb <= REG_ACL_REPLICATE));
 
 /* ---- keys ---- */
 

@@ -7,6 +7,7 @@
  *
  * The row keeps the servers' indexes of a service. The index tables hold the indexes that readers
  * see, which differ only after a local command that no update follows. */
+#include "base/codec.h"
 #include "registry/acl/acl_object.h"
 #include "registry/cache/cache_private.h"
 #include "registry/core/index.h"
@@ -38,17 +39,18 @@ static struct slice cache_name_key(struct key *key, unsigned kind, struct slice 
     return key_slice(key);
 }
 
+FIELDS(cache_name,
+       U8(kind),
+       BYTES(name),
+       U64(hash),
+       U64(index),
+       U64(checks_index),
+       BOOL(unconfirmed));
+
 static struct cache_name cache_name_decode(struct slice row)
 {
-    struct rd in = rd_of(row);
     struct cache_name name;
-    name.kind = rd_u8(&in);
-    name.name = rd_bytes(&in);
-    name.hash = rd_u64(&in);
-    name.index = rd_u64(&in);
-    name.checks_index = rd_u64(&in);
-    name.unconfirmed = rd_u8(&in) != 0;
-    stored_must(rd_done(&in) ? 0 : E_CORRUPT, "cached name");
+    stored_must(cache_name_unpack_row(row, &name), "cached name");
     return name;
 }
 
@@ -56,12 +58,7 @@ static void cache_name_store(struct reg *r, const struct cache_name *name)
 {
     struct key key;
     buf_reset(&r->scratch);
-    buf_put_u8(&r->scratch, name->kind);
-    buf_put_bytes(&r->scratch, name->name);
-    buf_put_u64(&r->scratch, name->hash);
-    buf_put_u64(&r->scratch, name->index);
-    buf_put_u64(&r->scratch, name->checks_index);
-    buf_put_u8(&r->scratch, name->unconfirmed);
+    cache_name_pack(&r->scratch, name);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "cached name");
     tx_put(r->tx, T_META, cache_name_key(&key, name->kind, name->name), buf_slice(&r->scratch));
 }

@@ -11,6 +11,7 @@
 
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/warmup.h"
+#include "registry/codec.h"
 #include "registry/ports.h"
 
 /* A cache counts on from the highest index that it has received, which must leave room for that. */
@@ -44,37 +45,21 @@ int reg_cache_name_order(enum reg_cache_kind kind, struct slice a, struct slice 
     return (a.len > b.len) - (a.len < b.len);
 }
 
-void reg_subscribe_encode(struct buf *out, const struct reg_subscribe *subscribe)
-{
-    buf_put_u8(out, subscribe->kind);
-    buf_put_bytes(out, subscribe->name);
-    buf_put_u64(out, subscribe->hash);
-}
+CODEC(reg_subscribe,
+      E_PROTO,
+      ALLOW_TRAILING,
+      U8(kind),
+      BYTES(name),
+      U64(hash),
+      CHECK(reg_cache_name_valid(m->kind, m->name)));
 
-int reg_subscribe_decode(struct slice payload, struct reg_subscribe *out)
-{
-    struct rd in = rd_of(payload);
-    out->kind = rd_u8(&in);
-    out->name = rd_bytes(&in);
-    out->hash = rd_u64(&in);
-    return rd_ok(&in) && reg_cache_name_valid(out->kind, out->name) ? 0 : E_PROTO;
-}
-
-void reg_inventory_encode(struct buf *out, const struct reg_inventory *inventory)
-{
-    buf_put_bytes(out, inventory->node);
-    buf_put_u8(out, inventory->exists);
-    buf_put_bytes(out, inventory->check_ids.raw);
-}
-
-int reg_inventory_decode(struct slice body, struct reg_inventory *out)
-{
-    struct rd in = rd_of(body);
-    out->node = rd_bytes(&in);
-    out->exists = rd_u8(&in) != 0;
-    out->check_ids.raw = rd_bytes(&in);
-    return rd_ok(&in) && out->node.len > 0 && reg_list_valid(out->check_ids) ? 0 : E_PROTO;
-}
+CODEC(reg_inventory,
+      E_PROTO,
+      ALLOW_TRAILING,
+      BYTES(node),
+      BOOL(exists),
+      VALID_LIST(check_ids),
+      CHECK(m->node.len > 0));
 
 /* ---- items ---- */
 
@@ -124,16 +109,9 @@ void reg_update_put_item(struct buf *items, const struct reg_update_item *item)
     buf_put_u8(items, item->type);
     buf_put_u8(items, item->removed);
     buf_put_u8(items, item->type == REG_ITEM_OTHER ? item->extra.type : item->warmup_step);
-    buf_put_u32(items, 0); /* the length of the body, which is known below */
-    const size_t start = items->len;
+    const size_t at = codec_length_begin(items);
     update_put_body(items, &stripped);
-    if (!buf_ok(items)) {
-        return;
-    }
-    const size_t length = items->len - start;
-    for (size_t i = 0; i < sizeof(uint32_t); i++) {
-        items->p[start - sizeof(uint32_t) + i] = (char)(length >> (8 * i));
-    }
+    codec_length_end(items, at);
 }
 
 static int update_read_removal(struct slice body, struct reg_update_item *out)
@@ -284,26 +262,6 @@ static int update_check_item(const struct reg_update *update, const struct reg_u
 
 /* ---- updates ---- */
 
-void reg_update_encode(struct buf *out, const struct reg_update *update)
-{
-    buf_put_u8(out, update->kind);
-    buf_put_u8(out, update->status);
-    buf_put_u8(out, update->rules);
-    buf_put_u8(out, update->denial);
-    buf_put_bytes(out, update->name);
-    buf_put_u64(out, update->store_index);
-    buf_put_u64(out, update->restored_index);
-    buf_put_u64(out, update->hash);
-    buf_put_u64(out, update->index);
-    buf_put_u64(out, update->checks_index);
-    if (update->kind == REG_CACHE_SYSTEM) {
-        buf_put_u64(out, update->wide.nodes);
-        buf_put_u64(out, update->wide.instances);
-        buf_put_u64(out, update->wide.checks);
-    }
-    buf_put_bytes(out, update->items);
-}
-
 static bool update_status_valid(const struct reg_update *update)
 {
     switch (update->status) {
@@ -327,30 +285,24 @@ static bool update_indexes_valid(const struct reg_update *update)
            update->wide.checks <= limit;
 }
 
-int reg_update_decode_header(struct slice payload, struct reg_update *out)
-{
-    struct rd in = rd_of(payload);
-    out->kind = rd_u8(&in);
-    out->status = rd_u8(&in);
-    out->rules = rd_u8(&in);
-    out->denial = rd_u8(&in);
-    out->name = rd_bytes(&in);
-    out->store_index = rd_u64(&in);
-    out->restored_index = rd_u64(&in);
-    out->hash = rd_u64(&in);
-    out->index = rd_u64(&in);
-    out->checks_index = rd_u64(&in);
-    out->wide = (struct reg_wide_indexes){0};
-    if (out->kind == REG_CACHE_SYSTEM) {
-        out->wide.nodes = rd_u64(&in);
-        out->wide.instances = rd_u64(&in);
-        out->wide.checks = rd_u64(&in);
-    }
-    out->items = rd_bytes(&in);
-    const bool valid = rd_ok(&in) && update_indexes_valid(out) && update_status_valid(out) &&
-                       reg_cache_name_valid(out->kind, out->name);
-    return valid ? 0 : E_PROTO;
-}
+FIELDS(reg_update,
+       CLEAR(),
+       U8(kind),
+       U8(status),
+       U8(rules),
+       U8(denial),
+       BYTES(name),
+       U64(store_index),
+       U64(restored_index),
+       U64(hash),
+       U64(index),
+       U64(checks_index),
+       WHEN(m->kind == REG_CACHE_SYSTEM, U64(wide.nodes), U64(wide.instances), U64(wide.checks)),
+       BYTES(items),
+       CHECK(update_indexes_valid(m) && update_status_valid(m)),
+       CHECK(reg_cache_name_valid(m->kind, m->name)));
+ENCODER(reg_update_encode, reg_update);
+DECODER(reg_update_decode_header, reg_update, E_PROTO, ALLOW_TRAILING);
 
 int reg_update_decode(struct slice payload, struct reg_update *out)
 {

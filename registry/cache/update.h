@@ -44,9 +44,9 @@ struct reg_update {
     struct slice items;
 };
 
-void reg_update_encode(struct buf *out, const struct reg_update *update);
+void reg_update_encode(struct buf *out, const struct reg_update *message);
 /* Decodes everything except the items. Returns 0 or E_PROTO. */
-int reg_update_decode_header(struct slice payload, struct reg_update *out);
+int reg_update_decode_header(struct slice in, struct reg_update *message);
 /* Returns 0 after it has validated every item, E_PROTO, or E_UNSUPPORTED for a newer record. */
 int reg_update_decode(struct slice payload, struct reg_update *out);
 
@@ -92,9 +92,9 @@ struct reg_inventory {
     bool exists;
     struct reg_list check_ids;
 };
-void reg_inventory_encode(struct buf *out, const struct reg_inventory *inventory);
+void reg_inventory_encode(struct buf *out, const struct reg_inventory *message);
 /* Returns 0 or E_PROTO. */
-int reg_inventory_decode(struct slice body, struct reg_inventory *out);
+int reg_inventory_decode(struct slice in, struct reg_inventory *message);
 
 /* The payload of AGENT_SUBSCRIBE and AGENT_UNSUBSCRIBE. An agent may subscribe to a name again. */
 struct reg_subscribe {
@@ -102,9 +102,9 @@ struct reg_subscribe {
     struct slice name;
     uint64_t hash; /* of the last update that the agent has applied; 0 requests all records */
 };
-void reg_subscribe_encode(struct buf *out, const struct reg_subscribe *subscribe);
+void reg_subscribe_encode(struct buf *out, const struct reg_subscribe *message);
 /* Returns 0 or E_PROTO. */
-int reg_subscribe_decode(struct slice payload, struct reg_subscribe *out);
+int reg_subscribe_decode(struct slice in, struct reg_subscribe *message);
 
 /* Returns whether an agent can subscribe to @name. */
 bool reg_cache_name_valid(enum reg_cache_kind kind, struct slice name);

@@ -3,6 +3,7 @@
 
 #include "registry/catalog/apply_owned.h"
 #include "registry/catalog/rows.h"
+#include "registry/codec.h"
 #include "registry/gc/live.h"
 #include "registry/kv/sessions.h"
 
@@ -15,25 +16,13 @@ struct move_plan {
     unsigned n_lookups;
 };
 
-void reg_command_move(struct buf *b, const struct reg_move *move)
-{
-    const size_t at = reg_command_begin(b, REG_CMD_MOVE);
-    buf_put_bytes(b, move->from);
-    buf_put_bytes(b, move->to);
-    buf_put_bytes(b, move->service_id);
-    reg_command_end(b, at);
-}
-
-int reg_move_decode(struct slice body, struct reg_move *move)
-{
-    struct rd in = rd_of(body);
-    move->from = rd_bytes(&in);
-    move->to = rd_bytes(&in);
-    move->service_id = rd_bytes(&in);
-    return rd_done(&in) && move->from.len > 0 && move->to.len > 0 && move->service_id.len > 0
-               ? 0
-               : E_CORRUPT;
-}
+COMMAND_CODEC(reg_move,
+              reg_command_move,
+              REG_CMD_MOVE,
+              BYTES(from),
+              BYTES(to),
+              BYTES(service_id),
+              CHECK(m->from.len > 0 && m->to.len > 0 && m->service_id.len > 0));
 
 static bool check_is_up(struct reg *r, struct slice node, struct slice check_id)
 {

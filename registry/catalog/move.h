@@ -17,9 +17,9 @@ struct reg_move {
     struct slice service_id;
 };
 
-void reg_command_move(struct buf *b, const struct reg_move *move);
+void reg_command_move(struct buf *out, const struct reg_move *move);
 /* Returns 0 or E_CORRUPT. */
-int reg_move_decode(struct slice body, struct reg_move *move);
+int reg_move_decode(struct slice in, struct reg_move *move);
 /* Applies the command. For registry/ only. */
 void apply_move(struct reg *r, const struct reg_move *move, struct reg_result *out);
 

@@ -7,24 +7,11 @@
 #include "base/hash.h"
 #include "registry/catalog/addresses.h"
 #include "registry/catalog/departed.h"
+#include "registry/codec.h"
 #include "registry/core/reader_state.h"
 #include "registry/core/state.h"
 
-void reg_command_rehome(struct buf *b, const struct reg_rehome *c)
-{
-    size_t at = reg_command_begin(b, REG_CMD_REHOME);
-    buf_put_bytes(b, c->node);
-    buf_put_bytes(b, c->to.raw);
-    reg_command_end(b, at);
-}
-
-int reg_rehome_decode(struct slice body, struct reg_rehome *c)
-{
-    struct rd r = rd_of(body);
-    c->node = rd_bytes(&r);
-    c->to.raw = rd_bytes(&r);
-    return rd_done(&r) && (reg_list_absent(c->to) || reg_list_valid(c->to)) ? 0 : E_CORRUPT;
-}
+COMMAND_CODEC(reg_rehome, reg_command_rehome, REG_CMD_REHOME, BYTES(node), VALID_LIST(to));
 
 bool reg_service_same_place(const struct reg_service *a, const struct reg_service *b)
 {

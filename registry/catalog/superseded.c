@@ -14,29 +14,17 @@
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/rows.h"
+#include "registry/codec.h"
 #include "registry/core/reader_state.h"
 
-void reg_command_supersede(struct buf *b, const struct reg_supersede *c)
-{
-    const size_t at = reg_command_begin(b, REG_CMD_SUPERSEDE);
-    buf_put_bytes(b, c->node);
-    buf_put_bytes(b, c->id);
-    buf_put_bytes(b, c->successor_node);
-    buf_put_bytes(b, c->successor_id);
-    buf_put_u64(b, c->decided_index);
-    reg_command_end(b, at);
-}
-
-int reg_supersede_decode(struct slice body, struct reg_supersede *c)
-{
-    struct rd in = rd_of(body);
-    c->node = rd_bytes(&in);
-    c->id = rd_bytes(&in);
-    c->successor_node = rd_bytes(&in);
-    c->successor_id = rd_bytes(&in);
-    c->decided_index = rd_u64(&in);
-    return rd_done(&in) ? 0 : E_CORRUPT;
-}
+COMMAND_CODEC(reg_supersede,
+              reg_command_supersede,
+              REG_CMD_SUPERSEDE,
+              BYTES(node),
+              BYTES(id),
+              BYTES(successor_node),
+              BYTES(successor_id),
+              U64(decided_index));
 
 static struct slice plain_id(const struct reg_service *s)
 {

@@ -30,9 +30,9 @@ struct reg_supersede {
     uint64_t decided_index; /* registry index of the state on which the decision is based */
 };
 
-void reg_command_supersede(struct buf *b, const struct reg_supersede *c);
+void reg_command_supersede(struct buf *out, const struct reg_supersede *message);
 /* Returns 0 or E_CORRUPT. */
-int reg_supersede_decode(struct slice body, struct reg_supersede *c);
+int reg_supersede_decode(struct slice in, struct reg_supersede *message);
 
 /* Returns true if registering @s with REG_REG_UNIQUE_ID replaces @other. */
 bool reg_is_replaced_by(const struct reg_service *other, const struct reg_service *s);

@@ -9,6 +9,7 @@
 
 #include <string.h>
 
+#include "base/codec.h"
 #include "base/duration.h"
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/rows.h"
@@ -27,6 +28,7 @@ struct warming {
     int64_t step_ns;
     uint8_t step;
 };
+FIELDS(warming, I64(begin_ns), I64(step_ns), U8(step));
 
 int64_t reg_warmup_ns(const struct reg_service *s)
 {
@@ -56,11 +58,7 @@ static bool warming_find(struct tx *tx, struct slice node, struct slice id, stru
     if (!tx_get(tx, T_META, warming_key(&k, node, id), &v)) {
         return false;
     }
-    struct rd in = rd_of(v);
-    out->begin_ns = (int64_t)rd_u64(&in);
-    out->step_ns = (int64_t)rd_u64(&in);
-    out->step = rd_u8(&in);
-    stored_must(rd_done(&in) ? 0 : E_CORRUPT, "warm-up");
+    stored_must(warming_unpack_row(v, out), "warm-up");
     return true;
 }
 
@@ -83,9 +81,7 @@ static void warming_put_row(struct reg *r,
 {
     struct key k;
     struct buf row = BUF_INIT;
-    buf_put_u64(&row, (uint64_t)w->begin_ns);
-    buf_put_u64(&row, (uint64_t)w->step_ns);
-    buf_put_u8(&row, w->step);
+    warming_pack(&row, w);
     stored_must(buf_ok(&row) ? 0 : E_NOMEM, "warm-up");
     tx_put(r->tx, T_META, warming_key(&k, node, id), buf_slice(&row));
     atomic_store(&r->catalog->warms, true);

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/codec.h"
 #include "base/hash.h"
 #include "registry/feature.h"
 
@@ -54,20 +55,23 @@ bool checkpoint_is_own(const char *dir, const struct checkpoint *c)
            !checkpoint_is_overwritten(dir);
 }
 
+FIELDS(checkpoint,
+       U64(raft_index),
+       U64(raft_term),
+       U64(number),
+       U64(id.inode),
+       I64(id.born_ns),
+       U32(tables),
+       U32(root.page_size),
+       U64(root.txn),
+       U64(root.pages));
+
 int checkpoint_store(const char *dir, const struct checkpoint *c, struct errmsg *e)
 {
     struct buf body = BUF_INIT;
     struct buf all = BUF_INIT;
     buf_put_u32(&body, feature_file_version(c->required_version));
-    buf_put_u64(&body, c->raft_index);
-    buf_put_u64(&body, c->raft_term);
-    buf_put_u64(&body, c->number);
-    buf_put_u64(&body, c->id.inode);
-    buf_put_u64(&body, (uint64_t)c->id.born_ns);
-    buf_put_u32(&body, c->tables);
-    buf_put_u32(&body, c->root.page_size);
-    buf_put_u64(&body, c->root.txn);
-    buf_put_u64(&body, c->root.pages);
+    checkpoint_pack(&body, c);
     buf_add(&body, c->root.head, sizeof c->root.head);
     buf_add(&all, magic, MAGIC);
     buf_put_u32(&all, buf_ok(&body) ? crc32c(0, body.p, body.len) : 0);
@@ -97,15 +101,7 @@ static int checkpoint_decode(struct slice in, struct checkpoint *c)
     if (!feature_reads_file(version)) {
         return E_UNSUPPORTED;
     }
-    c->raft_index = rd_u64(&r);
-    c->raft_term = rd_u64(&r);
-    c->number = rd_u64(&r);
-    c->id.inode = rd_u64(&r);
-    c->id.born_ns = (int64_t)rd_u64(&r);
-    c->tables = rd_u32(&r);
-    c->root.page_size = rd_u32(&r);
-    c->root.txn = rd_u64(&r);
-    c->root.pages = rd_u64(&r);
+    checkpoint_unpack(&r, c);
     struct slice head = rd_raw(&r, sizeof c->root.head);
     if (!rd_done(&r) || c->number == 0 || c->root.page_size < sizeof c->root.head) {
         return E_CORRUPT;

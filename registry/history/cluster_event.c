@@ -11,6 +11,7 @@
 
 #include <string.h>
 
+#include "registry/codec.h"
 #include "registry/command.h"
 #include "registry/core/reader_state.h"
 #include "registry/core/state.h"
@@ -26,40 +27,27 @@ enum { PREFIX_SIZE = sizeof EVENT_PREFIX - 1, EVENT_KEY_SIZE = PREFIX_SIZE + 8, 
 static const struct slice event_prefix = {EVENT_PREFIX, PREFIX_SIZE};
 static const struct slice election_key = {"election", 8};
 
-static void election_encode(struct buf *b, const struct reg_election *election)
-{
-    buf_put_u64(b, election->term);
-    buf_put_u8(b, (uint8_t)election->finding);
-    buf_put_u64(b, election->duration_ms);
-    buf_put_u64(b, election->age_ms);
-    buf_put_bytes(b, election->leader);
-    buf_put_bytes(b, election->previous);
-    buf_put_bytes(b, election->missing.raw);
-}
+FIELDS(reg_election,
+       U64(term),
+       ENUM8(finding),
+       U64(duration_ms),
+       U64(age_ms),
+       BYTES(leader),
+       BYTES(previous),
+       VALID_LIST(missing),
+       CHECK(m->finding <= REG_QUORUM_LOST_UNOBSERVED),
+       CHECK(m->duration_ms <= DURATION_MAX_MS && m->age_ms <= DURATION_MAX_MS));
 
 void reg_command_election(struct buf *b, const struct reg_election *election)
 {
     const size_t at = reg_command_begin(b, REG_CMD_ELECTION);
-    election_encode(b, election);
+    reg_election_pack(b, election);
     reg_command_end(b, at);
 }
 
 int reg_election_decode(struct slice body, struct reg_election *out)
 {
-    struct rd in = rd_of(body);
-    out->term = rd_u64(&in);
-    const uint8_t finding = rd_u8(&in);
-    out->finding = (enum reg_quorum_finding)finding;
-    out->duration_ms = rd_u64(&in);
-    out->age_ms = rd_u64(&in);
-    out->leader = rd_bytes(&in);
-    out->previous = rd_bytes(&in);
-    out->missing.raw = rd_bytes(&in);
-    const bool valid = rd_done(&in) && body.len <= REG_ELECTION_REPORT_MAX &&
-                       finding <= REG_QUORUM_LOST_UNOBSERVED &&
-                       out->duration_ms <= DURATION_MAX_MS && out->age_ms <= DURATION_MAX_MS &&
-                       reg_list_valid(out->missing);
-    return valid ? 0 : E_CORRUPT;
+    return body.len <= REG_ELECTION_REPORT_MAX ? reg_election_unpack_row(body, out) : E_CORRUPT;
 }
 
 static struct slice event_key(char key[EVENT_KEY_SIZE], uint64_t position)
@@ -132,7 +120,7 @@ static void event_add(struct reg *r,
     buf_reset(&r->scratch);
     buf_put_u64(&r->scratch, (uint64_t)(r->wall_ns / 1000000));
     buf_put_bytes(&r->scratch, by);
-    election_encode(&r->scratch, election);
+    reg_election_pack(&r->scratch, election);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "cluster event");
     tx_put(r->tx, T_META, event_key(key, r->state.index * KINDS + kind), buf_slice(&r->scratch));
     cluster_events_expire(r);

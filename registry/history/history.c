@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "registry/codec.h"
 #include "registry/core/capacity.h"
 #include "registry/core/log_clock.h"
 #include "registry/history/cluster_event.h"
@@ -160,24 +161,13 @@ bool reg_history_due(struct reg *reg, struct buf *command)
     return true;
 }
 
-void reg_command_history(struct buf *out, const struct reg_history_op *op)
-{
-    const size_t start = reg_command_begin(out, REG_CMD_HISTORY);
-    buf_put_u8(out, op->verb);
-    buf_put_u64(out, op->index);
-    buf_put_bytes(out, op->key);
-    reg_command_end(out, start);
-}
-
-int reg_history_op_decode(struct slice body, struct reg_history_op *op)
-{
-    struct rd in = rd_of(body);
-    op->verb = rd_u8(&in);
-    op->index = rd_u64(&in);
-    op->key = rd_bytes(&in);
-    const bool known = op->verb >= REG_HISTORY_FORGET && op->verb <= REG_HISTORY_NOOP;
-    return rd_done(&in) && known ? 0 : E_CORRUPT;
-}
+COMMAND_CODEC(reg_history_op,
+              reg_command_history,
+              REG_CMD_HISTORY,
+              U8(verb),
+              U64(index),
+              BYTES(key),
+              CHECK(m->verb >= REG_HISTORY_FORGET && m->verb <= REG_HISTORY_NOOP));
 
 /* Servers can retain different history, so the result is always a success. */
 void apply_history(struct reg *reg, const struct reg_history_op *op, struct reg_result *out)

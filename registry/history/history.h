@@ -28,9 +28,9 @@ struct reg_history_op {
     struct slice key;
 };
 
-void reg_command_history(struct buf *out, const struct reg_history_op *op);
-/* Returns 0 or E_CORRUPT. op->key points into @body. */
-int reg_history_op_decode(struct slice body, struct reg_history_op *op);
+void reg_command_history(struct buf *out, const struct reg_history_op *message);
+/* Returns 0 or E_CORRUPT. The key points into @in. */
+int reg_history_op_decode(struct slice in, struct reg_history_op *message);
 /* If history exceeds a limit, append the command that raises the floor to @command and return true.
  * Any thread of the leader. */
 bool reg_history_due(struct reg *reg, struct buf *command);

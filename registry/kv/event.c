@@ -2,6 +2,7 @@
  * first. One more than is kept never stays: each apply removes what is too much. */
 #include "registry/kv/event.h"
 
+#include "registry/codec.h"
 #include "registry/core/history_read.h"
 #include "registry/core/index.h"
 #include "registry/core/reader_state.h"
@@ -11,31 +12,17 @@
 
 static const struct slice none = {NULL, 0};
 
-void reg_event_encode(struct buf *b, const struct reg_event *e)
-{
-    buf_put_u8(b, 1);
-    buf_put_bytes(b, e->id);
-    buf_put_bytes(b, e->name);
-    buf_put_bytes(b, e->payload);
-    buf_put_bytes(b, e->node_filter);
-    buf_put_bytes(b, e->service_filter);
-    buf_put_bytes(b, e->tag_filter);
-    buf_put_u64(b, e->ltime);
-}
-
-int reg_event_decode(struct slice s, struct reg_event *e)
-{
-    struct rd r = rd_of(s);
-    bool known = rd_u8(&r) == 1;
-    e->id = rd_bytes(&r);
-    e->name = rd_bytes(&r);
-    e->payload = rd_bytes(&r);
-    e->node_filter = rd_bytes(&r);
-    e->service_filter = rd_bytes(&r);
-    e->tag_filter = rd_bytes(&r);
-    e->ltime = rd_u64(&r);
-    return known && rd_done(&r) ? 0 : E_CORRUPT;
-}
+CODEC(reg_event,
+      E_CORRUPT,
+      REJECT_TRAILING,
+      VERSION(1),
+      BYTES(id),
+      BYTES(name),
+      BYTES(payload),
+      BYTES(node_filter),
+      BYTES(service_filter),
+      BYTES(tag_filter),
+      U64(ltime));
 
 void reg_command_event(struct buf *b, const struct reg_event *e)
 {

@@ -3,6 +3,7 @@
 #include "registry/operator/migration.h"
 
 #include "base/net/http_client.h"
+#include "registry/codec.h"
 #include "registry/core/reader_state.h"
 #include "registry/query/members.h"
 
@@ -134,133 +135,63 @@ bool migration_strip_suffix(struct slice *node)
 
 /* ---- encoding ---- */
 
-static void migration_encode(struct buf *out, const struct reg_migration *state)
-{
-    buf_put_u8(out, MIGRATION_FORMAT);
-    buf_put_u8(out, state->phase);
-    buf_put_bytes(out, state->consul.addresses);
-    buf_put_bytes(out, state->consul.sealed_token);
-    buf_put_bytes(out, state->consul.ca_file);
-    buf_put_bytes(out, state->consul.client_cert);
-    buf_put_bytes(out, state->consul.client_key);
-    buf_put_bytes(out, state->consul.tls_server_name);
-    buf_put_u8(out, state->skip_unknown);
-    buf_put_u32(out, state->command_timeout_s);
-    buf_put_u64(out, state->own_acl_index);
-    buf_put_bytes(out, state->failure);
-    buf_put_bytes(out, state->moving);
-    buf_put_u64(out, state->version);
-    buf_put_u64(out, (uint64_t)state->since_ms);
-    buf_put_u64(out, (uint64_t)state->held_since_ms);
-    buf_put_u64(out, state->pause_ms);
-}
+FIELDS(reg_migration,
+       VERSION(MIGRATION_FORMAT),
+       U8(phase),
+       BYTES(consul.addresses),
+       BYTES(consul.sealed_token),
+       BYTES(consul.ca_file),
+       BYTES(consul.client_cert),
+       BYTES(consul.client_key),
+       BYTES(consul.tls_server_name),
+       BOOL(skip_unknown),
+       U32(command_timeout_s),
+       U64(own_acl_index),
+       BYTES(failure),
+       BYTES(moving),
+       U64(version),
+       I64(since_ms),
+       I64(held_since_ms),
+       U64(pause_ms),
+       CHECK(m->phase < MIGRATION_PHASES));
 
-static int migration_decode(struct rd in, struct reg_migration *state)
-{
-    const uint8_t format = rd_u8(&in);
-    state->phase = rd_u8(&in);
-    state->consul.addresses = rd_bytes(&in);
-    state->consul.sealed_token = rd_bytes(&in);
-    state->consul.ca_file = rd_bytes(&in);
-    state->consul.client_cert = rd_bytes(&in);
-    state->consul.client_key = rd_bytes(&in);
-    state->consul.tls_server_name = rd_bytes(&in);
-    state->skip_unknown = rd_u8(&in) != 0;
-    state->command_timeout_s = rd_u32(&in);
-    state->own_acl_index = rd_u64(&in);
-    state->failure = rd_bytes(&in);
-    state->moving = rd_bytes(&in);
-    state->version = rd_u64(&in);
-    state->since_ms = (int64_t)rd_u64(&in);
-    state->held_since_ms = (int64_t)rd_u64(&in);
-    state->pause_ms = rd_u64(&in);
-    const bool valid = format == MIGRATION_FORMAT && state->phase < MIGRATION_PHASES;
-    return valid && rd_done(&in) ? 0 : E_CORRUPT;
-}
+FIELDS(reg_migration_report,
+       CLEAR(),
+       VERSION(MIGRATION_FORMAT),
+       I64(synced_ms),
+       CHECK(m->synced_ms >= 0),
+       U64(synced_version),
+       U32(lag_ms),
+       U32(differences),
+       BOOL(consul_index_ahead),
+       BYTES(error),
+       OPTIONAL(m->topology.len + m->omitted.len > 0,
+                BYTES(topology),
+                BYTES(omitted),
+                CHECK(m->topology.len + m->omitted.len > 0)));
 
-static void migration_report_encode(struct buf *out, const struct reg_migration_report *report)
-{
-    buf_put_u8(out, MIGRATION_FORMAT);
-    buf_put_u64(out, (uint64_t)report->synced_ms);
-    buf_put_u64(out, report->synced_version);
-    buf_put_u32(out, report->lag_ms);
-    buf_put_u32(out, report->differences);
-    buf_put_u8(out, report->consul_index_ahead);
-    buf_put_bytes(out, report->error);
-    if (report->topology.len + report->omitted.len > 0) {
-        buf_put_bytes(out, report->topology);
-        buf_put_bytes(out, report->omitted);
-    }
-}
-
-static int migration_report_decode(struct rd in, struct reg_migration_report *report)
-{
-    const uint8_t format = rd_u8(&in);
-    report->synced_ms = (int64_t)rd_u64(&in);
-    report->synced_version = rd_u64(&in);
-    report->lag_ms = rd_u32(&in);
-    report->differences = rd_u32(&in);
-    report->consul_index_ahead = rd_u8(&in) != 0;
-    report->error = rd_bytes(&in);
-    const bool is_extended = rd_left(&in) > 0;
-    report->topology = is_extended ? rd_bytes(&in) : slice_of(NULL, 0);
-    report->omitted = is_extended ? rd_bytes(&in) : slice_of(NULL, 0);
-    const bool valid = format == MIGRATION_FORMAT && report->synced_ms >= 0 &&
-                       is_extended == (report->topology.len + report->omitted.len > 0);
-    return valid && rd_done(&in) ? 0 : E_CORRUPT;
-}
-
-void migration_topology_encode(struct buf *out, const struct migration_topology *topology)
-{
-    buf_put_bytes(out, topology->primary);
-    buf_put_bytes(out, topology->datacenters.raw);
-    buf_put_bytes(out, topology->servers.raw);
-}
+FIELDS(migration_topology, BYTES(primary), VALID_LIST(datacenters), VALID_LIST(servers));
+ENCODER(migration_topology_encode, migration_topology);
 
 struct migration_topology migration_topology_of(const struct reg_migration_report *report)
 {
     struct rd in = rd_of(report->topology);
     struct migration_topology topology;
-    topology.primary = rd_bytes(&in);
-    topology.datacenters.raw = rd_bytes(&in);
-    topology.servers.raw = rd_bytes(&in);
-    const bool is_valid =
-        rd_ok(&in) && reg_list_valid(topology.datacenters) && reg_list_valid(topology.servers);
-    return is_valid ? topology : (struct migration_topology){.primary = {NULL, 0}};
+    migration_topology_unpack(&in, &topology);
+    return rd_ok(&in) ? topology : (struct migration_topology){.primary = {NULL, 0}};
 }
 
-void reg_command_migration(struct buf *out, const struct reg_migration_op *op)
-{
-    const size_t start = reg_command_begin(out, REG_CMD_MIGRATION);
-    buf_put_u8(out, op->verb);
-    if (op->verb == MIGRATION_SET) {
-        migration_encode(out, &op->state);
-    } else if (op->verb == MIGRATION_REPORT) {
-        migration_report_encode(out, &op->report);
-    } else {
-        buf_put_u64(out, op->consul_index);
-        buf_put_bytes(out, op->commands);
-    }
-    reg_command_end(out, start);
-}
-
-int reg_migration_op_decode(struct slice body, struct reg_migration_op *op)
-{
-    struct rd in = rd_of(body);
-    *op = (struct reg_migration_op){.verb = rd_u8(&in)};
-    switch (op->verb) {
-        case MIGRATION_SET:
-            return migration_decode(in, &op->state);
-        case MIGRATION_REPORT:
-            return migration_report_decode(in, &op->report);
-        case MIGRATION_MIRROR:
-            op->consul_index = rd_u64(&in);
-            op->commands = rd_bytes(&in);
-            return rd_done(&in) && op->consul_index <= INT64_MAX / 2 ? 0 : E_CORRUPT;
-        default:
-            return E_CORRUPT;
-    }
-}
+COMMAND_CODEC(reg_migration_op,
+              reg_command_migration,
+              REG_CMD_MIGRATION,
+              CLEAR(),
+              U8(verb),
+              WHEN(m->verb == MIGRATION_SET, FIELD(reg_migration, state)),
+              WHEN(m->verb == MIGRATION_REPORT, FIELD(reg_migration_report, report)),
+              WHEN(m->verb != MIGRATION_SET && m->verb != MIGRATION_REPORT,
+                   U64(consul_index),
+                   BYTES(commands),
+                   CHECK(m->verb == MIGRATION_MIRROR && m->consul_index <= INT64_MAX / 2)));
 
 /* ---- rows ---- */
 
@@ -269,14 +200,14 @@ void migration_load(struct tx *tx, struct reg_migration *out)
     struct slice row;
     *out = (struct reg_migration){.phase = MIGRATION_OFF};
     if (tx_get(tx, T_META, STATE_KEY, &row)) {
-        stored_must(migration_decode(rd_of(row), out), "state of the migration");
+        stored_must(reg_migration_unpack_row(row, out), "state of the migration");
     }
 }
 
 void migration_store(struct reg *r, const struct reg_migration *state)
 {
     buf_reset(&r->scratch);
-    migration_encode(&r->scratch, state);
+    reg_migration_pack(&r->scratch, state);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "state of the migration");
     tx_put(r->tx, T_META, STATE_KEY, buf_slice(&r->scratch));
 }
@@ -284,7 +215,7 @@ void migration_store(struct reg *r, const struct reg_migration *state)
 void migration_store_report(struct reg *r, const struct reg_migration_report *report)
 {
     buf_reset(&r->scratch);
-    migration_report_encode(&r->scratch, report);
+    reg_migration_report_pack(&r->scratch, report);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "report of the migration");
     tx_put(r->tx, T_META, REPORT_KEY, buf_slice(&r->scratch));
 }
@@ -299,7 +230,7 @@ void reg_migration_get_report(struct reg_reader *reader, struct reg_migration_re
     struct slice row;
     *out = (struct reg_migration_report){.synced_ms = 0};
     if (tx_get(reader->tx, T_META, REPORT_KEY, &row)) {
-        stored_must(migration_report_decode(rd_of(row), out), "report of the migration");
+        stored_must(reg_migration_report_unpack_row(row, out), "report of the migration");
     }
 }
 
@@ -308,11 +239,11 @@ int reg_migration_copy(struct reg_reader *reader, struct buf *storage, struct re
     buf_reset(storage);
     reg_read_begin(reader);
     reg_migration_get(reader, out);
-    migration_encode(storage, out);
+    reg_migration_pack(storage, out);
     reg_read_end(reader);
     if (!buf_ok(storage)) {
         *out = (struct reg_migration){.phase = out->phase, .version = out->version};
         return E_NOMEM;
     }
-    return migration_decode(rd_of(buf_slice(storage)), out);
+    return reg_migration_unpack_row(buf_slice(storage), out);
 }

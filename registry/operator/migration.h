@@ -105,7 +105,7 @@ struct migration_topology {
     struct reg_list datacenters; /* the other ones */
     struct reg_list servers;     /* their node names */
 };
-void migration_topology_encode(struct buf *out, const struct migration_topology *topology);
+void migration_topology_encode(struct buf *out, const struct migration_topology *message);
 /* Returns a topology that points into @report. It is empty if the report has no valid one. */
 struct migration_topology migration_topology_of(const struct reg_migration_report *report);
 
@@ -158,9 +158,9 @@ struct reg_migration_op {
     struct slice commands;
 };
 
-void reg_command_migration(struct buf *out, const struct reg_migration_op *op);
+void reg_command_migration(struct buf *out, const struct reg_migration_op *message);
 /* Returns 0 or E_CORRUPT. */
-int reg_migration_op_decode(struct slice body, struct reg_migration_op *op);
+int reg_migration_op_decode(struct slice in, struct reg_migration_op *message);
 
 /* ---- for the writer in registry/ only ---- */
 

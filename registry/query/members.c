@@ -1,10 +1,18 @@
-/* The settings are a map with one key, whose value is u64 timeout, u16 port, the version, u8
- * feature version and the release. 0.1.0 omits and ignores the last two. */
+/* The settings are the only value in a map. */
 #include "registry/query/members.h"
 
+#include "base/codec.h"
 #include "registry/feature.h"
 
 #define SETTINGS_KEY "member"
+
+/* 0.1.0 omits and ignores the last two fields. Missing fields are read as zero. */
+FIELDS(reg_member_settings,
+       U64(reconnect_timeout_ms),
+       U16(port),
+       BYTES(version),
+       U8(feature_version),
+       BYTES(release));
 
 bool reg_node_is_server(struct reg_reader *rd, struct slice node)
 {
@@ -45,11 +53,7 @@ bool reg_member_read(struct reg_reader *rd, const struct reg_node *node, struct 
         .since_ms = reg_since_of(&health).ms,
     };
     struct rd settings = rd_of(reg_map_value(health.probe.header, SETTINGS_KEY));
-    out->settings.reconnect_timeout_ms = rd_u64(&settings);
-    out->settings.port = rd_u16(&settings);
-    out->settings.version = rd_bytes(&settings);
-    out->settings.feature_version = rd_u8(&settings);
-    out->settings.release = rd_bytes(&settings);
+    reg_member_settings_unpack(&settings, &out->settings);
     return true;
 }
 
@@ -71,11 +75,7 @@ struct reg_check reg_member_health(struct slice node,
 {
     struct buf value = BUF_INIT;
     struct reg_list_builder map;
-    buf_put_u64(&value, settings->reconnect_timeout_ms);
-    buf_put_u16(&value, settings->port);
-    buf_put_bytes(&value, settings->version);
-    buf_put_u8(&value, settings->feature_version);
-    buf_put_bytes(&value, settings->release);
+    reg_member_settings_pack(&value, settings);
     storage->failed = storage->failed || !buf_ok(&value);
     reg_list_begin(&map, storage);
     reg_list_add(&map, SLICE_LIT(SETTINGS_KEY));

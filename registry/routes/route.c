@@ -2,6 +2,7 @@
  * fixed number of bytes, so that two contents are compared as bytes. */
 #include "registry/routes/route.h"
 
+#include "registry/codec.h"
 #include "registry/core/reader_state.h"
 #include "registry/gc/live.h"
 #include "registry/query/rows.h"
@@ -10,7 +11,7 @@
 #include "registry/routes/route_json.h"
 #include "registry/storage/mvcc.h"
 
-enum { VERSION = 1, TAIL = 1 + 8 + 4 + 8 + 8 };
+enum { TAIL = 1 + 8 + 4 + 8 + 8 };
 
 const char *const route_verbs[ROUTE_VERBS] = {"GET",   "HEAD",    "POST",    "PUT",   "DELETE",
                                               "PATCH", "OPTIONS", "CONNECT", "TRACE", "PURGE"};
@@ -28,7 +29,7 @@ enum { SOURCE_SHIFT = 3, SOURCE_MASK = 3 };
 
 /* TAG, TAG NUL PORT, or TAG NUL PORT NUL TLS_NAME: what older servers do not know they take for a
  * part of a tag, or of a port's name, that nobody has. */
-static void put_subset(struct buf *b, const struct reg_route *r)
+static void route_subset_pack(struct buf *b, const struct reg_route *r)
 {
     const size_t tls = r->tls_name.len > 0 ? 1 + r->tls_name.len : 0;
     const size_t port = r->port.len > 0 || tls > 0 ? 1 + r->port.len : 0;
@@ -54,79 +55,70 @@ static struct slice take_part(struct slice *rest)
     return part;
 }
 
-static void take_subset(struct reg_route *r, struct slice all)
+static void route_subset_unpack(struct rd *in, struct reg_route *r)
 {
+    struct slice all = rd_bytes(in);
     r->subset = take_part(&all);
     r->port = take_part(&all);
     r->tls_name = all;
 }
 
-void reg_route_encode(struct buf *b, const struct reg_route *r)
+/* A source after ROUTE_KV is stored in the flags, and the source's own byte is ROUTE_FABIO. */
+static void route_flags_pack(struct buf *b, const struct reg_route *r)
 {
     const int late_source = r->source > ROUTE_KV ? r->source - ROUTE_KV : 0;
-    buf_put_u8(b, VERSION);
-    buf_put_bytes(b, r->service);
-    buf_put_bytes(b, r->id);
-    buf_put_u16(b, r->methods);
-    buf_put_u8(b, r->match);
-    buf_put_u8(b, r->auth);
-    buf_put_u8(b, r->scheme);
     buf_put_u8(b, (uint8_t)(r->websocket | r->disabled << 1 | r->verify_none << 2 |
                             late_source << SOURCE_SHIFT));
-    buf_put_u32(b, (uint32_t)r->priority);
-    buf_put_u32(b, r->timeout_ms);
-    buf_put_bytes(b, r->path);
-    buf_put_bytes(b, r->strip);
-    buf_put_bytes(b, r->rewrite);
-    put_subset(b, r);
-    buf_put_bytes(b, r->hosts.raw);
-    buf_put_bytes(b, r->scopes.raw);
-    buf_put_bytes(b, r->labels.raw);
-    buf_put_bytes(b, r->plugins);
-    buf_put_u8(b, late_source > 0 ? (uint8_t)ROUTE_FABIO : r->source);
-    buf_put_u64(b, r->revision);
-    buf_put_u32(b, r->instances);
-    buf_put_u64(b, r->create_index);
-    buf_put_u64(b, r->modify_index);
 }
 
-int reg_route_decode(struct slice s, struct reg_route *r)
+static void route_flags_unpack(struct rd *in, struct reg_route *r)
 {
-    struct rd rd = rd_of(s);
-    bool known = rd_u8(&rd) == VERSION;
-    r->service = rd_bytes(&rd);
-    r->id = rd_bytes(&rd);
-    r->methods = rd_u16(&rd);
-    r->match = rd_u8(&rd);
-    r->auth = rd_u8(&rd);
-    r->scheme = rd_u8(&rd);
-    uint8_t flags = rd_u8(&rd);
+    const uint8_t flags = rd_u8(in);
     r->websocket = (flags & 1) != 0;
     r->disabled = (flags & 2) != 0;
     r->verify_none = (flags & 4) != 0;
-    r->priority = (int32_t)rd_u32(&rd);
-    r->timeout_ms = rd_u32(&rd);
-    r->path = rd_bytes(&rd);
-    r->strip = rd_bytes(&rd);
-    r->rewrite = rd_bytes(&rd);
-    take_subset(r, rd_bytes(&rd));
-    r->hosts.raw = rd_bytes(&rd);
-    r->scopes.raw = rd_bytes(&rd);
-    r->labels.raw = rd_bytes(&rd);
-    r->plugins = rd_bytes(&rd);
-    r->source = rd_u8(&rd);
-    r->revision = rd_u64(&rd);
-    r->instances = rd_u32(&rd);
-    r->create_index = rd_u64(&rd);
-    r->modify_index = rd_u64(&rd);
-    bool good = r->match <= ROUTE_REGEX && r->auth <= ROUTE_AUTH_REQUIRED &&
-                r->scheme <= ROUTE_GRPC && r->source <= ROUTE_KV;
-    const int late_source = flags >> SOURCE_SHIFT & SOURCE_MASK;
-    if (late_source > 0) {
-        r->source = (uint8_t)(ROUTE_KV + late_source);
-    }
-    return known && good && r->source < ROUTE_SOURCES && rd_done(&rd) ? 0 : E_CORRUPT;
+    r->source = (uint8_t)(ROUTE_KV + (flags >> SOURCE_SHIFT & SOURCE_MASK));
 }
+
+static void route_source_pack(struct buf *b, const uint8_t *source)
+{
+    buf_put_u8(b, *source > ROUTE_KV ? (uint8_t)ROUTE_FABIO : *source);
+}
+
+static void route_source_unpack(struct rd *in, uint8_t *source)
+{
+    const uint8_t stored = rd_u8(in);
+    *source = *source > ROUTE_KV ? *source : stored;
+    in->failed = in->failed || stored > ROUTE_KV || *source >= ROUTE_SOURCES;
+}
+
+CODEC(reg_route,
+      E_CORRUPT,
+      REJECT_TRAILING,
+      VERSION(1),
+      BYTES(service),
+      BYTES(id),
+      U16(methods),
+      U8(match),
+      U8(auth),
+      U8(scheme),
+      PART(route_flags),
+      I32(priority),
+      U32(timeout_ms),
+      BYTES(path),
+      BYTES(strip),
+      BYTES(rewrite),
+      PART(route_subset),
+      LIST(hosts),
+      LIST(scopes),
+      LIST(labels),
+      BYTES(plugins),
+      FIELD(route_source, source),
+      U64(revision),
+      U32(instances),
+      U64(create_index),
+      U64(modify_index),
+      CHECK(m->match <= ROUTE_REGEX && m->auth <= ROUTE_AUTH_REQUIRED && m->scheme <= ROUTE_GRPC));
 
 bool reg_route_same_content(struct slice a, struct slice b)
 {
