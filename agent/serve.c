@@ -20,8 +20,7 @@
 #include <unistd.h>
 
 #include "base/log/log.h"
-#include "base/owner.h"
-#include "base/thread.h"
+#include "base/mailbox.h"
 #include "registry/client_agent.h"
 
 /* Replies are bounded by the requests that wait for them, so the queue never refuses one. */
@@ -29,9 +28,7 @@ enum { REPLIES_MAX = 65536 };
 enum { SERVE_TUNNELS_MAX = 4096 }; /* that wait for one thread */
 
 struct loop {
-    struct owner owner; /* its thread */
-    uv_loop_t uv;
-    uv_async_t wake;
+    struct loop_thread thread;
     struct queue replies;
     struct queue tunnels;
     const struct serve *serve;
@@ -46,8 +43,6 @@ struct loop {
     _Atomic(pthread_barrier_t *) gate; /* not NULL: stand still there, twice; serve_change() */
     atomic_bool stop;
     bool stopping;
-    bool running; /* its thread was started */
-    pthread_t thread;
 };
 
 struct serve {
@@ -60,25 +55,19 @@ struct serve {
     pthread_barrier_t gate;          /* where they stand still, with the thread in serve_change() */
 };
 
-static void serve_wake_loop(void *arg)
-{
-    struct loop *l = arg;
-    (void)uv_async_send(&l->wake); /* fails only on a handle of another kind */
-}
-
 static void serve_loop_closed(struct loop *l)
 {
     if (l->reader != NULL) {
         reg_reader_close(l->reader);
         l->reader = NULL;
     }
-    uv_close((uv_handle_t *)&l->wake, NULL);
+    mailbox_close(&l->thread.mailbox, NULL);
 }
 
 static void on_listener_stopped(void *arg)
 {
     struct loop *l = arg;
-    assert(owner_is_here(&l->owner));
+    assert(owner_is_here(&l->thread.owner));
     assert(l->closing > 0);
     if (--l->closing == 0) {
         serve_loop_closed(l);
@@ -106,8 +95,8 @@ static int serve_adopt_http(struct loop *l, struct reg_tunnel *tunnel, struct er
         const struct serve_options *o = &l->serve->o;
         struct api_listen listen = serve_http_limits(o);
         listen.tunnels = true;
-        const int rc =
-            api_loop_start(&l->tunnel_api, &l->uv, o->server, l->reader, &l->replies, &listen, e);
+        const int rc = api_loop_start(&l->tunnel_api, &l->thread.loop, o->server, l->reader,
+                                      &l->replies, &listen, e);
         if (rc != 0) {
             return rc;
         }
@@ -122,7 +111,7 @@ static int serve_adopt_dns(struct loop *l, struct reg_tunnel *tunnel, struct err
     if (l->n_dns == 0 && l->tunnel_dns == NULL) {
         struct dns_options options = l->serve->o.dns_options;
         options.address = NULL;
-        const int rc = dns_start(&l->tunnel_dns, &l->uv, l->reader, &options, e);
+        const int rc = dns_start(&l->tunnel_dns, &l->thread.loop, l->reader, &options, e);
         if (rc != 0) {
             return rc;
         }
@@ -196,8 +185,8 @@ static void serve_stop_loop(struct loop *l)
 
 static void on_wake(uv_async_t *wake)
 {
-    struct loop *l = container_of(wake, struct loop, wake);
-    assert(owner_is_here(&l->owner));
+    struct loop *l = container_of(wake, struct loop, thread.mailbox.handle);
+    assert(owner_is_here(&l->thread.owner));
     pthread_barrier_t *gate = atomic_exchange(&l->gate, NULL);
     if (gate != NULL) {
         (void)pthread_barrier_wait(gate); /* all stand still */
@@ -211,14 +200,6 @@ static void on_wake(uv_async_t *wake)
     if (atomic_load(&l->stop) && !l->stopping) {
         serve_stop_loop(l);
     }
-}
-
-static void *serve_thread(void *arg)
-{
-    struct loop *l = arg;
-    owner_take(&l->owner);
-    (void)uv_run(&l->uv, UV_RUN_DEFAULT); /* returns when all handles are closed */
-    return NULL;
 }
 
 /* A bind without SO_REUSEPORT, undone at once. */
@@ -298,14 +279,15 @@ static int serve_open_listeners(struct serve *s, struct loop *l, struct errmsg *
         listen.idle_ms = o->http_idle_ms;
         listen.tls = tls ? o->https_identity : NULL;
         listen.handshake_ms = o->https_handshake_ms;
-        int rc = api_loop_start(&l->api[i], &l->uv, o->server, l->reader, &l->replies, &listen, e);
+        int rc = api_loop_start(&l->api[i], &l->thread.loop, o->server, l->reader, &l->replies,
+                                &listen, e);
         if (rc != 0) {
             return rc;
         }
         l->n_api++;
     }
     for (size_t i = 0; i < o->dns->n; i++) {
-        int rc = dns_start(&l->dns[i], &l->uv, l->reader, &s->dns[i], e);
+        int rc = dns_start(&l->dns[i], &l->thread.loop, l->reader, &s->dns[i], e);
         if (rc != 0) {
             return rc;
         }
@@ -319,18 +301,14 @@ static int serve_open_listeners(struct serve *s, struct loop *l, struct errmsg *
 static int serve_open_loop(struct serve *s, struct loop *l, bool *opened, struct errmsg *e)
 {
     *opened = false;
-    if (uv_loop_init(&l->uv) != 0) {
+    if (!loop_thread_init(&l->thread, on_wake)) {
         return err_set(e, E_NOMEM, "cannot create an event loop");
     }
-    if (uv_async_init(&l->uv, &l->wake, on_wake) != 0) {
-        (void)uv_loop_close(&l->uv); /* it has no handle */
-        return err_set(e, E_NOMEM, "cannot create an event loop");
-    }
-    queue_init(&l->replies, REPLIES_MAX, serve_wake_loop, l);
-    queue_init(&l->tunnels, SERVE_TUNNELS_MAX, serve_wake_loop, l);
+    queue_init(&l->replies, REPLIES_MAX, mailbox_wake, &l->thread.mailbox);
+    queue_init(&l->tunnels, SERVE_TUNNELS_MAX, mailbox_wake, &l->thread.mailbox);
     l->serve = s;
     *opened = true;
-    int rc = reg_reader_open(s->o.store, serve_wake_loop, l, &l->reader);
+    int rc = reg_reader_open(s->o.store, mailbox_wake, &l->thread.mailbox, &l->reader);
     if (rc != 0) {
         return err_set(e, rc, "cannot open a store reader: %s", err_text(rc));
     }
@@ -340,18 +318,11 @@ static int serve_open_loop(struct serve *s, struct loop *l, bool *opened, struct
 /* Wait for the loop's end, which was ordered, and free what it holds. */
 static void serve_close_loop(struct loop *l)
 {
-    if (l->running) {
-        int rc = pthread_join(l->thread, NULL);
-        assert(rc == 0);
-        (void)rc;
-    } else {
-        (void)serve_thread(l);
-    }
+    loop_thread_join(&l->thread);
     queue_fini(&l->replies);
     queue_fini(&l->tunnels);
-    int rc = uv_loop_close(&l->uv);
-    assert(rc == 0); /* else a handle was left open */
-    (void)rc;
+    const bool closed = loop_thread_fini(&l->thread);
+    assert(closed);
 }
 
 /* The address of the listener @i of each loop. */
@@ -420,10 +391,9 @@ int serve_start(struct serve *s, struct errmsg *e)
         struct loop *l = &s->loops[i];
         char name[16];
         (void)snprintf(name, sizeof name, "serve-%u", i & 63);
-        if (!thread_start(&l->thread, name, serve_thread, l)) {
+        if (!loop_thread_start(&l->thread, name)) {
             return err_set(e, E_NOMEM, "cannot start a thread: %s", strerror(errno));
         }
-        l->running = true;
     }
     return 0;
 }
@@ -432,7 +402,7 @@ void serve_change(struct serve *s, void (*change)(void *arg), void *arg)
 {
     for (unsigned i = 0; i < s->n_loops; i++) {
         atomic_store(&s->loops[i].gate, &s->gate);
-        serve_wake_loop(&s->loops[i]);
+        mailbox_wake(&s->loops[i].thread.mailbox);
     }
     (void)pthread_barrier_wait(&s->gate);
     change(arg);
@@ -474,7 +444,7 @@ void serve_stop(struct serve *s)
     }
     for (unsigned i = 0; i < s->n_loops; i++) {
         atomic_store(&s->loops[i].stop, true); /* all at once, then wait for each */
-        serve_wake_loop(&s->loops[i]);
+        mailbox_wake(&s->loops[i].thread.mailbox);
     }
     for (unsigned i = 0; i < s->n_loops; i++) {
         serve_close_loop(&s->loops[i]);

@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/mailbox.h"
 #include "cluster/admission.h"
 #include "cluster/connection_parts.h"
 
@@ -34,7 +35,7 @@ struct cluster_acceptor {
     struct list open;   /* authenticated connections, which their owners close */
     unsigned n_active;
     uv_timer_t starter;
-    uv_async_t keys_changed;
+    struct mailbox keys_changed;
     uint64_t delayed;
     uint64_t rejected;
     uint64_t log_period_end_ms;
@@ -258,17 +259,11 @@ void cluster_acceptor_add(struct cluster_acceptor *acceptor, int fd)
 
 static void acceptor_distribute_keys(uv_async_t *handle)
 {
-    struct cluster_acceptor *acceptor = container_of(handle, struct cluster_acceptor, keys_changed);
+    struct cluster_acceptor *acceptor =
+        container_of(handle, struct cluster_acceptor, keys_changed.handle);
     for (struct list *l = acceptor->open.next; l != &acceptor->open; l = l->next) {
         cluster_conn_send_keys(container_of(l, struct cluster_conn, node));
     }
-}
-
-/* Runs on the thread that changed the keyring. */
-static void acceptor_on_keys_changed(void *arg)
-{
-    struct cluster_acceptor *acceptor = arg;
-    (void)uv_async_send(&acceptor->keys_changed); /* always succeeds */
 }
 
 /* ---- the acceptor ---- */
@@ -279,17 +274,14 @@ struct cluster_acceptor *cluster_acceptor_new(const struct cluster_acceptor_opti
     if (acceptor == NULL) {
         return NULL;
     }
-    if (uv_async_init(options->loop, &acceptor->keys_changed, acceptor_distribute_keys) != 0) {
-        free(acceptor);
-        return NULL;
-    }
+    mailbox_open(&acceptor->keys_changed, options->loop, acceptor_distribute_keys);
     (void)uv_timer_init(options->loop, &acceptor->starter); /* always succeeds */
     acceptor->options = *options;
     list_init(&acceptor->queue);
     list_init(&acceptor->active);
     list_init(&acceptor->open);
     if (options->trust->keys != NULL) {
-        keyring_watch(options->trust->keys, acceptor_on_keys_changed, acceptor);
+        keyring_watch(options->trust->keys, mailbox_wake, &acceptor->keys_changed);
     }
     return acceptor;
 }
@@ -305,13 +297,13 @@ struct cluster_acceptor_stats cluster_acceptor_stats(const struct cluster_accept
 
 static void acceptor_free(uv_handle_t *handle)
 {
-    free(container_of(handle, struct cluster_acceptor, keys_changed));
+    free(container_of(handle, struct cluster_acceptor, keys_changed.handle));
 }
 
 static void acceptor_on_starter_closed(uv_handle_t *handle)
 {
     struct cluster_acceptor *acceptor = container_of(handle, struct cluster_acceptor, starter);
-    uv_close((uv_handle_t *)&acceptor->keys_changed, acceptor_free);
+    mailbox_close(&acceptor->keys_changed, acceptor_free);
 }
 
 void cluster_acceptor_close(struct cluster_acceptor *acceptor)

@@ -5,6 +5,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/mailbox.h"
+
 struct dns_confirm {
     struct reg_read_barrier *barrier;
     struct reg_read_barrier_req request;
@@ -12,7 +14,7 @@ struct dns_confirm {
     bool in_flight;
     struct queue replies;
     struct list waits;
-    uv_async_t wake;
+    struct mailbox mailbox;
     uv_timer_t timer;
     void (*on_closed)(void *arg); /* not NULL: closing */
     void *arg;
@@ -71,13 +73,14 @@ static void on_timer_closed(uv_handle_t *handle)
 
 static void on_wake_closed(uv_handle_t *handle)
 {
-    struct dns_confirm *confirm = container_of((uv_async_t *)handle, struct dns_confirm, wake);
+    struct dns_confirm *confirm =
+        container_of((uv_async_t *)handle, struct dns_confirm, mailbox.handle);
     uv_close((uv_handle_t *)&confirm->timer, on_timer_closed);
 }
 
 static void on_wake(uv_async_t *wake)
 {
-    struct dns_confirm *confirm = container_of(wake, struct dns_confirm, wake);
+    struct dns_confirm *confirm = container_of(wake, struct dns_confirm, mailbox.handle);
     struct list replies;
     list_init(&replies);
     if (queue_take(&confirm->replies, &replies) == 0) {
@@ -86,29 +89,22 @@ static void on_wake(uv_async_t *wake)
     confirm_complete(confirm, confirm->n_requests, confirm->request.status == 0);
     confirm->in_flight = false;
     if (confirm->on_closed != NULL) {
-        uv_close((uv_handle_t *)wake, on_wake_closed);
+        mailbox_close(&confirm->mailbox, on_wake_closed);
     } else if (!list_empty(&confirm->waits) && confirm_submit(confirm) != 0) {
         confirm_complete(confirm, UINT64_MAX, false);
     }
 }
 
-/* Runs on the thread that replies. */
-static void confirm_wake(void *arg)
-{
-    struct dns_confirm *confirm = arg;
-    (void)uv_async_send(&confirm->wake); /* cannot fail */
-}
-
 struct dns_confirm *dns_confirm_new(uv_loop_t *loop, struct reg_read_barrier *barrier)
 {
     struct dns_confirm *confirm = calloc(1, sizeof *confirm);
-    if (confirm == NULL || uv_async_init(loop, &confirm->wake, on_wake) != 0) {
-        free(confirm);
+    if (confirm == NULL) {
         return NULL;
     }
+    mailbox_open(&confirm->mailbox, loop, on_wake);
     (void)uv_timer_init(loop, &confirm->timer); /* cannot fail */
     confirm->barrier = barrier;
-    queue_init(&confirm->replies, 1, confirm_wake, confirm);
+    queue_init(&confirm->replies, 1, mailbox_wake, &confirm->mailbox);
     list_init(&confirm->waits);
     return confirm;
 }
@@ -119,7 +115,7 @@ void dns_confirm_close(struct dns_confirm *confirm, void (*cb)(void *arg), void 
     confirm->on_closed = cb;
     confirm->arg = arg;
     if (!confirm->in_flight) {
-        uv_close((uv_handle_t *)&confirm->wake, on_wake_closed);
+        mailbox_close(&confirm->mailbox, on_wake_closed);
     }
 }
 

@@ -22,6 +22,7 @@
 #include <stdatomic.h>
 
 #include "base/list.h"
+#include "base/mailbox.h"
 #include "base/queue.h"
 #include "healthcheck/confirm.h"
 #include "healthcheck/hc.h"
@@ -159,13 +160,11 @@ struct hc {
     struct slice node;
     pthread_t thread;
     struct hc_loop loop;
-    uv_async_t async;
+    struct mailbox mailbox;
     atomic_bool stop;
     atomic_bool leading; /* as told by hc_set_leading() */
     struct queue requests;
     struct queue replies;
-    atomic_uint reply_wakes; /* wake-ups by proposers that are over */
-    unsigned reply_batches;  /* non-empty batches taken from `replies` */
     struct reg_reader *reader;
     struct reg_sub sub;          /* REG_W_AGENT of our node */
     struct reg_sub sub_statuses; /* REG_W_NODE_CHECKS of our node, until hc_status_applied() */
@@ -243,12 +242,9 @@ static inline bool hc_is_client_agent(const struct hc *hc)
 
 /* ---- state.c ---- */
 
-/* Prepare a zeroed @hc, all but its loop. @wake is called, on any thread, when requests wait, and
- * @wake_reply when replies do. E_NOMEM: nothing is kept. */
-int hc_state_init(struct hc *hc,
-                  const struct hc_options *options,
-                  void (*wake)(void *hc),
-                  void (*wake_reply)(void *hc));
+/* Prepare a zeroed @hc, all but its loop. @wake is called, on any thread, when requests or replies
+ * wait. E_NOMEM: nothing is kept. */
+int hc_state_init(struct hc *hc, const struct hc_options *options, void (*wake)(void *hc));
 void hc_state_fini(struct hc *hc);
 /* With a loop: follow the store from now on; @wake is called when it has changed. E_NOMEM, E_FULL
  * (no reader left), and then nothing is kept. */

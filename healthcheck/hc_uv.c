@@ -1,5 +1,5 @@
 /* The probe thread. Whatever comes from other threads (requests, replies, changes of the store, the
- * order to stop) wakes one async handle, whose callback handles all that has come.
+ * order to stop) wakes one mailbox, whose callback handles all that has come.
  *
  * To stop, requests are refused, runs canceled and checks freed. Then the loop goes on until the
  * reply to the last proposal has come, since the proposer owns a proposal until then. */
@@ -7,7 +7,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <sched.h>
 #include <stdlib.h>
 
 #include "base/thread.h"
@@ -29,16 +28,7 @@ static int remote_submit(struct reg_remote_prober *self, struct reg_remote_probe
 static void hc_wake(void *arg)
 {
     struct hc *hc = arg;
-    (void)uv_async_send(&hc->async); /* fails only for a closed handle, and we outlive its users */
-}
-
-/* Adding to the counter is the last thing that the proposer's thread does with @arg: see the end of
- * hc_thread_main(). */
-static void hc_wake_reply(void *arg)
-{
-    struct hc *hc = arg;
-    hc_wake(hc);
-    atomic_fetch_add(&hc->reply_wakes, 1);
+    mailbox_wake(&hc->mailbox);
 }
 
 /* Handle what has arrived. With ten thousand reports a second, a wake-up for each would cost more
@@ -65,7 +55,7 @@ static void on_turn(struct hc_timer *timer, uint64_t now_ns)
 
 static void on_async(uv_async_t *async)
 {
-    struct hc *hc = container_of(async, struct hc, async);
+    struct hc *hc = container_of(async, struct hc, mailbox.handle);
     if (hc->turn.set && !atomic_load(&hc->stop)) {
         return; /* that timer will call hc_turn() */
     }
@@ -87,27 +77,20 @@ static int hc_thread_init(struct hc *hc, struct errmsg *e)
         return rc;
     }
     hc->loop.tls = hc->options.tls;
-    int uv = uv_async_init(&hc->loop.uv, &hc->async, on_async);
-    if (uv != 0) {
-        rc = err_set(e, E_IO, "wake-up handle: %s", uv_strerror(uv));
-        goto err_after_loop;
-    }
+    mailbox_open(&hc->mailbox, &hc->loop.uv, on_async);
     hc_timer_init(&hc->turn, on_turn);
     rc = hc_state_open(hc, hc_wake, e);
-    if (rc == 0) {
-        return 0;
+    if (rc != 0) {
+        mailbox_close(&hc->mailbox, NULL);
+        hc_loop_fini(&hc->loop);
     }
-
-    uv_close((uv_handle_t *)&hc->async, NULL);
-err_after_loop:
-    hc_loop_fini(&hc->loop);
     return rc;
 }
 
 static void hc_thread_fini(struct hc *hc)
 {
     hc_state_close(hc);
-    uv_close((uv_handle_t *)&hc->async, NULL);
+    mailbox_close(&hc->mailbox, NULL);
     hc_loop_fini(&hc->loop);
 }
 
@@ -125,11 +108,6 @@ static void *hc_thread_main(void *arg)
     }
     while (!hc_is_quiet(hc)) {
         (void)uv_run(&hc->loop.uv, UV_RUN_ONCE); /* until runs are closed and proposals back */
-    }
-    /* Each batch of replies began with one wake-up: the last of them may still be on its way out of
-     * hc_wake_reply() on the proposer's thread. */
-    while (atomic_load(&hc->reply_wakes) != hc->reply_batches) {
-        (void)sched_yield(); /* a few instructions of another thread */
     }
     hc_thread_fini(hc);
     return NULL;
@@ -151,7 +129,7 @@ int hc_start(struct hc **out, const struct hc_options *options, struct errmsg *e
     assert(options->store != NULL);
     assert(options->proposer != NULL);
     struct hc *hc = calloc(1, sizeof *hc);
-    if (hc == NULL || hc_state_init(hc, options, hc_wake, hc_wake_reply) != 0) {
+    if (hc == NULL || hc_state_init(hc, options, hc_wake) != 0) {
         free(hc);
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }

@@ -128,10 +128,7 @@ static unsigned state_runs_max(void)
     return lim.rlim_cur < 32 ? 16 : (unsigned)(lim.rlim_cur / 2);
 }
 
-int hc_state_init(struct hc *hc,
-                  const struct hc_options *options,
-                  void (*wake)(void *hc),
-                  void (*wake_reply)(void *hc))
+int hc_state_init(struct hc *hc, const struct hc_options *options, void (*wake)(void *hc))
 {
     char *node = strdup(options->node);
     if (node == NULL) {
@@ -155,7 +152,7 @@ int hc_state_init(struct hc *hc,
     hc_confirmer_init(&hc->confirmer);
     queue_init(&hc->remote_requests, HC_RUNS_MAX, wake, hc);
     queue_init(&hc->requests, HC_REQUESTS_MAX, wake, hc);
-    queue_init(&hc->replies, HC_PROPOSALS_MAX, wake_reply, hc);
+    queue_init(&hc->replies, HC_PROPOSALS_MAX, wake, hc);
     return 0;
 }
 
@@ -224,13 +221,6 @@ void hc_state_close(struct hc *hc)
     buf_fini(&hc->text);
 }
 
-static void state_take_replies(struct hc *hc)
-{
-    if (reg_replies_run(&hc->replies) > 0) { /* bounded by proposals and rounds */
-        hc->reply_batches++;
-    }
-}
-
 static void state_drop_check(struct hc_check *check)
 {
     hc_check_free(check, E_CANCELED);
@@ -271,7 +261,7 @@ bool hc_stalled_since(const struct hc *hc, uint64_t lost_ns)
 void hc_state_turn(struct hc *hc)
 {
     assert(owner_is_here(&hc->loop.owner));
-    state_take_replies(hc);
+    (void)reg_replies_run(&hc->replies); /* bounded by proposals and rounds */
     if (hc->stopping) {
         return;
     }

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/log/log.h"
-#include "base/thread.h"
+#include "base/mailbox.h"
 #include "cluster/client/client_coordinates.h"
 #include "cluster/client/control.h"
 #include "cluster/client/dial/join_requests.h"
@@ -37,11 +37,8 @@ struct cluster_client {
     struct reg_cluster cluster;
     struct client_state state;
     atomic_uint orders; /* enum client_order */
-    pthread_t thread;
-    bool running;
+    struct loop_thread thread;
     /* The rest belongs to the thread. */
-    uv_loop_t loop;
-    uv_async_t wake;
     uv_prepare_t prepare;
     uv_timer_t timer;
     struct rng rng;
@@ -64,16 +61,10 @@ struct cluster_client {
     struct client_coordinates coordinates;
 };
 
-static void client_wake(void *arg)
-{
-    struct cluster_client *client = arg;
-    (void)uv_async_send(&client->wake); /* fails only for a handle of another kind */
-}
-
 static void client_order(struct cluster_client *client, enum client_order order)
 {
     atomic_fetch_or(&client->orders, (unsigned)order);
-    client_wake(client);
+    mailbox_wake(&client->thread.mailbox);
 }
 
 /* ---- HELLO ---- */
@@ -135,7 +126,7 @@ static void client_on_dial_failed(void *arg, const struct dial_failure *failure)
 {
     struct cluster_client *client = arg;
     join_requests_on_failure(&client->joins, failure);
-    client_wake(client); /* this may run inside client_update() */
+    mailbox_wake(&client->thread.mailbox); /* this may run inside client_update() */
     /* A server that is down must not hide the reason for a rejection. */
     const bool hides_rejection =
         client->shown_result >= DIAL_REJECTED && failure->result < DIAL_REJECTED;
@@ -210,7 +201,7 @@ static void client_close_parts(struct cluster_client *client)
     }
     uv_close((uv_handle_t *)&client->timer, NULL);
     uv_close((uv_handle_t *)&client->prepare, NULL);
-    uv_close((uv_handle_t *)&client->wake, NULL);
+    mailbox_close(&client->thread.mailbox, NULL);
 }
 
 /* ---- the loop ---- */
@@ -310,7 +301,8 @@ static void client_on_timer(uv_timer_t *timer)
 
 static void client_on_wake(uv_async_t *wake)
 {
-    struct cluster_client *client = container_of(wake, struct cluster_client, wake);
+    struct cluster_client *client =
+        container_of(wake, struct cluster_client, thread.mailbox.handle);
     const unsigned orders = atomic_exchange(&client->orders, 0);
     if ((orders & ORDER_CONNECT) != 0) {
         client->may_dial = true;
@@ -332,7 +324,7 @@ static void client_on_prepare(uv_prepare_t *prepare)
     if (client_hello_tokens_changed(&client->hello) && !client->leave.begun) {
         client_announce(client);
     }
-    uv_update_time(&client->loop); /* it reads the same clock as clock_mono_ms() */
+    uv_update_time(&client->thread.loop); /* it reads the same clock as clock_mono_ms() */
     const uint64_t now_ms = clock_mono_ms();
     const uint64_t next_ms = client_update(client, now_ms);
     if (next_ms == UINT64_MAX) {
@@ -341,13 +333,6 @@ static void client_on_prepare(uv_prepare_t *prepare)
         (void)uv_timer_start(&client->timer, client_on_timer,
                              next_ms > now_ms ? next_ms - now_ms : 1, 0); /* likewise */
     }
-}
-
-static void *client_thread(void *arg)
-{
-    struct cluster_client *client = arg;
-    (void)uv_run(&client->loop, UV_RUN_DEFAULT); /* returns when all handles are closed */
-    return NULL;
 }
 
 /* ---- interfaces for other threads ---- */
@@ -456,8 +441,8 @@ static void client_init_parts(struct cluster_client *client)
                                        .notify = client_notify};
     client->cluster = (struct reg_cluster){.view = client_view, .submit = client_submit};
     (void)uv_sem_init(&client->leave.done, 0); /* none of these can fail */
-    (void)uv_timer_init(&client->loop, &client->timer);
-    (void)uv_prepare_init(&client->loop, &client->prepare);
+    (void)uv_timer_init(&client->thread.loop, &client->timer);
+    (void)uv_prepare_init(&client->thread.loop, &client->prepare);
     (void)uv_prepare_start(&client->prepare, client_on_prepare);
     client_state_init(&client->state);
     control_init(&client->control);
@@ -467,21 +452,22 @@ static void client_init_parts(struct cluster_client *client)
                                                    .file = &client->file,
                                                    .barrier = &client->barrier,
                                                    .rng = &client->rng};
-    client_barrier_init(&client->barrier, &client->state, &client->control.link, client_wake,
-                        client);
+    client_barrier_init(&client->barrier, &client->state, &client->control.link, mailbox_wake,
+                        &client->thread.mailbox);
     tunnel_opener_init(&client->tunnels,
-                       &(struct tunnel_opener_options){.loop = &client->loop,
+                       &(struct tunnel_opener_options){.loop = &client->thread.loop,
                                                        .trust = options->trust,
                                                        .opening_max = TUNNELS_OPENING_MAX,
                                                        .find_target = client_find_tunnel_target,
                                                        .encode_hello = client_encode_tunnel_hello,
                                                        .arg = client,
-                                                       .wake = client_wake,
-                                                       .wake_arg = client});
-    join_requests_init(&client->joins, &client->loop, &client->servers, ports, client_wake, client);
+                                                       .wake = mailbox_wake,
+                                                       .wake_arg = &client->thread.mailbox});
+    join_requests_init(&client->joins, &client->thread.loop, &client->servers, ports, mailbox_wake,
+                       &client->thread.mailbox);
     if (!options->disable_coordinates) {
         client_coordinates_start(&client->coordinates,
-                                 &(struct client_coordinates_options){.loop = &client->loop,
+                                 &(struct client_coordinates_options){.loop = &client->thread.loop,
                                                                       .link = &client->control.link,
                                                                       .node = options->node,
                                                                       .acl = options->acl});
@@ -518,12 +504,12 @@ static int client_open_dialer(struct cluster_client *client, struct errmsg *e)
                                 "retry_join fails to find an address");
     }
     client->retry_join = retry_join_new(&(struct retry_join_options){
-        .loop = &client->loop,
+        .loop = &client->thread.loop,
         .servers = &client->servers,
         .addresses = options->join,
         .count = options->n_join,
         .ports = {.server = options->server_port, .serf = options->serf_port}});
-    client->dialer = dialer_new(&(struct dialer_options){.loop = &client->loop,
+    client->dialer = dialer_new(&(struct dialer_options){.loop = &client->thread.loop,
                                                          .trust = options->trust,
                                                          .servers = &client->servers,
                                                          .rng = &client->rng,
@@ -542,7 +528,7 @@ static int client_open_cache(struct cluster_client *client, struct errmsg *e)
     if (rc != 0) {
         return rc;
     }
-    const struct local_sync_options local = {.loop = &client->loop,
+    const struct local_sync_options local = {.loop = &client->thread.loop,
                                              .store = options->store,
                                              .link = &client->control.link,
                                              .node = options->node,
@@ -553,7 +539,7 @@ static int client_open_cache(struct cluster_client *client, struct errmsg *e)
     if (rc != 0) {
         return rc;
     }
-    const struct subscriptions_options subscriptions = {.loop = &client->loop,
+    const struct subscriptions_options subscriptions = {.loop = &client->thread.loop,
                                                         .store = options->store,
                                                         .link = &client->control.link,
                                                         .node = options->node,
@@ -581,10 +567,9 @@ static int client_open(struct cluster_client *client, struct errmsg *e)
     if (rc != 0) {
         return rc;
     }
-    if (!thread_start(&client->thread, "connection", client_thread, client)) {
+    if (!loop_thread_start(&client->thread, "connection")) {
         return err_set(e, E_NOMEM, "cannot start a thread: %s", strerror(errno));
     }
-    client->running = true;
     return 0;
 }
 
@@ -593,21 +578,16 @@ int cluster_client_start(struct cluster_client **out,
                          struct errmsg *e)
 {
     struct cluster_client *client = calloc(1, sizeof *client);
-    if (client == NULL || uv_loop_init(&client->loop) != 0) {
+    if (client == NULL || !loop_thread_init(&client->thread, client_on_wake)) {
         free(client);
         return err_set(e, E_NOMEM, "cannot create an event loop");
-    }
-    if (uv_async_init(&client->loop, &client->wake, client_on_wake) != 0) {
-        (void)uv_loop_close(&client->loop); /* it has no handles */
-        free(client);
-        return err_set(e, E_FULL, "cannot create an event loop: too many open files");
     }
     client->options = *options;
     client_init_parts(client);
     const int rc = client_open(client, e);
     if (rc != 0) {
         client_close_parts(client);
-        (void)client_thread(client);
+        loop_thread_join(&client->thread);
         cluster_client_free(client);
         return rc;
     }
@@ -640,12 +620,11 @@ int cluster_client_leave(struct cluster_client *client, enum agent_leave mode, s
 
 void cluster_client_stop(struct cluster_client *client)
 {
-    if (client == NULL || !client->running) {
+    if (client == NULL || !client->thread.started) {
         return;
     }
     client_order(client, ORDER_STOP);
-    (void)pthread_join(client->thread, NULL); /* it is our own, and joinable */
-    client->running = false;
+    loop_thread_join(&client->thread);
 }
 
 void cluster_client_free(struct cluster_client *client)
@@ -654,7 +633,7 @@ void cluster_client_free(struct cluster_client *client)
         return;
     }
     local_sync_free(client->local);
-    (void)uv_loop_close(&client->loop); /* all handles are closed */
+    (void)loop_thread_fini(&client->thread); /* all handles are closed */
     uv_sem_destroy(&client->leave.done);
     join_requests_fini(&client->joins);
     tunnel_opener_fini(&client->tunnels);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/clock_boot.h"
 #include "base/log/metrics.h"
+#include "base/mailbox.h"
 #include "cluster/client/local_file.h"
 #include "cluster/client/local_node.h"
 
@@ -18,14 +19,13 @@ struct local_sync {
     struct local_node *node;
     struct queue proposals;
     uv_loop_t *loop;
-    uv_async_t wake;
+    struct mailbox mailbox; /* callbacks of the link wake it, because a step must not run in them */
     uv_timer_t timer;
     uint64_t timer_due_ms; /* by clock_boot_ms(), which includes a suspension; 0: not set */
     uint64_t touch_due_ms;
     bool stopping;
     uv_work_t touch; /* it reads only the path of the file */
     bool touching;
-    bool closed; /* the handles */
     unsigned unsynced_metric;
     char boot_id[LOCAL_BOOT_ID_MAX];
 
@@ -140,7 +140,7 @@ static void local_sync_on_timer(uv_timer_t *timer)
 
 static void local_sync_step(struct local_sync *sync)
 {
-    if (sync->closed) {
+    if (atomic_load(&sync->mailbox.closed)) {
         return;
     }
     const uint64_t boot_ms = local_sync_detect_pause(sync);
@@ -151,8 +151,7 @@ static void local_sync_step(struct local_sync *sync)
     const uint64_t due_ms = touch_ms < step_ms ? touch_ms : step_ms;
     metrics_gauge_set(sync->unsynced_metric, (double)local_node_unsynced(sync->node));
     if (sync->stopping && !sync->writing) {
-        sync->closed = true;
-        uv_close((uv_handle_t *)&sync->wake, NULL);
+        mailbox_close(&sync->mailbox, NULL);
         uv_close((uv_handle_t *)&sync->timer, NULL);
     } else if (due_ms == UINT64_MAX) {
         sync->timer_due_ms = 0;
@@ -179,19 +178,9 @@ static void local_sync_take_proposals(struct local_sync *sync)
 
 static void local_sync_on_wake(uv_async_t *wake)
 {
-    struct local_sync *sync = container_of(wake, struct local_sync, wake);
+    struct local_sync *sync = container_of(wake, struct local_sync, mailbox.handle);
     local_sync_take_proposals(sync);
     local_sync_step(sync);
-}
-
-/* Asks for a step. The callers of the public functions are inside the link's callbacks, so the step
- * waits for the loop. */
-static void local_sync_wake(void *arg)
-{
-    struct local_sync *sync = arg;
-    if (!sync->closed) {
-        (void)uv_async_send(&sync->wake); /* the handle is open */
-    }
 }
 
 /* ---- the proposer ---- */
@@ -232,8 +221,8 @@ static int local_sync_load(struct local_sync *sync,
                                                     .node_id = slice_str(options->node_id),
                                                     .boot_id = local_file_boot_id(sync->boot_id),
                                                     .downtime_ms = local_file_age_ms(&sync->file),
-                                                    .wake = local_sync_wake,
-                                                    .arg = sync};
+                                                    .wake = mailbox_wake,
+                                                    .arg = &sync->mailbox};
     struct buf content = BUF_INIT;
     int rc = local_file_read(&sync->file, &content, e);
     if (rc == 0 || rc == E_NOTFOUND) {
@@ -268,12 +257,9 @@ static int local_sync_open(struct local_sync *sync,
     if (rc != 0) {
         return rc;
     }
-    rc = uv_async_init(sync->loop, &sync->wake, local_sync_on_wake);
-    if (rc != 0) {
-        return err_set(e, E_IO, "cannot create a wake-up handle: %s", uv_strerror(rc));
-    }
+    mailbox_open(&sync->mailbox, sync->loop, local_sync_on_wake);
     (void)uv_timer_init(sync->loop, &sync->timer); /* it cannot fail */
-    local_sync_wake(sync);
+    mailbox_wake(&sync->mailbox);
     return 0;
 }
 
@@ -292,7 +278,7 @@ int local_sync_new(struct local_sync **out,
         .kind = METRIC_GAUGE,
         .name = "rollcall.client.unsynced",
         .help = "Local services and checks with a change that the servers have not accepted."});
-    queue_init(&sync->proposals, LOCAL_REQUESTS_MAX, local_sync_wake, sync);
+    queue_init(&sync->proposals, LOCAL_REQUESTS_MAX, mailbox_wake, &sync->mailbox);
     const int rc = local_sync_open(sync, options, e);
     if (rc != 0) {
         local_sync_free(sync);
@@ -342,13 +328,13 @@ void local_sync_on_update(struct local_sync *sync, const struct reg_update *upda
 void local_sync_set_leader(struct local_sync *sync, bool has_leader)
 {
     local_node_set_leader(sync->node, has_leader);
-    local_sync_wake(sync);
+    mailbox_wake(&sync->mailbox);
 }
 
 void local_sync_tokens_changed(struct local_sync *sync)
 {
     local_node_tokens_changed(sync->node);
-    local_sync_wake(sync);
+    mailbox_wake(&sync->mailbox);
 }
 
 bool local_sync_ready(const struct local_sync *sync)
@@ -359,5 +345,5 @@ bool local_sync_ready(const struct local_sync *sync)
 void local_sync_disconnect(struct local_sync *sync)
 {
     local_node_disconnect(sync->node);
-    local_sync_wake(sync);
+    mailbox_wake(&sync->mailbox);
 }

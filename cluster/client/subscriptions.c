@@ -221,12 +221,6 @@ static void subscriptions_on_wakeup(uv_async_t *handle)
     }
 }
 
-static void subscriptions_wake(void *arg)
-{
-    struct subscriptions *subscriptions = arg;
-    (void)uv_async_send(&subscriptions->wakeup); /* open while the queue is */
-}
-
 static int subscriptions_fetch(struct reg_cache_port *port, struct reg_fetch_req *req)
 {
     struct subscriptions *subscriptions = container_of(port, struct subscriptions, port);
@@ -575,21 +569,18 @@ int subscriptions_new(struct subscriptions **out,
     if (rc == 0 && !subscriptions_restore(subscriptions)) {
         rc = E_NOMEM;
     }
-    if (rc == 0 &&
-        uv_async_init(options->loop, &subscriptions->wakeup, subscriptions_on_wakeup) != 0) {
-        rc = E_FULL;
-    }
     if (rc != 0) {
         subscriptions_release_entries(subscriptions);
         free(subscriptions);
         return err_set(e, rc, "cannot load the cached names: %s", err_text(rc));
     }
-    queue_init(&subscriptions->requests, REQUESTS_MAX, subscriptions_wake, subscriptions);
+    mailbox_open(&subscriptions->mailbox, options->loop, subscriptions_on_wakeup);
+    queue_init(&subscriptions->requests, REQUESTS_MAX, mailbox_wake, &subscriptions->mailbox);
     (void)uv_timer_init(options->loop, &subscriptions->maintenance); /* these cannot fail */
     (void)uv_timer_init(options->loop, &subscriptions->deadline);
     (void)uv_timer_start(&subscriptions->maintenance, subscriptions_on_maintenance, MAINTENANCE_MS,
                          MAINTENANCE_MS);
-    subscriptions->wakeup.data = subscriptions;
+    subscriptions->mailbox.handle.data = subscriptions;
     subscriptions->maintenance.data = subscriptions;
     subscriptions->deadline.data = subscriptions;
     subscriptions->open_handles = 3;
@@ -617,7 +608,7 @@ void subscriptions_close(struct subscriptions *subscriptions)
         subscriptions_reply(container_of(link, struct reg_fetch_req, reply.link), E_CANCELED);
     }
     subscriptions_release_entries(subscriptions);
-    uv_close((uv_handle_t *)&subscriptions->wakeup, subscriptions_on_closed);
+    mailbox_close(&subscriptions->mailbox, subscriptions_on_closed);
     uv_close((uv_handle_t *)&subscriptions->maintenance, subscriptions_on_closed);
     uv_close((uv_handle_t *)&subscriptions->deadline, subscriptions_on_closed);
 }

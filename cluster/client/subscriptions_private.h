@@ -5,6 +5,7 @@
 #ifndef CLUSTER_CLIENT_SUBSCRIPTIONS_PRIVATE_H_
 #define CLUSTER_CLIENT_SUBSCRIPTIONS_PRIVATE_H_
 
+#include "base/mailbox.h"
 #include "cluster/client/subscriptions.h"
 #include "registry/acl/acl_salts.h"
 #include "registry/cache/cache.h"
@@ -33,7 +34,7 @@ struct subscriptions {
     struct subscriptions_options options;
     struct reg_reader *reader;
     struct queue requests;
-    uv_async_t wakeup;
+    struct mailbox mailbox;
     uv_timer_t maintenance;
     uv_timer_t deadline;
     unsigned open_handles;

@@ -10,7 +10,6 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
-#include "base/thread.h"
 #include "registry/machine/commands.h"
 
 enum {
@@ -26,7 +25,7 @@ struct waiting_socket {
 
 bool listener_may_log(struct agent_listener *listener)
 {
-    const uint64_t now_ms = uv_now(&listener->loop);
+    const uint64_t now_ms = uv_now(&listener->thread.loop);
     if (now_ms - listener->log_window_ms >= LOG_WINDOW_MS) {
         listener->log_window_ms = now_ms;
         listener->log_lines = 0;
@@ -96,7 +95,7 @@ static void listener_record_metrics(struct agent_listener *listener)
         metrics_count(metrics->rejected, rejected - listener->handshakes_rejected);
         listener->handshakes_rejected = rejected;
     }
-    const uint64_t busy_total_ns = uv_hrtime() - uv_metrics_idle_time(&listener->loop);
+    const uint64_t busy_total_ns = uv_hrtime() - uv_metrics_idle_time(&listener->thread.loop);
     if (listener->busy_total_ns != 0 && busy_total_ns > listener->busy_total_ns) {
         metrics_observe_ns(metrics->loop_time, busy_total_ns - listener->busy_total_ns);
     }
@@ -104,12 +103,6 @@ static void listener_record_metrics(struct agent_listener *listener)
 }
 
 /* ---- the loop ---- */
-
-static void listener_wake(void *arg)
-{
-    struct agent_listener *listener = arg;
-    (void)uv_async_send(&listener->wakeup); /* cannot fail */
-}
 
 static void listener_take_sockets(struct agent_listener *listener)
 {
@@ -163,7 +156,8 @@ static bool listener_is_idle(const struct agent_listener *listener)
 
 static void listener_on_wakeup(uv_async_t *handle)
 {
-    struct agent_listener *listener = container_of(handle, struct agent_listener, wakeup);
+    struct agent_listener *listener =
+        container_of(handle, struct agent_listener, thread.mailbox.handle);
     if (listener->reader != NULL) {
         reg_reader_sync(listener->reader);
     }
@@ -178,7 +172,7 @@ static void listener_on_iteration_end(uv_prepare_t *handle)
 {
     struct agent_listener *listener = container_of(handle, struct agent_listener, iteration_end);
     agent_conn_free_closed(listener);
-    if (!listener->stopping && listener->started) {
+    if (!listener->stopping && listener->thread.started) {
         if (listener->federation != NULL) {
             federation_update(listener->federation);
         }
@@ -186,32 +180,21 @@ static void listener_on_iteration_end(uv_prepare_t *handle)
     } else if (listener->stopping && listener_is_idle(listener)) {
         uv_close((uv_handle_t *)&listener->timer, NULL);
         uv_close((uv_handle_t *)&listener->iteration_end, NULL);
-        uv_close((uv_handle_t *)&listener->wakeup, NULL);
+        mailbox_close(&listener->thread.mailbox, NULL);
     }
-}
-
-static void *listener_run(void *arg)
-{
-    struct agent_listener *listener = arg;
-    (void)uv_run(&listener->loop, UV_RUN_DEFAULT); /* it returns when all handles are closed */
-    return NULL;
 }
 
 /* ---- creation and destruction ---- */
 
 static int listener_open_loop(struct agent_listener *listener)
 {
-    if (uv_loop_init(&listener->loop) != 0) {
-        return E_FULL;
-    }
-    if (uv_async_init(&listener->loop, &listener->wakeup, listener_on_wakeup) != 0) {
-        (void)uv_loop_close(&listener->loop); /* it has no handles */
+    if (!loop_thread_init(&listener->thread, listener_on_wakeup)) {
         return E_FULL;
     }
     /* These calls cannot fail. */
-    (void)uv_loop_configure(&listener->loop, UV_METRICS_IDLE_TIME);
-    (void)uv_timer_init(&listener->loop, &listener->timer);
-    (void)uv_prepare_init(&listener->loop, &listener->iteration_end);
+    (void)uv_loop_configure(&listener->thread.loop, UV_METRICS_IDLE_TIME);
+    (void)uv_timer_init(&listener->thread.loop, &listener->timer);
+    (void)uv_prepare_init(&listener->thread.loop, &listener->iteration_end);
     (void)uv_prepare_start(&listener->iteration_end, listener_on_iteration_end);
     return 0;
 }
@@ -219,8 +202,9 @@ static int listener_open_loop(struct agent_listener *listener)
 static void listener_init_state(struct agent_listener *listener)
 {
     struct reg_read_barrier *barrier = listener->options.read_barrier;
-    queue_init(&listener->sockets, SOCKETS_WAITING_MAX, listener_wake, listener);
-    queue_init(&listener->replies, SIZE_MAX, listener_wake, listener); /* requests limit it */
+    queue_init(&listener->sockets, SOCKETS_WAITING_MAX, mailbox_wake, &listener->thread.mailbox);
+    /* The requests limit the number of replies. */
+    queue_init(&listener->replies, SIZE_MAX, mailbox_wake, &listener->thread.mailbox);
     shared_barrier_init(&listener->default_barrier, barrier, &listener->replies, false);
     shared_barrier_init(&listener->consistent_barrier, barrier, &listener->replies, true);
     list_init(&listener->pending);
@@ -238,7 +222,7 @@ static int listener_start_coordinates(struct agent_listener *listener)
         return 0;
     }
     const struct server_coordinates_options coordinates = {
-        .loop = &listener->loop,
+        .loop = &listener->thread.loop,
         .node = options->node,
         .reader = listener->reader,
         .replies = &listener->replies,
@@ -275,13 +259,13 @@ static bool listener_create_federation(struct agent_listener *listener)
                   .proposer = options->proposer,
                   .barrier = &listener->default_barrier,
                   .replies = &listener->replies},
-        .loop = &listener->loop,
+        .loop = &listener->thread.loop,
         .trust = options->trust->wan,
         .cluster = options->cluster,
         .adopt_tunnel = options->adopt_tunnel,
         .adopt_arg = options->arg,
-        .wake = listener_wake,
-        .wake_arg = listener,
+        .wake = mailbox_wake,
+        .wake_arg = &listener->thread.mailbox,
     });
     return listener->federation != NULL;
 }
@@ -289,7 +273,8 @@ static bool listener_create_federation(struct agent_listener *listener)
 static int listener_create_parts(struct agent_listener *listener)
 {
     const struct agent_listener_options *options = &listener->options;
-    const int rc = reg_reader_open(options->store, listener_wake, listener, &listener->reader);
+    const int rc =
+        reg_reader_open(options->store, mailbox_wake, &listener->thread.mailbox, &listener->reader);
     if (rc != 0) {
         return rc;
     }
@@ -300,19 +285,19 @@ static int listener_create_parts(struct agent_listener *listener)
         }
     }
     listener->acceptor = cluster_acceptor_new(&(struct cluster_acceptor_options){
-        .loop = &listener->loop,
+        .loop = &listener->thread.loop,
         .trust = options->trust,
         .accepted = listener_on_accepted,
         .arg = listener,
     });
     listener->publisher = publisher_new(&(struct publisher_options){
-        .loop = &listener->loop,
+        .loop = &listener->thread.loop,
         .store = options->store,
         .reader = listener->reader,
         .tokens = listener->tokens,
     });
     listener->membership = membership_new(&(struct membership_options){
-        .loop = &listener->loop,
+        .loop = &listener->thread.loop,
         .node = options->node,
         .store = options->store,
         .reader = listener->reader,
@@ -350,9 +335,7 @@ int agent_listener_new(struct agent_listener **out,
 
 int agent_listener_start(struct agent_listener *listener, struct errmsg *e)
 {
-    listener->started = true;
-    if (!thread_start(&listener->thread, "agent-listener", listener_run, listener)) {
-        listener->started = false;
+    if (!loop_thread_start(&listener->thread, "agent-listener")) {
         return err_set(e, E_NOMEM, "cannot start the thread of the agent listener");
     }
     return 0;
@@ -363,12 +346,8 @@ void agent_listener_stop(struct agent_listener *listener)
     if (listener == NULL || atomic_exchange(&listener->stop_requested, true)) {
         return;
     }
-    listener_wake(listener);
-    if (listener->started) {
-        (void)pthread_join(listener->thread, NULL); /* the thread is joinable */
-    } else {
-        (void)listener_run(listener); /* closes the handles on this thread */
-    }
+    mailbox_wake(&listener->thread.mailbox);
+    loop_thread_join(&listener->thread);
 }
 
 void agent_listener_free(struct agent_listener *listener)
@@ -382,8 +361,8 @@ void agent_listener_free(struct agent_listener *listener)
     }
     federation_free(listener->federation);
     acl_book_free(listener->tokens);
-    reg_reader_close(listener->reader);   /* it may wake the loop until here */
-    (void)uv_loop_close(&listener->loop); /* all handles are closed */
+    reg_reader_close(listener->reader);        /* it may wake the loop until here */
+    (void)loop_thread_fini(&listener->thread); /* all handles are closed */
     queue_fini(&listener->replies);
     queue_fini(&listener->sockets);
     reg_decoded_free(listener->decoded);

@@ -40,7 +40,7 @@ static void proposals_advance(struct proposal_batch *batch);
 
 static const char *proposals_capacity_refusal(struct agent_listener *listener, struct slice command)
 {
-    const uint64_t now_ms = uv_now(&listener->loop);
+    const uint64_t now_ms = uv_now(&listener->thread.loop);
     if (now_ms >= listener->capacity_due_ms) {
         listener->capacity_due_ms = now_ms + CAPACITY_INTERVAL_MS;
         capacity_measure(&listener->capacity, listener->reader, listener->options.cluster,

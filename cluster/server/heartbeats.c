@@ -138,7 +138,7 @@ static void heartbeats_poll_pending(struct agent_listener *listener)
 static void heartbeats_on_tick(uv_timer_t *timer)
 {
     struct agent_listener *listener = container_of(timer, struct agent_listener, timer);
-    const uint64_t now_ms = uv_now(&listener->loop);
+    const uint64_t now_ms = uv_now(&listener->thread.loop);
     listener->awake_ms += MIN(now_ms - listener->tick_ms, TICK_MAX_MS);
     listener->tick_ms = now_ms;
     heartbeats_refresh(listener);
@@ -152,7 +152,7 @@ void heartbeats_update_timer(struct agent_listener *listener)
     if (listener->n_connections == 0) {
         (void)uv_timer_stop(&listener->timer); /* cannot fail */
     } else if (!uv_is_active((uv_handle_t *)&listener->timer)) {
-        listener->tick_ms = uv_now(&listener->loop);
+        listener->tick_ms = uv_now(&listener->thread.loop);
         heartbeats_refresh(listener);
         /* It fails only without a callback. */
         (void)uv_timer_start(&listener->timer, heartbeats_on_tick, TICK_MS, TICK_MS);

@@ -9,6 +9,7 @@
 #include <pthread.h>
 #include <sys/types.h>
 
+#include "base/mailbox.h"
 #include "base/vector.h"
 #include "cluster/server/agent_listener.h"
 #include "cluster/server/membership.h"
@@ -88,15 +89,12 @@ struct listener_metrics {
 
 struct agent_listener {
     struct agent_listener_options options;
-    pthread_t thread;
-    bool started;
+    struct loop_thread thread;
     bool stopping;
     atomic_bool stop_requested;
     _Atomic uint64_t state_max;
     _Atomic uint64_t live_max;
 
-    uv_loop_t loop;
-    uv_async_t wakeup;
     uv_prepare_t iteration_end;
     uv_timer_t timer; /* runs only while there are connections */
     struct queue sockets;

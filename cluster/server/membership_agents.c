@@ -40,7 +40,7 @@ static void member_touch(struct member *member)
 {
     if (list_empty(&member->touched_link) && !member->refused) {
         list_push(&member->membership->touched, &member->touched_link);
-        membership_wake(member->membership);
+        mailbox_wake(&member->membership->mailbox);
     }
 }
 
@@ -244,7 +244,7 @@ static int member_report_claim(struct member *member,
         rc = reporter_update(reporter, member->connection, buf_slice(&encoded)) ? 0 : E_NOMEM;
     }
     buf_fini(&encoded);
-    membership_wake(member->membership);
+    mailbox_wake(&member->membership->mailbox);
     return rc != 0 ? rc : member_claim_decode(reporter_claim(member->connection), &member->claim);
 }
 
@@ -325,7 +325,7 @@ void member_disconnect(struct member *member, enum member_loss loss)
     member_unlink(member);
     if (member->connection != NULL) {
         reporter_disconnect(member->membership->reporter, member->connection, loss);
-        membership_wake(member->membership);
+        mailbox_wake(&member->membership->mailbox);
     }
     free(member);
 }

@@ -3,6 +3,7 @@
 #ifndef CLUSTER_SERVER_MEMBERSHIP_PRIVATE_H_
 #define CLUSTER_SERVER_MEMBERSHIP_PRIVATE_H_
 
+#include "base/mailbox.h"
 #include "cluster/server/membership_leader.h"
 #include "cluster/server/membership_reporter.h"
 
@@ -14,7 +15,7 @@ struct membership {
     struct membership_leader *leader;
     struct reporter *reporter;
 
-    uv_async_t wake;
+    struct mailbox mailbox; /* each wake-up requests a step */
     uv_timer_t timer;
     struct queue inbox; /* struct reg_leader_call */
     struct reg_leader_handler handler;
@@ -34,9 +35,6 @@ struct membership {
     struct list waiting;  /* for the leader's verdict on their admission or leave */
     uint64_t isolated_ms; /* since when the leader cannot be reached; 0 while it can */
 };
-
-/* Requests a step. */
-void membership_wake(void *arg);
 
 /* Passes a verdict of the leader to the agent's owner. */
 void member_on_verdict(struct member *member, const struct member_verdict *verdict);

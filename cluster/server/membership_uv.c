@@ -9,14 +9,6 @@
 
 enum { INBOX_MAX = 1024 };
 
-void membership_wake(void *arg)
-{
-    struct membership *membership = arg;
-    if (!membership->stopped) {
-        (void)uv_async_send(&membership->wake); /* it cannot fail on an open handle */
-    }
-}
-
 /* ---- reports ---- */
 
 static void membership_apply_summary(struct membership *membership,
@@ -60,7 +52,7 @@ static void on_report_answered(struct reg_reply *reply)
     buf_fini(&call->response);
     membership->report_in_flight = false;
     membership_send_report(membership, now_ms);
-    membership_wake(membership);
+    mailbox_wake(&membership->mailbox);
 }
 
 /* Sends a report if one is due. */
@@ -158,7 +150,7 @@ static void membership_step(struct membership *membership)
     const uint64_t due_ms = MIN(MIN(leader_ms, agents_ms), reporter_due_ms(membership->reporter));
     (void)uv_timer_stop(&membership->timer); /* the timer calls cannot fail on an open handle */
     if (due_ms <= now_ms) {
-        membership_wake(membership);
+        mailbox_wake(&membership->mailbox);
     } else if (due_ms != UINT64_MAX) {
         uv_update_time(membership->options.loop);
         (void)uv_timer_start(&membership->timer, on_step_due, due_ms - now_ms, 0);
@@ -172,7 +164,7 @@ static void on_step_due(uv_timer_t *timer)
 
 static void on_step_requested(uv_async_t *wake)
 {
-    membership_step(container_of(wake, struct membership, wake));
+    membership_step(container_of(wake, struct membership, mailbox.handle));
 }
 
 /* ---- the interface for the HTTP API ---- */
@@ -250,15 +242,15 @@ struct membership *membership_new(const struct membership_options *options)
     rand_bytes(&session, sizeof session);
     membership->options = *options;
     departures_init(&membership->departures);
-    queue_init(&membership->inbox, INBOX_MAX, membership_wake, membership);
+    queue_init(&membership->inbox, INBOX_MAX, mailbox_wake, &membership->mailbox);
     membership->reporter = reporter_new(session);
     membership->leader = membership_leader_new(&membership->options, &membership->departures,
-                                               membership_wake, membership);
-    if (membership->reporter == NULL || membership->leader == NULL ||
-        uv_async_init(options->loop, &membership->wake, on_step_requested) != 0) {
+                                               mailbox_wake, &membership->mailbox);
+    if (membership->reporter == NULL || membership->leader == NULL) {
         membership_free(membership);
         return NULL;
     }
+    mailbox_open(&membership->mailbox, options->loop, on_step_requested);
     (void)uv_timer_init(options->loop, &membership->timer); /* it cannot fail */
     list_init(&membership->touched);
     list_init(&membership->damaged);
@@ -269,10 +261,11 @@ struct membership *membership_new(const struct membership_options *options)
                                                  .each_left = membership_each_left,
                                                  .force_leave = membership_force_leave};
     membership_declare_gauges(membership);
-    membership->handler = (struct reg_leader_handler){
-        .calls = &membership->inbox, .leadership_changed = membership_wake, .arg = membership};
+    membership->handler = (struct reg_leader_handler){.calls = &membership->inbox,
+                                                      .leadership_changed = mailbox_wake,
+                                                      .arg = &membership->mailbox};
     options->leader_calls->serve(options->leader_calls, &membership->handler);
-    membership_wake(membership);
+    mailbox_wake(&membership->mailbox);
     return membership;
 }
 
@@ -285,7 +278,7 @@ void membership_stop(struct membership *membership)
     membership_leader_set_term(membership->leader, 0, now_ms);
     reporter_stop(membership->reporter);
     membership_send_report(membership, now_ms);
-    uv_close((uv_handle_t *)&membership->wake, NULL);
+    mailbox_close(&membership->mailbox, NULL);
     uv_close((uv_handle_t *)&membership->timer, NULL);
 }
 

@@ -12,6 +12,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/mailbox.h"
 #include "dns/forward/tunnel_uv.h"
 
 enum { ID_SIZE = 2, HEADER_SIZE = 12, ATTEMPTS_MAX = 2, REOPEN_DELAY_MS = 50 };
@@ -27,7 +28,7 @@ struct dns_forwarder {
     struct reg_client *client;
     struct acl_config *acl;
     struct queue replies;
-    uv_async_t wake;
+    struct mailbox mailbox;
     uv_timer_t timer;
     unsigned n_fetches;
     struct reg_tunnel_req request;
@@ -219,8 +220,8 @@ static void forwarder_on_opened(struct reg_reply *reply)
     forwarder->opening = false;
     if (request->status == 0) {
         forwarder->generation = request->generation;
-        forwarder->tunnel =
-            dns_tunnel_open(forwarder->wake.loop, request->fd, request->tls, &events, forwarder);
+        forwarder->tunnel = dns_tunnel_open(forwarder->mailbox.handle.loop, request->fd,
+                                            request->tls, &events, forwarder);
     }
     if (forwarder->tunnel == NULL || forwarder_send_token(forwarder) != 0) {
         forwarder_drop_tunnel(forwarder);
@@ -343,7 +344,7 @@ static void forwarder_on_timer_closed(uv_handle_t *handle)
 static void forwarder_on_wake_closed(uv_handle_t *handle)
 {
     struct dns_forwarder *forwarder =
-        container_of((uv_async_t *)handle, struct dns_forwarder, wake);
+        container_of((uv_async_t *)handle, struct dns_forwarder, mailbox.handle);
     uv_close((uv_handle_t *)&forwarder->timer, forwarder_on_timer_closed);
 }
 
@@ -352,22 +353,15 @@ static void forwarder_finish(struct dns_forwarder *forwarder)
 {
     if (forwarder->closed != NULL && forwarder->n_fetches == 0 && !forwarder->opening) {
         forwarder_drop_tunnel(forwarder);
-        uv_close((uv_handle_t *)&forwarder->wake, forwarder_on_wake_closed);
+        mailbox_close(&forwarder->mailbox, forwarder_on_wake_closed);
     }
 }
 
 static void forwarder_on_wake(uv_async_t *wake)
 {
-    struct dns_forwarder *forwarder = container_of(wake, struct dns_forwarder, wake);
+    struct dns_forwarder *forwarder = container_of(wake, struct dns_forwarder, mailbox.handle);
     (void)reg_replies_run(&forwarder->replies);
     forwarder_finish(forwarder);
-}
-
-/* Runs on the thread that replies. */
-static void forwarder_wake(void *arg)
-{
-    struct dns_forwarder *forwarder = arg;
-    (void)uv_async_send(&forwarder->wake); /* cannot fail */
 }
 
 struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop,
@@ -375,14 +369,14 @@ struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop,
                                         struct acl_config *acl)
 {
     struct dns_forwarder *forwarder = calloc(1, sizeof *forwarder);
-    if (forwarder == NULL || uv_async_init(loop, &forwarder->wake, forwarder_on_wake) != 0) {
-        free(forwarder);
+    if (forwarder == NULL) {
         return NULL;
     }
+    mailbox_open(&forwarder->mailbox, loop, forwarder_on_wake);
     (void)uv_timer_init(loop, &forwarder->timer); /* cannot fail */
     forwarder->client = client;
     forwarder->acl = acl;
-    queue_init(&forwarder->replies, DNS_FORWARD_PENDING_MAX + 1, forwarder_wake, forwarder);
+    queue_init(&forwarder->replies, DNS_FORWARD_PENDING_MAX + 1, mailbox_wake, &forwarder->mailbox);
     list_init(&forwarder->queries);
     return forwarder;
 }

@@ -304,7 +304,7 @@ static void begin(struct server *s)
     hc_schedule_init(&s->hc->loop.schedule);
     s->wake_by = w.now;
     rng_seed(&s->hc->loop.rng, o.seed);
-    assert_int_equal(hc_state_init(s->hc, &o, wake, wake), 0);
+    assert_int_equal(hc_state_init(s->hc, &o, wake), 0);
     assert_int_equal(hc_state_open(s->hc, wake, &e), 0);
 }
 
