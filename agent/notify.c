@@ -2,7 +2,6 @@
 #include "agent/notify.h"
 
 #include <errno.h>
-#include <pthread.h>
 #include <semaphore.h>
 #include <stdbool.h>
 #include <stddef.h>
@@ -10,11 +9,11 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/un.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/log/log.h"
-#include "base/thread.h"
+#include "base/worker.h"
 
 void notify(const char *state)
 {
@@ -40,27 +39,26 @@ void notify(const char *state)
 
 /* ---- extending the start timeout ---- */
 
-enum { EXTEND_FIRST_S = 1, EXTEND_EVERY_S = 5, EXTEND_TOTAL_S = 3600 };
+enum { EXTEND_FIRST_MS = 1000, EXTEND_EVERY_MS = 5000, EXTEND_TOTAL_MS = 3600 * 1000 };
 
 static struct {
-    pthread_t thread;
+    struct worker worker;
     sem_t thread_runs;
-    sem_t started;
-    bool running;
+    uint64_t end_ms; /* 0 before the first step */
 } extender;
 
-static void *extend_timeout(void *arg)
+static uint64_t extend_timeout(struct worker *worker)
 {
-    struct timespec due;
-    (void)sem_post(&extender.thread_runs);      /* cannot fail */
-    (void)clock_gettime(CLOCK_MONOTONIC, &due); /* cannot fail for this clock */
-    const time_t end = due.tv_sec + EXTEND_TOTAL_S;
-    due.tv_sec += EXTEND_FIRST_S;
-    while (due.tv_sec < end && sem_clockwait(&extender.started, CLOCK_MONOTONIC, &due) != 0) {
-        notify("EXTEND_TIMEOUT_USEC=60000000");
-        due.tv_sec += EXTEND_EVERY_S;
+    (void)worker;
+    const uint64_t now_ms = clock_mono_ms();
+    if (extender.end_ms == 0) {
+        extender.end_ms = now_ms + EXTEND_TOTAL_MS;
+        (void)sem_post(&extender.thread_runs); /* cannot fail */
+        return now_ms + EXTEND_FIRST_MS;
     }
-    return arg;
+    notify("EXTEND_TIMEOUT_USEC=60000000");
+    const uint64_t due_ms = now_ms + EXTEND_EVERY_MS;
+    return due_ms < extender.end_ms ? due_ms : WORKER_UNTIL_WOKEN;
 }
 
 void notify_start_begin(void)
@@ -68,10 +66,10 @@ void notify_start_begin(void)
     if (getenv("NOTIFY_SOCKET") == NULL) {
         return;
     }
-    (void)sem_init(&extender.started, 0, 0); /* cannot fail for these arguments */
-    (void)sem_init(&extender.thread_runs, 0, 0);
-    extender.running = thread_start(&extender.thread, NULL, extend_timeout, NULL);
-    if (!extender.running) {
+    (void)sem_init(&extender.thread_runs, 0, 0); /* cannot fail for these arguments */
+    extender.end_ms = 0;
+    worker_init(&extender.worker, extend_timeout);
+    if (worker_start(&extender.worker, NULL) != 0) {
         log_warn("agent", "Cannot extend the start timeout: error=\"%s\"", strerror(errno));
         return;
     }
@@ -81,9 +79,5 @@ void notify_start_begin(void)
 
 void notify_start_end(void)
 {
-    if (extender.running) {
-        (void)sem_post(&extender.started); /* neither call can fail */
-        (void)pthread_join(extender.thread, NULL);
-        extender.running = false;
-    }
+    worker_stop(&extender.worker);
 }
