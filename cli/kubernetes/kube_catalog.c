@@ -1,4 +1,4 @@
-/* For each instance, the catalog remembers a hash of its definition and its health. A pass maps
+/* For each instance, the catalog records a hash of its definition and its health. A pass maps
  * each due Service, and adds its differences to a batch: additions and updates first, then
  * deletions. Only the batch holds definitions, so memory does not grow with the size of a change.
  */
