@@ -32,27 +32,27 @@ enum {
 /* The values are stored in the log. Each type has a row in machine/command_table.h. */
 enum reg_command_type {
     REG_CMD_REGISTER = 1,
-    REG_CMD_DEREGISTER,
-    REG_CMD_CHECK_STATUS,
-    REG_CMD_KV,
-    REG_CMD_SESSION,
-    REG_CMD_EVENT, /* kv/event.h */
-    REG_CMD_COORD, /* catalog/coord.h */
-    REG_CMD_TXN,
-    REG_CMD_PREPARED,       /* prepared_record.h */
-    REG_CMD_REHOME = 24,    /* catalog/owned.h */
-    REG_CMD_MOVE = 25,      /* catalog/move.h */
-    REG_CMD_UPTIME = 26,    /* catalog/uptime.h */
-    REG_CMD_SUPERSEDE = 28, /* catalog/superseded.h */
-    REG_CMD_AUTOPILOT = 32, /* operator/autopilot.h */
-    REG_CMD_STATE_HASH,     /* core/statehash.h */
-    REG_CMD_ACL,            /* acl/acl_object.h */
-    REG_CMD_HISTORY,        /* history/history.h */
-    REG_CMD_ELECTION = 40,  /* history/cluster_event.h */
-    REG_CMD_MIGRATION = 44, /* operator/migration.h */
+    REG_CMD_DEREGISTER = 2,
+    REG_CMD_CHECK_STATUS = 3,
+    REG_CMD_KV = 4,
+    REG_CMD_SESSION = 5,
+    REG_CMD_EVENT = 6, /* kv/event.h */
+    REG_CMD_COORD = 7, /* catalog/coord.h */
+    REG_CMD_TXN = 8,
+    REG_CMD_PREPARED = 9,    /* prepared_record.h */
+    REG_CMD_REHOME = 24,     /* catalog/owned.h */
+    REG_CMD_MOVE = 25,       /* catalog/move.h */
+    REG_CMD_UPTIME = 26,     /* catalog/uptime.h */
+    REG_CMD_SUPERSEDE = 28,  /* catalog/superseded.h */
+    REG_CMD_AUTOPILOT = 32,  /* operator/autopilot.h */
+    REG_CMD_STATE_HASH = 33, /* core/statehash.h */
+    REG_CMD_ACL = 34,        /* acl/acl_object.h */
+    REG_CMD_HISTORY = 35,    /* history/history.h */
+    REG_CMD_ELECTION = 40,   /* history/cluster_event.h */
+    REG_CMD_MIGRATION = 44,  /* operator/migration.h */
     REG_CMD_RESTORE_BEGIN = 48,
-    REG_CMD_RESTORE_ROWS,
-    REG_CMD_RESTORE_END
+    REG_CMD_RESTORE_ROWS = 49,
+    REG_CMD_RESTORE_END = 50
 };
 
 /* ---- Framing ---- */
@@ -216,7 +216,12 @@ enum { REG_TXN_OPS_MAX = 128, REG_TXN_OPS_MANY = 1024 };
 
 /* An encoded KV operation starts with its verb, and any other operation with one of these higher
  * values. */
-enum reg_txn_kind { REG_TXN_KV = 0, REG_TXN_NODE = 0xf0, REG_TXN_SERVICE, REG_TXN_CHECK };
+enum reg_txn_kind {
+    REG_TXN_KV = 0,
+    REG_TXN_NODE = 0xf0,
+    REG_TXN_SERVICE = 0xf1,
+    REG_TXN_CHECK = 0xf2
+};
 
 enum reg_txn_verb {
     REG_TXN_GET = 1,
