@@ -346,7 +346,7 @@ void restore_before_entry(struct reg *r, struct slice entry)
 {
     struct reg_batch batch;
     struct aside a;
-    uint8_t type;
+    uint8_t type = 0;
     buf_fini(&r->snapshot->registered);
     r->snapshot->alone = reg_batch_open(entry, &batch) == 0 && is_alone(batch, &type);
     if (!r->snapshot->alone) {
