@@ -1,10 +1,10 @@
 #!/usr/bin/python3
 """Compare the state machines of two builds: state_machine.py OLD NEW
 
-The unit tests of registry/ and some system tests supply the logs, including those that they generate
-from SEED. The logs are kept in build/compare/logs until you delete them. Each build applies the logs
-as they were recorded, and the longest ones of each test at every feature version. replay_log.c lists
-what is compared after each entry.
+The unit tests of registry/ and some system tests supply the logs, including those that they
+generate from SEED. The logs are kept in build/compare/logs until you delete them. Each build
+applies the logs as they were recorded, and the longest ones of each test at every feature version.
+replay_log.c lists what is compared after each entry.
 """
 
 import itertools

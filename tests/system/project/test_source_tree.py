@@ -167,7 +167,7 @@ def calls(binary):
 
 
 def test_folders_call_lower_layers_and_few_call_each_other(binary):
-    """A header can declare the functions of another folder, which hides a cycle from the includes."""
+    """A header can declare the functions of another folder, so includes can hide a cycle."""
     edges = calls(binary)
     mutual = {(a, b) for a, b in edges if (b, a) in edges}
     assert ("registry/machine", "registry/catalog") in edges
