@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "base/err.h"
+#include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
 #include "tests/support/store.h"
 
@@ -805,12 +806,36 @@ static void test_of_its_host_only_the_life_counts(void **state)
     assert_int_equal(host_checks("here"), 3);
 }
 
+static void test_one_instance_moves_to_a_live_server(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *to;
+        int status;
+    } cases[] = {{"unknown", E_BUSY}, {"c", E_BUSY}, {"b", 0}, {"b", E_NOTFOUND}};
+    struct buf cmd = BUF_INIT;
+    struct reg_check check;
+    const struct wish web = {"a", "web", "10.0.0.1", 80, REG_ORIGIN_CLUSTER, "alive"};
+    assert_int_equal(put(&web).status, 0);
+    set_status("c", "serfHealth", "critical");
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        const struct reg_move move = {SLICE_LIT("a"), slice_str(cases[i].to), SLICE_LIT("web")};
+        reg_command_move(&cmd, &move);
+        assert_int_equal(test_store_apply(&S, &cmd, 0).status, cases[i].status);
+    }
+    buf_fini(&cmd);
+    reg_read_begin(S.rd);
+    assert_true(reg_check_find(S.rd, SLICE_LIT("b"), SLICE_LIT("alive"), &check));
+    reg_read_end(S.rd);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         T(test_the_same_instance_registered_elsewhere_moves),
+        T(test_one_instance_moves_to_a_live_server),
         T(test_what_moves_and_what_does_not),
         T(test_what_is_written_of_an_instance_that_moved_follows_it),
         T(test_a_moving_instance_replaces_what_has_its_id),
