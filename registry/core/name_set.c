@@ -33,10 +33,10 @@ void name_set_drain(struct name_set *n, void (*each)(void *arg, struct slice nam
     }
     struct buf list = BUF_INIT;
     struct rd it = rd_of(buf_slice(&n->text));
-    while (rd_left(&it) > 0) {
+    do {
         struct slice name = rd_bytes(&it);
         buf_add(&list, &name, sizeof name);
-    }
+    } while (rd_left(&it) > 0);
     stored_must(buf_ok(&list) ? 0 : E_NOMEM, "list of names");
     struct slice *s = (struct slice *)(void *)list.p;
     size_t count = list.len / sizeof *s;

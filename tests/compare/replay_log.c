@@ -19,6 +19,8 @@
 #include "registry/storage/growth.h"
 #endif
 
+enum { ENTRY_SIZE_MAX = 1 << 26 };
+
 static uint32_t validation, results, watch_keys, writes;
 
 static void add_bytes(uint32_t *sum, const void *bytes, size_t size)
@@ -119,7 +121,7 @@ int main(int argc, char **argv)
     }
     unsigned long left = strtoul(argv[3], NULL, 10);
     do {
-        char *entry = malloc(header.size + 2);
+        char *entry = header.size < ENTRY_SIZE_MAX ? malloc(header.size + 2) : NULL;
         if (entry == NULL || fread(entry, 1, header.size, log) != header.size) {
             abort();
         }
