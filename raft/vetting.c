@@ -44,7 +44,7 @@ int vetting_command(struct repl *repl, uint64_t from, struct slice command, stru
 {
     struct reg_decoded *room = vetting_room(repl);
     struct errmsg why;
-    int rc = room == NULL ? E_FULL : reg_command_vet(room, command, &why);
+    int rc = room == NULL ? E_FULL : reg_command_validate(room, command, &why);
     if (rc != 0 && rc != E_FULL) {
         out->status = rc;
         (void)snprintf(out->text, sizeof out->text, "%.*s", (int)sizeof out->text - 1, why.text);

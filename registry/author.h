@@ -4,8 +4,8 @@
  * reg_batch_next() separates the two, so applying a command never depends on its author. Servers
  * below FEATURE_HISTORY cannot read signed commands. Removing the author also removes the command's
  * write scope. */
-#ifndef REGISTRY_HISTORY_AUTHOR_H_
-#define REGISTRY_HISTORY_AUTHOR_H_
+#ifndef REGISTRY_AUTHOR_H_
+#define REGISTRY_AUTHOR_H_
 
 #include "base/buf.h"
 

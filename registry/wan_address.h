@@ -1,6 +1,6 @@
 /* translate_wan_addrs: the addresses at which other datacenters reach nodes and instances. */
-#ifndef REGISTRY_CATALOG_WAN_ADDRESS_H_
-#define REGISTRY_CATALOG_WAN_ADDRESS_H_
+#ifndef REGISTRY_WAN_ADDRESS_H_
+#define REGISTRY_WAN_ADDRESS_H_
 
 #include "registry/model.h"
 

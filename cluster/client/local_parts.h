@@ -52,7 +52,7 @@ struct local_call {
 struct local_node {
     struct local_node_options options;
     struct reg_reader *reader;
-    struct reg_decoded *decoded; /* for reg_command_vet() */
+    struct reg_decoded *decoded; /* for reg_command_validate() */
     struct local_table table;
     uint64_t sequence;
     uint64_t started_ms; /* of the first step */

@@ -55,7 +55,7 @@ void local_records_set_rejected(struct local_node *node, struct local_entry *ent
 static int records_apply(struct local_node *node, struct buf *command, struct errmsg *e)
 {
     struct reg_result result;
-    int rc = reg_command_vet(node->decoded, local_buf_content(command), e);
+    int rc = reg_command_validate(node->decoded, local_buf_content(command), e);
     if (rc == 0) {
         reg_cache_apply_local(node->options.store, buf_slice(command), &result);
         rc = result.status != 0 ? err_set(e, result.status, "%s", result.text) : 0;

@@ -373,7 +373,8 @@ static int request_add_changes(struct local_node *node,
 {
     const struct slice command = buf_slice(&request->proposal->cmd);
     struct reg_command parts;
-    if (reg_command_vet(node->decoded, command, e) != 0 || reg_command_open(command, &parts) != 0) {
+    if (reg_command_validate(node->decoded, command, e) != 0 ||
+        reg_command_open(command, &parts) != 0) {
         return E_INVAL;
     }
     request->author = parts.author;

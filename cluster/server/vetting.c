@@ -503,7 +503,7 @@ int vet_command(const struct vet_context *context,
                 struct buf *out,
                 struct errmsg *e)
 {
-    int rc = reg_command_vet(context->decoded, command->command, e);
+    int rc = reg_command_validate(context->decoded, command->command, e);
     if (rc != 0) {
         return rc == E_DENIED ? E_DENIED : E_INVAL;
     }

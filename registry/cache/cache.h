@@ -21,7 +21,7 @@ int reg_cache_init(struct reg *r, const struct reg_node *local_node, struct errm
 void reg_cache_set_node(struct reg *r, const struct reg_node *local_node);
 
 /* Applies a REG_CMD_REGISTER, REG_CMD_DEREGISTER or REG_CMD_CHECK_STATUS for the local node, which
- * has passed reg_command_vet(). The indexes of resources advance only while the cache is
+ * has passed reg_command_validate(). The indexes of resources advance only while the cache is
  * disconnected. Readers see the change after reg_commit(). A registration fails with E_NOSPACE if
  * the disk is full. */
 void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_result *out);

@@ -6,8 +6,8 @@
  *
  * Marks belong to a node ID, and outlive the node. They identify an entry by a hash, because other
  * agents that subscribe to the node receive them too. */
-#ifndef REGISTRY_GC_AGENT_MARKS_H_
-#define REGISTRY_GC_AGENT_MARKS_H_
+#ifndef REGISTRY_CATALOG_AGENT_MARKS_H_
+#define REGISTRY_CATALOG_AGENT_MARKS_H_
 
 #include "registry/core/reader.h"
 

@@ -525,7 +525,7 @@ void apply_register(struct reg *r, const struct reg_register *c, struct reg_resu
 {
     struct buf host = BUF_INIT;
     struct reg_register moved = *c;
-    if ((c->flags & REG_REG_SERVICE) != 0 && owned_went(r, c->node.name, &c->service, &host)) {
+    if ((c->flags & REG_REG_SERVICE) != 0 && owned_has_moved(r, c->node.name, &c->service, &host)) {
         moved.node.name = buf_slice(&host);
         moved.flags &= ~(uint32_t)REG_REG_NODE;
     }

@@ -125,7 +125,7 @@ void owned_take(struct reg *r, struct slice node, const struct reg_service *s)
 
 /* ---- written elsewhere ---- */
 
-bool owned_went(struct reg *r, struct slice node, const struct reg_service *s, struct buf *to)
+bool owned_has_moved(struct reg *r, struct slice node, const struct reg_service *s, struct buf *to)
 {
     struct buf hosts = BUF_INIT;
     struct reg_service now;

@@ -12,7 +12,7 @@ void apply_rehome(struct reg *r, const struct reg_rehome *c, struct reg_result *
 void owned_take(struct reg *r, struct slice node, const struct reg_service *s);
 /* Returns true if a catalog write of @s on the server @node refers to an instance that has moved.
  * The name of its owning server is then in @to, which must be empty. */
-bool owned_went(struct reg *r, struct slice node, const struct reg_service *s, struct buf *to);
+bool owned_has_moved(struct reg *r, struct slice node, const struct reg_service *s, struct buf *to);
 /* Implements REG_REG_OWN_IDS. Returns false if an instance at another address has an ID of @c. */
 bool owned_ids_free(struct reg *r, const struct reg_register *c, struct reg_result *out);
 /* Moves the entries of a renamed server from the node @from to @to. */

@@ -3,8 +3,8 @@
  * The node of a stopped agent is removed, and the agent later registers its instances again. From
  * FEATURE_AGENT_REMOVALS on, two things are saved for that under the node's ID: maintenance checks,
  * and the CreateIndex of each instance, which decides whose routes and gateway settings apply. */
-#ifndef REGISTRY_GC_REJOIN_H_
-#define REGISTRY_GC_REJOIN_H_
+#ifndef REGISTRY_CATALOG_REJOIN_H_
+#define REGISTRY_CATALOG_REJOIN_H_
 
 #include "registry/core/state.h"
 

@@ -7,8 +7,8 @@
  * server that catches up by a state transfer.
  *
  * The Raft log is not erased here; see raft/erasure.h. */
-#ifndef REGISTRY_STORAGE_ERASURE_H_
-#define REGISTRY_STORAGE_ERASURE_H_
+#ifndef REGISTRY_DISK_ERASURE_H_
+#define REGISTRY_DISK_ERASURE_H_
 
 #include "registry/core/reader.h"
 

@@ -59,7 +59,7 @@ static void tell(struct reg *r, const struct reg_session *s, bool alive)
     buf_fini(&ids);
 }
 
-void sessions_buried(struct reg *r, struct slice node)
+void sessions_note_range_delete(struct reg *r, struct slice node)
 {
     struct buf ids = BUF_INIT;
     struct key prefix;
@@ -90,7 +90,7 @@ void sessions_buried(struct reg *r, struct slice node)
     buf_fini(&ids);
 }
 
-void session_swept(struct reg *r, const struct reg_session *s, uint64_t index)
+void session_collected(struct reg *r, const struct reg_session *s, uint64_t index)
 {
     struct buf ids = BUF_INIT;
     struct reg_check c;

@@ -83,7 +83,7 @@ static void remove_session(struct reg *r, struct slice id)
     }
     session_take(r, id);
     if (dead) {
-        session_swept(r, &s, range.index);
+        session_collected(r, &s, range.index);
     }
     buf_fini(&copy);
 }

@@ -212,7 +212,7 @@ static bool bury_rest(struct reg *r,
         (void)range_tombstone_add(r, T_SESSION_BY_CHECK, key_slice(prefix));
     }
     if (r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
-        sessions_buried(r, node);
+        sessions_note_range_delete(r, node);
     }
     return true;
 }

@@ -54,10 +54,10 @@ void session_ended(struct reg *r, const struct reg_session *s);
 void sessions_settle(struct reg *r);
 /* After many sessions of @node were invalidated lazily, updates the checks that show one of them as
  * valid. */
-void sessions_buried(struct reg *r, struct slice node);
+void sessions_note_range_delete(struct reg *r, struct slice node);
 /* Updates the other checks of the collected session @s, unless they changed after the command
  * @index that invalidated it. */
-void session_swept(struct reg *r, const struct reg_session *s, uint64_t index);
+void session_collected(struct reg *r, const struct reg_session *s, uint64_t index);
 
 /* ---- lock_delay.c ---- */
 

@@ -7,8 +7,8 @@
  * Each writing thread measures the state once a second and after each MiB of commands, so the state
  * can overshoot its limit. The reserve is therefore measured from the size at which growth stopped,
  * not from the limit. */
-#ifndef REGISTRY_STORAGE_ADMISSION_H_
-#define REGISTRY_STORAGE_ADMISSION_H_
+#ifndef REGISTRY_MACHINE_ADMISSION_H_
+#define REGISTRY_MACHINE_ADMISSION_H_
 
 #include "base/slice.h"
 #include "registry/machine/growth.h"

@@ -86,7 +86,7 @@ int command_load(struct reg *r, const struct reg_command *command, const char **
     return rc;
 }
 
-int reg_command_vet(struct reg_decoded *d, struct slice command, struct errmsg *e)
+int reg_command_validate(struct reg_decoded *d, struct slice command, struct errmsg *e)
 {
     struct reg_command parts;
     if (reg_command_open(command, &parts) != 0 || command_decode(d, &parts) != 0) {

@@ -14,7 +14,7 @@ void reg_decoded_free(struct reg_decoded *d);
  * cannot be applied would stop all servers. Returns 0; E_CORRUPT if it does not decode; E_DENIED if
  * only the leader may issue it; or E_INVAL if it lacks a name or exceeds a limit of the HTTP API.
  */
-int reg_command_vet(struct reg_decoded *d, struct slice command, struct errmsg *e);
+int reg_command_validate(struct reg_decoded *d, struct slice command, struct errmsg *e);
 /* Returns true if every command of the log entry decodes. It overwrites @d. */
 bool reg_entry_decodes(struct reg_decoded *d, struct slice entry);
 

@@ -173,7 +173,7 @@ bool scope_of_registration(struct scope_walk *walk, const struct reg_decoded *d)
     struct reg_register c = d->reg;
     struct buf host = BUF_INIT;
     if (walk->writer != NULL && (c.flags & REG_REG_SERVICE) != 0 &&
-        owned_went(walk->writer, c.node.name, &c.service, &host)) {
+        owned_has_moved(walk->writer, c.node.name, &c.service, &host)) {
         c.node.name = buf_slice(&host);
         c.flags &= ~(uint32_t)REG_REG_NODE;
     }

@@ -7,8 +7,8 @@
  * Only the tables that queries need are versioned (mvcc_rows.h); the others show their current
  * rows. T_BY_STATE is one of those, because it would triple the cost of a check result.
  * reg_state_checks() reads the checks instead. */
-#ifndef REGISTRY_HISTORY_MVCC_H_
-#define REGISTRY_HISTORY_MVCC_H_
+#ifndef REGISTRY_STORAGE_MVCC_H_
+#define REGISTRY_STORAGE_MVCC_H_
 
 #include "base/log/log.h"
 #include "base/vector.h"

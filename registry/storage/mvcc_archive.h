@@ -2,8 +2,8 @@
  *
  * A snapshot is untrusted input (snapshot_past.c). It therefore stores each version in full, so
  * that no version depends on another. */
-#ifndef REGISTRY_HISTORY_MVCC_ARCHIVE_H_
-#define REGISTRY_HISTORY_MVCC_ARCHIVE_H_
+#ifndef REGISTRY_STORAGE_MVCC_ARCHIVE_H_
+#define REGISTRY_STORAGE_MVCC_ARCHIVE_H_
 
 #include "registry/storage/mvcc.h"
 

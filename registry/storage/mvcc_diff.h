@@ -1,6 +1,6 @@
 /* Encodes a version of a record as a delta from its next version. Pure. */
-#ifndef REGISTRY_HISTORY_MVCC_DIFF_H_
-#define REGISTRY_HISTORY_MVCC_DIFF_H_
+#ifndef REGISTRY_STORAGE_MVCC_DIFF_H_
+#define REGISTRY_STORAGE_MVCC_DIFF_H_
 
 #include <lz4.h>
 

@@ -3,8 +3,8 @@
  *
  * Every Nth version is chosen, because a random choice would double the mean chain length. The
  * counters are in memory. The choice affects no result, so servers can differ or lose a counter. */
-#ifndef REGISTRY_HISTORY_MVCC_FULL_VERSION_H_
-#define REGISTRY_HISTORY_MVCC_FULL_VERSION_H_
+#ifndef REGISTRY_STORAGE_MVCC_FULL_VERSION_H_
+#define REGISTRY_STORAGE_MVCC_FULL_VERSION_H_
 
 #include <stdbool.h>
 #include <stdint.h>

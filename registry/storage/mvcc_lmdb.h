@@ -1,7 +1,7 @@
 /* The stored form of row versions. Only the LMDB adapters of history/ and storage/ may include this
  * header. mvcc_write_lmdb.c describes the formats. */
-#ifndef REGISTRY_HISTORY_MVCC_LMDB_H_
-#define REGISTRY_HISTORY_MVCC_LMDB_H_
+#ifndef REGISTRY_STORAGE_MVCC_LMDB_H_
+#define REGISTRY_STORAGE_MVCC_LMDB_H_
 
 #include "registry/storage/mvcc_archive.h"
 #include "registry/storage/mvcc_diff.h"

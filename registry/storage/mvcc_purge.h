@@ -2,8 +2,8 @@
  *
  * A version is identified by the index of the change that ended it. Versions that ended at or
  * before the history floor are left to mvcc_expire(). */
-#ifndef REGISTRY_HISTORY_MVCC_PURGE_H_
-#define REGISTRY_HISTORY_MVCC_PURGE_H_
+#ifndef REGISTRY_STORAGE_MVCC_PURGE_H_
+#define REGISTRY_STORAGE_MVCC_PURGE_H_
 
 #include "registry/storage/mvcc.h"
 

@@ -1,6 +1,6 @@
 /* How each table is versioned (mvcc.h). Header for registry/ only. The functions are pure. */
-#ifndef REGISTRY_HISTORY_MVCC_ROWS_H_
-#define REGISTRY_HISTORY_MVCC_ROWS_H_
+#ifndef REGISTRY_STORAGE_MVCC_ROWS_H_
+#define REGISTRY_STORAGE_MVCC_ROWS_H_
 
 #include "registry/storage/tables.h"
 

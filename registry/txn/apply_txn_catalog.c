@@ -235,7 +235,7 @@ void txn_catalog(struct txn *t, const struct reg_txn_op *op, struct reg_result *
     struct buf host = BUF_INIT;
     struct reg_txn_op moved = *op;
     if (t->r != NULL && op->verb == REG_TXN_SET && op->kind == REG_TXN_SERVICE &&
-        owned_went(t->r, op->service.node, &op->service, &host)) {
+        owned_has_moved(t->r, op->service.node, &op->service, &host)) {
         moved.service.node = buf_slice(&host);
     }
     txn_catalog_run(t, &moved, out);

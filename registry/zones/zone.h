@@ -2,8 +2,8 @@
  *
  * Both are derived from registrations when they are read, so they need no stored state.
  * zone_rule.h decides whether a query prefers a zone. Zone names are compared exactly. */
-#ifndef REGISTRY_CATALOG_ZONE_H_
-#define REGISTRY_CATALOG_ZONE_H_
+#ifndef REGISTRY_ZONES_ZONE_H_
+#define REGISTRY_ZONES_ZONE_H_
 
 #include "registry/query/query.h"
 

@@ -2,8 +2,8 @@
  *
  * Each distinct zone has a small ID, which caches use in their keys. A map borrows its arrays and
  * does not change after zone_map_sort(), so any thread can read it. Pure. */
-#ifndef REGISTRY_CATALOG_ZONE_MAP_H_
-#define REGISTRY_CATALOG_ZONE_MAP_H_
+#ifndef REGISTRY_ZONES_ZONE_MAP_H_
+#define REGISTRY_ZONES_ZONE_MAP_H_
 
 #include <stdint.h>
 

@@ -7,8 +7,8 @@
  * Only zones with healthy weight count as zones, so a failed zone has the same effect whether its
  * instances are critical or deregistered. Instances without a zone add to the total weight, but are
  * not a zone, because no caller prefers them. */
-#ifndef REGISTRY_CATALOG_ZONE_RULE_H_
-#define REGISTRY_CATALOG_ZONE_RULE_H_
+#ifndef REGISTRY_ZONES_ZONE_RULE_H_
+#define REGISTRY_ZONES_ZONE_RULE_H_
 
 #include "base/vector.h"
 #include "registry/query/query.h"

@@ -17,6 +17,7 @@
 #include "registry/snapshot/snapshot.h"
 #else
 #include "registry/storage/growth.h"
+#define reg_command_validate reg_command_vet
 #endif
 
 enum { ENTRY_SIZE_MAX = 1 << 26 };
@@ -72,13 +73,13 @@ static void validate_commands(struct reg_reader *reader, struct slice entry)
         const struct slice command = slice_of(rest.p - 4, rest.len + 4);
         struct errmsg error = {.text = ""};
         struct growth growth = {.added = 0};
-        const int vetted = reg_command_vet(decoded, command, &error);
+        const int validated = reg_command_validate(decoded, command, &error);
         const int estimated = growth_estimate(reader, command, &growth);
         char text[1024];
         const int len = snprintf(
-            text, sizeof text, "%d %s %d %d %d %" PRIu64 " %" PRIu64 " %" PRIu64 " %d %d", vetted,
-            error.text, reg_command_is_alone(command), (int)reg_command_growth(command), estimated,
-            growth.added, growth.freed, growth.locks, growth.live, growth.sets_keys);
+            text, sizeof text, "%d %s %d %d %d %" PRIu64 " %" PRIu64 " %" PRIu64 " %d %d",
+            validated, error.text, reg_command_is_alone(command), (int)reg_command_growth(command),
+            estimated, growth.added, growth.freed, growth.locks, growth.live, growth.sets_keys);
         add_bytes(&validation, text, (size_t)len);
     }
     reg_decoded_free(decoded);

@@ -49,7 +49,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         s.reg->gc->step_us = 1;
     }
     while (next(&batch, &command)) {
-        if (reg_command_vet(room, command, &e) == 0) {
+        if (reg_command_validate(room, command, &e) == 0) {
             buf_add_slice(&one, command);
             free(test_store_apply(&s, &one, batch.wall_ns).payload);
         }

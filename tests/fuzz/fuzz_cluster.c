@@ -63,7 +63,7 @@ static void try_commands(struct slice body)
         struct buf vetted = BUF_INIT;
         if (vet_command(&context, &command, &vetted, &why) == 0 && vetted.len > 0) {
             const int verdict_of_leader =
-                reg_command_vet(context.decoded, buf_slice(&vetted), &why);
+                reg_command_validate(context.decoded, buf_slice(&vetted), &why);
             assert(verdict_of_leader == 0);
             (void)test_store_apply(&store, &vetted, 0);
         }

@@ -23,7 +23,7 @@ static char long_name[REG_NAME_MAX + 2];
 static int vet(const struct buf *cmd, struct errmsg *e)
 {
     assert_true(buf_ok(cmd));
-    return reg_command_vet(room, buf_slice(cmd), e);
+    return reg_command_validate(room, buf_slice(cmd), e);
 }
 
 /* ---- commands, each as api/ may send it unless a row below says otherwise ---- */
