@@ -815,11 +815,10 @@ static void test_one_instance_moves_to_a_live_server(void **state)
     } cases[] = {{"unknown", E_BUSY}, {"c", E_BUSY}, {"b", 0}, {"b", E_NOTFOUND}};
     struct buf cmd = BUF_INIT;
     struct reg_check check;
-    const struct wish web = {"a", "web", "10.0.0.1", 80, REG_ORIGIN_CLUSTER, "alive"};
     assert_int_equal(put(&web).status, 0);
     set_status("c", "serfHealth", "critical");
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const struct reg_move move = {SLICE_LIT("a"), slice_str(cases[i].to), SLICE_LIT("web")};
+        const struct reg_move move = {SLICE_LIT("a"), slice_str(cases[i].to), SLICE_LIT("w1")};
         reg_command_move(&cmd, &move);
         assert_int_equal(test_store_apply(&S, &cmd, 0).status, cases[i].status);
     }
