@@ -283,8 +283,11 @@ class Scenarios:
             sync.publish(name, {rng.choice("ab"): line}, port=rng.randint(9, 12))
             if rng.random() < 0.3:
                 sync.node.put(f"/v1/agent/service/deregister/{name}")
-        until("convergence", lambda: sync.once("-dry-run").startswith("Dry run: 0 to create"))
-        until("a scan without writes", lambda: sync.writes_in_scans() == 0)
+        converged = "Dry run: 0 to create, 0 to update, 0 to delete"
+        until("convergence", lambda: sync.once("-dry-run").startswith(converged))
+        # One copy can scan before the other has written the last change. Three scans include two of
+        # the same copy, so they span a whole interval.
+        until("an interval without writes", lambda: sync.writes_in_scans(3) == 0)
         assert sync.writes_in_scans(2) == 0
         assert sync.once() == UNCHANGED
 
