@@ -50,9 +50,7 @@ int issuer_client_init(struct issuer_client *client,
         buf_add_slice(&address, url->userinfo);
         buf_add_char(&address, '@');
     }
-    buf_printf(&address, url->ipv6 ? "[%.*s]:%u" : "%.*s:%u", SLICE_ARGS(url->host),
-               (unsigned)url->port);
-    buf_add_char(&address, '\0');
+    buf_add_slice(&address, url->hostport);
     int rc = buf_ok(&address) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     if (rc == 0 && url->tls) {
         rc = issuer_client_trust(client, options->ca, e);
@@ -61,9 +59,7 @@ int issuer_client_init(struct issuer_client *client,
         rc = issuer_client_authorize(client, options->bearer, e);
     }
     if (rc == 0) {
-        const struct http_flag_values to = {
-            .address = address.p, .token = "", .plain = true, .tls = client->identity};
-        rc = http_client_init(&client->http, &to, e);
+        rc = http_client_init_url(&client->http, buf_slice(&address), client->identity, e);
     }
     client->http.headers = client->headers.p;
     client->http.progress_s = PROGRESS_S;

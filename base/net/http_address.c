@@ -76,7 +76,7 @@ static bool address_is_port(struct slice s)
 }
 
 /* "host:port" without the rest. */
-static bool take_host(struct http_address *a, struct slice s)
+static bool take_host(struct http_address *a, struct slice s, bool is_url)
 {
     bool brackets = s.len > 0 && s.p[0] == '[';
     s = brackets ? from(s, 1) : s;
@@ -86,17 +86,21 @@ static bool take_host(struct http_address *a, struct slice s)
         return false;
     }
     s = from(s, n + (brackets ? 1 : 0));
-    bool gateway = a->path[0] != '\0';
+    bool gateway = is_url || a->path[0] != '\0';
     struct slice port =
         a->https ? slice_str(gateway ? "443" : "8501") : slice_str(gateway ? "80" : "8500");
-    if (s.len > 0) {
+    if (s.len > 0 && !(is_url && slice_is(s, ":"))) {
         port = s.p[0] == ':' ? from(s, 1) : slice_of(NULL, 0);
     }
     return host.len > 0 && address_is_port(port) && address_take(a->host, sizeof a->host, host) &&
            address_take(a->port, sizeof a->port, port);
 }
 
-int http_address_parse(struct http_address *a, struct slice text, bool https, struct errmsg *e)
+static int address_parse(struct http_address *a,
+                         struct slice text,
+                         bool https,
+                         bool is_url,
+                         struct errmsg *e)
 {
     struct slice s = text;
     size_t scheme = s.len >= 7 && strncasecmp(s.p, "http://", 7) == 0    ? 7
@@ -128,8 +132,17 @@ int http_address_parse(struct http_address *a, struct slice text, bool https, st
         }
     }
     bool good = address_take(a->path, sizeof a->path, path) && address_take_user(a, user) &&
-                take_host(a, s);
+                take_host(a, s, is_url);
     return good ? 0
                 : err_set(e, E_INVAL, "address %.*s: expected host:port",
                           s.len > 256 ? 256 : (int)s.len, s.len == 0 ? "" : s.p);
+}
+int http_address_parse(struct http_address *a, struct slice text, bool https, struct errmsg *e)
+{
+    return address_parse(a, text, https, false, e);
+}
+
+int http_address_parse_url(struct http_address *a, struct slice text, struct errmsg *e)
+{
+    return address_parse(a, text, false, true, e);
 }

@@ -22,6 +22,8 @@ struct http_address {
  * behind. Without a port it is 8500, or 8501 with https; behind a path stands a gateway, so then it
  * is 80 or 443. Or "unix:///path". @https: it speaks that in any case. E_INVAL with @e. */
 int http_address_parse(struct http_address *a, struct slice text, bool https, struct errmsg *e);
+/* Like http_address_parse(), but the default port is always 80, or 443 with https. */
+int http_address_parse_url(struct http_address *a, struct slice text, struct errmsg *e);
 
 /* Append "@name: Basic ..." with CR LF, for "name:password" or a name alone. */
 void http_add_basic(struct buf *out, const char *name, struct slice user);

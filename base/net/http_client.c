@@ -146,6 +146,23 @@ int http_client_init(struct http_client *c, const struct http_flag_values *v, st
     return rc;
 }
 
+int http_client_init_url(struct http_client *c,
+                         struct slice url,
+                         struct tls_identity *tls,
+                         struct errmsg *e)
+{
+    *c = (struct http_client){.to = calloc(1, sizeof *c->to), .tls = tls, .tls_lent = true};
+    if (c->to == NULL) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    c->to->n = 1;
+    const int rc = http_address_parse_url(&c->to->items[0], url, e);
+    if (rc != 0) {
+        http_client_fini(c);
+    }
+    return rc;
+}
+
 void http_client_url(const struct http_client *c, struct buf *out)
 {
     const struct http_address *a = &c->to->items[c->to->at];

@@ -106,6 +106,12 @@ struct http_answer {
  * and for HTTPS those that http_client_flags names), that before localhost:8500. E_INVAL,
  * or what reading certificates failed of: @e says why. */
 int http_client_init(struct http_client *c, const struct http_flag_values *v, struct errmsg *e);
+/* Creates a client for a server that is not an agent. The default port of @url is 80 or 443. The
+ * client sends no token and ignores the environment. It borrows @tls, which https requires. */
+int http_client_init_url(struct http_client *c,
+                         struct slice url,
+                         struct tls_identity *tls,
+                         struct errmsg *e);
 void http_client_fini(struct http_client *c);
 
 /* An address that does not answer is passed over, unless a write may have reached it.

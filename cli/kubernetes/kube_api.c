@@ -22,21 +22,7 @@ static int kube_api_open(struct kube_api *api,
     }
     const struct tls_settings tls = {.ca_file = ca_file, .verify_outgoing = true};
     const int rc = url.tls ? tls_identity_new(&api->tls, &tls, e) : 0;
-    if (rc != 0) {
-        return rc;
-    }
-    while (url.path.len > 0 && url.path.p[url.path.len - 1] == '/') {
-        url.path.len--;
-    }
-    /* The client's default port is Rollcall's, so the address always names one. */
-    char address[URL_MAX + 32];
-    (void)snprintf(address, sizeof address, url.ipv6 ? "%s://[%.*s]:%u%.*s" : "%s://%.*s:%u%.*s",
-                   url.tls ? "https" : "http", SLICE_ARGS(url.host), url.port,
-                   SLICE_ARGS(url.path));
-    /* The empty token keeps the client from reading Rollcall's token from the environment. */
-    const struct http_flag_values flags = {
-        .address = address, .token = "", .plain = true, .tls = api->tls};
-    return http_client_init(&api->client, &flags, e);
+    return rc != 0 ? rc : http_client_init_url(&api->client, slice_str(text), api->tls, e);
 }
 
 int kube_api_init(struct kube_api *api, const struct kube_api_options *options, struct errmsg *e)

@@ -44,35 +44,6 @@ static int add_key_header(struct admin_api *api,
     return rc;
 }
 
-/* Copy @url without trailing slashes, and with its port. The client's default is the agent's. */
-static int normalize_url(const char *url, struct buf *out, struct errmsg *e)
-{
-    const bool https = strncmp(url, "https://", strlen("https://")) == 0;
-    if (!https && strncmp(url, "http://", strlen("http://")) != 0) {
-        return err_set(e, E_INVAL, "-admin-url must begin with http:// or https://");
-    }
-    if (strpbrk(url, ", ?#") != NULL) {
-        return err_set(e, E_INVAL, "-admin-url must be one URL, without a query");
-    }
-    const char *host = strstr(url, "://") + strlen("://");
-    const char *path = host + strcspn(host, "/");
-    const char *port = path;
-    while (port > host && port[-1] >= '0' && port[-1] <= '9') {
-        port--;
-    }
-    buf_add(out, url, (size_t)(path - url));
-    if (port == path || port == host || port[-1] != ':') {
-        buf_add_str(out, https ? ":443" : ":80");
-    }
-    size_t length = strlen(path);
-    while (length > 0 && path[length - 1] == '/') {
-        length--;
-    }
-    buf_add(out, path, length);
-    buf_add_char(out, '\0');
-    return buf_ok(out) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-}
-
 static int open_client(struct admin_api *api, const struct admin_options *options, struct errmsg *e)
 {
     const struct tls_settings tls = {.ca_file = options->ca_file,
@@ -82,19 +53,16 @@ static int open_client(struct admin_api *api, const struct admin_options *option
     if ((tls.cert_file == NULL) != (tls.key_file == NULL)) {
         return err_set(e, E_INVAL, "-admin-client-cert and -admin-client-key must be set together");
     }
-    struct buf url = BUF_INIT;
-    int rc = normalize_url(options->url, &url, e);
-    if (rc == 0 && slice_starts(buf_slice(&url), SLICE_LIT("https"))) {
-        rc = tls_identity_new(&api->tls, &tls, e);
+    const struct slice url = slice_str(options->url);
+    const bool https = slice_starts(url, SLICE_LIT("https://"));
+    if (!https && !slice_starts(url, SLICE_LIT("http://"))) {
+        return err_set(e, E_INVAL, "-admin-url must begin with http:// or https://");
     }
-    if (rc == 0) {
-        /* The empty token keeps the client from reading the agent's token from the environment. */
-        const struct http_flag_values flags = {
-            .address = url.p, .token = "", .plain = true, .tls = api->tls};
-        rc = http_client_init(&api->client, &flags, e);
+    if (strpbrk(options->url, ", ?#") != NULL) {
+        return err_set(e, E_INVAL, "-admin-url must be one URL, without a query");
     }
-    buf_fini(&url);
-    return rc;
+    const int rc = https ? tls_identity_new(&api->tls, &tls, e) : 0;
+    return rc != 0 ? rc : http_client_init_url(&api->client, url, api->tls, e);
 }
 
 int admin_api_init(struct admin_api *api, const struct admin_options *options, struct errmsg *e)

@@ -66,11 +66,25 @@ static void what_is_no_address_is_refused_without_its_password(void **state)
     }
 }
 
+static void a_url_has_the_default_port_of_its_scheme(void **state)
+{
+    (void)state;
+    static const char *const rows[][2] = {
+        {"http://a", "80"}, {"https://u:p@[::1]/", "443"}, {"https://a:", "443"},
+        {"http://a:7/b", "7"}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct http_address a;
+        assert_int_equal(http_address_parse_url(&a, slice_str(rows[i][0]), NULL), 0);
+        assert_string_equal(a.port, rows[i][1]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(addresses_are_read_as_by_consuls_client),
         cmocka_unit_test(what_is_no_address_is_refused_without_its_password),
+        cmocka_unit_test(a_url_has_the_default_port_of_its_scheme),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
