@@ -160,10 +160,10 @@ static size_t flag_groups(const struct cli_command *cmd,
         out[n++] = (struct flag_group){"Command Options", cmd->flags, values};
     }
     if (cmd->http) {
-        out[n++] = (struct flag_group){"HTTP API Options", http_client_flags, http};
+        out[n++] = (struct flag_group){"HTTP API Options", cli_http_flags, http};
     }
     if (cmd->query) {
-        out[n++] = (struct flag_group){"Query Options", http_query_flags, http};
+        out[n++] = (struct flag_group){"Query Options", cli_query_flags, http};
     }
     return n;
 }
@@ -287,9 +287,7 @@ static int command_run(const char *program, const struct cli_command *cmd, int a
     } else if (cmd->http && http_client_init(&call.client, &http, &e) != 0) {
         (void)cli_error("Error connecting to the agent: %s", e.text);
     } else {
-        call.client.hint =
-            "; check that a server is running at this address, or set -http-addr or "
-            "CONSUL_HTTP_ADDR";
+        call.client.hint = cli_connection_hint;
         call.client.warn = cli_error;
         call.client.long_running = cmd->long_running;
         status = cmd->run(&call);

@@ -7,8 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "base/net/http_client.h"
-#include "base/text/flags.h"
+#include "cli/http_options.h"
 
 struct cli_call;
 

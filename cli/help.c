@@ -58,10 +58,10 @@ static void add_common_summary(struct buf *out, const char *program, const struc
 {
     struct buf text = BUF_INIT;
     if (cmd->http) {
-        add_flag_names(&text, http_client_flags);
+        add_flag_names(&text, cli_http_flags);
     }
     if (cmd->query) {
-        add_flag_names(&text, http_query_flags);
+        add_flag_names(&text, cli_query_flags);
     }
     buf_printf(&text, "\n\nRun `%s help options` for their descriptions.", program);
     buf_add_char(&text, '\0');
@@ -88,8 +88,8 @@ void help_command(struct buf *out, const char *program, const struct cli_command
 void help_common_options(struct buf *out)
 {
     const struct flag_group groups[] = {
-        {"HTTP API Options", http_client_flags, NULL},
-        {"Query Options", http_query_flags, NULL},
+        {"HTTP API Options", cli_http_flags, NULL},
+        {"Query Options", cli_query_flags, NULL},
     };
     buf_add_str(out, "Common Options\n\n");
     add_paragraphs(

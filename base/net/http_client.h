@@ -16,12 +16,11 @@
 #include "base/net/http_address.h"
 #include "base/net/http_socket.h"
 #include "base/net/proxy.h"
-#include "base/text/flags.h"
 #include "base/tls/tls_identity.h"
 
 enum { HTTP_ANSWER_MAX = 512 * 1024 * 1024 };
 
-/* The flags that every command of the API takes; see http_flags and http_query_flags. */
+/* The settings of a client. The command line fills them from its flags (cli/http_options.h). */
 struct http_flag_values {
     const char *address;
     const char *token;
@@ -37,8 +36,6 @@ struct http_flag_values {
     bool plain;               /* no flag: .._HTTP_SSL, .._HTTP_AUTH and proxies do not count */
     struct tls_identity *tls; /* no flag: with https, in place of files; borrowed */
 };
-extern const struct flag http_client_flags[]; /* where the agent is, and the token */
-extern const struct flag http_query_flags[];  /* -datacenter, -stale, -at */
 
 enum { HTTP_ADDRESSES_MAX = 16 };
 
@@ -63,7 +60,8 @@ struct http_client {
     int progress_s;      /* without progress; 0 = 120 */
     size_t response_max; /* bytes of a body that is kept; 0 = HTTP_ANSWER_MAX */
     uint64_t deadline_ms; /* monotonic; a response that is still incomplete then fails; 0 = none */
-    const char *hint;    /* what to do when nobody answers; borrowed; NULL = nothing */
+    /* Returns a remedy that is appended to the message of a failed request. May be NULL. */
+    const char *(*hint)(int rc, const char *error);
     /* Prints a line about a failed server. NULL disables the probes of http_failover.h. */
     int (*warn)(const char *format, ...) __attribute__((format(printf, 1, 2)));
     bool long_running; /* a request to a silent server always fails, and the caller repeats it */
@@ -103,7 +101,7 @@ struct http_answer {
 };
 
 /* Flags go before the environment (ROLLCALL_HTTP_ADDR, CONSUL_HTTP_ADDR, .._TOKEN, .._TOKEN_FILE,
- * and for HTTPS those that http_client_flags names), that before localhost:8500. E_INVAL,
+ * and for HTTPS the variables of the certificates), that before localhost:8500. E_INVAL,
  * or what reading certificates failed of: @e says why. */
 int http_client_init(struct http_client *c, const struct http_flag_values *v, struct errmsg *e);
 /* Creates a client for a server that is not an agent. The default port of @url is 80 or 443. The

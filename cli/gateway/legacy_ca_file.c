@@ -8,6 +8,14 @@
 
 enum probe_result { PROBE_FAILED, PROBE_PLAIN_HTTP, PROBE_HTTPS };
 
+static const char *probe_hint(int rc, const char *error)
+{
+    const char *tls_hint = cli_connection_hint(0, error);
+    return tls_hint[0] == '\0' && rc == E_CONN
+               ? "; check that a server is running at this address, or set -http-addr"
+               : tls_hint;
+}
+
 /* Sends a request that needs neither a token nor a leader. Any response counts as a success. */
 static enum probe_result probe_server(const struct http_flag_values *flags, struct errmsg *e)
 {
@@ -17,7 +25,7 @@ static enum probe_result probe_server(const struct http_flag_values *flags, stru
         return PROBE_FAILED;
     }
     enum probe_result result = PROBE_FAILED;
-    client.hint = "; check that a server is running at this address, or set -http-addr";
+    client.hint = probe_hint;
     client.warn = cli_error;
     client.long_running = true;
     if (client.tls == NULL) {

@@ -72,8 +72,8 @@ static void no_command_defines_a_flag_twice(void **state)
     static const struct flag help_flags[] = {{.name = "h"}, {.name = "help"}, {.name = NULL}};
     for (size_t i = 0; i < cli_commands_count; i++) {
         const struct cli_command *c = cli_commands[i];
-        const struct flag *const groups[] = {c->flags, c->http ? http_client_flags : NULL,
-                                             c->query ? http_query_flags : NULL, help_flags};
+        const struct flag *const groups[] = {c->flags, c->http ? cli_http_flags : NULL,
+                                             c->query ? cli_query_flags : NULL, help_flags};
         const size_t n_groups = sizeof groups / sizeof groups[0];
         for (size_t g = 0; g < n_groups; g++) {
             for (const struct flag *f = groups[g]; f != NULL && f->name != NULL; f++) {
