@@ -49,7 +49,7 @@ FAST_LINK   := $(if $(shell command -v ld.lld),-fuse-ld=lld -Wl$(comma)--threads
 
 # `rollcall lock` shares the lock protocol with the client library.
 SRCS    := $(sort $(shell find $(SRC_DIRS) -name '*.c') client/key_lock.c)
-MAIN    := cli/main.c
+MAIN    := cli/main/main.c
 TESTS   := $(sort $(shell find tests/unit -name 'test_*.c'))
 SUPPORT := $(filter-out %_shim.c,$(sort $(wildcard tests/support/*.c)))
 FUZZ    := $(sort $(wildcard tests/fuzz/fuzz_*.c))
@@ -123,7 +123,7 @@ $(B)/$(1)/libsupport.a: $$(patsubst %.c,$(B)/$(1)/%.o,$$(SUPPORT))
 $(patsubst %.c,$(B)/$(1)/%,$(TESTS)): %: %.o $(B)/$(1)/tests/support/select_case.o \
 		$(B)/$(1)/libsupport.a $(B)/$(1)/librollcall.a $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) $$(FAST_LINK) $$(WRAP) -o $$@ $$^ $$(LIBS) -lcmocka -Wl,--as-needed -lsystemd
-$(B)/$(1)/rollcall: $(B)/$(1)/cli/main.o $(B)/$(1)/libserver.a
+$(B)/$(1)/rollcall: $(B)/$(1)/cli/main/main.o $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) -Wl,-z,relro,-z,now -o $$@ $$^ $$(LIBS) $$(LAST_LDFLAGS)
 # In the simulation, a fatal error ends one simulated server instead of the process.
 $(B)/$(1)/sim: $(patsubst %.c,$(B)/$(1)/%.o,$(sort $(wildcard tests/sim/*.c))) $(B)/$(1)/libserver.a
@@ -243,7 +243,7 @@ FUZZ_BINS := $(patsubst tests/fuzz/%.c,$(B)/fuzz/tests/fuzz/%,$(FUZZ))
 .PHONY: unit-bins replay-bins fuzz-bins tsan-bins
 unit-bins: $(UNIT_BINS)
 replay-bins: $(FUZZ:tests/fuzz/fuzz_%.c=$(B)/$(UNIT_TREE)/tests/fuzz/replay_%)
-fuzz-bins: $(FUZZ_BINS) $(B)/fuzz/cli/main.o
+fuzz-bins: $(FUZZ_BINS) $(B)/fuzz/cli/main/main.o
 tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/raft/test_raft_cluster \
 		$(B)/tsan/tests/unit/registry/disk/test_registry_give_back $(B)/tsan/tests/unit/registry/core/test_registry_readers \
 		$(B)/tsan/tests/unit/registry/lookups/test_registry_demand \

@@ -30,7 +30,7 @@ def test_server_works_as_the_readme_starts_it(built_release):
 
 def test_unit_tests_pass_with_clang():
     run_on(other_release(), "deploy/install-packages", "clang", "lld")
-    run_on(other_release(), "make", "CI=1", "quick-deps", "build/clang/cli/main.o")
+    run_on(other_release(), "make", "CI=1", "quick-deps", "build/clang/cli/main/main.o")
     run_on(other_release(), "tests/run", "--tree=clang", "unit")
 
 

@@ -66,6 +66,7 @@ LAYERS = [
     ["cli/sync"],
     ["cli/kubernetes"],
     ["cli/commands"],
+    ["cli/main"],
 ]
 LAYER_OF = {folder: number for number, layer in enumerate(LAYERS) for folder in layer}
 # These folders communicate through registry/.

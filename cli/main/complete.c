@@ -1,7 +1,7 @@
 /* The words before the last one lead through the names of the commands; flags end a name. A
  * start-up file is written beside itself and renamed, so that it is whole at any time. */
 #include "base/text/shell.h"
-#include "cli/complete.h"
+#include "cli/main/complete.h"
 
 #include <errno.h>
 #include <limits.h>
@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/durable.h"
-#include "cli/command.h"
+#include "cli/main/command_table.h"
 #include "cli/input.h"
 
 /* ---- what may come next ---- */

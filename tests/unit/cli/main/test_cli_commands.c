@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "cli/command.h"
+#include "cli/main/command_table.h"
 
 static void commands_stand_in_the_order_of_their_names(void **state)
 {

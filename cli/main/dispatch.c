@@ -1,38 +1,20 @@
 /* The table of commands, and the way from argv to one of them. */
-#include "cli/command.h"
+#include "cli/main/dispatch.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/text/suggest.h"
-#include "cli/complete.h"
 #include "cli/help.h"
+#include "cli/main/command_table.h"
+#include "cli/main/complete.h"
 #include "cli/moment.h"
+
+extern const struct cli_command cli_version;
 
 enum { STATUS_UNKNOWN = 127 }; /* what Consul exits with when there is no such command */
 enum { NAME_WIDTH = 13 };      /* minimum width of the name column in command lists */
-
-#define X(command) &command,
-const struct cli_command *const cli_commands[] = {CLI_COMMANDS(X)};
-#undef X
-const size_t cli_commands_count = sizeof cli_commands / sizeof cli_commands[0];
-
-const struct cli_group cli_groups[] = {
-    {"acl", "Manage ACL tokens, policies, roles and auth methods"},
-    {"catalog", "List datacenters, nodes and services"},
-    {"completion", "Print a shell completion script"},
-    {"follow", "Migrate from a running Consul, and back"},
-    {"kubernetes", "Register Kubernetes Services in the catalog"},
-    {"kv", "Read and write the KV store"},
-    {"operator", "Inspect and repair the server cluster"},
-    {"routes", "Inspect routes and generate gateway configurations"},
-    {"services", "Register, deregister, import and restore service instances"},
-    {"snapshot", "Back up and restore the cluster state"},
-    {"tls", "Create a CA and TLS certificates"},
-    {"troubleshoot", "Diagnose connection problems"},
-};
-const size_t cli_groups_count = sizeof cli_groups / sizeof cli_groups[0];
 
 static bool is_help(const char *word)
 {

@@ -5,8 +5,9 @@
 #include "agent/confine.h"
 #include "base/process/static_link.h"
 #include "base/text/json_memory.h"
-#include "cli/args.h"
+#include "cli/main/args.h"
 #include "cli/command.h"
+#include "cli/main/dispatch.h"
 
 /* Each open TLS session keeps its ephemeral key there, so the size limits the sessions to about
  * 130,000. Pages are used on demand, and the size is within the usual RLIMIT_MEMLOCK. */

@@ -1,6 +1,6 @@
 /* completion bash, completion zsh: the lines by which a shell asks this program what comes next. */
 #include "cli/command.h"
-#include "cli/complete.h"
+#include "cli/main/complete.h"
 
 static int print_hook(const struct cli_call *call, const char *shell, const char *before)
 {

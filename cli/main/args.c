@@ -1,6 +1,6 @@
 /* Until this runs the values can be seen, so files and the environment stay the better place; but
  * then it is a moment, not the life of a server. */
-#include "cli/args.h"
+#include "cli/main/args.h"
 
 #include <openssl/crypto.h>
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 /* The command line, without the secrets that others could read in the list of processes. */
-#ifndef CLI_ARGS_H_
-#define CLI_ARGS_H_
+#ifndef CLI_MAIN_ARGS_H_
+#define CLI_MAIN_ARGS_H_
 
 /* A copy of @argv that lives as long as the process. What follows a flag that takes a secret is
  * overwritten where it stood. */

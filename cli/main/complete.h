@@ -1,6 +1,6 @@
 /* Completion of command lines: the shell asks this program what may come next (`complete -C`). */
-#ifndef CLI_COMPLETE_H_
-#define CLI_COMPLETE_H_
+#ifndef CLI_MAIN_COMPLETE_H_
+#define CLI_MAIN_COMPLETE_H_
 
 #include <stdbool.h>
 
