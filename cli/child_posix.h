@@ -19,7 +19,7 @@ struct child {
     bool group;           /* with a process group of its own */
 };
 
-/* The flag -shell of such commands, for cli_unless_no(). */
+/* The flag -shell of such commands, for cli_flag_enabled(). */
 #define CHILD_SHELL_HELP                                                                           \
     "Run the program through the shell named by SHELL. The default is true; -shell=false runs it " \
     "directly."

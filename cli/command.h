@@ -55,10 +55,10 @@ bool cli_write_lines(struct slice lines);
 int cli_error(const char *fmt, ...) __attribute__((format(printf, 1, 2)));
 
 /* The same for wrong arguments, with the line that shows the right ones. */
-int cli_misuse(const struct cli_call *call, const char *fmt, ...)
+int cli_usage_error(const struct cli_call *call, const char *fmt, ...)
     __attribute__((format(printf, 2, 3)));
 /* A switch that is on unless it was given as =false. */
-bool cli_unless_no(const struct flag_notes *given);
+bool cli_flag_enabled(const struct flag_notes *given);
 /* For a command that takes none: 0, or 1 after the same complaint. */
 int cli_no_arguments(const struct cli_call *call);
 

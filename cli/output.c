@@ -66,7 +66,7 @@ int cli_error(const char *fmt, ...)
     return 1;
 }
 
-int cli_misuse(const struct cli_call *call, const char *fmt, ...)
+int cli_usage_error(const struct cli_call *call, const char *fmt, ...)
 {
     char text[512]; /* a sentence, and at most one word of the command line */
     bool late = false;
@@ -81,7 +81,7 @@ int cli_misuse(const struct cli_call *call, const char *fmt, ...)
                      call->command->args, late ? " (options must come before arguments)" : "");
 }
 
-bool cli_unless_no(const struct flag_notes *given)
+bool cli_flag_enabled(const struct flag_notes *given)
 {
     return given->n == 0 || strcmp(given->items[given->n - 1].value, "true") == 0;
 }
@@ -90,5 +90,5 @@ int cli_no_arguments(const struct cli_call *call)
 {
     return call->n_args == 0
                ? 0
-               : cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+               : cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
 }

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/interrupt.h"
 
@@ -49,8 +49,8 @@ static void show_progress(void *arg)
     const bool is_due = t->is_terminal || t->n_polls % LINE_INTERVAL_S == 0;
     t->n_polls++;
     if (is_due && answer_get(&client, path, &root, NULL) == 0) {
-        (void)fprintf(stderr, "Applied %lld of %lld %s%s", answer_int(root, "Applied"),
-                      answer_int(root, "Total"), t->request->unit, t->is_terminal ? "\r" : "\n");
+        (void)fprintf(stderr, "Applied %lld of %lld %s%s", object_int(root, "Applied"),
+                      object_int(root, "Total"), t->request->unit, t->is_terminal ? "\r" : "\n");
         json_decref(root);
     }
 }

@@ -5,13 +5,13 @@
 #include <strings.h>
 
 #include "cli/acl/acl.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/input.h"
 #include "registry/acl/acl_builtin.h"
 
 int acl_no_id(const struct cli_call *call)
 {
-    return cli_misuse(call, "Specify -id or -name (for a token: -accessor-id or -self)");
+    return cli_usage_error(call, "Specify -id or -name (for a token: -accessor-id or -self)");
 }
 
 int acl_find_id(const struct cli_call *call, const char *kind, const char *given, struct buf *out)
@@ -34,7 +34,7 @@ int acl_find_id(const struct cli_call *call, const char *kind, const char *given
         return cli_error("Error determining %s ID: %s", noun, e.text);
     }
     for (size_t i = 0; i < json_array_size(list); i++) {
-        const char *one = answer_str(json_array_get(list, i), token ? "AccessorID" : "ID");
+        const char *one = object_str(json_array_get(list, i), token ? "AccessorID" : "ID");
         if (strncasecmp(one, given, strlen(given)) == 0 && id != NULL) {
             json_decref(list);
             return cli_error("Error determining %s ID: Partial %s ID is not unique", noun, noun);
@@ -100,7 +100,7 @@ json_t *acl_read(struct cli_call *call, struct buf *path, struct buf *id)
     acl_kind(call, kind);
     buf_reset(path);
     buf_reset(id);
-    buf_add_str(id, answer_str(o, strcmp(kind, "token") == 0         ? "AccessorID"
+    buf_add_str(id, object_str(o, strcmp(kind, "token") == 0         ? "AccessorID"
                                   : strcmp(kind, "auth-method") == 0 ? "Name"
                                                                      : "ID"));
     buf_add_char(id, '\0');

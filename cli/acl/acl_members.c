@@ -8,7 +8,7 @@
 #include "base/text/hcl.h"
 #include "base/text/json_member.h"
 #include "cli/acl/acl.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/input.h"
 
 enum how {
@@ -113,8 +113,8 @@ static bool is_same_item(const json_t *a, const json_t *b)
 {
     static const char *const names[] = {"ID", "Name", "ServiceName"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        const char *x = answer_str(a, names[i]);
-        if (x[0] != '\0' && strcmp(x, answer_str(b, names[i])) == 0) {
+        const char *x = object_str(a, names[i]);
+        if (x[0] != '\0' && strcmp(x, object_str(b, names[i])) == 0) {
             return true;
         }
     }

@@ -5,7 +5,7 @@
 
 #include "base/escape.h"
 #include "cli/acl/acl.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/input.h"
 
 enum shown {
@@ -113,10 +113,10 @@ static void show_item(struct buf *out, const json_t *item)
 {
     static const char *const names[] = {"ServiceName", "NodeName", "TemplateName"};
     for (size_t i = 0; i < 3; i++) {
-        const char *name = answer_str(item, names[i]);
+        const char *name = object_str(item, names[i]);
         const json_t *dcs = json_object_get(item, "Datacenters");
-        const char *dc = answer_str(item, "Datacenter");
-        const char *variable = answer_str(json_object_get(item, "TemplateVariables"), "Name");
+        const char *dc = object_str(item, "Datacenter");
+        const char *variable = object_str(json_object_get(item, "TemplateVariables"), "Name");
         if (name[0] == '\0') {
             continue;
         }
@@ -131,7 +131,7 @@ static void show_item(struct buf *out, const json_t *item)
         buf_fini(&line);
         return;
     }
-    escape_line(out, "%s - %s", answer_str(item, "ID"), answer_str(item, "Name"));
+    escape_line(out, "%s - %s", object_str(item, "ID"), object_str(item, "Name"));
 }
 
 /* "2026-12-23T22:38:05.5Z" as Go prints a time. */
@@ -196,7 +196,7 @@ static void show_object(struct buf *out,
     const char *indent = listed && a->heading != NULL ? "   " : "";
     int width = listed && a->width == 15 ? 14 : a->width; /* as Consul has lists of methods */
     if (indent[0] != '\0') {
-        escape_line(out, "%s:", answer_str(o, a->heading));
+        escape_line(out, "%s:", object_str(o, a->heading));
     }
     for (const struct line *l = a->lines; l < a->lines + 16 && l->key != NULL; l++) {
         const json_t *v = json_object_get(o, l->key);

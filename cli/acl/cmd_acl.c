@@ -11,7 +11,7 @@
 
 #include "base/text/text_file.h"
 #include "cli/acl/acl.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/input.h"
 
@@ -199,12 +199,12 @@ static int run_preview(struct cli_call *call)
     const json_t *one = json_array_get(list, 0);
     if (rc == 0 && list == NULL) {
         rc =
-            cli_misuse(call, "Cannot preview a templated policy without specifying -name or -file");
+            cli_usage_error(call, "Cannot preview a templated policy without specifying -name or -file");
     } else if (rc == 0 && json_array_size(list) != 1) {
         rc = cli_error("Can only preview a single templated policy at a time");
     }
     buf_add_str(&path, "/v1/acl/templated-policy/preview/");
-    http_escape_path(&path, slice_str(answer_str(one, "TemplateName")));
+    http_escape_path(&path, slice_str(object_str(one, "TemplateName")));
     buf_add_char(&path, '\0');
     json_t *vars = json_object_get(one, "TemplateVariables");
     vars = vars == NULL ? json_object() : json_incref(vars);
@@ -260,7 +260,7 @@ static int run_set_agent_token(struct cli_call *call)
     struct http_answer a;
     struct buf path = BUF_INIT;
     if (call->n_args != 2) {
-        return cli_misuse(call, "Expected two arguments, the token type and the token");
+        return cli_usage_error(call, "Expected two arguments, the token type and the token");
     }
     json_t *o = json_pack("{s:s}", "Token", call->args[1]);
     char *body = json_dumps(o, 0);

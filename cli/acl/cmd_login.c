@@ -9,7 +9,7 @@
 #include "base/durable.h"
 #include "base/text/text_file.h"
 #include "cli/acl/acl.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/input.h"
 
@@ -66,7 +66,7 @@ static int login_run(struct cli_call *call)
     struct http_answer a;
     struct buf bearer = BUF_INIT;
     if (v->method == NULL || v->bearer == NULL || v->sink == NULL) {
-        return cli_misuse(call, "Missing -method, -bearer-token-file or -token-sink-file");
+        return cli_usage_error(call, "Missing -method, -bearer-token-file or -token-sink-file");
     }
     int rc = input_file(v->bearer, &bearer, &e);
     if (rc == 0 && (rc = text_file_decode(&bearer, &e)) != 0) {
@@ -91,7 +91,7 @@ static int login_run(struct cli_call *call)
     }
     json_t *token = input_json(buf_slice(&a.body), NULL);
     buf_fini(&a.body);
-    rc = keep_secret(v->sink, answer_str(token, "SecretID"));
+    rc = keep_secret(v->sink, object_str(token, "SecretID"));
     json_decref(token);
     return rc;
 }

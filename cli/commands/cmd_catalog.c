@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/table.h"
 
@@ -66,7 +66,7 @@ static int datacenters_run(struct cli_call *call)
     json_t *root = NULL;
     struct http_rights rights;
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     buf_add_str(&path, "/v1/catalog/datacenters");
     int rc = fetch(call, &path, "datacenters", &root, &rights);
@@ -130,11 +130,11 @@ static void add_nodes(struct table *t, const json_t *root, bool detailed, const 
     }
     for (size_t i = 0; i < json_array_size(root); i++) {
         const json_t *n = json_array_get(root, i);
-        const char *id = answer_str(n, "ID");
-        table_add_str(t, answer_str(n, "Node"));
+        const char *id = object_str(n, "ID");
+        table_add_str(t, object_str(n, "Node"));
         table_add(t, slice_of(id, detailed || strlen(id) < 8 ? strlen(id) : 8));
-        table_add_str(t, answer_str(n, "Address"));
-        table_add_str(t, answer_str(n, "Datacenter"));
+        table_add_str(t, object_str(n, "Address"));
+        table_add_str(t, object_str(n, "Datacenter"));
         if (detailed) {
             add_map_cell(t, json_object_get(n, "TaggedAddresses"));
             add_map_cell(t, json_object_get(n, meta_key));
@@ -146,7 +146,7 @@ static int nodes_run(struct cli_call *call)
 {
     const struct nodes_values *v = call->values;
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     struct buf path = BUF_INIT;
     buf_add_str(&path, "/v1/catalog/");
@@ -217,7 +217,7 @@ static json_t *services_of_node(const json_t *root)
     json_t *s;
     json_object_foreach(services, id, s)
     {
-        const char *name = answer_str(s, "Service");
+        const char *name = object_str(s, "Service");
         json_t *tags = json_object_get(all, name);
         if (tags == NULL) {
             tags = json_array();
@@ -236,13 +236,13 @@ static void add_services(struct buf *out, const json_t *services, bool with_tags
 {
     struct table t;
     size_t n;
-    const char **names = answer_sorted(services, &n);
+    const char **names = sorted_names(services, &n);
     table_init(&t, 2, 6);
     for (size_t i = 0; i < n; i++) {
         struct buf b = BUF_INIT;
         size_t n_tags = 0;
         const char **tags =
-            with_tags ? answer_sorted(json_object_get(services, names[i]), &n_tags) : NULL;
+            with_tags ? sorted_names(json_object_get(services, names[i]), &n_tags) : NULL;
         for (size_t j = 0; j < n_tags; j++) {
             buf_printf(&b, "%s%s", j == 0 ? "" : ",", tags[j]);
         }
@@ -260,7 +260,7 @@ static int services_run(struct cli_call *call)
 {
     const struct services_values *v = call->values;
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     struct buf path = BUF_INIT;
     buf_add_str(&path, "/v1/catalog/");

@@ -1,7 +1,7 @@
 /* join, force-leave, reload: what a person tells the agent about its cluster. */
 #include <string.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 struct join_values {
@@ -19,7 +19,7 @@ static int join_run(struct cli_call *call)
     const struct join_values *v = call->values;
     int joined = 0;
     if (call->n_args == 0) {
-        return cli_misuse(call, "At least one address to join must be specified");
+        return cli_usage_error(call, "At least one address to join must be specified");
     }
     for (int i = 0; i < call->n_args; i++) {
         struct errmsg e;
@@ -86,7 +86,7 @@ static int force_leave_run(struct cli_call *call)
     struct http_answer a;
     struct buf path = BUF_INIT;
     if (call->n_args != 1) {
-        return cli_misuse(call, "A single node name must be specified to force leave");
+        return cli_usage_error(call, "A single node name must be specified to force leave");
     }
     buf_add_str(&path, "/v1/agent/force-leave/");
     http_escape_path(&path, slice_str(call->args[0]));

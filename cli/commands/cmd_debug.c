@@ -19,7 +19,7 @@
 #include "base/durable.h"
 #include "base/duration.h"
 #include "base/text/json.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "registry/snapshot/tar.h"
 
@@ -327,7 +327,7 @@ static int debug_capture(const struct cli_call *call,
                          const char *version,
                          int64_t duration)
 {
-    bool pack = cli_unless_no(&((const struct debug_values *)call->values)->archive);
+    bool pack = cli_flag_enabled(&((const struct debug_values *)call->values)->archive);
     struct buf out = BUF_INIT;
     if (mkdir(path, 0700) != 0) {
         return cli_error("==> Capture validation failed: cannot create the directory %s: %s", path,
@@ -392,7 +392,7 @@ static int debug_run(struct cli_call *call)
                    localtime_r(&now, &local));
     const char *path = v->output == NULL || v->output[0] == '\0' ? made : v->output;
     int status =
-        debug_capture(call, path, answer_str(json_object_get(self, "Config"), "Version"), duration);
+        debug_capture(call, path, object_str(json_object_get(self, "Config"), "Version"), duration);
     json_decref(self);
     return status;
 }

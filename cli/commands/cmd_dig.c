@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 struct dig_values {
@@ -23,25 +23,25 @@ static void dig_add_records(struct buf *out, const json_t *records)
 {
     for (size_t i = 0; i < json_array_size(records); i++) {
         const json_t *r = json_array_get(records, i);
-        escape_add(out, slice_str(answer_str(r, "Name")), ESCAPE_FIELD);
-        buf_printf(out, "\t%lld\tIN\t%s\t", answer_int(r, "TTL"), answer_str(r, "Type"));
-        escape_line(out, "%s", answer_str(r, "Data"));
+        escape_add(out, slice_str(object_str(r, "Name")), ESCAPE_FIELD);
+        buf_printf(out, "\t%lld\tIN\t%s\t", object_int(r, "TTL"), object_str(r, "Type"));
+        escape_line(out, "%s", object_str(r, "Data"));
     }
 }
 
 static void dig_pretty(struct buf *out, const json_t *root)
 {
     const json_t *additional = json_object_get(root, "Additional");
-    buf_printf(out, ";; status: %s, answers: %zu\n", answer_str(root, "Status"),
+    buf_printf(out, ";; status: %s, answers: %zu\n", object_str(root, "Status"),
                json_array_size(json_object_get(root, "Answer")));
     dig_add_records(out, json_object_get(root, "Answer"));
     if (json_array_size(additional) > 0) {
         buf_add_str(out, "\n");
         dig_add_records(out, additional);
     }
-    if (*answer_str(root, "Warning") != '\0') {
+    if (*object_str(root, "Warning") != '\0') {
         buf_add_str(out, "\n");
-        escape_line(out, ";; Warning: %s", answer_str(root, "Warning"));
+        escape_line(out, ";; Warning: %s", object_str(root, "Warning"));
     }
 }
 
@@ -50,7 +50,7 @@ static int dig_run(struct cli_call *call)
     const struct dig_values *v = call->values;
     struct buf path = BUF_INIT;
     if (call->n_args < 1 || call->n_args > 2) {
-        return cli_misuse(call, "Expected a DNS name and, optionally, a record type");
+        return cli_usage_error(call, "Expected a DNS name and, optionally, a record type");
     }
     answer_allow_stale_without_leader(&call->client);
     buf_add_str(&path, "/v1/x/dns?");

@@ -2,7 +2,7 @@
 #include <jansson.h>
 #include <string.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 struct event_values {
@@ -36,10 +36,10 @@ static int event_run(struct cli_call *call)
     struct errmsg e;
     struct http_answer a;
     if (v->name == NULL || v->name[0] == '\0') {
-        return cli_misuse(call, "Event name not specified");
+        return cli_usage_error(call, "Event name not specified");
     }
     if (call->n_args > 1) {
-        return cli_misuse(call, "Too many command line arguments");
+        return cli_usage_error(call, "Too many command line arguments");
     }
     struct buf path = BUF_INIT;
     buf_add_str(&path, "/v1/event/fire/");
@@ -58,7 +58,7 @@ static int event_run(struct cli_call *call)
     json_t *root = json_loadb(a.body.p == NULL ? "" : a.body.p, a.body.len, 0, NULL);
     buf_fini(&a.body);
     struct buf out = BUF_INIT;
-    buf_printf(&out, "Event ID: %s\n", answer_str(root, "ID"));
+    buf_printf(&out, "Event ID: %s\n", object_str(root, "ID"));
     int status = cli_print(&out);
     buf_fini(&out);
     json_decref(root);

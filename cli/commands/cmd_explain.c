@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
-#include "cli/moment.h"
+#include "cli/timestamp.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 
@@ -52,7 +52,7 @@ static const char *explain_stage_else(const json_t *root, const json_t *i)
     if (json_is_true(json_object_get(i, "Pending"))) {
         return "check pending";
     }
-    return answer_str(json_array_get(stages, (size_t)answer_int(i, "Stage")), "Else");
+    return object_str(json_array_get(stages, (size_t)object_int(i, "Stage")), "Else");
 }
 
 static void explain_add_row(struct table *t, const json_t *root, const json_t *i)
@@ -60,16 +60,16 @@ static void explain_add_row(struct table *t, const json_t *root, const json_t *i
     const bool in = json_is_true(json_object_get(i, "In"));
     struct buf why = BUF_INIT;
     buf_add_str(&why, in ? "" : explain_stage_else(root, i));
-    buf_add_str(&why, !in && *answer_str(i, "Why") != '\0' ? ": " : "");
-    buf_add_str(&why, answer_str(i, "Why"));
-    if (*answer_str(i, "By") != '\0') {
-        buf_printf(&why, " (by %s)", answer_str(i, "By"));
+    buf_add_str(&why, !in && *object_str(i, "Why") != '\0' ? ": " : "");
+    buf_add_str(&why, object_str(i, "Why"));
+    if (*object_str(i, "By") != '\0') {
+        buf_printf(&why, " (by %s)", object_str(i, "By"));
     }
-    table_add_str(t, answer_str(i, "ID"));
-    table_add_str(t, answer_str(i, "Node"));
-    table_add_str(t, answer_str(i, "Address"));
+    table_add_str(t, object_str(i, "ID"));
+    table_add_str(t, object_str(i, "Node"));
+    table_add_str(t, object_str(i, "Address"));
     table_add_str(t, in ? "yes" : "no");
-    moment_add(t, answer_str(i, "Since"));
+    moment_add(t, object_str(i, "Since"));
     table_add(t, buf_slice(&why));
     buf_fini(&why);
 }
@@ -94,8 +94,8 @@ static void explain_add_table(struct buf *out, const json_t *root)
 
 static bool explain_same_fix(const json_t *a, const json_t *b)
 {
-    return strcmp(answer_str(a, "Fix"), answer_str(b, "Fix")) == 0 &&
-           strcmp(answer_str(a, "Command"), answer_str(b, "Command")) == 0;
+    return strcmp(object_str(a, "Fix"), object_str(b, "Fix")) == 0 &&
+           strcmp(object_str(a, "Command"), object_str(b, "Command")) == 0;
 }
 
 /* Prints the suggested fixes. Adjacent instances with the same fix share one paragraph. */
@@ -108,17 +108,17 @@ static void explain_add_fixes(struct buf *out, const json_t *root)
         while (end < n && explain_same_fix(first, json_array_get(instances, end))) {
             end++;
         }
-        if (*answer_str(first, "Fix") == '\0') {
+        if (*object_str(first, "Fix") == '\0') {
             continue;
         }
         buf_add_str(out, "\n");
-        escape_add(out, slice_str(answer_str(first, "ID")), ESCAPE_FIELD);
+        escape_add(out, slice_str(object_str(first, "ID")), ESCAPE_FIELD);
         if (end - i > 1) {
             buf_printf(out, " and %zu more", end - i - 1);
         }
-        escape_line(out, ": %s", answer_str(first, "Fix"));
-        if (*answer_str(first, "Command") != '\0') {
-            escape_line(out, "    %s", answer_str(first, "Command"));
+        escape_line(out, ": %s", object_str(first, "Fix"));
+        if (*object_str(first, "Command") != '\0') {
+            escape_line(out, "    %s", object_str(first, "Command"));
         }
     }
 }
@@ -129,8 +129,8 @@ static bool explain_omits_warnings(const json_t *root)
     const json_t *stages = json_object_get(root, "Stages");
     for (size_t i = 0; i < json_array_size(stages); i++) {
         const json_t *stage = json_array_get(stages, i);
-        if (strcmp(answer_str(stage, "Name"), "checks passing") == 0) {
-            return answer_int(root, "Healthy") > answer_int(stage, "Left");
+        if (strcmp(object_str(stage, "Name"), "checks passing") == 0) {
+            return object_int(root, "Healthy") > object_int(stage, "Left");
         }
     }
     return false;
@@ -139,7 +139,7 @@ static bool explain_omits_warnings(const json_t *root)
 static void explain_add_gone(struct buf *out, const json_t *root)
 {
     const json_t *gone = json_object_get(root, "Gone");
-    const long long more = answer_int(root, "GoneTotal") - (long long)json_array_size(gone);
+    const long long more = object_int(root, "GoneTotal") - (long long)json_array_size(gone);
     struct table t;
     if (json_array_size(gone) == 0) {
         return;
@@ -152,10 +152,10 @@ static void explain_add_gone(struct buf *out, const json_t *root)
     table_add_str(&t, "By");
     for (size_t i = 0; i < json_array_size(gone); i++) {
         const json_t *one = json_array_get(gone, i);
-        table_add_str(&t, answer_str(one, "ID"));
-        table_add_str(&t, answer_str(one, "Node"));
-        moment_add(&t, answer_str(one, "Since"));
-        table_add_str(&t, answer_str(one, "Why"));
+        table_add_str(&t, object_str(one, "ID"));
+        table_add_str(&t, object_str(one, "Node"));
+        moment_add(&t, object_str(one, "Since"));
+        table_add_str(&t, object_str(one, "Why"));
         answer_add_by(&t, one);
     }
     buf_add_str(out, "\n");
@@ -166,40 +166,40 @@ static void explain_add_gone(struct buf *out, const json_t *root)
         buf_printf(out, "... and %s%lld more\n",
                    json_is_true(json_object_get(root, "GoneTruncated")) ? "at least " : "", more);
     }
-    if (*answer_str(root, "Undo") != '\0') {
+    if (*object_str(root, "Undo") != '\0') {
         buf_add_str(out,
                     "\n"
                     "To restore instances that were deregistered by mistake (their checks start as "
                     "critical):\n"
                     "    ");
-        escape_line(out, "%s", answer_str(root, "Undo"));
+        escape_line(out, "%s", object_str(root, "Undo"));
     }
 }
 
 static void explain_pretty(struct buf *out, const json_t *root)
 {
     const long long shown = (long long)json_array_size(json_object_get(root, "Instances"));
-    const long long total = answer_int(root, "Total");
-    const long long returned = answer_int(root, "In");
+    const long long total = object_int(root, "Total");
+    const long long returned = object_int(root, "In");
     const char *noun = total == 1 ? "instance" : "instances";
     const char *verb = total == 1 ? "is" : "are";
     if (explain_omits_warnings(root)) { /* start with the count that the overview shows */
         escape_line(out, "%lld of %lld %s of %s %s healthy, with warnings. %lld %s returned by",
-                    answer_int(root, "Healthy"), total, noun, answer_str(root, "Service"), verb,
+                    object_int(root, "Healthy"), total, noun, object_str(root, "Service"), verb,
                     returned, returned == 1 ? "is" : "are");
     } else {
         escape_line(out, "%lld of %lld %s of %s %s returned by", returned, total, noun,
-                    answer_str(root, "Service"), verb);
+                    object_str(root, "Service"), verb);
     }
-    escape_line(out, "    %s", answer_str(root, "Ask"));
+    escape_line(out, "    %s", object_str(root, "Ask"));
     buf_add_str(out, "\n");
     explain_add_table(out, root);
     if (shown < total) {
         buf_printf(out, "... and %lld more\n", total - shown);
     }
-    if (*answer_str(root, "Note") != '\0') {
+    if (*object_str(root, "Note") != '\0') {
         buf_add_str(out, "\n");
-        escape_line(out, "%s", answer_str(root, "Note"));
+        escape_line(out, "%s", object_str(root, "Note"));
     }
     explain_add_fixes(out, root);
     explain_add_gone(out, root);
@@ -210,16 +210,16 @@ static void explain_pretty(struct buf *out, const json_t *root)
 static void explain_add_need(struct table *t, const json_t *need)
 {
     struct buf text = BUF_INIT;
-    const char *cause = answer_str(json_object_get(need, "Cause"), "Service");
-    buf_printf(&text, "%lld of %lld", answer_int(need, "Healthy"), answer_int(need, "Total"));
-    table_add_str(t, answer_str(need, "Service"));
+    const char *cause = object_str(json_object_get(need, "Cause"), "Service");
+    buf_printf(&text, "%lld of %lld", object_int(need, "Healthy"), object_int(need, "Total"));
+    table_add_str(t, object_str(need, "Service"));
     table_add(t, buf_slice(&text));
-    moment_add(t, answer_str(need, "Since"));
+    moment_add(t, object_str(need, "Since"));
     buf_reset(&text);
     if (*cause != '\0') {
         buf_printf(&text, "its dependency %s failed first: ", cause);
     }
-    buf_add_str(&text, answer_str(need, "Why"));
+    buf_add_str(&text, object_str(need, "Why"));
     table_add(t, buf_slice(&text));
     buf_fini(&text);
 }
@@ -232,7 +232,7 @@ static void explain_add_calm(struct buf *out, const json_t *root)
         buf_add_str(out, "No services are registered\n");
         return;
     }
-    const long long services = answer_int(root, "Services");
+    const long long services = object_int(root, "Services");
     buf_printf(out, "No service needs attention (%lld registered)", services);
     for (size_t i = 0; i < json_array_size(roll) && i < DEGRADED_SHOWN; i++) {
         const json_t *one = json_array_get(roll, i);
@@ -253,7 +253,7 @@ static void explain_add_calm(struct buf *out, const json_t *root)
 static void explain_add_services(struct buf *out, const json_t *root)
 {
     const json_t *needs = json_object_get(root, "Needs");
-    const long long total = answer_int(root, "NeedsTotal");
+    const long long total = object_int(root, "NeedsTotal");
     struct table t;
     if (total == 0) {
         explain_add_calm(out, root);
@@ -290,18 +290,18 @@ static void explain_add_nodes(struct buf *out, const json_t *root)
     table_add_str(&t, "Reason");
     for (size_t i = 0; i < n; i++) {
         const json_t *node = json_array_get(nodes, i);
-        const char *state = answer_str(node, "State");
-        table_add_str(&t, answer_str(node, "Node"));
+        const char *state = object_str(node, "State");
+        table_add_str(&t, object_str(node, "Node"));
         table_add_str(&t, strcmp(state, "away") == 0 ? "unreachable" : state);
-        moment_add(&t, answer_str(node, "Since"));
-        table_add_str(&t, answer_str(node, "Why"));
+        moment_add(&t, object_str(node, "Since"));
+        table_add_str(&t, object_str(node, "Why"));
     }
     buf_add_str(out, "\n");
     table_fit(&t, terminal_width(), 1U << 0 | 1U << 3);
     table_print(&t, out);
     table_fini(&t);
-    if (answer_int(root, "UnhealthyNodesTotal") > (long long)n) {
-        buf_printf(out, "... and %lld more\n", answer_int(root, "UnhealthyNodesTotal") - (long long)n);
+    if (object_int(root, "UnhealthyNodesTotal") > (long long)n) {
+        buf_printf(out, "... and %lld more\n", object_int(root, "UnhealthyNodesTotal") - (long long)n);
     }
 }
 
@@ -316,7 +316,7 @@ static int explain_all(struct cli_call *call)
     const struct explain_values *v = call->values;
     if (v->as != NULL || v->tag != NULL || v->accessor != NULL || v->gateway != NULL ||
         v->auth_by != NULL || v->zone != NULL) {
-        return cli_misuse(
+        return cli_usage_error(
             call, "-as, -tag, -zone, -accessor, -gateway and -auth-by require a service name");
     }
     size_t ignored;
@@ -334,7 +334,7 @@ static int explain_run(struct cli_call *call)
         return explain_all(call);
     }
     if (call->n_args != 1) {
-        return cli_misuse(call, "Expected at most one service name");
+        return cli_usage_error(call, "Expected at most one service name");
     }
     answer_allow_stale_without_leader(&call->client);
     buf_add_str(&path, "/v1/x/explain?");

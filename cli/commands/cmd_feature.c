@@ -1,5 +1,5 @@
 /* operator feature: the feature gates of Consul 2.1. */
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/table.h"
 
@@ -24,10 +24,10 @@ static void add_feature(struct table *t, const json_t *feature)
     for (size_t i = 0; i < COLUMNS; i++) {
         const json_t *v = json_object_get(feature, columns[i].key);
         char number[32];
-        (void)snprintf(number, sizeof number, "%lld", answer_int(feature, columns[i].key));
+        (void)snprintf(number, sizeof number, "%lld", object_int(feature, columns[i].key));
         table_add_str(t, json_is_boolean(v)   ? (json_is_true(v) ? "true" : "false")
                          : json_is_integer(v) ? number
-                                              : answer_str(feature, columns[i].key));
+                                              : object_str(feature, columns[i].key));
     }
 }
 
@@ -87,7 +87,7 @@ static int feature_get_run(struct cli_call *call)
     json_t *root = NULL;
     struct buf path = BUF_INIT;
     if (call->n_args != 1) {
-        return cli_misuse(call, "Expected the name of one feature gate");
+        return cli_usage_error(call, "Expected the name of one feature gate");
     }
     buf_add_str(&path, "/v1/operator/feature/");
     http_escape_path(&path, slice_str(call->args[0]));

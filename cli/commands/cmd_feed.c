@@ -115,7 +115,7 @@ static int feed_run(struct cli_call *call)
     struct feed_output o = {.rest = {.max = FEED_LINE_MAX}};
     struct errmsg e = {""};
     if (call->n_args > 1) {
-        return cli_misuse(call, "Too many arguments (expected 0 or 1, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0 or 1, got %d)", call->n_args);
     }
     /* A refusal (E_INVAL) is final, and so is a server that was never there. */
     int rc = feed_ask(call, &o, &e);

@@ -1,10 +1,10 @@
 /* rollcall history: lists the events of /v1/x/events. */
 #include <string.h>
 
-#include "cli/absent.h"
-#include "cli/api_call.h"
+#include "cli/history_hint.h"
+#include "cli/request.h"
 #include "cli/command.h"
-#include "cli/moment.h"
+#include "cli/timestamp.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 
@@ -37,23 +37,23 @@ static const struct flag history_flags[] = {
 /* Describes an event of an older server, which sends no Summary. */
 static void add_legacy_summary(struct buf *out, const json_t *e)
 {
-    const char *service = answer_str(e, "Service");
-    const char *to = answer_str(e, "To");
-    const bool is_flapping = strcmp(answer_str(e, "Kind"), "flaps") == 0;
-    if (*answer_str(e, "Text") != '\0') {
-        buf_add_str(out, answer_str(e, "Text"));
+    const char *service = object_str(e, "Service");
+    const char *to = object_str(e, "To");
+    const bool is_flapping = strcmp(object_str(e, "Kind"), "flaps") == 0;
+    if (*object_str(e, "Text") != '\0') {
+        buf_add_str(out, object_str(e, "Text"));
     } else if (*service == '\0') {
-        buf_printf(out, "node %s", answer_str(e, "Node"));
-    } else if (answer_int(e, "Count") > 1 && !is_flapping) {
-        buf_printf(out, "%lld instances of %s", answer_int(e, "Count"), service);
+        buf_printf(out, "node %s", object_str(e, "Node"));
+    } else if (object_int(e, "Count") > 1 && !is_flapping) {
+        buf_printf(out, "%lld instances of %s", object_int(e, "Count"), service);
     } else {
-        buf_printf(out, "%s (%s)", service, answer_str(e, "Instance"));
+        buf_printf(out, "%s (%s)", service, object_str(e, "Instance"));
     }
     if (is_flapping) {
-        buf_printf(out, " changed its status %lld times", answer_int(e, "Count"));
-    } else if (strcmp(answer_str(e, "Kind"), "health") == 0) {
+        buf_printf(out, " changed its status %lld times", object_int(e, "Count"));
+    } else if (strcmp(object_str(e, "Kind"), "health") == 0) {
         if (strcmp(to, "away") == 0) {
-            const struct slice reason = slice_str(answer_str(e, "Why"));
+            const struct slice reason = slice_str(object_str(e, "Why"));
             to = slice_starts(reason, SLICE_LIT("deregistered")) ? "deregistered" : "unreachable";
         }
         buf_printf(out, " -> %s", to);
@@ -63,13 +63,13 @@ static void add_legacy_summary(struct buf *out, const json_t *e)
 /* Adds the reason. For a loss of quorum it starts with the time at which the outage began. */
 static void history_add_reason(struct table *t, const json_t *e)
 {
-    const char *why = answer_str(e, "Why");
+    const char *why = object_str(e, "Why");
     struct buf text = BUF_INIT;
     char start[MOMENT_TYPED_MAX];
     if (json_is_true(json_object_get(e, "Undo"))) {
         buf_add_str(&text, *why == '\0' ? "undo" : "undo: ");
     } else if (json_array_size(json_object_get(e, "Missing")) > 0) {
-        buf_printf(&text, "from %s, ", moment_text(answer_str(e, "Start"), start));
+        buf_printf(&text, "from %s, ", moment_text(object_str(e, "Start"), start));
     }
     buf_add_str(&text, why);
     table_add(t, buf_slice(&text));
@@ -87,11 +87,11 @@ static void history_pretty(struct buf *out, const json_t *root)
     for (size_t i = 0; i < json_array_size(root); i++) {
         const json_t *e = json_array_get(root, i);
         struct buf summary = BUF_INIT;
-        buf_add_str(&summary, answer_str(e, "Summary"));
+        buf_add_str(&summary, object_str(e, "Summary"));
         if (summary.len == 0) {
             add_legacy_summary(&summary, e);
         }
-        moment_add(&t, answer_str(e, "Time"));
+        moment_add(&t, object_str(e, "Time"));
         table_add(&t, buf_slice(&summary));
         history_add_reason(&t, e);
         answer_add_by(&t, e);
@@ -111,7 +111,7 @@ static int history_run(struct cli_call *call)
     const char *to = v->to;
     char room[2][MOMENT_TYPED_MAX];
     if (call->n_args > 1) {
-        return cli_misuse(call, "Expected at most one service name");
+        return cli_usage_error(call, "Expected at most one service name");
     }
     if (!moment_typed("from", &from, room[0]) || !moment_typed("to", &to, room[1])) {
         return 1;

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 struct keyring_values {
@@ -39,15 +39,15 @@ static void add_pools(struct buf *out, json_t *pools, const char *which)
         const json_t *pool = json_array_get(pools, i);
         const json_t *keys = json_object_get(pool, which);
         size_t n;
-        const char **names = answer_sorted(keys, &n);
+        const char **names = sorted_names(keys, &n);
         if (json_is_true(json_object_get(pool, "WAN"))) {
             buf_add_str(out, "\nWAN:\n");
         } else {
-            buf_printf(out, "\n%s (LAN):\n", answer_str(pool, "Datacenter"));
+            buf_printf(out, "\n%s (LAN):\n", object_str(pool, "Datacenter"));
         }
         for (size_t k = 0; k < n; k++) {
-            buf_printf(out, "  %s [%lld/%lld]\n", names[k], answer_int(keys, names[k]),
-                       answer_int(pool, "NumNodes"));
+            buf_printf(out, "  %s [%lld/%lld]\n", names[k], object_int(keys, names[k]),
+                       object_int(pool, "NumNodes"));
         }
         free(names);
     }
@@ -103,7 +103,7 @@ static int keyring_run(struct cli_call *call)
     int orders =
         (v->install != NULL) + (v->use != NULL) + (v->remove != NULL) + v->list + v->list_primary;
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     if (orders != 1) {
         return cli_error(

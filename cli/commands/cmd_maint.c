@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 struct maint_values {
@@ -36,16 +36,16 @@ static const char *maint_conflict(const struct maint_values *v, bool service)
 static void add_maintenance(struct buf *out, const json_t *check)
 {
     static const char service[] = "_service_maintenance:";
-    const char *id = answer_str(check, "CheckID");
+    const char *id = object_str(check, "CheckID");
     if (strcmp(id, "_node_maintenance") == 0) {
         buf_add_str(out, "Node:\n");
-        escape_line(out, "  Name:   %s", answer_str(check, "Node"));
-        escape_line(out, "  Reason: %s", answer_str(check, "Notes"));
+        escape_line(out, "  Name:   %s", object_str(check, "Node"));
+        escape_line(out, "  Reason: %s", object_str(check, "Notes"));
     } else if (strncmp(id, service, sizeof service - 1) == 0) {
         buf_add_str(out, "Service:\n");
-        escape_line(out, "  ID:     %s", answer_str(check, "ServiceID"));
-        escape_line(out, "  Reason: %s", answer_str(check, "Notes"));
-        escape_line(out, "  Node:   %s", answer_str(check, "Node"));
+        escape_line(out, "  ID:     %s", object_str(check, "ServiceID"));
+        escape_line(out, "  Reason: %s", object_str(check, "Notes"));
+        escape_line(out, "  Node:   %s", object_str(check, "Node"));
     } else {
         return;
     }
@@ -56,8 +56,8 @@ static bool list_has_check(const json_t *list, const json_t *check)
 {
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *other = json_array_get(list, i);
-        if (strcmp(answer_str(other, "CheckID"), answer_str(check, "CheckID")) == 0 &&
-            strcmp(answer_str(other, "Node"), answer_str(check, "Node")) == 0) {
+        if (strcmp(object_str(other, "CheckID"), object_str(check, "CheckID")) == 0 &&
+            strcmp(object_str(other, "Node"), object_str(check, "Node")) == 0) {
             return true;
         }
     }

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/text/regex.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/table.h"
 
@@ -39,21 +39,21 @@ static int by_name(const void *a, const void *b)
 {
     const json_t *const *x = a;
     const json_t *const *y = b;
-    int c = strcmp(answer_str(*x, "Name"), answer_str(*y, "Name"));
-    return c != 0 ? c : strcmp(answer_str(*x, "Addr"), answer_str(*y, "Addr"));
+    int c = strcmp(object_str(*x, "Name"), object_str(*y, "Name"));
+    return c != 0 ? c : strcmp(object_str(*x, "Addr"), object_str(*y, "Addr"));
 }
 
 static void add_member(struct table *t, const json_t *m, bool detailed, bool with_release)
 {
     const json_t *tags = json_object_get(m, "Tags");
-    const char *address = answer_str(m, "Addr");
+    const char *address = object_str(m, "Addr");
     bool v6 = strchr(address, ':') != NULL;
     char where[160];
     (void)snprintf(where, sizeof where, v6 ? "[%s]:%lld" : "%s:%lld", address,
-                   answer_int(m, "Port")); /* an address is at most 45 characters */
-    table_add_str(t, answer_str(m, "Name"));
+                   object_int(m, "Port")); /* an address is at most 45 characters */
+    table_add_str(t, object_str(m, "Name"));
     table_add_str(t, where);
-    table_add_str(t, status_name(answer_int(m, "Status")));
+    table_add_str(t, status_name(object_int(m, "Status")));
     if (detailed) {
         struct buf b = BUF_INIT;
         answer_add_map(&b, tags, ",");
@@ -61,18 +61,18 @@ static void add_member(struct table *t, const json_t *m, bool detailed, bool wit
         buf_fini(&b);
         return;
     }
-    bool server = strcmp(answer_str(tags, "role"), "consul") == 0;
-    const char *build = answer_str(tags, "build");
-    const char *partition = answer_str(tags, "ap");
-    const char *segment = answer_str(tags, "segment");
+    bool server = strcmp(object_str(tags, "role"), "consul") == 0;
+    const char *build = object_str(tags, "build");
+    const char *partition = object_str(tags, "ap");
+    const char *segment = object_str(tags, "segment");
     table_add_str(t, server ? "server" : "client");
     table_add(t, slice_of(build, strcspn(build, ":")));
-    table_add_str(t, answer_str(tags, "vsn"));
-    table_add_str(t, answer_str(tags, "dc"));
+    table_add_str(t, object_str(tags, "vsn"));
+    table_add_str(t, object_str(tags, "dc"));
     table_add_str(t, partition[0] == '\0' ? "default" : partition);
     table_add_str(t, segment[0] != '\0' ? segment : server ? "<all>" : "<default>");
     if (with_release) {
-        const char *release = answer_str(tags, "rollcall");
+        const char *release = object_str(tags, "rollcall");
         table_add_str(t, release[0] != '\0' ? release : "unknown");
     }
 }
@@ -106,7 +106,7 @@ static int print_members(const json_t *root,
     for (size_t i = 0; i < max; i++) {
         const json_t *m = json_array_get(root, i);
         uint32_t steps = REGEX_STEPS_MAX;
-        if (regex_search_within(status, slice_str(status_name(answer_int(m, "Status"))), &steps)) {
+        if (regex_search_within(status, slice_str(status_name(object_int(m, "Status"))), &steps)) {
             list[n++] = m;
         }
     }
@@ -135,7 +135,7 @@ static int members_run(struct cli_call *call)
     struct regex_heap heap = {0};
     struct errmsg e;
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     const struct regex *status = regex_new(&(struct regex_memory){regex_heap_alloc, &heap},
                                            slice_str(v->status == NULL ? ".*" : v->status), &e);

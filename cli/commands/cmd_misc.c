@@ -4,7 +4,7 @@
 
 #include "base/encoding.h"
 #include "base/rand.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 static int info_run(struct cli_call *call)
@@ -20,14 +20,14 @@ static int info_run(struct cli_call *call)
     struct buf out = BUF_INIT;
     const json_t *stats = json_object_get(root, "Stats");
     size_t n;
-    const char **sections = answer_sorted(stats, &n);
+    const char **sections = sorted_names(stats, &n);
     for (size_t i = 0; i < n; i++) {
         const json_t *section = json_object_get(stats, sections[i]);
         size_t m;
-        const char **keys = answer_sorted(section, &m);
+        const char **keys = sorted_names(section, &m);
         buf_printf(&out, "%s:\n", sections[i]);
         for (size_t j = 0; j < m; j++) {
-            buf_printf(&out, "\t%s = %s\n", keys[j], answer_str(section, keys[j]));
+            buf_printf(&out, "\t%s = %s\n", keys[j], object_str(section, keys[j]));
         }
         free(keys);
     }

@@ -61,7 +61,7 @@ static int monitor_run(struct cli_call *call)
     struct buf path = BUF_INIT;
     struct errmsg e = {""};
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     buf_add_str(&path, "/v1/agent/monitor?loglevel=");
     http_escape_query(&path, slice_str(v->level == NULL ? "info" : v->level));

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/table.h"
 
@@ -29,13 +29,13 @@ static void operator_add_peer(struct table *t, const json_t *server, long long l
 {
     struct buf b = BUF_INIT;
     bool leader = json_is_true(json_object_get(server, "Leader"));
-    long long index = answer_int(server, "LastIndex");
-    table_add_str(t, answer_str(server, "Node"));
-    table_add_str(t, answer_str(server, "ID"));
-    table_add_str(t, answer_str(server, "Address"));
+    long long index = object_int(server, "LastIndex");
+    table_add_str(t, object_str(server, "Node"));
+    table_add_str(t, object_str(server, "ID"));
+    table_add_str(t, object_str(server, "Address"));
     table_add_str(t, leader ? "leader" : "follower");
     table_add_str(t, json_is_true(json_object_get(server, "Voter")) ? "true" : "false");
-    table_add_str(t, answer_str(server, "ProtocolVersion"));
+    table_add_str(t, object_str(server, "ProtocolVersion"));
     buf_printf(&b, "%lld", index);
     table_add(t, buf_slice(&b));
     buf_fini(&b);
@@ -69,7 +69,7 @@ static int list_peers_run(struct cli_call *call)
     json_array_foreach(servers, i, server)
     {
         /* What a server has the leader had before; a follower that is asked may hear of it late. */
-        long long index = answer_int(server, "LastIndex");
+        long long index = object_int(server, "LastIndex");
         leader_index = index > leader_index ? index : leader_index;
     }
     json_array_foreach(servers, i, server)
@@ -247,13 +247,13 @@ static int get_config_run(struct cli_call *call)
                 buf_add_str(&out, json_is_true(json_object_get(root, key)) ? "true" : "false");
                 break;
             case SETTING_NUMBER:
-                buf_printf(&out, "%lld", answer_int(root, key));
+                buf_printf(&out, "%lld", object_int(root, key));
                 break;
             case SETTING_WORD:
-                buf_add_str(&out, answer_str(root, key));
+                buf_add_str(&out, object_str(root, key));
                 break;
             case SETTING_TEXT:
-                buf_printf(&out, "\"%s\"", answer_str(root, key));
+                buf_printf(&out, "\"%s\"", object_str(root, key));
                 break;
         }
         buf_add_char(&out, '\n');
@@ -338,7 +338,7 @@ static int put_config(const struct cli_call *call, const json_t *root)
     struct buf path = BUF_INIT;
     struct http_answer a;
     char *body = json_dumps(root, JSON_COMPACT);
-    buf_printf(&path, AUTOPILOT_PATH "?cas=%lld", answer_int(root, "ModifyIndex"));
+    buf_printf(&path, AUTOPILOT_PATH "?cas=%lld", object_int(root, "ModifyIndex"));
     buf_add_char(&path, '\0');
     int rc = body == NULL || !buf_ok(&path)
                  ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM))
@@ -410,23 +410,23 @@ static const char *bool_text(const json_t *o, const char *key)
 static void operator_add_server(struct buf *out, const char *id, const json_t *s)
 {
     buf_printf(out, "   %s\n", id);
-    escape_line(out, "      Name:            %s", answer_str(s, "Name"));
-    buf_printf(out, "      Address:         %s\n", answer_str(s, "Address"));
-    buf_printf(out, "      Version:         %s\n", answer_str(s, "Version"));
-    buf_printf(out, "      Status:          %s\n", answer_str(s, "Status"));
-    buf_printf(out, "      Node Type:       %s\n", answer_str(s, "NodeType"));
-    buf_printf(out, "      Node Status:     %s\n", answer_str(s, "NodeStatus"));
+    escape_line(out, "      Name:            %s", object_str(s, "Name"));
+    buf_printf(out, "      Address:         %s\n", object_str(s, "Address"));
+    buf_printf(out, "      Version:         %s\n", object_str(s, "Version"));
+    buf_printf(out, "      Status:          %s\n", object_str(s, "Status"));
+    buf_printf(out, "      Node Type:       %s\n", object_str(s, "NodeType"));
+    buf_printf(out, "      Node Status:     %s\n", object_str(s, "NodeStatus"));
     buf_printf(out, "      Healthy:         %s\n", bool_text(s, "Healthy"));
-    buf_printf(out, "      Last Contact:    %s\n", answer_str(s, "LastContact"));
-    buf_printf(out, "      Last Term:       %lld\n", answer_int(s, "LastTerm"));
-    buf_printf(out, "      Last Index:      %lld\n", answer_int(s, "LastIndex"));
+    buf_printf(out, "      Last Contact:    %s\n", object_str(s, "LastContact"));
+    buf_printf(out, "      Last Term:       %lld\n", object_int(s, "LastTerm"));
+    buf_printf(out, "      Last Index:      %lld\n", object_int(s, "LastIndex"));
     const json_t *meta = json_object_get(s, "Meta");
     buf_add_str(out, json_object_size(meta) > 0 ? "      Meta\n" : "");
     const char *key;
     json_t *value;
     json_object_foreach((json_t *)(uintptr_t)meta, key, value)
     {
-        escape_line(out, "         \"%s\": \"%s\"", key, answer_str(meta, key));
+        escape_line(out, "         \"%s\": \"%s\"", key, object_str(meta, key));
     }
 }
 
@@ -437,15 +437,15 @@ static void add_state(struct buf *out, const json_t *root)
     size_t i;
     size_t n;
     buf_printf(out, "Healthy:                      %s\n", bool_text(root, "Healthy"));
-    buf_printf(out, "Failure Tolerance:            %lld\n", answer_int(root, "FailureTolerance"));
+    buf_printf(out, "Failure Tolerance:            %lld\n", object_int(root, "FailureTolerance"));
     buf_printf(out, "Optimistic Failure Tolerance: %lld\n",
-               answer_int(root, "OptimisticFailureTolerance"));
-    buf_printf(out, "Leader:                       %s\nVoters:\n", answer_str(root, "Leader"));
+               object_int(root, "OptimisticFailureTolerance"));
+    buf_printf(out, "Leader:                       %s\nVoters:\n", object_str(root, "Leader"));
     json_array_foreach(json_object_get(root, "Voters"), i, voter)
     {
         buf_printf(out, "   %s\n", json_is_string(voter) ? json_string_value(voter) : "");
     }
-    const char **ids = answer_sorted(servers, &n);
+    const char **ids = sorted_names(servers, &n);
     buf_add_str(out, "Servers:\n");
     for (i = 0; i < n; i++) {
         operator_add_server(out, ids[i], json_object_get(servers, ids[i]));

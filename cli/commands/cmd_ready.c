@@ -1,7 +1,7 @@
 /* ready: whether clients may be sent to a server, and whether one may be restarted now. */
 #include <unistd.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 struct ready_values {
@@ -24,7 +24,7 @@ static const struct flag ready_flags[] = {
 static void ready_tell(const struct http_answer *a)
 {
     json_t *root = a->body.len == 0 ? NULL : json_loadb(a->body.p, a->body.len, 0, NULL);
-    const char *reason = answer_str(root, "Reason");
+    const char *reason = object_str(root, "Reason");
     (void)(reason[0] != '\0' ? cli_error("%s", reason)
                              : cli_error("Unexpected response code: %d", a->status));
     json_decref(root);

@@ -162,7 +162,7 @@ static int recover_run(struct cli_call *call)
     struct datadir d;
     struct errmsg e = {""};
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     if (v->data_dir == NULL || v->data_dir[0] == '\0') {
         return cli_error("Missing -data-dir=<directory of the stopped agent>");

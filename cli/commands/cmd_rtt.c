@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "registry/catalog/coord.h"
 
@@ -36,7 +36,7 @@ static bool find_in(const json_t *list, const char *node, struct reg_coord *c)
 {
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *entry = json_array_get(list, i);
-        if (strcmp(answer_str(entry, "Node"), node) == 0) {
+        if (strcmp(object_str(entry, "Node"), node) == 0) {
             read_coordinate(entry, c);
             return true;
         }
@@ -57,8 +57,8 @@ static bool find_node(const json_t *root, bool wan, const char *node, struct reg
     for (size_t i = 0; dot != NULL && i < json_array_size(root); i++) {
         const json_t *dc = json_array_get(root, i);
         const json_t *list = json_object_get(dc, "Coordinates");
-        if (strcmp(answer_str(dc, "AreaID"), "wan") == 0 &&
-            strcmp(answer_str(dc, "Datacenter"), dot + 1) == 0 &&
+        if (strcmp(object_str(dc, "AreaID"), "wan") == 0 &&
+            strcmp(object_str(dc, "Datacenter"), dot + 1) == 0 &&
             (find_in(list, name, c) || find_in(list, node, c))) {
             return true;
         }
@@ -100,16 +100,16 @@ static int rtt_run(struct cli_call *call)
     json_t *self = NULL;
     json_t *root = NULL;
     if (call->n_args != 1 && call->n_args != 2) {
-        return cli_misuse(call, "One or two node names must be specified");
+        return cli_usage_error(call, "One or two node names must be specified");
     }
     struct buf second = BUF_INIT; /* the agent's own node when it is not given */
     if (call->n_args == 2) {
         buf_add_str(&second, call->args[1]);
     } else if (answer_get(&call->client, "/v1/agent/self", &self, &e) == 0) {
         const json_t *config = json_object_get(self, "Config");
-        buf_add_str(&second, answer_str(config, "NodeName"));
+        buf_add_str(&second, object_str(config, "NodeName"));
         if (v->wan) {
-            buf_printf(&second, ".%s", answer_str(config, "Datacenter"));
+            buf_printf(&second, ".%s", object_str(config, "Datacenter"));
         }
     } else {
         return cli_error("Unable to look up agent info: %s", e.text);

@@ -11,7 +11,7 @@
 #include "agent/config/config.h"
 #include "base/escape.h"
 #include "base/text.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/input.h"
 
@@ -209,7 +209,7 @@ static int add_from_flags(json_t *list, const struct service_values *v, struct e
             rc = err_set(e, E_INVAL, "-tagged-address %s: not of the form name=address:port",
                          v->tagged_address.items[i]);
         } else {
-            rc = check_service_address("-tagged-address", answer_str(a, "Address"), e);
+            rc = check_service_address("-tagged-address", object_str(a, "Address"), e);
         }
     }
     (void)json_object_set_new(s, "Meta", meta); /* as above */
@@ -268,7 +268,7 @@ static int register_one(const struct cli_call *call, const json_t *definition)
     int rc = body == NULL ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM))
                           : http_call_ok(&call->client, "PUT", "/v1/agent/service/register",
                                          slice_str(body), &a, &e);
-    const char *name = answer_str(definition, "Name");
+    const char *name = object_str(definition, "Name");
     int status = 0;
     if (rc != 0) {
         status = cli_error("Error registering service \"%s\": %s", name, e.text);
@@ -290,7 +290,7 @@ static int register_run(struct cli_call *call)
 {
     const struct service_values *v = call->values;
     if (call->n_args == 0 && v->name == NULL) {
-        return cli_misuse(
+        return cli_usage_error(
             call,
             "Service registration requires at least one argument or flags: give -name=NAME, or a "
             "file with definitions");
@@ -361,7 +361,7 @@ static bool is_agent(const struct http_client *c, const char *node)
     bool any = false;
     if (answer_get(c, "/v1/agent/members", &members, &unused) == 0) {
         for (size_t i = 0; i < json_array_size(members); i++) {
-            any = any || strcasecmp(answer_str(json_array_get(members, i), "Name"), node) == 0;
+            any = any || strcasecmp(object_str(json_array_get(members, i), "Name"), node) == 0;
         }
     }
     json_decref(members);
@@ -372,7 +372,7 @@ static bool is_agent(const struct http_client *c, const char *node)
 static bool tell_owner(const struct http_client *c, const char *id)
 {
     json_t *found = nodes_with(c, id);
-    const char *node = answer_str(json_array_get(found, 0), "Node");
+    const char *node = object_str(json_array_get(found, 0), "Node");
     bool any = node[0] != '\0';
     if (any && is_agent(c, node)) {
         (void)cli_error(
@@ -395,8 +395,8 @@ static bool tell_owner(const struct http_client *c, const char *id)
 
 static int deregister_one(const struct cli_call *call, const json_t *definition)
 {
-    const char *id = answer_str(definition, "ID");
-    id = id[0] == '\0' ? answer_str(definition, "Name") : id;
+    const char *id = object_str(definition, "ID");
+    id = id[0] == '\0' ? object_str(definition, "Name") : id;
     struct buf path = BUF_INIT;
     buf_add_str(&path, "/v1/agent/service/deregister/");
     http_escape_path(&path, slice_str(id));
@@ -424,7 +424,7 @@ static int deregister_run(struct cli_call *call)
 {
     const struct service_values *v = call->values;
     if (call->n_args == 0 && v->id == NULL) {
-        return cli_misuse(
+        return cli_usage_error(
             call,
             "Service deregistration requires at least one argument or flags: give -id=ID, or a "
             "file "

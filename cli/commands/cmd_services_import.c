@@ -7,7 +7,7 @@
 #include "agent/import/consul_record.h"
 #include "base/clock.h"
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 struct services_import_values {
@@ -72,7 +72,7 @@ static struct buf services_import_path(const char *prefix, const char *id)
 
 static bool services_import_is_placeholder(const json_t *check)
 {
-    return strcmp(answer_str(check, "Notes"), CONSUL_PLACEHOLDER_NOTES) == 0;
+    return strcmp(object_str(check, "Notes"), CONSUL_PLACEHOLDER_NOTES) == 0;
 }
 
 /* The next functions return 0 if the agent lacks a record, E_EXISTS if it has it, or an error. */
@@ -99,7 +99,7 @@ static int services_import_find_check(struct services_import *import,
         const json_t *check = json_object_iter_value(at);
         const bool is_ignored = needs_probe ? consul_record_is_maintenance(json_object_iter_key(at))
                                             : services_import_is_placeholder(check);
-        if (strcmp(answer_str(check, field), id) == 0 && !is_ignored) {
+        if (strcmp(object_str(check, field), id) == 0 && !is_ignored) {
             rc = E_EXISTS;
         }
     }
@@ -133,7 +133,7 @@ static int services_import_find_service(struct services_import *import,
     }
     /* A server also finds an instance of another host that has the same ID. */
     const bool same_host =
-        strcmp(answer_str(found, "Address"), answer_str(service->body, "Address")) == 0;
+        strcmp(object_str(found, "Address"), object_str(service->body, "Address")) == 0;
     const bool keeps_tags = same_host &&
                             json_is_true(json_object_get(found, "EnableTagOverride")) &&
                             json_is_true(json_object_get(service->body, "EnableTagOverride"));
@@ -173,8 +173,8 @@ static int services_import_state(struct services_import *import,
     const char *id = consul_record_check_id(check);
     if (consul_record_is_maintenance(id)) {
         const char *service_id =
-            registration->is_service ? registration->id : answer_str(check, "ServiceID");
-        return services_import_maintenance(import, service_id, answer_str(check, "Notes"), e);
+            registration->is_service ? registration->id : object_str(check, "ServiceID");
+        return services_import_maintenance(import, service_id, object_str(check, "Notes"), e);
     }
     const json_t *status = json_object_get(import->dir.statuses, id);
     if (status == NULL || json_object_get(check, "TTL") == NULL ||
@@ -318,7 +318,7 @@ static int services_import_all(struct services_import *import, char *own_token)
 static int services_import_run(struct cli_call *call)
 {
     if (call->n_args != 1) {
-        return cli_misuse(call, "Specify exactly one directory: the data_dir of the Consul agent");
+        return cli_usage_error(call, "Specify exactly one directory: the data_dir of the Consul agent");
     }
     struct services_import import = {.values = call->values, .client = call->client};
     struct errmsg e;

@@ -2,9 +2,9 @@
 #include <stdlib.h>
 
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
-#include "cli/moment.h"
+#include "cli/timestamp.h"
 #include "cli/undo_request.h"
 
 struct undo_flags {
@@ -52,8 +52,8 @@ static int print_restored(const json_t *response, bool dry_run)
     for (size_t i = 0; i < json_array_size(instances); i++) {
         const json_t *instance = json_array_get(instances, i);
         if (dry_run) {
-            escape_line(&out, "Would restore instance: %s on node %s", answer_str(instance, "ID"),
-                        answer_str(instance, "Node"));
+            escape_line(&out, "Would restore instance: %s on node %s", object_str(instance, "ID"),
+                        object_str(instance, "Node"));
         } else {
             escape_line(&out, "Restored instance: %s", json_string_value(instance));
         }
@@ -72,7 +72,7 @@ static int run_services_undo(struct cli_call *call)
     const char *since = flags->since;
     char time[MOMENT_TYPED_MAX];
     if (call->n_args < (since != NULL ? 1 : 2)) {
-        return cli_misuse(call,
+        return cli_usage_error(call,
                           "Expected a service name and one or more instance IDs; `rollcall explain "
                           "SERVICE` lists deregistered instances");
     }

@@ -97,7 +97,7 @@ static int ca_run(struct cli_call *call)
     char cert[PATH_SIZE];
     char key[PATH_SIZE];
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     if (check_common(domain, days) != 0) {
         return 1;
@@ -255,7 +255,7 @@ static int cert_run(struct cli_call *call)
     char cert[PATH_SIZE];
     char key[PATH_SIZE];
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     if (check_cert(v, dc, domain, days) != 0) {
         return 1;

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/input.h"
 #include "cli/table.h"
@@ -38,9 +38,9 @@ static void upgrade_add_summary(struct buf *out, const json_t *status)
 {
     const bool is_finalized = json_is_true(json_object_get(status, "Finalized"));
     const bool can_roll_back = json_is_true(json_object_get(status, "RollbackPossible"));
-    const char *release = answer_str(status, "RollbackTo");
-    const char *blocked_by = answer_str(status, "BlockedBy");
-    const char *delay = answer_str(status, "AutoFinalize");
+    const char *release = object_str(status, "RollbackTo");
+    const char *blocked_by = object_str(status, "BlockedBy");
+    const char *delay = object_str(status, "AutoFinalize");
     char text[128];
     struct table table;
     table_init(&table, 2, 2);
@@ -53,8 +53,8 @@ static void upgrade_add_summary(struct buf *out, const json_t *status)
                    release);
     upgrade_add_row(&table, "Rollback:", can_roll_back ? text : "not possible");
     (void)snprintf(text, sizeof text, "%lld active, %lld supported",
-                   answer_int(status, "ActiveFeatureVersion"),
-                   answer_int(status, "SupportedFeatureVersion"));
+                   object_int(status, "ActiveFeatureVersion"),
+                   object_int(status, "SupportedFeatureVersion"));
     upgrade_add_row(&table, "Feature version:", text);
     if (blocked_by[0] != '\0') {
         upgrade_add_row(&table, "Finalization blocked:", blocked_by);
@@ -93,10 +93,10 @@ static void upgrade_add_servers(struct buf *out, const json_t *servers)
     }
     for (size_t i = 0; i < json_array_size(servers); i++) {
         const json_t *server = json_array_get(servers, i);
-        table_add_str(&table, upgrade_or_unknown(answer_str(server, "Name")));
-        table_add_str(&table, answer_str(server, "Address"));
-        table_add_str(&table, upgrade_or_unknown(answer_str(server, "Release")));
-        upgrade_add_number(&table, answer_int(server, "FeatureVersion"));
+        table_add_str(&table, upgrade_or_unknown(object_str(server, "Name")));
+        table_add_str(&table, object_str(server, "Address"));
+        table_add_str(&table, upgrade_or_unknown(object_str(server, "Release")));
+        upgrade_add_number(&table, object_int(server, "FeatureVersion"));
         table_add_str(&table, json_is_true(json_object_get(server, "Reachable")) ? "reachable"
                                                                                  : "unreachable");
     }
@@ -111,8 +111,8 @@ static void upgrade_add_agents(struct buf *out, const json_t *agents)
     table_init(&table, 2, 2);
     upgrade_add_row(&table, "Release", "Client agents");
     for (size_t i = 0; i < json_array_size(agents); i++) {
-        table_add_str(&table, upgrade_or_unknown(answer_str(json_array_get(agents, i), "Release")));
-        upgrade_add_number(&table, answer_int(json_array_get(agents, i), "Count"));
+        table_add_str(&table, upgrade_or_unknown(object_str(json_array_get(agents, i), "Release")));
+        upgrade_add_number(&table, object_int(json_array_get(agents, i), "Count"));
     }
     if (json_array_size(agents) > 0) {
         buf_add_char(out, '\n');
@@ -202,7 +202,7 @@ static int upgrade_finalize_run(struct cli_call *call)
     }
     struct buf out = BUF_INIT;
     buf_printf(&out, "The upgrade is finalized. The cluster has feature version %lld.\n",
-               answer_int(status, "SupportedFeatureVersion"));
+               object_int(status, "SupportedFeatureVersion"));
     const json_t *servers = json_object_get(status, "Servers");
     for (size_t i = 0; i < json_array_size(servers); i++) {
         if (!json_is_true(json_object_get(json_array_get(servers, i), "Reachable"))) {

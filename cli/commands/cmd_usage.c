@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/table.h"
 
@@ -33,7 +33,7 @@ static void add_usage_table(struct buf *out, const json_t *usage, bool billable,
     struct table t;
     long long sums[2] = {0, 0};
     size_t n;
-    const char **dcs = answer_sorted(usage, &n);
+    const char **dcs = sorted_names(usage, &n);
     table_init(&t, all ? 3 : 2, 6);
     if (all) {
         table_add_str(&t, "Datacenter");
@@ -44,20 +44,20 @@ static void add_usage_table(struct buf *out, const json_t *usage, bool billable,
         const json_t *dc = json_object_get(usage, dcs[i]);
         const json_t *types = json_object_get(dc, "ConnectServiceInstances");
         size_t rows;
-        const char **names = answer_sorted(types, &rows);
+        const char **names = sorted_names(types, &rows);
         for (size_t k = 0; k < (billable ? 1 : rows); k++) {
             long long instances =
-                billable ? answer_int(dc, "BillableServiceInstances") : answer_int(types, names[k]);
+                billable ? object_int(dc, "BillableServiceInstances") : object_int(types, names[k]);
             if (all) {
                 table_add_str(&t, dcs[i]);
             }
             if (billable) {
-                add_count(&t, answer_int(dc, "Services"));
+                add_count(&t, object_int(dc, "Services"));
             } else {
                 table_add_str(&t, names[k]);
             }
             add_count(&t, instances);
-            sums[0] += answer_int(dc, "Services");
+            sums[0] += object_int(dc, "Services");
             sums[1] += instances;
         }
         free(names);
@@ -83,14 +83,14 @@ static void add_totals(struct buf *out, const json_t *usage)
 {
     long long total = 0;
     size_t n;
-    const char **dcs = answer_sorted(usage, &n);
+    const char **dcs = sorted_names(usage, &n);
     for (size_t i = 0; i < n; i++) {
-        total += answer_int(json_object_get(usage, dcs[i]), "BillableServiceInstances");
+        total += object_int(json_object_get(usage, dcs[i]), "BillableServiceInstances");
     }
     buf_printf(out, "Billable Service Instances Total: %lld\n", total);
     for (size_t i = 0; i < n; i++) {
         buf_printf(out, "%s Billable Service Instances: %lld\n", dcs[i],
-                   answer_int(json_object_get(usage, dcs[i]), "BillableServiceInstances"));
+                   object_int(json_object_get(usage, dcs[i]), "BillableServiceInstances"));
     }
     free(dcs);
 }

@@ -205,7 +205,7 @@ static int watch_run(struct cli_call *call)
     struct errmsg e = {""};
     bool passing = false;
     if (v->type == NULL || v->type[0] == '\0') {
-        return cli_misuse(call, "Watch type must be specified");
+        return cli_usage_error(call, "Watch type must be specified");
     }
     if (v->passing != NULL && flags_parse_bool(v->passing, &passing) != 0) {
         return cli_error("Failed to parse passingonly flag: \"%s\" is not true or false",
@@ -217,7 +217,7 @@ static int watch_run(struct cli_call *call)
     }
     (void)sigaction(SIGINT, &end, NULL); /* these can be caught */
     (void)sigaction(SIGTERM, &end, NULL);
-    int status = watch_loop(call, path, cli_unless_no(&v->shell));
+    int status = watch_loop(call, path, cli_flag_enabled(&v->shell));
     free(path);
     return status;
 }

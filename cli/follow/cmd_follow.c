@@ -14,7 +14,7 @@ static int follow_await_step(struct follow_watch *watch, const char *phase, stru
     do {
         rc = follow_poll(watch, e);
     } while (rc == 0 && follow_is_in(watch, phase));
-    const char *failure = answer_str(watch->status, "Failure");
+    const char *failure = object_str(watch->status, "Failure");
     return rc == 0 && failure[0] != '\0' ? err_set(e, E_INVAL, "%s", failure) : rc;
 }
 
@@ -57,12 +57,12 @@ static int follow_start(struct follow_watch *watch, json_t *settings)
     }
     if (follow_warn_of_datacenters(watch)) {
         return follow_say("Rollcall follows Consul. Hosts to move: %lld",
-                          answer_int(json_object_get(watch->status, "Hosts"), "Remaining"));
+                          object_int(json_object_get(watch->status, "Hosts"), "Remaining"));
     }
     return follow_say(
         "Rollcall follows Consul. Next, point resolvers and gateways at Rollcall, and move each\n"
         "host with `rollcall follow move-host NODE`. Hosts to move: %lld",
-        answer_int(json_object_get(watch->status, "Hosts"), "Remaining"));
+        object_int(json_object_get(watch->status, "Hosts"), "Remaining"));
 }
 
 static int follow_run(struct cli_call *call)
@@ -72,13 +72,13 @@ static int follow_run(struct cli_call *call)
         return follow_check_run(call);
     }
     if (call->n_args != 1 || strstr(call->args[0], "://") == NULL) {
-        return cli_misuse(call,
+        return cli_usage_error(call,
                           "Give the URLs of Consul's servers, such as "
                           "http://10.0.0.10:8500,http://10.0.0.11:8500, "
                           "or a subcommand: status, move-host, take-over, hand-back or stop");
     }
     if (values->format != NULL) {
-        return cli_misuse(call, "-format needs -check-only");
+        return cli_usage_error(call, "-format needs -check-only");
     }
     struct follow_watch watch = {.client = &call->client};
     json_t *settings = json_object();
@@ -167,7 +167,7 @@ static int follow_move_host_run(struct cli_call *call)
     struct follow_watch watch = {.client = &call->client};
     unsigned timeout_s = MOVE_TIMEOUT_S;
     if (call->n_args == 0) {
-        return cli_misuse(
+        return cli_usage_error(
             call, "Give the node name of a Consul agent. `rollcall follow status` lists them");
     }
     if (!follow_parse_timeout(values->timeout, &timeout_s)) {

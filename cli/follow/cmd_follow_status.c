@@ -40,13 +40,13 @@ static void status_add_progress(struct table *table, const json_t *status)
     const json_t *mirror = json_object_get(status, "Mirror");
     const json_t *hosts = json_object_get(status, "Hosts");
     const json_t *moving = json_object_get(hosts, "Moving");
-    const long long moved = answer_int(hosts, "Moved");
-    const long long remaining = answer_int(hosts, "Remaining");
+    const long long moved = object_int(hosts, "Moved");
+    const long long remaining = object_int(hosts, "Remaining");
     struct buf value = BUF_INIT;
     if (json_is_object(mirror)) {
-        buf_printf(&value, "%.1f s", (double)answer_int(mirror, "LagMs") / 1000);
+        buf_printf(&value, "%.1f s", (double)object_int(mirror, "LagMs") / 1000);
         status_add_row(table, "Lag:", &value);
-        buf_printf(&value, "%lld", answer_int(mirror, "Differences"));
+        buf_printf(&value, "%lld", object_int(mirror, "Differences"));
         status_add_row(table, "Differences:", &value);
         status_add_text(
             table, "Higher index:",
@@ -63,7 +63,7 @@ static void status_add_progress(struct table *table, const json_t *status)
 
 static const char *status_writer(const json_t *status)
 {
-    const char *writer = answer_str(status, "Writer");
+    const char *writer = object_str(status, "Writer");
     if (strcmp(writer, "paused") == 0) {
         return "paused";
     }
@@ -75,7 +75,7 @@ static const char *status_next_step(const struct http_client *client,
                                     const json_t *status,
                                     struct errmsg *other)
 {
-    const char *phase = answer_str(status, "Phase");
+    const char *phase = object_str(status, "Phase");
     const json_t *hosts = json_object_get(status, "Hosts");
     if (strcmp(phase, "taken-over") == 0) {
         return follow_check_step(client, status, FOLLOW_STOP, other) != 0
@@ -85,10 +85,10 @@ static const char *status_next_step(const struct http_client *client,
     if (strcmp(phase, "following") != 0) {
         return "";
     }
-    if (answer_str(hosts, "RemainingServer")[0] != '\0') {
+    if (object_str(hosts, "RemainingServer")[0] != '\0') {
         return "move the services of Consul's servers to Rollcall, and keep the servers running";
     }
-    if (answer_int(hosts, "Remaining") > 0) {
+    if (object_int(hosts, "Remaining") > 0) {
         return "rollcall follow move-host NODE";
     }
     return follow_check_step(client, status, FOLLOW_TAKE_OVER, other) != 0
@@ -104,17 +104,17 @@ static void status_write_text(struct buf *out,
     struct errmsg other = {""};
     struct table table;
     table_init(&table, 2, 2);
-    status_add_text(&table, "Phase:", answer_str(status, "Phase"));
-    if (strcmp(answer_str(status, "Phase"), "off") != 0) {
-        status_add_text(&table, "Since:", answer_str(status, "Since"));
-        status_add_text(&table, "Consul:", answer_str(status, "Consul"));
+    status_add_text(&table, "Phase:", object_str(status, "Phase"));
+    if (strcmp(object_str(status, "Phase"), "off") != 0) {
+        status_add_text(&table, "Since:", object_str(status, "Since"));
+        status_add_text(&table, "Consul:", object_str(status, "Consul"));
         status_add_text(&table, "Writes:", status_writer(status));
         status_add_progress(&table, status);
         follow_list_datacenters(client, status, false, &datacenters);
         status_add_row(&table, "Other datacenters:", &datacenters);
     }
-    status_add_text(&table, "Last failure:", answer_str(status, "Failure"));
-    status_add_text(&table, "Error:", answer_str(status, "Error"));
+    status_add_text(&table, "Last failure:", object_str(status, "Failure"));
+    status_add_text(&table, "Error:", object_str(status, "Error"));
     status_add_text(&table, "Next step:", status_next_step(client, status, &other));
     table_print(&table, out);
     table_fini(&table);
@@ -137,7 +137,7 @@ static int follow_status_run(struct cli_call *call)
     if (answer_get(&call->client, FOLLOW_PATH, &status, &e) != 0) {
         return cli_error("Error reading the status of the migration: %s", e.text);
     }
-    if (answer_str(status, "Error")[0] == '\0' &&
+    if (object_str(status, "Error")[0] == '\0' &&
         follow_check_primary(&call->client, status, &e) != 0) {
         (void)json_object_set_new(status, "Error", json_string(e.text)); /* it is valid UTF-8 */
     }
@@ -150,7 +150,7 @@ static int follow_status_run(struct cli_call *call)
     } else {
         status_write_text(&out, &call->client, status);
     }
-    const bool needs_attention = answer_str(status, "Error")[0] != '\0';
+    const bool needs_attention = object_str(status, "Error")[0] != '\0';
     const int exit_status = cli_print(&out);
     buf_fini(&out);
     json_decref(status);

@@ -72,7 +72,7 @@ static int switch_await_end(struct switch_run *run, json_t *body, struct errmsg 
                   "follow status` for the result.");
     (void)follow_say("Rehearsing the %s ...", run->plan->action); /* as above */
     while ((rc = follow_poll(watch, e)) == 0 &&
-           strncmp(answer_str(watch->status, "Phase"), run->plan->action,
+           strncmp(object_str(watch->status, "Phase"), run->plan->action,
                    strlen(run->plan->action)) == 0) {
         if (follow_is_in(watch, run->plan->command_phase) && !run->has_run_command) {
             switch_run_command(run);
@@ -102,9 +102,9 @@ static int switch_report(struct switch_run *run)
 {
     struct follow_watch *watch = &run->watch;
     struct errmsg e = {""};
-    const double pause_s = (double)answer_int(watch->status, "PauseMs") / 1000;
+    const double pause_s = (double)object_int(watch->status, "PauseMs") / 1000;
     if (!follow_is_in(watch, run->plan->to)) {
-        const char *failure = answer_str(watch->status, "Failure");
+        const char *failure = object_str(watch->status, "Failure");
         (void)cli_error(
             "The %s failed: %s", run->plan->action,
             failure[0] != '\0' ? failure : "the migration is in another phase"); /* more follows */
@@ -124,14 +124,14 @@ static int switch_report(struct switch_run *run)
             pause_s);
     }
     const int rc = follow_await_mirror(watch, FENCE_REPORT_WAIT_MS, &e);
-    const char *omitted = answer_str(watch->status, "Omitted");
+    const char *omitted = object_str(watch->status, "Omitted");
     const char *result = "Consul has all data again, and Rollcall follows it";
     if (omitted[0] != '\0') {
         (void)cli_error("Warning: Consul did not get settings that only Rollcall uses: %s.",
                         omitted); /* the result follows */
         result = "Consul has the other data again, and Rollcall follows it";
     }
-    if (rc != 0 && answer_str(watch->status, "Error")[0] != '\0') {
+    if (rc != 0 && object_str(watch->status, "Error")[0] != '\0') {
         return cli_error("%s. This needs attention: %s", result, e.text);
     }
     return follow_say("%s. Writes were paused for %.1f s.", result, pause_s);
@@ -147,7 +147,7 @@ static int switch_perform(struct cli_call *call, const struct switch_plan *plan,
     struct errmsg e = {""};
     if (run.values->exec == NULL || run.values->exec[0] == '\0') {
         json_decref(body);
-        return cli_misuse(
+        return cli_usage_error(
             call, "Set -exec to a command that can %s the write fence on every Consul server",
             plan->command_effect);
     }
@@ -221,7 +221,7 @@ const struct cli_command cli_follow_take_over = {
 static int follow_hand_back_run(struct cli_call *call)
 {
     if (call->n_args > 1) {
-        return cli_misuse(call, "Separate the URLs of Consul's servers with commas");
+        return cli_usage_error(call, "Separate the URLs of Consul's servers with commas");
     }
     json_t *body = json_object();
     if (call->n_args == 1 && !follow_add_settings(body, call->values, call->args[0])) {

@@ -2,7 +2,7 @@
 #ifndef CLI_FOLLOW_FOLLOW_H_
 #define CLI_FOLLOW_FOLLOW_H_
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 #define FOLLOW_PATH "/v1/operator/migration"

@@ -58,7 +58,7 @@ static struct reg_list follow_read_servers(const struct http_client *client,
     }
     reg_list_begin(&names, storage);
     for (size_t i = 0; i < json_array_size(*entries); i++) {
-        reg_list_add(&names, slice_str(answer_str(json_array_get(*entries, i), "Node")));
+        reg_list_add(&names, slice_str(object_str(json_array_get(*entries, i), "Node")));
     }
     return reg_list_end(&names);
 }
@@ -78,7 +78,7 @@ static void follow_read_rollcall(struct follow_check *check, struct http_client 
     json_t *self = NULL;
     if (answer_get(rollcall, "/v1/agent/self", &self, NULL) == 0) {
         check->survey.value_size_max =
-            (uint64_t)answer_int(json_object_get(self, "DebugConfig"), "KVMaxValueSize");
+            (uint64_t)object_int(json_object_get(self, "DebugConfig"), "KVMaxValueSize");
     }
     json_decref(self);
 }
@@ -131,7 +131,7 @@ static int follow_examine(struct follow_check *check,
     const json_t *server = json_array_get(check->rollcall_servers, 0);
     check->import = consul_import_new(&(struct consul_import_options){
         .skip_unknown = values->skip_unknown,
-        .datacenter = server == NULL ? NULL : answer_str(server, "Datacenter")});
+        .datacenter = server == NULL ? NULL : object_str(server, "Datacenter")});
     check->reader = archive_reader_new(&state_pass_over, UINT64_MAX);
     if (check->import == NULL || check->reader == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
@@ -199,7 +199,7 @@ int follow_check_run(struct cli_call *call)
     const struct follow_values *values = call->values;
     const bool as_json = values->format != NULL && strcmp(values->format, "json") == 0;
     if (call->n_args != 1) {
-        return cli_misuse(call, "Give the URL of one Consul agent, such as http://10.0.0.10:8500");
+        return cli_usage_error(call, "Give the URL of one Consul agent, such as http://10.0.0.10:8500");
     }
     if (!as_json && values->format != NULL && strcmp(values->format, "pretty") != 0) {
         return cli_error("Unknown format: %s (use pretty or json)", values->format);

@@ -24,8 +24,8 @@ static int settings_read(const struct http_client *client,
 {
     (void)answer_get(client, "/v1/agent/self", &out->self, NULL); /* it stays NULL */
     out->config = json_object_get(out->self, "DebugConfig");
-    out->datacenter = answer_str(json_object_get(out->self, "Config"), "Datacenter");
-    out->primary = answer_str(out->config, "PrimaryDatacenter");
+    out->datacenter = object_str(json_object_get(out->self, "Config"), "Datacenter");
+    out->primary = object_str(out->config, "PrimaryDatacenter");
     out->primary = out->primary[0] != '\0' ? out->primary : out->datacenter;
     out->acls_enabled = json_object_get(out->config, "ACLsEnabled");
     return answer_get(client, "/v1/catalog/datacenters", &out->datacenters, e);
@@ -34,7 +34,7 @@ static int settings_read(const struct http_client *client,
 static void settings_check_version(const struct cluster_settings *consul,
                                    struct consul_report *report)
 {
-    const char *version = answer_str(json_object_get(consul->self, "Config"), "Version");
+    const char *version = object_str(json_object_get(consul->self, "Config"), "Version");
     if (strncmp(version, "1.", 2) == 0 && strtol(version + 2, NULL, 10) < FENCE_MINOR_VERSION) {
         consul_report_warn(report,
                            "Consul %s has no write fence. Upgrade it to 1.15 or later before a "
@@ -50,13 +50,13 @@ static void settings_check_replication(const struct http_client *client,
     if (answer_get(client, "/v1/acl/replication", &state, NULL) != 0) {
         return;
     }
-    const char *type = answer_str(state, "ReplicationType");
+    const char *type = object_str(state, "ReplicationType");
     if (type[0] != '\0' && strcmp(type, "tokens") != 0) {
         consul_report_warn(report,
                            "This secondary datacenter does not replicate tokens, so it stores "
                            "none. Set acl.enable_token_replication and acl.tokens.replication on "
                            "its Consul servers, and restart them");
-    } else if (strcmp(answer_str(state, "LastError"), answer_str(state, "LastSuccess")) > 0) {
+    } else if (strcmp(object_str(state, "LastError"), object_str(state, "LastSuccess")) > 0) {
         consul_report_warn(report,
                            "Consul's ACL replication fails, so this datacenter may have outdated "
                            "tokens. See /v1/acl/replication, and check acl.tokens.replication");

@@ -23,12 +23,12 @@ static long long federation_read_phase(const struct http_client *client,
     remote.progress_s = PHASE_TIMEOUT_S;
     const char *text = "not connected";
     if (answer_get(&remote, FOLLOW_PATH, &status, &e) == 0) {
-        text = answer_str(status, "Phase");
+        text = object_str(status, "Phase");
     } else if (strstr(e.text, "code: 403") != NULL) {
         text = "token refused";
     }
     (void)snprintf(phase, PHASE_SIZE, "%s", text); /* the names are short */
-    const long long remaining = answer_int(json_object_get(status, "Hosts"), "Remaining");
+    const long long remaining = object_int(json_object_get(status, "Hosts"), "Remaining");
     json_decref(status);
     return remaining;
 }
@@ -66,8 +66,8 @@ static const char *federation_read_primary(const struct http_client *client,
                                            const json_t *federation,
                                            char phase[PHASE_SIZE])
 {
-    const char *primary = answer_str(federation, "Primary");
-    if (primary[0] == '\0' || strcasecmp(primary, answer_str(federation, "Datacenter")) == 0) {
+    const char *primary = object_str(federation, "Primary");
+    if (primary[0] == '\0' || strcasecmp(primary, object_str(federation, "Datacenter")) == 0) {
         return NULL;
     }
     (void)federation_read_phase(client, primary, phase); /* its hosts do not matter */
@@ -76,15 +76,15 @@ static const char *federation_read_primary(const struct http_client *client,
 
 static bool federation_is_primary(const json_t *federation)
 {
-    return strcasecmp(answer_str(federation, "ConsulPrimary"),
-                      answer_str(federation, "Datacenter")) == 0;
+    return strcasecmp(object_str(federation, "ConsulPrimary"),
+                      object_str(federation, "Datacenter")) == 0;
 }
 
 int follow_check_primary(const struct http_client *client, const json_t *status, struct errmsg *e)
 {
     char phase[PHASE_SIZE];
     const char *primary =
-        strcmp(answer_str(status, "Phase"), "following") == 0
+        strcmp(object_str(status, "Phase"), "following") == 0
             ? federation_read_primary(client, json_object_get(status, "Federation"), phase)
             : NULL;
     if (primary == NULL || federation_has_data(phase)) {
@@ -101,15 +101,15 @@ static int federation_check_take_over(const struct http_client *client,
                                       struct errmsg *e)
 {
     const json_t *federation = json_object_get(status, "Federation");
-    const char *primary = answer_str(federation, "ConsulPrimary");
+    const char *primary = object_str(federation, "ConsulPrimary");
     const char *name;
     char phase[PHASE_SIZE];
-    if (primary[0] != '\0' && strcasecmp(primary, answer_str(federation, "Primary")) != 0) {
+    if (primary[0] != '\0' && strcasecmp(primary, object_str(federation, "Primary")) != 0) {
         return err_set(e, E_BUSY,
                        "Consul's primary datacenter is %s, but Rollcall's is %s, so changes of "
                        "global tokens would no longer arrive. Set primary_datacenter on "
                        "Rollcall's servers",
-                       primary, answer_str(federation, "Primary"));
+                       primary, object_str(federation, "Primary"));
     }
     for (size_t i = 0; (name = federation_other(federation, i)) != NULL; i++) {
         const long long remaining = federation_read_phase(client, name, phase);
@@ -179,7 +179,7 @@ int follow_check_step(const struct http_client *client,
                       struct errmsg *e)
 {
     const json_t *federation = json_object_get(status, "Federation");
-    const char *phase = answer_str(status, "Phase");
+    const char *phase = object_str(status, "Phase");
     const bool is_following = strcmp(phase, "following") == 0;
     switch (step) {
         case FOLLOW_TAKE_OVER:

@@ -113,7 +113,7 @@ static int follow_act_once(struct follow_watch *watch,
     if (response.status == 200) {
         json_t *result =
             json_loadb(response.body.len > 0 ? response.body.p : "", response.body.len, 0, NULL);
-        watch->version = (uint64_t)answer_int(result, "Version");
+        watch->version = (uint64_t)object_int(result, "Version");
         json_decref(result);
     } else if (response.status == 404) {
         rc = err_set(e, E_NOTFOUND,
@@ -155,7 +155,7 @@ int follow_poll(struct follow_watch *watch, struct errmsg *e)
         json_t *status = NULL;
         follow_sleep(pause_ns);
         int rc = answer_get(watch->client, FOLLOW_PATH, &status, e);
-        if (rc == 0 && (uint64_t)answer_int(status, "Version") >= watch->version) {
+        if (rc == 0 && (uint64_t)object_int(status, "Version") >= watch->version) {
             json_decref(watch->status);
             watch->status = status;
             return 0;
@@ -172,19 +172,19 @@ int follow_poll(struct follow_watch *watch, struct errmsg *e)
 
 bool follow_is_in(const struct follow_watch *watch, const char *phase)
 {
-    return strcmp(answer_str(watch->status, "Phase"), phase) == 0;
+    return strcmp(object_str(watch->status, "Phase"), phase) == 0;
 }
 
 int follow_await_mirror(struct follow_watch *watch, uint64_t limit_ms, struct errmsg *e)
 {
     const uint64_t until_ms = clock_mono_ms() + limit_ms;
     int rc = follow_poll(watch, e);
-    const long long version = answer_int(watch->status, "Version");
+    const long long version = object_int(watch->status, "Version");
     while (rc == 0) {
         const json_t *mirror = json_object_get(watch->status, "Mirror");
-        const char *error = answer_str(watch->status, "Error");
-        const bool is_current = answer_int(mirror, "Version") >= version;
-        if (is_current && answer_int(mirror, "Differences") == 0 && error[0] == '\0') {
+        const char *error = object_str(watch->status, "Error");
+        const bool is_current = object_int(mirror, "Version") >= version;
+        if (is_current && object_int(mirror, "Differences") == 0 && error[0] == '\0') {
             break;
         }
         if (clock_mono_ms() >= until_ms) {

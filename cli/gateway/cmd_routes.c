@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/table.h"
 
@@ -67,8 +67,8 @@ static void add_joined(struct table *t, const json_t *list, const char *none)
 static void add_path(struct table *t, const json_t *route)
 {
     struct buf b = BUF_INIT;
-    const char *match = answer_str(route, "Match");
-    buf_printf(&b, "%s%s%s", strcmp(match, "regex") == 0 ? "~" : "", answer_str(route, "Path"),
+    const char *match = object_str(route, "Match");
+    buf_printf(&b, "%s%s%s", strcmp(match, "regex") == 0 ? "~" : "", object_str(route, "Path"),
                strcmp(match, "prefix") == 0 ? "*" : "");
     table_add(t, buf_slice(&b));
     buf_fini(&b);
@@ -77,15 +77,15 @@ static void add_path(struct table *t, const json_t *route)
 static void add_route(struct table *t, const json_t *route)
 {
     char number[32];
-    table_add_str(t, answer_str(route, "Service"));
-    table_add_str(t, answer_str(route, "ID"));
+    table_add_str(t, object_str(route, "Service"));
+    table_add_str(t, object_str(route, "ID"));
     add_joined(t, json_object_get(route, "Methods"), "any");
     add_joined(t, json_object_get(route, "Hosts"), "any");
     add_path(t, route);
-    table_add_str(t, answer_str(route, "Auth"));
-    (void)snprintf(number, sizeof number, "%lld", answer_int(route, "Priority"));
+    table_add_str(t, object_str(route, "Auth"));
+    (void)snprintf(number, sizeof number, "%lld", object_int(route, "Priority"));
     table_add_str(t, number);
-    (void)snprintf(number, sizeof number, "%lld", answer_int(route, "Instances"));
+    (void)snprintf(number, sizeof number, "%lld", object_int(route, "Instances"));
     table_add_str(t, number);
 }
 
@@ -127,7 +127,7 @@ static void pretty_match(struct buf *out, const json_t *root)
     add_route(&t, route);
     table_print(&t, out);
     table_fini(&t);
-    const char *path = answer_str(root, "Path"); /* an older server does not tell */
+    const char *path = object_str(root, "Path"); /* an older server does not tell */
     buf_add_str(out, "\n");
     if (*path != '\0') {
         escape_line(out, "The service receives the path %s", path);
@@ -136,8 +136,8 @@ static void pretty_match(struct buf *out, const json_t *root)
                 json_array_size(instances) == 0 ? "The service has no healthy instance.\n" : "");
     for (size_t i = 0; i < json_array_size(instances); i++) {
         const json_t *one = json_array_get(instances, i);
-        escape_line(out, "%s  %s:%lld", answer_str(one, "ID"), answer_str(one, "Address"),
-                    answer_int(one, "Port"));
+        escape_line(out, "%s  %s:%lld", object_str(one, "ID"), object_str(one, "Address"),
+                    object_int(one, "Port"));
     }
 }
 
@@ -189,7 +189,7 @@ static int list_run(struct cli_call *call)
 {
     struct buf path = BUF_INIT;
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     buf_add_str(&path, "/v1/routes?");
     add_params(&path, call->values);
@@ -221,7 +221,7 @@ static int match_run(struct cli_call *call)
     struct routes_values *v = call->values;
     struct buf path = BUF_INIT;
     if (call->n_args != 1) {
-        return cli_misuse(call, "Expected one argument, the path of a request, got %d",
+        return cli_usage_error(call, "Expected one argument, the path of a request, got %d",
                           call->n_args);
     }
     v->path = call->args[0];
@@ -251,7 +251,7 @@ static int conflicts_run(struct cli_call *call)
 {
     struct buf path = BUF_INIT;
     if (call->n_args > 0) {
-        return cli_misuse(call, "Too many arguments (expected 0, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     buf_add_str(&path, "/v1/routes/conflicts");
     return show(call, &path, pretty_conflicts);

@@ -6,7 +6,7 @@
 #include "base/date.h"
 #include "base/duration.h"
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/table.h"
 
@@ -45,9 +45,9 @@ static void add_reason(struct buf *out, const json_t *gateway, const char *key, 
         return;
     }
     buf_add_char(out, '\n');
-    escape_line(out, "%s %s the routes at index %lld:", answer_str(gateway, "Name"), what,
-                answer_int(newer, "Index"));
-    const char *line = answer_str(newer, "Error");
+    escape_line(out, "%s %s the routes at index %lld:", object_str(gateway, "Name"), what,
+                object_int(newer, "Index"));
+    const char *line = object_str(newer, "Error");
     while (*line != '\0') {
         const size_t n = strcspn(line, "\n");
         buf_printf(out, "    %.*s\n", (int)n, line);
@@ -58,13 +58,13 @@ static void add_reason(struct buf *out, const json_t *gateway, const char *key, 
 static void add_gateway(struct table *t, const json_t *gateway)
 {
     char number[32];
-    (void)snprintf(number, sizeof number, "%lld", answer_int(gateway, "Index"));
-    table_add_str(t, answer_str(gateway, "Name"));
-    table_add_str(t, answer_str(gateway, "Format"));
-    table_add_str(t, answer_str(gateway, "State"));
+    (void)snprintf(number, sizeof number, "%lld", object_int(gateway, "Index"));
+    table_add_str(t, object_str(gateway, "Name"));
+    table_add_str(t, object_str(gateway, "Format"));
+    table_add_str(t, object_str(gateway, "State"));
     table_add_str(t, number);
-    add_age(t, answer_str(gateway, "Since"));
-    add_age(t, answer_str(gateway, "Seen"));
+    add_age(t, object_str(gateway, "Since"));
+    add_age(t, object_str(gateway, "Seen"));
 }
 
 static void pretty_gateways(struct buf *out, const json_t *root)
@@ -139,7 +139,7 @@ static int release_run(struct cli_call *call)
 {
     int status = 0;
     if (call->n_args == 0) {
-        return cli_misuse(call, "Expected the name of a gateway that is delaying routes");
+        return cli_usage_error(call, "Expected the name of a gateway that is delaying routes");
     }
     for (int i = 0; i < call->n_args; i++) {
         status |= release_routes(call, call->args[i]);

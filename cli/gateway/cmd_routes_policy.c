@@ -46,7 +46,7 @@ static int policy_write_run(struct cli_call *call)
     struct buf text = BUF_INIT;
     struct errmsg e;
     if (call->n_args != 1) {
-        return cli_misuse(call, "Expected one argument, a file or -, got %d", call->n_args);
+        return cli_usage_error(call, "Expected one argument, a file or -, got %d", call->n_args);
     }
     const int status = input_file(call->args[0], &text, &e) != 0
                            ? cli_error("Error writing the gateway policy: %s", e.text)

@@ -2,7 +2,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/gateway/gateway_flags.h"
 #include "cli/gateway/gateway_watch.h"
@@ -163,13 +163,13 @@ static int check_usage(const struct cli_call *call)
 {
     const struct render_values *v = call->values;
     if (call->n_args == 0) {
-        return cli_misuse(call, "Expected a format, such as nginx or traefik");
+        return cli_usage_error(call, "Expected a format, such as nginx or traefik");
     }
     if (v->out == NULL && (v->watch || v->check != NULL || call->n_args > 1)) {
-        return cli_misuse(call, "-watch, -check and COMMAND require -out");
+        return cli_usage_error(call, "-watch, -check and COMMAND require -out");
     }
     if (v->merge != NULL && !own_config_supports(call->args[0])) {
-        return cli_misuse(call, "-merge supports only the formats for APISIX and Kong");
+        return cli_usage_error(call, "-merge supports only the formats for APISIX and Kong");
     }
     return 0;
 }

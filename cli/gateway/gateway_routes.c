@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/gateway/gateway_names.h"
 
 enum { AGAIN_MS = 60 * 1000 };
@@ -79,15 +79,15 @@ static int routes_look(struct gateway_routes *r, struct errmsg *e)
 {
     json_t *root = NULL;
     int rc = routes_ask_since(r, r->index, &root, e);
-    if (rc == 0 && r->index != 0 && (uint64_t)answer_int(root, "Index") != r->index) {
+    if (rc == 0 && r->index != 0 && (uint64_t)object_int(root, "Index") != r->index) {
         json_decref(root);
         root = NULL;
         rc = routes_ask_since(r, 0, &root, e);
     }
-    if (rc == 0 && (uint64_t)answer_int(root, "Index") != r->index) {
+    if (rc == 0 && (uint64_t)object_int(root, "Index") != r->index) {
         json_decref(r->now);
         r->now = json_incref(json_object_get(root, "Upserted"));
-        r->index = (uint64_t)answer_int(root, "Index");
+        r->index = (uint64_t)object_int(root, "Index");
     }
     json_decref(root);
     return rc;
@@ -110,8 +110,8 @@ int gateway_routes_resume(struct gateway_routes *r,
         json_t *root = json_loadb(response.body.p, response.body.len, 0, NULL);
         json_decref(r->runs);
         r->runs = json_incref(json_object_get(root, "Upserted"));
-        r->waits = (uint64_t)answer_int(waiting, "Index");
-        (void)snprintf(r->loss.text, sizeof r->loss.text, "%s", answer_str(waiting, "Error"));
+        r->waits = (uint64_t)object_int(waiting, "Index");
+        (void)snprintf(r->loss.text, sizeof r->loss.text, "%s", object_str(waiting, "Error"));
         json_decref(root);
     }
     buf_fini(&response.body);
@@ -124,18 +124,18 @@ int gateway_routes_resume(struct gateway_routes *r,
 /* Does @gateway run what waits here, and hold by it? */
 static bool proves(const struct gateway_routes *r, const json_t *gateway)
 {
-    return strcmp(answer_str(gateway, "Name"), r->name) != 0 &&
-           strcmp(answer_str(gateway, "State"), "current") == 0 &&
-           answer_int(gateway, "Index") >= (long long)r->waits;
+    return strcmp(object_str(gateway, "Name"), r->name) != 0 &&
+           strcmp(object_str(gateway, "State"), "current") == 0 &&
+           object_int(gateway, "Index") >= (long long)r->waits;
 }
 
 /* An operator lets go what this gateway has reported to wait. Another process that updates the same
  * gateway may have applied the change already, which removes the release from the report. */
 static bool is_released(const struct gateway_routes *r, const json_t *gateway)
 {
-    return strcmp(answer_str(gateway, "Name"), r->name) == 0 &&
-           (answer_int(gateway, "Released") >= (long long)r->waits ||
-            answer_int(gateway, "Index") >= (long long)r->waits);
+    return strcmp(object_str(gateway, "Name"), r->name) == 0 &&
+           (object_int(gateway, "Released") >= (long long)r->waits ||
+            object_int(gateway, "Index") >= (long long)r->waits);
 }
 
 int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e)

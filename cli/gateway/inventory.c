@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 
 enum { AUTHORIZE_BATCH = 64 }; /* the server's limit */
 
@@ -33,14 +33,14 @@ static int inventory_authorize(struct inventory *next,
     }
     for (size_t i = 0; rc == 0 && i < json_array_size(results); i++) {
         const json_t *result = json_array_get(results, i);
-        const char *name = answer_str(result, "Segment");
+        const char *name = object_str(result, "Segment");
         if (!json_is_true(json_object_get(result, "Allow"))) {
             next->loss = loss;
             next->fingerprint += hash64(HASH64_INIT, slice_str(name));
             (void)err_set(&next->reason, E_DENIED,
                           "Permission denied: the token has lost %s:read for \"%.64s\". Restore "
                           "the permission, or restart this command to accept the removal",
-                          answer_str(result, "Resource"), name);
+                          object_str(result, "Resource"), name);
             rc = json_object_set(names, name, json_true()) == 0 ? 0 : inventory_no_memory(e);
         }
     }
@@ -98,8 +98,8 @@ static int inventory_read(struct inventory *next,
     for (size_t i = 0; rc == 0 && i < json_array_size(list); i++) {
         const json_t *item = json_array_get(list, i);
         const char *name = of_nodes
-                               ? answer_str(json_object_get(item, "labels"), "__meta_rollcall_node")
-                               : answer_str(item, "Service");
+                               ? object_str(json_object_get(item, "labels"), "__meta_rollcall_node")
+                               : object_str(item, "Service");
         if (!json_is_false(json_object_get(item, "Enabled"))) {
             rc = json_object_set(names, name, json_true()) == 0 ? 0 : inventory_no_memory(e);
         }

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 enum probe_result { PROBE_FAILED, PROBE_PLAIN_HTTP, PROBE_HTTPS };

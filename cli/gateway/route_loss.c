@@ -9,7 +9,7 @@
 
 #include "api/gateways/route_table.h"
 #include "base/err.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "registry/routes/route_text.h"
 
 enum { STEPS = 32768 /* for an expression and a path, as in the server */ };
@@ -60,7 +60,7 @@ static bool route_same(const json_t *a, const json_t *b)
 static bool route_key(const json_t *route, struct buf *key)
 {
     buf_reset(key);
-    buf_printf(key, "%s %s", answer_str(route, "ID"), answer_str(route, "Service"));
+    buf_printf(key, "%s %s", object_str(route, "ID"), object_str(route, "Service"));
     buf_add_char(key, '\0');
     return buf_ok(key);
 }
@@ -99,7 +99,7 @@ static void on_error(void *arg, const char *where, const char *text)
 static bool loss_list_add(struct loss_list *l, const json_t *route)
 {
     const struct route_about about = {.where = "",
-                                      .id = slice_str(answer_str(route, "ID")),
+                                      .id = slice_str(object_str(route, "ID")),
                                       .source = ROUTE_KV,
                                       .rules = FEATURE_VERSION};
     const struct route_sink sink = {on_route, on_error, l};
@@ -142,7 +142,7 @@ static bool loss_list_read(struct loss_list *l, const json_t *routes, const json
         if (reg_route_decode(slice_of(l->records.p + from, ends[l->n] - from), r) != 0) {
             *r = (struct reg_route){.disabled = true};
         }
-        r->service = slice_str(answer_str(json_array_get(routes, l->n), "Service"));
+        r->service = slice_str(object_str(json_array_get(routes, l->n), "Service"));
         from = ends[l->n];
     }
     return good;
@@ -319,7 +319,7 @@ static bool note(json_t *to, const json_t *list, const json_t *others)
     bool good = true;
     for (size_t i = 0; good && i < json_array_size(list); i++) {
         json_t *route = json_array_get(list, i);
-        const char *service = answer_str(route, "Service");
+        const char *service = object_str(route, "Service");
         json_t *routes = json_object_get(to, service);
         if (others == NULL) {
             good = routes == NULL || json_array_append(routes, route) == 0;

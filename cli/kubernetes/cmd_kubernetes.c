@@ -3,7 +3,7 @@
 #include "base/date.h"
 #include "base/duration.h"
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/gateway/gateway_flags.h"
 #include "cli/kubernetes/kube_status.h"
@@ -101,7 +101,7 @@ static int kubernetes_sync_run(struct cli_call *call)
         return 1;
     }
     if (v->sync.cluster == NULL) {
-        return cli_misuse(call, "-cluster is required");
+        return cli_usage_error(call, "-cluster is required");
     }
     v->sync.scan_interval_s =
         gateway_flag_seconds("scan-interval", v->scan_interval, SCAN_INTERVAL_DEFAULT_S);
@@ -159,8 +159,8 @@ static const struct flag kubernetes_status_flags[] = {
 
 static void kubernetes_print_cluster(struct buf *out, const json_t *status)
 {
-    const char *active = answer_str(status, "Active");
-    escape_line(out, "Cluster:    %s", answer_str(status, "Cluster"));
+    const char *active = object_str(status, "Active");
+    escape_line(out, "Cluster:    %s", object_str(status, "Cluster"));
     escape_line(out, "Active:     %s",
                 active[0] != '\0' ? active : "none, so the instances are not updated");
     size_t i;
@@ -169,14 +169,14 @@ static void kubernetes_print_cluster(struct buf *out, const json_t *status)
     {
         escape_line(out, "Standby:    %s", kube_str(value));
     }
-    escape_line(out, "Services:   %lld", answer_int(status, "Services"));
-    escape_line(out, "Instances:  %lld", answer_int(status, "Instances"));
+    escape_line(out, "Services:   %lld", object_int(status, "Services"));
+    escape_line(out, "Instances:  %lld", object_int(status, "Instances"));
     int64_t since_ns = 0;
-    if (date_parse(slice_str(answer_str(status, "OutdatedSince")), &since_ns) == 0) {
+    if (date_parse(slice_str(object_str(status, "OutdatedSince")), &since_ns) == 0) {
         struct buf age = BUF_INIT;
         duration_format(&age, (clock_wall_ns() / 1000000000 - since_ns / 1000000000) * 1000000000);
         escape_line(out, "Outdated:   for %.*s: %s", SLICE_ARGS(age),
-                    answer_str(status, "OutdatedReason"));
+                    object_str(status, "OutdatedReason"));
         buf_fini(&age);
     }
     json_t *errors = json_object_get(status, "Errors");
@@ -185,9 +185,9 @@ static void kubernetes_print_cluster(struct buf *out, const json_t *status)
     {
         escape_line(out, "Error:      %s: %s", name, kube_str(value));
     }
-    if (answer_int(status, "ErrorCount") > (long long)json_object_size(errors)) {
+    if (object_int(status, "ErrorCount") > (long long)json_object_size(errors)) {
         escape_line(out, "Error:      %lld Services have errors in total",
-                    answer_int(status, "ErrorCount"));
+                    object_int(status, "ErrorCount"));
     }
 }
 
@@ -228,7 +228,7 @@ static int kubernetes_status_run(struct cli_call *call)
     }
     if (v->ready) {
         return cluster != NULL ? kubernetes_check_ready(&call->client, cluster)
-                               : cli_misuse(call, "-ready needs -cluster");
+                               : cli_usage_error(call, "-ready needs -cluster");
     }
     struct errmsg e;
     json_t *clusters = NULL;
@@ -242,8 +242,8 @@ static int kubernetes_status_run(struct cli_call *call)
     }
     for (size_t i = 0; status == 0 && i < json_array_size(clusters); i++) {
         const json_t *one = json_array_get(clusters, i);
-        const bool healthy = answer_str(one, "Active")[0] != '\0' &&
-                             answer_int(one, "ErrorCount") == 0 &&
+        const bool healthy = object_str(one, "Active")[0] != '\0' &&
+                             object_int(one, "ErrorCount") == 0 &&
                              json_object_get(one, "OutdatedSince") == NULL;
         status = healthy ? 0 : EXIT_UNHEALTHY;
     }

@@ -7,7 +7,7 @@
 
 #include "api/json/registration_parts.h"
 #include "base/text/flags.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/sync/sync_driver.h"
 #include "registry/feature.h"
 #include "registry/routes/route_message.h"
@@ -65,7 +65,7 @@ static bool annotation_is_port(const json_t *service, struct slice name)
 {
     const json_t *ports = json_object_get(service, "ports");
     for (size_t i = 0; i < json_array_size(ports); i++) {
-        if (slice_is(name, answer_str(json_array_get(ports, i), "name"))) {
+        if (slice_is(name, object_str(json_array_get(ports, i), "name"))) {
             return true;
         }
     }
@@ -233,13 +233,13 @@ static int annotation_check_meta(const json_t *service, const json_t *meta, stru
                        json_object_size(meta) - SHARED_META_MAX);
     }
     size_t count = 0;
-    const char **keys = answer_sorted(meta, &count);
+    const char **keys = sorted_names(meta, &count);
     struct buf memory = BUF_INIT;
     struct reg_list_builder pairs;
     reg_list_begin(&pairs, &memory);
     for (size_t i = 0; keys != NULL && i < count; i++) {
         reg_list_add(&pairs, slice_str(keys[i]));
-        reg_list_add(&pairs, slice_str(answer_str(meta, keys[i])));
+        reg_list_add(&pairs, slice_str(object_str(meta, keys[i])));
     }
     const struct reg_service instance = {.meta = reg_list_end(&pairs)};
     struct define_error invalid;
@@ -268,7 +268,7 @@ int kube_annotations_apply(json_t *service, json_t *annotations, struct errmsg *
     }
     json_t *template = kube_child(service, "template");
     json_t *meta = kube_child(template, "Meta");
-    if (slice_ieq(slice_str(answer_str(template, "Service")), SLICE_LIT("consul"))) {
+    if (slice_ieq(slice_str(object_str(template, "Service")), SLICE_LIT("consul"))) {
         return err_set(e, E_INVAL,
                        KUBE_ANNOTATION "service-name: the name \"consul\" belongs to the servers");
     }
@@ -277,9 +277,9 @@ int kube_annotations_apply(json_t *service, json_t *annotations, struct errmsg *
     for (size_t i = 0; i < json_array_size(ports) && json_object_size(meta) < SHARED_META_MAX;
          i++) {
         char key[80];
-        (void)snprintf(key, sizeof key, "port-%s", answer_str(json_array_get(ports, i), "name"));
+        (void)snprintf(key, sizeof key, "port-%s", object_str(json_array_get(ports, i), "name"));
         if (json_object_get(meta, key) == NULL) {
-            kube_set(meta, key, json_sprintf("%lld", answer_int(json_array_get(ports, i), "port")));
+            kube_set(meta, key, json_sprintf("%lld", object_int(json_array_get(ports, i), "port")));
         }
     }
     return annotation_check_meta(service, meta, e);

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/kubernetes/kube_mapping.h"
 
 void kube_cache_init(struct kube_cache *cache)
@@ -34,7 +34,7 @@ static void cache_index_slice(struct kube_cache *cache,
                               json_t *slice)
 {
     if (previous != NULL) {
-        const char *service = answer_str(previous, "service");
+        const char *service = object_str(previous, "service");
         json_t *slices = kube_child(cache->slices_by_service, service);
         (void)json_object_del(slices, key); /* it exists */
         if (json_object_size(slices) == 0) {
@@ -43,7 +43,7 @@ static void cache_index_slice(struct kube_cache *cache,
         kube_set(cache->changed, service, json_null());
     }
     if (slice != NULL) {
-        const char *service = answer_str(slice, "service");
+        const char *service = object_str(slice, "service");
         kube_set(kube_child(cache->slices_by_service, service), key, json_incref(slice));
         kube_set(cache->changed, service, json_null());
     }
@@ -154,7 +154,7 @@ void kube_cache_take_changes(struct kube_cache *cache, bool all, json_t *keys)
     json_object_foreach(all || cache->nodes_changed ? cache->objects[KUBE_SERVICE] : NULL, key,
                         value)
     {
-        if (all || strcmp(answer_str(value, "type"), "NodePort") == 0) {
+        if (all || strcmp(object_str(value, "type"), "NodePort") == 0) {
             kube_set(keys, key, json_integer(0));
         }
     }

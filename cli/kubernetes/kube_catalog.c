@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/kubernetes/kube_mapping.h"
 #include "cli/sync/sync_driver.h"
@@ -113,22 +113,22 @@ static json_t *catalog_entries_of(struct kube_catalog *catalog, const char *id)
 static void on_scanned_instance(void *arg, json_t *instance)
 {
     struct kube_catalog *catalog = arg;
-    const char *id = answer_str(instance, "ID");
+    const char *id = object_str(instance, "ID");
     kube_set(catalog_entries_of(catalog, id), id, entry_new(instance, NULL, KUBE_HEALTH_STATES));
     catalog->instances++;
 }
 
 static void on_scanned_check(void *arg, json_t *check)
 {
-    const char *id = answer_str(check, "ServiceID");
-    const struct slice check_id = slice_str(answer_str(check, "CheckID"));
+    const char *id = object_str(check, "ServiceID");
+    const struct slice check_id = slice_str(object_str(check, "CheckID"));
     if (!slice_starts(check_id, SLICE_LIT("service:")) ||
         strcmp(check_id.p + strlen("service:"), id) != 0) {
         return; /* an operator may add checks, for example for maintenance */
     }
     for (json_int_t health = 0; health < KUBE_HEALTH_STATES; health++) {
-        if (strcmp(answer_str(check, "Status"), checks[health].status) == 0 &&
-            strcmp(answer_str(check, "Output"), checks[health].output) == 0) {
+        if (strcmp(object_str(check, "Status"), checks[health].status) == 0 &&
+            strcmp(object_str(check, "Output"), checks[health].output) == 0) {
             entry_set_number(json_object_get(catalog_entries_of(arg, id), id), ENTRY_HEALTH,
                              health);
         }
@@ -159,7 +159,7 @@ int kube_catalog_scan(struct kube_catalog *catalog, struct errmsg *e)
     catalog->instances = 0;
     int rc =
         catalog_read(catalog, "catalog/node-services", "Services", others, on_scanned_instance, e);
-    const char *owner = answer_str(kube_get(others, "Node", "Meta"), UID_META);
+    const char *owner = object_str(kube_get(others, "Node", "Meta"), UID_META);
     if (rc == 0 && json_is_object(json_object_get(others, "Node")) && owner[0] == '\0') {
         rc = err_set(e, E_EXISTS, "another program registered the node %s; choose another -cluster",
                      catalog->node);
@@ -202,10 +202,10 @@ static int catalog_transact(struct kube_catalog *catalog,
         rc == 0 && response.status == 409 ? kube_parse(buf_slice(&response.body)) : NULL;
     const json_t *first = json_array_get(json_object_get(result, "Errors"), 0);
     *errors = NULL;
-    if (first != NULL && answer_int(first, "OpIndex") >= HEADER_OPS) {
+    if (first != NULL && object_int(first, "OpIndex") >= HEADER_OPS) {
         *errors = json_incref(json_object_get(result, "Errors"));
     } else if (first != NULL) {
-        rc = err_set(e, E_DENIED, "%s", answer_str(first, "What"));
+        rc = err_set(e, E_DENIED, "%s", object_str(first, "What"));
     } else if (rc == 0 && response.status != 200) {
         rc = err_set(e, E_IO, "Unexpected response code: %d (%.*s)%s", response.status,
                      SLICE_ARGS(buf_slice(&response.body)), http_cure(&response));
@@ -224,7 +224,7 @@ int kube_catalog_write(struct kube_catalog *catalog, json_t *op, struct errmsg *
     kube_dump(&ops, op);
     int rc = catalog_transact(catalog, buf_slice(&ops), &errors, e);
     if (errors != NULL) {
-        rc = err_set(e, E_DENIED, "%s", answer_str(json_array_get(errors, 0), "What"));
+        rc = err_set(e, E_DENIED, "%s", object_str(json_array_get(errors, 0), "What"));
     }
     json_decref(errors);
     buf_fini(&ops);
@@ -241,23 +241,23 @@ static bool catalog_reject(struct kube_catalog *catalog, const json_t *errors)
     json_int_t first_op = HEADER_OPS;
     json_array_foreach(catalog->batch, i, change)
     {
-        const char *key = answer_str(change, "key");
+        const char *key = object_str(change, "key");
         for (size_t k = 0;
              k < json_array_size(errors) && json_object_get(catalog->rejected, key) == NULL; k++) {
             const json_t *error = json_array_get(errors, k);
-            const json_int_t op = answer_int(error, "OpIndex");
-            if (op >= first_op && op < first_op + answer_int(change, "ops")) {
+            const json_int_t op = object_int(error, "OpIndex");
+            if (op >= first_op && op < first_op + object_int(change, "ops")) {
                 kube_set(catalog->rejected, key, json_null());
-                kube_set(catalog->errors, key, json_string(answer_str(error, "What")));
+                kube_set(catalog->errors, key, json_string(object_str(error, "What")));
                 kube_set(catalog->due, key,
                          json_integer((json_int_t)clock_mono_ms() + REJECTED_RETRY_MS));
             }
         }
-        first_op += answer_int(change, "ops");
+        first_op += object_int(change, "ops");
     }
     for (i = count; i > 0; i--) {
         if (json_object_get(catalog->rejected,
-                            answer_str(json_array_get(catalog->batch, i - 1), "key")) != NULL) {
+                            object_str(json_array_get(catalog->batch, i - 1), "key")) != NULL) {
             (void)json_array_remove(catalog->batch, i - 1); /* it exists */
         }
     }
@@ -267,8 +267,8 @@ static bool catalog_reject(struct kube_catalog *catalog, const json_t *errors)
 /* Updates the entries after @change was written, and appends its log line. */
 static void catalog_record(struct kube_catalog *catalog, const json_t *change, struct buf *log)
 {
-    const char *key = answer_str(change, "key");
-    const char *id = answer_str(change, "id");
+    const char *key = object_str(change, "key");
+    const char *id = object_str(change, "id");
     json_t *entries = kube_child(catalog->entries, key);
     json_t *entry = json_object_get(change, "entry");
     if (entry == NULL) {
@@ -281,7 +281,7 @@ static void catalog_record(struct kube_catalog *catalog, const json_t *change, s
         catalog->instances--;
         return;
     }
-    const char *name = answer_str(change, "name");
+    const char *name = object_str(change, "name");
     const bool is_new = json_object_get(entries, id) == NULL;
     escape_line(log, "%s %s (%s%s%s)", is_new ? "create" : "update", id, name,
                 name[0] != '\0' ? ", " : "", checks[entry_number(entry, ENTRY_HEALTH)].status);
@@ -302,7 +302,7 @@ static int catalog_flush(struct kube_catalog *catalog, struct errmsg *e)
         json_t *errors = NULL;
         json_array_foreach(catalog->batch, i, change)
         {
-            buf_add_str(&text, answer_str(change, "text"));
+            buf_add_str(&text, object_str(change, "text"));
         }
         rc = buf_ok(&text) ? catalog_transact(catalog, buf_slice(&text), &errors, e)
                            : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
@@ -366,7 +366,7 @@ static int catalog_change(struct kube_catalog *catalog,
     }
     kube_append(catalog->batch,
                 json_pack("{s:s, s:s, s:s, s:s%, s:i, s:o*}", "name",
-                          answer_str(instance, "Service"), "key", key, "id", id, "text", text.p,
+                          object_str(instance, "Service"), "key", key, "id", id, "text", text.p,
                           text.len, "ops", instance != NULL ? 2 : 1, "entry", entry));
     catalog->batch_size += text.len;
     buf_fini(&text);

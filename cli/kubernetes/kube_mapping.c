@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 
 enum { PORTS_MAX = 64 };
 
@@ -21,7 +21,7 @@ static enum kube_health mapping_endpoint_health(const json_t *endpoint)
 
 enum kube_health kube_mapping_health(const json_t *target)
 {
-    return (enum kube_health)answer_int(target, "health");
+    return (enum kube_health)object_int(target, "health");
 }
 
 const char *kube_mapping_address(const json_t *service, const json_t *target)
@@ -30,7 +30,7 @@ const char *kube_mapping_address(const json_t *service, const json_t *target)
     const char *other = json_object_get(target, "IPv4") != NULL ? "IPv4" : "IPv6";
     const bool prefers_ipv6 =
         strcmp(primary, "IPv6") == 0 && json_object_get(target, "IPv6") != NULL;
-    return answer_str(target, prefers_ipv6 ? "IPv6" : other);
+    return object_str(target, prefers_ipv6 ? "IPv6" : other);
 }
 
 static json_t *mapping_port(const char *name, json_int_t number, bool is_default)
@@ -49,9 +49,9 @@ static json_t *mapping_ports(const json_t *service, const json_t *slice, const c
     json_t *ports = kube_new(json_array());
     bool has_default = false;
     for (size_t i = 0; i < json_array_size(all); i++) {
-        const char *name = answer_str(json_array_get(all, i), "name");
+        const char *name = object_str(json_array_get(all, i), "name");
         const json_int_t number = slice != NULL ? json_integer_value(kube_get(slice, "ports", name))
-                                                : answer_int(json_array_get(all, i), field);
+                                                : object_int(json_array_get(all, i), field);
         const bool is_default = wanted == NULL           ? i == 0
                                 : json_is_string(wanted) ? strcmp(name, kube_str(wanted)) == 0
                                                          : number == wanted_number && !has_default;
@@ -62,7 +62,7 @@ static json_t *mapping_ports(const json_t *service, const json_t *slice, const c
     }
     if (!has_default && wanted_number > 0) {
         for (size_t left = json_array_size(ports); left > 0; left--) {
-            if (strcmp(answer_str(json_array_get(ports, left - 1), "Name"), "default") == 0) {
+            if (strcmp(object_str(json_array_get(ports, left - 1), "Name"), "default") == 0) {
                 (void)json_array_remove(ports, left - 1); /* the wanted number needs that name */
             }
         }
@@ -98,7 +98,7 @@ static void mapping_add_address(json_t *target, json_t *address)
 static void mapping_add_pods(json_t *targets, const json_t *service, const json_t *slice)
 {
     json_t *ports = mapping_ports(service, slice, NULL);
-    const char *first = answer_str(json_array_get(json_object_get(service, "ports"), 0), "name");
+    const char *first = object_str(json_array_get(json_object_get(service, "ports"), 0), "name");
     const long long port = json_integer_value(kube_get(slice, "ports", first));
     size_t i;
     json_t *endpoint;
@@ -174,7 +174,7 @@ json_t *kube_mapping_targets(const json_t *service, json_t *slices, const json_t
     const bool is_unknown = json_object_get(service, "template") == NULL;
     const bool has_addresses = json_object_get(service, "addresses") != NULL;
     const bool has_node_ports =
-        !has_addresses && strcmp(answer_str(service, "type"), "NodePort") == 0;
+        !has_addresses && strcmp(object_str(service, "type"), "NodePort") == 0;
     const bool of_pods =
         json_object_get(service, "pods") != NULL || !(has_addresses || has_node_ports);
     json_t *targets = kube_new(json_object());
@@ -206,7 +206,7 @@ static json_int_t mapping_default_port(const json_t *ports)
 {
     for (size_t i = 0; i < json_array_size(ports); i++) {
         if (json_is_true(json_object_get(json_array_get(ports, i), "Default"))) {
-            return answer_int(json_array_get(ports, i), "Port");
+            return object_int(json_array_get(ports, i), "Port");
         }
     }
     return 0;

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/kubernetes/kube_annotation.h"
 
 static const char *object_namespace(const json_t *object)
@@ -13,13 +13,13 @@ static const char *object_namespace(const json_t *object)
 
 static const char *object_label(const json_t *object, const char *name)
 {
-    return answer_str(kube_get(object, "metadata", "labels"), name);
+    return object_str(kube_get(object, "metadata", "labels"), name);
 }
 
 void kube_object_key(const json_t *object, char key[KUBE_KEY_SIZE])
 {
     (void)snprintf(key, KUBE_KEY_SIZE, "%.63s.%.253s", object_namespace(object),
-                   answer_str(json_object_get(object, "metadata"), "name"));
+                   object_str(json_object_get(object, "metadata"), "name"));
 }
 
 static bool object_in_namespaces(const json_t *object, const struct flag_list *namespaces)
@@ -36,7 +36,7 @@ static bool object_in_namespaces(const json_t *object, const struct flag_list *n
 static bool object_is_selected(const json_t *object, const struct kube_selection *selection)
 {
     const char *annotation =
-        answer_str(kube_get(object, "metadata", "annotations"), KUBE_ANNOTATION "service-sync");
+        object_str(kube_get(object, "metadata", "annotations"), KUBE_ANNOTATION "service-sync");
     bool selected = true;
     if (annotation[0] != '\0') {
         return flags_parse_bool(annotation, &selected) != 0 || selected;
@@ -61,8 +61,8 @@ static json_t *object_service_addresses(const json_t *object)
     json_t *addresses = kube_new(json_array());
     const json_t *ingress = json_object_get(kube_get(object, "status", "loadBalancer"), "ingress");
     for (size_t i = 0; i < json_array_size(ingress); i++) {
-        const char *ip = answer_str(json_array_get(ingress, i), "ip");
-        const char *hostname = answer_str(json_array_get(ingress, i), "hostname");
+        const char *ip = object_str(json_array_get(ingress, i), "ip");
+        const char *hostname = object_str(json_array_get(ingress, i), "hostname");
         kube_append(addresses, json_string(ip[0] != '\0' ? ip : hostname));
     }
     return addresses;
@@ -74,7 +74,7 @@ static json_t *object_reduce_service(const json_t *object, const struct kube_sel
     const char *namespace = object_namespace(object);
     const char *name = kube_str(kube_get(object, "metadata", "name"));
     if (!object_is_selected(object, selection) ||
-        strcmp(answer_str(spec, "type"), "ExternalName") == 0) {
+        strcmp(object_str(spec, "type"), "ExternalName") == 0) {
         return NULL;
     }
     json_t *template = kube_new(json_pack(
@@ -83,7 +83,7 @@ static json_t *object_reduce_service(const json_t *object, const struct kube_sel
         "Tags", "k8s", "Meta", "external-source", "kubernetes", "external-k8s-ns", namespace,
         "Weights", "Passing", 1, "Warning", 1));
     json_t *service = kube_new(
-        json_pack("{s:s, s:O*, s:O*, s:o*, s:o}", "type", answer_str(spec, "type"), "families",
+        json_pack("{s:s, s:O*, s:O*, s:o*, s:o}", "type", object_str(spec, "type"), "families",
                   json_object_get(spec, "ipFamilies"), "ports", json_object_get(spec, "ports"),
                   "addresses", object_service_addresses(object), "template", template));
     struct errmsg e;
@@ -119,20 +119,20 @@ static json_t *object_reduce_slice(const json_t *object)
     json_t *item;
     json_array_foreach(json_object_get(object, "ports"), i, item)
     {
-        if (answer_int(item, "port") > 0) {
-            kube_set(kube_child(slice, "ports"), answer_str(item, "name"),
-                     json_integer(answer_int(item, "port")));
+        if (object_int(item, "port") > 0) {
+            kube_set(kube_child(slice, "ports"), object_str(item, "name"),
+                     json_integer(object_int(item, "port")));
         }
     }
     json_array_foreach(json_object_get(object, "endpoints"), i, item)
     {
         const json_t *target = json_object_get(item, "targetRef");
-        const bool is_pod = strcmp(answer_str(target, "kind"), "Pod") == 0;
+        const bool is_pod = strcmp(object_str(target, "kind"), "Pod") == 0;
         /* The further addresses of an endpoint are equivalent to the first. */
         const char *address = kube_str(json_array_get(json_object_get(item, "addresses"), 0));
         kube_append(json_object_get(slice, "endpoints"),
-                    json_pack("[s, s, s, s, i]", address, is_pod ? answer_str(target, "name") : "",
-                              answer_str(item, "nodeName"), answer_str(item, "zone"),
+                    json_pack("[s, s, s, s, i]", address, is_pod ? object_str(target, "name") : "",
+                              object_str(item, "nodeName"), object_str(item, "zone"),
                               (int)object_endpoint_health(item)));
     }
     return slice;
@@ -147,8 +147,8 @@ static json_t *object_reduce_node(const json_t *object)
         json_t *item;
         json_array_foreach(kube_get(object, "status", "addresses"), i, item)
         {
-            const char *address = answer_str(item, "address");
-            if (strcmp(answer_str(item, "type"), types[type]) == 0 && address[0] != '\0' &&
+            const char *address = object_str(item, "address");
+            if (strcmp(object_str(item, "type"), types[type]) == 0 && address[0] != '\0' &&
                 json_object_get(addresses, kube_object_family(address)) == NULL) {
                 kube_set(addresses, kube_object_family(address), json_string(address));
             }

@@ -8,7 +8,7 @@
 
 #include "base/date.h"
 #include "base/encoding.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 
 enum { ERRORS_MAX = 100 };
 
@@ -36,9 +36,9 @@ struct process_search {
 static void on_session(void *arg, json_t *session)
 {
     struct process_search *search = arg;
-    const char *name = answer_str(session, "Name");
+    const char *name = object_str(session, "Name");
     if (slice_starts(slice_str(name), slice_str(search->prefix))) {
-        kube_set(search->hosts, answer_str(session, "ID"),
+        kube_set(search->hosts, object_str(session, "ID"),
                  json_string(name + strlen(search->prefix)));
     }
 }
@@ -61,7 +61,7 @@ int kube_status_processes(const struct http_client *client,
 /* Adds a key to the status of its cluster in the object @arg. */
 static void on_key(void *arg, json_t *entry)
 {
-    const char *key = answer_str(entry, "Key");
+    const char *key = object_str(entry, "Key");
     const char *cluster = key + strnlen(key, strlen(KUBE_KEY_PREFIX));
     const size_t length = strcspn(cluster, "/");
     const bool is_lock = strcmp(cluster + length, "/.lock") == 0;
@@ -71,11 +71,11 @@ static void on_key(void *arg, json_t *entry)
     json_t *name = kube_text(slice_of(cluster, length));
     json_t *status = kube_child(arg, kube_str(name));
     kube_set(status, "Cluster", name);
-    const struct slice encoded = slice_str(answer_str(entry, "Value"));
+    const struct slice encoded = slice_str(object_str(entry, "Value"));
     char *text = malloc(encoded.len + 1);
     size_t size = 0;
     if (is_lock) {
-        kube_set(status, "Active", json_string(answer_str(entry, "Session")));
+        kube_set(status, "Active", json_string(object_str(entry, "Session")));
     } else if (text != NULL && base64_decode(encoded, text, &size)) {
         json_t *stored = kube_parse(slice_of(text, size));
         (void)json_object_update_missing(status, stored); /* another value adds nothing */
@@ -88,8 +88,8 @@ static void on_key(void *arg, json_t *entry)
 static int status_add_processes(const struct http_client *client, json_t *status, struct errmsg *e)
 {
     json_t *hosts = NULL;
-    const int rc = kube_status_processes(client, answer_str(status, "Cluster"), &hosts, e);
-    const char *holder = answer_str(status, "Active");
+    const int rc = kube_status_processes(client, object_str(status, "Cluster"), &hosts, e);
+    const char *holder = object_str(status, "Active");
     json_t *standby = kube_new(json_array());
     const char *session;
     json_t *host;
@@ -101,7 +101,7 @@ static int status_add_processes(const struct http_client *client, json_t *status
     }
     kube_set(status, "Standby", standby);
     if (json_object_get(hosts, holder) != NULL || holder[0] == '\0') { /* ACLs can hide a session */
-        kube_set(status, "Active", json_string(answer_str(hosts, holder)));
+        kube_set(status, "Active", json_string(object_str(hosts, holder)));
     }
     json_decref(hosts);
     return rc;
@@ -145,7 +145,7 @@ json_t *kube_status_new(const struct kube_catalog *catalog,
                            (json_int_t)state->services, "Instances", (json_int_t)catalog->instances,
                            "ErrorCount", (json_int_t)json_object_size(catalog->errors), "Errors"));
     size_t count = 0;
-    const char **keys = answer_sorted(catalog->errors, &count);
+    const char **keys = sorted_names(catalog->errors, &count);
     for (size_t i = 0; keys != NULL && i < count && i < ERRORS_MAX; i++) {
         const int namespace = (int)strcspn(keys[i], ".");
         json_t *name = kube_new(json_sprintf("%.*s/%s", namespace, keys[i],

@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "base/vector.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/kubernetes/kube_status.h"
 #include "cli/kubernetes/kube_watch.h"

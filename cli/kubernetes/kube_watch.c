@@ -12,7 +12,7 @@
 
 #include "base/clock.h"
 #include "base/vector.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 
 enum {
     PAGE_OBJECTS = 100,
@@ -117,7 +117,7 @@ static int watch_list_pages(struct kube_watch *watch, json_t *page, struct errms
             return rc;
         }
         watch->received_data = true;
-        if (strcmp(answer_str(page, "kind"), resources[watch->kind].list_kind) != 0 ||
+        if (strcmp(object_str(page, "kind"), resources[watch->kind].list_kind) != 0 ||
             !watch_take_version(watch, page)) {
             return err_set(e, E_PROTO, "the response is not a %s",
                            resources[watch->kind].list_kind);
@@ -149,12 +149,12 @@ int kube_watch_list(struct kube_watch *watch, struct errmsg *e)
 
 static int watch_apply_event(struct kube_watch *watch, const json_t *event)
 {
-    const char *type = answer_str(event, "type");
+    const char *type = object_str(event, "type");
     const json_t *object = json_object_get(event, "object");
     if (strcmp(type, "ERROR") == 0) {
-        return err_set(&watch->event_error, answer_int(object, "code") == 410 ? E_AGAIN : E_IO,
-                       "the API server sent the error %lld (%s)", answer_int(object, "code"),
-                       answer_str(object, "message"));
+        return err_set(&watch->event_error, object_int(object, "code") == 410 ? E_AGAIN : E_IO,
+                       "the API server sent the error %lld (%s)", object_int(object, "code"),
+                       object_str(object, "message"));
     }
     const bool exists = strcmp(type, "ADDED") == 0 || strcmp(type, "MODIFIED") == 0;
     const bool changed = exists || strcmp(type, "DELETED") == 0;

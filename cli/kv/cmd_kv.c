@@ -6,7 +6,7 @@
 
 #include "base/encoding.h"
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/input.h"
 #include "cli/table.h"
@@ -145,11 +145,11 @@ static int get_run(struct cli_call *call)
 {
     const struct get_values *v = call->values;
     if (call->n_args > 1) {
-        return cli_misuse(call, "Too many arguments (expected 1, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 1, got %d)", call->n_args);
     }
     const char *key = call->n_args == 0 ? "" : key_of(call->args[0]);
     if (key[0] == '\0' && !v->recurse && !v->keys) {
-        return cli_misuse(call, "Error! Missing KEY argument");
+        return cli_usage_error(call, "Error! Missing KEY argument");
     }
     struct buf path = BUF_INIT;
     add_key_path(&path, key);
@@ -287,10 +287,10 @@ static int put_run(struct cli_call *call)
 {
     const struct put_values *v = call->values;
     if (call->n_args == 0 || key_of(call->args[0])[0] == '\0') {
-        return cli_misuse(call, "Error! Missing KEY argument");
+        return cli_usage_error(call, "Error! Missing KEY argument");
     }
     if (call->n_args > 2) {
-        return cli_misuse(call, "Error! Too many arguments (expected 1 or 2, got %d)",
+        return cli_usage_error(call, "Error! Too many arguments (expected 1 or 2, got %d)",
                           call->n_args);
     }
     const char *conflict = put_conflict(v);
@@ -372,7 +372,7 @@ static int delete_run(struct cli_call *call)
 {
     const struct delete_values *v = call->values;
     if (call->n_args > 1) {
-        return cli_misuse(call, "Too many arguments (expected 1, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 1, got %d)", call->n_args);
     }
     const char *key = call->n_args == 0 ? "" : key_of(call->args[0]);
     const char *conflict = delete_conflict(v, key);

@@ -2,10 +2,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/absent.h"
-#include "cli/api_call.h"
+#include "cli/history_hint.h"
+#include "cli/request.h"
 #include "cli/command.h"
-#include "cli/moment.h"
+#include "cli/timestamp.h"
 #include "cli/table.h"
 #include "cli/terminal.h"
 
@@ -68,7 +68,7 @@ static void kv_history_add_value(struct table *t, const json_t *version)
 
 static void kv_history_add_note(struct table *t, const json_t *version)
 {
-    const char *note = answer_str(version, "Note");
+    const char *note = object_str(version, "Note");
     struct buf text = BUF_INIT;
     if (json_is_true(json_object_get(version, "Undo"))) {
         buf_add_str(&text, note[0] != '\0' ? "undo: " : "undo");
@@ -89,9 +89,9 @@ static void kv_history_pretty(struct buf *out, const json_t *root)
     for (size_t i = 0; i < json_array_size(root); i++) {
         const json_t *v = json_array_get(root, i);
         char index[24];
-        (void)snprintf(index, sizeof index, "%lld", answer_int(v, "Index"));
+        (void)snprintf(index, sizeof index, "%lld", object_int(v, "Index"));
         table_add_str(&t, index);
-        moment_add(&t, answer_str(v, "Time"));
+        moment_add(&t, object_str(v, "Time"));
         answer_add_by(&t, v);
         kv_history_add_note(&t, v);
         kv_history_add_value(&t, v);
@@ -107,7 +107,7 @@ static int kv_history_run(struct cli_call *call)
     struct buf path = BUF_INIT;
     size_t n;
     if (call->n_args != 1) {
-        return cli_misuse(call, "Error! Missing KEY argument");
+        return cli_usage_error(call, "Error! Missing KEY argument");
     }
     (void)past_path(&path, "/v1/x/kv-history/", past_key_of(call->args[0]));
     query_add(&path, "limit", v->limit);

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/input.h"
 
@@ -70,7 +70,7 @@ static size_t count_servers(const json_t *erasure, const char *state)
     const json_t *servers = json_object_get(erasure, "Servers");
     size_t count = 0;
     for (size_t i = 0; i < json_array_size(servers); i++) {
-        count += strcmp(answer_str(json_array_get(servers, i), "State"), state) == 0;
+        count += strcmp(object_str(json_array_get(servers, i), "State"), state) == 0;
     }
     return count;
 }
@@ -84,7 +84,7 @@ static int await_erasure(struct cli_call *call,
     char path[64];
     const uint64_t start_ms = clock_mono_ms();
     uint64_t progress_ms = start_ms + PROGRESS_DELAY_MS;
-    (void)snprintf(path, sizeof path, "/v1/x/erasure/%lld", answer_int(*erasure, "Index"));
+    (void)snprintf(path, sizeof path, "/v1/x/erasure/%lld", object_int(*erasure, "Index"));
     while (count_servers(*erasure, "running") > 0 &&
            clock_mono_ms() - start_ms < (uint64_t)(timeout_ns / 1000000)) {
         if (clock_mono_ms() >= progress_ms) {
@@ -109,15 +109,15 @@ static int await_erasure(struct cli_call *call,
 static int report_incomplete(const json_t *erasure)
 {
     const json_t *servers = json_object_get(erasure, "Servers");
-    const long long index = answer_int(erasure, "Index");
+    const long long index = object_int(erasure, "Index");
     (void)cli_error("Error! The values were removed from history, but remain in data files.");
     for (size_t i = 0; i < json_array_size(servers); i++) {
         const json_t *server = json_array_get(servers, i);
-        const char *state = answer_str(server, "State");
+        const char *state = object_str(server, "State");
         for (size_t k = 0; k < sizeof explanations / sizeof explanations[0]; k++) {
             if (strcmp(state, explanations[k].state) == 0 &&
                 (index != 0 || strcmp(state, "unsupported") == 0)) {
-                (void)cli_error("Server %s %s.", answer_str(server, "Name"), explanations[k].text);
+                (void)cli_error("Server %s %s.", object_str(server, "Name"), explanations[k].text);
             }
         }
     }
@@ -134,7 +134,7 @@ static int finish_purge(struct cli_call *call, int64_t timeout_ns, const json_t 
     struct errmsg error;
     json_t *erasure = json_incref(json_object_get(response, "Erasure"));
     int status = 0;
-    if (answer_int(erasure, "Index") != 0 &&
+    if (object_int(erasure, "Index") != 0 &&
         await_erasure(call, timeout_ns, &erasure, &error) != 0) {
         status = cli_error(
             "Error! The values were removed from history, but the erasure of the "
@@ -163,15 +163,15 @@ static int kv_purge_run(struct cli_call *call)
     for (int i = 0; i < call->n_args; i++) {
         missing = missing || purge_key_of(call->args[i])[0] == '\0';
         if (i > 0 && call->args[i][0] == '-') { /* never delete a key for a misplaced option */
-            return cli_misuse(call, "Error! Options must precede the keys: %s", call->args[i]);
+            return cli_usage_error(call, "Error! Options must precede the keys: %s", call->args[i]);
         }
     }
     if (missing) {
-        return cli_misuse(call, "Error! Missing KEY argument");
+        return cli_usage_error(call, "Error! Missing KEY argument");
     }
     if (values->timeout != NULL &&
         (duration_parse(slice_str(values->timeout), &timeout_ns) != 0 || timeout_ns < 0)) {
-        return cli_misuse(call, "Error! Invalid -timeout \"%s\": use a duration such as 30s",
+        return cli_usage_error(call, "Error! Invalid -timeout \"%s\": use a duration such as 30s",
                           values->timeout);
     }
     json_t *response = NULL;

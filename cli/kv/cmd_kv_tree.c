@@ -10,7 +10,7 @@
 #include "base/text.h"
 #include "base/text/json.h"
 #include "base/text/json_member.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/input.h"
 #include "registry/kv/reserved_keys.h"
@@ -36,7 +36,7 @@ static void add_tree_entry(struct buf *out, const json_t *entry)
     buf_add_str(out, "\n\t{\n\t\t\"key\": ");
     json_str(&j, slice_of(json_string_value(key), json_string_length(key)));
     buf_printf(out, ",\n\t\t\"flags\": %llu,\n\t\t\"value\": \"%s\"\n\t}",
-               (unsigned long long)flags, answer_str(entry, "Value"));
+               (unsigned long long)flags, object_str(entry, "Value"));
 }
 
 static int print_tree(const json_t *list)
@@ -49,7 +49,7 @@ static int print_tree(const json_t *list)
         const json_t *entry = json_array_get(list, i);
         if (json_is_true(json_object_get(entry, "Purged"))) {
             omitted = cli_error("Error! Omitted %s, because its value at that time was purged",
-                                answer_str(entry, "Key"));
+                                object_str(entry, "Key"));
             continue;
         }
         buf_add_str(&out, n++ > 0 ? "," : "");
@@ -64,7 +64,7 @@ static int print_tree(const json_t *list)
 static int export_run(struct cli_call *call)
 {
     if (call->n_args > 1) {
-        return cli_misuse(call, "Too many arguments (expected 1, got %d)", call->n_args);
+        return cli_usage_error(call, "Too many arguments (expected 1, got %d)", call->n_args);
     }
     const char *prefix = call->n_args == 0 ? "" : call->args[0];
     struct buf path = BUF_INIT;
@@ -318,9 +318,9 @@ static int import_run(struct cli_call *call)
     struct buf data = BUF_INIT;
     struct errmsg e = {""};
     if (call->n_args != 1 || call->args[0][0] == '\0') {
-        return call->n_args > 1 ? cli_misuse(call, "Error! Too many arguments (expected 1, got %d)",
+        return call->n_args > 1 ? cli_usage_error(call, "Error! Too many arguments (expected 1, got %d)",
                                              call->n_args)
-                                : cli_misuse(call, "Error! %s DATA argument",
+                                : cli_usage_error(call, "Error! %s DATA argument",
                                              call->n_args == 0 ? "Missing" : "Empty");
     }
     if (input_argument(call->args[0], &data, &e) != 0) {

@@ -4,9 +4,9 @@
 #include <unistd.h>
 
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
-#include "cli/moment.h"
+#include "cli/timestamp.h"
 #include "cli/undo_request.h"
 
 enum { PREVIEW_KEYS_MAX = 20, INDEX_TEXT_SIZE = 24, ANSWER_SIZE = 16 };
@@ -66,10 +66,10 @@ static json_t *send_undo(const struct cli_call *call,
 static void print_target(const json_t *response)
 {
     char time[MOMENT_TYPED_MAX];
-    if (answer_int(response, "To") > 0) { /* earlier releases do not return it */
+    if (object_int(response, "To") > 0) { /* earlier releases do not return it */
         (void)cli_error("Target: the state at %s (index %lld)",
-                        moment_text(answer_str(response, "ToTime"), time),
-                        answer_int(response, "To"));
+                        moment_text(object_str(response, "ToTime"), time),
+                        object_int(response, "To"));
     }
 }
 
@@ -79,14 +79,14 @@ static void add_key_changes(struct buf *out, const json_t *response, size_t max)
     const json_t *skipped = json_object_get(response, "Skipped");
     for (size_t i = 0; i < json_array_size(keys) && i < max; i++) {
         const json_t *key = json_array_get(keys, i);
-        escape_line(out, "%s %s", answer_str(key, "Act"), answer_str(key, "Key"));
+        escape_line(out, "%s %s", object_str(key, "Act"), object_str(key, "Key"));
     }
     if (json_array_size(keys) > max) {
         buf_printf(out, "... and %zu more; -dry-run lists all\n", json_array_size(keys) - max);
     }
     for (size_t i = 0; i < json_array_size(skipped); i++) {
         const json_t *key = json_array_get(skipped, i);
-        escape_line(out, "skip %s (%s)", answer_str(key, "Key"), answer_str(key, "Reason"));
+        escape_line(out, "skip %s (%s)", object_str(key, "Key"), object_str(key, "Reason"));
     }
 }
 
@@ -101,7 +101,7 @@ static void add_counts(struct buf *out, const json_t *response, bool done)
     const json_t *keys = json_object_get(response, "Keys");
     size_t deleted = 0;
     for (size_t i = 0; i < json_array_size(keys); i++) {
-        deleted += strcmp(answer_str(json_array_get(keys, i), "Act"), "delete") == 0;
+        deleted += strcmp(object_str(json_array_get(keys, i), "Act"), "delete") == 0;
     }
     const size_t restored = json_array_size(keys) - deleted;
     if (restored == 0) {
@@ -158,10 +158,10 @@ static json_t *send_confirmed(const struct cli_call *call,
 {
     char target[INDEX_TEXT_SIZE];
     char cas[INDEX_TEXT_SIZE];
-    (void)snprintf(target, sizeof target, "%lld", answer_int(preview, "To"));
-    (void)snprintf(cas, sizeof cas, "%lld", answer_int(preview, "Index"));
+    (void)snprintf(target, sizeof target, "%lld", object_int(preview, "To"));
+    (void)snprintf(cas, sizeof cas, "%lld", object_int(preview, "Index"));
     request->dry_run = false;
-    return send_undo(call, request, answer_int(preview, "To") > 0 ? target : to, cas);
+    return send_undo(call, request, object_int(preview, "To") > 0 ? target : to, cas);
 }
 
 static int run_kv_undo(struct cli_call *call)
@@ -170,7 +170,7 @@ static int run_kv_undo(struct cli_call *call)
     const char *to = flags->to;
     char time[MOMENT_TYPED_MAX];
     if (call->n_args != 1) {
-        return cli_misuse(call, "Error! Missing KEY argument");
+        return cli_usage_error(call, "Error! Missing KEY argument");
     }
     if (flags->recurse && to == NULL) {
         return cli_error("Error! -recurse requires -to, the time or index to revert to");

@@ -255,7 +255,7 @@ static int run_child(struct lock_run *r, const sigset_t *set)
     const struct lock_values *v = r->call->values;
     const struct child c = {.args = r->call->args + 1,
                             .n_args = r->call->n_args - 1,
-                            .shell = cli_unless_no(&v->shell),
+                            .shell = cli_flag_enabled(&v->shell),
                             .variable = "CONSUL_LOCK_HELD=true",
                             .input = v->pass_stdin ? STDIN_FILENO : -1};
     struct errmsg e;
@@ -348,7 +348,7 @@ static int lock_setup(struct lock_run *r)
     }
     r->lock.prefix = prefix;
     return prefix == NULL || prefix[0] == '\0'
-               ? cli_misuse(r->call, "Key prefix and child command must be specified")
+               ? cli_usage_error(r->call, "Key prefix and child command must be specified")
                : 0;
 }
 

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/list.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/input.h"
 
 enum {
@@ -148,9 +148,9 @@ static int claim_slot(struct semaphore *semaphore,
                       struct errmsg *e)
 {
     struct key_lock *lock = &semaphore->lock;
-    if (answer_int(record, "Limit") != (long long)semaphore->limit) {
+    if (object_int(record, "Limit") != (long long)semaphore->limit) {
         return err_set(e, E_INVAL, "semaphore limit conflict (lock: %lld, local: %" PRIu64 ")",
-                       answer_int(record, "Limit"), semaphore->limit);
+                       object_int(record, "Limit"), semaphore->limit);
     }
     json_t *holders = json_object_get(record, "Holders");
     bool delayed = false;

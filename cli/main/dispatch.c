@@ -9,7 +9,7 @@
 #include "cli/help.h"
 #include "cli/main/command_table.h"
 #include "cli/main/complete.h"
-#include "cli/moment.h"
+#include "cli/timestamp.h"
 
 extern const struct cli_command cli_version;
 

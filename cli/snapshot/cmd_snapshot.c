@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
 #include "cli/snapshot/consul_output.h"
@@ -19,11 +19,11 @@
 const char *cli_snapshot_argument(const struct cli_call *call)
 {
     if (call->n_args == 0) {
-        (void)cli_misuse(call, "Missing FILE argument");
+        (void)cli_usage_error(call, "Missing FILE argument");
         return NULL;
     }
     if (call->n_args > 1) {
-        (void)cli_misuse(call, "Too many arguments (expected 1, got %d)", call->n_args);
+        (void)cli_usage_error(call, "Too many arguments (expected 1, got %d)", call->n_args);
         return NULL;
     }
     return call->args[0];
@@ -51,11 +51,11 @@ static const char *part_of_name(struct slice what, const json_t *self)
     const json_t *config = json_object_get(self, "Config");
     const json_t *consul = json_object_get(json_object_get(self, "Stats"), "consul");
     if (slice_is(what, "status")) {
-        return strcmp(answer_str(consul, "leader"), "true") == 0 ? "leader" : "follower";
+        return strcmp(object_str(consul, "leader"), "true") == 0 ? "leader" : "follower";
     }
-    return slice_is(what, "version") ? answer_str(config, "Version")
-           : slice_is(what, "dc")    ? answer_str(config, "Datacenter")
-           : slice_is(what, "node")  ? answer_str(config, "NodeName")
+    return slice_is(what, "version") ? object_str(config, "Version")
+           : slice_is(what, "dc")    ? object_str(config, "Datacenter")
+           : slice_is(what, "node")  ? object_str(config, "NodeName")
                                      : NULL;
 }
 
@@ -169,7 +169,7 @@ static int save_run(struct cli_call *call)
     }
     if (strcmp(path, "-") == 0) {
         return v->append != NULL
-                   ? cli_misuse(call, "-append-filename cannot be used with standard output")
+                   ? cli_usage_error(call, "-append-filename cannot be used with standard output")
                : cli_snapshot_print(&call->client, &v->wish, &e) == 0 ? 0
                                                                       : cli_error("%s", e.text);
     }
@@ -284,7 +284,7 @@ static double ask_progress(const struct http_client *c)
     }
     json_array_foreach(json_object_get(root, "Gauges"), i, gauge)
     {
-        if (strcmp(answer_str(gauge, "Name"), "rollcall.snapshot.restored_share") == 0) {
+        if (strcmp(object_str(gauge, "Name"), "rollcall.snapshot.restored_share") == 0) {
             done = json_number_value(json_object_get(gauge, "Value"));
         }
     }
@@ -356,16 +356,16 @@ static int restore_undo_copy(struct upload *u, struct http_answer *a, struct err
 static void add_tokens(struct buf *out, const char *heading, const json_t *tokens)
 {
     const json_t *listed = json_object_get(tokens, "Tokens");
-    const long long count = answer_int(tokens, "Count");
+    const long long count = object_int(tokens, "Count");
     if (count > 0) {
         buf_printf(out, "%s (%lld):\n", heading, count);
     }
     for (size_t i = 0; i < json_array_size(listed); i++) {
         const json_t *token = json_array_get(listed, i);
         buf_add_str(out, "  ");
-        escape_add(out, slice_str(answer_str(token, "AccessorID")), ESCAPE_FIELD);
+        escape_add(out, slice_str(object_str(token, "AccessorID")), ESCAPE_FIELD);
         buf_add_str(out, "  ");
-        escape_add(out, slice_str(answer_str(token, "Description")), ESCAPE_FIELD);
+        escape_add(out, slice_str(object_str(token, "Description")), ESCAPE_FIELD);
         buf_add_char(out, '\n');
     }
     if (count > (long long)json_array_size(listed)) {
@@ -384,8 +384,8 @@ static void print_undo_hint(const struct restore_values *v, const json_t *undo)
         "The previous state is saved on server %s (%s) in %s\n"
         "To undo the restore, run this against that server:\n"
         "  rollcall snapshot restore %s-undo=%s",
-        answer_str(undo, "Node"), answer_str(undo, "Address"), answer_str(undo, "Path"),
-        v->kv_only ? "-kv-only " : "", answer_str(undo, "ID"));
+        object_str(undo, "Node"), object_str(undo, "Address"), object_str(undo, "Path"),
+        v->kv_only ? "-kv-only " : "", object_str(undo, "ID"));
     if (!json_is_true(json_object_get(undo, "Complete"))) {
         (void)cli_error("Warning: the saved state lacks the writes made while the restore ran.");
     }
@@ -397,16 +397,16 @@ static int print_report(const struct restore_values *v, struct slice body)
 {
     struct buf out = BUF_INIT;
     json_t *report = body.len == 0 ? NULL : json_loadb(body.p, body.len, JSON_ALLOW_NUL, NULL);
-    const long long deregistered = answer_int(report, "InstancesLeftDeregistered");
+    const long long deregistered = object_int(report, "InstancesLeftDeregistered");
     buf_add_str(&out, "Restored snapshot\n");
     add_tokens(&out, "Tokens restored", json_object_get(report, "TokensRestored"));
     add_tokens(&out, "Tokens removed", json_object_get(report, "TokensRemoved"));
     cli_consul_report_add(&out, json_object_get(report, "Consul"));
     const int status = cli_print(&out);
     if (json_object_get(report, "InstancesLeftCritical") != NULL) {
-        const char *hint = answer_str(report, "Hint");
+        const char *hint = object_str(report, "Hint");
         (void)cli_error("Instances left critical: %lld.%s%s",
-                        answer_int(report, "InstancesLeftCritical"), hint[0] != '\0' ? " " : "",
+                        object_int(report, "InstancesLeftCritical"), hint[0] != '\0' ? " " : "",
                         hint);
     }
     if (deregistered > 0) {
@@ -434,10 +434,10 @@ static int restore_run(struct cli_call *call)
 {
     const struct restore_values *v = call->values;
     if (v->undo != NULL && call->n_args > 0) {
-        return cli_misuse(call, "Give either FILE or -undo, not both");
+        return cli_usage_error(call, "Give either FILE or -undo, not both");
     }
     if (v->kv_only && v->trust_health) {
-        return cli_misuse(call, "-trust-health has no effect with -kv-only");
+        return cli_usage_error(call, "-trust-health has no effect with -kv-only");
     }
     const char *path = v->undo != NULL ? "" : cli_snapshot_argument(call);
     if (path == NULL) {

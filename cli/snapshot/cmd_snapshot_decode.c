@@ -347,8 +347,8 @@ static int decode_run(struct cli_call *call)
     struct errmsg e = {""};
     if (call->n_args != 1) {
         return call->n_args == 0
-                   ? cli_misuse(call, "Missing FILE argument")
-                   : cli_misuse(call, "Too many arguments (expected 1, got %d)", call->n_args);
+                   ? cli_usage_error(call, "Missing FILE argument")
+                   : cli_usage_error(call, "Too many arguments (expected 1, got %d)", call->n_args);
     }
     FILE *f = cli_snapshot_open(call->args[0]);
     if (f == NULL) {

@@ -1,7 +1,7 @@
 #include "cli/snapshot/consul_output.h"
 
 #include "base/escape.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 void cli_consul_report_add(struct buf *out, const json_t *report)
@@ -13,8 +13,8 @@ void cli_consul_report_add(struct buf *out, const json_t *report)
     }
     for (size_t i = 0; i < json_array_size(dropped); i++) {
         const json_t *kind = json_array_get(dropped, i);
-        const long long count = answer_int(kind, "Count");
-        escape_line(out, "  %s: %lld record%s", answer_str(kind, "Description"), count,
+        const long long count = object_int(kind, "Count");
+        escape_line(out, "  %s: %lld record%s", object_str(kind, "Description"), count,
                     count == 1 ? "" : "s");
         const json_t *names = json_object_get(kind, "Names");
         for (size_t k = 0; k < json_array_size(names); k++) {

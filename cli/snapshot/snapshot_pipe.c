@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/progress.h"
 #include "cli/snapshot/snapshot.h"
 #include "registry/snapshot/snapshot.h"

@@ -2,11 +2,11 @@
  * another write, so it is ignored. */
 #include "cli/sync/apisix_echo.h"
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 
 static const char *echo_key(const json_t *wanted)
 {
-    return answer_str(json_object_get(wanted, "labels"), APISIX_HASH_LABEL);
+    return object_str(json_object_get(wanted, "labels"), APISIX_HASH_LABEL);
 }
 
 static json_t *echo_find(const struct admin_api *api, const json_t *wanted)
@@ -60,7 +60,7 @@ static void echo_revert_client_key(json_t *stored, const json_t *wanted)
 {
     json_t *tls = json_object_get(stored, "tls");
     json_t *key = json_object_get(json_object_get(wanted, "tls"), "client_key");
-    const char *text = answer_str(tls, "client_key");
+    const char *text = object_str(tls, "client_key");
     if (key != NULL && text[0] != '\0' && text[0] != '-') { /* PEM is not encrypted */
         (void)json_object_set(tls, "client_key", key);
     }

@@ -1,5 +1,5 @@
 /* routes sync apisix and routes sync kong: flags and help. */
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/gateway/gateway_flags.h"
 #include "cli/sync/sync_loop.h"

@@ -7,7 +7,7 @@
  * The JSON parser limits the depth of the recursion. */
 #include <stdio.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/sync/sync_kong.h"
 
 enum { ACCEPTED_MAX = 100000 };
@@ -88,7 +88,7 @@ static bool matches_schema(const struct admin_api *api,
     const json_t *fields = base_fields;
     if (strcmp(collection, "plugins") == 0) {
         char path[KONG_KEY_SIZE];
-        (void)snprintf(path, sizeof path, "plugins/%s", answer_str(wanted, "name"));
+        (void)snprintf(path, sizeof path, "plugins/%s", object_str(wanted, "name"));
         fields = json_object_get(schemas, path);
     }
     return json_array_size(fields) > 0 && json_array_size(base_fields) > 0 &&
@@ -113,14 +113,14 @@ bool kong_entity_matches(const struct admin_api *api,
     if (stored == NULL) {
         return false;
     }
-    const char *accepted = answer_str(kong_facts(api, "accepted"), answer_str(wanted, "id"));
+    const char *accepted = object_str(kong_facts(api, "accepted"), object_str(wanted, "id"));
     return matches_schema(api, collection, wanted, stored) ||
            (accepted[0] != '\0' && hash_pair(wanted, stored, hash) && strcmp(hash, accepted) == 0);
 }
 
 bool kong_children_match(const struct admin_api *api, json_t *wanted, json_t *stored)
 {
-    const char *collection = kong_kind_of(answer_str(wanted, "collection"))->children;
+    const char *collection = kong_kind_of(object_str(wanted, "collection"))->children;
     const json_t *wanted_list = json_object_get(wanted, collection);
     const json_t *stored_list = json_object_get(stored, collection);
     bool same = stored != NULL && json_array_size(wanted_list) == json_array_size(stored_list);
@@ -146,5 +146,5 @@ void kong_accept(const struct admin_api *api,
     if (json_object_size(accepted) >= ACCEPTED_MAX) {
         (void)json_object_clear(accepted);
     }
-    (void)json_object_set_new(accepted, answer_str(wanted, "id"), json_string(hash));
+    (void)json_object_set_new(accepted, object_str(wanted, "id"), json_string(hash));
 }

@@ -4,7 +4,7 @@
  * copy or an earlier run. Without memory, a wait starts again. */
 #include "base/clock.h"
 #include "base/vector.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/sync/sync_kong.h"
 
 enum {
@@ -18,9 +18,9 @@ enum {
  * time in which Kong last read all plugins, including those of other owners. */
 static json_int_t loading_time_ms(const struct admin_api *api)
 {
-    const json_int_t own_ms = answer_int(api->facts, "plugin_count") / REBUILD_PLUGINS_PER_MS;
-    return answer_int(api->facts, "polling_ms") + REBUILD_MIN_MS +
-           MAX(own_ms, answer_int(api->facts, "survey_ms"));
+    const json_int_t own_ms = object_int(api->facts, "plugin_count") / REBUILD_PLUGINS_PER_MS;
+    return object_int(api->facts, "polling_ms") + REBUILD_MIN_MS +
+           MAX(own_ms, object_int(api->facts, "survey_ms"));
 }
 
 bool kong_plugins_loaded(const struct admin_api *api, const json_t *service)
@@ -28,7 +28,7 @@ bool kong_plugins_loaded(const struct admin_api *api, const json_t *service)
     char hash[SYNC_HASH_SIZE];
     const json_int_t now_ms = (json_int_t)clock_mono_ms();
     const json_t *plugins = json_object_get(service, "plugins");
-    const char *id = answer_str(service, "id");
+    const char *id = object_str(service, "id");
     json_t *loading = kong_facts(api, "loading");
     json_t *entry = json_object_get(loading, id);
     if (json_array_size(plugins) == 0) {
@@ -38,13 +38,13 @@ bool kong_plugins_loaded(const struct admin_api *api, const json_t *service)
     if (sync_json_hash(plugins, hash) != 0) {
         return false;
     }
-    if (strcmp(answer_str(entry, "hash"), hash) != 0) {
+    if (strcmp(object_str(entry, "hash"), hash) != 0) {
         (void)json_object_set_new(loading, id, json_pack("{ss,sI}", "hash", hash, "since", now_ms));
         return false;
     }
-    json_int_t since_ms = answer_int(entry, "since");
-    if (answer_int(api->facts, "plugin_count") > REBUILD_PAGE_SIZE) {
-        since_ms = MAX(since_ms, answer_int(api->facts, "plugin_written_ms"));
+    json_int_t since_ms = object_int(entry, "since");
+    if (object_int(api->facts, "plugin_count") > REBUILD_PAGE_SIZE) {
+        since_ms = MAX(since_ms, object_int(api->facts, "plugin_written_ms"));
     }
     if (now_ms >= since_ms + loading_time_ms(api)) {
         (void)json_object_set_new(entry, "loaded", json_true());
@@ -55,15 +55,15 @@ bool kong_plugins_loaded(const struct admin_api *api, const json_t *service)
 bool kong_routes_settled(const struct admin_api *api, const json_t *service, bool has_routes)
 {
     const json_int_t now_ms = (json_int_t)clock_mono_ms();
-    const char *id = answer_str(service, "id");
+    const char *id = object_str(service, "id");
     json_t *draining = kong_facts(api, "draining");
     const json_t *entry = json_object_get(draining, id);
     const bool unchanged =
         entry != NULL && json_is_true(json_object_get(entry, "has_routes")) == has_routes;
-    const json_int_t since_ms = unchanged ? answer_int(entry, "since") : now_ms;
+    const json_int_t since_ms = unchanged ? object_int(entry, "since") : now_ms;
     if (json_object_set_new(draining, id,
                             json_pack("{sb,sI,sI,ss}", "has_routes", has_routes, "since", since_ms,
-                                      "seen", now_ms, "host", answer_str(service, "host"))) != 0) {
+                                      "seen", now_ms, "host", object_str(service, "host"))) != 0) {
         (void)json_object_del(draining, id);
     }
     return now_ms >= since_ms + loading_time_ms(api);
@@ -84,7 +84,7 @@ void kong_prune_delays(const struct admin_api *api)
     for (void *it = json_object_iter(draining); it != NULL; it = next) {
         next = json_object_iter_next(draining, it);
         if (kong_find_wanted(api, json_object_iter_key(it)) != NULL ||
-            answer_int(json_object_iter_value(it), "seen") < expired_ms) {
+            object_int(json_object_iter_value(it), "seen") < expired_ms) {
             (void)json_object_del(draining, json_object_iter_key(it)); /* it is present */
         }
     }

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/encoding.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/sync/sync_kong.h"
 
 const struct kong_kind kong_upstreams = {"upstreams", "targets", "targets/all", "upstream",
@@ -112,7 +112,7 @@ bool kong_is_protected(const json_t *route)
 json_t *kong_sorted_values(const json_t *map)
 {
     size_t n = 0;
-    const char **keys = answer_sorted(map, &n);
+    const char **keys = sorted_names(map, &n);
     json_t *values = json_array();
     for (size_t i = 0; keys != NULL && i < n; i++) {
         (void)json_array_append(values, json_object_get(map, keys[i])); /* the size is checked */

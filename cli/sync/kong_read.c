@@ -1,7 +1,7 @@
 /* Reads the stored objects and Kong's schemas. Entities without a valid ID are skipped. */
 #include <stdio.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/sync/sync_kong.h"
 
 enum { KONG_PAGE_SIZE = 1000, LIST_PATH_SIZE = 192 };
@@ -32,7 +32,7 @@ static int list_entities(const struct admin_api *api,
         }
         for (size_t i = 0; rc == 0 && i < json_array_size(data); i++) {
             json_t *entity = json_array_get(data, i);
-            rc = kong_is_id(answer_str(entity, "id")) ? visit(arg, entity, e) : 0;
+            rc = kong_is_id(object_str(entity, "id")) ? visit(arg, entity, e) : 0;
         }
         buf_reset(&offset);
         query_add(&offset, "offset", json_string_value(json_object_get(page, "offset")));
@@ -81,7 +81,7 @@ static int complete_object(const struct admin_api *api,
     int rc = load_schema(api, "", kind->collection, e);
     rc = rc == 0 ? load_schema(api, "", kind->children, e) : rc;
     for (size_t i = 0; rc == 0 && kind != &kong_upstreams && i < json_array_size(list); i++) {
-        rc = load_schema(api, "plugins/", answer_str(json_array_get(list, i), "name"), e);
+        rc = load_schema(api, "plugins/", object_str(json_array_get(list, i), "name"), e);
     }
     return rc;
 }
@@ -100,9 +100,9 @@ static int on_child(void *arg, json_t *child, struct errmsg *e)
 {
     struct child_list *list = arg;
     char derived[KONG_ID_SIZE];
-    const char *id = answer_str(child, "id");
+    const char *id = object_str(child, "id");
     /* A child with our ID is ours, even if its tags were removed. */
-    kong_derive_id(list->api, list->parent_id, answer_str(child, list->kind->identity), derived);
+    kong_derive_id(list->api, list->parent_id, object_str(child, list->kind->identity), derived);
     if (!kong_owns(list->api, child) && strcmp(id, derived) != 0) {
         list->foreign++;
         return 0;
@@ -117,7 +117,7 @@ static int read_children(const struct admin_api *api,
                          struct errmsg *e)
 {
     char path[LIST_PATH_SIZE];
-    struct child_list list = {api, kind, answer_str(entity, "id"), json_object(), 0};
+    struct child_list list = {api, kind, object_str(entity, "id"), json_object(), 0};
     (void)snprintf(path, sizeof path, "/%s/%s/%s?", kind->collection, list.parent_id, kind->list);
     int rc = list_entities(api, path, on_child, &list, e);
     /* Kong 3.9 returns 500 instead of 404 for the targets of a missing upstream. */
@@ -143,7 +143,7 @@ int kong_read(const struct admin_api *api,
 {
     json_t *entity = NULL;
     int rc = admin_api_call(api, "GET", NULL, &entity, e, "/%s/%s", kind->collection, id);
-    if (rc == 0 && strcmp(answer_str(entity, "id"), id) != 0) {
+    if (rc == 0 && strcmp(object_str(entity, "id"), id) != 0) {
         rc = err_set(e, E_PROTO, "the Admin API returned no entity for /%s/%s", kind->collection,
                      id);
     }
@@ -166,22 +166,22 @@ struct kong_scan {
 static int on_scanned_plugin(void *arg, json_t *plugin, struct errmsg *e)
 {
     const struct kong_scan *scan = arg;
-    const char *parent = answer_str(json_object_get(plugin, "route"), "id");
-    parent = parent[0] != '\0' ? parent : answer_str(json_object_get(plugin, "service"), "id");
+    const char *parent = object_str(json_object_get(plugin, "route"), "id");
+    parent = parent[0] != '\0' ? parent : object_str(json_object_get(plugin, "service"), "id");
     if (json_object_get(scan->plugins, parent) == NULL) {
         (void)json_object_set_new(scan->plugins, parent, json_object()); /* the next call fails */
     }
     json_t *siblings = json_object_get(scan->plugins, parent);
-    return json_object_set(siblings, answer_str(plugin, "id"), plugin) == 0 ? 0 : kong_no_memory(e);
+    return json_object_set(siblings, object_str(plugin, "id"), plugin) == 0 ? 0 : kong_no_memory(e);
 }
 
 /* Write the key of @entity. It is "COLLECTION/#ID" if the ID is not derived from a known name. */
 static void stored_key(const struct kong_scan *scan, const json_t *entity, char key[KONG_KEY_SIZE])
 {
     char derived[KONG_ID_SIZE];
-    const char *id = answer_str(entity, "id");
+    const char *id = object_str(entity, "id");
     const json_t *wanted = kong_find_wanted(scan->api, id);
-    const char *name = answer_str(wanted != NULL ? wanted : entity, "name");
+    const char *name = object_str(wanted != NULL ? wanted : entity, "name");
     kong_derive_id(scan->api, scan->kind->collection, name, derived);
     const bool named = kong_is_name(name) && strcmp(id, derived) == 0;
     (void)snprintf(key, KONG_KEY_SIZE, "%s/%s%s", scan->kind->collection, named ? "" : "#",
@@ -192,7 +192,7 @@ static int on_scanned_entity(void *arg, json_t *entity, struct errmsg *e)
 {
     const struct kong_scan *scan = arg;
     char key[KONG_KEY_SIZE];
-    const char *id = answer_str(entity, "id");
+    const char *id = object_str(entity, "id");
     const int rc =
         scan->kind == &kong_upstreams
             ? read_children(scan->api, scan->kind, entity, e)

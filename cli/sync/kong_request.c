@@ -1,6 +1,6 @@
 /* Writes single entities, always by ID. A PUT by name would overwrite another owner's entity. */
 #include "base/clock.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/sync/sync_kong.h"
 
 bool kong_is_conflict(int rc, const struct errmsg *e)
@@ -23,11 +23,11 @@ static int send_entity(const struct admin_api *api,
                        json_t **response,
                        struct errmsg *e)
 {
-    const char *id = answer_str(entity, "id");
+    const char *id = object_str(entity, "id");
     if (strcmp(collection, kong_upstreams.children) != 0) {
         return admin_api_call(api, "PUT", entity, response, e, "/%s/%s", collection, id);
     }
-    const char *upstream = answer_str(json_object_get(entity, "upstream"), "id");
+    const char *upstream = object_str(json_object_get(entity, "upstream"), "id");
     if (exists) {
         return admin_api_call(api, "PATCH", entity, response, e, "/upstreams/%s/targets/%s",
                               upstream, id);
@@ -62,9 +62,9 @@ static int delete_child(const struct admin_api *api,
                         const char *id,
                         struct errmsg *e)
 {
-    const struct kong_kind *kind = kong_kind_of(answer_str(parent, "collection"));
+    const struct kong_kind *kind = kong_kind_of(object_str(parent, "collection"));
     const int rc = admin_api_call(api, "DELETE", NULL, NULL, e, "/%s/%s/%s/%s", kind->collection,
-                                  answer_str(parent, "id"), kind->children, id);
+                                  object_str(parent, "id"), kind->children, id);
     return rc == E_NOTFOUND ? 0 : rc;
 }
 
@@ -79,7 +79,7 @@ static int put_child(const struct admin_api *api,
     }
     const int rc = kong_put_entity(api, kind->children, wanted, stored, e);
     if (rc == E_INVAL) {
-        err_prefix(e, "%s/%.64s", kind->children, answer_str(wanted, kind->identity));
+        err_prefix(e, "%s/%.64s", kind->children, object_str(wanted, kind->identity));
     }
     if (rc == 0 && kind != &kong_upstreams &&
         json_object_set_new(api->facts, "plugin_written_ms",
@@ -91,7 +91,7 @@ static int put_child(const struct admin_api *api,
 
 int kong_put_children(const struct admin_api *api, json_t *wanted, json_t *stored, struct errmsg *e)
 {
-    const struct kong_kind *kind = kong_kind_of(answer_str(wanted, "collection"));
+    const struct kong_kind *kind = kong_kind_of(object_str(wanted, "collection"));
     const json_t *wanted_list = json_object_get(wanted, kind->children);
     const json_t *stored_list = json_object_get(stored, kind->children);
     json_t *surplus = json_object();
@@ -100,12 +100,12 @@ int kong_put_children(const struct admin_api *api, json_t *wanted, json_t *store
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < json_array_size(stored_list); i++) {
         json_t *child = json_array_get(stored_list, i);
-        rc = json_object_set(surplus, answer_str(child, "id"), child) == 0 ? 0 : kong_no_memory(e);
+        rc = json_object_set(surplus, object_str(child, "id"), child) == 0 ? 0 : kong_no_memory(e);
     }
     for (size_t i = 0; rc == 0 && i < json_array_size(wanted_list); i++) {
         json_t *child = json_array_get(wanted_list, i);
-        rc = put_child(api, kind, child, json_object_get(surplus, answer_str(child, "id")), e);
-        (void)json_object_del(surplus, answer_str(child, "id")); /* a new child is absent */
+        rc = put_child(api, kind, child, json_object_get(surplus, object_str(child, "id")), e);
+        (void)json_object_del(surplus, object_str(child, "id")); /* a new child is absent */
         if (rc == E_INVAL || rc == E_NOTFOUND) {
             rejected = rc;
             rejection = *e;

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/vector.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/sync/sync_kong.h"
 
 #define HASH_TAG "rollcall_hash:"
@@ -54,11 +54,11 @@ static int kong_get_list(const struct split *s,
 
 static int kong_check_name(const struct split *s, const char *collection, const json_t *entity)
 {
-    if (!kong_is_name(answer_str(entity, "name"))) {
+    if (!kong_is_name(object_str(entity, "name"))) {
         return err_set(s->e, E_INVAL,
                        "each entry of \"%s\" needs a \"name\" of at most %d letters, digits and "
                        "-_.~, not \"%.64s\"",
-                       collection, KONG_NAME_MAX, answer_str(entity, "name"));
+                       collection, KONG_NAME_MAX, object_str(entity, "name"));
     }
     return 0;
 }
@@ -114,7 +114,7 @@ static int kong_add_object(struct split *s,
 {
     char id[KONG_ID_SIZE];
     char key[KONG_KEY_SIZE];
-    const char *name = answer_str(declared, "name");
+    const char *name = object_str(declared, "name");
     if (kong_check_name(s, kind->collection, declared) != 0) {
         return E_INVAL;
     }
@@ -168,7 +168,7 @@ static json_int_t target_weight(const json_t *target)
 static int kong_add_target(const struct split *s, json_t *targets, json_t *target)
 {
     char address[TARGET_SIZE];
-    const char *declared = answer_str(target, "target");
+    const char *declared = object_str(target, "target");
     if (declared[0] == '\0' || strlen(declared) >= TARGET_SIZE - strlen(":8000")) {
         return err_set(s->e, E_INVAL, "each entry of \"targets\" needs a \"target\": HOST:PORT");
     }
@@ -191,7 +191,7 @@ static int add_upstream(struct split *s, json_t *upstream)
         rc = kong_add_target(s, targets, json_array_get(list, i));
     }
     /* Kong makes the same change. */
-    const char *hash_on = answer_str(upstream, "hash_on");
+    const char *hash_on = object_str(upstream, "hash_on");
     if (rc == 0 && hash_on[0] != '\0' && strcmp(hash_on, "none") != 0 &&
         json_object_set_new(upstream, "algorithm", json_string("consistent-hashing")) != 0) {
         rc = kong_no_memory(s->e);
@@ -222,7 +222,7 @@ static int plugin_sets_init(const struct split *s, const json_t *entity, struct 
         json_t *set = name != NULL && is_access_plugin(name) ? sets->access : sets->others;
         if (name == NULL || json_object_get(set, name) != NULL) {
             rc = err_set(s->e, E_INVAL, "each plugin of %.200s needs a different \"name\"",
-                         answer_str(entity, "name"));
+                         object_str(entity, "name"));
         } else if (json_object_set(set, name, plugin) != 0) {
             rc = kong_no_memory(s->e);
         }
@@ -263,7 +263,7 @@ static int add_variant(struct split *s,
     if (json_object_size(access) > 0 && sync_json_hash(access, hash) != 0) {
         return kong_no_memory(s->e);
     }
-    (void)snprintf(name, sizeof name, "%s%s%s", answer_str(service, "name"),
+    (void)snprintf(name, sizeof name, "%s%s%s", object_str(service, "name"),
                    hash[0] != '\0' ? "..p" : "", hash);
     kong_derive_id(s->api, kong_services.collection, name, id);
     const json_t *source = json_object_get(s->declared, id);
@@ -292,7 +292,7 @@ static bool tag_own_route(json_t *route, const json_t *service, const json_t *ac
     const size_t rewrites = json_object_get(access, "request-transformer") != NULL ? 1 : 0;
     return kong_add_tag(route, KONG_AUTH_TAG,
                         json_object_size(access) > rewrites ? "required" : "none") &&
-           kong_add_tag(route, KONG_SERVICE_TAG, answer_str(service, "name"));
+           kong_add_tag(route, KONG_SERVICE_TAG, object_str(service, "name"));
 }
 
 static int kong_add_route(struct split *s,
@@ -322,7 +322,7 @@ static int kong_add_route(struct split *s,
  * any form other than http[s]://NAME[:PORT][/PATH]. Returns false without memory. */
 static bool expand_url(json_t *service)
 {
-    const char *url = answer_str(service, "url");
+    const char *url = object_str(service, "url");
     const bool https = slice_starts(slice_str(url), SLICE_LIT("https://"));
     if ((!https && !slice_starts(slice_str(url), SLICE_LIT("http://"))) ||
         strpbrk(url, "[@?#") != NULL) {
@@ -355,7 +355,7 @@ static int kong_add_service(struct split *s, json_t *service)
     int rc = plugin_sets_init(s, service, &own);
     rc = rc == 0 ? kong_check_name(s, kong_services.collection, service) : rc;
     rc = rc == 0 ? kong_get_list(s, service, "routes", &routes) : rc;
-    const char *name = answer_str(service, "name");
+    const char *name = object_str(service, "name");
     if (rc == 0 && json_object_get(s->declared, name) != NULL) {
         rc = defined_twice(s, kong_services.collection, name);
     }
@@ -397,7 +397,7 @@ int kong_split(const struct admin_api *api, json_t *config, json_t *objects, str
 {
     struct split s = {api, objects, json_object(), json_object(), 0, e};
     int rc = 0;
-    if (!slice_starts(slice_str(answer_str(config, "_format_version")), SLICE_LIT("3."))) {
+    if (!slice_starts(slice_str(object_str(config, "_format_version")), SLICE_LIT("3."))) {
         rc = err_set(e, E_INVAL, "\"_format_version\" in the -merge file must be \"3.0\"");
     }
     for (void *it = json_object_iter(config); rc == 0 && it != NULL;

@@ -3,7 +3,7 @@
  * While a protected route waits for its plugins, or if Kong rejects a part of it, a blocker takes
  * its place: a route with the same conditions and no service, for which Kong returns 503. A wider
  * open route therefore cannot receive its requests. */
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/sync/sync_kong.h"
 
 /* Write the entity @wanted and its children. If Kong rejects the entity but it exists in another
@@ -14,7 +14,7 @@ static int write_with_children(const struct admin_api *api,
                                struct errmsg *e)
 {
     struct errmsg child_error;
-    const int rc = kong_put_entity(api, answer_str(wanted, "collection"), wanted, stored, e);
+    const int rc = kong_put_entity(api, object_str(wanted, "collection"), wanted, stored, e);
     if (rc != 0 && (rc != E_INVAL || stored == NULL)) {
         return rc;
     }
@@ -39,11 +39,11 @@ static int write_upstream(const struct admin_api *api,
         return rc;
     }
     struct errmsg ignored; /* the next attempt reports an error that persists */
-    json_t *plain = json_pack("{ss,ss,s[s+]}", "id", answer_str(wanted, "id"), "name",
-                              answer_str(wanted, "name"), "tags", KONG_OWNER_TAG, api->owner);
+    json_t *plain = json_pack("{ss,ss,s[s+]}", "id", object_str(wanted, "id"), "name",
+                              object_str(wanted, "name"), "tags", KONG_OWNER_TAG, api->owner);
     json_t *created = NULL;
     if (plain != NULL &&
-        kong_read(api, &kong_upstreams, answer_str(wanted, "id"), &created, &ignored) == 0 &&
+        kong_read(api, &kong_upstreams, object_str(wanted, "id"), &created, &ignored) == 0 &&
         created == NULL && kong_put_entity(api, "upstreams", plain, NULL, &ignored) == 0) {
         (void)kong_put_children(api, wanted, NULL, &ignored);
     }
@@ -79,11 +79,11 @@ static int kong_write_service(const struct admin_api *api,
                               json_t **result,
                               struct errmsg *e)
 {
-    const char *host = answer_str(wanted, "host");
-    int rc = strcmp(host, answer_str(stored, "host")) != 0 ? check_upstream(api, host, e) : 0;
+    const char *host = object_str(wanted, "host");
+    int rc = strcmp(host, object_str(stored, "host")) != 0 ? check_upstream(api, host, e) : 0;
     rc = rc == 0 ? write_with_children(api, wanted, stored, e) : rc;
     *result = NULL;
-    rc = rc == 0 ? kong_read(api, &kong_services, answer_str(wanted, "id"), result, e) : rc;
+    rc = rc == 0 ? kong_read(api, &kong_services, object_str(wanted, "id"), result, e) : rc;
     if (*result != NULL) {
         (void)kong_plugins_loaded(api, *result); /* this starts the loading time */
     }
@@ -95,7 +95,7 @@ static int kong_write_service(const struct admin_api *api,
 static int prepare_service(const struct admin_api *api, json_t *wanted, struct errmsg *e)
 {
     json_t *stored = NULL;
-    int rc = kong_read(api, &kong_services, answer_str(wanted, "id"), &stored, e);
+    int rc = kong_read(api, &kong_services, object_str(wanted, "id"), &stored, e);
     if (rc == 0 && stored != NULL && !kong_owns(api, stored)) {
         rc = err_set(e, E_INVAL, "%s does not own this service", api->owner);
     }
@@ -108,7 +108,7 @@ static int prepare_service(const struct admin_api *api, json_t *wanted, struct e
         }
     }
     if (rc == E_INVAL || rc == E_NOTFOUND) {
-        err_prefix(e, "services/%.100s", answer_str(wanted, "name"));
+        err_prefix(e, "services/%.100s", object_str(wanted, "name"));
     }
     rc = rc == 0 && !kong_plugins_loaded(api, stored) ? E_AGAIN : rc;
     json_decref(stored);
@@ -143,8 +143,8 @@ static bool covers_route(json_t *stored, json_t *wanted)
 static int put_blocker(const struct admin_api *api, json_t *wanted, bool is_new, struct errmsg *e)
 {
     json_t *blocker =
-        json_pack("{ss,ss,s[s+,s,s+]}", "id", answer_str(wanted, "id"), "name",
-                  answer_str(wanted, "name"), "tags", KONG_OWNER_TAG, api->owner,
+        json_pack("{ss,ss,s[s+,s,s+]}", "id", object_str(wanted, "id"), "name",
+                  object_str(wanted, "name"), "tags", KONG_OWNER_TAG, api->owner,
                   KONG_AUTH_TAG "required", KONG_STATE_TAG, is_new ? "new" : "blocked");
     bool ok = blocker != NULL;
     for (size_t i = 0; ok && i < ROUTE_CONDITIONS; i++) {
@@ -165,7 +165,7 @@ static int put_blocker(const struct admin_api *api, json_t *wanted, bool is_new,
 static int block_route(const struct admin_api *api, json_t *wanted, struct errmsg *e)
 {
     json_t *stored = NULL;
-    int rc = admin_api_call(api, "GET", NULL, &stored, e, "/routes/%s", answer_str(wanted, "id"));
+    int rc = admin_api_call(api, "GET", NULL, &stored, e, "/routes/%s", object_str(wanted, "id"));
     if (rc == E_NOTFOUND || (rc == 0 && kong_owns(api, stored) && !covers_route(stored, wanted))) {
         rc = put_blocker(api, wanted, stored == NULL, e);
     }
@@ -192,7 +192,7 @@ static int validate_plugins(const struct admin_api *api, const json_t *wanted, s
         if (rc == 0) {
             (void)json_object_set_new(validated, hash, json_true()); /* it only saves a request */
         } else if (rc == E_INVAL) {
-            err_prefix(e, "plugins/%.64s", answer_str(plugin, "name"));
+            err_prefix(e, "plugins/%.64s", object_str(plugin, "name"));
         }
         json_decref(plugin);
     }
@@ -207,7 +207,7 @@ static int kong_attach_route(const struct admin_api *api,
                              struct errmsg *e)
 {
     const json_t *reference = json_object_get(wanted, "service");
-    json_t *service = kong_find_wanted(api, answer_str(reference, "id"));
+    json_t *service = kong_find_wanted(api, object_str(reference, "id"));
     if (json_array_size(json_object_get(service, "plugins")) == 0 ||
         json_equal(reference, json_object_get(stored, "service"))) {
         const int rc = kong_put_entity(api, "routes", wanted, stored, e);
@@ -242,7 +242,7 @@ static int kong_write_route(const struct admin_api *api,
 
 int kong_write(const struct admin_api *api, json_t *wanted, json_t *stored, struct errmsg *e)
 {
-    const struct kong_kind *kind = kong_kind_of(answer_str(wanted, "collection"));
+    const struct kong_kind *kind = kong_kind_of(object_str(wanted, "collection"));
     if (kind == &kong_upstreams) {
         return write_upstream(api, wanted, stored, e);
     }

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/vector.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 enum { RETRY_MIN_MS = 250, RETRY_MAX_MS = 60000 };
@@ -49,7 +49,7 @@ size_t reconciler_rejected(const struct reconciler *r)
 
 const char *reconciler_rejection(const struct reconciler *r)
 {
-    return answer_str(json_object_iter_value(json_object_iter(r->rejected)), "reason");
+    return object_str(json_object_iter_value(json_object_iter(r->rejected)), "reason");
 }
 
 uint64_t reconciler_retry_at_ms(const struct reconciler *r)
@@ -57,7 +57,7 @@ uint64_t reconciler_retry_at_ms(const struct reconciler *r)
     uint64_t first_ms = UINT64_MAX;
     for (void *it = json_object_iter(r->rejected); it != NULL;
          it = json_object_iter_next(r->rejected, it)) {
-        const uint64_t at_ms = (uint64_t)answer_int(json_object_iter_value(it), "retry_at_ms");
+        const uint64_t at_ms = (uint64_t)object_int(json_object_iter_value(it), "retry_at_ms");
         first_ms = MIN(first_ms, at_ms);
     }
     return first_ms;
@@ -276,9 +276,9 @@ static int remove_object(struct reconciler *r, const char *key, json_t *stored, 
 static int reject_object(struct reconciler *r, const char *key, json_t *stage, struct errmsg *e)
 {
     const json_t *previous = json_object_get(r->rejected, key);
-    json_int_t pause_ms = MIN(2 * answer_int(previous, "pause_ms"), RETRY_MAX_MS);
+    json_int_t pause_ms = MIN(2 * object_int(previous, "pause_ms"), RETRY_MAX_MS);
     err_prefix(e, "%s", key);
-    if (strcmp(answer_str(previous, "reason"), e->text) != 0) {
+    if (strcmp(object_str(previous, "reason"), e->text) != 0) {
         (void)cli_error("Error updating %s", e->text);
     }
     pause_ms = MAX(pause_ms, RETRY_MIN_MS);
@@ -345,7 +345,7 @@ static int retry_rejected(struct reconciler *r,
     for (void *it = json_object_iter(r->rejected); rc == 0 && it != NULL;
          it = json_object_iter_next(r->rejected, it)) {
         const json_t *entry = json_object_iter_value(it);
-        if ((uint64_t)answer_int(entry, "retry_at_ms") <= now_ms &&
+        if ((uint64_t)object_int(entry, "retry_at_ms") <= now_ms &&
             json_object_set(due, json_object_iter_key(it), json_object_get(entry, "stage")) != 0) {
             rc = reconciler_no_memory(e);
         }

@@ -11,7 +11,7 @@
 #include <poll.h>
 #include <stdio.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/sync/apisix_echo.h"
 #include "cli/sync/sync_driver.h"
 
@@ -28,7 +28,7 @@ static const char *const kinds[] = {"upstreams", "routes"};
 
 static const char *apisix_label(const json_t *object, const char *name)
 {
-    return answer_str(json_object_get(object, "labels"), name);
+    return object_str(json_object_get(object, "labels"), name);
 }
 
 static bool apisix_is_route(const char *key)
@@ -62,9 +62,9 @@ static bool apisix_key(const char *kind, const json_t *object, char key[APISIX_K
 {
     static const char id_chars[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.";
-    const char *id = answer_str(object, "id");
+    const char *id = object_str(object, "id");
     if (json_is_integer(json_object_get(object, "id"))) {
-        (void)snprintf(key, APISIX_KEY_SIZE, "%s/%lld", kind, answer_int(object, "id"));
+        (void)snprintf(key, APISIX_KEY_SIZE, "%s/%lld", kind, object_int(object, "id"));
         return true;
     }
     (void)snprintf(key, APISIX_KEY_SIZE, "%s/%s", kind, id);
@@ -231,8 +231,8 @@ static bool apisix_has_addition(const char *name, const json_t *wanted, json_t *
         }
     }
     for (size_t i = 0; strcmp(name, "nodes") == 0 && i < json_array_size(stored); i++) {
-        if (answer_int(json_array_get(stored, i), "priority") !=
-            answer_int(json_array_get(wanted, i), "priority")) {
+        if (object_int(json_array_get(stored, i), "priority") !=
+            object_int(json_array_get(wanted, i), "priority")) {
             return true;
         }
     }
@@ -366,7 +366,7 @@ static bool apisix_is_exposed(const struct admin_api *api,
         return false;
     }
     const json_t *plugins = json_object_get(wanted, "plugins");
-    const char *name = answer_str(api->facts, "auth_by");
+    const char *name = object_str(api->facts, "auth_by");
     name = json_object_get(plugins, name) != NULL ? name : "fault-injection";
     json_t *ours = json_object_get(plugins, name);
     json_t *theirs = json_object_get(json_object_get(stored, "plugins"), name);
@@ -376,7 +376,7 @@ static bool apisix_is_exposed(const struct admin_api *api,
 static bool apisix_has_foreign_upstream(const struct admin_api *api, const json_t *route)
 {
     char key[APISIX_KEY_SIZE];
-    (void)snprintf(key, sizeof key, "upstreams/%s", answer_str(route, "upstream_id"));
+    (void)snprintf(key, sizeof key, "upstreams/%s", object_str(route, "upstream_id"));
     return apisix_is_generated(route) &&
            json_object_get(json_object_get(api->facts, "foreign"), key) != NULL;
 }
@@ -449,7 +449,7 @@ static int apisix_put_object(const struct admin_api *api,
 {
     if (apisix_has_foreign_upstream(api, wanted)) {
         return err_set(e, E_INVAL, "%s does not own the upstream %s", api->owner,
-                       answer_str(wanted, "upstream_id"));
+                       object_str(wanted, "upstream_id"));
     }
     json_t *response = NULL;
     const int rc = admin_api_call(api, "PUT", wanted, &response, e, ADMIN "%s", key);

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 enum {
@@ -34,7 +34,7 @@ static int record_polling_time(struct admin_api *api, const json_t *settings, st
     const json_int_t ms = setting_ms(settings, "db_update_frequency", POLLING_DEFAULT_S) +
                           setting_ms(settings, "db_update_propagation", 0) +
                           setting_ms(settings, "worker_state_update_frequency", POLLING_DEFAULT_S);
-    if (ms > POLLING_FAST_MS && ms != answer_int(api->facts, "polling_ms")) {
+    if (ms > POLLING_FAST_MS && ms != object_int(api->facts, "polling_ms")) {
         (void)cli_error(
             "Warning: Kong needs up to %.1f s to notice a change, and a new protected route needs "
             "twice that. For changes within 1 s, set db_update_frequency and "
@@ -48,7 +48,7 @@ static int record_polling_time(struct admin_api *api, const json_t *settings, st
 static int check_node(const json_t *node, struct errmsg *e)
 {
     const json_t *settings = json_object_get(node, "configuration");
-    const long major = strtol(answer_str(node, "version"), NULL, 10);
+    const long major = strtol(object_str(node, "version"), NULL, 10);
     if (!json_is_object(settings)) {
         return err_set(
             e, E_UNSUPPORTED,
@@ -60,7 +60,7 @@ static int check_node(const json_t *node, struct errmsg *e)
                        "routes sync needs Kong 3.0 or later, not major version %ld; upgrade Kong",
                        major);
     }
-    if (strcmp(answer_str(settings, "database"), "off") == 0) {
+    if (strcmp(object_str(settings, "database"), "off") == 0) {
         return err_set(e, E_UNSUPPORTED,
                        "Kong runs in DB-less mode, in which its Admin API is read-only; use "
                        "`rollcall routes render -watch` instead");
@@ -88,7 +88,7 @@ static int kong_connect(struct admin_api *api, const char **format, struct errms
     /* Kong may have restarted with another version or other plugins. Both maps may be absent. */
     (void)json_object_del(api->facts, "schemas");
     (void)json_object_del(api->facts, "validated");
-    const bool expressions = strcmp(answer_str(settings, "router_flavor"), "expressions") == 0;
+    const bool expressions = strcmp(object_str(settings, "router_flavor"), "expressions") == 0;
     *format = expressions ? "kong-expressions" : "kong";
     json_decref(node);
     return rc;
@@ -110,7 +110,7 @@ static const char *kong_service(const char *key, const json_t *stored)
 
 static bool kong_matches(const struct admin_api *api, json_t *wanted, json_t *stored)
 {
-    return kong_entity_matches(api, answer_str(wanted, "collection"), wanted, stored) &&
+    return kong_entity_matches(api, object_str(wanted, "collection"), wanted, stored) &&
            kong_children_match(api, wanted, stored);
 }
 
@@ -124,7 +124,7 @@ static int kong_read_key(const struct admin_api *api,
     const char *name = key + strlen(kind->collection) + 1;
     if (name[0] == '#') { /* if the ID has become wanted, the object has another key now */
         const json_t *wanted = kong_find_wanted(api, name + 1);
-        const bool renamed = strcmp(answer_str(wanted, "collection"), kind->collection) == 0;
+        const bool renamed = strcmp(object_str(wanted, "collection"), kind->collection) == 0;
         return renamed ? 0 : kong_read(api, kind, name + 1, stored, e);
     }
     kong_derive_id(api, kind->collection, name, id);

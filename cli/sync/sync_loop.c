@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/vector.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/gateway/inventory.h"
 #include "cli/gateway/own_config.h"
@@ -164,7 +164,7 @@ static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
         rc = rc != 0 ? rc : reconciler_configure(&s->reconciler, config, e);
         if (!was_partial && s->reconciler.partial != NULL) {
             (void)cli_error("Error reading some routes (the gateway keeps them): %s",
-                            answer_str(s->reconciler.partial, "reason"));
+                            object_str(s->reconciler.partial, "reason"));
         }
     }
     json_decref(config);
@@ -185,13 +185,13 @@ static int sync_resume_hold(struct sync *s, struct errmsg *e)
     const json_t *report = NULL;
     int rc = answer_get(s->options->registry, "/v1/routes/gateways", &reports, e);
     for (size_t i = 0; i < json_array_size(reports); i++) {
-        if (strcmp(answer_str(json_array_get(reports, i), "Name"), s->report.name) == 0) {
+        if (strcmp(object_str(json_array_get(reports, i), "Name"), s->report.name) == 0) {
             report = json_array_get(reports, i);
         }
     }
     const json_t *waiting = json_object_get(report, "Waiting");
-    if (json_is_object(waiting) && answer_int(report, "Index") > 0) {
-        const uint64_t index = (uint64_t)answer_int(report, "Index");
+    if (json_is_object(waiting) && object_int(report, "Index") > 0) {
+        const uint64_t index = (uint64_t)object_int(report, "Index");
         rc = gateway_routes_resume(&s->guard, index, waiting, e);
         s->routes_index = index;
     }
@@ -408,7 +408,7 @@ static void sync_report(struct sync *s)
             gateway_report_runs(&s->report, s->index, false);
         }
         const char *reason =
-            r->partial != NULL ? answer_str(r->partial, "reason") : reconciler_rejection(r);
+            r->partial != NULL ? object_str(r->partial, "reason") : reconciler_rejection(r);
         gateway_report_keeps(&s->report, NEWER_REFUSED, s->index, reason, none);
     } else {
         gateway_report_runs(&s->report, s->index, changes != s->changes_reported);

@@ -2,7 +2,7 @@
  * servers must accept the form of every instance that results. */
 #include <assert.h>
 
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/kubernetes/kube_mapping.h"
 #include "cli/kubernetes/kube_watch.h"
 
@@ -15,7 +15,7 @@ static void check_instance(const json_t *instance)
     for (size_t i = 0; i < json_array_size(ports); i++) {
         defaults += json_is_true(json_object_get(json_array_get(ports, i), "Default"));
     }
-    assert(answer_str(instance, "Address")[0] != '\0');
+    assert(object_str(instance, "Address")[0] != '\0');
     assert(json_object_size(json_object_get(instance, "Meta")) <= 64);
     assert(json_array_size(ports) <= 64 && defaults == (ports != NULL));
 }

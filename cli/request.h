@@ -53,9 +53,9 @@ void answer_allow_stale_without_leader(struct http_client *c);
 void answer_tell_more(size_t n, const char *limit, size_t usual);
 
 /* The string at @key of object @o, or "" when it is absent or no string. */
-const char *answer_str(const json_t *o, const char *key);
+const char *object_str(const json_t *o, const char *key);
 /* The integer at @key, or 0. */
-long long answer_int(const json_t *o, const char *key);
+long long object_int(const json_t *o, const char *key);
 
 /* The cell of who did it, by the members By and Server of @o. */
 void answer_add_by(struct table *t, const json_t *o);
@@ -65,6 +65,6 @@ void answer_add_map(struct buf *out, const json_t *o, const char *separator);
 
 /* The members of an object, or the strings of a list, sorted; the caller frees the array with
  * free(). NULL when there is none. *@n tells how many. */
-const char **answer_sorted(const json_t *v, size_t *n);
+const char **sorted_names(const json_t *v, size_t *n);
 
 #endif

@@ -1,6 +1,6 @@
 /* Parts of names, and names in other letters, are what the console's search finds. What is misspelt
  * is near to one of those that begin alike. */
-#include "cli/absent.h"
+#include "cli/history_hint.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +9,7 @@
 
 #include "base/escape.h"
 #include "base/text/suggest.h"
-#include "cli/api_call.h"
+#include "cli/request.h"
 #include "cli/command.h"
 
 static json_t *absent_ask(const struct http_client *c, struct buf *path)
@@ -35,9 +35,9 @@ static char *absent_search(const struct http_client *c, const char *kind, const 
     for (size_t i = 0; found == NULL && i < json_array_size(root); i++) {
         const json_t *hit = json_array_get(root, i);
         const json_t *go = json_object_get(hit, "Go");
-        const char *its = answer_str(hit, "Kind");
+        const char *its = object_str(hit, "Kind");
         if (strcmp(its, kind) == 0) {
-            found = strdup(answer_str(hit, "Name"));
+            found = strdup(object_str(hit, "Name"));
         } else if (strcmp(its, "instance") == 0 && strcmp(kind, "service") == 0 &&
                    json_is_string(json_array_get(go, 1))) {
             found = strdup(json_string_value(json_array_get(go, 1))); /* the service that has it */

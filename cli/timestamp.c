@@ -1,5 +1,5 @@
 /* What names no zone is sent as a time in UTC: the server may stand elsewhere. */
-#include "cli/moment.h"
+#include "cli/timestamp.h"
 
 #include <stdio.h>
 #include <string.h>

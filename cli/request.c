@@ -1,12 +1,12 @@
 /* jansson behind the few questions that the commands ask. */
-#include "cli/api_call.h"
+#include "cli/request.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "cli/command.h"
 #include "cli/input.h"
-#include "cli/moment.h"
+#include "cli/timestamp.h"
 #include "cli/terminal.h"
 
 void query_add(struct buf *path, const char *name, const char *value)
@@ -167,21 +167,21 @@ int answer_show(const struct http_client *c,
     return status;
 }
 
-const char *answer_str(const json_t *o, const char *key)
+const char *object_str(const json_t *o, const char *key)
 {
     const char *s = json_string_value(json_object_get(o, key));
     return s == NULL ? "" : s;
 }
 
-long long answer_int(const json_t *o, const char *key)
+long long object_int(const json_t *o, const char *key)
 {
     return (long long)json_integer_value(json_object_get(o, key));
 }
 
 void answer_add_by(struct table *t, const json_t *o)
 {
-    const char *by = answer_str(o, "By");
-    const char *server = answer_str(o, "Server");
+    const char *by = object_str(o, "By");
+    const char *server = object_str(o, "Server");
     const bool near = strncmp(by, "127.", 4) == 0 || strcmp(by, "::1") == 0;
     struct buf text = BUF_INIT;
     buf_add_str(&text, by);
@@ -199,7 +199,7 @@ static int by_bytes(const void *a, const void *b)
     return strcmp(*x, *y);
 }
 
-const char **answer_sorted(const json_t *v, size_t *n)
+const char **sorted_names(const json_t *v, size_t *n)
 {
     size_t max = json_is_object(v) ? json_object_size(v) : json_array_size(v);
     *n = 0;
@@ -225,9 +225,9 @@ const char **answer_sorted(const json_t *v, size_t *n)
 void answer_add_map(struct buf *out, const json_t *o, const char *separator)
 {
     size_t n;
-    const char **keys = answer_sorted(o, &n);
+    const char **keys = sorted_names(o, &n);
     for (size_t i = 0; i < n; i++) {
-        buf_printf(out, "%s%s=%s", i == 0 ? "" : separator, keys[i], answer_str(o, keys[i]));
+        buf_printf(out, "%s%s=%s", i == 0 ? "" : separator, keys[i], object_str(o, keys[i]));
     }
     free(keys);
 }
