@@ -1,93 +1,80 @@
-/* Parts of names, and names in other letters, are what the console's search finds. What is misspelt
- * is near to one of those that begin alike. */
+/* The console's search finds a part of a name, or the name in another case. A misspelled name is
+ * compared with the names that have the same start. A failed request causes no suggestion. */
 #include "cli/history_hint.h"
-
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
-#include <strings.h>
 
 #include "base/escape.h"
 #include "base/text/suggest.h"
-#include "cli/request.h"
-#include "cli/command.h"
+#include "cli/terminal.h"
 
-static json_t *absent_ask(const struct http_client *c, struct buf *path)
+enum { PREFIX_MAX = 255 };
+
+/* Returns true if the response has already explained why results are missing. */
+static bool hint_is_redundant(const struct cli_request *q)
 {
-    json_t *root = NULL;
-    struct errmsg ignored; /* without an answer there is no advice */
-    buf_add_char(path, '\0');
-    if (!buf_ok(path) || answer_get(c, path->p, &root, &ignored) != 0) {
-        root = NULL;
-    }
-    buf_fini(path);
-    return root;
+    return strcmp(q->response.rights.filtered, "true") == 0 || q->response.rights.cut[0] != '\0';
 }
 
-/* Owned; NULL: there is none. */
-static char *absent_search(const struct http_client *c, const char *kind, const char *name)
+void history_hint_limit(const struct cli_request *q, const char *limit, size_t default_limit)
 {
-    struct buf path = BUF_INIT;
-    char *found = NULL;
-    buf_add_str(&path, "/v1/x/search?");
-    query_add(&path, "q", name);
-    json_t *root = absent_ask(c, &path);
-    for (size_t i = 0; found == NULL && i < json_array_size(root); i++) {
-        const json_t *hit = json_array_get(root, i);
-        const json_t *go = json_object_get(hit, "Go");
-        const char *its = object_str(hit, "Kind");
-        if (strcmp(its, kind) == 0) {
-            found = strdup(object_str(hit, "Name"));
-        } else if (strcmp(its, "instance") == 0 && strcmp(kind, "service") == 0 &&
-                   json_is_string(json_array_get(go, 1))) {
-            found = strdup(json_string_value(json_array_get(go, 1))); /* the service that has it */
+    const size_t max = limit != NULL ? strtoul(limit, NULL, 10) : default_limit;
+    if (!hint_is_redundant(q) && max > 0 && json_array_size(q->json) == max &&
+        terminal_width() > 0) {
+        (void)cli_error("More results may exist: use -limit=%zu", 10 * max);
+    }
+}
+
+static const char *hint_search(struct cli_call *call, const char *kind, const char *name)
+{
+    struct cli_request *q = cli_get(call, "/v1/x/search?");
+    cli_param(q, "q", name);
+    (void)cli_try(q);
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        const json_t *hit = json_array_get(q->json, i);
+        const json_t *service = json_array_get(json_object_get(hit, "Go"), 1);
+        if (strcmp(object_str(hit, "Kind"), kind) == 0) {
+            return object_str(hit, "Name");
+        }
+        if (strcmp(object_str(hit, "Kind"), "instance") == 0 && strcmp(kind, "service") == 0 &&
+            json_is_string(service)) {
+            return json_string_value(service);
         }
     }
-    json_decref(root);
-    return found;
+    return NULL;
 }
 
-/* Of keys those of the same folder are looked at, of others those with the same first letter. */
-static char *absent_guess(const struct http_client *c, const char *kind, const char *name)
+/* Compares a key with the keys of its folder, and another name with those of its first letter. */
+static const char *hint_guess(struct cli_call *call, const char *kind, const char *name)
 {
     const char *slash = strrchr(name, '/');
-    const size_t same = strcmp(kind, "key") != 0 ? 1
-                        : slash == NULL          ? 0
-                                                 : (size_t)(slash + 1 - name);
-    struct suggest s = suggest_for(name);
-    struct buf path = BUF_INIT;
-    char begin[256];
-    (void)snprintf(begin, sizeof begin, "%.*s", (int)(same < sizeof begin ? same : 0), name);
-    buf_add_str(&path, "/v1/x/complete?limit=100&");
-    query_add(&path, "resource", kind);
-    query_add(&path, "q", begin);
-    json_t *root = absent_ask(c, &path);
-    for (size_t i = 0; i < json_array_size(root); i++) {
-        const char *candidate = json_string_value(json_array_get(root, i));
-        suggest_try(&s, candidate == NULL ? "" : candidate);
+    const int folder_length = slash != NULL ? (int)(slash + 1 - name) : 0;
+    const int length = strcmp(kind, "key") == 0 ? folder_length : 1;
+    struct cli_request *q = cli_get(call, "/v1/x/complete?");
+    cli_param(q, "limit", "100");
+    cli_param(q, "resource", kind);
+    cli_param(q, "q", cli_sprintf(call, "%.*s", length <= PREFIX_MAX ? length : 0, name));
+    (void)cli_try(q);
+    struct suggest suggestion = suggest_for(name);
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        suggest_try(&suggestion, array_str(q->json, i));
     }
-    char *found = s.best == NULL ? NULL : strdup(s.best);
-    json_decref(root);
-    return found;
+    return suggestion.best;
 }
 
-void absent_tell(const struct http_client *c, const char *kind, const char *name)
+void history_hint_name(const struct cli_request *q, const char *kind, const char *name)
 {
-    if (name == NULL || *name == '\0') {
+    if (hint_is_redundant(q) || json_array_size(q->json) > 0 || name == NULL || name[0] == '\0') {
         return;
     }
-    char *meant = absent_search(c, kind, name);
-    meant = meant != NULL ? meant : absent_guess(c, kind, name);
-    if (meant == NULL) {
+    const char *similar = hint_search(q->call, kind, name);
+    similar = similar != NULL ? similar : hint_guess(q->call, kind, name);
+    if (similar == NULL) {
         (void)cli_error("No history found for %s \"%s\"", kind, name);
-    } else if (strcmp(meant, name) == 0) {
+    } else if (strcmp(similar, name) == 0) {
         (void)cli_error("No history found for %s \"%s\" in this time range", kind, name);
     } else {
-        struct buf shown = BUF_INIT;
-        escape_add(&shown, slice_str(meant), ESCAPE_FIELD);
-        (void)cli_error("No history found for %s \"%s\". Did you mean \"%.*s\"?", kind, name,
-                        (int)shown.len, shown.p);
-        buf_fini(&shown);
+        struct buf *escaped = cli_buf(q->call);
+        escape_add(escaped, slice_str(similar), ESCAPE_FIELD);
+        (void)cli_error("No history found for %s \"%s\". Did you mean \"%s\"?", kind, name,
+                        cli_string(escaped));
     }
-    free(meant);
 }

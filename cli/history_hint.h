@@ -1,11 +1,14 @@
-/* What to say when the past has nothing of a name: it may be mistyped. */
-#ifndef CLI_ABSENT_H_
-#define CLI_ABSENT_H_
+/* Advice on standard error after a query of history has returned a full page, or nothing. */
+#ifndef CLI_HISTORY_HINT_H_
+#define CLI_HISTORY_HINT_H_
 
-#include "base/net/http_client.h"
+#include "cli/request.h"
 
-/* Tell on standard error that nothing is remembered of the @kind ("service", "node", "key") called
- * @name, and which one was probably meant. @name: NULL is nothing to tell of. */
-void absent_tell(const struct http_client *c, const char *kind, const char *name);
+/* On a terminal, suggests a higher limit if @q has reached @limit, which is NULL without -limit. */
+void history_hint_limit(const struct cli_request *q, const char *limit, size_t default_limit);
+
+/* If @q has found nothing, says that @name has no history, and suggests a similar name. @kind is
+ * "service", "node" or "key". @name may be NULL. */
+void history_hint_name(const struct cli_request *q, const char *kind, const char *name);
 
 #endif

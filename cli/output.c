@@ -1,11 +1,12 @@
-/* What commands print, and how they complain: declared in command.h. */
+#include "cli/output.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/err.h"
 #include "base/escape.h"
-#include "cli/command.h"
 
 static bool write_escaped(FILE *to, struct slice text)
 {
@@ -42,21 +43,28 @@ int cli_print_raw(const struct buf *out)
     return print(out, true);
 }
 
-int cli_print_text(const char *text)
+int cli_println(const char *format, ...)
 {
-    struct buf out = BUF_INIT;
-    buf_add_str(&out, text);
-    int rc = cli_print(&out);
-    buf_fini(&out);
-    return rc;
+    char *text;
+    va_list arguments;
+    va_start(arguments, format);
+    const int length = vasprintf(&text, format, arguments);
+    va_end(arguments);
+    if (length < 0) {
+        return cli_error("%s", err_text(E_NOMEM));
+    }
+    text[length] = '\n'; /* replaces the NUL */
+    const int status = cli_print(&(struct buf){.p = text, .len = (size_t)length + 1});
+    free(text);
+    return status;
 }
 
-int cli_error(const char *fmt, ...)
+int cli_error(const char *format, ...)
 {
     char *text;
     va_list ap;
-    va_start(ap, fmt);
-    const int n = vasprintf(&text, fmt, ap);
+    va_start(ap, format);
+    const int n = vasprintf(&text, format, ap);
     va_end(ap);
     if (n < 0 || !write_escaped(stderr, slice_of(text, (size_t)n))) {
         (void)fputs(err_text(E_NOMEM), stderr); /* nowhere is left to report a failure */
@@ -64,31 +72,4 @@ int cli_error(const char *fmt, ...)
     free(n < 0 ? NULL : text);
     (void)fputc('\n', stderr);
     return 1;
-}
-
-int cli_usage_error(const struct cli_call *call, const char *fmt, ...)
-{
-    char text[512]; /* a sentence, and at most one word of the command line */
-    bool late = false;
-    va_list ap;
-    va_start(ap, fmt);
-    (void)vsnprintf(text, sizeof text, fmt, ap);
-    va_end(ap);
-    for (int i = 0; i < call->n_args; i++) {
-        late = late || (call->args[i][0] == '-' && call->args[i][1] != '\0');
-    }
-    return cli_error("%s; usage: %s %s %s%s", text, call->program, call->command->name,
-                     call->command->args, late ? " (options must come before arguments)" : "");
-}
-
-bool cli_flag_enabled(const struct flag_notes *given)
-{
-    return given->n == 0 || strcmp(given->items[given->n - 1].value, "true") == 0;
-}
-
-int cli_no_arguments(const struct cli_call *call)
-{
-    return call->n_args == 0
-               ? 0
-               : cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
 }

@@ -1,70 +1,81 @@
-/* Questions to the agent, and its answers as JSON, for the commands. */
-#ifndef CLI_API_CALL_H_
-#define CLI_API_CALL_H_
+/* The requests of a command to the agent. The call owns each request and its response.
+ *
+ *     struct cli_request *q = cli_get(call, "/v1/catalog/service/%s", name);
+ *     cli_param(q, "near", v->near);
+ *     if (!cli_send(q, "Error listing nodes")) {
+ *         return 1;
+ *     }
+ *     columns_print(&call->out, COLUMNS(columns), q->json);
+ *     return cli_flush(call); */
+#ifndef CLI_REQUEST_H_
+#define CLI_REQUEST_H_
 
-#include <jansson.h>
+#include "cli/command.h"
+#include "cli/object.h"
 
-#include "base/net/http_client.h"
-#include "cli/table.h"
+struct cli_request {
+    /* A command may change these fields before it sends the request. */
+    struct http_client client;            /* a shallow copy of the call's client */
+    struct slice body;                    /* borrowed */
+    const struct http_transfer *transfer; /* streams the bodies; may be NULL */
+    bool any_status;                      /* a status other than 200 is not an error */
+    bool trailing_separator;              /* the URL ends in "?" or "&" */
 
-/* Append "NAME=VALUE&", escaped, to a path that has a "?" already; nothing if @value is NULL. */
+    /* The result. */
+    int rc;
+    struct errmsg error;
+    struct http_answer response;
+    json_t *json; /* the parsed body, after cli_get() or cli_json() */
+
+    struct cli_call *call;
+    /* Private. */
+    const char *method;
+    struct buf target;
+    bool has_query;
+    bool needs_json;
+};
+
+/* Creates a request. Each %s in @path is replaced with an argument, escaped for a path. No other
+ * conversion is allowed. A final "?" sets `trailing_separator`. */
+struct cli_request *cli_request(struct cli_call *call, const char *method, const char *path, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Creates a GET request that fails unless its response is JSON. */
+struct cli_request *cli_get(struct cli_call *call, const char *path, ...)
+    __attribute__((format(printf, 2, 3)));
+
+/* Appends @name, which may contain NUL, to the path. Call it before adding a parameter. */
+void cli_path_add(struct cli_request *q, struct slice name);
+/* Adds a query parameter, unless @value is NULL. */
+void cli_param(struct cli_request *q, const char *name, const char *value);
+void cli_param_u64(struct cli_request *q, const char *name, uint64_t value);
+/* Adds a constant parameter, such as "force" or "wan=1", if @condition is true. */
+void cli_param_if(struct cli_request *q, bool condition, const char *parameter);
+/* Returns the path and the query. */
+const char *cli_target(struct cli_request *q);
+
+/* Sends the request, which may be repeated. Returns false if it fails. `rc` and `error` are then
+ * those of http_call_ok(), or E_PROTO for invalid JSON. */
+bool cli_try(struct cli_request *q);
+/* Like cli_try(), but prints a failure as "MESSAGE: reason". */
+bool cli_send(struct cli_request *q, const char *message, ...)
+    __attribute__((format(printf, 2, 3)));
+/* Returns the body of the response as JSON, or NULL if it is invalid or the request has failed. */
+json_t *cli_json(struct cli_request *q);
+/* Returns true if the body is "true", as after a successful check-and-set. */
+bool cli_response_is_true(const struct cli_request *q);
+
+/* If the server knows no leader, makes later requests stale and prints a warning. Commands that
+ * diagnose an outage call this first. */
+void cli_allow_stale_without_leader(struct cli_call *call);
+
+/* ---- for the sync processes, which keep a client and have no call ---- */
+
+/* Appends "NAME=VALUE&" to a path that already has its "?", unless @value is NULL. */
 void query_add(struct buf *path, const char *name, const char *value);
-
-/* GET @path and parse the body of a 200 answer into *@root, which the caller releases with
- * json_decref(). Errors as http_call_ok(), or E_PROTO: it is not JSON. */
-int answer_get(const struct http_client *c, const char *path, json_t **root, struct errmsg *e);
-/* The same, and what was left out for want of rights. */
-int answer_get_list(const struct http_client *c,
+/* Sends a GET request with the errors of cli_try(). The caller releases *@root. */
+int client_get_json(const struct http_client *client,
                     const char *path,
                     json_t **root,
-                    struct http_rights *rights,
                     struct errmsg *e);
-/* For a list of @what that is empty: says so if that is for want of rights. Returns the exit
- * status: 1, or 0 when there may really be nothing. */
-int answer_tell_hidden(const struct http_client *c,
-                       const struct http_rights *rights,
-                       const char *what);
-
-/* Prints @root as JSON if @format is "json", and otherwise with @pretty. Returns the exit status. */
-int answer_print(const char *format,
-                 const json_t *root,
-                 void (*pretty)(struct buf *out, const json_t *root));
-/* Ask for @path and print it: with @format "json" as it is, with "pretty" or NULL by @pretty.
- * @what: what errors are about. Returns the exit status. */
-int answer_show(const struct http_client *c,
-                const char *format,
-                const char *what,
-                const char *path,
-                void (*pretty)(struct buf *out, const json_t *root));
-/* The same, and it tells on standard error what was left out. *@n: how many there are, of a list;
- * SIZE_MAX when it is known why there are no more. */
-int answer_show_list(const struct http_client *c,
-                     const char *format,
-                     const char *what,
-                     const char *path,
-                     void (*pretty)(struct buf *out, const json_t *root),
-                     size_t *n);
-
-/* If the server knows no leader, makes the reads of @c stale and prints a warning. Commands that
- * diagnose an outage call this first. */
-void answer_allow_stale_without_leader(struct http_client *c);
-
-/* On a terminal: a list of @n is as long as -limit, or @usual without it, lets it be. */
-void answer_tell_more(size_t n, const char *limit, size_t usual);
-
-/* The string at @key of object @o, or "" when it is absent or no string. */
-const char *object_str(const json_t *o, const char *key);
-/* The integer at @key, or 0. */
-long long object_int(const json_t *o, const char *key);
-
-/* The cell of who did it, by the members By and Server of @o. */
-void answer_add_by(struct table *t, const json_t *o);
-
-/* Append an object of strings as "k=v", sorted by key and joined with @separator. */
-void answer_add_map(struct buf *out, const json_t *o, const char *separator);
-
-/* The members of an object, or the strings of a list, sorted; the caller frees the array with
- * free(). NULL when there is none. *@n tells how many. */
-const char **sorted_names(const json_t *v, size_t *n);
 
 #endif

@@ -1,26 +1,23 @@
-/* Cells are kept as one run of NUL-terminated strings; widths grow as cells come. */
+/* The cells are stored as consecutive NUL-terminated strings. */
 #include "cli/table.h"
 
 #include <assert.h>
 #include <locale.h>
-#include <stdbool.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <wchar.h>
 
 #include "base/escape.h"
 #include "base/utf8.h"
 
-enum { TABLE_NARROW = 14 /* columns are not made narrower than that */ };
+enum { TABLE_NARROW = 14 /* the minimum width of a wrapped column */ };
 
 void table_init(struct table *t, unsigned columns, unsigned gap)
 {
     assert(columns > 0 && columns <= TABLE_COLUMNS_MAX);
     *t = (struct table){.columns = columns, .gap = gap, .cells = BUF_INIT};
-}
-
-void table_fini(struct table *t)
-{
-    buf_fini(&t->cells);
 }
 
 /* Returns the number of terminal columns of the UTF-8 character at @text, and stores its length in
@@ -90,6 +87,30 @@ void table_add_str(struct table *t, const char *cell)
     table_add(t, slice_str(cell));
 }
 
+void table_printf(struct table *t, const char *format, ...)
+{
+    char *text;
+    va_list arguments;
+    va_start(arguments, format);
+    const int length = vasprintf(&text, format, arguments);
+    va_end(arguments);
+    table_add_str(t, length >= 0 ? text : "");
+    free(length >= 0 ? text : NULL);
+}
+
+void table_take(struct table *t, struct buf *cell)
+{
+    table_add(t, buf_slice(cell));
+    buf_fini(cell);
+}
+
+void table_add_list(struct table *t, const char *const *cells)
+{
+    for (; *cells != NULL; cells++) {
+        table_add_str(t, *cells);
+    }
+}
+
 void table_fit(struct table *t, unsigned columns, unsigned wraps)
 {
     size_t total = (size_t)t->gap * (t->columns - 1);
@@ -112,8 +133,7 @@ void table_fit(struct table *t, unsigned columns, unsigned wraps)
     }
 }
 
-/* The bytes of @cell that stand on one line of @width columns; behind its last blank, if it has one
- * there. */
+/* Returns how many bytes of @cell fit in @width columns. It breaks after a space if it can. */
 static size_t table_line(const char *cell, size_t width)
 {
     size_t columns = 0;
@@ -129,16 +149,16 @@ static size_t table_line(const char *cell, size_t width)
     return i;
 }
 
-/* One line of a row; @cells move on to what is left of each. False: nothing is. */
+/* Prints one line of a row, and advances @cells. Returns true if the row has more lines. */
 static bool table_print_line(const struct table *t, const char *cells[], struct buf *out)
 {
-    size_t blanks = 0; /* owed before the next text, so that none end a line */
+    size_t blanks = 0; /* written only before more text */
     bool more = false;
     for (unsigned i = 0; i < t->columns; i++) {
         const size_t n = table_line(cells[i], t->width[i]);
         size_t shown = n;
         while (cells[i][n] != '\0' && shown > 0 && cells[i][shown - 1] == ' ') {
-            shown--; /* it stands where the line is broken */
+            shown--; /* the line breaks at this space */
         }
         const size_t columns = width_of(cells[i], shown);
         for (; shown > 0 && blanks > 0; blanks--) {
@@ -153,7 +173,7 @@ static bool table_print_line(const struct table *t, const char *cells[], struct 
     return more;
 }
 
-void table_print(const struct table *t, struct buf *out)
+void table_print(struct table *t, struct buf *out)
 {
     const char *p = t->cells.p;
     for (size_t row = 0; row + t->columns <= t->n; row += t->columns) {
@@ -165,4 +185,5 @@ void table_print(const struct table *t, struct buf *out)
         while (table_print_line(t, cells, out)) {
         }
     }
+    buf_fini(&t->cells);
 }

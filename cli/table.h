@@ -1,4 +1,4 @@
-/* Columns for people: rows of cells, printed with each column as wide as its widest cell. Pure. */
+/* Rows of cells, printed with each column as wide as its widest cell. Pure. */
 #ifndef CLI_TABLE_H_
 #define CLI_TABLE_H_
 
@@ -18,16 +18,21 @@ struct table {
 };
 
 void table_init(struct table *t, unsigned columns, unsigned gap);
-void table_fini(struct table *t);
-/* Add the next cell, from left to right and from top to bottom. Its width is the display width of
+/* Adds the next cell, from left to right and from top to bottom. Its width is the display width of
  * its UTF-8 text. ASCII control characters become spaces, and other unsafe characters are escaped
  * (base/escape.h). */
 void table_add(struct table *t, struct slice cell);
 void table_add_str(struct table *t, const char *cell);
-/* Make the table @columns wide at most, if that can be: cells of the columns in @wraps, 1 << column
- * each, are broken into lines. Call it behind the last cell; 0: as wide as it is. */
+void table_printf(struct table *t, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Adds the text in @cell, and frees it. */
+void table_take(struct table *t, struct buf *cell);
+/* Adds one cell for each string. */
+#define table_add_all(t, ...) table_add_list(t, (const char *const[]){__VA_ARGS__, NULL})
+void table_add_list(struct table *t, const char *const *cells);
+/* Narrows the table to at most @columns, if possible, by wrapping the columns whose bits are set in
+ * @wraps. Call it after adding the last cell. A width of 0 is unlimited. */
 void table_fit(struct table *t, unsigned columns, unsigned wraps);
-/* Append the rows to @out; a row's last column is not padded, nor are empty cells at its end. */
-void table_print(const struct table *t, struct buf *out);
+/* Appends the rows to @out, and frees the table. A line has no trailing spaces. */
+void table_print(struct table *t, struct buf *out);
 
 #endif

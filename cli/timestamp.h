@@ -1,21 +1,19 @@
-/* Moments as the user types them, and as he reads them: by his clock, in his time zone. */
-#ifndef CLI_MOMENT_H_
-#define CLI_MOMENT_H_
+/* Times on the command line, which are in the user's time zone. */
+#ifndef CLI_TIMESTAMP_H_
+#define CLI_TIMESTAMP_H_
 
-#include <stdbool.h>
+#include "cli/command.h"
 
-#include "cli/table.h"
+enum { TIMESTAMP_SIZE = 40 };
 
-enum { MOMENT_TYPED_MAX = 40 };
+/* Converts *@value, the value of -@flag or NULL, to a form that servers accept. Returns false after
+ * it has printed an error, if the value is invalid or in the future. */
+bool timestamp_convert_flag(struct cli_call *call, const char *flag, const char **value);
 
-/* Make *@value, which -@flag gave, what servers understand; it may move to @room. NULL stays.
- * False: it is no moment of the past, and the user was told what is. */
-bool moment_typed(const char *flag, const char **value, char room[MOMENT_TYPED_MAX]);
-
-/* The cell of a column's title, with the time zone where that is not in its moments. */
-void moment_add_title(struct table *t, const char *title);
-/* A server's @date: as it is, for scripts; on a terminal as the user would type it, in @room. */
-const char *moment_text(const char *date, char room[MOMENT_TYPED_MAX]);
-void moment_add(struct table *t, const char *date);
+/* Returns a server's @date unchanged for scripts. On a terminal, returns the local time in @text.
+ */
+const char *timestamp_format(const char *date, char text[TIMESTAMP_SIZE]);
+/* Returns the name of the time zone of timestamp_format() on a terminal. */
+const char *timestamp_zone(void);
 
 #endif

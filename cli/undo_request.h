@@ -2,22 +2,17 @@
 #ifndef CLI_UNDO_REQUEST_H_
 #define CLI_UNDO_REQUEST_H_
 
-#include <jansson.h>
+#include "cli/request.h"
 
-#include "base/net/http_client.h"
+/* Sends @q, and shows its progress on standard error, counted in @unit, such as "keys". Returns the
+ * response, or NULL after it has printed an error. @refusal starts that error if nothing changed.
+ */
+json_t *undo_request_send(struct cli_request *q,
+                          bool dry_run,
+                          const char *unit,
+                          const char *refusal);
 
-struct undo_request {
-    const struct http_client *client;
-    struct slice path; /* ends in "?" or "&" */
-    struct slice body;
-    bool dry_run;
-    const char *unit;           /* for the progress line: "keys" */
-    const char *refusal_prefix; /* starts the error message if nothing was changed */
-    bool filtered;              /* result: ACLs hid something */
-};
-
-/* Sends the PUT request, and shows its progress on standard error while it runs. Returns the JSON
- * of the response, which the caller releases, or NULL after it has printed an error. */
-json_t *undo_request_send(struct undo_request *request);
+/* Returns true if ACLs have hidden records from the undo. */
+bool undo_request_is_filtered(const struct cli_request *q);
 
 #endif

@@ -1,10 +1,9 @@
-/* For the commands of `acl`: what their flags say, and how its objects are changed and shown. */
+/* The parts that the `acl` commands share. Unless a comment says otherwise, a function prints its
+ * errors, and the call owns its result. */
 #ifndef CLI_ACL_H_
 #define CLI_ACL_H_
 
-#include <jansson.h>
-
-#include "cli/command.h"
+#include "cli/request.h"
 
 struct acl_values {
     const char *id, *name, *description, *rules, *format, *secret, *ttl, *type, *config, *max_ttl,
@@ -19,42 +18,51 @@ struct acl_values {
     bool local, no_merge, self, expanded, meta;
 };
 
-/* "acl auth-method list": "auth-method". */
-void acl_kind(const struct cli_call *call, char kind[32]);
+/* A kind of ACL object. */
+struct acl_kind {
+    const char *name;     /* in commands and paths: "auth-method" */
+    const char *plural;   /* in the path of the list */
+    const char *noun;     /* in messages: "auth method" */
+    const char *title;    /* at the start of a message */
+    const char *id_field; /* NULL if the kind is read-only */
+    bool has_uuid;
+};
+extern const struct acl_kind acl_token, acl_policy, acl_role, acl_auth_method, acl_binding_rule,
+    acl_templated_policy;
 
-/* The same as people write it: "auth method", or with @title "Auth method". */
-void acl_noun(const struct cli_call *call, bool title, char noun[32]);
+/* ---- acl_find.c ---- */
 
-/* Complain in Consul's words: the request of the command failed of @e. @id is that of the object,
- * "" where there is none yet; @status that of the answer, 0 if none came. Returns 1. */
-int acl_fail(const struct cli_call *call, const char *id, int status, const struct errmsg *e);
-/* The same when the object was to be read before it is changed. */
-int acl_fail_first(const struct cli_call *call, const char *id, int status, const struct errmsg *e);
+/* Returns the kind that the command's name contains. It is a token for `acl bootstrap`. */
+const struct acl_kind *acl_kind_of(const struct cli_call *call);
+/* Expands the prefix of a UUID, or the name of a built-in object. Returns NULL after an error. */
+const char *acl_find_id(struct cli_call *call, const struct acl_kind *kind, const char *given);
+/* Creates a request for the object that -id, -name or -self selects, and sets *@id to its ID or
+ * name. Returns NULL after an error. */
+struct cli_request *acl_select(struct cli_call *call, const char *method, const char **id);
+/* Reads that object, and sets *@id to its ID. Returns NULL after an error. */
+json_t *acl_read(struct cli_call *call, const char **id);
 
-/* The text itself, of "@path", or of "-". The caller frees it; NULL: it cannot be read, and that
- * was told. */
-char *acl_text(const char *value);
+/* ---- acl_error.c: each function returns 1 ---- */
 
-/* The whole id of the token, policy, role or binding rule that @given is the beginning of, or the
- * name of a built-in one; other kinds keep what is given. Returns 0, or 1 after a complaint. */
-int acl_find_id(const struct cli_call *call, const char *kind, const char *given, struct buf *out);
-/* The path of the object that -id, -name or -self tells, and in @id which one that is; both end in
- * a zero. Returns 0, or 1 after a complaint. */
-int acl_path(const struct cli_call *call, struct buf *path, struct buf *id);
-/* That object; @path and @id are then by its id, also if it was named. The caller releases it with
- * json_decref(). NULL: that was told. */
-json_t *acl_read(struct cli_call *call, struct buf *path, struct buf *id);
-/* The complaint that nothing tells which one. */
-int acl_no_id(const struct cli_call *call);
+/* Prints the failure of @q in Consul's words. @id is "" if the object has none yet. */
+int acl_error(const struct cli_request *q, const char *id);
+/* Like acl_error(), for the read that precedes a change. */
+int acl_lookup_error(const struct cli_request *q, const char *id);
+int acl_missing_id_error(const struct cli_call *call);
 
-/* What the flags say, into @o: an object as the API takes it. Lists that are named anew take the
- * place of what was, unless the flags or the kind (roles) want them added. Returns 0, or 1 after a
- * complaint. */
-int acl_set_members(const struct cli_call *call, json_t *o);
-/* "name=value" as members of the object at @key. */
+/* ---- acl_members.c ---- */
+
+/* Returns @value, or the content of "@path" or "-". Returns NULL after an error. */
+char *acl_text(struct cli_call *call, const char *value);
+/* Sets the fields of @o from the flags. A list is replaced, except with a flag that appends or
+ * merges, and for a role. Returns the exit status. */
+int acl_set_members(struct cli_call *call, json_t *o);
+/* Adds each "name=value" of @l to the object in the field @key. */
 void acl_set_pairs(json_t *o, const char *key, const struct flag_list *l);
 
-/* Print an object, or a list of them. Returns the exit status. */
-int acl_print(const struct cli_call *call, const json_t *root);
+/* ---- acl_show.c ---- */
+
+/* Prints an object or a list of objects. Returns the exit status. */
+int acl_print(struct cli_call *call, json_t *root);
 
 #endif

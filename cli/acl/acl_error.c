@@ -1,104 +1,88 @@
-/* What a command of `acl` says when a request failed: Consul's sentences, which scripts look for.
- *
- * Four kinds have a sentence of their own for an object that is not there. Of policies and tokens
- * Consul tells the server's answer. */
-#include <stdio.h>
-#include <string.h>
-
+/* The error messages of the `acl` commands. They are Consul's, because scripts search for them. */
 #include "cli/acl/acl.h"
 
 enum { NOT_FOUND = 404 };
 
-void acl_noun(const struct cli_call *call, bool title, char noun[32])
-{
-    acl_kind(call, noun);
-    char *hyphen = strchr(noun, '-');
-    if (hyphen != NULL) {
-        *hyphen = ' ';
-    }
-    if (title) {
-        noun[0] = (char)(noun[0] - 'a' + 'A');
-    }
-}
-
 static bool is_verb(const struct cli_call *call, const char *verb)
 {
-    return strcmp(strrchr(call->command->name, ' ') + 1, verb) == 0; /* "acl" is before it */
+    return strcmp(strrchr(call->command->name, ' ') + 1, verb) == 0;
 }
 
-/* True: it is not there, and that was said. */
-static bool tell_missing(const struct cli_call *call, const char *id, int status)
+/* Returns true if it has reported that the object does not exist. For tokens and policies, Consul
+ * prints the server's response instead. */
+static bool acl_report_missing(const struct cli_request *q, const char *id)
 {
-    const struct acl_values *v = call->values;
-    char noun[32];
-    acl_noun(call, true, noun);
-    if (status != NOT_FOUND || strcmp(noun, "Token") == 0 || strcmp(noun, "Policy") == 0) {
+    const struct acl_values *v = q->call->values;
+    const struct acl_kind *kind = acl_kind_of(q->call);
+    if (q->response.status != NOT_FOUND || kind == &acl_token || kind == &acl_policy) {
         return false;
     }
-    (void)cli_error("%s not found with %s \"%s\"", noun, v->id == NULL ? "name" : "ID", id);
+    (void)cli_error("%s not found with %s \"%s\"", kind->title, v->id == NULL ? "name" : "ID", id);
     return true;
 }
 
-static int fail_read(const struct cli_call *call, const char *id, int status, const char *why)
+static int acl_read_error(const struct cli_request *q, const char *id)
 {
-    char noun[32];
-    acl_noun(call, false, noun);
-    if (tell_missing(call, id, status)) {
+    const char *noun = acl_kind_of(q->call)->noun;
+    if (acl_report_missing(q, id)) {
         return 1;
     }
-    return id[0] == '\0' ? cli_error("Error reading %s: %s", noun, why)
-                         : cli_error("Error reading %s \"%s\": %s", noun, id, why);
+    return id[0] == '\0' ? cli_error("Error reading %s: %s", noun, q->error.text)
+                         : cli_error("Error reading %s \"%s\": %s", noun, id, q->error.text);
 }
 
-int acl_fail_first(const struct cli_call *call, const char *id, int status, const struct errmsg *e)
+int acl_lookup_error(const struct cli_request *q, const char *id)
 {
-    const struct acl_values *v = call->values;
-    char noun[32];
-    acl_noun(call, false, noun);
-    const bool policy = strcmp(noun, "policy") == 0;
-    if (v->id == NULL && v->name != NULL && (policy || is_verb(call, "delete"))) {
-        return status == NOT_FOUND
+    const struct acl_values *v = q->call->values;
+    const struct acl_kind *kind = acl_kind_of(q->call);
+    const char *noun = kind->noun;
+    if (v->id == NULL && v->name != NULL && (kind == &acl_policy || is_verb(q->call, "delete"))) {
+        return q->response.status == NOT_FOUND
                    ? cli_error("Error determining %s ID: No such %s with name %s", noun, noun, id)
-                   : cli_error("Error determining %s ID: %s", noun, e->text);
+                   : cli_error("Error determining %s ID: %s", noun, q->error.text);
     }
-    if (policy) {
-        return fail_read(call, id, status, e->text);
+    if (kind == &acl_policy) {
+        return acl_read_error(q, id);
     }
-    return tell_missing(call, id, status)
+    return acl_report_missing(q, id)
                ? 1
-               : cli_error("Error when retrieving current %s: %s", noun, e->text);
+               : cli_error("Error when retrieving current %s: %s", noun, q->error.text);
 }
 
-int acl_fail(const struct cli_call *call, const char *id, int status, const struct errmsg *e)
+int acl_error(const struct cli_request *q, const char *id)
 {
+    const struct cli_call *call = q->call;
     const struct acl_values *v = call->values;
-    char noun[32];
-    acl_noun(call, false, noun);
+    const struct acl_kind *kind = acl_kind_of(call);
+    const char *reason = q->error.text;
     if (is_verb(call, "read")) {
-        const bool policy = strcmp(noun, "policy") == 0;
-        return policy && v->id == NULL ? acl_fail_first(call, id, status, e)
-                                       : fail_read(call, id, status, e->text);
+        return kind == &acl_policy && v->id == NULL ? acl_lookup_error(q, id)
+                                                    : acl_read_error(q, id);
     }
     if (is_verb(call, "create")) {
-        return cli_error("Failed to create new %s: %s", noun, e->text);
+        return cli_error("Failed to create new %s: %s", kind->noun, reason);
     }
     if (is_verb(call, "list")) {
         return cli_error("Failed to retrieve the %s list: %s",
-                         strcmp(noun, "templated policy") == 0 ? "templated policies" : noun,
-                         e->text);
+                         kind == &acl_templated_policy ? "templated policies" : kind->noun, reason);
     }
     if (is_verb(call, "update")) {
-        return strcmp(noun, "token") == 0
-                   ? cli_error("Failed to update token %s: %s", id, e->text)
-                   : cli_error("Error updating %s \"%s\": %s", noun, id, e->text);
+        return kind == &acl_token
+                   ? cli_error("Failed to update token %s: %s", id, reason)
+                   : cli_error("Error updating %s \"%s\": %s", kind->noun, id, reason);
     }
     if (is_verb(call, "delete")) {
-        return cli_error("Error deleting %s \"%s\": %s", noun, id, e->text);
+        return cli_error("Error deleting %s \"%s\": %s", kind->noun, id, reason);
     }
     if (is_verb(call, "clone")) {
-        return cli_error("Error cloning token: %s", e->text);
+        return cli_error("Error cloning token: %s", reason);
     }
     return is_verb(call, "preview")
-               ? cli_error("Failed to generate the templated policy preview: %s", e->text)
-               : cli_error("Failed ACL bootstrapping: %s", e->text);
+               ? cli_error("Failed to generate the templated policy preview: %s", reason)
+               : cli_error("Failed ACL bootstrapping: %s", reason);
+}
+
+int acl_missing_id_error(const struct cli_call *call)
+{
+    return cli_usage_error(call, "Specify -id or -name (for a token: -accessor-id or -self)");
 }

@@ -1,117 +1,102 @@
-/* The path of an object: what is given may be the beginning of its id, or its name. */
-#include <jansson.h>
-#include <stdio.h>
-#include <string.h>
+/* The kinds of ACL objects, and the selection of an object by its name or a prefix of its ID. */
 #include <strings.h>
 
 #include "cli/acl/acl.h"
-#include "cli/request.h"
-#include "cli/input.h"
 #include "registry/acl/acl_builtin.h"
 
-int acl_no_id(const struct cli_call *call)
-{
-    return cli_usage_error(call, "Specify -id or -name (for a token: -accessor-id or -self)");
-}
+enum { UUID_LENGTH = 36 };
 
-int acl_find_id(const struct cli_call *call, const char *kind, const char *given, struct buf *out)
+const struct acl_kind acl_token = {"token", "tokens", "token", "Token", "AccessorID", true};
+const struct acl_kind acl_policy = {"policy", "policies", "policy", "Policy", "ID", true};
+const struct acl_kind acl_role = {"role", "roles", "role", "Role", "ID", true};
+const struct acl_kind acl_auth_method = {"auth-method", "auth-methods", "auth method",
+                                         "Auth method", "Name",         false};
+const struct acl_kind acl_binding_rule = {
+    "binding-rule", "binding-rules", "binding rule", "Binding rule", "ID", true};
+const struct acl_kind acl_templated_policy = {
+    "templated-policy", "templated-policies", "templated policy", "Templated policy", NULL, false};
+
+const struct acl_kind *acl_kind_of(const struct cli_call *call)
 {
-    enum { UUID_LEN = 36 };
-    bool token = strcmp(kind, "token") == 0;
-    bool policy = strcmp(kind, "policy") == 0;
-    bool short_ = token || policy || strcmp(kind, "role") == 0 || strcmp(kind, "binding-rule") == 0;
-    const struct acl_builtin_policy *builtin = policy ? acl_builtin_policy(slice_str(given)) : NULL;
-    const char *id = builtin != NULL                                ? builtin->id
-                     : token && strcmp(given, "anonymous") == 0     ? ACL_ANONYMOUS_ID
-                     : !short_ || strlen(given) >= (size_t)UUID_LEN ? given
-                                                                    : NULL;
-    const char *noun = strcmp(kind, "binding-rule") == 0 ? "binding rule" : kind;
-    json_t *list = NULL;
-    struct errmsg e;
-    char path[64];
-    (void)snprintf(path, sizeof path, "/v1/acl/%s%s", policy ? "policie" : kind, "s"); /* fits */
-    if (id == NULL && answer_get(&call->client, path, &list, &e) != 0) {
-        return cli_error("Error determining %s ID: %s", noun, e.text);
-    }
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        const char *one = object_str(json_array_get(list, i), token ? "AccessorID" : "ID");
-        if (strncasecmp(one, given, strlen(given)) == 0 && id != NULL) {
-            json_decref(list);
-            return cli_error("Error determining %s ID: Partial %s ID is not unique", noun, noun);
+    static const struct acl_kind *const kinds[] = {&acl_policy, &acl_role, &acl_auth_method,
+                                                   &acl_binding_rule, &acl_templated_policy};
+    const struct slice words = slice_str(call->command->name + strlen("acl "));
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        if (slice_starts(words, slice_str(kinds[i]->name))) {
+            return kinds[i];
         }
-        id = strncasecmp(one, given, strlen(given)) == 0 ? one : id;
     }
-    if (id != NULL) {
-        buf_add_str(out, id);
-        buf_add_char(out, '\0');
-    }
-    int rc = id == NULL ? cli_error("Error determining %s ID: No such %s ID with prefix: %s", noun,
-                                    noun, given)
-             : buf_ok(out) ? 0
-                           : cli_error("%s", err_text(E_NOMEM));
-    json_decref(list);
-    return rc;
+    return &acl_token;
 }
 
-int acl_path(const struct cli_call *call, struct buf *path, struct buf *id)
+const char *acl_find_id(struct cli_call *call, const struct acl_kind *kind, const char *given)
+{
+    const struct acl_builtin_policy *builtin = acl_builtin_policy(slice_str(given));
+    if (kind == &acl_policy && builtin != NULL) {
+        return builtin->id;
+    }
+    if (kind == &acl_token && strcmp(given, "anonymous") == 0) {
+        return ACL_ANONYMOUS_ID;
+    }
+    if (!kind->has_uuid || strlen(given) >= UUID_LENGTH) {
+        return given;
+    }
+    struct cli_request *q = cli_get(call, "/v1/acl/%s", kind->plural);
+    if (!cli_send(q, "Error determining %s ID", kind->noun)) {
+        return NULL;
+    }
+    const char *match = NULL;
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        const char *id = object_str(json_array_get(q->json, i), kind->id_field);
+        if (strncasecmp(id, given, strlen(given)) != 0) {
+            continue;
+        }
+        if (match != NULL) {
+            (void)cli_error("Error determining %s ID: Partial %s ID is not unique", kind->noun,
+                            kind->noun);
+            return NULL;
+        }
+        match = id;
+    }
+    if (match == NULL) {
+        (void)cli_error("Error determining %s ID: No such %s ID with prefix: %s", kind->noun,
+                        kind->noun, given);
+    }
+    return match;
+}
+
+struct cli_request *acl_select(struct cli_call *call, const char *method, const char **id)
 {
     const struct acl_values *v = call->values;
-    char kind[32];
-    acl_kind(call, kind);
-    buf_printf(path, "/v1/acl/%s/", kind);
-    bool named = strcmp(kind, "auth-method") == 0;
-    bool templated = strcmp(kind, "templated-policy") == 0;
-    const char *given = named || templated ? v->name : v->id;
+    const struct acl_kind *kind = acl_kind_of(call);
+    const char *given = kind == &acl_auth_method ? v->name : kind->has_uuid ? v->id : NULL;
     if (v->self) {
-        buf_add_str(path, "self");
-        buf_add_char(id, '\0');
-    } else if (given != NULL) {
-        if (acl_find_id(call, kind, given, id) != 0) {
-            return 1;
-        }
-        buf_add_str(path, templated ? "name/" : "");
-        http_escape_path(path, slice_str(id->p));
-    } else if (v->name != NULL && strcmp(kind, "token") != 0) { /* theirs need not be unique */
-        buf_add_str(path, "name/");
-        http_escape_path(path, slice_str(v->name));
-        buf_add_str(id, v->name);
-        buf_add_char(id, '\0');
-    } else {
-        return acl_no_id(call);
+        *id = "";
+        return cli_request(call, method, "/v1/acl/%s/self", kind->name);
     }
-    buf_add_char(path, '\0');
-    return buf_ok(path) && buf_ok(id) ? 0 : cli_error("%s", err_text(E_NOMEM));
+    if (given != NULL) {
+        *id = acl_find_id(call, kind, given);
+        return *id != NULL ? cli_request(call, method, "/v1/acl/%s/%s", kind->name, *id) : NULL;
+    }
+    if (v->name != NULL && kind != &acl_token) { /* the names of tokens need not be unique */
+        *id = v->name;
+        return cli_request(call, method, "/v1/acl/%s/name/%s", kind->name, *id);
+    }
+    (void)acl_missing_id_error(call);
+    return NULL;
 }
 
-json_t *acl_read(struct cli_call *call, struct buf *path, struct buf *id)
+json_t *acl_read(struct cli_call *call, const char **id)
 {
-    struct errmsg e;
-    struct http_answer a;
-    char kind[32];
-    if (acl_path(call, path, id) != 0) {
+    struct cli_request *q = acl_select(call, "GET", id);
+    if (q == NULL) {
         return NULL;
     }
-    if (http_call_ok(&call->client, "GET", path->p, slice_str(""), &a, &e) != 0) {
-        (void)acl_fail_first(call, id->p, a.status, &e);
-        return NULL;
+    if (!cli_try(q)) {
+        (void)acl_lookup_error(q, *id);
+    } else if (cli_json(q) == NULL) {
+        (void)cli_error("the agent's response is not valid JSON");
     }
-    json_t *o = input_json(buf_slice(&a.body), NULL);
-    buf_fini(&a.body);
-    acl_kind(call, kind);
-    buf_reset(path);
-    buf_reset(id);
-    buf_add_str(id, object_str(o, strcmp(kind, "token") == 0         ? "AccessorID"
-                                  : strcmp(kind, "auth-method") == 0 ? "Name"
-                                                                     : "ID"));
-    buf_add_char(id, '\0');
-    buf_printf(path, "/v1/acl/%s/", kind);
-    http_escape_path(path, slice_str(buf_ok(id) ? id->p : ""));
-    buf_add_char(path, '\0');
-    if (o == NULL || !buf_ok(path) || !buf_ok(id)) {
-        (void)cli_error("%s",
-                        o == NULL ? "the agent's response is not valid JSON" : err_text(E_NOMEM));
-        json_decref(o);
-        return NULL;
-    }
-    return o;
+    *id = object_str(q->json, acl_kind_of(call)->id_field);
+    return q->json;
 }

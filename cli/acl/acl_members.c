@@ -1,23 +1,22 @@
-/* A table says which flag becomes which member, and how. A list that a flag names anew is emptied
- * first, once, as several flags may fill the same one. */
-#include <stdlib.h>
+/* A table maps each flag to a field of the request. Several flags can fill one list, so a list that
+ * is replaced is emptied once, before any flag is applied. */
 #include <string.h>
 #include <strings.h>
 
 #include "base/text.h"
 #include "base/text/hcl.h"
 #include "base/text/json_member.h"
+#include "base/text/text_file.h"
 #include "cli/acl/acl.h"
-#include "cli/request.h"
 #include "cli/input.h"
 
-enum how {
+enum field_type {
     TEXT,
     FILE_TEXT,   /* "-" reads standard input, "@path" a file */
     JSON,        /* the same, as JSON */
     CONFIG_TEXT, /* like FILE_TEXT, for a field of Config */
     BOOLEAN,
-    STRINGS,
+    STRINGS, /* this type and the following ones are lists */
     LINK_ID, /* [{"ID": ...}] */
     LINK_NAME,
     SERVICE,       /* name[:dc,dc] */
@@ -32,8 +31,8 @@ enum how {
 static const struct member {
     size_t at;
     const char *key;
-    enum how how;
-    bool add; /* to what is there */
+    enum field_type type;
+    bool add; /* appends to the existing list */
 } members[] = {
     {AT(name), "Name", TEXT, false},
     {AT(description), "Description", TEXT, false},
@@ -79,36 +78,19 @@ enum { MEMBERS = sizeof members / sizeof members[0] };
 
 static bool is_list(const struct member *m)
 {
-    switch (m->how) {
-        case TEXT:
-        case FILE_TEXT:
-        case JSON:
-        case CONFIG_TEXT:
-        case BOOLEAN:
-            return false;
-        case STRINGS:
-        case LINK_ID:
-        case LINK_NAME:
-        case SERVICE:
-        case NODE:
-        case TEMPLATE:
-        case TEMPLATE_FILE:
-        case VARIABLES:
-            return true;
-    }
-    return false;
+    return m->type >= STRINGS;
 }
 
 static bool is_given(const struct acl_values *v, const struct member *m)
 {
     const void *at = (const char *)v + m->at;
-    return !is_list(m) || m->how == TEMPLATE_FILE ? *(const char *const *)at != NULL
-                                                  : ((const struct flag_list *)at)->n > 0;
+    return !is_list(m) || m->type == TEMPLATE_FILE ? *(const char *const *)at != NULL
+                                                   : ((const struct flag_list *)at)->n > 0;
 }
 
 /* ---- one item of a list ---- */
 
-/* Are the two about the same thing? Then the new one counts. */
+/* Returns true if both items refer to the same object, so that the new one replaces the old. */
 static bool is_same_item(const json_t *a, const json_t *b)
 {
     static const char *const names[] = {"ID", "Name", "ServiceName"};
@@ -121,24 +103,25 @@ static bool is_same_item(const json_t *a, const json_t *b)
     return json_equal(a, b) == 1;
 }
 
-/* Append @item, or put it in the place of its like. */
+/* Appends @item to the list in the field @key, or replaces the item for the same object. */
 static void acl_append(json_t *o, const char *key, json_t *item)
 {
     json_t *list = json_object_get(o, key);
     if (!json_is_array(list)) {
         list = json_array();
-        (void)json_object_set_new(o, key, list); /* without memory the server refuses the rest */
+        (void)json_object_set_new(o, key,
+                                  list); /* without memory, the server rejects the request */
     }
     for (size_t i = 0; i < json_array_size(list); i++) {
         if (is_same_item(json_array_get(list, i), item)) {
-            (void)json_array_set_new(list, i, item); /* it is there */
+            (void)json_array_set_new(list, i, item); /* the position exists */
             return;
         }
     }
     (void)json_array_append_new(list, item); /* as above */
 }
 
-/* "web:dc1,dc2" */
+/* Parses an identity such as "web:dc1,dc2". */
 static json_t *acl_identity(const char *text, const char *name_key, const char *dc_key, bool many)
 {
     const char *colon = strchr(text, ':');
@@ -163,20 +146,17 @@ static json_t *template_item(const char *name, const char *variable)
     return o;
 }
 
-/* TemplatedPolicy "builtin/service" { Name = "web" }, which may be repeated; also as JSON. */
-static int add_template_file(json_t *o, const char *key, const char *path)
+/* Adds the blocks of an HCL or JSON file, such as TemplatedPolicy "builtin/dns" {}. */
+static int add_template_file(struct cli_call *call, json_t *o, const char *key, const char *path)
 {
-    struct buf text = BUF_INIT;
+    struct buf *text = cli_buf(call);
     struct errmsg e = {""};
-    json_t *root = NULL;
-    int rc = input_file(path, &text, &e);
-    text_to_utf8(&text);
-    if (rc == 0) {
-        root = json_loadb(text.len == 0 ? "" : text.p, text.len, 0, NULL);
-        rc = root == NULL ? hcl_parse_file(buf_slice(&text), path, &root, &e) : 0;
+    if (input_file(path, text, &e) != 0) {
+        return cli_error("%s", e.text);
     }
-    buf_fini(&text);
-    if (rc != 0) {
+    text_to_utf8(text);
+    json_t *root = json_loadb(cli_string(text), text->len, 0, NULL);
+    if (root == NULL && hcl_parse_file(buf_slice(text), path, &root, &e) != 0) {
         return cli_error("%s", e.text);
     }
     json_t *blocks = json_member(root, "TemplatedPolicy");
@@ -216,44 +196,45 @@ void acl_set_pairs(json_t *o, const char *key, const struct flag_list *l)
     }
 }
 
-/* [{"ID": ...}] by the whole id or its beginning. */
-static int add_link(const struct cli_call *call, json_t *o, const char *key, const char *given)
+/* Adds {"ID": ...} for an ID or its prefix. Returns the exit status. */
+static int add_link(struct cli_call *call, json_t *o, const char *key, const char *given)
 {
-    struct buf id = BUF_INIT;
-    int rc = acl_find_id(call, strcmp(key, "Roles") == 0 ? "role" : "policy", given, &id);
-    if (rc == 0) {
-        acl_append(o, key, json_pack("{s:s}", "ID", id.p));
+    const size_t mark = cli_mark(call);
+    const char *id = acl_find_id(call, strcmp(key, "Roles") == 0 ? &acl_role : &acl_policy, given);
+    if (id == NULL) {
+        return 1;
     }
-    buf_fini(&id);
-    return rc;
+    acl_append(o, key, json_pack("{s:s}", "ID", id));
+    cli_release(call, mark);
+    return 0;
 }
 
-static int set_list(const struct cli_call *call, json_t *o, const struct member *m)
+static int set_list(struct cli_call *call, json_t *o, const struct member *m)
 {
     const struct acl_values *v = call->values;
     const void *at = (const char *)v + m->at;
-    if (m->how == TEMPLATE_FILE) {
-        return add_template_file(o, m->key, *(const char *const *)at);
+    if (m->type == TEMPLATE_FILE) {
+        return add_template_file(call, o, m->key, *(const char *const *)at);
     }
     const struct flag_list *l = at;
     const char *var = v->variable;
     var = var != NULL && strncasecmp(var, "name:", 5) == 0 ? var + 5 : var;
     int rc = 0;
-    if (m->how == VARIABLES) {
+    if (m->type == VARIABLES) {
         acl_set_pairs(o, m->key, l);
         return 0;
     }
     for (size_t i = 0; rc == 0 && i < l->n; i++) {
         const char *text = l->items[i];
-        if (m->how == LINK_ID) {
+        if (m->type == LINK_ID) {
             rc = add_link(call, o, m->key, text);
         } else {
             acl_append(o, m->key,
-                       m->how == LINK_NAME  ? json_pack("{s:s}", "Name", text)
-                       : m->how == SERVICE  ? acl_identity(text, "ServiceName", "Datacenters", true)
-                       : m->how == NODE     ? acl_identity(text, "NodeName", "Datacenter", false)
-                       : m->how == TEMPLATE ? template_item(text, var)
-                                            : json_string(text));
+                       m->type == LINK_NAME ? json_pack("{s:s}", "Name", text)
+                       : m->type == SERVICE ? acl_identity(text, "ServiceName", "Datacenters", true)
+                       : m->type == NODE    ? acl_identity(text, "NodeName", "Datacenter", false)
+                       : m->type == TEMPLATE ? template_item(text, var)
+                                             : json_string(text));
         }
     }
     return rc;
@@ -280,50 +261,64 @@ static json_t *config_without(json_t *o, const char *key)
     return config;
 }
 
-static int set_single(const struct acl_values *v, json_t *o, const struct member *m)
+char *acl_text(struct cli_call *call, const char *value)
 {
-    const void *at = (const char *)v + m->at;
-    if (m->how == BOOLEAN) {
-        if (*(const bool *)at) {
-            (void)json_object_set_new(o, m->key, json_true()); /* as above */
-        }
-        return 0;
+    struct buf *text = cli_buf(call);
+    struct errmsg e = {""};
+    int rc = input_argument(value, text, &e);
+    rc = rc == 0 ? text_file_decode(text, &e) : rc;
+    const unsigned invalid_line = rc == 0 ? text_file_invalid_line(buf_slice(text)) : 0;
+    if (invalid_line > 0) {
+        rc = err_set(&e, E_INVAL, "line %u is not valid UTF-8; save the file as UTF-8",
+                     invalid_line);
     }
-    const char *value = *(const char *const *)at;
-    char *text = value == NULL || m->how == TEXT ? NULL : acl_text(value);
-    if (value == NULL || (m->how != TEXT && text == NULL)) {
-        return value == NULL ? 0 : 1;
+    if (rc != 0) {
+        (void)cli_error("Cannot read '%s': %s", value, e.text);
+        return NULL;
     }
-    json_t *item =
-        m->how == JSON ? json_loads(text, 0, NULL) : json_string(m->how == TEXT ? value : text);
-    if (item == NULL) {
-        (void)cli_error("%s is not %s", m->key, m->how == JSON ? "JSON" : "valid UTF-8");
-    }
-    free(text);
-    json_t *parent = m->how == CONFIG_TEXT ? config_without(o, m->key) : o;
-    return item == NULL || json_object_set_new(parent, m->key, item) != 0 ? 1 : 0;
+    return cli_string(text);
 }
 
-/* Are new items of the list added to those that it has, without a flag -append-...? */
-static bool is_merged(const struct cli_call *call, const char *key)
+static int set_single(struct cli_call *call, json_t *o, const struct member *m)
+{
+    const void *at = (const char *)call->values + m->at;
+    if (m->type == BOOLEAN) {
+        return *(const bool *)at && json_object_set_new(o, m->key, json_true()) != 0;
+    }
+    const char *value = *(const char *const *)at;
+    if (value == NULL) {
+        return 0;
+    }
+    const char *text = m->type == TEXT ? value : acl_text(call, value);
+    if (text == NULL) {
+        return 1;
+    }
+    json_t *item = m->type == JSON ? json_loads(text, 0, NULL) : json_string(text);
+    if (item == NULL) {
+        return cli_error("%s is not %s", m->key, m->type == JSON ? "JSON" : "valid UTF-8");
+    }
+    return json_object_set_new(m->type == CONFIG_TEXT ? config_without(o, m->key) : o, m->key,
+                               item) != 0;
+}
+
+/* Returns true if new items are added to the list @key without an -append- flag. */
+static bool is_merged(struct cli_call *call, const char *key)
 {
     const struct acl_values *v = call->values;
-    char kind[32];
-    acl_kind(call, kind);
-    return strcmp(kind, "role") == 0 || (v->merge_policies && strcmp(key, "Policies") == 0) ||
+    return acl_kind_of(call) == &acl_role || (v->merge_policies && strcmp(key, "Policies") == 0) ||
            (v->merge_roles && strcmp(key, "Roles") == 0) ||
            (v->merge_services && strcmp(key, "ServiceIdentities") == 0) ||
            (v->merge_nodes && strcmp(key, "NodeIdentities") == 0);
 }
 
-/* Does the flag say itself that it replaces what there is? */
+/* Returns true for the -replace- flags. */
 static bool replaces(const struct member *m)
 {
     return m->at == AT(new_templates) || m->at == AT(new_template_file);
 }
 
-/* Empty the lists that are named anew. 1 after a complaint, when one is to be added to, too. */
-static int empty_lists(const struct cli_call *call, json_t *o)
+/* Empties the lists that the flags replace. Fails if a flag also appends to such a list. */
+static int empty_lists(struct cli_call *call, json_t *o)
 {
     for (size_t i = 0; i < MEMBERS; i++) {
         const struct member *m = &members[i];
@@ -344,12 +339,12 @@ static int empty_lists(const struct cli_call *call, json_t *o)
     return 0;
 }
 
-int acl_set_members(const struct cli_call *call, json_t *o)
+int acl_set_members(struct cli_call *call, json_t *o)
 {
     int rc = empty_lists(call, o);
     for (size_t i = 0; rc == 0 && i < MEMBERS; i++) {
         if (!is_list(&members[i])) {
-            rc = set_single(call->values, o, &members[i]);
+            rc = set_single(call, o, &members[i]);
         } else if (is_given(call->values, &members[i])) {
             rc = set_list(call, o, &members[i]);
         }

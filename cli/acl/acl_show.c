@@ -1,16 +1,16 @@
-/* Objects as Consul's commands print them: a table for each kind says which members stand there, in
- * which order. Lists of most kinds have a heading for each object, and the rest indented. */
+/* Prints objects in Consul's format. A table for each kind lists the fields and their order. In a
+ * list, most kinds have a heading for each object and indent its fields. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/escape.h"
 #include "cli/acl/acl.h"
-#include "cli/request.h"
 #include "cli/input.h"
+#include "cli/show.h"
 
-enum shown {
+enum line_type {
     ALWAYS,
-    FILLED, /* where it is not empty */
+    FILLED, /* unless it is empty */
     META,   /* with -meta */
     DATE,
     HASH,  /* with -meta, in hexadecimal */
@@ -20,16 +20,16 @@ enum shown {
 
 struct line {
     const char *key, *label;
-    enum shown shown;
+    enum line_type type;
 };
 
 static const struct layout {
-    const char *kind;
-    const char *heading; /* the member that stands above an object of a list; NULL: none does */
-    int width;           /* of label, colon and blanks */
+    const struct acl_kind *kind;
+    const char *heading; /* the field that is the heading in a list; may be NULL */
+    int width;           /* of the label, its colon and the padding */
     struct line lines[16];
 } layouts[] = {
-    {"token",
+    {&acl_token,
      NULL,
      18,
      {{"AccessorID", "AccessorID", ALWAYS},
@@ -48,7 +48,7 @@ static const struct layout {
       {"ServiceIdentities", "Service Identities", ITEMS},
       {"NodeIdentities", "Node Identities", ITEMS},
       {"TemplatedPolicies", "Templated Policies", ITEMS}}},
-    {"policy",
+    {&acl_policy,
      "Name",
      14,
      {{"ID", "ID", ALWAYS},
@@ -59,7 +59,7 @@ static const struct layout {
       {"CreateIndex", "Create Index", META},
       {"ModifyIndex", "Modify Index", META},
       {"Rules", "Rules", BLOCK}}},
-    {"role",
+    {&acl_role,
      "Name",
      14,
      {{"ID", "ID", ALWAYS},
@@ -72,7 +72,7 @@ static const struct layout {
       {"ServiceIdentities", "Service Identities", ITEMS},
       {"NodeIdentities", "Node Identities", ITEMS},
       {"TemplatedPolicies", "Templated Policies", ITEMS}}},
-    {"binding-rule",
+    {&acl_binding_rule,
      "ID",
      14,
      {{"ID", "ID", ALWAYS},
@@ -84,7 +84,7 @@ static const struct layout {
       {"Selector", "Selector", ALWAYS},
       {"CreateIndex", "Create Index", META},
       {"ModifyIndex", "Modify Index", META}}},
-    {"auth-method",
+    {&acl_auth_method,
      "Name",
      15,
      {{"Name", "Name", ALWAYS},
@@ -97,7 +97,7 @@ static const struct layout {
       {"CreateIndex", "Create Index", META},
       {"ModifyIndex", "Modify Index", META},
       {"Config", "Config", BLOCK}}},
-    {"templated-policy",
+    {&acl_templated_policy,
      "TemplateName",
      17,
      {{"TemplateName", "Name", ALWAYS},
@@ -108,7 +108,7 @@ enum { LAYOUTS = sizeof layouts / sizeof layouts[0] };
 
 /* ---- values ---- */
 
-/* Links as "id - name", identities by their name and datacenters. */
+/* Prints a link as "ID - name", and an identity as its name and datacenters. */
 static void show_item(struct buf *out, const json_t *item)
 {
     static const char *const names[] = {"ServiceName", "NodeName", "TemplateName"};
@@ -123,9 +123,7 @@ static void show_item(struct buf *out, const json_t *item)
         struct buf line = BUF_INIT;
         buf_printf(&line, "%s%s%s (%s: ", name, variable[0] != '\0' ? " " : "", variable,
                    i == 1 ? "Datacenter" : "Datacenters");
-        for (size_t k = 0; k < json_array_size(dcs); k++) {
-            buf_printf(&line, "%s%s", k > 0 ? ", " : "", json_string_value(json_array_get(dcs, k)));
-        }
+        array_join(&line, dcs, ", ");
         buf_printf(&line, "%s)", json_array_size(dcs) > 0 ? "" : dc[0] != '\0' ? dc : "all");
         escape_line(out, "%.*s", (int)line.len, line.p);
         buf_fini(&line);
@@ -134,7 +132,7 @@ static void show_item(struct buf *out, const json_t *item)
     escape_line(out, "%s - %s", object_str(item, "ID"), object_str(item, "Name"));
 }
 
-/* "2026-12-23T22:38:05.5Z" as Go prints a time. */
+/* Prints a date such as "2026-12-23T22:38:05.5Z" in Go's format. */
 static void show_date(struct buf *out, const char *text)
 {
     for (; *text != '\0'; text++) {
@@ -149,7 +147,7 @@ static void show_hash(struct buf *out, const char *text)
 {
     struct buf hash = BUF_INIT;
     buf_add_str(&hash, text);
-    (void)input_base64(&hash); /* else it stays as it is */
+    (void)input_base64(&hash); /* invalid text stays unchanged */
     for (size_t i = 0; i < hash.len; i++) {
         buf_printf(out, "%02x", (unsigned char)hash.p[i]);
     }
@@ -158,18 +156,16 @@ static void show_hash(struct buf *out, const char *text)
 
 static void show_value(struct buf *out, const struct line *l, const json_t *v)
 {
-    if (l->shown == DATE) {
+    if (l->type == DATE) {
         show_date(out, json_string_value(v));
-    } else if (l->shown == HASH) {
+    } else if (l->type == HASH) {
         show_hash(out, json_string_value(v));
     } else if (json_is_string(v)) {
         buf_add_str(out, json_string_value(v));
-        buf_add_str(
-            out, strcmp(l->key, "AuthMethod") == 0 && l->shown == FILLED ? " (Namespace: )" : "");
+        buf_add_str(out,
+                    strcmp(l->key, "AuthMethod") == 0 && l->type == FILLED ? " (Namespace: )" : "");
     } else if (json_is_array(v)) {
-        for (size_t i = 0; i < json_array_size(v); i++) {
-            buf_printf(out, "%s%s", i > 0 ? ", " : "", json_string_value(json_array_get(v, i)));
-        }
+        array_join(out, v, ", ");
     } else if (v != NULL && !json_is_null(v)) {
         char *text = json_dumps(v, JSON_ENCODE_ANY);
         buf_add_str(out, text == NULL ? "" : text);
@@ -194,7 +190,8 @@ static void show_object(struct buf *out,
                         bool meta)
 {
     const char *indent = listed && a->heading != NULL ? "   " : "";
-    int width = listed && a->width == 15 ? 14 : a->width; /* as Consul has lists of methods */
+    int width =
+        listed && a->width == 15 ? 14 : a->width; /* Consul's list of auth methods is narrower */
     if (indent[0] != '\0') {
         escape_line(out, "%s:", object_str(o, a->heading));
     }
@@ -202,13 +199,13 @@ static void show_object(struct buf *out,
         const json_t *v = json_object_get(o, l->key);
         bool heading = indent[0] != '\0' && strcmp(l->key, a->heading) == 0;
         bool empty = v == NULL || json_is_null(v) || (json_is_string(v) && !*json_string_value(v));
-        if (heading || (empty && l->shown != ALWAYS) || (listed && l->shown == BLOCK) ||
-            (!meta && (l->shown == META || l->shown == HASH))) {
+        if (heading || (empty && l->type != ALWAYS) || (listed && l->type == BLOCK) ||
+            (!meta && (l->type == META || l->type == HASH))) {
             continue;
         }
-        if (l->shown == BLOCK) {
+        if (l->type == BLOCK) {
             show_block(out, l, v);
-        } else if (l->shown == ITEMS) {
+        } else if (l->type == ITEMS) {
             buf_printf(out, "%s%s:\n", indent, l->label);
             for (size_t i = 0; i < json_array_size(v); i++) {
                 buf_printf(out, "%s   ", indent);
@@ -225,12 +222,12 @@ static void show_object(struct buf *out,
     }
 }
 
-static void show_all(struct buf *out, const struct layout *a, const json_t *root, bool meta)
+static void show_all(struct buf *out, const struct layout *a, json_t *root, bool meta)
 {
     const char *name;
     json_t *one;
     if (json_is_object(root) && json_object_get(root, "builtin/service") != NULL) {
-        json_object_foreach((json_t *)(uintptr_t)root, name, one)
+        json_object_foreach(root, name, one)
         {
             buf_printf(out, "%s\n", name); /* the templated policies */
         }
@@ -241,30 +238,22 @@ static void show_all(struct buf *out, const struct layout *a, const json_t *root
         buf_add_str(out, i > 0 && a->heading == NULL ? "\n" : "");
         show_object(out, a, json_array_get(root, i), true, meta);
     }
-    buf_add_str(out, out->len > 0 ? "\n" : ""); /* as Consul ends what it prints */
+    buf_add_str(out, out->len > 0 ? "\n" : ""); /* Consul ends with an empty line */
 }
 
-int acl_print(const struct cli_call *call, const json_t *root)
+int acl_print(struct cli_call *call, json_t *root)
 {
     const struct acl_values *v = call->values;
-    struct buf out = BUF_INIT;
-    const struct layout *a = &layouts[0]; /* also for bootstrap */
-    char kind[32];
-    acl_kind(call, kind);
+    if (cli_format_is_json(v->format)) {
+        return cli_show_json(call, v->format, root, NULL);
+    }
+    /* The preview of a templated policy is a policy. */
+    const struct acl_kind *kind =
+        json_object_get(root, "Rules") != NULL ? &acl_policy : acl_kind_of(call);
     for (size_t i = 0; i < LAYOUTS; i++) {
-        a = strcmp(layouts[i].kind, kind) == 0 ? &layouts[i] : a;
+        if (layouts[i].kind == kind) {
+            show_all(&call->out, &layouts[i], root, v->meta);
+        }
     }
-    if (json_object_get(root, "Rules") != NULL) {
-        a = &layouts[1]; /* what a templated policy makes is a policy */
-    }
-    if (v->format != NULL && strcmp(v->format, "json") == 0) {
-        char *text = json_dumps(root, JSON_INDENT(4));
-        buf_printf(&out, "%s\n", text == NULL ? "" : text);
-        free(text);
-    } else {
-        show_all(&out, a, root, v->meta);
-    }
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    return cli_flush(call);
 }

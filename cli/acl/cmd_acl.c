@@ -1,249 +1,149 @@
-/* acl ...: tokens, policies, roles, auth methods and binding rules.
+/* The `acl` commands for tokens, policies, roles, auth methods and binding rules.
  *
- * The five kinds are handled alike, by tables: which flags become which members of the object that
- * is sent (acl_members.c), and which members are printed under which labels (acl_show.c). A
- * command's name says kind and verb. An update reads the object and changes what flags name, unless
- * -no-merge is given. */
-#include <jansson.h>
-#include <stdio.h>
-#include <stdlib.h>
+ * A command's name consists of a kind and a verb, and one function implements a verb for all kinds.
+ * acl_members.c converts flags to fields, and acl_show.c prints the result. An update reads the
+ * object and changes the given fields, unless -no-merge is set. */
 #include <string.h>
 
-#include "base/text/text_file.h"
 #include "cli/acl/acl.h"
-#include "cli/request.h"
-#include "cli/command.h"
-#include "cli/input.h"
 
 #define AT(m) offsetof(struct acl_values, m)
 
-char *acl_text(const char *value)
+/* Sends @q with @body, which may be NULL, and prints the response. @id is used in errors. */
+static int acl_send(struct cli_request *q, const json_t *body, const char *id)
 {
-    struct buf text = BUF_INIT;
-    struct errmsg e = {""};
-    int rc = input_argument(value, &text, &e);
-    rc = rc == 0 ? text_file_decode(&text, &e) : rc;
-    const unsigned invalid_line = rc == 0 ? text_file_invalid_line(buf_slice(&text)) : 0;
-    if (invalid_line > 0) {
-        rc = err_set(&e, E_INVAL, "line %u is not valid UTF-8; save the file as UTF-8",
-                     invalid_line);
+    q->body = slice_str(cli_encode(q->call, body, 0));
+    if (!cli_try(q)) {
+        return acl_error(q, id);
     }
-    buf_add_char(&text, '\0');
-    if (rc != 0 || !buf_ok(&text)) {
-        (void)cli_error("Cannot read '%s': %s", value, rc != 0 ? e.text : err_text(E_NOMEM));
-        buf_fini(&text);
-        return NULL;
-    }
-    size_t n;
-    return buf_take(&text, &n);
-}
-
-/* ---- calling ---- */
-
-/* Send and print what comes back; @o may be NULL. @id names the object, for complaints. */
-static int send_object(struct cli_call *call,
-                       const char *method,
-                       const char *path,
-                       const json_t *o,
-                       const char *id)
-{
-    struct errmsg e;
-    struct http_answer a;
-    char *body = o == NULL ? NULL : json_dumps(o, 0);
-    int rc = http_call_ok(&call->client, method, path, slice_str(body), &a, &e);
-    free(body);
-    if (rc != 0) {
-        return acl_fail(call, id, a.status, &e);
-    }
-    json_t *root = json_loadb(a.body.p == NULL ? "" : a.body.p, a.body.len, JSON_DECODE_ANY, NULL);
-    buf_fini(&a.body);
-    int status = json_is_true(root) ? 0 : acl_print(call, root);
-    json_decref(root);
-    return status;
-}
-
-void acl_kind(const struct cli_call *call, char kind[32])
-{
-    const char *from = call->command->name + strlen("acl ");
-    (void)snprintf(kind, 32, "%.*s", (int)strcspn(from, " "), from); /* names are short */
+    const struct buf *text = &q->response.body;
+    json_t *root = cli_own(q->call, json_loadb(text->p, text->len, JSON_DECODE_ANY, NULL));
+    return json_is_true(root) ? 0 : acl_print(q->call, root);
 }
 
 static int run_create(struct cli_call *call)
 {
-    char kind[32];
-    char path[64];
-    json_t *o = json_object();
-    int rc = 0;
-    acl_kind(call, kind);
-    rc = acl_set_members(call, o);
     const struct acl_values *v = call->values;
-    if (v->id != NULL) {
-        (void)json_object_set_new(o, "AccessorID", json_string(v->id));
+    json_t *object = cli_own(call, json_object());
+    if (acl_set_members(call, object) != 0) {
+        return 1;
     }
-    (void)snprintf(path, sizeof path, "/v1/acl/%s", kind); /* fits */
-    rc = rc == 0 ? send_object(call, "PUT", path, o, "") : rc;
-    json_decref(o);
-    return rc;
+    object_set_str(object, "AccessorID", v->id);
+    return acl_send(cli_request(call, "PUT", "/v1/acl/%s", acl_kind_of(call)->name), object, "");
 }
 
 static int run_read(struct cli_call *call)
 {
     const struct acl_values *v = call->values;
-    struct buf path = BUF_INIT;
-    struct buf id = BUF_INIT;
-    int rc = acl_path(call, &path, &id);
-    if (rc == 0 && v->expanded) {
-        path.len--; /* its zero */
-        buf_add(&path, "?expanded", sizeof "?expanded");
-        rc = buf_ok(&path) ? 0 : cli_error("%s", err_text(E_NOMEM));
+    const char *id;
+    struct cli_request *q = acl_select(call, "GET", &id);
+    if (q == NULL) {
+        return 1;
     }
-    rc = rc == 0 ? send_object(call, "GET", path.p, NULL, id.p) : rc;
-    buf_fini(&path);
-    buf_fini(&id);
-    return rc;
+    cli_param_if(q, v->expanded, "expanded");
+    return acl_send(q, NULL, id);
 }
 
 static int run_list(struct cli_call *call)
 {
-    char kind[32];
-    char path[64];
-    acl_kind(call, kind);
-    bool policy = strcmp(kind, "policy") == 0;
-    bool templated = strcmp(kind, "templated-policy") == 0;
-    (void)snprintf(path, sizeof path, "/v1/acl/%s%s",
-                   policy      ? "policies"
-                   : templated ? "templated-policies"
-                               : kind,
-                   policy || templated ? "" : "s"); /* fits */
-    return send_object(call, "GET", path, NULL, "");
+    return acl_send(cli_request(call, "GET", "/v1/acl/%s", acl_kind_of(call)->plural), NULL, "");
 }
 
 static int run_update(struct cli_call *call)
 {
     const struct acl_values *v = call->values;
-    struct buf path = BUF_INIT;
-    struct buf id = BUF_INIT;
-    json_t *o = acl_read(call, &path, &id);
-    int rc = o == NULL ? 1 : 0;
-    if (o != NULL && v->no_merge) {
-        json_t *fresh = json_object();
-        (void)json_object_set(fresh, "Local", json_object_get(o, "Local")); /* it cannot change */
-        json_decref(o);
-        o = fresh;
+    const char *id;
+    json_t *object = acl_read(call, &id);
+    if (object != NULL) {
+        /* Local cannot change. The copy keeps `id` valid, which points into the response. */
+        object = cli_own(call, v->no_merge
+                                   ? json_pack("{s:O*}", "Local", json_object_get(object, "Local"))
+                                   : json_deep_copy(object));
     }
-    rc = rc == 0 ? acl_set_members(call, o) : rc;
-    rc = rc == 0 ? send_object(call, "PUT", path.p, o, id.p) : rc;
-    json_decref(o);
-    buf_fini(&path);
-    buf_fini(&id);
-    return rc;
+    if (object == NULL || acl_set_members(call, object) != 0) {
+        return 1;
+    }
+    return acl_send(cli_request(call, "PUT", "/v1/acl/%s/%s", acl_kind_of(call)->name, id), object,
+                    id);
 }
 
 static int run_delete(struct cli_call *call)
 {
     const struct acl_values *v = call->values;
-    struct buf path = BUF_INIT;
-    struct buf id = BUF_INIT;
-    struct buf out = BUF_INIT;
-    char kind[32];
-    int rc = 0;
-    acl_kind(call, kind);
-    if (v->self || (v->id == NULL && strcmp(kind, "auth-method") != 0)) {
-        json_t *o = acl_read(call, &path, &id); /* the server deletes by id only */
-        rc = o == NULL ? 1 : 0;
-        json_decref(o);
-    } else {
-        rc = acl_path(call, &path, &id);
+    const struct acl_kind *kind = acl_kind_of(call);
+    const char *id;
+    struct cli_request *q = NULL;
+    if (!v->self && (v->id != NULL || kind == &acl_auth_method)) {
+        q = acl_select(call, "DELETE", &id);
+    } else if (acl_read(call, &id) != NULL) { /* the server deletes only by ID */
+        q = cli_request(call, "DELETE", "/v1/acl/%s/%s", kind->name, id);
     }
-    rc = rc == 0 ? send_object(call, "DELETE", path.p, NULL, id.p) : rc;
-    if (rc == 0) {
-        acl_noun(call, true, kind);
-        buf_printf(&out, "%s \"%s\" deleted successfully\n", kind, id.p);
-        rc = cli_print(&out);
+    if (q == NULL || acl_send(q, NULL, id) != 0) {
+        return 1;
     }
-    buf_fini(&out);
-    buf_fini(&path);
-    buf_fini(&id);
-    return rc;
+    return cli_println("%s \"%s\" deleted successfully", kind->title, id);
 }
 
 static int run_clone(struct cli_call *call)
 {
     const struct acl_values *v = call->values;
-    struct buf path = BUF_INIT;
-    struct buf id = BUF_INIT;
     if (v->id == NULL) {
-        return acl_no_id(call);
+        return acl_missing_id_error(call);
     }
-    if (acl_find_id(call, "token", v->id, &id) != 0) {
+    const char *id = acl_find_id(call, &acl_token, v->id);
+    if (id == NULL) {
         return 1;
     }
-    json_t *o = json_pack("{s:s,s:s}", "Name", v->name == NULL ? "" : v->name, "Description",
-                          v->description == NULL ? "" : v->description);
-    buf_printf(&path, "/v1/acl/token/%s/clone", id.p);
-    buf_add_char(&path, '\0');
-    int rc = send_object(call, "PUT", buf_ok(&path) ? path.p : "/", o, id.p);
-    json_decref(o);
-    buf_fini(&id);
-    buf_fini(&path);
-    return rc;
+    json_t *body = json_pack("{s:s,s:s}", "Name", v->name == NULL ? "" : v->name, "Description",
+                             v->description == NULL ? "" : v->description);
+    return acl_send(cli_request(call, "PUT", "/v1/acl/token/%s/clone", id), cli_own(call, body),
+                    id);
 }
 
-/* The rules that a templated policy stands for, once it is filled in. */
+/* Prints the rules that a templated policy generates from its variables. */
 static int run_preview(struct cli_call *call)
 {
-    json_t *o = json_object();
-    struct buf path = BUF_INIT;
-    int rc = acl_set_members(call, o);
-    const json_t *list = json_object_get(o, "TemplatedPolicies");
-    const json_t *one = json_array_get(list, 0);
-    if (rc == 0 && list == NULL) {
-        rc =
-            cli_usage_error(call, "Cannot preview a templated policy without specifying -name or -file");
-    } else if (rc == 0 && json_array_size(list) != 1) {
-        rc = cli_error("Can only preview a single templated policy at a time");
+    json_t *object = cli_own(call, json_object());
+    if (acl_set_members(call, object) != 0) {
+        return 1;
     }
-    buf_add_str(&path, "/v1/acl/templated-policy/preview/");
-    http_escape_path(&path, slice_str(object_str(one, "TemplateName")));
-    buf_add_char(&path, '\0');
-    json_t *vars = json_object_get(one, "TemplateVariables");
-    vars = vars == NULL ? json_object() : json_incref(vars);
-    rc = rc == 0 ? send_object(call, "POST", buf_ok(&path) ? path.p : "/", vars, "") : rc;
-    json_decref(vars);
-    json_decref(o);
-    buf_fini(&path);
-    return rc;
+    const json_t *list = json_object_get(object, "TemplatedPolicies");
+    if (list == NULL) {
+        return cli_usage_error(
+            call, "Cannot preview a templated policy without specifying -name or -file");
+    }
+    if (json_array_size(list) != 1) {
+        return cli_error("Can only preview a single templated policy at a time");
+    }
+    const json_t *policy = json_array_get(list, 0);
+    const json_t *variables = json_object_get(policy, "TemplateVariables");
+    struct cli_request *q = cli_request(call, "POST", "/v1/acl/templated-policy/preview/%s",
+                                        object_str(policy, "TemplateName"));
+    return acl_send(q, variables != NULL ? variables : cli_own(call, json_object()), "");
 }
 
 static int run_bootstrap(struct cli_call *call)
 {
-    char *secret = call->n_args > 0 ? acl_text(call->args[0]) : NULL;
-    if (call->n_args > 0 && secret == NULL) {
-        return 1; /* the cluster can be bootstrapped only once, so do not use a random secret */
+    const json_t *body = NULL;
+    if (call->n_args > 0) {
+        char *secret = acl_text(call, call->args[0]);
+        if (secret == NULL) {
+            return 1; /* the cluster can be bootstrapped only once, so do not use a random secret */
+        }
+        secret += strspn(secret, " \t\r\n");
+        secret[strcspn(secret, " \t\r\n")] = '\0';
+        body = cli_own(call, json_pack("{s:s}", "BootstrapSecret", secret));
     }
-    if (secret != NULL) {
-        const char *start = secret + strspn(secret, " \t\r\n");
-        const size_t size = strcspn(start, " \t\r\n");
-        memmove(secret, start, size);
-        secret[size] = '\0';
-    }
-    json_t *o = secret == NULL ? NULL : json_pack("{s:s}", "BootstrapSecret", secret);
-    free(secret);
-    int rc = send_object(call, "PUT", "/v1/acl/bootstrap", o, "");
-    json_decref(o);
-    return rc;
+    return acl_send(cli_request(call, "PUT", "/v1/acl/bootstrap"), body, "");
 }
 
 /* Warns if the server reports that it keeps agent tokens in memory only. The token is already set,
  * so a server that does not report the setting causes neither a warning nor an error. */
-static void warn_unless_persisted(const struct http_client *client, const char *type)
+static void warn_unless_persisted(struct cli_call *call, const char *type)
 {
-    struct errmsg ignored;
-    json_t *self = NULL;
-    if (answer_get(client, "/v1/agent/self", &self, &ignored) != 0) {
-        return;
-    }
-    const json_t *tokens = json_object_get(json_object_get(self, "DebugConfig"), "ACLTokens");
+    struct cli_request *q = cli_get(call, "/v1/agent/self");
+    (void)cli_try(q);
+    const json_t *tokens = json_object_get(json_object_get(q->json, "DebugConfig"), "ACLTokens");
     if (json_is_false(json_object_get(tokens, "EnablePersistence"))) {
         (void)cli_error(
             "Warning: the agent will lose the %s token when it restarts. Set "
@@ -251,32 +151,19 @@ static void warn_unless_persisted(const struct http_client *client, const char *
             "or set the token under acl.tokens in its configuration.",
             type);
     }
-    json_decref(self);
 }
 
 static int run_set_agent_token(struct cli_call *call)
 {
-    struct errmsg e;
-    struct http_answer a;
-    struct buf path = BUF_INIT;
-    if (call->n_args != 2) {
-        return cli_usage_error(call, "Expected two arguments, the token type and the token");
+    const char *type = call->args[0];
+    struct cli_request *q = cli_request(call, "PUT", "/v1/agent/token/%s", type);
+    const json_t *body = cli_own(call, json_pack("{s:s}", "Token", call->args[1]));
+    q->body = slice_str(cli_encode(call, body, 0));
+    if (!cli_send(q, "Failed to set ACL token \"%s\"", type)) {
+        return 1;
     }
-    json_t *o = json_pack("{s:s}", "Token", call->args[1]);
-    char *body = json_dumps(o, 0);
-    buf_add_str(&path, "/v1/agent/token/");
-    http_escape_path(&path, slice_str(call->args[0]));
-    buf_add_char(&path, '\0');
-    int rc = http_call_ok(&call->client, "PUT", path.p, slice_str(body), &a, &e);
-    json_decref(o);
-    free(body);
-    buf_fini(&path);
-    if (rc != 0) {
-        return cli_error("Failed to set ACL token \"%s\": %s", call->args[0], e.text);
-    }
-    buf_fini(&a.body);
-    warn_unless_persisted(&call->client, call->args[0]);
-    return printf("ACL token \"%s\" set successfully\n", call->args[0]) < 0 ? 1 : 0;
+    warn_unless_persisted(call, type);
+    return cli_println("ACL token \"%s\" set successfully", type);
 }
 
 /* ---- the commands ---- */
@@ -460,6 +347,7 @@ static const struct flag preview_flags[] = {
 #define COMMAND(symbol, name_, flags_, run_, synopsis_, help_, example_)         \
     const struct cli_command symbol = {.name = (name_),                          \
                                        .args = "[options]",                      \
+                                       .max_args = CLI_UNLIMITED,                \
                                        .synopsis = (synopsis_),                  \
                                        .help = (help_),                          \
                                        .example = (example_),                    \
@@ -688,6 +576,7 @@ COMMAND(cli_acl_token_update,
 const struct cli_command cli_acl_bootstrap = {
     .name = "acl bootstrap",
     .args = "[options] [SECRET|@file|-]",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Create the initial management token",
     .help =
         "Creates the first management token of the cluster and prints it. Store the secret safely. "
@@ -705,6 +594,9 @@ const struct cli_command cli_acl_bootstrap = {
 const struct cli_command cli_acl_set_agent_token = {
     .name = "acl set-agent-token",
     .args = "[options] TYPE TOKEN",
+    .min_args = 2,
+    .max_args = 2,
+    .args_error = "Expected two arguments, the token type and the token",
     .synopsis = "Set a token that the agent uses for its own requests",
     .help =
         "Sets one of the tokens of the server or client agent that receives the request. TYPE is "

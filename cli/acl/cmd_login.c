@@ -1,16 +1,12 @@
-/* login, logout: a token for one of another issuer, and its end. */
+/* login exchanges an external JWT for an ACL token, and logout deletes that token. */
 #include <errno.h>
-#include <jansson.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/durable.h"
 #include "base/text/text_file.h"
 #include "cli/acl/acl.h"
-#include "cli/request.h"
-#include "cli/command.h"
 #include "cli/input.h"
 
 struct login_values {
@@ -32,7 +28,7 @@ static const struct flag login_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-static int keep_secret(const char *path, const char *secret)
+static int save_secret(const char *path, const char *secret)
 {
     FILE *f = fopen(path, "we");
     bool good = f != NULL && fputs(secret, f) >= 0 && fflush(f) == 0 &&
@@ -41,64 +37,51 @@ static int keep_secret(const char *path, const char *secret)
     return good ? 0 : cli_error("Cannot write '%s': %s", path, strerror(errno));
 }
 
-/* Sends the login request. Retries after 1, 2 and 4 seconds while the server is temporarily unable
- * to process it. Errors are those of http_call_ok(). */
-static int post_login(const struct http_client *client,
-                      struct slice body,
-                      struct http_answer *a,
-                      struct errmsg *e)
+/* Retries after 1, 2 and 4 seconds while the server is temporarily unable to process the login. */
+static bool login_try(struct cli_request *q)
 {
     enum { DELAY_MAX_S = 4 };
-    for (unsigned delay_s = 1;; delay_s *= 2) {
-        int rc = http_call_ok(client, "POST", "/v1/acl/login", body, a, e);
-        if (rc == 0 || (a->status != 503 && a->status != 429) || delay_s > DELAY_MAX_S) {
-            return rc;
+    for (unsigned delay_s = 1; !cli_try(q); delay_s *= 2) {
+        if ((q->response.status != 503 && q->response.status != 429) || delay_s > DELAY_MAX_S) {
+            return false;
         }
-        (void)cli_error("Warning: login failed, retrying in %us: %s", delay_s, e->text);
+        (void)cli_error("Warning: login failed, retrying in %us: %s", delay_s, q->error.text);
         (void)sleep(delay_s); /* a shorter delay is harmless */
     }
+    return true;
 }
 
 static int login_run(struct cli_call *call)
 {
     const struct login_values *v = call->values;
-    struct errmsg e = {""};
-    struct http_answer a;
-    struct buf bearer = BUF_INIT;
     if (v->method == NULL || v->bearer == NULL || v->sink == NULL) {
         return cli_usage_error(call, "Missing -method, -bearer-token-file or -token-sink-file");
     }
-    int rc = input_file(v->bearer, &bearer, &e);
-    if (rc == 0 && (rc = text_file_decode(&bearer, &e)) != 0) {
-        err_prefix(&e, "Cannot read %s", v->bearer);
+    struct errmsg e = {""};
+    struct buf *file = cli_buf(call);
+    if (input_file(v->bearer, file, &e) != 0) {
+        return cli_error("%s", e.text);
     }
-    buf_add_char(&bearer, '\0');
-    if (rc != 0 || !buf_ok(&bearer)) {
-        buf_fini(&bearer);
-        return cli_error("%s", rc != 0 ? e.text : err_text(E_NOMEM));
+    if (text_file_decode(file, &e) != 0) {
+        return cli_error("Cannot read %s: %s", v->bearer, e.text);
     }
-    bearer.p[strcspn(bearer.p, " \r\n")] = '\0';
-    json_t *o = json_pack("{s:s,s:s}", "AuthMethod", v->method, "BearerToken", bearer.p);
-    acl_set_pairs(o, "Meta", &v->meta);
-    char *body = json_dumps(o, 0);
-    rc = post_login(&call->client, slice_str(body), &a, &e);
-    json_decref(o);
-    free(body);
-    explicit_bzero(bearer.p, bearer.len);
-    buf_fini(&bearer);
-    if (rc != 0) {
-        return cli_error("Error logging in: %s", e.text);
+    char *bearer = cli_string(file);
+    bearer[strcspn(bearer, " \r\n")] = '\0';
+    json_t *body =
+        cli_own(call, json_pack("{s:s,s:s}", "AuthMethod", v->method, "BearerToken", bearer));
+    acl_set_pairs(body, "Meta", &v->meta);
+    struct cli_request *q = cli_request(call, "POST", "/v1/acl/login");
+    q->body = slice_str(cli_encode(call, body, 0));
+    if (!login_try(q)) {
+        return cli_error("Error logging in: %s", q->error.text);
     }
-    json_t *token = input_json(buf_slice(&a.body), NULL);
-    buf_fini(&a.body);
-    rc = keep_secret(v->sink, object_str(token, "SecretID"));
-    json_decref(token);
-    return rc;
+    return save_secret(v->sink, object_str(cli_json(q), "SecretID"));
 }
 
 const struct cli_command cli_login = {
     .name = "login",
     .args = "[options]",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Exchange an external JWT for an ACL token",
     .help =
         "Sends an external JWT, such as a Kubernetes service account token, to an auth method and "
@@ -114,18 +97,13 @@ const struct cli_command cli_login = {
 
 static int logout_run(struct cli_call *call)
 {
-    struct errmsg e;
-    struct http_answer a;
-    if (http_call_ok(&call->client, "POST", "/v1/acl/logout", slice_str(""), &a, &e) != 0) {
-        return cli_error("Error destroying token: %s", e.text);
-    }
-    buf_fini(&a.body);
-    return 0;
+    return cli_send(cli_request(call, "POST", "/v1/acl/logout"), "Error destroying token") ? 0 : 1;
 }
 
 const struct cli_command cli_logout = {
     .name = "logout",
     .args = "[options]",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Delete a token that was created by login",
     .help =
         "Deletes the token that authenticates this request. The token must have been created by "

@@ -1,5 +1,4 @@
-/* agent, validate: flags to the sources of a configuration (agent/config/config_sources.h). */
-#include <stdlib.h>
+/* agent and validate, which pass their flags to agent/config/config_sources.h. */
 #include <string.h>
 #include <sysexits.h>
 
@@ -57,8 +56,7 @@
       "HTTP port. The default is 8500; -1 disables HTTP.")                                         \
     X("https-port", "ports.https", NOTE, "port", "HTTPS port. HTTPS is disabled by default.")      \
     X("join", "start_join", NOTE, "address", "Same as -retry-join.")                               \
-    X("join-wan", "start_join_wan", NOTE, "address",                                               \
-      "Same as -retry-join-wan.")                                                                  \
+    X("join-wan", "start_join_wan", NOTE, "address", "Same as -retry-join-wan.")                   \
     X("log-file", "log_file", NOTE, "path",                                                        \
       "Write the log to this file as well as to standard output.")                                 \
     X("log-json", "log_json", NOTE_BOOL, NULL, "Write log lines as JSON objects.")                 \
@@ -163,9 +161,8 @@ static const char *key_of_flag(const char *flag)
     return flag; /* unreachable: both tables come from one list */
 }
 
-/* Faults that can pass without anybody's help: an address or a port that is not there yet, a disk
- * or memory that is full. Service managers may start the agent again after them; after all others,
- * whose status is 1, that would not help. */
+/* Returns true for a temporary error, such as a missing address or a full disk. Service managers
+ * may restart the agent after these errors. After others, the exit status is 1. */
 static bool agent_may_try_again(int rc)
 {
     return rc == E_NOADDR || rc == E_ADDRINUSE || rc == E_BUSY || rc == E_NOSPACE ||
@@ -191,6 +188,7 @@ static int agent_run(struct cli_call *call)
 const struct cli_command cli_agent = {
     .name = "agent",
     .args = "[options]",
+    .max_args = CLI_UNLIMITED, /* agent_run() rejects them with Consul's message */
     .synopsis = "Run a server or a client agent",
     .help =
         "Runs an agent until it receives SIGINT or SIGTERM. With -server, the agent is a server. "
@@ -211,10 +209,10 @@ const struct cli_command cli_agent = {
     .run = agent_run,
 };
 
-/* ---- validate: the same loading, nothing is started ---- */
+/* ---- validate, which loads the configuration without starting an agent ---- */
 
 struct validate_values {
-    struct config_sources from; /* first, as the agent's flags count from there */
+    struct config_sources from; /* first, because the agent's flags are offsets into it */
     bool quiet;
 };
 
@@ -223,8 +221,8 @@ static const struct flag validate_flags[] = {
      "Print nothing when the configuration is valid."},
     SOURCE_ROWS{NULL, FLAG_BOOL, 0, NULL, NULL}};
 
-/* Files, and flags between and behind them: the agent's follow as people remember them. */
-static int validate_arguments(const struct cli_call *call, struct errmsg *e)
+/* Parses the files, and the flags between and after them. */
+static int validate_arguments(struct cli_call *call, struct errmsg *e)
 {
     struct validate_values *v = call->values;
     const struct flag_group own = {NULL, validate_flags, v};
@@ -243,7 +241,7 @@ static int validate_arguments(const struct cli_call *call, struct errmsg *e)
     return 0;
 }
 
-/* Those that are not here may lie on the machine that the configuration is for. */
+/* A missing file is only a warning, because the configuration may be for another machine. */
 static int validate_certificates(struct identities *files,
                                  const struct config *c,
                                  bool quiet,
@@ -259,8 +257,8 @@ static int validate_certificates(struct identities *files,
     return 0;
 }
 
-/* Files alone may leave it to a flag where others reach the agent, as images do. Where this machine
- * has no such address either, that is a warning. */
+/* If only files are validated, a flag may still set the advertised address, as in images. A machine
+ * without such an address then causes only a warning. */
 static int validate_addresses(struct config *c, bool alone, bool quiet, struct errmsg *e)
 {
     struct config_addresses at;
@@ -271,11 +269,11 @@ static int validate_addresses(struct config *c, bool alone, bool quiet, struct e
     if (!quiet) {
         (void)cli_error("Warning: %s", e->text);
     }
-    c->advertise_addr = "127.0.0.1"; /* the other addresses are still to be looked at */
+    c->advertise_addr = "127.0.0.1"; /* the other addresses must still be checked */
     return config_find_addresses(&at, c, e);
 }
 
-/* Load and look at everything that an agent looks at before it starts. */
+/* Loads the configuration, and runs the checks that an agent runs before it starts. */
 static int validate_whole(const struct config_sources *from,
                           struct config *c,
                           bool quiet,
@@ -296,8 +294,9 @@ static void validate_warn(const struct config *c, const struct config_sources *f
     const char *exposed[EXPOSED_MAX];
     unsigned n = config_exposed(c, exposed);
     if (c->given.n + c->definitions.n + c->watches.n == 0) {
-        (void)cli_error("Warning: no setting was found; only files named *.json or *.hcl are read "
-                        "from a directory");
+        (void)cli_error(
+            "Warning: no setting was found; only files named *.json or *.hcl are read "
+            "from a directory");
     }
     for (unsigned i = 0; i < n; i++) {
         (void)cli_error("Warning: %s", exposed[i]);
@@ -331,11 +330,8 @@ static int validate_run(struct cli_call *call)
     struct errmsg e = {""};
     int rc = validate_arguments(call, &e);
     if (rc == FLAGS_HELP) {
-        struct buf usage = BUF_INIT;
-        help_command(&usage, call->program, call->command);
-        int status = cli_print(&usage);
-        buf_fini(&usage);
-        return status;
+        help_command(&call->out, call->program, call->command);
+        return cli_flush(call);
     }
     if (rc != 0) {
         return cli_error("%s", e.text);
@@ -345,7 +341,7 @@ static int validate_run(struct cli_call *call)
         return cli_error("Must specify at least one config file or directory");
     }
     from->key_of_flag = key_of_flag;
-    if (!flags) { /* units, images and charts say these on a command line that is not seen here */
+    if (!flags) { /* units, images and charts set these with flags */
         from->data_dir = "/nowhere";
         from->server = true;
     }
@@ -358,12 +354,13 @@ static int validate_run(struct cli_call *call)
     if (rc != 0) {
         return cli_error("Config validation failed: %s", e.text);
     }
-    return v->quiet ? 0 : cli_print_text("Configuration is valid!\n");
+    return v->quiet ? 0 : cli_println("Configuration is valid!");
 }
 
 const struct cli_command cli_validate = {
     .name = "validate",
     .args = "[options] FILE_OR_DIRECTORY... [options]",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Check configuration files",
     .help =
         "Loads configuration files in the same way as the agent and reports whether the agent "

@@ -1,85 +1,42 @@
-/* catalog datacenters, nodes, services. */
+/* catalog datacenters, catalog nodes and catalog services. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
-#include "cli/table.h"
+#include "cli/columns.h"
+#include "cli/show.h"
 
-/* Append "node-meta=k:v&" for each "k=v" or "k:v" given. */
-static void add_node_meta(struct buf *path, const struct flag_list *l)
+enum { SHORT_ID_LENGTH = 8 };
+
+/* Adds a parameter for each "key=value" or "key:value" in @pairs. */
+static void catalog_add_node_meta(struct cli_request *q, const struct flag_list *pairs)
 {
-    for (size_t i = 0; i < l->n; i++) {
-        const char *pair = l->items[i];
-        size_t n = strcspn(pair, "=:");
-        buf_add_str(path, "node-meta=");
-        http_escape_query(path, slice_of(pair, n));
-        buf_add_str(path, "%3A");
-        http_escape_query(path, slice_str(pair[n] == '\0' ? "" : pair + n + 1));
-        buf_add_char(path, '&');
+    for (size_t i = 0; i < pairs->n; i++) {
+        const char *pair = pairs->items[i];
+        const int length = (int)strcspn(pair, "=:");
+        const char *value = pair[length] != '\0' ? pair + length + 1 : "";
+        cli_param(q, "node-meta", cli_sprintf(q->call, "%.*s:%s", length, pair, value));
     }
 }
 
-static void add_param(struct buf *path, const char *name, const char *value)
+static int catalog_report_empty(const struct cli_request *q, const char *noun)
 {
-    if (value != NULL) {
-        buf_printf(path, "%s=", name);
-        http_escape_query(path, slice_str(value));
-        buf_add_char(path, '&');
-    }
-}
-
-/* Nothing to show, for want of rights or because nothing matches. */
-static int print_none(const struct cli_call *call,
-                      const struct http_rights *rights,
-                      const char *what)
-{
-    if (answer_tell_hidden(&call->client, rights, what) != 0) {
+    if (cli_report_filtered(q, noun) != 0) {
         return 1;
     }
-    struct buf out = BUF_INIT;
-    buf_printf(&out, "No %s match the given query - try expanding your search.\n", what);
-    int rc = cli_print(&out);
-    buf_fini(&out);
-    return rc;
-}
-
-/* Ask and parse; an error is printed with what was being done. */
-static int fetch(const struct cli_call *call,
-                 struct buf *path,
-                 const char *what,
-                 json_t **root,
-                 struct http_rights *rights)
-{
-    struct errmsg e;
-    buf_add_char(path, '\0');
-    int rc = answer_get_list(&call->client, buf_ok(path) ? path->p : "/", root, rights, &e);
-    buf_fini(path);
-    return rc == 0 ? 0 : cli_error("Error listing %s: %s", what, e.text);
+    return cli_println("No %s match the given query - try expanding your search.", noun);
 }
 
 static int datacenters_run(struct cli_call *call)
 {
-    struct buf path = BUF_INIT;
-    struct buf out = BUF_INIT;
-    json_t *root = NULL;
-    struct http_rights rights;
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
+    struct cli_request *q = cli_get(call, "/v1/catalog/datacenters");
+    if (!cli_send(q, "Error listing datacenters")) {
+        return 1;
     }
-    buf_add_str(&path, "/v1/catalog/datacenters");
-    int rc = fetch(call, &path, "datacenters", &root, &rights);
-    if (rc == 0) {
-        for (size_t i = 0; i < json_array_size(root); i++) {
-            const char *name = json_string_value(json_array_get(root, i));
-            escape_line(&out, "%s", name == NULL ? "" : name);
-        }
-        rc = cli_print(&out);
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        escape_line(&call->out, "%s", array_str(q->json, i));
     }
-    buf_fini(&out);
-    json_decref(root);
-    return rc;
+    return cli_flush(call);
 }
 
 const struct cli_command cli_catalog_datacenters = {
@@ -113,68 +70,43 @@ static const struct flag nodes_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-static void add_map_cell(struct table *t, const json_t *map)
+static void cell_map(struct table *t, const json_t *map)
 {
-    struct buf b = BUF_INIT;
-    answer_add_map(&b, map, ", ");
-    table_add(t, buf_slice(&b));
-    buf_fini(&b);
+    struct buf text = BUF_INIT;
+    object_join(&text, map, ", ");
+    table_take(t, &text);
 }
 
-/* @meta_key: catalog/service spells a node's metadata differently. */
-static void add_nodes(struct table *t, const json_t *root, bool detailed, const char *meta_key)
+static void cell_short_id(struct table *t, const json_t *node)
 {
-    static const char *const head[] = {"Node", "ID", "Address", "DC", "TaggedAddresses", "Meta"};
-    for (size_t i = 0; i < (detailed ? 6 : 4); i++) {
-        table_add_str(t, head[i]);
-    }
-    for (size_t i = 0; i < json_array_size(root); i++) {
-        const json_t *n = json_array_get(root, i);
-        const char *id = object_str(n, "ID");
-        table_add_str(t, object_str(n, "Node"));
-        table_add(t, slice_of(id, detailed || strlen(id) < 8 ? strlen(id) : 8));
-        table_add_str(t, object_str(n, "Address"));
-        table_add_str(t, object_str(n, "Datacenter"));
-        if (detailed) {
-            add_map_cell(t, json_object_get(n, "TaggedAddresses"));
-            add_map_cell(t, json_object_get(n, meta_key));
-        }
-    }
+    table_printf(t, "%.*s", SHORT_ID_LENGTH, object_str(node, "ID"));
 }
 
 static int nodes_run(struct cli_call *call)
 {
     const struct nodes_values *v = call->values;
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
+    struct cli_request *q = v->service != NULL
+                                ? cli_get(call, "/v1/catalog/service/%s?", v->service)
+                                : cli_get(call, "/v1/catalog/nodes?");
+    cli_param(q, "near", v->near);
+    cli_param(q, "filter", v->filter);
+    catalog_add_node_meta(q, &v->node_meta);
+    if (!cli_send(q, "Error listing nodes")) {
+        return 1;
     }
-    struct buf path = BUF_INIT;
-    buf_add_str(&path, "/v1/catalog/");
-    buf_add_str(&path, v->service == NULL ? "nodes" : "service/");
-    if (v->service != NULL) {
-        http_escape_path(&path, slice_str(v->service));
+    if (json_array_size(q->json) == 0) {
+        return catalog_report_empty(q, "nodes");
     }
-    buf_add_char(&path, '?');
-    add_param(&path, "near", v->near);
-    add_param(&path, "filter", v->filter);
-    add_node_meta(&path, &v->node_meta);
-    json_t *root = NULL;
-    struct http_rights rights;
-    int rc = fetch(call, &path, "nodes", &root, &rights);
-    if (rc == 0 && json_array_size(root) == 0) {
-        rc = print_none(call, &rights, "nodes");
-    } else if (rc == 0) {
-        struct table t;
-        struct buf out = BUF_INIT;
-        table_init(&t, v->detailed ? 6 : 4, 2);
-        add_nodes(&t, root, v->detailed, v->service == NULL ? "Meta" : "NodeMeta");
-        table_print(&t, &out);
-        rc = cli_print(&out);
-        buf_fini(&out);
-        table_fini(&t);
-    }
-    json_decref(root);
-    return rc;
+    const struct column columns[] = {
+        {"Node", "Node", cell_value, NO_WRAP},
+        {"ID", v->detailed ? "ID" : NULL, v->detailed ? cell_value : cell_short_id, NO_WRAP},
+        {"Address", "Address", cell_value, NO_WRAP},
+        {"DC", "Datacenter", cell_value, NO_WRAP},
+        {"TaggedAddresses", "TaggedAddresses", cell_map, NO_WRAP},
+        {"Meta", v->service != NULL ? "NodeMeta" : "Meta", cell_map, NO_WRAP},
+    };
+    columns_print(&call->out, columns, v->detailed ? 6 : 4, q->json);
+    return cli_flush(call);
 }
 
 const struct cli_command cli_catalog_nodes = {
@@ -208,7 +140,7 @@ static const struct flag services_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* {"name": [tags]} of a node, from what catalog/node answers; the caller releases it. */
+/* Converts a response of catalog/node to {"name": [tags]}. The caller releases the result. */
 static json_t *services_of_node(const json_t *root)
 {
     json_t *all = json_object();
@@ -226,68 +158,48 @@ static json_t *services_of_node(const json_t *root)
             }
         }
         if (json_is_array(json_object_get(s, "Tags"))) {
-            (void)json_array_extend(tags, json_object_get(s, "Tags")); /* the same */
+            (void)json_array_extend(tags, json_object_get(s, "Tags")); /* likewise */
         }
     }
     return all;
 }
 
-static void add_services(struct buf *out, const json_t *services, bool with_tags)
+static void catalog_add_services(struct buf *out, const json_t *services, bool with_tags)
 {
     struct table t;
-    size_t n;
-    const char **names = sorted_names(services, &n);
+    size_t count;
+    const char **names = sorted_names(services, &count);
     table_init(&t, 2, 6);
-    for (size_t i = 0; i < n; i++) {
-        struct buf b = BUF_INIT;
-        size_t n_tags = 0;
-        const char **tags =
-            with_tags ? sorted_names(json_object_get(services, names[i]), &n_tags) : NULL;
-        for (size_t j = 0; j < n_tags; j++) {
-            buf_printf(&b, "%s%s", j == 0 ? "" : ",", tags[j]);
+    for (size_t i = 0; i < count; i++) {
+        struct buf text = BUF_INIT;
+        size_t n_tags;
+        const char **tags = sorted_names(json_object_get(services, names[i]), &n_tags);
+        for (size_t k = 0; with_tags && k < n_tags; k++) {
+            buf_printf(&text, "%s%s", k > 0 ? "," : "", tags[k]);
         }
         free(tags);
         table_add_str(&t, names[i]);
-        table_add(&t, buf_slice(&b));
-        buf_fini(&b);
+        table_take(&t, &text);
     }
     table_print(&t, out);
-    table_fini(&t);
     free(names);
 }
 
 static int services_run(struct cli_call *call)
 {
     const struct services_values *v = call->values;
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
+    struct cli_request *q = v->node != NULL ? cli_get(call, "/v1/catalog/node/%s?", v->node)
+                                            : cli_get(call, "/v1/catalog/services?");
+    catalog_add_node_meta(q, &v->node_meta);
+    if (!cli_send(q, "Error listing services")) {
+        return 1;
     }
-    struct buf path = BUF_INIT;
-    buf_add_str(&path, "/v1/catalog/");
-    buf_add_str(&path, v->node == NULL ? "services" : "node/");
-    if (v->node != NULL) {
-        http_escape_path(&path, slice_str(v->node));
-    }
-    buf_add_char(&path, '?');
-    add_node_meta(&path, &v->node_meta);
-    json_t *root = NULL;
-    struct http_rights rights;
-    int rc = fetch(call, &path, "services", &root, &rights);
-    if (rc != 0) {
-        return rc;
-    }
-    json_t *services = v->node == NULL ? json_incref(root) : services_of_node(root);
+    const json_t *services = v->node != NULL ? cli_own(call, services_of_node(q->json)) : q->json;
     if (json_object_size(services) == 0) {
-        rc = print_none(call, &rights, "services");
-    } else {
-        struct buf out = BUF_INIT;
-        add_services(&out, services, v->tags);
-        rc = cli_print(&out);
-        buf_fini(&out);
+        return catalog_report_empty(q, "services");
     }
-    json_decref(services);
-    json_decref(root);
-    return rc;
+    catalog_add_services(&call->out, services, v->tags);
+    return cli_flush(call);
 }
 
 const struct cli_command cli_catalog_services = {

@@ -1,8 +1,5 @@
-/* join, force-leave, reload: what a person tells the agent about its cluster. */
-#include <string.h>
-
+/* join, force-leave and reload. */
 #include "cli/request.h"
-#include "cli/command.h"
 
 struct join_values {
     bool wan;
@@ -17,41 +14,27 @@ static const struct flag join_flags[] = {
 static int join_run(struct cli_call *call)
 {
     const struct join_values *v = call->values;
+    const size_t mark = cli_mark(call);
     int joined = 0;
-    if (call->n_args == 0) {
-        return cli_usage_error(call, "At least one address to join must be specified");
-    }
     for (int i = 0; i < call->n_args; i++) {
-        struct errmsg e;
-        struct http_answer a;
-        struct buf path = BUF_INIT;
-        buf_add_str(&path, "/v1/agent/join/");
-        http_escape_path(&path, slice_str(call->args[i]));
-        buf_add_str(&path, v->wan ? "?wan=1" : "");
-        buf_add_char(&path, '\0');
-        int rc = !buf_ok(&path) ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM))
-                                : http_call_ok(&call->client, "PUT", path.p, slice_str(""), &a, &e);
-        buf_fini(&path);
-        if (rc != 0) {
-            (void)cli_error("Error joining address '%s': %s", call->args[i], e.text);
-            continue;
-        }
-        buf_fini(&a.body);
-        joined++;
+        struct cli_request *q = cli_request(call, "PUT", "/v1/agent/join/%s", call->args[i]);
+        cli_param_if(q, v->wan, "wan=1");
+        joined += cli_send(q, "Error joining address '%s'", call->args[i]);
+        cli_release(call, mark);
     }
     if (joined == 0) {
         return cli_error("Failed to join any nodes.");
     }
-    struct buf out = BUF_INIT;
-    buf_printf(&out, "Successfully joined cluster by contacting %d nodes.\n", joined);
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status == 0 && joined == call->n_args ? 0 : 1;
+    const int status = cli_println("Successfully joined cluster by contacting %d nodes.", joined);
+    return joined == call->n_args ? status : 1;
 }
 
 const struct cli_command cli_join = {
     .name = "join",
     .args = "[options] ADDRESS...",
+    .min_args = 1,
+    .max_args = CLI_UNLIMITED,
+    .args_error = "At least one address to join must be specified",
     .synopsis = "Join a server or a client agent to a cluster",
     .help =
         "Makes the agent join the servers at the given addresses. An address is \"host\" or "
@@ -82,30 +65,18 @@ static const struct flag force_flags[] = {
 static int force_leave_run(struct cli_call *call)
 {
     const struct force_values *v = call->values;
-    struct errmsg e;
-    struct http_answer a;
-    struct buf path = BUF_INIT;
-    if (call->n_args != 1) {
-        return cli_usage_error(call, "A single node name must be specified to force leave");
-    }
-    buf_add_str(&path, "/v1/agent/force-leave/");
-    http_escape_path(&path, slice_str(call->args[0]));
-    buf_add_str(&path, v->prune ? "?prune=1" : "");
-    buf_add_str(&path, !v->wan ? "" : v->prune ? "&wan=1" : "?wan=1");
-    buf_add_char(&path, '\0');
-    int rc = !buf_ok(&path) ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM))
-                            : http_call_ok(&call->client, "PUT", path.p, slice_str(""), &a, &e);
-    buf_fini(&path);
-    if (rc != 0) {
-        return cli_error("Error force leaving: %s", e.text);
-    }
-    buf_fini(&a.body);
-    return 0;
+    struct cli_request *q = cli_request(call, "PUT", "/v1/agent/force-leave/%s", call->args[0]);
+    cli_param_if(q, v->prune, "prune=1");
+    cli_param_if(q, v->wan, "wan=1");
+    return cli_send(q, "Error force leaving") ? 0 : 1;
 }
 
 const struct cli_command cli_force_leave = {
     .name = "force-leave",
     .args = "[options] NAME",
+    .min_args = 1,
+    .max_args = 1,
+    .args_error = "A single node name must be specified to force leave",
     .synopsis = "Mark a failed member as having left the cluster",
     .help =
         "Declares that the failed server NAME will not return, so that the cluster stops waiting "
@@ -120,18 +91,11 @@ const struct cli_command cli_force_leave = {
 
 static int reload_run(struct cli_call *call)
 {
-    struct http_answer a;
-    struct errmsg e;
-    if (cli_no_arguments(call) != 0) {
+    struct cli_request *q = cli_request(call, "PUT", "/v1/agent/reload");
+    if (!cli_send(q, "Error reloading") || cli_println("Configuration reload triggered") != 0) {
         return 1;
     }
-    if (http_call_ok(&call->client, "PUT", "/v1/agent/reload", slice_str(""), &a, &e) != 0) {
-        return cli_error("Error reloading: %s", e.text);
-    }
-    int status = cli_print_text("Configuration reload triggered\n");
-    status = status == 0 ? cli_print(&a.body) : status; /* what waits for a restart, if anything */
-    buf_fini(&a.body);
-    return status;
+    return cli_print(&q->response.body); /* the settings that need a restart */
 }
 
 const struct cli_command cli_reload = {

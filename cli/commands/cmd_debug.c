@@ -1,10 +1,10 @@
-/* debug: what somebody needs who looks for a fault, in one archive.
+/* debug: collects diagnostic data in an archive.
  *
- * Answers that do not change are asked for once; log and metrics are followed by a process each,
- * which ends when the time is over. Everything is in a folder until the archive is whole. */
+ * Static data is requested once. The log and the metrics are each streamed by a child process,
+ * which is killed when the duration is over. The files stay in a folder until the archive is
+ * complete. */
 #include <errno.h>
 #include <fcntl.h>
-#include <jansson.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,7 +20,6 @@
 #include "base/duration.h"
 #include "base/text/json.h"
 #include "cli/request.h"
-#include "cli/command.h"
 #include "registry/snapshot/tar.h"
 
 #define DEBUG_SECOND_NS ((int64_t)1000000000)
@@ -28,15 +27,16 @@
 static const struct source {
     const char *target; /* for -capture */
     const char *file;
-    const char *path;
+    const char *path; /* below /v1/ */
+    const char *parameter;
     bool follow;
 } sources[] = {
-    {"host", "host.json", "/v1/agent/host", false},
-    {"agent", "agent.json", "/v1/agent/self", false},
-    {"members", "members.json", "/v1/agent/members?wan=1", false},
-    {"members", "listpeers.json", "/v1/operator/raft/configuration", false},
-    {"metrics", "metrics.json", "/v1/agent/metrics/stream", true},
-    {"logs", "consul.log", "/v1/agent/monitor?loglevel=debug", true},
+    {"host", "host.json", "agent/host", NULL, false},
+    {"agent", "agent.json", "agent/self", NULL, false},
+    {"members", "members.json", "agent/members", "wan=1", false},
+    {"members", "listpeers.json", "operator/raft/configuration", NULL, false},
+    {"metrics", "metrics.json", "agent/metrics/stream", NULL, true},
+    {"logs", "consul.log", "agent/monitor", "loglevel=debug", true},
 };
 enum { SOURCES = sizeof sources / sizeof sources[0] };
 
@@ -74,6 +74,13 @@ static bool captures(const struct debug_values *v, const char *target)
     return found;
 }
 
+static struct cli_request *debug_request(struct cli_call *call, const struct source *s)
+{
+    struct cli_request *q = cli_request(call, "GET", "/v1/%s", s->path);
+    cli_param_if(q, s->parameter != NULL, s->parameter);
+    return q;
+}
+
 /* ---- files ---- */
 
 static FILE *create_in(int dir, const char *name)
@@ -86,7 +93,7 @@ static FILE *create_in(int dir, const char *name)
     return f;
 }
 
-/* Write @text as a file of its own. Returns 0, or 1 after a complaint. */
+/* Writes @text to the new file @name. Returns the exit status. */
 static int debug_write(int dir, const char *name, struct slice text)
 {
     FILE *f = create_in(dir, name);
@@ -95,63 +102,62 @@ static int debug_write(int dir, const char *name, struct slice text)
     return good ? 0 : cli_error("==> cannot write %s: %s", name, strerror(errno));
 }
 
-static int capture_once(const struct cli_call *call, int dir, const struct source *s)
+/* A failure is only printed, because the other files are still useful. */
+static void capture_once(struct cli_call *call, int dir, const struct source *s)
 {
-    struct http_answer a;
-    struct errmsg e;
-    struct buf text = BUF_INIT;
-    if (http_call_ok(&call->client, "GET", s->path, slice_str(""), &a, &e) != 0) {
-        return cli_error("==> Static capture failed: %s: %s", s->file, e.text);
+    struct cli_request *q = debug_request(call, s);
+    if (!cli_send(q, "==> Static capture failed: %s", s->file)) {
+        return;
     }
-    if (a.body.len > 0 && memchr(a.body.p, '\n', a.body.len) != NULL) {
-        buf_add_slice(&text, buf_slice(&a.body)); /* it is laid out for people already */
+    const struct slice body = buf_slice(&q->response.body);
+    struct buf *text = cli_buf(call);
+    if (body.len > 0 && memchr(body.p, '\n', body.len) != NULL) {
+        buf_add_slice(text, body); /* it is already indented */
     } else {
-        json_pretty(&text, buf_slice(&a.body));
+        json_pretty(text, body);
     }
-    buf_add_char(&text, '\n');
-    int status = buf_ok(&text) ? debug_write(dir, s->file, buf_slice(&text)) : 1;
-    buf_fini(&text);
-    buf_fini(&a.body);
-    return status;
+    buf_add_char(text, '\n');
+    if (buf_ok(text)) {
+        (void)debug_write(dir, s->file, buf_slice(text));
+    }
 }
 
-/* ---- what is followed ---- */
+/* ---- streams ---- */
 
 static int write_piece(void *arg, struct slice piece)
 {
     return fwrite(piece.p, 1, piece.len, arg) == piece.len && fflush(arg) == 0 ? 0 : E_IO;
 }
 
-/* News may be long in coming. */
-static void follow_on(void *arg)
+/* A stream may be idle for any time. */
+static void on_stream_idle(void *arg)
 {
     (void)arg;
 }
 
-/* A process that writes what comes; 0: there is none. */
-static pid_t follow_source(const struct cli_call *call, int dir, const struct source *s)
+/* Starts a process that writes the stream @s to its file. Returns its ID, or 0. */
+static pid_t follow_source(struct cli_call *call, int dir, const struct source *s)
 {
     pid_t parent = getpid();
     pid_t pid = fork();
     if (pid != 0) {
         return pid < 0 ? 0 : pid;
     }
-    struct errmsg e;
-    (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* nobody would end it */
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL); /* only the parent stops this process */
     FILE *f = getppid() == parent ? create_in(dir, s->file) : NULL;
-    const struct http_transfer pieces = {.take = write_piece, .idle = follow_on, .arg = f};
-    struct http_answer a = {.status = 0};
-    if (f != NULL && http_transfer(&call->client, "GET", s->path, &pieces, &a, &e) != 0) {
-        (void)cli_error("==> Error encountered during collection: %s: %s", s->file, e.text);
+    struct cli_request *q = debug_request(call, s);
+    q->transfer = &(struct http_transfer){.take = write_piece, .idle = on_stream_idle, .arg = f};
+    if (f != NULL) {
+        (void)cli_send(q, "==> Error encountered during collection: %s", s->file);
     }
     _exit(0);
 }
 
-/* Record for @seconds, or until somebody has seen enough. */
-static void capture_followed(const struct cli_call *call, int dir, int64_t seconds)
+/* Records the streams for @seconds, or until SIGINT or SIGTERM. */
+static void capture_followed(struct cli_call *call, int dir, int64_t seconds)
 {
     const struct timespec rest = {.tv_sec = seconds};
-    sigset_t ends; /* they stay blocked: what is there is packed then */
+    sigset_t ends; /* they stay blocked, so that the archive is still written */
     pid_t pids[SOURCES];
     size_t n = 0;
     (void)sigemptyset(&ends); /* these cannot fail for such signals */
@@ -165,10 +171,11 @@ static void capture_followed(const struct cli_call *call, int dir, int64_t secon
             n += pid > 0;
         }
     }
-    while (n > 0 && sigtimedwait(&ends, NULL, &rest) < 0 && errno == EINTR) { /* a stop, perhaps */
+    while (n > 0 && sigtimedwait(&ends, NULL, &rest) < 0 &&
+           errno == EINTR) { /* after SIGSTOP, for example */
     }
     for (size_t i = 0; i < n; i++) {
-        (void)kill(pids[i], SIGKILL); /* what came is written; it may have ended by itself */
+        (void)kill(pids[i], SIGKILL); /* it flushes each piece, and may have exited */
         while (waitpid(pids[i], NULL, 0) < 0 && errno == EINTR) {
         }
     }
@@ -211,8 +218,8 @@ static void remove_folder(int dir, const char *path)
     for (size_t i = 0; i < SOURCES; i++) {
         (void)unlinkat(dir, sources[i].file, 0); /* it may not be there */
     }
-    (void)unlinkat(dir, "index.json", 0); /* the same */
-    (void)rmdir(path);                    /* somebody may have put something there */
+    (void)unlinkat(dir, "index.json", 0); /* likewise */
+    (void)rmdir(path);                    /* it stays if it has other files */
 }
 
 /* Makes the captured files durable. Returns 0, or 1 after printing an error. */
@@ -231,7 +238,7 @@ static int sync_captured(int dir, const char *path)
     return good ? 0 : cli_error("==> cannot write %s: %s", path, strerror(errno));
 }
 
-/* @path.tar.gz of all files, under the folder's own name. Returns 0, or 1 after a complaint. */
+/* Writes all files to @archive, below the name of the folder. Returns the exit status. */
 static int pack_folder(int dir, const char *path, const char *archive)
 {
     static const char end[2 * TAR_BLOCK];
@@ -259,10 +266,10 @@ static int pack_folder(int dir, const char *path, const char *archive)
 
 /* ---- the command ---- */
 
-/* 0, or 1 after a complaint. */
+/* Validates -interval and -duration. Returns the exit status. */
 static int debug_times(const struct debug_values *v, int64_t *duration)
 {
-    int64_t interval = 5 * DEBUG_SECOND_NS; /* it has no effect: it only must not be nonsense */
+    int64_t interval = 5 * DEBUG_SECOND_NS; /* it is validated, but has no effect */
     *duration = 300 * DEBUG_SECOND_NS;
     if ((v->interval != NULL && duration_parse(slice_str(v->interval), &interval) != 0) ||
         (v->duration != NULL && duration_parse(slice_str(v->duration), duration) != 0)) {
@@ -297,103 +304,85 @@ static int debug_targets(const struct debug_values *v)
     return 0;
 }
 
-/* What the archive is of. */
-static int write_index(const struct cli_call *call, int dir, const char *version, int64_t duration)
+/* Writes index.json, which describes the archive. */
+static int write_index(struct cli_call *call, int dir, const char *version, int64_t duration)
 {
     const struct debug_values *v = call->values;
     json_t *targets = json_array();
     for (size_t i = 0; i < SOURCES; i++) {
         bool again = i > 0 && strcmp(sources[i].target, sources[i - 1].target) == 0;
         if (!again && captures(v, sources[i].target)) {
-            (void)json_array_append_new(targets, json_string(sources[i].target)); /* for people */
+            (void)json_array_append_new(targets,
+                                        json_string(sources[i].target)); /* only informative */
         }
     }
-    struct buf time = BUF_INIT;
-    duration_format(&time, duration);
-    buf_add_char(&time, '\0');
-    json_t *o = json_pack("{s:i,s:s,s:s,s:s,s:o}", "Version", 1, "AgentVersion", version,
-                          "Interval", v->interval == NULL ? "30s" : v->interval, "Duration",
-                          buf_ok(&time) ? time.p : "", "Targets", targets);
-    char *text = json_dumps(o, JSON_INDENT(4));
-    int status = debug_write(dir, "index.json", slice_str(text));
-    free(text);
-    json_decref(o);
-    buf_fini(&time);
-    return status;
+    struct buf *time = cli_buf(call);
+    duration_format(time, duration);
+    const json_t *index =
+        cli_own(call, json_pack("{s:i,s:s,s:s,s:s,s:o}", "Version", 1, "AgentVersion", version,
+                                "Interval", v->interval == NULL ? "30s" : v->interval, "Duration",
+                                cli_string(time), "Targets", targets));
+    return debug_write(dir, "index.json", slice_str(cli_encode(call, index, JSON_INDENT(4))));
 }
 
-static int debug_capture(const struct cli_call *call,
+/* Captures into the folder @path, which is open as @dir. Returns the exit status. */
+static int debug_capture(struct cli_call *call,
+                         int dir,
                          const char *path,
                          const char *version,
                          int64_t duration)
 {
-    bool pack = cli_flag_enabled(&((const struct debug_values *)call->values)->archive);
-    struct buf out = BUF_INIT;
-    if (mkdir(path, 0700) != 0) {
-        return cli_error("==> Capture validation failed: cannot create the directory %s: %s", path,
-                         strerror(errno));
+    const struct debug_values *v = call->values;
+    const bool pack = cli_flag_enabled(&v->archive);
+    const char *archive = cli_sprintf(call, "%s%s", path, pack ? ".tar.gz" : "");
+    if (cli_println(
+            "==> Starting debugger and capturing static information...\n"
+            "     Agent Version: '%s'\n          Duration: '%llds'\n            Output: '%s'",
+            version, (long long)(duration / DEBUG_SECOND_NS), archive) != 0) {
+        return 1;
     }
-    int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    struct buf archive = BUF_INIT;
-    buf_printf(&archive, "%s%s", path, pack ? ".tar.gz" : "");
-    buf_add_char(&archive, '\0');
-    buf_printf(&out,
-               "==> Starting debugger and capturing static information...\n"
-               "     Agent Version: '%s'\n          Duration: '%llds'\n            Output: '%s'\n",
-               version, (long long)(duration / DEBUG_SECOND_NS), archive.p);
-    int status = dir < 0 || !buf_ok(&archive) ? cli_error("==> %s", strerror(errno)) : 0;
-    status = status == 0 ? cli_print(&out) : status;
-    for (size_t i = 0; status == 0 && i < SOURCES; i++) {
-        if (!sources[i].follow && captures(call->values, sources[i].target)) {
-            (void)capture_once(call, dir,
-                               &sources[i]); /* it has complained; the rest still helps */
+    for (size_t i = 0; i < SOURCES; i++) {
+        if (!sources[i].follow && captures(v, sources[i].target)) {
+            capture_once(call, dir, &sources[i]);
         }
     }
-    if (status == 0) {
-        capture_followed(call, dir, duration / DEBUG_SECOND_NS);
-        status = write_index(call, dir, version, duration);
+    capture_followed(call, dir, duration / DEBUG_SECOND_NS);
+    if (write_index(call, dir, version, duration) != 0 ||
+        (pack ? pack_folder(dir, path, archive) : sync_captured(dir, path)) != 0) {
+        return 1;
     }
-    if (status == 0 && !pack) {
-        status = sync_captured(dir, path);
+    if (pack) {
+        remove_folder(dir, path);
     }
-    if (status == 0 && pack) {
-        status = pack_folder(dir, path, archive.p);
-        if (status == 0) {
-            remove_folder(dir, path);
-        }
-    }
-    buf_reset(&out);
-    buf_printf(&out, "    Saved debug archive: %s\n", archive.p);
-    status = status == 0 ? cli_print(&out) : status;
-    if (dir >= 0) {
-        (void)close(dir); /* only read from */
-    }
-    buf_fini(&archive);
-    buf_fini(&out);
-    return status;
+    return cli_println("    Saved debug archive: %s", archive);
 }
 
 static int debug_run(struct cli_call *call)
 {
     const struct debug_values *v = call->values;
-    char made[64];
-    time_t now = time(NULL);
-    struct tm local;
-    struct errmsg e;
-    json_t *self = NULL;
     int64_t duration;
-    if (cli_no_arguments(call) != 0 || debug_times(v, &duration) != 0 || debug_targets(v) != 0) {
+    struct cli_request *self = cli_get(call, "/v1/agent/self");
+    if (debug_times(v, &duration) != 0 || debug_targets(v) != 0 ||
+        !cli_send(self, "==> Capture validation failed: error querying target agent")) {
         return 1;
     }
-    if (answer_get(&call->client, "/v1/agent/self", &self, &e) != 0) {
-        return cli_error("==> Capture validation failed: error querying target agent: %s", e.text);
-    }
-    (void)strftime(made, sizeof made, "consul-debug-%Y-%m-%dT%H-%M-%S%z",
+    char default_path[64];
+    const time_t now = time(NULL);
+    struct tm local;
+    (void)strftime(default_path, sizeof default_path, "consul-debug-%Y-%m-%dT%H-%M-%S%z",
                    localtime_r(&now, &local));
-    const char *path = v->output == NULL || v->output[0] == '\0' ? made : v->output;
-    int status =
-        debug_capture(call, path, object_str(json_object_get(self, "Config"), "Version"), duration);
-    json_decref(self);
+    const char *path = v->output == NULL || v->output[0] == '\0' ? default_path : v->output;
+    if (mkdir(path, 0700) != 0) {
+        return cli_error("==> Capture validation failed: cannot create the directory %s: %s", path,
+                         strerror(errno));
+    }
+    const int dir = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir < 0) {
+        return cli_error("==> %s", strerror(errno));
+    }
+    const char *version = object_str(json_object_get(self->json, "Config"), "Version");
+    const int status = debug_capture(call, dir, path, version, duration);
+    (void)close(dir); /* only read from */
     return status;
 }
 

@@ -1,10 +1,6 @@
 /* rollcall dig: shows the current or an earlier DNS response for a name. */
-#include <stdio.h>
-#include <string.h>
-
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
+#include "cli/show.h"
 
 struct dig_values {
     const char *format, *zone;
@@ -48,29 +44,25 @@ static void dig_pretty(struct buf *out, const json_t *root)
 static int dig_run(struct cli_call *call)
 {
     const struct dig_values *v = call->values;
-    struct buf path = BUF_INIT;
-    if (call->n_args < 1 || call->n_args > 2) {
-        return cli_usage_error(call, "Expected a DNS name and, optionally, a record type");
-    }
-    answer_allow_stale_without_leader(&call->client);
-    buf_add_str(&path, "/v1/x/dns?");
-    query_add(&path, "name", call->args[0]);
-    query_add(&path, "type", call->n_args == 2 ? call->args[1] : NULL);
-    query_add(&path, "zone", v->zone);
-    buf_add_char(&path, '\0');
-    const int status = answer_show(&call->client, v->format, "DNS records",
-                                   buf_ok(&path) ? path.p : "/", dig_pretty);
-    buf_fini(&path);
-    return status;
+    cli_allow_stale_without_leader(call);
+    struct cli_request *q = cli_get(call, "/v1/x/dns?");
+    cli_param(q, "name", call->args[0]);
+    cli_param(q, "type", cli_arg(call, 1));
+    cli_param(q, "zone", v->zone);
+    return cli_show(q, v->format, "DNS records", dig_pretty);
 }
 
 const struct cli_command cli_dig = {
     .name = "dig",
     .args = "[options] NAME [TYPE]",
+    .min_args = 1,
+    .max_args = 2,
+    .args_error = "Expected a DNS name and, optionally, a record type",
     .synopsis = "Show the current or an earlier DNS response for a name",
     .help =
         "Prints the DNS records for a name in the cluster's domain. The result is limited to the "
-        "records that your token can read. Real queries use the server's DNS token, and the command "
+        "records that your token can read. Real queries use the server's DNS token, and the "
+        "command "
         "warns if their response differs. With -at, the command shows the response at that time.",
     .example =
         "rollcall dig web.service.consul SRV\n"

@@ -3,11 +3,8 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
-#include "cli/timestamp.h"
-#include "cli/table.h"
-#include "cli/terminal.h"
+#include "cli/columns.h"
+#include "cli/show.h"
 
 enum { DEGRADED_SHOWN = 5 /* services that are named before they need attention */ };
 
@@ -15,10 +12,8 @@ struct explain_values {
     const char *as, *tag, *accessor, *gateway, *auth_by, *zone, *format;
 };
 
-#define ROW(flag, member, value, help)                                          \
-    {                                                                           \
-        flag, FLAG_STRING, offsetof(struct explain_values, member), value, help \
-    }
+#define ROW(flag, member, value, help) \
+    {flag, FLAG_STRING, offsetof(struct explain_values, member), value, help}
 
 static const struct flag explain_flags[] = {
     ROW("accessor",
@@ -40,56 +35,63 @@ static const struct flag explain_flags[] = {
     ROW("zone",
         zone,
         "name",
-        "For a zone-aware service: explain the result for a caller in this zone. The default is the "
+        "For a zone-aware service: explain the result for a caller in this zone. The default is "
+        "the "
         "zone that the server assigns to this host."),
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* Returns the failure text of the stage that omits the instance @i. */
-static const char *explain_stage_else(const json_t *root, const json_t *i)
+/* Adds the table of @rows, and the number of rows that the server has omitted from @total. */
+static void explain_add_page(struct buf *out,
+                             const struct column *columns,
+                             size_t n_columns,
+                             const json_t *rows,
+                             long long total)
 {
-    const json_t *stages = json_object_get(root, "Stages");
-    if (json_is_true(json_object_get(i, "Pending"))) {
-        return "check pending";
+    const long long omitted = total - (long long)json_array_size(rows);
+    columns_print(out, columns, n_columns, rows);
+    if (omitted > 0) {
+        buf_printf(out, "... and %lld more\n", omitted);
     }
-    return object_str(json_array_get(stages, (size_t)object_int(i, "Stage")), "Else");
 }
 
-static void explain_add_row(struct table *t, const json_t *root, const json_t *i)
+/* Adds the failure text of the stage that omits @instance, and the server's explanation. */
+static void cell_instance_reason(struct table *t, const json_t *instance)
 {
-    const bool in = json_is_true(json_object_get(i, "In"));
-    struct buf why = BUF_INIT;
-    buf_add_str(&why, in ? "" : explain_stage_else(root, i));
-    buf_add_str(&why, !in && *object_str(i, "Why") != '\0' ? ": " : "");
-    buf_add_str(&why, object_str(i, "Why"));
-    if (*object_str(i, "By") != '\0') {
-        buf_printf(&why, " (by %s)", object_str(i, "By"));
+    const char *why = object_str(instance, "Why");
+    struct buf text = BUF_INIT;
+    if (!object_bool(instance, "In")) {
+        buf_add_str(&text, object_bool(instance, "Pending") ? "check pending"
+                                                            : object_str(instance, "StageElse"));
+        buf_add_str(&text, why[0] != '\0' ? ": " : "");
     }
-    table_add_str(t, object_str(i, "ID"));
-    table_add_str(t, object_str(i, "Node"));
-    table_add_str(t, object_str(i, "Address"));
-    table_add_str(t, in ? "yes" : "no");
-    moment_add(t, object_str(i, "Since"));
-    table_add(t, buf_slice(&why));
-    buf_fini(&why);
+    buf_add_str(&text, why);
+    if (*object_str(instance, "By") != '\0') {
+        buf_printf(&text, " (by %s)", object_str(instance, "By"));
+    }
+    table_take(t, &text);
+}
+
+static void cell_yes_no(struct table *t, const json_t *value)
+{
+    table_add_str(t, json_is_true(value) ? "yes" : "no");
 }
 
 static void explain_add_table(struct buf *out, const json_t *root)
 {
-    static const char *const head[] = {"Instance", "Node",  "Address",
-                                       "Returned", "Since", "Reason"};
+    static const struct column columns[] = {
+        {"Instance", "ID", cell_value, WRAP},        {"Node", "Node", cell_value, WRAP},
+        {"Address", "Address", cell_value, NO_WRAP}, {"Returned", "In", cell_yes_no, NO_WRAP},
+        {"Since", "Since", cell_time, NO_WRAP},      {"Reason", NULL, cell_instance_reason, WRAP},
+    };
     const json_t *instances = json_object_get(root, "Instances");
-    struct table t;
-    table_init(&t, 6, 2);
-    for (size_t i = 0; i < 6; i++) {
-        i == 4 ? moment_add_title(&t, head[i]) : table_add_str(&t, head[i]);
+    const json_t *stages = json_object_get(root, "Stages");
+    for (size_t i = 0; i < json_array_size(instances); i++) { /* a cell sees only its row */
+        json_t *instance = json_array_get(instances, i);
+        const json_t *stage = json_array_get(stages, (size_t)object_int(instance, "Stage"));
+        object_set_str(instance, "StageElse", object_str(stage, "Else"));
     }
-    for (size_t i = 0; i < json_array_size(instances); i++) {
-        explain_add_row(&t, root, json_array_get(instances, i));
-    }
-    table_fit(&t, terminal_width(), 1U << 0 | 1U << 1 | 1U << 5);
-    table_print(&t, out);
-    table_fini(&t);
+    explain_add_page(out, COLUMNS(columns), instances, object_int(root, "Total"));
 }
 
 static bool explain_same_fix(const json_t *a, const json_t *b)
@@ -138,33 +140,21 @@ static bool explain_omits_warnings(const json_t *root)
 
 static void explain_add_gone(struct buf *out, const json_t *root)
 {
+    static const struct column columns[] = {
+        {"Deregistered", "ID", cell_value, WRAP}, {"Node", "Node", cell_value, WRAP},
+        {"Since", "Since", cell_time, NO_WRAP},   {"Reason", "Why", cell_value, WRAP},
+        {"By", NULL, cell_author, WRAP},
+    };
     const json_t *gone = json_object_get(root, "Gone");
     const long long more = object_int(root, "GoneTotal") - (long long)json_array_size(gone);
-    struct table t;
     if (json_array_size(gone) == 0) {
         return;
     }
-    table_init(&t, 5, 2);
-    table_add_str(&t, "Deregistered");
-    table_add_str(&t, "Node");
-    moment_add_title(&t, "Since");
-    table_add_str(&t, "Reason");
-    table_add_str(&t, "By");
-    for (size_t i = 0; i < json_array_size(gone); i++) {
-        const json_t *one = json_array_get(gone, i);
-        table_add_str(&t, object_str(one, "ID"));
-        table_add_str(&t, object_str(one, "Node"));
-        moment_add(&t, object_str(one, "Since"));
-        table_add_str(&t, object_str(one, "Why"));
-        answer_add_by(&t, one);
-    }
     buf_add_str(out, "\n");
-    table_fit(&t, terminal_width(), 1U << 0 | 1U << 1 | 1U << 3 | 1U << 4);
-    table_print(&t, out);
-    table_fini(&t);
+    columns_print(out, COLUMNS(columns), gone);
     if (more > 0) {
         buf_printf(out, "... and %s%lld more\n",
-                   json_is_true(json_object_get(root, "GoneTruncated")) ? "at least " : "", more);
+                   object_bool(root, "GoneTruncated") ? "at least " : "", more);
     }
     if (*object_str(root, "Undo") != '\0') {
         buf_add_str(out,
@@ -178,7 +168,6 @@ static void explain_add_gone(struct buf *out, const json_t *root)
 
 static void explain_pretty(struct buf *out, const json_t *root)
 {
-    const long long shown = (long long)json_array_size(json_object_get(root, "Instances"));
     const long long total = object_int(root, "Total");
     const long long returned = object_int(root, "In");
     const char *noun = total == 1 ? "instance" : "instances";
@@ -194,9 +183,6 @@ static void explain_pretty(struct buf *out, const json_t *root)
     escape_line(out, "    %s", object_str(root, "Ask"));
     buf_add_str(out, "\n");
     explain_add_table(out, root);
-    if (shown < total) {
-        buf_printf(out, "... and %lld more\n", total - shown);
-    }
     if (*object_str(root, "Note") != '\0') {
         buf_add_str(out, "\n");
         escape_line(out, "%s", object_str(root, "Note"));
@@ -207,27 +193,32 @@ static void explain_pretty(struct buf *out, const json_t *root)
 
 /* ---- all services ---- */
 
-static void explain_add_need(struct table *t, const json_t *need)
+static void cell_healthy(struct table *t, const json_t *service)
 {
-    struct buf text = BUF_INIT;
-    const char *cause = object_str(json_object_get(need, "Cause"), "Service");
-    buf_printf(&text, "%lld of %lld", object_int(need, "Healthy"), object_int(need, "Total"));
-    table_add_str(t, object_str(need, "Service"));
-    table_add(t, buf_slice(&text));
-    moment_add(t, object_str(need, "Since"));
-    buf_reset(&text);
-    if (*cause != '\0') {
-        buf_printf(&text, "its dependency %s failed first: ", cause);
+    table_printf(t, "%lld of %lld", object_int(service, "Healthy"), object_int(service, "Total"));
+}
+
+static void cell_service_reason(struct table *t, const json_t *service)
+{
+    const char *cause = object_str(json_object_get(service, "Cause"), "Service");
+    if (cause[0] != '\0') {
+        table_printf(t, "its dependency %s failed first: %s", cause, object_str(service, "Why"));
+    } else {
+        table_add_str(t, object_str(service, "Why"));
     }
-    buf_add_str(&text, object_str(need, "Why"));
-    table_add(t, buf_slice(&text));
-    buf_fini(&text);
+}
+
+static void cell_node_state(struct table *t, const json_t *node)
+{
+    const char *state = object_str(node, "State");
+    table_add_str(t, strcmp(state, "away") == 0 ? "unreachable" : state);
 }
 
 /* A service that has just become degraded may recover, so it does not need attention yet. */
-static void explain_add_calm(struct buf *out, const json_t *root)
+static void explain_add_no_problems(struct buf *out, const json_t *root)
 {
-    const json_t *roll = json_object_get(root, "Roll"); /* [name, state, healthy, total], worst first */
+    const json_t *roll =
+        json_object_get(root, "Roll"); /* [name, state, healthy, total], worst first */
     if (json_array_size(roll) == 0) {
         buf_add_str(out, "No services are registered\n");
         return;
@@ -239,76 +230,42 @@ static void explain_add_calm(struct buf *out, const json_t *root)
         if (json_integer_value(json_array_get(one, 1)) == 0) {
             break;
         }
-        const char *name = json_string_value(json_array_get(one, 0));
         buf_add_str(out, i == 0 ? ". Degraded: " : ", ");
-        escape_add(out, slice_str(name == NULL ? "" : name), ESCAPE_FIELD);
-        buf_printf(out, " (%lld of %lld healthy%s)",
-                   (long long)json_integer_value(json_array_get(one, 2)),
-                   (long long)json_integer_value(json_array_get(one, 3)),
-                   json_equal(json_array_get(one, 2), json_array_get(one, 3)) ? ", with warnings" : "");
+        escape_add(out, slice_str(array_str(one, 0)), ESCAPE_FIELD);
+        buf_printf(
+            out, " (%lld of %lld healthy%s)", (long long)json_integer_value(json_array_get(one, 2)),
+            (long long)json_integer_value(json_array_get(one, 3)),
+            json_equal(json_array_get(one, 2), json_array_get(one, 3)) ? ", with warnings" : "");
     }
     buf_add_str(out, "\n");
-}
-
-static void explain_add_services(struct buf *out, const json_t *root)
-{
-    const json_t *needs = json_object_get(root, "Needs");
-    const long long total = object_int(root, "NeedsTotal");
-    struct table t;
-    if (total == 0) {
-        explain_add_calm(out, root);
-        return;
-    }
-    table_init(&t, 4, 2);
-    table_add_str(&t, "Service");
-    table_add_str(&t, "Healthy");
-    moment_add_title(&t, "Since");
-    table_add_str(&t, "Reason");
-    for (size_t i = 0; i < json_array_size(needs); i++) {
-        explain_add_need(&t, json_array_get(needs, i));
-    }
-    table_fit(&t, terminal_width(), 1U << 0 | 1U << 3);
-    table_print(&t, out);
-    table_fini(&t);
-    if (total > (long long)json_array_size(needs)) {
-        buf_printf(out, "... and %lld more\n", total - (long long)json_array_size(needs));
-    }
-}
-
-static void explain_add_nodes(struct buf *out, const json_t *root)
-{
-    const json_t *nodes = json_object_get(root, "UnhealthyNodes");
-    const size_t n = json_array_size(nodes);
-    struct table t;
-    if (n == 0) {
-        return;
-    }
-    table_init(&t, 4, 2);
-    table_add_str(&t, "Node");
-    table_add_str(&t, "State");
-    moment_add_title(&t, "Since");
-    table_add_str(&t, "Reason");
-    for (size_t i = 0; i < n; i++) {
-        const json_t *node = json_array_get(nodes, i);
-        const char *state = object_str(node, "State");
-        table_add_str(&t, object_str(node, "Node"));
-        table_add_str(&t, strcmp(state, "away") == 0 ? "unreachable" : state);
-        moment_add(&t, object_str(node, "Since"));
-        table_add_str(&t, object_str(node, "Why"));
-    }
-    buf_add_str(out, "\n");
-    table_fit(&t, terminal_width(), 1U << 0 | 1U << 3);
-    table_print(&t, out);
-    table_fini(&t);
-    if (object_int(root, "UnhealthyNodesTotal") > (long long)n) {
-        buf_printf(out, "... and %lld more\n", object_int(root, "UnhealthyNodesTotal") - (long long)n);
-    }
 }
 
 static void explain_all_pretty(struct buf *out, const json_t *root)
 {
-    explain_add_services(out, root);
-    explain_add_nodes(out, root);
+    static const struct column service_columns[] = {
+        {"Service", "Service", cell_value, WRAP},
+        {"Healthy", NULL, cell_healthy, NO_WRAP},
+        {"Since", "Since", cell_time, NO_WRAP},
+        {"Reason", NULL, cell_service_reason, WRAP},
+    };
+    static const struct column node_columns[] = {
+        {"Node", "Node", cell_value, WRAP},
+        {"State", NULL, cell_node_state, NO_WRAP},
+        {"Since", "Since", cell_time, NO_WRAP},
+        {"Reason", "Why", cell_value, WRAP},
+    };
+    if (object_int(root, "NeedsTotal") == 0) {
+        explain_add_no_problems(out, root);
+    } else {
+        explain_add_page(out, COLUMNS(service_columns), json_object_get(root, "Needs"),
+                         object_int(root, "NeedsTotal"));
+    }
+    const json_t *nodes = json_object_get(root, "UnhealthyNodes");
+    if (json_array_size(nodes) > 0) {
+        buf_add_str(out, "\n");
+        explain_add_page(out, COLUMNS(node_columns), nodes,
+                         object_int(root, "UnhealthyNodesTotal"));
+    }
 }
 
 static int explain_all(struct cli_call *call)
@@ -319,46 +276,37 @@ static int explain_all(struct cli_call *call)
         return cli_usage_error(
             call, "-as, -tag, -zone, -accessor, -gateway and -auth-by require a service name");
     }
-    size_t ignored;
-    answer_allow_stale_without_leader(&call->client);
-    return answer_show_list(&call->client, v->format, "services", "/v1/x/overview?",
-                            explain_all_pretty, &ignored);
+    cli_allow_stale_without_leader(call);
+    return cli_show_list(cli_get(call, "/v1/x/overview?"), v->format, "services",
+                         explain_all_pretty);
 }
 
 static int explain_run(struct cli_call *call)
 {
     const struct explain_values *v = call->values;
-    struct buf path = BUF_INIT;
-    struct buf here = BUF_INIT;
     if (call->n_args == 0) {
         return explain_all(call);
     }
-    if (call->n_args != 1) {
-        return cli_usage_error(call, "Expected at most one service name");
-    }
-    answer_allow_stale_without_leader(&call->client);
-    buf_add_str(&path, "/v1/x/explain?");
-    query_add(&path, "service", call->args[0]);
-    query_add(&path, "as", v->as);
-    query_add(&path, "tag", v->tag);
-    query_add(&path, "accessor", v->accessor);
-    query_add(&path, "gateway", v->gateway);
-    query_add(&path, "auth_by", v->auth_by);
-    query_add(&path, "zone", v->zone);
-    http_client_url(&call->client, &here);
-    buf_add_char(&here, '\0');
-    query_add(&path, "here", buf_ok(&here) && here.len > 1 ? here.p : NULL);
-    buf_fini(&here);
-    buf_add_char(&path, '\0');
-    const int status = answer_show(&call->client, v->format, "the status of the service",
-                                   buf_ok(&path) ? path.p : "/", explain_pretty);
-    buf_fini(&path);
-    return status;
+    cli_allow_stale_without_leader(call);
+    struct buf *agent_url = cli_buf(call);
+    http_client_url(&call->client, agent_url);
+    struct cli_request *q = cli_get(call, "/v1/x/explain?");
+    cli_param(q, "service", call->args[0]);
+    cli_param(q, "as", v->as);
+    cli_param(q, "tag", v->tag);
+    cli_param(q, "accessor", v->accessor);
+    cli_param(q, "gateway", v->gateway);
+    cli_param(q, "auth_by", v->auth_by);
+    cli_param(q, "zone", v->zone);
+    cli_param(q, "here", agent_url->len > 0 ? cli_string(agent_url) : NULL);
+    return cli_show(q, v->format, "the status of the service", explain_pretty);
 }
 
 const struct cli_command cli_explain = {
     .name = "explain",
     .args = "[options] [SERVICE]",
+    .max_args = 1,
+    .args_error = "Expected at most one service name",
     .synopsis = "Explain why a service is unhealthy or an instance is not returned",
     .help =
         "Lists the instances of SERVICE and shows whether each is returned to clients. For an "

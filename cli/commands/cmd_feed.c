@@ -1,14 +1,14 @@
-/* feed: everything there is, then each change, as lines of JSON.
+/* feed: prints the current state and then each change, as lines of JSON.
  *
- * The stream breaks when a server stops; then it goes on at whichever answers, behind the last line
- * that was complete. What was printed of a change that was not is told again: a reader of the
- * output takes a change to be over with its Index, as docs/reference/feed.md says. */
+ * If the stream breaks, the command resumes it at any server after the last complete change. The
+ * lines of an incomplete change are then repeated, so a consumer must wait for the line with the
+ * Index (docs/reference/feed.md). */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/command.h"
+#include "cli/request.h"
 
 enum { FEED_RETRIES = 30, FEED_RETRY_S = 1, FEED_LINE_MAX = 4 * 1024 * 1024 };
 
@@ -23,13 +23,13 @@ static const struct flag feed_flags[] = {
 };
 
 struct feed_output {
-    struct buf rest; /* of a line that is not complete */
-    char index[24];  /* of the last complete change; "": of none */
-    bool came;       /* something, since the last connection */
-    bool open;       /* a line of a change that is not complete */
+    struct buf rest; /* an incomplete line */
+    char index[24];  /* of the last complete change; empty before the first */
+    bool received;   /* this connection has delivered data */
+    bool open;       /* a change is incomplete */
 };
 
-/* A line ends with its Index, if it has one. False: it is a mere sign of life. */
+/* Records the Index at the end of @line, if it has one. Returns false for a heartbeat. */
 static bool feed_note(struct feed_output *o, struct slice line)
 {
     static const char name[] = "\"Index\":";
@@ -43,9 +43,9 @@ static bool feed_note(struct feed_output *o, struct slice line)
     if (digits > 0 && digits < sizeof o->index && before >= n &&
         memcmp(line.p + before - n, name, n) == 0) {
         (void)snprintf(o->index, sizeof o->index, "%.*s", (int)digits, line.p + before);
-        const bool tells = o->open || before > n + 1;
+        const bool has_data = o->open || before > n + 1;
         o->open = false;
-        return tells;
+        return has_data;
     }
     o->open = true;
     return true;
@@ -54,7 +54,7 @@ static bool feed_note(struct feed_output *o, struct slice line)
 static int feed_take(void *arg, struct slice piece)
 {
     struct feed_output *o = arg;
-    o->came = true;
+    o->received = true;
     buf_add_slice(&o->rest, piece);
     const char *from = o->rest.p;
     const char *end = buf_ok(&o->rest) ? from + o->rest.len : from;
@@ -62,7 +62,7 @@ static int feed_take(void *arg, struct slice piece)
     while ((line = memchr(from, '\n', (size_t)(end - from))) != NULL) {
         const struct slice one = slice_of(from, (size_t)(line - from));
         if (feed_note(o, one) && !cli_write_lines(slice_of(one.p, one.len + 1))) {
-            exit(0); /* nobody reads on: `feed | head` is done */
+            exit(0); /* the reader has exited, as in `feed | head` */
         }
         from = line + 1;
     }
@@ -77,54 +77,44 @@ static int feed_take(void *arg, struct slice piece)
     return 0;
 }
 
-/* Changes come when they come. */
+/* The feed may be idle for any time. */
 static void feed_idle(void *arg)
 {
     (void)arg;
 }
 
-static int feed_ask(struct cli_call *call, struct feed_output *o, struct errmsg *e)
+static int feed_read(struct cli_call *call, struct feed_output *o, struct errmsg *e)
 {
     const struct feed_values *v = call->values;
-    struct buf path = BUF_INIT;
-    struct http_answer a = {.status = 0};
-    const struct http_transfer lines = {.take = feed_take, .idle = feed_idle, .arg = o};
-    buf_add_str(&path, "/v1/x/feed?as=lines");
-    if (call->n_args > 0) {
-        buf_add_str(&path, "&service=");
-        http_escape_query(&path, slice_str(call->args[0]));
-    }
-    if (v->key != NULL) {
-        buf_add_str(&path, "&key=");
-        http_escape_query(&path, slice_str(v->key));
-    }
-    buf_add_str(&path, o->index[0] != '\0' ? "&from=" : "");
-    buf_add_str(&path, o->index);
-    buf_add_char(&path, '\0');
+    const size_t mark = cli_mark(call);
+    struct cli_request *q = cli_request(call, "GET", "/v1/x/feed");
+    cli_param(q, "as", "lines");
+    cli_param(q, "service", cli_arg(call, 0));
+    cli_param(q, "key", v->key);
+    cli_param(q, "from", o->index[0] != '\0' ? o->index : NULL);
+    q->transfer = &(struct http_transfer){.take = feed_take, .idle = feed_idle, .arg = o};
     buf_reset(&o->rest);
-    o->came = o->open = false;
-    const int rc =
-        buf_ok(&path) ? http_transfer(&call->client, "GET", path.p, &lines, &a, e) : E_NOMEM;
-    buf_fini(&path);
-    buf_fini(&a.body);
-    return a.status == 429 || a.status >= 500 ? E_BUSY : rc;
+    o->received = o->open = false;
+    if (!cli_try(q)) {
+        *e = q->error;
+    }
+    const int rc = q->response.status == 429 || q->response.status >= 500 ? E_BUSY : q->rc;
+    cli_release(call, mark);
+    return rc;
 }
 
 static int feed_run(struct cli_call *call)
 {
     struct feed_output o = {.rest = {.max = FEED_LINE_MAX}};
     struct errmsg e = {""};
-    if (call->n_args > 1) {
-        return cli_usage_error(call, "Too many arguments (expected 0 or 1, got %d)", call->n_args);
-    }
-    /* A refusal (E_INVAL) is final, and so is a server that was never there. */
-    int rc = feed_ask(call, &o, &e);
+    /* A refusal (E_INVAL) is final, and so is any error before the first change. */
+    int rc = feed_read(call, &o, &e);
     for (int tries = 0; o.index[0] != '\0' && rc != E_INVAL && rc != E_TOOBIG && rc != E_NOMEM &&
                         tries < FEED_RETRIES;
          tries++) {
-        tries = o.came ? 0 : tries;
+        tries = o.received ? 0 : tries;
         (void)sleep(FEED_RETRY_S);
-        rc = feed_ask(call, &o, &e);
+        rc = feed_read(call, &o, &e);
     }
     buf_fini(&o.rest);
     return cli_error("Error reading the change feed: %s",
@@ -134,6 +124,8 @@ static int feed_run(struct cli_call *call)
 const struct cli_command cli_feed = {
     .name = "feed",
     .args = "[options] [SERVICE]",
+    .max_args = 1,
+    .args_error = "Too many arguments (expected 0 or 1, got %d)",
     .synopsis = "Stream the catalog and its changes",
     .help =
         "Prints all instances and nodes as JSON lines, then prints each change until it is "

@@ -1,14 +1,12 @@
 /* rollcall history: lists the events of /v1/x/events. */
 #include <string.h>
 
+#include "cli/columns.h"
 #include "cli/history_hint.h"
-#include "cli/request.h"
-#include "cli/command.h"
+#include "cli/show.h"
 #include "cli/timestamp.h"
-#include "cli/table.h"
-#include "cli/terminal.h"
 
-enum { HISTORY_USUAL = 40 /* events, without -limit */ };
+enum { HISTORY_DEFAULT_LIMIT = 40 /* events, without -limit */ };
 
 struct history_values {
     const char *node, *key, *by, *from, *to, *limit, *format;
@@ -61,85 +59,71 @@ static void add_legacy_summary(struct buf *out, const json_t *e)
 }
 
 /* Adds the reason. For a loss of quorum it starts with the time at which the outage began. */
-static void history_add_reason(struct table *t, const json_t *e)
+static void cell_event_reason(struct table *t, const json_t *e)
 {
     const char *why = object_str(e, "Why");
     struct buf text = BUF_INIT;
-    char start[MOMENT_TYPED_MAX];
-    if (json_is_true(json_object_get(e, "Undo"))) {
+    char start[TIMESTAMP_SIZE];
+    if (object_bool(e, "Undo")) {
         buf_add_str(&text, *why == '\0' ? "undo" : "undo: ");
     } else if (json_array_size(json_object_get(e, "Missing")) > 0) {
-        buf_printf(&text, "from %s, ", moment_text(object_str(e, "Start"), start));
+        buf_printf(&text, "from %s, ", timestamp_format(object_str(e, "Start"), start));
     }
     buf_add_str(&text, why);
-    table_add(t, buf_slice(&text));
-    buf_fini(&text);
+    table_take(t, &text);
+}
+
+static void cell_event(struct table *t, const json_t *event)
+{
+    struct buf text = BUF_INIT;
+    buf_add_str(&text, object_str(event, "Summary"));
+    if (text.len == 0) {
+        add_legacy_summary(&text, event);
+    }
+    table_take(t, &text);
 }
 
 static void history_pretty(struct buf *out, const json_t *root)
 {
-    struct table t;
-    table_init(&t, 4, 2);
-    moment_add_title(&t, "Time");
-    table_add_str(&t, "Event");
-    table_add_str(&t, "Reason");
-    table_add_str(&t, "By");
-    for (size_t i = 0; i < json_array_size(root); i++) {
-        const json_t *e = json_array_get(root, i);
-        struct buf summary = BUF_INIT;
-        buf_add_str(&summary, object_str(e, "Summary"));
-        if (summary.len == 0) {
-            add_legacy_summary(&summary, e);
-        }
-        moment_add(&t, object_str(e, "Time"));
-        table_add(&t, buf_slice(&summary));
-        history_add_reason(&t, e);
-        answer_add_by(&t, e);
-        buf_fini(&summary);
-    }
-    table_fit(&t, terminal_width(), 1U << 1 | 1U << 2 | 1U << 3);
-    table_print(&t, out);
-    table_fini(&t);
+    static const struct column columns[] = {
+        {"Time", "Time", cell_time, NO_WRAP},
+        {"Event", NULL, cell_event, WRAP},
+        {"Reason", NULL, cell_event_reason, WRAP},
+        {"By", NULL, cell_author, WRAP},
+    };
+    columns_print(out, COLUMNS(columns), root);
 }
 
 static int history_run(struct cli_call *call)
 {
-    const struct history_values *v = call->values;
-    struct buf path = BUF_INIT;
-    size_t n;
-    const char *from = v->from;
-    const char *to = v->to;
-    char room[2][MOMENT_TYPED_MAX];
-    if (call->n_args > 1) {
-        return cli_usage_error(call, "Expected at most one service name");
-    }
-    if (!moment_typed("from", &from, room[0]) || !moment_typed("to", &to, room[1])) {
+    struct history_values *v = call->values;
+    if (!timestamp_convert_flag(call, "from", &v->from) ||
+        !timestamp_convert_flag(call, "to", &v->to)) {
         return 1;
     }
-    buf_add_str(&path, "/v1/x/events?");
-    query_add(&path, "service", call->n_args == 1 ? call->args[0] : NULL);
-    query_add(&path, "node", v->node);
-    query_add(&path, "key", v->key);
-    query_add(&path, "by", v->by);
-    query_add(&path, "from", from);
-    query_add(&path, "to", to);
-    query_add(&path, "limit", v->limit);
-    buf_add_char(&path, '\0');
-    const int status = answer_show_list(&call->client, v->format, "changes",
-                                        buf_ok(&path) ? path.p : "/", history_pretty, &n);
-    answer_tell_more(n, v->limit, HISTORY_USUAL);
-    if (n == 0) {
-        absent_tell(&call->client, "service", call->n_args == 1 ? call->args[0] : NULL);
-        absent_tell(&call->client, "node", v->node);
-        absent_tell(&call->client, "key", v->key);
+    struct cli_request *q = cli_get(call, "/v1/x/events?");
+    cli_param(q, "service", cli_arg(call, 0));
+    cli_param(q, "node", v->node);
+    cli_param(q, "key", v->key);
+    cli_param(q, "by", v->by);
+    cli_param(q, "from", v->from);
+    cli_param(q, "to", v->to);
+    cli_param(q, "limit", v->limit);
+    if (cli_show_list(q, v->format, "changes", history_pretty) != 0) {
+        return 1;
     }
-    buf_fini(&path);
-    return status;
+    history_hint_limit(q, v->limit, HISTORY_DEFAULT_LIMIT);
+    history_hint_name(q, "service", cli_arg(call, 0));
+    history_hint_name(q, "node", v->node);
+    history_hint_name(q, "key", v->key);
+    return 0;
 }
 
 const struct cli_command cli_history = {
     .name = "history",
     .args = "[options] [SERVICE]",
+    .max_args = 1,
+    .args_error = "Expected at most one service name",
     .synopsis = "List recent changes with their causes and authors",
     .help =
         "Lists events from the history, newest first: health changes and their causes, "

@@ -1,9 +1,7 @@
-/* keyring: the join secrets of all servers. */
+/* keyring: manages the cluster encryption keys. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "cli/request.h"
-#include "cli/command.h"
 
 struct keyring_values {
     const char *install;
@@ -32,7 +30,7 @@ static const struct flag keyring_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* "  <key> [n/m]" for each key of each pool. */
+/* Appends a line "KEY [n/m]" for each key in the field @which of each pool. */
 static void add_pools(struct buf *out, json_t *pools, const char *which)
 {
     for (size_t i = 0; i < json_array_size(pools); i++) {
@@ -40,7 +38,7 @@ static void add_pools(struct buf *out, json_t *pools, const char *which)
         const json_t *keys = json_object_get(pool, which);
         size_t n;
         const char **names = sorted_names(keys, &n);
-        if (json_is_true(json_object_get(pool, "WAN"))) {
+        if (object_bool(pool, "WAN")) {
             buf_add_str(out, "\nWAN:\n");
         } else {
             buf_printf(out, "\n%s (LAN):\n", object_str(pool, "Datacenter"));
@@ -53,59 +51,40 @@ static void add_pools(struct buf *out, json_t *pools, const char *which)
     }
 }
 
-static int list_keys(struct cli_call *call, const struct keyring_values *v)
+static int keyring_list(struct cli_call *call, const struct keyring_values *v)
 {
-    struct errmsg e;
-    json_t *pools = NULL;
-    struct buf out = BUF_INIT;
-    buf_add_str(&out, "==> Gathering installed encryption keys...\n");
-    int status = cli_print(&out);
-    buf_reset(&out);
-    if (status == 0 &&
-        answer_get(&call->client,
-                   v->local ? "/v1/operator/keyring?local-only" : "/v1/operator/keyring", &pools,
-                   &e) != 0) {
-        status = cli_error("error: %s", e.text);
+    struct cli_request *q = cli_get(call, "/v1/operator/keyring");
+    cli_param_if(q, v->local, "local-only");
+    if (cli_println("==> Gathering installed encryption keys...") != 0 || !cli_send(q, "error")) {
+        return 1;
     }
-    add_pools(&out, pools, v->list_primary ? "PrimaryKeys" : "Keys");
-    status = status == 0 ? cli_print(&out) : status;
-    buf_fini(&out);
-    json_decref(pools);
-    return status;
+    add_pools(&call->out, q->json, v->list_primary ? "PrimaryKeys" : "Keys");
+    return cli_flush(call);
 }
 
-static int change(struct cli_call *call, const char *method, const char *key, const char *doing)
+static int keyring_change(struct cli_call *call,
+                          const char *method,
+                          const char *key,
+                          const char *action)
 {
-    struct errmsg e;
-    struct http_answer a;
-    struct buf out = BUF_INIT;
-    buf_printf(&out, "==> %s gossip encryption key...\n", doing);
-    int status = cli_print(&out);
-    buf_fini(&out);
-    json_t *body = json_pack("{s:s}", "Key", key);
-    char *text = body == NULL ? NULL : json_dumps(body, 0);
-    json_decref(body);
-    if (status == 0 && text == NULL) {
-        status = cli_error("\"%s\" is not a valid encryption key", key);
-    } else if (status == 0 && http_call_ok(&call->client, method, "/v1/operator/keyring",
-                                           slice_str(text), &a, &e) != 0) {
-        status = cli_error("error: %s", e.text);
-    } else if (status == 0) {
-        buf_fini(&a.body);
+    if (cli_println("==> %s gossip encryption key...", action) != 0) {
+        return 1;
     }
-    free(text);
-    return status;
+    const json_t *body = cli_own(call, json_pack("{s:s}", "Key", key));
+    if (body == NULL) {
+        return cli_error("\"%s\" is not a valid encryption key", key);
+    }
+    struct cli_request *q = cli_request(call, method, "/v1/operator/keyring");
+    q->body = slice_str(cli_encode(call, body, 0));
+    return cli_send(q, "error") ? 0 : 1;
 }
 
 static int keyring_run(struct cli_call *call)
 {
     const struct keyring_values *v = call->values;
-    int orders =
+    int n_actions =
         (v->install != NULL) + (v->use != NULL) + (v->remove != NULL) + v->list + v->list_primary;
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
-    }
-    if (orders != 1) {
+    if (n_actions != 1) {
         return cli_error(
             "Only a single action is allowed: one of -install, -use, -remove, -list and "
             "-list-primary");
@@ -113,10 +92,10 @@ static int keyring_run(struct cli_call *call)
     if (v->relay > 5) {
         return cli_error("Error parsing relay factor: Relay factor must be in range: [0, 5]");
     }
-    return v->install != NULL  ? change(call, "POST", v->install, "Installing new")
-           : v->use != NULL    ? change(call, "PUT", v->use, "Changing primary")
-           : v->remove != NULL ? change(call, "DELETE", v->remove, "Removing")
-                               : list_keys(call, v);
+    return v->install != NULL  ? keyring_change(call, "POST", v->install, "Installing new")
+           : v->use != NULL    ? keyring_change(call, "PUT", v->use, "Changing primary")
+           : v->remove != NULL ? keyring_change(call, "DELETE", v->remove, "Removing")
+                               : keyring_list(call, v);
 }
 
 const struct cli_command cli_keyring = {

@@ -1,9 +1,8 @@
-/* maint: take a node or a service out of all answers for a while. */
+/* maint: enables, disables or lists the maintenance mode of a node or a service. */
 #include <string.h>
 
 #include "base/escape.h"
 #include "cli/request.h"
-#include "cli/command.h"
 
 struct maint_values {
     bool enable, disable;
@@ -65,45 +64,35 @@ static bool list_has_check(const json_t *list, const json_t *check)
 }
 
 /* Adds the agent's own maintenance that @listed lacks. That needs no leader and no node:read. */
-static void add_agent_maintenance(const struct cli_call *call,
-                                  const json_t *listed,
-                                  struct buf *out)
+static void add_agent_maintenance(struct cli_call *call, const json_t *listed)
 {
-    json_t *checks = NULL;
+    struct cli_request *q = cli_get(call, "/v1/agent/checks");
+    (void)cli_try(q); /* the caller reports that the list is incomplete */
     const char *id;
     json_t *check;
-    if (answer_get(&call->client, "/v1/agent/checks", &checks, NULL) != 0) {
-        return; /* the caller reports that the list is incomplete */
-    }
-    json_object_foreach(checks, id, check)
+    json_object_foreach(q->json, id, check)
     {
         if (strstr(id, "_maintenance") != NULL && !list_has_check(listed, check)) {
-            add_maintenance(out, check);
+            add_maintenance(&call->out, check);
         }
     }
-    json_decref(checks);
 }
 
-static int list_maintenance(const struct cli_call *call)
+static int list_maintenance(struct cli_call *call)
 {
-    struct errmsg e;
-    struct http_rights rights = {.filtered = ""};
-    struct buf out = BUF_INIT;
-    json_t *checks = NULL;
-    const int rc =
-        answer_get_list(&call->client, "/v1/health/state/critical", &checks, &rights, &e);
-    const bool filtered = rights.missing[0] != '\0' || rights.filtered[0] != '\0';
-    for (size_t i = 0; i < json_array_size(checks); i++) {
-        add_maintenance(&out, json_array_get(checks, i));
+    struct cli_request *q = cli_get(call, "/v1/health/state/critical");
+    const bool succeeded = cli_try(q);
+    const bool filtered =
+        q->response.rights.missing[0] != '\0' || q->response.rights.filtered[0] != '\0';
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        add_maintenance(&call->out, json_array_get(q->json, i));
     }
-    if (rc != 0 || filtered) {
-        add_agent_maintenance(call, checks, &out);
+    if (!succeeded || filtered) {
+        add_agent_maintenance(call, q->json);
     }
-    const int status = cli_print(&out);
-    buf_fini(&out);
-    json_decref(checks);
-    if (rc != 0) {
-        return cli_error("Error getting the checks of the cluster: %s", e.text);
+    const int status = cli_flush(call);
+    if (!succeeded) {
+        return cli_error("Error getting the checks of the cluster: %s", q->error.text);
     }
     if (filtered) {
         (void)cli_error("Warning: the list omits nodes and services that the token cannot read");
@@ -114,48 +103,35 @@ static int list_maintenance(const struct cli_call *call)
 static int maint_run(struct cli_call *call)
 {
     const struct maint_values *v = call->values;
-    bool service = v->service != NULL && v->service[0] != '\0';
+    const bool service = v->service != NULL && v->service[0] != '\0';
     const char *conflict = maint_conflict(v, service);
     if (conflict != NULL) {
         return cli_error("%s", conflict);
     }
-    if (cli_no_arguments(call) != 0) {
-        return 1;
+    if (call->n_args > 0) {
+        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
     }
     if (!v->enable && !v->disable) {
         return list_maintenance(call);
     }
-    struct buf path = BUF_INIT;
-    struct http_answer a;
-    struct errmsg e = {""};
-    buf_add_str(&path, service ? "/v1/agent/service/maintenance/" : "/v1/agent/maintenance");
-    http_escape_path(&path, slice_str(service ? v->service : ""));
-    buf_printf(&path, "?enable=%s&reason=", v->enable ? "true" : "false");
-    http_escape_query(&path, slice_str(v->reason));
-    buf_add_char(&path, '\0');
-    int rc = buf_ok(&path) ? http_call_ok(&call->client, "PUT", path.p, slice_str(""), &a, &e)
-                           : err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM));
-    buf_fini(&path);
-    if (rc != 0) {
-        return cli_error("Error %s %s maintenance: %s", v->enable ? "enabling" : "disabling",
-                         service ? "service" : "node", e.text);
+    struct cli_request *q =
+        service ? cli_request(call, "PUT", "/v1/agent/service/maintenance/%s", v->service)
+                : cli_request(call, "PUT", "/v1/agent/maintenance");
+    cli_param(q, "enable", v->enable ? "true" : "false");
+    cli_param(q, "reason", v->reason != NULL ? v->reason : "");
+    if (!cli_send(q, "Error %s %s maintenance", v->enable ? "enabling" : "disabling",
+                  service ? "service" : "node")) {
+        return 1;
     }
-    buf_fini(&a.body);
-    struct buf out = BUF_INIT;
-    buf_printf(&out, "%s maintenance is now %s", service ? "Service" : "Node",
-               v->enable ? "enabled" : "disabled");
-    if (service) {
-        buf_printf(&out, " for \"%s\"", v->service);
-    }
-    buf_add_char(&out, '\n');
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    const char *state = v->enable ? "enabled" : "disabled";
+    return service ? cli_println("Service maintenance is now %s for \"%s\"", state, v->service)
+                   : cli_println("Node maintenance is now %s", state);
 }
 
 const struct cli_command cli_maint = {
     .name = "maint",
     .args = "[options]",
+    .max_args = CLI_UNLIMITED, /* conflicting flags are reported first */
     .synopsis = "Enable or disable maintenance mode",
     .help =
         "Enables or disables maintenance mode for the agent's node or, with -service, for one "

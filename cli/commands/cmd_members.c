@@ -1,14 +1,12 @@
-/* members: who belongs to the cluster. */
-#include <stdio.h>
+/* members: lists the servers and client agents of the cluster. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/text/regex.h"
-#include "cli/request.h"
-#include "cli/command.h"
+#include "cli/show.h"
 #include "cli/table.h"
 
-enum { STATUS_NOBODY = 2 }; /* what scripts test for when no member matches */
+enum { STATUS_NO_MATCH = 2 }; /* Consul's exit status if no member matches */
 
 struct members_values {
     bool detailed, wan;
@@ -34,7 +32,7 @@ static const char *status_name(long long status)
     return status >= 0 && status < 5 ? names[status] : "unknown";
 }
 
-/* Order by name, then by address. */
+/* Orders members by name, then by address. */
 static int by_name(const void *a, const void *b)
 {
     const json_t *const *x = a;
@@ -43,128 +41,94 @@ static int by_name(const void *a, const void *b)
     return c != 0 ? c : strcmp(object_str(*x, "Addr"), object_str(*y, "Addr"));
 }
 
-static void add_member(struct table *t, const json_t *m, bool detailed, bool with_release)
+static void add_member(struct table *t, const json_t *member, bool detailed, bool with_release)
 {
-    const json_t *tags = json_object_get(m, "Tags");
-    const char *address = object_str(m, "Addr");
-    bool v6 = strchr(address, ':') != NULL;
-    char where[160];
-    (void)snprintf(where, sizeof where, v6 ? "[%s]:%lld" : "%s:%lld", address,
-                   object_int(m, "Port")); /* an address is at most 45 characters */
-    table_add_str(t, object_str(m, "Name"));
-    table_add_str(t, where);
-    table_add_str(t, status_name(object_int(m, "Status")));
+    const json_t *tags = json_object_get(member, "Tags");
+    const char *address = object_str(member, "Addr");
+    table_add_str(t, object_str(member, "Name"));
+    table_printf(t, strchr(address, ':') != NULL ? "[%s]:%lld" : "%s:%lld", address,
+                 object_int(member, "Port"));
+    table_add_str(t, status_name(object_int(member, "Status")));
     if (detailed) {
-        struct buf b = BUF_INIT;
-        answer_add_map(&b, tags, ",");
-        table_add(t, buf_slice(&b));
-        buf_fini(&b);
+        struct buf text = BUF_INIT;
+        object_join(&text, tags, ",");
+        table_take(t, &text);
         return;
     }
-    bool server = strcmp(object_str(tags, "role"), "consul") == 0;
+    const bool server = strcmp(object_str(tags, "role"), "consul") == 0;
     const char *build = object_str(tags, "build");
     const char *partition = object_str(tags, "ap");
     const char *segment = object_str(tags, "segment");
+    const char *release = object_str(tags, "rollcall");
     table_add_str(t, server ? "server" : "client");
     table_add(t, slice_of(build, strcspn(build, ":")));
-    table_add_str(t, object_str(tags, "vsn"));
-    table_add_str(t, object_str(tags, "dc"));
+    table_add_all(t, object_str(tags, "vsn"), object_str(tags, "dc"));
     table_add_str(t, partition[0] == '\0' ? "default" : partition);
     table_add_str(t, segment[0] != '\0' ? segment : server ? "<all>" : "<default>");
     if (with_release) {
-        const char *release = object_str(tags, "rollcall");
         table_add_str(t, release[0] != '\0' ? release : "unknown");
     }
 }
 
-static void add_head(struct table *t, bool detailed, bool with_release)
+static int print_members(struct cli_call *call, const json_t **members, size_t count)
 {
-    static const char *const head[] = {"Node",     "Address", "Status",    "Type",   "Build",
-                                       "Protocol", "DC",      "Partition", "Segment"};
-    for (size_t i = 0; i < (detailed ? 3u : sizeof head / sizeof head[0]); i++) {
-        table_add_str(t, head[i]);
+    const struct members_values *v = call->values;
+    /* Scripts that call a program named consul get Consul's columns. */
+    const bool with_release = !v->wan && strcmp(call->program, "consul") != 0;
+    struct table t;
+    table_init(&t, v->detailed ? 4 : with_release ? 10 : 9, 2);
+    table_add_all(&t, "Node", "Address", "Status");
+    if (v->detailed) {
+        table_add_str(&t, "Tags");
+    } else {
+        table_add_all(&t, "Type", "Build", "Protocol", "DC", "Partition", "Segment",
+                      with_release ? "Rollcall" : NULL);
     }
-    if (detailed) {
-        table_add_str(t, "Tags");
-    } else if (with_release) {
-        table_add_str(t, "Rollcall");
+    qsort(members, count, sizeof(json_t *), by_name);
+    for (size_t i = 0; i < count; i++) {
+        add_member(&t, members[i], v->detailed, with_release);
     }
+    table_print(&t, &call->out);
+    return cli_flush(call);
 }
 
-/* Print the members of @root whose status matches. */
-static int print_members(const json_t *root,
-                         const struct members_values *v,
-                         const struct regex *status,
-                         bool with_release)
+static void members_free_heap(void *heap)
 {
-    size_t max = json_array_size(root);
-    const json_t **list = calloc(max + 1, sizeof *list);
-    if (list == NULL) {
-        return cli_error("%s", err_text(E_NOMEM));
-    }
-    size_t n = 0;
-    for (size_t i = 0; i < max; i++) {
-        const json_t *m = json_array_get(root, i);
-        uint32_t steps = REGEX_STEPS_MAX;
-        if (regex_search_within(status, slice_str(status_name(object_int(m, "Status"))), &steps)) {
-            list[n++] = m;
-        }
-    }
-    int rc = STATUS_NOBODY;
-    if (n > 0) {
-        struct table t;
-        struct buf out = BUF_INIT;
-        qsort(list, n, sizeof *list, by_name);
-        table_init(&t, v->detailed ? 4 : with_release ? 10 : 9, 2);
-        add_head(&t, v->detailed, with_release);
-        for (size_t i = 0; i < n; i++) {
-            add_member(&t, list[i], v->detailed, with_release);
-        }
-        table_print(&t, &out);
-        rc = cli_print(&out);
-        buf_fini(&out);
-        table_fini(&t);
-    }
-    free(list);
-    return rc;
+    regex_heap_fini(heap);
+    free(heap);
 }
 
 static int members_run(struct cli_call *call)
 {
     const struct members_values *v = call->values;
-    struct regex_heap heap = {0};
     struct errmsg e;
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
-    }
-    const struct regex *status = regex_new(&(struct regex_memory){regex_heap_alloc, &heap},
-                                           slice_str(v->status == NULL ? ".*" : v->status), &e);
+    struct regex_heap *heap = cli_alloc(call, sizeof *heap, members_free_heap);
+    const struct regex *status = regex_new(&(struct regex_memory){regex_heap_alloc, heap},
+                                           slice_str(v->status != NULL ? v->status : ".*"), &e);
     if (status == NULL) {
-        regex_heap_fini(&heap);
         return cli_error("Failed to compile status regexp: %s", e.text);
     }
-    struct buf path = BUF_INIT;
-    buf_add_str(&path, v->wan ? "/v1/agent/members?wan=1" : "/v1/agent/members?segment=_all");
-    if (v->filter != NULL) {
-        buf_add_str(&path, "&filter=");
-        http_escape_query(&path, slice_str(v->filter));
+    struct cli_request *q = cli_get(call, "/v1/agent/members");
+    cli_param_if(q, true, v->wan ? "wan=1" : "segment=_all");
+    cli_param(q, "filter", v->filter);
+    if (!cli_send(q, "Error retrieving members")) {
+        return 1;
     }
-    buf_add_char(&path, '\0');
-    json_t *root = NULL;
-    struct http_rights rights;
-    int rc = answer_get_list(&call->client, buf_ok(&path) ? path.p : "/", &root, &rights, &e);
-    if (rc == 0 && json_array_size(root) == 0) {
-        (void)answer_tell_hidden(&call->client, &rights,
-                                 "nodes"); /* the status is that of nobody */
+    if (json_array_size(q->json) == 0) {
+        (void)cli_report_filtered(q, "nodes");
+        return STATUS_NO_MATCH;
     }
-    /* Scripts that call a program named consul get Consul's columns. */
-    const bool with_release = !v->wan && strcmp(call->program, "consul") != 0;
-    rc = rc == 0 ? print_members(root, v, status, with_release)
-                 : cli_error("Error retrieving members: %s", e.text);
-    json_decref(root);
-    buf_fini(&path);
-    regex_heap_fini(&heap);
-    return rc;
+    const json_t **matches = cli_alloc(call, json_array_size(q->json) * sizeof(json_t *), free);
+    size_t count = 0;
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        const json_t *member = json_array_get(q->json, i);
+        uint32_t steps = REGEX_STEPS_MAX;
+        if (regex_search_within(status, slice_str(status_name(object_int(member, "Status"))),
+                                &steps)) {
+            matches[count++] = member;
+        }
+    }
+    return count > 0 ? print_members(call, matches, count) : STATUS_NO_MATCH;
 }
 
 const struct cli_command cli_members = {

@@ -1,41 +1,31 @@
-/* The small commands: info, keygen, leave. */
+/* info, keygen and leave. */
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/encoding.h"
 #include "base/rand.h"
 #include "cli/request.h"
-#include "cli/command.h"
 
 static int info_run(struct cli_call *call)
 {
-    struct errmsg e;
-    json_t *root = NULL;
-    if (cli_no_arguments(call) != 0) {
+    struct cli_request *q = cli_get(call, "/v1/agent/self");
+    if (!cli_send(q, "Error querying agent")) {
         return 1;
     }
-    if (answer_get(&call->client, "/v1/agent/self", &root, &e) != 0) {
-        return cli_error("Error querying agent: %s", e.text);
-    }
-    struct buf out = BUF_INIT;
-    const json_t *stats = json_object_get(root, "Stats");
-    size_t n;
-    const char **sections = sorted_names(stats, &n);
-    for (size_t i = 0; i < n; i++) {
+    const json_t *stats = json_object_get(q->json, "Stats");
+    size_t n_sections;
+    const char **sections = sorted_names(stats, &n_sections);
+    for (size_t i = 0; i < n_sections; i++) {
         const json_t *section = json_object_get(stats, sections[i]);
-        size_t m;
-        const char **keys = sorted_names(section, &m);
-        buf_printf(&out, "%s:\n", sections[i]);
-        for (size_t j = 0; j < m; j++) {
-            buf_printf(&out, "\t%s = %s\n", keys[j], object_str(section, keys[j]));
+        size_t n_keys;
+        const char **keys = sorted_names(section, &n_keys);
+        buf_printf(&call->out, "%s:\n", sections[i]);
+        for (size_t k = 0; k < n_keys; k++) {
+            buf_printf(&call->out, "\t%s = %s\n", keys[k], object_str(section, keys[k]));
         }
         free(keys);
     }
     free(sections);
-    int status = cli_print(&out);
-    buf_fini(&out);
-    json_decref(root);
-    return status;
+    return cli_flush(call);
 }
 
 const struct cli_command cli_info = {
@@ -53,17 +43,11 @@ const struct cli_command cli_info = {
 
 static int keygen_run(struct cli_call *call)
 {
-    unsigned char key[32];
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
+    char key[32];
     rand_bytes(key, sizeof key);
-    struct buf out = BUF_INIT;
-    base64_add(&out, slice_of((const char *)key, sizeof key));
-    buf_add_char(&out, '\n');
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    base64_add(&call->out, slice_of(key, sizeof key));
+    buf_add_char(&call->out, '\n');
+    return cli_flush(call);
 }
 
 const struct cli_command cli_keygen = {
@@ -77,16 +61,8 @@ const struct cli_command cli_keygen = {
 
 static int cli_leave_run(struct cli_call *call)
 {
-    struct http_answer a;
-    struct errmsg e;
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
-    if (http_call_ok(&call->client, "PUT", "/v1/agent/leave", slice_str(""), &a, &e) != 0) {
-        return cli_error("Error leaving: %s", e.text);
-    }
-    buf_fini(&a.body);
-    return cli_print_text("Graceful leave complete\n");
+    struct cli_request *q = cli_request(call, "PUT", "/v1/agent/leave");
+    return cli_send(q, "Error leaving") ? cli_println("Graceful leave complete") : 1;
 }
 
 const struct cli_command cli_leave = {

@@ -1,9 +1,9 @@
-/* monitor: the agent's log as it comes. */
+/* monitor: streams the agent's log. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/command.h"
+#include "cli/request.h"
 
 enum { MONITOR_PENDING_MAX = 4 * 1024 * 1024 };
 
@@ -41,15 +41,15 @@ static int print_piece(void *arg, struct slice piece)
     }
     const size_t n = (size_t)(last + 1 - rest->p);
     if (!cli_write_lines(slice_of(rest->p, n)) || fflush(stdout) != 0) {
-        exit(0); /* nobody reads on: `monitor | head` is done */
+        exit(0); /* the reader has exited, as in `monitor | head` */
     }
     rest->len -= n;
     memmove(rest->p, rest->p + n, rest->len);
     return 0;
 }
 
-/* Lines come when they come. */
-static void wait_on(void *arg)
+/* The log may be idle for any time. */
+static void on_log_idle(void *arg)
 {
     struct monitor_stream *stream = arg;
     stream->started = true;
@@ -58,30 +58,22 @@ static void wait_on(void *arg)
 static int monitor_run(struct cli_call *call)
 {
     const struct monitor_values *v = call->values;
-    struct buf path = BUF_INIT;
-    struct errmsg e = {""};
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
-    }
-    buf_add_str(&path, "/v1/agent/monitor?loglevel=");
-    http_escape_query(&path, slice_str(v->level == NULL ? "info" : v->level));
-    buf_add_str(&path, v->json ? "&logjson" : "");
-    buf_add_char(&path, '\0');
     struct monitor_stream stream = {.rest = {.max = MONITOR_PENDING_MAX}};
-    const struct http_transfer lines = {.take = print_piece, .idle = wait_on, .arg = &stream};
-    struct http_answer a = {.status = 0};
-    int rc = buf_ok(&path) ? http_transfer(&call->client, "GET", path.p, &lines, &a, &e) : E_NOMEM;
-    buf_fini(&path);
+    struct cli_request *q = cli_request(call, "GET", "/v1/agent/monitor");
+    cli_param(q, "loglevel", v->level != NULL ? v->level : "info");
+    cli_param_if(q, v->json, "logjson");
+    q->transfer = &(struct http_transfer){.take = print_piece, .idle = on_log_idle, .arg = &stream};
+    const bool succeeded = cli_try(q);
     buf_fini(&stream.rest);
-    buf_fini(&a.body);
-    if (rc == E_EOF) {
+    if (q->rc == E_EOF) {
         return cli_error("The agent closed the log stream. It has probably stopped or crashed.");
     }
-    if (rc == E_CONN && stream.started) {
-        return cli_error("Error reading the log stream: %s", e.text);
+    if (q->rc == E_CONN && stream.started) {
+        return cli_error("Error reading the log stream: %s", q->error.text);
     }
-    return rc == 0 ? 0
-                   : cli_error("Error starting monitor: %s", rc == E_NOMEM ? err_text(rc) : e.text);
+    return succeeded ? 0
+                     : cli_error("Error starting monitor: %s",
+                                 q->rc == E_NOMEM ? err_text(E_NOMEM) : q->error.text);
 }
 
 const struct cli_command cli_monitor = {

@@ -1,87 +1,56 @@
-/* operator raft, operator autopilot: the cluster from the operator's side. */
+/* operator raft and operator autopilot. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
+#include "cli/show.h"
 #include "cli/table.h"
 
 #define AUTOPILOT_PATH "/v1/operator/autopilot/configuration"
 
 /* ---- operator raft list-peers ---- */
 
-/* How far @index is behind the leader's; "-" for the leader itself. */
-static void add_trail(struct table *t, long long index, long long leader_index, bool leader)
+static const char *bool_text(const json_t *object, const char *key)
 {
-    struct buf b = BUF_INIT;
-    long long behind = leader_index - index;
-    if (leader) {
-        buf_add_str(&b, "-");
-    } else {
-        buf_printf(&b, "%lld commit%s", behind, behind == 1 ? "" : "s");
-    }
-    table_add(t, buf_slice(&b));
-    buf_fini(&b);
+    return object_bool(object, key) ? "true" : "false";
 }
 
 static void operator_add_peer(struct table *t, const json_t *server, long long leader_index)
 {
-    struct buf b = BUF_INIT;
-    bool leader = json_is_true(json_object_get(server, "Leader"));
-    long long index = object_int(server, "LastIndex");
-    table_add_str(t, object_str(server, "Node"));
-    table_add_str(t, object_str(server, "ID"));
-    table_add_str(t, object_str(server, "Address"));
-    table_add_str(t, leader ? "leader" : "follower");
-    table_add_str(t, json_is_true(json_object_get(server, "Voter")) ? "true" : "false");
-    table_add_str(t, object_str(server, "ProtocolVersion"));
-    buf_printf(&b, "%lld", index);
-    table_add(t, buf_slice(&b));
-    buf_fini(&b);
-    add_trail(t, index, leader_index, leader);
+    const bool leader = object_bool(server, "Leader");
+    const long long lag = leader_index - object_int(server, "LastIndex");
+    table_add_all(t, object_str(server, "Node"), object_str(server, "ID"),
+                  object_str(server, "Address"), leader ? "leader" : "follower",
+                  bool_text(server, "Voter"), object_str(server, "ProtocolVersion"));
+    table_printf(t, "%lld", object_int(server, "LastIndex"));
+    if (leader) {
+        table_add_str(t, "-");
+    } else {
+        table_printf(t, "%lld commit%s", lag, lag == 1 ? "" : "s");
+    }
 }
 
 static int list_peers_run(struct cli_call *call)
 {
-    static const char *const columns[] = {
-        "Node",  "ID",           "Address",      "State",
-        "Voter", "RaftProtocol", "Commit Index", "Trails Leader By"};
-    enum { COLUMNS = sizeof columns / sizeof columns[0] };
-    struct errmsg e;
-    json_t *root = NULL;
-    if (cli_no_arguments(call) != 0) {
+    struct cli_request *q = cli_get(call, "/v1/operator/raft/configuration");
+    if (!cli_send(q, "Error getting peers: Failed to retrieve raft configuration")) {
         return 1;
     }
-    if (answer_get(&call->client, "/v1/operator/raft/configuration", &root, &e) != 0) {
-        return cli_error("Error getting peers: Failed to retrieve raft configuration: %s", e.text);
-    }
-    const json_t *servers = json_object_get(root, "Servers");
-    const json_t *server;
-    size_t i;
+    const json_t *servers = json_object_get(q->json, "Servers");
+    /* The leader has the highest index, but a follower may report an outdated value for it. */
     long long leader_index = 0;
+    for (size_t i = 0; i < json_array_size(servers); i++) {
+        leader_index = MAX(leader_index, object_int(json_array_get(servers, i), "LastIndex"));
+    }
     struct table t;
-    struct buf out = BUF_INIT;
-    table_init(&t, COLUMNS, 2);
-    for (i = 0; i < COLUMNS; i++) {
-        table_add_str(&t, columns[i]);
+    table_init(&t, 8, 2);
+    table_add_all(&t, "Node", "ID", "Address", "State", "Voter", "RaftProtocol", "Commit Index",
+                  "Trails Leader By");
+    for (size_t i = 0; i < json_array_size(servers); i++) {
+        operator_add_peer(&t, json_array_get(servers, i), leader_index);
     }
-    json_array_foreach(servers, i, server)
-    {
-        /* What a server has the leader had before; a follower that is asked may hear of it late. */
-        long long index = object_int(server, "LastIndex");
-        leader_index = index > leader_index ? index : leader_index;
-    }
-    json_array_foreach(servers, i, server)
-    {
-        operator_add_peer(&t, server, leader_index);
-    }
-    table_print(&t, &out);
-    int status = cli_print(&out);
-    buf_fini(&out);
-    table_fini(&t);
-    json_decref(root);
-    return status;
+    table_print(&t, &call->out);
+    return cli_flush(call);
 }
 
 const struct cli_command cli_operator_raft_list_peers = {
@@ -98,31 +67,6 @@ const struct cli_command cli_operator_raft_list_peers = {
 };
 
 /* ---- operator raft remove-peer, transfer-leader ---- */
-
-/* Ask with @method at @path, to which "?@key=@value" is added unless @value is NULL. */
-static int operator_ask(const struct cli_call *call,
-                        const char *method,
-                        const char *path,
-                        const char *key,
-                        const char *value,
-                        struct errmsg *e)
-{
-    struct http_answer a;
-    struct buf target = BUF_INIT;
-    buf_add_str(&target, path);
-    if (value != NULL) {
-        buf_printf(&target, "?%s=", key);
-        http_escape_query(&target, slice_str(value));
-    }
-    buf_add_char(&target, '\0');
-    int rc = !buf_ok(&target) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
-                              : http_call_ok(&call->client, method, target.p, slice_str(""), &a, e);
-    buf_fini(&target);
-    if (rc == 0) {
-        buf_fini(&a.body);
-    }
-    return rc;
-}
 
 struct remove_values {
     const char *address;
@@ -141,10 +85,6 @@ static int remove_peer_run(struct cli_call *call)
     const struct remove_values *v = call->values;
     const char *address = v->address != NULL && *v->address != '\0' ? v->address : NULL;
     const char *id = v->id != NULL && *v->id != '\0' ? v->id : NULL;
-    struct errmsg e;
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
     if (address == NULL && id == NULL) {
         return cli_error(
             "Error removing peer: an address or id is required for the peer to remove");
@@ -154,14 +94,12 @@ static int remove_peer_run(struct cli_call *call)
     }
     const char *key = address != NULL ? "address" : "id";
     const char *value = address != NULL ? address : id;
-    if (operator_ask(call, "DELETE", "/v1/operator/raft/peer", key, value, &e) != 0) {
-        return cli_error("Error removing peer: %s", e.text);
+    struct cli_request *q = cli_request(call, "DELETE", "/v1/operator/raft/peer");
+    cli_param(q, key, value);
+    if (!cli_send(q, "Error removing peer")) {
+        return 1;
     }
-    struct buf out = BUF_INIT;
-    buf_printf(&out, "Removed peer with %s \"%s\"\n", key, value);
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    return cli_println("Removed peer with %s \"%s\"", key, value);
 }
 
 const struct cli_command cli_operator_raft_remove_peer = {
@@ -192,14 +130,9 @@ static const struct flag transfer_flags[] = {
 static int transfer_run(struct cli_call *call)
 {
     const struct transfer_values *v = call->values;
-    struct errmsg e;
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
-    if (operator_ask(call, "POST", "/v1/operator/raft/transfer-leader", "id", v->id, &e) != 0) {
-        return cli_error("Error transferring leadership: %s", e.text);
-    }
-    return cli_print_text("Success\n");
+    struct cli_request *q = cli_request(call, "POST", "/v1/operator/raft/transfer-leader");
+    cli_param(q, "id", v->id);
+    return cli_send(q, "Error transferring leadership") ? cli_println("Success") : 1;
 }
 
 const struct cli_command cli_operator_raft_transfer_leader = {
@@ -230,38 +163,28 @@ enum { SETTINGS = sizeof settings / sizeof settings[0] };
 
 static int get_config_run(struct cli_call *call)
 {
-    struct errmsg e;
-    struct buf out = BUF_INIT;
-    json_t *root = NULL;
-    if (cli_no_arguments(call) != 0) {
+    struct cli_request *q = cli_get(call, AUTOPILOT_PATH);
+    if (!cli_send(q, "Error querying Autopilot configuration")) {
         return 1;
-    }
-    if (answer_get(&call->client, AUTOPILOT_PATH, &root, &e) != 0) {
-        return cli_error("Error querying Autopilot configuration: %s", e.text);
     }
     for (size_t i = 0; i < SETTINGS; i++) {
         const char *key = settings[i].key;
-        buf_printf(&out, "%s = ", key);
         switch (settings[i].kind) {
             case SETTING_BOOL:
-                buf_add_str(&out, json_is_true(json_object_get(root, key)) ? "true" : "false");
+                buf_printf(&call->out, "%s = %s\n", key, bool_text(q->json, key));
                 break;
             case SETTING_NUMBER:
-                buf_printf(&out, "%lld", object_int(root, key));
+                buf_printf(&call->out, "%s = %lld\n", key, object_int(q->json, key));
                 break;
             case SETTING_WORD:
-                buf_add_str(&out, object_str(root, key));
+                buf_printf(&call->out, "%s = %s\n", key, object_str(q->json, key));
                 break;
             case SETTING_TEXT:
-                buf_printf(&out, "\"%s\"", object_str(root, key));
+                buf_printf(&call->out, "%s = \"%s\"\n", key, object_str(q->json, key));
                 break;
         }
-        buf_add_char(&out, '\n');
     }
-    int status = cli_print(&out);
-    buf_fini(&out);
-    json_decref(root);
-    return status;
+    return cli_flush(call);
 }
 
 const struct cli_command cli_operator_autopilot_get_config = {
@@ -278,13 +201,11 @@ const struct cli_command cli_operator_autopilot_get_config = {
 /* ---- operator autopilot set-config ---- */
 
 struct set_values {
-    const char *given[SETTINGS]; /* in the order of the settings; NULL: leave it */
+    const char *given[SETTINGS]; /* in the order of the settings; NULL keeps the value */
 };
 
-#define SET_FLAG(name, i, value, help)                                                            \
-    {                                                                                             \
-        name, FLAG_STRING, offsetof(struct set_values, given) + (i) * sizeof(char *), value, help \
-    }
+#define SET_FLAG(name, i, value, help) \
+    {name, FLAG_STRING, offsetof(struct set_values, given) + (i) * sizeof(char *), value, help}
 static const struct flag set_config_flags[] = {
     {"cleanup-dead-servers", FLAG_BOOL_TEXT, offsetof(struct set_values, given[0]), NULL,
      "Remove failed servers automatically. Use -cleanup-dead-servers=false to keep them."},
@@ -311,7 +232,7 @@ static const struct flag set_config_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* The JSON value that @text stands for; NULL when it is none. */
+/* Converts @text to the JSON value of @setting. Returns NULL if it is invalid. */
 static json_t *autopilot_value(size_t setting, const char *text)
 {
     char *end;
@@ -331,51 +252,29 @@ static json_t *autopilot_value(size_t setting, const char *text)
     return json_string(text);
 }
 
-/* Write @root back, if nobody has changed it meanwhile. Returns the exit status. */
-static int put_config(const struct cli_call *call, const json_t *root)
-{
-    struct errmsg e;
-    struct buf path = BUF_INIT;
-    struct http_answer a;
-    char *body = json_dumps(root, JSON_COMPACT);
-    buf_printf(&path, AUTOPILOT_PATH "?cas=%lld", object_int(root, "ModifyIndex"));
-    buf_add_char(&path, '\0');
-    int rc = body == NULL || !buf_ok(&path)
-                 ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM))
-                 : http_call_ok(&call->client, "PUT", path.p, slice_str(body), &a, &e);
-    free(body);
-    buf_fini(&path);
-    if (rc != 0) {
-        return cli_error("Error setting Autopilot configuration: %s", e.text);
-    }
-    bool written = a.body.len >= 4 && memcmp(a.body.p, "true", 4) == 0;
-    buf_fini(&a.body);
-    return written ? cli_print_text("Configuration updated!\n")
-                   : cli_error("Configuration could not be atomically updated, please try again");
-}
-
 static int set_config_run(struct cli_call *call)
 {
     const struct set_values *v = call->values;
-    struct errmsg e;
-    json_t *root = NULL;
-    if (cli_no_arguments(call) != 0) {
+    struct cli_request *current = cli_get(call, AUTOPILOT_PATH);
+    if (!cli_send(current, "Error querying Autopilot configuration")) {
         return 1;
     }
-    if (answer_get(&call->client, AUTOPILOT_PATH, &root, &e) != 0) {
-        return cli_error("Error querying Autopilot configuration: %s", e.text);
-    }
     for (size_t i = 0; i < SETTINGS; i++) {
-        json_t *value = v->given[i] == NULL ? NULL : autopilot_value(i, v->given[i]);
-        if (v->given[i] != NULL && json_object_set_new(root, settings[i].key, value) != 0) {
-            json_decref(root);
+        if (v->given[i] != NULL && json_object_set_new(current->json, settings[i].key,
+                                                       autopilot_value(i, v->given[i])) != 0) {
             return cli_error("Invalid value '%s' for flag -%s", v->given[i],
                              set_config_flags[i].name);
         }
     }
-    int status = put_config(call, root);
-    json_decref(root);
-    return status;
+    struct cli_request *q = cli_request(call, "PUT", AUTOPILOT_PATH);
+    cli_param_u64(q, "cas", (uint64_t)object_int(current->json, "ModifyIndex"));
+    q->body = slice_str(cli_encode(call, current->json, JSON_COMPACT));
+    if (!cli_send(q, "Error setting Autopilot configuration")) {
+        return 1;
+    }
+    return cli_response_is_true(q)
+               ? cli_println("Configuration updated!")
+               : cli_error("Configuration could not be atomically updated, please try again");
 }
 
 const struct cli_command cli_operator_autopilot_set_config = {
@@ -402,11 +301,6 @@ static const struct flag state_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-static const char *bool_text(const json_t *o, const char *key)
-{
-    return json_is_true(json_object_get(o, key)) ? "true" : "false";
-}
-
 static void operator_add_server(struct buf *out, const char *id, const json_t *s)
 {
     buf_printf(out, "   %s\n", id);
@@ -420,11 +314,11 @@ static void operator_add_server(struct buf *out, const char *id, const json_t *s
     buf_printf(out, "      Last Contact:    %s\n", object_str(s, "LastContact"));
     buf_printf(out, "      Last Term:       %lld\n", object_int(s, "LastTerm"));
     buf_printf(out, "      Last Index:      %lld\n", object_int(s, "LastIndex"));
-    const json_t *meta = json_object_get(s, "Meta");
+    json_t *meta = json_object_get(s, "Meta");
     buf_add_str(out, json_object_size(meta) > 0 ? "      Meta\n" : "");
     const char *key;
     json_t *value;
-    json_object_foreach((json_t *)(uintptr_t)meta, key, value)
+    json_object_foreach(meta, key, value)
     {
         escape_line(out, "         \"%s\": \"%s\"", key, object_str(meta, key));
     }
@@ -433,21 +327,19 @@ static void operator_add_server(struct buf *out, const char *id, const json_t *s
 static void add_state(struct buf *out, const json_t *root)
 {
     const json_t *servers = json_object_get(root, "Servers");
-    const json_t *voter;
-    size_t i;
     size_t n;
     buf_printf(out, "Healthy:                      %s\n", bool_text(root, "Healthy"));
     buf_printf(out, "Failure Tolerance:            %lld\n", object_int(root, "FailureTolerance"));
     buf_printf(out, "Optimistic Failure Tolerance: %lld\n",
                object_int(root, "OptimisticFailureTolerance"));
     buf_printf(out, "Leader:                       %s\nVoters:\n", object_str(root, "Leader"));
-    json_array_foreach(json_object_get(root, "Voters"), i, voter)
-    {
-        buf_printf(out, "   %s\n", json_is_string(voter) ? json_string_value(voter) : "");
+    const json_t *voters = json_object_get(root, "Voters");
+    for (size_t i = 0; i < json_array_size(voters); i++) {
+        buf_printf(out, "   %s\n", array_str(voters, i));
     }
     const char **ids = sorted_names(servers, &n);
     buf_add_str(out, "Servers:\n");
-    for (i = 0; i < n; i++) {
+    for (size_t i = 0; i < n; i++) {
         operator_add_server(out, ids[i], json_object_get(servers, ids[i]));
     }
     free(ids);
@@ -456,31 +348,14 @@ static void add_state(struct buf *out, const json_t *root)
 static int state_run(struct cli_call *call)
 {
     const struct state_values *v = call->values;
-    const char *format = v->format == NULL ? "pretty" : v->format;
-    struct errmsg e;
-    struct buf out = BUF_INIT;
-    json_t *root = NULL;
-    bool json = strcmp(format, "json") == 0;
-    if (cli_no_arguments(call) != 0) {
+    if (!cli_format_is_valid(v->format)) {
+        return cli_error("Unknown format: %s (use pretty or json)", v->format);
+    }
+    struct cli_request *q = cli_get(call, "/v1/operator/autopilot/state");
+    if (!cli_send(q, "Error retrieving Autopilot state")) {
         return 1;
     }
-    if (!json && strcmp(format, "pretty") != 0) {
-        return cli_error("Unknown format: %s (use pretty or json)", format);
-    }
-    if (answer_get(&call->client, "/v1/operator/autopilot/state", &root, &e) != 0) {
-        return cli_error("Error retrieving Autopilot state: %s", e.text);
-    }
-    if (json) {
-        char *text = json_dumps(root, JSON_INDENT(4));
-        buf_printf(&out, "%s\n", text == NULL ? "null" : text);
-        free(text);
-    } else {
-        add_state(&out, root);
-    }
-    int status = cli_print(&out);
-    buf_fini(&out);
-    json_decref(root);
-    return status;
+    return cli_show_json(call, v->format, q->json, add_state);
 }
 
 const struct cli_command cli_operator_autopilot_state = {

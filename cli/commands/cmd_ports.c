@@ -1,4 +1,4 @@
-/* troubleshoot ports: can a server's ports be reached from here? */
+/* troubleshoot ports: tests whether the ports of a server are reachable. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,9 +10,9 @@
 #include "base/thread.h"
 #include "cli/command.h"
 
-enum { PORTS_AT_ONCE = 64 };
+enum { PORTS_MAX = 64 };
 
-/* Those that a server listens on, unless its configuration says otherwise. */
+/* The default ports of a server. */
 static const char default_ports[] = "8500,8501,8600,8300";
 
 struct ports_values {
@@ -28,20 +28,20 @@ static const struct flag ports_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-struct knock {
+struct port_probe {
     const char *host;
     char port[8];
     bool open;
-    bool begun; /* @thread is to be joined */
+    bool started; /* `thread` must be joined */
     pthread_t thread;
 };
 
-static void *knock_once(void *arg)
+static void *port_probe_run(void *arg)
 {
-    struct knock *k = arg;
+    struct port_probe *k = arg;
     const struct http_target to = {.host = k->host, .port = k->port, .progress_s = 1};
     struct http_socket s;
-    struct errmsg unused; /* it is closed, whatever the reason */
+    struct errmsg unused; /* every failure counts as a closed port */
     k->open = http_socket_open(&s, &to, &unused) == 0;
     if (k->open) {
         http_socket_close(&s);
@@ -49,18 +49,18 @@ static void *knock_once(void *arg)
     return NULL;
 }
 
-/* "8500,8600" into @out. Returns how many; 0: something else stands there. */
-static size_t parse_ports(const char *text, const char *host, struct knock out[PORTS_AT_ONCE])
+/* Parses a list such as "8500,8600". Returns the number of ports, or 0 if it is invalid. */
+static size_t parse_ports(const char *text, const char *host, struct port_probe out[PORTS_MAX])
 {
     size_t n = 0;
     for (;; n++) {
         text += strspn(text, " ");
         size_t len = strspn(text, "0123456789");
-        long port = len > 0 && len < 6 ? atol(text) : 0;
-        if (n == PORTS_AT_ONCE || port < 1 || port > 65535) {
+        long port = len > 0 && len < 6 ? strtol(text, NULL, 10) : 0;
+        if (n == PORTS_MAX || port < 1 || port > 65535) {
             return 0;
         }
-        out[n] = (struct knock){.host = host};
+        out[n] = (struct port_probe){.host = host};
         (void)snprintf(out[n].port, sizeof out[n].port, "%ld", port); /* it fits */
         text += len;
         text += strspn(text, " ");
@@ -77,10 +77,7 @@ static int ports_run(struct cli_call *call)
     const char *given = v->host != NULL ? v->host : http_environment("HTTP_ADDR");
     struct http_address to;
     struct errmsg e;
-    struct knock knocks[PORTS_AT_ONCE];
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
+    struct port_probe probes[PORTS_MAX];
     if (given == NULL || given[0] == '\0') {
         return cli_error("-host is required. or set environment variable CONSUL_HTTP_ADDR");
     }
@@ -90,29 +87,26 @@ static int ports_run(struct cli_call *call)
     if (to.host[0] == '/') {
         return cli_error("-host is required: %s is not a network host", given);
     }
-    size_t n = parse_ports(v->ports == NULL ? default_ports : v->ports, to.host, knocks);
+    size_t n = parse_ports(v->ports == NULL ? default_ports : v->ports, to.host, probes);
     if (n == 0) {
         return cli_error(
             "-ports: expected at most %d comma-separated ports from 1 to 65535, such as 8500,8600",
-            (int)PORTS_AT_ONCE);
+            (int)PORTS_MAX);
     }
-    for (size_t i = 0; i < n; i++) { /* side by side, as one that is filtered takes seconds */
-        knocks[i].begun = thread_start(&knocks[i].thread, NULL, knock_once, &knocks[i]);
-        if (!knocks[i].begun) {
-            (void)knock_once(&knocks[i]); /* one after the other, then */
+    for (size_t i = 0; i < n; i++) { /* in parallel, because a filtered port takes seconds */
+        probes[i].started = thread_start(&probes[i].thread, NULL, port_probe_run, &probes[i]);
+        if (!probes[i].started) {
+            (void)port_probe_run(&probes[i]); /* without a thread */
         }
     }
-    struct buf out = BUF_INIT;
     for (size_t i = 0; i < n; i++) {
-        if (knocks[i].begun) {
-            (void)pthread_join(knocks[i].thread, NULL); /* ours, and joined once */
+        if (probes[i].started) {
+            (void)pthread_join(probes[i].thread, NULL); /* it cannot fail */
         }
-        buf_printf(&out, "TCP: Port %s on %s is %s.\n", knocks[i].port, to.host,
-                   knocks[i].open ? "open" : "closed, unreachable, or the connection timed out");
+        buf_printf(&call->out, "TCP: Port %s on %s is %s.\n", probes[i].port, to.host,
+                   probes[i].open ? "open" : "closed, unreachable, or the connection timed out");
     }
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    return cli_flush(call);
 }
 
 const struct cli_command cli_troubleshoot_ports = {

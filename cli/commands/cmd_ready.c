@@ -1,8 +1,7 @@
-/* ready: whether clients may be sent to a server, and whether one may be restarted now. */
+/* ready: checks whether a server can accept clients, or can safely be restarted. */
 #include <unistd.h>
 
 #include "cli/request.h"
-#include "cli/command.h"
 
 struct ready_values {
     bool leader;
@@ -20,51 +19,38 @@ static const struct flag ready_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* The server says why not. */
-static void ready_tell(const struct http_answer *a)
+/* Sends @q, and prints the reason if the server is not ready. Returns the exit status. */
+static int ready_query(struct cli_request *q)
 {
-    json_t *root = a->body.len == 0 ? NULL : json_loadb(a->body.p, a->body.len, 0, NULL);
-    const char *reason = object_str(root, "Reason");
-    (void)(reason[0] != '\0' ? cli_error("%s", reason)
-                             : cli_error("Unexpected response code: %d", a->status));
-    json_decref(root);
-}
-
-static int ready_query(struct cli_call *call, const char *path)
-{
-    struct http_answer a;
-    struct errmsg e;
-    if (http_call(&call->client, "GET", path, slice_str(""), &a, &e) != 0) {
-        return cli_error("Error querying agent: %s", e.text);
+    if (!cli_send(q, "Error querying agent")) {
+        return 1;
     }
-    const bool good = a.status == 200;
-    if (!good) {
-        ready_tell(&a);
+    if (q->response.status == 200) {
+        return 0;
     }
-    buf_fini(&a.body);
-    return good ? 0 : 1;
+    const char *reason = object_str(cli_json(q), "Reason");
+    return reason[0] != '\0' ? cli_error("%s", reason)
+                             : cli_error("Unexpected response code: %d", q->response.status);
 }
 
 static int ready_run(struct cli_call *call)
 {
     const struct ready_values *v = call->values;
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
     if (v->leader + v->prefer_leader + v->settled > 1) {
         return cli_error("Specify only one of -leader, -prefer-leader and -settled");
     }
-    const char *path = v->settled         ? "/v1/status/settled"
-                       : v->leader        ? "/v1/status/ready?leader"
-                       : v->prefer_leader ? "/v1/status/ready?prefer-leader"
-                                          : "/v1/status/ready";
-    const int status = ready_query(call, path);
+    struct cli_request *q =
+        cli_request(call, "GET", "/v1/status/%s", v->settled ? "settled" : "ready");
+    cli_param_if(q, v->leader, "leader");
+    cli_param_if(q, v->prefer_leader, "prefer-leader");
+    q->any_status = true;
+    const int status = ready_query(q);
     if (status != 0 || !v->settled) {
         return status;
     }
     /* A server that has frozen just now is noticed within this time (raft/membership/ready.c). */
     (void)sleep(1);
-    return ready_query(call, path);
+    return ready_query(q);
 }
 
 const struct cli_command cli_ready = {

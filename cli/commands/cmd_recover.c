@@ -1,4 +1,4 @@
-/* operator recover: a survivor goes on alone. Works on the files of an agent that is stopped. */
+/* operator recover: rewrites the Raft configuration in the data directory of a stopped server. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -76,8 +76,8 @@ static void add_plan(struct buf *out, const struct recovery_set *set, uint64_t s
                 "the same cluster ID.\n");
 }
 
-/* 0: go on. */
-static int ask(bool yes)
+/* Returns 0 if the user confirms. */
+static int recover_confirm(bool yes)
 {
     char line[16] = "";
     if (yes) {
@@ -98,12 +98,12 @@ static int ask(bool yes)
     return 0;
 }
 
-/* The servers that -servers names, or this one at the address that the log knows. */
-static int wanted(struct recovery_set *set,
-                  const struct recover_values *v,
-                  const struct recover_state *s,
-                  uint64_t self,
-                  struct errmsg *e)
+/* Fills @set from -servers, or with this server at its address in the log. */
+static int recover_select_servers(struct recovery_set *set,
+                                  const struct recover_values *v,
+                                  const struct recover_state *s,
+                                  uint64_t self,
+                                  struct errmsg *e)
 {
     if (v->servers != NULL) {
         return recovery_parse_flag(set, v->servers, e);
@@ -123,35 +123,33 @@ static int wanted(struct recovery_set *set,
         "HOST:PORT");
 }
 
-static int recover(const struct recover_values *v, const struct datadir *d, struct errmsg *e)
+static int recover(struct cli_call *call, const struct datadir *d, struct errmsg *e)
 {
+    const struct recover_values *v = call->values;
     char node_id[UUID_LEN + 1];
     struct recover_state state;
     struct recovery_set set;
-    struct buf out = BUF_INIT;
     int rc = datadir_node_id(d, NULL, node_id, e);
     uint64_t self = rc == 0 ? raft_id_of(slice_str(node_id)) : 0;
     rc = rc == 0 ? recover_look(d->raft, self, &state, e) : rc;
-    rc = rc == 0 ? wanted(&set, v, &state, self, e) : rc;
+    rc = rc == 0 ? recover_select_servers(&set, v, &state, self, e) : rc;
     if (rc != 0) {
         return rc;
     }
-    add_found(&out, d, node_id, &state);
-    add_plan(&out, &set, self);
-    rc = cli_print(&out) == 0 && ask(v->yes) == 0 ? 0 : E_CANCELED;
+    add_found(&call->out, d, node_id, &state);
+    add_plan(&call->out, &set, self);
+    rc = cli_flush(call) == 0 && recover_confirm(v->yes) == 0 ? 0 : E_CANCELED;
     if (rc == 0) {
         rc = recover_apply(d->raft, self, set.servers, set.n, &state, e);
     }
     if (rc == 0) {
-        buf_reset(&out);
-        buf_printf(&out,
-                   "\n"
-                   "Recovery complete: wrote entry %" PRIu64 " in term %" PRIu64
-                   ". Start the agent with the data directory %s.\n",
-                   state.last_index, state.last_term, d->path);
-        rc = cli_print(&out) == 0 ? 0 : E_CANCELED;
+        const int status = cli_println(
+            "\n"
+            "Recovery complete: wrote entry %" PRIu64 " in term %" PRIu64
+            ". Start the agent with the data directory %s.",
+            state.last_index, state.last_term, d->path);
+        rc = status == 0 ? 0 : E_CANCELED;
     }
-    buf_fini(&out);
     return rc;
 }
 
@@ -161,24 +159,22 @@ static int recover_run(struct cli_call *call)
     char file[PATH_MAX];
     struct datadir d;
     struct errmsg e = {""};
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
-    }
     if (v->data_dir == NULL || v->data_dir[0] == '\0') {
         return cli_error("Missing -data-dir=<directory of the stopped agent>");
     }
     int n = snprintf(file, sizeof file, "%s/node-id", v->data_dir);
-    if (n < 0 || (size_t)n >= sizeof file || access(file, R_OK) != 0) { /* else one is made */
+    if (n < 0 || (size_t)n >= sizeof file ||
+        access(file, R_OK) != 0) { /* opening would create it */
         return cli_error("%s is not a data directory: cannot read its node-id file: %s",
                          v->data_dir, strerror(errno));
     }
     int rc = datadir_open(&d, v->data_dir, DATADIR_SERVER, &e);
     if (rc == 0) {
-        rc = recover(v, &d, &e);
+        rc = recover(call, &d, &e);
         datadir_close(&d);
     }
     return rc == 0            ? 0
-           : rc == E_CANCELED ? 1 /* said already */
+           : rc == E_CANCELED ? 1 /* the reason has been printed */
                               : cli_error("Cannot recover: %s", e.text);
 }
 

@@ -1,10 +1,8 @@
 /* rtt: the estimated round-trip time between two nodes. */
-#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "cli/request.h"
-#include "cli/command.h"
+#include "cli/show.h"
 #include "registry/catalog/coord.h"
 
 struct rtt_values {
@@ -17,7 +15,7 @@ static const struct flag rtt_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* Take in what the API shows; what it leaves out is 0. */
+/* Reads the coordinate of @entry. Missing fields are 0. */
 static void read_coordinate(const json_t *entry, struct reg_coord *c)
 {
     const json_t *coord = json_object_get(entry, "Coord");
@@ -44,7 +42,7 @@ static bool find_in(const json_t *list, const char *node, struct reg_coord *c)
     return false;
 }
 
-/* @root: what coordinate/nodes or, with @wan, coordinate/datacenters answers. */
+/* @root is the response of coordinate/nodes or, with @wan, of coordinate/datacenters. */
 static bool find_node(const json_t *root, bool wan, const char *node, struct reg_coord *c)
 {
     if (!wan) {
@@ -84,58 +82,39 @@ static int print_estimate(const json_t *root, bool wan, const char *a, const cha
     if (!find_node(root, wan, b, &to)) {
         return rtt_no_coordinate(b);
     }
-    struct buf out = BUF_INIT;
-    buf_printf(&out, "Estimated %s <-> %s rtt: %.3f ms (using %s coordinates)\n", a, b,
-               reg_coord_distance(&from, &to) * 1000, wan ? "WAN" : "LAN");
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    return cli_println("Estimated %s <-> %s rtt: %.3f ms (using %s coordinates)", a, b,
+                       reg_coord_distance(&from, &to) * 1000, wan ? "WAN" : "LAN");
 }
 
 static int rtt_run(struct cli_call *call)
 {
     const struct rtt_values *v = call->values;
-    struct errmsg e;
-    struct http_rights rights;
-    json_t *self = NULL;
-    json_t *root = NULL;
-    if (call->n_args != 1 && call->n_args != 2) {
-        return cli_usage_error(call, "One or two node names must be specified");
-    }
-    struct buf second = BUF_INIT; /* the agent's own node when it is not given */
-    if (call->n_args == 2) {
-        buf_add_str(&second, call->args[1]);
-    } else if (answer_get(&call->client, "/v1/agent/self", &self, &e) == 0) {
-        const json_t *config = json_object_get(self, "Config");
-        buf_add_str(&second, object_str(config, "NodeName"));
-        if (v->wan) {
-            buf_printf(&second, ".%s", object_str(config, "Datacenter"));
+    const char *second = cli_arg(call, 1);
+    if (second == NULL) { /* the default is the agent's own node */
+        struct cli_request *self = cli_get(call, "/v1/agent/self");
+        if (!cli_send(self, "Unable to look up agent info")) {
+            return 1;
         }
-    } else {
-        return cli_error("Unable to look up agent info: %s", e.text);
+        const json_t *config = json_object_get(self->json, "Config");
+        second = object_str(config, "NodeName");
+        if (v->wan) {
+            second = cli_sprintf(call, "%s.%s", second, object_str(config, "Datacenter"));
+        }
     }
-    buf_add_char(&second, '\0');
-    int status = 1;
-    const char *path = v->wan ? "/v1/coordinate/datacenters" : "/v1/coordinate/nodes";
-    if (!buf_ok(&second)) {
-        (void)cli_error("%s", err_text(E_NOMEM));
-    } else if (answer_get_list(&call->client, path, &root, &rights, &e) != 0) {
-        (void)cli_error("Error getting coordinates: %s", e.text);
-    } else if (json_array_size(root) == 0 &&
-               answer_tell_hidden(&call->client, &rights, "nodes") != 0) {
-        status = 1;
-    } else {
-        status = print_estimate(root, v->wan, call->args[0], second.p);
+    struct cli_request *q = cli_get(call, "/v1/coordinate/%s", v->wan ? "datacenters" : "nodes");
+    if (!cli_send(q, "Error getting coordinates") ||
+        (json_array_size(q->json) == 0 && cli_report_filtered(q, "nodes") != 0)) {
+        return 1;
     }
-    buf_fini(&second);
-    json_decref(self);
-    json_decref(root);
-    return status;
+    return print_estimate(q->json, v->wan, call->args[0], second);
 }
 
 const struct cli_command cli_rtt = {
     .name = "rtt",
     .args = "[options] NODE1 [NODE2]",
+    .min_args = 1,
+    .max_args = 2,
+    .args_error = "One or two node names must be specified",
     .synopsis = "Estimate the round-trip time between two nodes",
     .help =
         "Estimates the round-trip time between two nodes from their network coordinates. NODE2 "

@@ -1,5 +1,5 @@
-/* services register, deregister: from flags, or from the service definitions of files, which the
- * agent's own reader brings to the form of the API. Other things in them are checked and left. */
+/* services register and services deregister. The definitions come from flags or from files. The
+ * agent's configuration parser reads the files, and validates but ignores their other settings. */
 #include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
@@ -11,9 +11,8 @@
 #include "agent/config/config.h"
 #include "base/escape.h"
 #include "base/text.h"
-#include "cli/request.h"
-#include "cli/command.h"
 #include "cli/input.h"
+#include "cli/show.h"
 
 struct service_values {
     const char *id, *name, *address, *kind, *socket, *format;
@@ -52,14 +51,22 @@ static const struct flag deregister_flags[] = {
 
 /* ---- files ---- */
 
-static int definitions_of_text(json_t *list,
+/* Appends the service definitions of the file @path to @list. */
+static int definitions_of_file(struct cli_call *call,
+                               json_t *list,
                                const char *path,
-                               const struct buf *text,
                                struct errmsg *e)
 {
-    static struct config c; /* large; what it holds is freed below */
+    static struct config c; /* too large for the stack */
+    struct buf *text = cli_buf(call);
+    int rc = input_file(path, text, e);
+    if (rc != 0) {
+        return rc;
+    }
+    text_to_utf8(text);
     config_init(&c, true);
-    int rc = config_load_hcl(&c, buf_slice(text), path, e);
+    rc = buf_ok(text) ? config_load_hcl(&c, buf_slice(text), path, e)
+                      : err_set(e, E_NOMEM, "%s: %s", path, err_text(E_NOMEM));
     for (size_t i = 0; rc == 0 && i < c.definitions.n; i++) {
         const struct definition *d = &c.definitions.items[i];
         if (d->service_body != NULL && json_array_append_new(list, json_loads(d->text, 0, NULL))) {
@@ -67,20 +74,7 @@ static int definitions_of_text(json_t *list,
         }
     }
     config_fini(&c);
-    return rc;
-}
-
-/* The service definitions of a file, appended to @list. */
-static int definitions_of_file(json_t *list, const char *path, struct errmsg *e)
-{
-    struct buf text = BUF_INIT;
-    int rc = input_file(path, &text, e);
-    text_to_utf8(&text);
-    if (rc == 0 && !buf_ok(&text)) {
-        rc = err_set(e, E_NOMEM, "%s: %s", path, err_text(E_NOMEM));
-    }
-    rc = rc == 0 ? definitions_of_text(list, path, &text, e) : rc;
-    buf_fini(&text);
+    buf_fini(text);
     return rc;
 }
 
@@ -90,13 +84,16 @@ static int is_definition(const struct dirent *d)
     return dot != NULL && (strcasecmp(dot, ".json") == 0 || strcasecmp(dot, ".hcl") == 0);
 }
 
-/* A file, or those of a folder that an agent would read, in its order. */
-static int definitions_of_path(json_t *list, const char *path, struct errmsg *e)
+/* Reads a file, or the files of a directory that an agent would read, in the same order. */
+static int definitions_of_path(struct cli_call *call,
+                               json_t *list,
+                               const char *path,
+                               struct errmsg *e)
 {
     struct stat st;
     struct dirent **names;
     if (strcmp(path, "-") == 0 || stat(path, &st) != 0 || !S_ISDIR(st.st_mode)) {
-        return definitions_of_file(list, path, e);
+        return definitions_of_file(call, list, path, e);
     }
     int n = scandir(path, &names, is_definition, alphasort);
     if (n < 0) {
@@ -104,12 +101,10 @@ static int definitions_of_path(json_t *list, const char *path, struct errmsg *e)
     }
     int rc = 0;
     for (int i = 0; i < n; i++) {
-        struct buf file = BUF_INIT;
-        buf_printf(&file, "%s/%s", path, names[i]->d_name);
-        buf_add_char(&file, '\0');
-        bool regular = buf_ok(&file) && stat(file.p, &st) == 0 && S_ISREG(st.st_mode);
-        rc = rc == 0 && regular ? definitions_of_file(list, file.p, e) : rc;
-        buf_fini(&file);
+        const char *file = cli_sprintf(call, "%s/%s", path, names[i]->d_name);
+        if (rc == 0 && stat(file, &st) == 0 && S_ISREG(st.st_mode)) {
+            rc = definitions_of_file(call, list, file, e);
+        }
         free(names[i]);
     }
     free(names);
@@ -118,7 +113,7 @@ static int definitions_of_path(json_t *list, const char *path, struct errmsg *e)
 
 /* ---- flags ---- */
 
-/* What nobody could reach a service at. Names pass: only DNS knows them. */
+/* Rejects an address that no client could use. Host names are not checked. */
 static int check_service_address(const char *flag, const char *text, struct errmsg *e)
 {
     unsigned char parsed[sizeof(struct in6_addr)];
@@ -133,7 +128,7 @@ static int check_service_address(const char *flag, const char *text, struct errm
     return good ? 0 : err_set(e, E_INVAL, "%s %s: not an IP address", flag, text);
 }
 
-/* "name=address:port" -> {"address": ..., "port": ...}; NULL when it has another form. */
+/* Parses "name=address:port". Returns {"Address": ..., "Port": ...}, or NULL if it is invalid. */
 static json_t *tagged_address(const char *text, char name[64])
 {
     const char *eq = strchr(text, '=');
@@ -151,7 +146,7 @@ static json_t *tagged_address(const char *text, char name[64])
         return NULL;
     }
     return json_pack("{s:s%, s:i}", "Address", start, (size_t)(end - start), "Port",
-                     bare || colon < end ? 0 : atoi(colon + 1));
+                     bare || colon < end ? 0 : (int)strtol(colon + 1, NULL, 10));
 }
 
 static int put_pairs(json_t *to, const struct flag_list *l, struct errmsg *e)
@@ -166,78 +161,75 @@ static int put_pairs(json_t *to, const struct flag_list *l, struct errmsg *e)
     return 0;
 }
 
-static void put_member(json_t *to, const char *key, const char *value)
+static int append_strings(json_t *array,
+                          const char *flag,
+                          const struct flag_list *values,
+                          struct errmsg *e)
 {
-    if (value != NULL) {
-        (void)json_object_set_new(to, key, json_string(value)); /* the agent reports what lacks */
+    for (size_t i = 0; i < values->n; i++) {
+        if (json_array_append_new(array, json_string(values->items[i])) != 0) {
+            return err_set(e, E_INVAL, "%s %s: not valid UTF-8", flag, values->items[i]);
+        }
     }
+    return 0;
 }
 
-/* A definition from the flags. */
-static int add_from_flags(json_t *list, const struct service_values *v, struct errmsg *e)
+/* Appends the definition that the flags describe to @list. */
+static int add_from_flags(struct cli_call *call, json_t *list, struct errmsg *e)
 {
-    json_t *s = json_object();
-    json_t *meta = json_object();
-    json_t *tags = json_array();
-    json_t *tagged = json_object();
-    json_t *routes = json_array();
-    put_member(s, "ID", v->id);
-    put_member(s, "Name", v->name);
-    put_member(s, "Address", v->address);
-    put_member(s, "Kind", v->kind);
-    put_member(s, "SocketPath", v->socket);
-    int rc = v->port > 65535 ? err_set(e, E_INVAL, "-port: must be at most 65535") : 0;
-    if (v->port > 0) {
-        (void)json_object_set_new(s, "Port", json_integer((json_int_t)v->port)); /* as above */
+    const struct service_values *v = call->values;
+    json_t *service = cli_own(call, json_object());
+    json_t *meta = cli_own(call, json_object());
+    json_t *tags = cli_own(call, json_array());
+    json_t *tagged = cli_own(call, json_object());
+    json_t *routes = cli_own(call, json_array());
+    if (v->port > 65535) {
+        return err_set(e, E_INVAL, "-port: must be at most 65535");
     }
-    rc = rc == 0 && v->address != NULL ? check_service_address("-address", v->address, e) : rc;
-    rc = rc == 0 ? put_pairs(meta, &v->meta, e) : rc;
-    for (size_t i = 0; rc == 0 && i < v->tag.n; i++) {
-        if (json_array_append_new(tags, json_string(v->tag.items[i])) != 0) {
-            rc = err_set(e, E_INVAL, "-tag %s: not valid UTF-8", v->tag.items[i]);
-        }
+    if ((v->address != NULL && check_service_address("-address", v->address, e) != 0) ||
+        put_pairs(meta, &v->meta, e) != 0 || append_strings(tags, "-tag", &v->tag, e) != 0 ||
+        append_strings(routes, "-route", &v->route, e) != 0) {
+        return E_INVAL;
     }
-    for (size_t i = 0; rc == 0 && i < v->route.n; i++) {
-        if (json_array_append_new(routes, json_string(v->route.items[i])) != 0) {
-            rc = err_set(e, E_INVAL, "-route %s: not valid UTF-8", v->route.items[i]);
-        }
-    }
-    for (size_t i = 0; rc == 0 && i < v->tagged_address.n; i++) {
+    for (size_t i = 0; i < v->tagged_address.n; i++) {
         char name[64];
-        json_t *a = tagged_address(v->tagged_address.items[i], name);
-        if (a == NULL || json_object_set_new(tagged, name, a) != 0) {
-            rc = err_set(e, E_INVAL, "-tagged-address %s: not of the form name=address:port",
-                         v->tagged_address.items[i]);
-        } else {
-            rc = check_service_address("-tagged-address", object_str(a, "Address"), e);
+        json_t *address = tagged_address(v->tagged_address.items[i], name);
+        if (address == NULL || json_object_set_new(tagged, name, address) != 0) {
+            return err_set(e, E_INVAL, "-tagged-address %s: not of the form name=address:port",
+                           v->tagged_address.items[i]);
+        }
+        if (check_service_address("-tagged-address", object_str(address, "Address"), e) != 0) {
+            return E_INVAL;
         }
     }
-    (void)json_object_set_new(s, "Meta", meta); /* as above */
-    (void)json_object_set_new(s, "Tags", tags);
-    (void)json_object_set_new(s, "TaggedAddresses", tagged);
-    if (json_array_size(routes) > 0) { /* Consul does not know the field */
-        (void)json_object_set(s, "Routes", routes);
-    }
-    json_decref(routes);
-    if (json_array_append_new(list, s) != 0 && rc == 0) {
-        rc = err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
-    return rc;
+    object_set_str(service, "ID", v->id);
+    object_set_str(service, "Name", v->name);
+    object_set_str(service, "Address", v->address);
+    object_set_str(service, "Kind", v->kind);
+    object_set_str(service, "SocketPath", v->socket);
+    /* Consul does not know the field Routes, so it is omitted if it is empty. */
+    json_t *rest =
+        json_pack("{s:o*, s:O, s:O, s:O, s:O*}", "Port",
+                  v->port > 0 ? json_integer((json_int_t)v->port) : NULL, "Meta", meta, "Tags",
+                  tags, "TaggedAddresses", tagged, "Routes", v->route.n > 0 ? routes : NULL);
+    const bool added = json_object_update(service, cli_own(call, rest)) == 0 &&
+                       json_array_append(list, service) == 0;
+    return added ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
-/* What to work on: the files given, else the flags. */
-static int definitions(const struct cli_call *call, json_t *list, struct errmsg *e)
+/* Fills @list from the files in the arguments, or from the flags if there are none. */
+static int definitions(struct cli_call *call, json_t *list, struct errmsg *e)
 {
     const struct service_values *v = call->values;
     if (call->n_args == 0) {
-        return add_from_flags(list, v, e);
+        return add_from_flags(call, list, e);
     }
     if (v->id != NULL || v->name != NULL) {
         return err_set(e, E_INVAL, "Service definition files cannot be combined with flags");
     }
     int rc = 0;
     for (int i = 0; rc == 0 && i < call->n_args; i++) {
-        rc = definitions_of_path(list, call->args[i], e);
+        rc = definitions_of_path(call, list, call->args[i], e);
     }
     return rc != 0 || json_array_size(list) > 0
                ? rc
@@ -245,45 +237,41 @@ static int definitions(const struct cli_call *call, json_t *list, struct errmsg 
                          call->args[0]);
 }
 
-static int tell_registered(const char *name, const char *format)
+/* Calls @action for each definition, until one fails. Returns the exit status. */
+static int for_each_definition(struct cli_call *call,
+                               int (*action)(struct cli_call *call, const json_t *definition))
 {
-    struct buf out = BUF_INIT;
-    bool json = format != NULL && strcmp(format, "json") == 0;
-    json_t *said = json ? json_pack("{s:s}", "Registered", name) : NULL;
-    char *text = said != NULL ? json_dumps(said, JSON_INDENT(4)) : NULL;
-    buf_printf(&out, json ? "%s\n" : "Registered service: %s\n",
-               json && text != NULL ? text : name);
-    int status = cli_print(&out);
-    free(text);
-    json_decref(said);
-    buf_fini(&out);
+    struct errmsg e;
+    json_t *list = cli_own(call, json_array());
+    int status = definitions(call, list, &e) == 0 ? 0 : cli_error("Error: %s", e.text);
+    const size_t mark = cli_mark(call);
+    for (size_t i = 0; status == 0 && i < json_array_size(list); i++) {
+        status = action(call, json_array_get(list, i));
+        cli_release(call, mark);
+    }
     return status;
 }
 
-static int register_one(const struct cli_call *call, const json_t *definition)
+static int register_one(struct cli_call *call, const json_t *definition)
 {
-    struct http_answer a;
-    struct errmsg e;
-    char *body = json_dumps(definition, JSON_COMPACT);
-    int rc = body == NULL ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM))
-                          : http_call_ok(&call->client, "PUT", "/v1/agent/service/register",
-                                         slice_str(body), &a, &e);
+    const struct service_values *v = call->values;
     const char *name = object_str(definition, "Name");
-    int status = 0;
-    if (rc != 0) {
-        status = cli_error("Error registering service \"%s\": %s", name, e.text);
-    } else {
-        buf_fini(&a.body);
-        if (a.warnings[0] != '\0') {
-            (void)cli_error("Warning: %s", a.warnings);
-        }
-        if (a.route_errors[0] != '\0') {
-            (void)cli_error("Warning: invalid routes were ignored: %s", a.route_errors);
-        }
-        status = tell_registered(name, ((const struct service_values *)call->values)->format);
+    struct cli_request *q = cli_request(call, "PUT", "/v1/agent/service/register");
+    q->body = slice_str(cli_encode(call, definition, JSON_COMPACT));
+    if (!cli_send(q, "Error registering service \"%s\"", name)) {
+        return 1;
     }
-    free(body);
-    return status;
+    if (q->response.warnings[0] != '\0') {
+        (void)cli_error("Warning: %s", q->response.warnings);
+    }
+    if (q->response.route_errors[0] != '\0') {
+        (void)cli_error("Warning: invalid routes were ignored: %s", q->response.route_errors);
+    }
+    if (!cli_format_is_json(v->format)) {
+        return cli_println("Registered service: %s", name);
+    }
+    return cli_show_json(call, v->format, cli_own(call, json_pack("{s:s}", "Registered", name)),
+                         NULL);
 }
 
 static int register_run(struct cli_call *call)
@@ -295,22 +283,16 @@ static int register_run(struct cli_call *call)
             "Service registration requires at least one argument or flags: give -name=NAME, or a "
             "file with definitions");
     }
-    if (v->format != NULL && strcmp(v->format, "json") != 0 && strcmp(v->format, "pretty") != 0) {
+    if (!cli_format_is_valid(v->format)) {
         return cli_error("-format: must be pretty or json, not \"%s\"", v->format);
     }
-    struct errmsg e;
-    json_t *list = json_array();
-    int status = definitions(call, list, &e) == 0 ? 0 : cli_error("Error: %s", e.text);
-    for (size_t i = 0; status == 0 && i < json_array_size(list); i++) {
-        status = register_one(call, json_array_get(list, i));
-    }
-    json_decref(list);
-    return status;
+    return for_each_definition(call, register_one);
 }
 
 const struct cli_command cli_services_register = {
     .name = "services register",
     .args = "[options] [FILE...]",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Register service instances",
     .help =
         "Registers one instance from flags, or the instances that are defined in HCL or JSON "
@@ -325,99 +307,67 @@ const struct cli_command cli_services_register = {
     .run = register_run,
 };
 
-/* The nodes that have a service @id, by the catalog; NULL when none has, or nobody can tell. */
-static json_t *nodes_with(const struct http_client *c, const char *id)
+/* Returns the node that has the instance @id in the catalog, or "" if that is unknown. */
+static const char *find_owner_node(struct cli_call *call, const char *id)
 {
-    json_t *services = NULL;
-    json_t *found = NULL;
-    struct errmsg unused; /* the first error is the one to tell */
-    struct buf filter = BUF_INIT;
-    struct buf path = BUF_INIT;
-    buf_printf(&filter, "ServiceID == `%s`", id);
-    buf_add_str(&path, "/v1/catalog/services?filter=");
-    http_escape_query(&path, buf_slice(&filter));
-    buf_add_char(&path, '\0');
-    bool any = strchr(id, '`') == NULL && buf_ok(&path) &&
-               answer_get(c, path.p, &services, &unused) == 0 && json_object_size(services) > 0;
-    if (any) {
-        buf_reset(&path);
-        buf_add_str(&path, "/v1/catalog/service/");
-        http_escape_path(&path, slice_str(json_object_iter_key(json_object_iter(services))));
-        buf_add_str(&path, "?filter=");
-        http_escape_query(&path, buf_slice(&filter));
-        buf_add_char(&path, '\0');
-        any = buf_ok(&path) && answer_get(c, path.p, &found, &unused) == 0;
+    const char *filter = cli_sprintf(call, "ServiceID == `%s`", id);
+    struct cli_request *q = cli_get(call, "/v1/catalog/services");
+    cli_param(q, "filter", filter);
+    if (strchr(id, '`') != NULL || !cli_try(q) || json_object_size(q->json) == 0) {
+        return "";
     }
-    buf_fini(&path);
-    buf_fini(&filter);
-    json_decref(services);
-    return any ? found : NULL;
+    q = cli_get(call, "/v1/catalog/service/%s", json_object_iter_key(json_object_iter(q->json)));
+    cli_param(q, "filter", filter);
+    return cli_try(q) ? object_str(json_array_get(q->json, 0), "Node") : "";
 }
 
-static bool is_agent(const struct http_client *c, const char *node)
+static bool is_agent(struct cli_call *call, const char *node)
 {
-    json_t *members = NULL;
-    struct errmsg unused; /* then it is none */
-    bool any = false;
-    if (answer_get(c, "/v1/agent/members", &members, &unused) == 0) {
-        for (size_t i = 0; i < json_array_size(members); i++) {
-            any = any || strcasecmp(object_str(json_array_get(members, i), "Name"), node) == 0;
+    struct cli_request *q = cli_get(call, "/v1/agent/members");
+    (void)cli_try(q); /* after an error, the node does not count as an agent */
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        if (strcasecmp(object_str(json_array_get(q->json, i), "Name"), node) == 0) {
+            return true;
         }
     }
-    json_decref(members);
-    return any;
+    return false;
 }
 
-/* This agent has no service @id. Says who has, and what to do; false when nobody has. */
-static bool tell_owner(const struct http_client *c, const char *id)
+/* Prints the failure of @q. If another node has the instance, explains how to deregister it. */
+static int report_deregister_error(struct cli_call *call,
+                                   const struct cli_request *q,
+                                   const char *id)
 {
-    json_t *found = nodes_with(c, id);
-    const char *node = object_str(json_array_get(found, 0), "Node");
-    bool any = node[0] != '\0';
-    if (any && is_agent(c, node)) {
-        (void)cli_error(
+    const char *node =
+        strstr(q->error.text, "Unknown service ID") != NULL ? find_owner_node(call, id) : "";
+    if (node[0] == '\0') {
+        return cli_error("Error deregistering service \"%s\": %s", id, q->error.text);
+    }
+    if (is_agent(call, node)) {
+        return cli_error(
             "Error deregistering service \"%s\": it belongs to the agent \"%s\". Use -http-addr to "
             "send the request to that agent",
             id, node);
-    } else if (any) {
-        json_t *body = json_pack("{s:s,s:s}", "Node", node, "ServiceID", id);
-        char *text = json_dumps(body, JSON_COMPACT | JSON_ENSURE_ASCII);
-        (void)cli_error(
-            "Error deregistering service \"%s\": it was registered through the catalog API, so no "
-            "agent owns it. Use PUT /v1/catalog/deregister with %s",
-            id, text == NULL ? "its Node and ServiceID" : text);
-        free(text);
-        json_decref(body);
     }
-    json_decref(found);
-    return any;
+    const json_t *body = cli_own(call, json_pack("{s:s,s:s}", "Node", node, "ServiceID", id));
+    return cli_error(
+        "Error deregistering service \"%s\": it was registered through the catalog API, so no "
+        "agent owns it. Use PUT /v1/catalog/deregister with %s",
+        id,
+        body != NULL ? cli_encode(call, body, JSON_COMPACT | JSON_ENSURE_ASCII)
+                     : "its Node and ServiceID");
 }
 
-static int deregister_one(const struct cli_call *call, const json_t *definition)
+static int deregister_one(struct cli_call *call, const json_t *definition)
 {
     const char *id = object_str(definition, "ID");
     id = id[0] == '\0' ? object_str(definition, "Name") : id;
-    struct buf path = BUF_INIT;
-    buf_add_str(&path, "/v1/agent/service/deregister/");
-    http_escape_path(&path, slice_str(id));
-    buf_add_char(&path, '\0');
-    struct http_answer a;
-    struct errmsg e;
-    int rc =
-        http_call_ok(&call->client, "PUT", buf_ok(&path) ? path.p : "/", slice_str(""), &a, &e);
-    buf_fini(&path);
-    if (rc != 0 && strstr(e.text, "Unknown service ID") != NULL && tell_owner(&call->client, id)) {
-        return 1;
+    struct cli_request *q = cli_request(call, "PUT", "/v1/agent/service/deregister/%s", id);
+    if (!cli_try(q)) {
+        return report_deregister_error(call, q, id);
     }
-    if (rc != 0) {
-        return cli_error("Error deregistering service \"%s\": %s", id, e.text);
-    }
-    buf_fini(&a.body);
-    struct buf out = BUF_INIT;
-    escape_line(&out, "Deregistered service: %s", id);
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    escape_line(&call->out, "Deregistered service: %s", id);
+    return cli_flush(call);
 }
 
 static int deregister_run(struct cli_call *call)
@@ -427,22 +377,15 @@ static int deregister_run(struct cli_call *call)
         return cli_usage_error(
             call,
             "Service deregistration requires at least one argument or flags: give -id=ID, or a "
-            "file "
-            "with definitions");
+            "file with definitions");
     }
-    struct errmsg e;
-    json_t *list = json_array();
-    int status = definitions(call, list, &e) == 0 ? 0 : cli_error("Error: %s", e.text);
-    for (size_t i = 0; status == 0 && i < json_array_size(list); i++) {
-        status = deregister_one(call, json_array_get(list, i));
-    }
-    json_decref(list);
-    return status;
+    return for_each_definition(call, deregister_one);
 }
 
 const struct cli_command cli_services_deregister = {
     .name = "services deregister",
     .args = "[options] [FILE...]",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Deregister service instances",
     .help =
         "Deregisters the instance with the ID given by -id, or the instances that are defined in "

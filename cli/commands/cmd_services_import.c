@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "cli/request.h"
-#include "cli/command.h"
 
 struct services_import_values {
     bool dry_run;
@@ -27,8 +26,9 @@ static const struct flag services_import_flags[] = {
 struct services_import {
     const struct services_import_values *values;
     struct consul_dir dir;
-    struct http_client client; /* borrows the token of the current registration */
-    int http_status;           /* of the last response; 0 if none arrived */
+    struct cli_call *call;
+    char *token;     /* of the current registration; borrowed */
+    int http_status; /* of the last response; 0 if none arrived */
     size_t imported;
     size_t skipped;
     size_t failed;
@@ -36,38 +36,19 @@ struct services_import {
 
 /* ---- requests ---- */
 
-/* Sends a request to @path, which it frees. @body and @response may be NULL. */
+/* Sends @q with the token of the current registration. @body may be NULL. */
 static int services_import_call(struct services_import *import,
-                                const char *method,
-                                struct buf *path,
+                                struct cli_request *q,
                                 const json_t *body,
-                                json_t **response,
                                 struct errmsg *e)
 {
-    struct http_answer answer = {.status = 0};
-    char *text = body != NULL ? json_dumps(body, JSON_COMPACT) : strdup("");
-    buf_add_char(path, '\0');
-    const int rc = text != NULL && buf_ok(path)
-                       ? http_call_ok(&import->client, method, path->p, slice_str(text), &answer, e)
-                       : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    import->http_status = answer.status;
-    if (rc == 0 && response != NULL) {
-        *response = json_loadb(answer.body.p, answer.body.len, JSON_ALLOW_NUL, NULL);
+    q->client.token = import->token;
+    q->body = slice_str(cli_encode(import->call, body, JSON_COMPACT));
+    if (!cli_try(q)) {
+        *e = q->error;
     }
-    if (rc == 0) {
-        buf_fini(&answer.body);
-    }
-    free(text);
-    buf_fini(path);
-    return rc;
-}
-
-static struct buf services_import_path(const char *prefix, const char *id)
-{
-    struct buf path = BUF_INIT;
-    buf_add_str(&path, prefix);
-    http_escape_path(&path, slice_str(id));
-    return path;
+    import->http_status = q->response.status;
+    return q->rc;
 }
 
 static bool services_import_is_placeholder(const json_t *check)
@@ -85,16 +66,11 @@ static int services_import_find_check(struct services_import *import,
                                       bool needs_probe,
                                       struct errmsg *e)
 {
-    struct buf filter = BUF_INIT;
-    struct buf path = BUF_INIT;
-    json_t *checks = NULL;
-    if (strchr(id, '`') == NULL) { /* a filter cannot quote this character */
-        buf_printf(&filter, "%s == `%s`", field, id);
-    }
-    buf_add_str(&path, "/v1/agent/checks?filter=");
-    http_escape_query(&path, buf_slice(&filter));
-    buf_fini(&filter);
-    int rc = services_import_call(import, "GET", &path, NULL, &checks, e);
+    struct cli_request *q = cli_request(import->call, "GET", "/v1/agent/checks");
+    const bool can_quote = strchr(id, '`') == NULL;
+    cli_param(q, "filter", can_quote ? cli_sprintf(import->call, "%s == `%s`", field, id) : "");
+    int rc = services_import_call(import, q, NULL, e);
+    json_t *checks = cli_json(q);
     for (void *at = json_object_iter(checks); at != NULL; at = json_object_iter_next(checks, at)) {
         const json_t *check = json_object_iter_value(at);
         const bool is_ignored = needs_probe ? consul_record_is_maintenance(json_object_iter_key(at))
@@ -103,7 +79,6 @@ static int services_import_find_check(struct services_import *import,
             rc = E_EXISTS;
         }
     }
-    json_decref(checks);
     return rc;
 }
 
@@ -124,9 +99,9 @@ static int services_import_find_service(struct services_import *import,
                                         const struct consul_registration *service,
                                         struct errmsg *e)
 {
-    json_t *found = NULL;
-    struct buf path = services_import_path("/v1/agent/service/", service->id);
-    const int rc = services_import_call(import, "GET", &path, NULL, &found, e);
+    struct cli_request *q = cli_request(import->call, "GET", "/v1/agent/service/%s", service->id);
+    const int rc = services_import_call(import, q, NULL, e);
+    const json_t *found = cli_json(q);
     if (rc != 0) {
         /* 400: a path cannot express the ID. */
         return import->http_status == 404 || import->http_status == 400 ? 0 : rc;
@@ -134,12 +109,10 @@ static int services_import_find_service(struct services_import *import,
     /* A server also finds an instance of another host that has the same ID. */
     const bool same_host =
         strcmp(object_str(found, "Address"), object_str(service->body, "Address")) == 0;
-    const bool keeps_tags = same_host &&
-                            json_is_true(json_object_get(found, "EnableTagOverride")) &&
-                            json_is_true(json_object_get(service->body, "EnableTagOverride"));
+    const bool keeps_tags = same_host && object_bool(found, "EnableTagOverride") &&
+                            object_bool(service->body, "EnableTagOverride");
     const bool failed =
         keeps_tags && json_object_set(service->body, "Tags", json_object_get(found, "Tags")) != 0;
-    json_decref(found);
     if (failed) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
@@ -156,12 +129,13 @@ static int services_import_maintenance(struct services_import *import,
                                        const char *reason,
                                        struct errmsg *e)
 {
-    struct buf path = services_import_path(
-        service_id[0] != '\0' ? "/v1/agent/service/maintenance/" : "/v1/agent/maintenance",
-        service_id);
-    buf_add_str(&path, "?enable=true&reason=");
-    http_escape_query(&path, slice_str(reason));
-    return services_import_call(import, "PUT", &path, NULL, NULL, e);
+    struct cli_request *q =
+        service_id[0] != '\0'
+            ? cli_request(import->call, "PUT", "/v1/agent/service/maintenance/%s", service_id)
+            : cli_request(import->call, "PUT", "/v1/agent/maintenance");
+    cli_param(q, "enable", "true");
+    cli_param(q, "reason", reason);
+    return services_import_call(import, q, NULL, e);
 }
 
 /* Sets the state of a registered @check that its definition cannot express. */
@@ -181,8 +155,8 @@ static int services_import_state(struct services_import *import,
         services_import_is_placeholder(check)) {
         return 0;
     }
-    struct buf path = services_import_path("/v1/agent/check/update/", id);
-    return services_import_call(import, "PUT", &path, status, NULL, e);
+    struct cli_request *q = cli_request(import->call, "PUT", "/v1/agent/check/update/%s", id);
+    return services_import_call(import, q, status, e);
 }
 
 static int services_import_send(struct services_import *import,
@@ -195,9 +169,9 @@ static int services_import_send(struct services_import *import,
     if (rc != 0) {
         return rc;
     }
-    struct buf path = BUF_INIT;
-    buf_printf(&path, "/v1/agent/%s/register", consul_registration_noun(registration));
-    rc = services_import_call(import, "PUT", &path, registration->body, NULL, e);
+    struct cli_request *q = cli_request(import->call, "PUT", "/v1/agent/%s/register",
+                                        consul_registration_noun(registration));
+    rc = services_import_call(import, q, registration->body, e);
     const json_t *check;
     for (size_t i = 0; rc == 0 && (check = consul_registration_check(registration, i)) != NULL;
          i++) {
@@ -208,34 +182,27 @@ static int services_import_send(struct services_import *import,
 
 /* ---- output ---- */
 
-/* Prints and frees @line. Returns the exit status. */
-static int services_import_print(struct buf *line)
+/* Prints the line in call->out as an error. */
+static void services_import_print_failure(struct services_import *import)
 {
-    const int status = cli_print(line);
-    buf_fini(line);
-    return status;
-}
-
-/* Prints and frees @line, which ends with a line feed, as an error. */
-static void services_import_print_failure(struct services_import *import, struct buf *line)
-{
+    struct buf *line = &import->call->out;
     import->failed++;
-    (void)cli_error("%.*s", line->len > 0 ? (int)line->len - 1 : 0, line->len > 0 ? line->p : "");
-    buf_fini(line);
+    (void)cli_error("%.*s", (int)line->len - 1, cli_string(line));
+    buf_reset(line);
 }
 
 static void services_import_report_omission(struct services_import *import,
                                             const struct consul_omission *omission)
 {
-    struct buf line = BUF_INIT;
-    escape_line(&line, "%s %s: %s", omission->damaged ? "Error importing" : "Skipped",
+    struct buf *line = &import->call->out;
+    escape_line(line, "%s %s: %s", omission->damaged ? "Error importing" : "Skipped",
                 omission->subject, omission->reason);
     if (omission->damaged) {
-        services_import_print_failure(import, &line);
+        services_import_print_failure(import);
         return;
     }
     import->skipped++;
-    (void)services_import_print(&line); /* the summary reports a broken output */
+    (void)cli_flush(import->call); /* the summary reports a broken output */
 }
 
 static void services_import_report(struct services_import *import,
@@ -243,57 +210,58 @@ static void services_import_report(struct services_import *import,
                                    int rc,
                                    const struct errmsg *e)
 {
-    struct buf line = BUF_INIT;
+    struct buf *line = &import->call->out;
     const char *noun = consul_registration_noun(registration);
     const size_t checks = json_array_size(json_object_get(registration->body, "Checks"));
     const char *verb = import->values->dry_run ? "Would import" : "Imported";
     if (rc != 0 && rc != E_EXISTS) {
-        const bool stored_token = import->client.token == registration->token;
-        escape_line(&line, "Error importing %s \"%s\": %s%s", noun, registration->id, e->text,
+        const bool stored_token = import->token == registration->token;
+        escape_line(line, "Error importing %s \"%s\": %s%s", noun, registration->id, e->text,
                     import->http_status == 403 && stored_token
                         ? ". The request used the token that Consul stored. Restore Consul's "
                           "snapshot first, or use -ignore-tokens"
                         : "");
-        services_import_print_failure(import, &line);
+        services_import_print_failure(import);
         return;
     }
     import->imported += rc == 0;
     import->skipped += rc != 0;
     if (rc == E_EXISTS) {
-        escape_line(&line, "Skipped %s \"%s\": it is already registered", noun, registration->id);
+        escape_line(line, "Skipped %s \"%s\": it is already registered", noun, registration->id);
     } else if (checks > 0) {
-        escape_line(&line, "%s %s \"%s\" with %zu check%s", verb, noun, registration->id, checks,
+        escape_line(line, "%s %s \"%s\" with %zu check%s", verb, noun, registration->id, checks,
                     checks == 1 ? "" : "s");
     } else {
-        escape_line(&line, "%s %s \"%s\"", verb, noun, registration->id);
+        escape_line(line, "%s %s \"%s\"", verb, noun, registration->id);
     }
-    (void)services_import_print(&line); /* the summary reports a broken output */
+    (void)cli_flush(import->call); /* the summary reports a broken output */
 }
 
 static int services_import_summarize(const struct services_import *import)
 {
-    struct buf line = BUF_INIT;
+    struct buf *line = &import->call->out;
     if (import->imported + import->skipped + import->failed == 0) {
-        escape_line(&line,
+        escape_line(line,
                     "The directory has no registrations. Services in configuration files "
                     "need no import.");
     } else {
-        escape_line(&line, "%zu %s, %zu skipped, %zu failed", import->imported,
+        escape_line(line, "%zu %s, %zu skipped, %zu failed", import->imported,
                     import->values->dry_run ? "to import" : "imported", import->skipped,
                     import->failed);
     }
-    return services_import_print(&line) != 0 || import->failed > 0;
+    return cli_flush(import->call) != 0 || import->failed > 0;
 }
 
 /* ---- the command ---- */
 
 static int services_import_all(struct services_import *import, char *own_token)
 {
+    const size_t mark = cli_mark(import->call);
     for (size_t i = 0; i < import->dir.registrations.len; i++) {
         const struct consul_registration *registration = &import->dir.registrations.items[i];
         const bool use_stored = registration->token[0] != '\0' && !import->values->ignore_tokens;
         struct errmsg e;
-        import->client.token = use_stored ? registration->token : own_token;
+        import->token = use_stored ? registration->token : own_token;
         const int rc = import->values->dry_run ? 0 : services_import_send(import, registration, &e);
         if (rc != 0 && import->http_status == 0) {
             return cli_error("The import is incomplete, and can be repeated: %s", e.text);
@@ -302,12 +270,13 @@ static int services_import_all(struct services_import *import, char *own_token)
         if (rc != 0 && rc != E_EXISTS) {
             const struct consul_registration placeholder =
                 consul_registration_placeholder(registration);
-            import->client.token = import->http_status == 403 ? own_token : import->client.token;
+            import->token = import->http_status == 403 ? own_token : import->token;
             if (placeholder.body != NULL) {
                 (void)services_import_send(import, &placeholder, &e); /* the failure is reported */
             }
             json_decref(placeholder.body);
         }
+        cli_release(import->call, mark);
     }
     for (size_t i = 0; i < import->dir.omissions.len; i++) {
         services_import_report_omission(import, &import->dir.omissions.items[i]);
@@ -317,10 +286,7 @@ static int services_import_all(struct services_import *import, char *own_token)
 
 static int services_import_run(struct cli_call *call)
 {
-    if (call->n_args != 1) {
-        return cli_usage_error(call, "Specify exactly one directory: the data_dir of the Consul agent");
-    }
-    struct services_import import = {.values = call->values, .client = call->client};
+    struct services_import import = {.values = call->values, .call = call};
     struct errmsg e;
     const int rc = consul_dir_read(&import.dir, call->args[0], clock_wall_ns() / 1000000000, &e);
     const int status =
@@ -332,6 +298,9 @@ static int services_import_run(struct cli_call *call)
 const struct cli_command cli_services_import = {
     .name = "services import",
     .args = "[options] DIR",
+    .min_args = 1,
+    .max_args = 1,
+    .args_error = "Specify exactly one directory: the data_dir of the Consul agent",
     .synopsis = "Import the registrations of a Consul agent",
     .help =
         "Registers the services and checks that a Consul agent stored in its data directory DIR. "

@@ -1,9 +1,5 @@
 /* The command `services undo`, which restores deregistered instances. */
-#include <stdlib.h>
-
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
 #include "cli/timestamp.h"
 #include "cli/undo_request.h"
 
@@ -25,26 +21,24 @@ static const struct flag undo_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* Returns the request body, which the caller frees, or NULL if an argument is not UTF-8. */
-static char *encode_body(const struct cli_call *call, const char *since)
+/* Returns the request body, or NULL if an argument is not UTF-8. */
+static const char *encode_body(struct cli_call *call)
 {
     const struct undo_flags *flags = call->values;
-    json_t *ids = call->n_args > 1 ? json_array() : NULL;
-    bool valid = true;
+    json_t *ids = call->n_args > 1 ? cli_own(call, json_array()) : NULL;
     for (int i = 1; i < call->n_args; i++) {
-        valid = valid && json_array_append_new(ids, json_string(call->args[i])) == 0;
+        if (json_array_append_new(ids, json_string(call->args[i])) != 0) {
+            return NULL;
+        }
     }
     json_t *body =
-        json_pack("{s:s, s:o*, s:s, s:s*, s:b}", "Service", call->args[0], "IDs", ids, "Node",
-                  flags->node != NULL ? flags->node : "", "Since", since, "Undo", 1);
-    char *text = valid && body != NULL ? json_dumps(body, JSON_COMPACT) : NULL;
-    json_decref(body);
-    return text;
+        json_pack("{s:s, s:O*, s:s, s:s*, s:b}", "Service", call->args[0], "IDs", ids, "Node",
+                  flags->node != NULL ? flags->node : "", "Since", flags->since, "Undo", 1);
+    return cli_encode(call, cli_own(call, body), JSON_COMPACT);
 }
 
-static int print_restored(const json_t *response, bool dry_run)
+static int print_restored(struct cli_call *call, const json_t *response, bool dry_run)
 {
-    struct buf out = BUF_INIT;
     const json_t *instances = json_object_get(response, dry_run ? "Instances" : "Restored");
     if (instances == NULL) {
         return cli_error("Error! This server cannot preview an undo: upgrade it first");
@@ -52,62 +46,51 @@ static int print_restored(const json_t *response, bool dry_run)
     for (size_t i = 0; i < json_array_size(instances); i++) {
         const json_t *instance = json_array_get(instances, i);
         if (dry_run) {
-            escape_line(&out, "Would restore instance: %s on node %s", object_str(instance, "ID"),
-                        object_str(instance, "Node"));
+            escape_line(&call->out, "Would restore instance: %s on node %s",
+                        object_str(instance, "ID"), object_str(instance, "Node"));
         } else {
-            escape_line(&out, "Restored instance: %s", json_string_value(instance));
+            escape_line(&call->out, "Restored instance: %s", json_string_value(instance));
         }
     }
     if (json_array_size(instances) == 0) {
-        buf_add_str(&out, "No instances need to be restored: they are already registered\n");
+        buf_add_str(&call->out, "No instances need to be restored: they are already registered\n");
     }
-    const int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    return cli_flush(call);
 }
 
 static int run_services_undo(struct cli_call *call)
 {
-    const struct undo_flags *flags = call->values;
-    const char *since = flags->since;
-    char time[MOMENT_TYPED_MAX];
-    if (call->n_args < (since != NULL ? 1 : 2)) {
-        return cli_usage_error(call,
-                          "Expected a service name and one or more instance IDs; `rollcall explain "
-                          "SERVICE` lists deregistered instances");
+    struct undo_flags *flags = call->values;
+    if (call->n_args == 1 && flags->since == NULL) {
+        return cli_usage_error(call, "%s", call->command->args_error);
     }
-    if (!moment_typed("since", &since, time)) {
+    if (!timestamp_convert_flag(call, "since", &flags->since)) {
         return 1;
     }
-    char *body = encode_body(call, since);
-    if (body == NULL) {
+    struct cli_request *q = cli_request(call, "PUT", "/v1/x/deregister");
+    cli_param(q, "note", flags->note);
+    q->body = slice_str(encode_body(call));
+    if (q->body.len == 0) {
         return cli_error("Error! Instance IDs must be valid UTF-8");
     }
-    struct buf path = BUF_INIT;
-    buf_add_str(&path, "/v1/x/deregister?");
-    query_add(&path, "note", flags->note);
-    struct undo_request request = {.client = &call->client,
-                                   .path = buf_ok(&path) ? buf_slice(&path) : SLICE_LIT("/?"),
-                                   .body = slice_str(body),
-                                   .dry_run = flags->dry_run,
-                                   .unit = "instances",
-                                   .refusal_prefix = "No instances were restored"};
-    json_t *response = undo_request_send(&request);
-    free(body);
-    buf_fini(&path);
-    if (request.filtered) {
+    const json_t *response =
+        undo_request_send(q, flags->dry_run, "instances", "No instances were restored");
+    if (undo_request_is_filtered(q)) {
         (void)cli_error(
             "Warning: instances on nodes that the token cannot read were not restored. "
             "Use a token with node:read on their nodes.");
     }
-    const int status = response != NULL ? print_restored(response, flags->dry_run) : 1;
-    json_decref(response);
-    return status;
+    return response != NULL ? print_restored(call, response, flags->dry_run) : 1;
 }
 
 const struct cli_command cli_services_undo = {
     .name = "services undo",
     .args = "[options] SERVICE ID...",
+    .min_args = 1,
+    .max_args = CLI_UNLIMITED,
+    .args_error =
+        "Expected a service name and one or more instance IDs; `rollcall explain SERVICE` lists "
+        "deregistered instances",
     .synopsis = "Restore deregistered instances",
     .help =
         "Registers deregistered instances again with their previous definitions and checks. Each "

@@ -1,4 +1,4 @@
-/* tls ca create, tls cert create: flags, file names and words are Consul's. */
+/* tls ca create and tls cert create. The flags, file names and messages are Consul's. */
 #include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -13,7 +13,7 @@
 
 enum { DAYS_MAX = 36500, FILES_MAX = 10000, PATH_SIZE = 512 };
 
-/* Letters, digits and what host names may have besides: nothing that has a meaning to OpenSSL. */
+/* Accepts only the characters of a host name, which have no special meaning to OpenSSL. */
 static bool is_name(const char *s)
 {
     size_t n = strlen(s);
@@ -30,7 +30,7 @@ static int check_common(const char *domain, uint64_t days)
                                          : cli_error("-days: must be between 1 and %d", DAYS_MAX);
 }
 
-/* A new file; one that exists is never touched. */
+/* Writes a new file. It fails if the file exists. */
 static int save(const char *path, struct buf *text, mode_t mode)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
@@ -43,27 +43,24 @@ static int save(const char *path, struct buf *text, mode_t mode)
     return ok ? 0 : cli_error("cannot write %s", path);
 }
 
-static int make(const struct certificate_spec *s, const char *cert_path, const char *key_path)
+static int tls_create(struct cli_call *call,
+                      const struct certificate_spec *s,
+                      const char *cert_path,
+                      const char *key_path)
 {
-    struct buf cert = BUF_INIT;
-    struct buf key = BUF_INIT;
-    struct buf out = BUF_INIT;
+    struct buf *cert = cli_buf(call);
+    struct buf *key = cli_buf(call);
     struct errmsg e;
-    int status = certificate_make(s, &cert, &key, &e) == 0 ? 0 : cli_error("%s", e.text);
-    status = status == 0 ? save(cert_path, &cert, 0644) : status;
-    status = status == 0 ? save(key_path, &key, 0600) : status;
-    buf_printf(&out, "==> Saved %s\n==> Saved %s\n", cert_path, key_path);
-    status = status == 0 ? cli_print(&out) : status;
-    if (key.p != NULL) {
-        explicit_bzero(key.p, key.cap);
+    if (certificate_make(s, cert, key, &e) != 0) {
+        return cli_error("%s", e.text);
     }
-    buf_fini(&cert);
-    buf_fini(&key);
-    buf_fini(&out);
-    return status;
+    if (save(cert_path, cert, 0644) != 0 || save(key_path, key, 0600) != 0) {
+        return 1;
+    }
+    return cli_println("==> Saved %s\n==> Saved %s", cert_path, key_path);
 }
 
-/* ---- the authority ---- */
+/* ---- tls ca create ---- */
 
 struct ca_values {
     const char *domain;
@@ -91,41 +88,32 @@ static int ca_run(struct cli_call *call)
 {
     const struct ca_values *v = call->values;
     const char *domain = v->domain == NULL ? "consul" : v->domain;
-    uint64_t days = v->days == 0 ? 1825 : v->days;
-    char name[128];
-    char id[UUID_LEN + 1];
-    char cert[PATH_SIZE];
-    char key[PATH_SIZE];
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
-    }
+    const uint64_t days = v->days == 0 ? 1825 : v->days;
     if (check_common(domain, days) != 0) {
         return 1;
     }
-    uuid_make(id);
-    (void)snprintf(name, sizeof name, "Rollcall Agent CA %s", id); /* all of these fit */
-    (void)snprintf(cert, sizeof cert, "%s-agent-ca.pem", domain);
-    (void)snprintf(key, sizeof key, "%s-agent-ca-key.pem", domain);
+    const char *cert = cli_sprintf(call, "%s-agent-ca.pem", domain);
+    const char *key = cli_sprintf(call, "%s-agent-ca-key.pem", domain);
     if (access(cert, F_OK) == 0 || access(key, F_OK) == 0) {
         return cli_error("%s already exists.", access(cert, F_OK) == 0 ? cert : key);
     }
-    struct buf allowed = BUF_INIT;
-    buf_printf(&allowed, "critical,permitted;DNS:%s,permitted;DNS:localhost", domain);
-    int status = 0;
-    for (size_t i = 0; status == 0 && i < v->more.n; i++) {
-        buf_printf(&allowed, ",permitted;DNS:%s", v->more.items[i]);
-        status = is_name(v->more.items[i])
-                     ? 0
-                     : cli_error("\"%s\" is not a valid DNS name", v->more.items[i]);
+    struct buf *allowed = cli_buf(call);
+    buf_printf(allowed, "critical,permitted;DNS:%s,permitted;DNS:localhost", domain);
+    for (size_t i = 0; i < v->more.n; i++) {
+        if (!is_name(v->more.items[i])) {
+            return cli_error("\"%s\" is not a valid DNS name", v->more.items[i]);
+        }
+        buf_printf(allowed, ",permitted;DNS:%s", v->more.items[i]);
     }
-    buf_add_char(&allowed, '\0');
-    const struct certificate_spec s = {.use = CERTIFICATE_AUTHORITY,
-                                       .name = v->common_name == NULL ? name : v->common_name,
-                                       .names = v->constrain ? allowed.p : NULL,
-                                       .days = days};
-    status = status == 0 ? make(&s, cert, key) : status;
-    buf_fini(&allowed);
-    return status;
+    char id[UUID_LEN + 1];
+    uuid_make(id);
+    const char *default_name = cli_sprintf(call, "Rollcall Agent CA %s", id);
+    const struct certificate_spec s = {
+        .use = CERTIFICATE_AUTHORITY,
+        .name = v->common_name == NULL ? default_name : v->common_name,
+        .names = v->constrain ? cli_string(allowed) : NULL,
+        .days = days};
+    return tls_create(call, &s, cert, key);
 }
 
 const struct cli_command cli_tls_ca_create = {
@@ -142,7 +130,7 @@ const struct cli_command cli_tls_ca_create = {
     .run = ca_run,
 };
 
-/* ---- what it signs ---- */
+/* ---- tls cert create ---- */
 
 struct cert_values {
     const char *ca;
@@ -221,8 +209,8 @@ static int add_names(struct buf *b, const struct cert_values *v)
     return 0;
 }
 
-/* "dc1-server-consul-0.pem" and its key: the first number that is free. */
-static int free_paths(const char *prefix, char cert[PATH_SIZE], char key[PATH_SIZE])
+/* Chooses paths such as "dc1-server-consul-0.pem", with the first unused number. */
+static int choose_paths(const char *prefix, char cert[PATH_SIZE], char key[PATH_SIZE])
 {
     for (int i = 0; i < FILES_MAX; i++) {
         int n = snprintf(cert, PATH_SIZE, "%s-%d.pem", prefix, i);
@@ -248,44 +236,34 @@ static int cert_run(struct cli_call *call)
     const char *dc = v->dc == NULL ? "dc1" : v->dc;
     uint64_t days = v->days == 0 ? 365 : v->days;
     const char *role = v->server ? "server" : v->client ? "client" : "cli";
-    char name[768];
-    char prefix[PATH_SIZE];
-    char ca[PATH_SIZE];
-    char ca_key[PATH_SIZE];
     char cert[PATH_SIZE];
     char key[PATH_SIZE];
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
-    }
     if (check_cert(v, dc, domain, days) != 0) {
         return 1;
     }
-    (void)snprintf(name, sizeof name, "%s.%s.%s", role, dc, domain); /* is_name() bounds them all */
-    (void)snprintf(prefix, sizeof prefix, "%s-%s-%s", dc, role, domain);
-    (void)snprintf(ca, sizeof ca, "%s-agent-ca.pem", domain);
-    (void)snprintf(ca_key, sizeof ca_key, "%s-agent-ca-key.pem", domain);
-    struct buf names = BUF_INIT;
+    const char *name = cli_sprintf(call, "%s.%s.%s", role, dc, domain);
+    const char *prefix = cli_sprintf(call, "%s-%s-%s", dc, role, domain);
+    const char *ca = cli_sprintf(call, "%s-agent-ca.pem", domain);
+    const char *ca_key = cli_sprintf(call, "%s-agent-ca-key.pem", domain);
+    struct buf *names = cli_buf(call);
     if (v->node != NULL) {
-        buf_printf(&names, "DNS:%s.%s,", v->node, name);
+        buf_printf(names, "DNS:%s.%s,", v->node, name);
     }
-    buf_printf(&names, "DNS:%s,DNS:localhost,IP:127.0.0.1", name);
-    int status = add_names(&names, v);
-    buf_add_char(&names, '\0');
-    status = status == 0 ? free_paths(prefix, cert, key) : status;
+    buf_printf(names, "DNS:%s,DNS:localhost,IP:127.0.0.1", name);
+    if (add_names(names, v) != 0 || choose_paths(prefix, cert, key) != 0) {
+        return 1;
+    }
     const struct certificate_spec s = {.use = v->cli ? CERTIFICATE_PERSON : CERTIFICATE_PEER,
                                        .name = strlen(name) <= 64 ? name : role, /* RFC 5280 A.1 */
-                                       .names = names.p,
+                                       .names = cli_string(names),
                                        .days = days,
                                        .signer_cert = v->ca == NULL ? ca : v->ca,
                                        .signer_key = v->key == NULL ? ca_key : v->key};
-    struct buf out = BUF_INIT;
-    buf_printf(&out, "%s==> Using %s and %s\n", v->server ? warning : "", s.signer_cert,
-               s.signer_key);
-    status = status == 0 ? cli_print(&out) : status;
-    status = status == 0 ? make(&s, cert, key) : status;
-    buf_fini(&names);
-    buf_fini(&out);
-    return status;
+    if (cli_println("%s==> Using %s and %s", v->server ? warning : "", s.signer_cert,
+                    s.signer_key) != 0) {
+        return 1;
+    }
+    return tls_create(call, &s, cert, key);
 }
 
 const struct cli_command cli_tls_cert_create = {

@@ -1,147 +1,113 @@
 /* operator upgrade status, operator upgrade finalize. */
-#include <stdio.h>
 #include <string.h>
 
-#include "cli/request.h"
-#include "cli/command.h"
-#include "cli/input.h"
-#include "cli/table.h"
+#include "cli/columns.h"
+#include "cli/show.h"
 
-/* Sends a request, and parses the status in its response. The caller releases *@status. */
-static int upgrade_request(const struct cli_call *call,
-                           const char *method,
-                           const char *path,
-                           json_t **status,
-                           struct errmsg *e)
+/* Sends @q, and returns the status in its response. Returns NULL after it has printed @message. */
+static const json_t *upgrade_send(struct cli_request *q, const char *message)
 {
-    struct http_answer response = {.status = 0};
-    const int rc = http_call_ok(&call->client, method, path, SLICE_LIT(""), &response, e);
-    if (rc != 0) {
-        return response.status != 404
-                   ? rc
-                   : err_set(e, rc,
-                             "the agent or its server runs Rollcall 0.1.0, which lacks this "
-                             "command. Select an upgraded server with -http-addr");
+    if (cli_try(q) && cli_json(q) != NULL) {
+        return q->json;
     }
-    *status = input_json(buf_slice(&response.body), NULL);
-    buf_fini(&response.body);
-    return *status != NULL ? 0 : err_set(e, E_PROTO, "the response is not JSON");
-}
-
-static void upgrade_add_row(struct table *table, const char *label, const char *value)
-{
-    table_add_str(table, label);
-    table_add_str(table, value);
+    const char *reason = q->rc == 0 ? "the response is not JSON" : q->error.text;
+    if (q->response.status == 404) {
+        reason =
+            "the agent or its server runs Rollcall 0.1.0, which lacks this command. Select an "
+            "upgraded server with -http-addr";
+    }
+    (void)cli_error("%s: %s", message, reason);
+    return NULL;
 }
 
 static void upgrade_add_summary(struct buf *out, const json_t *status)
 {
-    const bool is_finalized = json_is_true(json_object_get(status, "Finalized"));
-    const bool can_roll_back = json_is_true(json_object_get(status, "RollbackPossible"));
+    const bool is_finalized = object_bool(status, "Finalized");
+    const bool can_roll_back = object_bool(status, "RollbackPossible");
     const char *release = object_str(status, "RollbackTo");
     const char *blocked_by = object_str(status, "BlockedBy");
     const char *delay = object_str(status, "AutoFinalize");
-    char text[128];
     struct table table;
     table_init(&table, 2, 2);
-    if (!json_is_true(json_object_get(status, "KnownLeader"))) {
-        upgrade_add_row(
+    if (!object_bool(status, "KnownLeader")) {
+        table_add_all(
             &table, "Warning:", "this server has no leader, so it may have missed a finalization");
     }
-    upgrade_add_row(&table, "Finalized:", is_finalized ? "yes" : "no");
-    (void)snprintf(text, sizeof text, release[0] != '\0' ? "possible, to %.64s" : "possible",
-                   release);
-    upgrade_add_row(&table, "Rollback:", can_roll_back ? text : "not possible");
-    (void)snprintf(text, sizeof text, "%lld active, %lld supported",
-                   object_int(status, "ActiveFeatureVersion"),
-                   object_int(status, "SupportedFeatureVersion"));
-    upgrade_add_row(&table, "Feature version:", text);
+    table_add_all(&table, "Finalized:", is_finalized ? "yes" : "no");
+    table_add_str(&table, "Rollback:");
+    table_printf(&table,
+                 !can_roll_back       ? "not possible"
+                 : release[0] != '\0' ? "possible, to %.64s"
+                                      : "possible",
+                 release);
+    table_add_str(&table, "Feature version:");
+    table_printf(&table, "%lld active, %lld supported", object_int(status, "ActiveFeatureVersion"),
+                 object_int(status, "SupportedFeatureVersion"));
     if (blocked_by[0] != '\0') {
-        upgrade_add_row(&table, "Finalization blocked:", blocked_by);
+        table_add_all(&table, "Finalization blocked:", blocked_by);
     }
     if (delay[0] != '\0') {
-        (void)snprintf(text, sizeof text, blocked_by[0] != '\0' ? "in %.32s or later" : "in %.32s",
-                       delay);
-        upgrade_add_row(&table,
-                        "Automatic finalization:", strcmp(delay, "never") == 0 ? delay : text);
+        table_add_str(&table, "Automatic finalization:");
+        table_printf(&table,
+                     strcmp(delay, "never") == 0 ? "%s"
+                     : blocked_by[0] != '\0'     ? "in %.32s or later"
+                                                 : "in %.32s",
+                     delay);
     }
     table_print(&table, out);
-    table_fini(&table);
 }
 
-static const char *upgrade_or_unknown(const char *text)
+/* Adds "unknown" for a value that is absent, empty or 0. */
+static void cell_or_unknown(struct table *t, const json_t *value)
 {
-    return text[0] != '\0' ? text : "unknown";
+    if (json_string_length(value) > 0 || json_integer_value(value) != 0) {
+        cell_value(t, value);
+    } else {
+        table_add_str(t, "unknown");
+    }
 }
 
-static void upgrade_add_number(struct table *table, long long number)
+static void cell_reachable(struct table *t, const json_t *value)
 {
-    char text[24];
-    (void)snprintf(text, sizeof text, "%lld", number);
-    table_add_str(table, number != 0 ? text : "unknown");
+    table_add_str(t, json_is_true(value) ? "reachable" : "unreachable");
 }
 
 static void upgrade_add_servers(struct buf *out, const json_t *servers)
 {
-    static const char *const columns[] = {"Server", "Address", "Release", "Feature version",
-                                          "Status"};
-    enum { COLUMNS = sizeof columns / sizeof columns[0] };
-    struct table table;
-    table_init(&table, COLUMNS, 2);
-    for (size_t i = 0; i < COLUMNS; i++) {
-        table_add_str(&table, columns[i]);
-    }
-    for (size_t i = 0; i < json_array_size(servers); i++) {
-        const json_t *server = json_array_get(servers, i);
-        table_add_str(&table, upgrade_or_unknown(object_str(server, "Name")));
-        table_add_str(&table, object_str(server, "Address"));
-        table_add_str(&table, upgrade_or_unknown(object_str(server, "Release")));
-        upgrade_add_number(&table, object_int(server, "FeatureVersion"));
-        table_add_str(&table, json_is_true(json_object_get(server, "Reachable")) ? "reachable"
-                                                                                 : "unreachable");
-    }
+    static const struct column columns[] = {
+        {"Server", "Name", cell_or_unknown, NO_WRAP},
+        {"Address", "Address", cell_value, NO_WRAP},
+        {"Release", "Release", cell_or_unknown, NO_WRAP},
+        {"Feature version", "FeatureVersion", cell_or_unknown, NO_WRAP},
+        {"Status", "Reachable", cell_reachable, NO_WRAP},
+    };
     buf_add_char(out, '\n');
-    table_print(&table, out);
-    table_fini(&table);
-}
-
-static void upgrade_add_agents(struct buf *out, const json_t *agents)
-{
-    struct table table;
-    table_init(&table, 2, 2);
-    upgrade_add_row(&table, "Release", "Client agents");
-    for (size_t i = 0; i < json_array_size(agents); i++) {
-        table_add_str(&table, upgrade_or_unknown(object_str(json_array_get(agents, i), "Release")));
-        upgrade_add_number(&table, object_int(json_array_get(agents, i), "Count"));
-    }
-    if (json_array_size(agents) > 0) {
-        buf_add_char(out, '\n');
-        table_print(&table, out);
-    }
-    table_fini(&table);
-}
-
-static void upgrade_add_features(struct buf *out, const json_t *features)
-{
-    struct table table;
-    table_init(&table, 2, 1);
-    for (size_t i = 0; i < json_array_size(features); i++) {
-        const char *text = json_string_value(json_array_get(features, i));
-        upgrade_add_row(&table, "-", text != NULL ? text : "");
-    }
-    if (json_array_size(features) > 0) {
-        buf_add_str(out, "\nFeatures that wait for `rollcall operator upgrade finalize`:\n");
-        table_print(&table, out);
-    }
-    table_fini(&table);
+    columns_print(out, COLUMNS(columns), servers);
 }
 
 static void upgrade_add_status(struct buf *out, const json_t *status)
 {
+    static const struct column agent_columns[] = {
+        {"Release", "Release", cell_or_unknown, NO_WRAP},
+        {"Client agents", "Count", cell_or_unknown, NO_WRAP},
+    };
+    const json_t *agents = json_object_get(status, "ClientAgents");
+    const json_t *features = json_object_get(status, "WaitingFeatures");
     upgrade_add_summary(out, status);
     upgrade_add_servers(out, json_object_get(status, "Servers"));
-    upgrade_add_agents(out, json_object_get(status, "ClientAgents"));
-    upgrade_add_features(out, json_object_get(status, "WaitingFeatures"));
+    if (json_array_size(agents) > 0) {
+        buf_add_char(out, '\n');
+        columns_print(out, COLUMNS(agent_columns), agents);
+    }
+    if (json_array_size(features) > 0) {
+        buf_add_str(out, "\nFeatures that wait for `rollcall operator upgrade finalize`:\n");
+    }
+    struct table table;
+    table_init(&table, 2, 1);
+    for (size_t i = 0; i < json_array_size(features); i++) {
+        table_add_all(&table, "-", array_str(features, i));
+    }
+    table_print(&table, out);
 }
 
 struct upgrade_values {
@@ -156,21 +122,13 @@ static const struct flag upgrade_status_flags[] = {
 
 static int upgrade_status_run(struct cli_call *call)
 {
-    const char *format = ((const struct upgrade_values *)call->values)->format;
-    struct errmsg e;
-    json_t *status = NULL;
-    if (cli_no_arguments(call) != 0) {
-        return 1;
+    const struct upgrade_values *v = call->values;
+    if (!cli_format_is_valid(v->format)) {
+        return cli_error("-format: must be pretty or json, not \"%s\"", v->format);
     }
-    if (format != NULL && strcmp(format, "json") != 0 && strcmp(format, "pretty") != 0) {
-        return cli_error("-format: must be pretty or json, not \"%s\"", format);
-    }
-    if (upgrade_request(call, "GET", "/v1/operator/upgrade", &status, &e) != 0) {
-        return cli_error("Error reading the upgrade status: %s", e.text);
-    }
-    const int exit_status = answer_print(format, status, upgrade_add_status);
-    json_decref(status);
-    return exit_status;
+    const json_t *status = upgrade_send(cli_request(call, "GET", "/v1/operator/upgrade"),
+                                        "Error reading the upgrade status");
+    return status != NULL ? cli_show_json(call, v->format, status, upgrade_add_status) : 1;
 }
 
 const struct cli_command cli_operator_upgrade_status = {
@@ -192,30 +150,23 @@ const struct cli_command cli_operator_upgrade_status = {
 
 static int upgrade_finalize_run(struct cli_call *call)
 {
-    struct errmsg e;
-    json_t *status = NULL;
-    if (cli_no_arguments(call) != 0) {
+    const json_t *status = upgrade_send(cli_request(call, "POST", "/v1/operator/upgrade/finalize"),
+                                        "Error finalizing the upgrade");
+    if (status == NULL) {
         return 1;
     }
-    if (upgrade_request(call, "POST", "/v1/operator/upgrade/finalize", &status, &e) != 0) {
-        return cli_error("Error finalizing the upgrade: %s", e.text);
-    }
-    struct buf out = BUF_INIT;
-    buf_printf(&out, "The upgrade is finalized. The cluster has feature version %lld.\n",
+    buf_printf(&call->out, "The upgrade is finalized. The cluster has feature version %lld.\n",
                object_int(status, "SupportedFeatureVersion"));
     const json_t *servers = json_object_get(status, "Servers");
     for (size_t i = 0; i < json_array_size(servers); i++) {
-        if (!json_is_true(json_object_get(json_array_get(servers, i), "Reachable"))) {
-            buf_add_str(&out,
+        if (!object_bool(json_array_get(servers, i), "Reachable")) {
+            buf_add_str(&call->out,
                         "A server is unreachable, and must not return to the previous release:\n");
-            upgrade_add_servers(&out, servers);
+            upgrade_add_servers(&call->out, servers);
             break;
         }
     }
-    const int exit_status = cli_print(&out);
-    buf_fini(&out);
-    json_decref(status);
-    return exit_status;
+    return cli_flush(call);
 }
 
 const struct cli_command cli_operator_upgrade_finalize = {

@@ -1,10 +1,10 @@
-/* operator usage instances: how many services and instances there are. */
-#include <stdio.h>
+/* operator usage instances: counts services and instances. */
 #include <stdlib.h>
 
 #include "cli/request.h"
-#include "cli/command.h"
 #include "cli/table.h"
+
+#define USAGE_ERROR "Error fetching usage information"
 
 struct usage_values {
     bool all, billable, connect;
@@ -20,14 +20,7 @@ static const struct flag usage_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-static void add_count(struct table *t, long long n)
-{
-    char text[24];
-    (void)snprintf(text, sizeof text, "%lld", n); /* it fits */
-    table_add_str(t, text);
-}
-
-/* One row for each datacenter, or for each type of the mesh in it. */
+/* Appends a row for each datacenter, or without @billable for each mesh type in it. */
 static void add_usage_table(struct buf *out, const json_t *usage, bool billable, bool all)
 {
     struct table t;
@@ -52,30 +45,26 @@ static void add_usage_table(struct buf *out, const json_t *usage, bool billable,
                 table_add_str(&t, dcs[i]);
             }
             if (billable) {
-                add_count(&t, object_int(dc, "Services"));
+                table_printf(&t, "%lld", object_int(dc, "Services"));
             } else {
                 table_add_str(&t, names[k]);
             }
-            add_count(&t, instances);
+            table_printf(&t, "%lld", instances);
             sums[0] += object_int(dc, "Services");
             sums[1] += instances;
         }
         free(names);
     }
     if (all) {
-        table_add_str(&t, "");
-        table_add_str(&t, "");
-        table_add_str(&t, "");
-        table_add_str(&t, "Total");
+        table_add_all(&t, "", "", "", "Total");
         if (billable) {
-            add_count(&t, sums[0]);
+            table_printf(&t, "%lld", sums[0]);
         } else {
             table_add_str(&t, "");
         }
-        add_count(&t, sums[1]);
+        table_printf(&t, "%lld", sums[1]);
     }
     table_print(&t, out);
-    table_fini(&t);
     free(dcs);
 }
 
@@ -95,58 +84,58 @@ static void add_totals(struct buf *out, const json_t *usage)
     free(dcs);
 }
 
-/* Adds the datacenters that @usage lacks. */
-static int usage_add_datacenters(struct http_client client, json_t *usage, struct errmsg *e)
+/* Adds the datacenters that @usage lacks. Returns false after it has printed an error. */
+static bool usage_add_datacenters(struct cli_call *call, json_t *usage)
 {
-    json_t *names = NULL;
-    int rc = answer_get(&client, "/v1/catalog/datacenters", &names, e);
-    for (size_t i = 0; rc == 0 && i < json_array_size(names); i++) {
-        json_t *other = NULL;
-        client.datacenter = json_string_value(json_array_get(names, i));
-        if (client.datacenter != NULL && json_object_get(usage, client.datacenter) == NULL) {
-            rc = answer_get(&client, "/v1/operator/usage", &other, e);
-        }
-        if (other != NULL && json_object_update(usage, json_object_get(other, "Usage")) != 0) {
-            rc = err_set(e, E_PROTO, "the response of a datacenter has no Usage");
-        }
-        json_decref(other);
+    struct cli_request *names = cli_get(call, "/v1/catalog/datacenters");
+    if (!cli_send(names, USAGE_ERROR)) {
+        return false;
     }
-    json_decref(names);
-    return rc;
+    const size_t mark = cli_mark(call);
+    for (size_t i = 0; i < json_array_size(names->json); i++) {
+        const char *name = json_string_value(json_array_get(names->json, i));
+        if (name == NULL || json_object_get(usage, name) != NULL) {
+            continue;
+        }
+        struct cli_request *q = cli_get(call, "/v1/operator/usage");
+        q->client.datacenter = name;
+        if (!cli_send(q, USAGE_ERROR)) {
+            return false;
+        }
+        if (json_object_update(usage, json_object_get(q->json, "Usage")) != 0) {
+            (void)cli_error(USAGE_ERROR ": the response of a datacenter has no Usage");
+            return false;
+        }
+        cli_release(call, mark);
+    }
+    return true;
 }
 
 static int usage_run(struct cli_call *call)
 {
     const struct usage_values *v = call->values;
-    struct errmsg e;
-    json_t *root = NULL;
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
     if (v->billable && v->connect) {
         return cli_error("Cannot specify both -billable and -connect flags");
     }
-    if (answer_get(&call->client, "/v1/operator/usage", &root, &e) != 0 ||
-        (v->all && usage_add_datacenters(call->client, json_object_get(root, "Usage"), &e) != 0)) {
-        json_decref(root);
-        return cli_error("Error fetching usage information: %s", e.text);
+    struct cli_request *q = cli_get(call, "/v1/operator/usage");
+    if (!cli_send(q, USAGE_ERROR)) {
+        return 1;
     }
-    struct buf out = BUF_INIT;
-    const json_t *usage = json_object_get(root, "Usage");
+    json_t *usage = json_object_get(q->json, "Usage");
+    if (v->all && !usage_add_datacenters(call, usage)) {
+        return 1;
+    }
     if (!v->connect) {
-        add_totals(&out, usage);
-        buf_add_str(&out, "\nBillable Services\n");
-        add_usage_table(&out, usage, true, v->all);
-        buf_add_char(&out, '\n');
+        add_totals(&call->out, usage);
+        buf_add_str(&call->out, "\nBillable Services\n");
+        add_usage_table(&call->out, usage, true, v->all);
+        buf_add_char(&call->out, '\n');
     }
     if (!v->billable) {
-        buf_add_str(&out, "Connect Services\n");
-        add_usage_table(&out, usage, false, v->all);
+        buf_add_str(&call->out, "Connect Services\n");
+        add_usage_table(&call->out, usage, false, v->all);
     }
-    int status = cli_print(&out);
-    buf_fini(&out);
-    json_decref(root);
-    return status;
+    return cli_flush(call);
 }
 
 const struct cli_command cli_operator_usage_instances = {

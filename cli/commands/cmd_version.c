@@ -19,7 +19,7 @@
 
 #include "base/process/static_link.h"
 #include "base/version.h"
-#include "cli/command.h"
+#include "cli/show.h"
 #include "registry/feature.h"
 
 /* Some builds of OpenSSL and LZ4 depend on these libraries. The addresses are NULL without them. */
@@ -146,25 +146,17 @@ static void version_format_text(struct buf *out,
 static int version_run(struct cli_call *call)
 {
     const struct version_values *v = call->values;
-    const char *format = v->format == NULL ? "pretty" : v->format;
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
-    const bool json = strcmp(format, "json") == 0;
-    if (!json && strcmp(format, "pretty") != 0) {
-        return cli_error("Unknown format: %s (use pretty or json)", format);
+    if (!cli_format_is_valid(v->format)) {
+        return cli_error("Unknown format: %s (use pretty or json)", v->format);
     }
     struct library_list list = {0};
     library_list_fill(&list);
-    struct buf out = BUF_INIT;
-    if (json) {
-        version_format_json(&out, v->verbose ? &list : NULL);
+    if (cli_format_is_json(v->format)) {
+        version_format_json(&call->out, v->verbose ? &list : NULL);
     } else {
-        version_format_text(&out, call->program, v->verbose ? &list : NULL);
+        version_format_text(&call->out, call->program, v->verbose ? &list : NULL);
     }
-    const int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    return cli_flush(call);
 }
 
 const struct cli_command cli_version = {

@@ -1,8 +1,6 @@
-/* watch: print what is there, or run a program at each change.
- *
- * What to ask, and what the program is given, is as for watches of configuration files. */
+/* watch: prints the result of a query, or runs a handler after each change. The query and the
+ * handler's input are those of a watch in a configuration file. */
 #include <errno.h>
-#include <jansson.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -17,8 +15,9 @@
 #include "base/text/json.h"
 #include "cli/child_posix.h"
 #include "cli/command.h"
+#include "cli/object.h"
 
-enum { ASK_WAIT_S = 60, RETRY_FIRST_S = 5, RETRY_MAX_S = 180 };
+enum { QUERY_WAIT_S = 60, RETRY_FIRST_S = 5, RETRY_MAX_S = 180 };
 
 struct watch_values {
     const char *type, *key, *prefix, *service, *state, *name, *filter, *passing;
@@ -49,65 +48,61 @@ static const struct flag watch_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* ---- what to ask ---- */
+/* ---- the query ---- */
 
-static void put_filled(json_t *o, const char *key, const char *value)
+static void watch_set(json_t *watch, const char *key, const char *value)
 {
-    if (value != NULL && value[0] != '\0') {
-        (void)json_object_set_new(o, key, json_string(value)); /* the reader tells what lacks */
-    }
+    object_set_str(watch, key, value != NULL && value[0] != '\0' ? value : NULL);
 }
 
-/* The path of the request for @v, by the rules of configuration files; to be freed. */
-static char *watch_path(const struct watch_values *v, bool passing, struct errmsg *e)
+/* Returns the path of the query, which the configuration parser builds, or NULL with @e. */
+static const char *watch_path(struct cli_call *call, bool passing, struct errmsg *e)
 {
+    const struct watch_values *v = call->values;
     static const char place[] = ": watches: ";
-    static struct config c; /* large; what it holds is freed below */
+    static struct config c; /* too large for the stack */
     json_t *o = json_pack("{s:[s]}", "args", "true");
-    put_filled(o, "type", v->type);
-    put_filled(o, "key", v->key);
-    put_filled(o, "prefix", v->prefix);
-    put_filled(o, "service", v->service);
-    put_filled(o, "state", v->state);
-    put_filled(o, "name", v->name);
-    put_filled(o, "filter", v->filter);
+    watch_set(o, "type", v->type);
+    watch_set(o, "key", v->key);
+    watch_set(o, "prefix", v->prefix);
+    watch_set(o, "service", v->service);
+    watch_set(o, "state", v->state);
+    watch_set(o, "name", v->name);
+    watch_set(o, "filter", v->filter);
     json_t *tags = json_array();
     for (size_t i = 0; i < v->tag.n; i++) {
-        (void)json_array_append_new(tags, json_string(v->tag.items[i])); /* the same */
+        (void)json_array_append_new(tags,
+                                    json_string(v->tag.items[i])); /* the parser reports a gap */
     }
-    (void)json_object_set_new(o, "tag", tags); /* the same */
+    (void)json_object_set_new(o, "tag", tags); /* the parser reports a gap */
     (void)json_object_set_new(o, "passingonly", json_boolean(passing));
-    json_t *root = json_pack("{s:[o]}", "watches", o);
-    char *text = json_dumps(root, JSON_COMPACT);
-    json_decref(root);
+    const char *text =
+        cli_encode(call, cli_own(call, json_pack("{s:[o]}", "watches", o)), JSON_COMPACT);
     config_init(&c, true);
     int rc = text == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
                           : config_load_text(&c, text, strlen(text), "", e);
-    char *path = rc == 0 && c.watches.n == 1 ? strdup(c.watches.items[0].path) : NULL;
+    const char *path =
+        rc == 0 && c.watches.n == 1 ? cli_sprintf(call, "%s", c.watches.items[0].path) : NULL;
     if (rc != 0 && strncmp(e->text, place, sizeof place - 1) == 0) {
         memmove(e->text, e->text + sizeof place - 1, strlen(e->text) - sizeof place + 2);
     }
     config_fini(&c);
-    free(text);
     return path;
 }
 
-/* ---- what to do with it ---- */
+/* ---- the handler ---- */
 
-static int print_result(struct slice body)
+static int print_result(struct cli_call *call, struct slice body)
 {
-    struct buf out = BUF_INIT;
-    json_pretty(&out, slice_of(body.p, body.len - 1)); /* without its line end */
-    buf_add_char(&out, '\n');
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    json_pretty(&call->out, slice_of(body.p, body.len - 1)); /* without its line feed */
+    buf_add_char(&call->out, '\n');
+    return cli_flush(call);
 }
 
 static volatile sig_atomic_t handler_pid; /* 0: none runs */
 
-/* As Consul: the handler is told, and this is no failure. */
-static void on_end(int sig)
+/* As in Consul, the handler gets the signal and the command succeeds. */
+static void on_stop_signal(int sig)
 {
     if (handler_pid > 0) {
         (void)kill(handler_pid, sig); /* it may have ended by itself */
@@ -115,14 +110,14 @@ static void on_end(int sig)
     _exit(0);
 }
 
-/* Through a file in memory: a program that does not read its input cannot block us. */
+/* Returns a file in memory with @body, so that a handler that does not read cannot block. */
 static int open_input(struct slice body)
 {
     int fd = memfd_create("watch", MFD_CLOEXEC);
     while (fd >= 0 && body.len > 0) {
         ssize_t n = write(fd, body.p, body.len);
         if (n < 0 && errno != EINTR) {
-            (void)close(fd); /* memory: nothing to lose */
+            (void)close(fd); /* it exists only in memory */
             return -1;
         }
         body.p += n > 0 ? n : 0;
@@ -131,8 +126,8 @@ static int open_input(struct slice body)
     return fd >= 0 && lseek(fd, 0, SEEK_SET) == 0 ? fd : -1;
 }
 
-/* 0 when the program ended well. */
-static int handle_result(const struct cli_call *call, bool shell, uint64_t index, struct slice body)
+/* Runs the handler with @body as its input. Returns the exit status. */
+static int handle_result(struct cli_call *call, bool shell, uint64_t index, struct slice body)
 {
     char variable[48];
     char why[64];
@@ -164,32 +159,32 @@ static int handle_result(const struct cli_call *call, bool shell, uint64_t index
 
 /* ---- the loop ---- */
 
-static int watch_loop(const struct cli_call *call, const char *path, bool shell)
+static int watch_loop(struct cli_call *call, const char *path, bool shell)
 {
     const struct watch_values *v = call->values;
     struct watch_view view = {.delivers_events = call->n_args > 0 && strcmp(v->type, "event") == 0};
-    unsigned rest_s = RETRY_FIRST_S;
+    unsigned retry_s = RETRY_FIRST_S;
     for (;;) {
         struct http_answer a;
         struct errmsg e;
-        int rc = watch_view_ask(&view, &call->client, path, ASK_WAIT_S, &a, &e);
+        int rc = watch_view_ask(&view, &call->client, path, QUERY_WAIT_S, &a, &e);
         if (rc != 0 && !view.any && rc != E_BUSY) {
             return cli_error("Error querying agent: %s", e.text);
         }
         if (rc != 0) {
             (void)cli_error("Watch errored: type=%s error=\"%s\" retry=%us", v->type, e.text,
-                            rest_s);
-            (void)sleep(rest_s); /* a shorter one does no harm */
-            rest_s = 2 * rest_s < RETRY_MAX_S ? 2 * rest_s : RETRY_MAX_S;
+                            retry_s);
+            (void)sleep(retry_s); /* a shorter one does no harm */
+            retry_s = 2 * retry_s < RETRY_MAX_S ? 2 * retry_s : RETRY_MAX_S;
             continue;
         }
-        rest_s = RETRY_FIRST_S;
+        retry_s = RETRY_FIRST_S;
         uint64_t index = a.index;
         int status = 0;
         if (watch_view_take(&view, v->type, &a)) {
             status = !buf_ok(&a.body)   ? cli_error("Error encoding output: %s", err_text(E_NOMEM))
                      : call->n_args > 0 ? handle_result(call, shell, index, buf_slice(&a.body))
-                                        : print_result(buf_slice(&a.body));
+                                        : print_result(call, buf_slice(&a.body));
         }
         buf_fini(&a.body);
         if (status != 0 || call->n_args == 0) {
@@ -201,7 +196,7 @@ static int watch_loop(const struct cli_call *call, const char *path, bool shell)
 static int watch_run(struct cli_call *call)
 {
     const struct watch_values *v = call->values;
-    const struct sigaction end = {.sa_handler = on_end};
+    const struct sigaction end = {.sa_handler = on_stop_signal};
     struct errmsg e = {""};
     bool passing = false;
     if (v->type == NULL || v->type[0] == '\0') {
@@ -211,20 +206,19 @@ static int watch_run(struct cli_call *call)
         return cli_error("Failed to parse passingonly flag: \"%s\" is not true or false",
                          v->passing);
     }
-    char *path = watch_path(v, passing, &e);
+    const char *path = watch_path(call, passing, &e);
     if (path == NULL) {
         return cli_error("%s", e.text[0] == '\0' ? err_text(E_NOMEM) : e.text);
     }
     (void)sigaction(SIGINT, &end, NULL); /* these can be caught */
     (void)sigaction(SIGTERM, &end, NULL);
-    int status = watch_loop(call, path, cli_flag_enabled(&v->shell));
-    free(path);
-    return status;
+    return watch_loop(call, path, cli_flag_enabled(&v->shell));
 }
 
 const struct cli_command cli_watch = {
     .name = "watch",
     .args = "[options] [PROGRAM...]",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Run a program when keys, services, nodes or checks change",
     .help =
         "Without PROGRAM, prints the current result as JSON and exits. With PROGRAM, runs it with "

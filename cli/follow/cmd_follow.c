@@ -21,18 +21,16 @@ static int follow_await_step(struct follow_watch *watch, const char *phase, stru
 /* Returns true if it has warned of datacenters that Rollcall cannot serve yet. */
 static bool follow_warn_of_datacenters(const struct follow_watch *watch)
 {
-    struct buf missing = BUF_INIT;
-    follow_list_datacenters(watch->client, watch->status, true, &missing);
-    const bool has_missing = missing.len > 0;
-    if (has_missing) {
+    struct buf *missing = cli_buf(watch->call);
+    follow_list_datacenters(watch->call, watch->status, true, missing);
+    if (missing->len > 0) {
         (void)cli_error(
-            "Warning: through Rollcall, lookups in these datacenters of Consul fail: %.*s. Connect "
+            "Warning: through Rollcall, lookups in these datacenters of Consul fail: %s. Connect "
             "a Rollcall cluster in each, and run `rollcall follow` there, before you point "
             "resolvers and gateways at Rollcall or replace an agent.",
-            SLICE_ARGS(buf_slice(&missing))); /* the command has succeeded */
+            cli_string(missing)); /* the command has succeeded */
     }
-    buf_fini(&missing);
-    return has_missing;
+    return missing->len > 0;
 }
 
 /* ---- follow ---- */
@@ -45,9 +43,9 @@ static int follow_start(struct follow_watch *watch, json_t *settings)
         return cli_error("Cannot follow Consul: %s", e.text);
     }
     if (!follow_is_in(watch, "following")) {
-        return follow_say("Replaced the settings for Consul.");
+        return cli_println("Replaced the settings for Consul.");
     }
-    (void)follow_say(
+    (void)cli_println(
         "Copying the catalog from Consul ..."); /* the last line reports a closed output */
     if (follow_await_mirror(watch, MIRROR_WAIT_MS, &e) != 0) {
         return cli_error(
@@ -56,10 +54,10 @@ static int follow_start(struct follow_watch *watch, json_t *settings)
             e.text);
     }
     if (follow_warn_of_datacenters(watch)) {
-        return follow_say("Rollcall follows Consul. Hosts to move: %lld",
-                          object_int(json_object_get(watch->status, "Hosts"), "Remaining"));
+        return cli_println("Rollcall follows Consul. Hosts to move: %lld",
+                           object_int(json_object_get(watch->status, "Hosts"), "Remaining"));
     }
-    return follow_say(
+    return cli_println(
         "Rollcall follows Consul. Next, point resolvers and gateways at Rollcall, and move each\n"
         "host with `rollcall follow move-host NODE`. Hosts to move: %lld",
         object_int(json_object_get(watch->status, "Hosts"), "Remaining"));
@@ -73,22 +71,18 @@ static int follow_run(struct cli_call *call)
     }
     if (call->n_args != 1 || strstr(call->args[0], "://") == NULL) {
         return cli_usage_error(call,
-                          "Give the URLs of Consul's servers, such as "
-                          "http://10.0.0.10:8500,http://10.0.0.11:8500, "
-                          "or a subcommand: status, move-host, take-over, hand-back or stop");
+                               "Give the URLs of Consul's servers, such as "
+                               "http://10.0.0.10:8500,http://10.0.0.11:8500, "
+                               "or a subcommand: status, move-host, take-over, hand-back or stop");
     }
     if (values->format != NULL) {
         return cli_usage_error(call, "-format needs -check-only");
     }
-    struct follow_watch watch = {.client = &call->client};
-    json_t *settings = json_object();
+    json_t *settings = cli_own(call, json_object());
     if (!follow_add_settings(settings, values, call->args[0])) {
-        json_decref(settings);
         return 1;
     }
-    const int status = follow_start(&watch, settings);
-    json_decref(watch.status);
-    return status;
+    return follow_start(follow_watch_new(call), settings);
 }
 
 static const struct flag follow_flags[] = {
@@ -105,6 +99,7 @@ static const struct flag follow_flags[] = {
 const struct cli_command cli_follow = {
     .name = "follow",
     .args = "[options] URL[,URL...]",
+    .max_args = CLI_UNLIMITED, /* the message depends on -check-only */
     .synopsis = "Migrate from a running Consul, and back",
     .help =
         "Makes the Rollcall cluster at -http-addr follow the Consul servers at the URLs. Rollcall "
@@ -131,18 +126,22 @@ const struct cli_command cli_follow = {
 
 /* ---- follow move-host ---- */
 
-static int follow_move_hosts(struct follow_watch *watch,
-                             const struct cli_call *call,
-                             unsigned timeout_s)
+static int follow_move_host_run(struct cli_call *call)
 {
+    const struct follow_values *values = call->values;
+    struct follow_watch *watch = follow_watch_new(call);
     struct errmsg e = {""};
+    unsigned timeout_s = MOVE_TIMEOUT_S;
+    if (!follow_parse_timeout(values->timeout, &timeout_s)) {
+        return 1;
+    }
     for (int i = 0; i < call->n_args; i++) {
         json_t *body = json_pack("{s:s, s:o}", "Node", call->args[i], "Timeout",
                                  json_sprintf("%us", timeout_s));
         if (body == NULL) {
             return cli_error("A node name must be valid UTF-8");
         }
-        if (follow_act(watch, "move-host", body, &e) != 0) {
+        if (follow_act(watch, "move-host", cli_own(call, body), &e) != 0) {
             return cli_error("Cannot move %s: %s", call->args[i], e.text);
         }
     }
@@ -151,7 +150,7 @@ static int follow_move_hosts(struct follow_watch *watch,
                          e.text);
     }
     (void)follow_warn_of_datacenters(watch); /* the hosts may not need them */
-    return follow_say(
+    return cli_println(
         "Both clusters now keep the instances of %s for %u s. On %s, stop\n"
         "Consul's agent, and start `rollcall agent -from-consul=DIR`.\n"
         "Consul then lists the host only as NODE-rollcall. There, NODE.node.consul stops "
@@ -159,23 +158,6 @@ static int follow_move_hosts(struct follow_watch *watch,
         "and a token needs a `node` rule for the new name to see its instances.",
         call->n_args == 1 ? call->args[0] : "these hosts", timeout_s,
         call->n_args == 1 ? "that host" : "each");
-}
-
-static int follow_move_host_run(struct cli_call *call)
-{
-    const struct follow_values *values = call->values;
-    struct follow_watch watch = {.client = &call->client};
-    unsigned timeout_s = MOVE_TIMEOUT_S;
-    if (call->n_args == 0) {
-        return cli_usage_error(
-            call, "Give the node name of a Consul agent. `rollcall follow status` lists them");
-    }
-    if (!follow_parse_timeout(values->timeout, &timeout_s)) {
-        return 1;
-    }
-    const int status = follow_move_hosts(&watch, call, timeout_s);
-    json_decref(watch.status);
-    return status;
 }
 
 static const struct flag move_host_flags[] = {
@@ -187,6 +169,9 @@ static const struct flag move_host_flags[] = {
 const struct cli_command cli_follow_move_host = {
     .name = "follow move-host",
     .args = "[options] NODE...",
+    .min_args = 1,
+    .max_args = CLI_UNLIMITED,
+    .args_error = "Give the node name of a Consul agent. `rollcall follow status` lists them",
     .synopsis = "Keep a host's instances while its agent is replaced",
     .help =
         "Consul removes the instances of an agent that stops. This command copies them to the "
@@ -209,22 +194,17 @@ const struct cli_command cli_follow_move_host = {
 static int follow_stop_run(struct cli_call *call)
 {
     const struct follow_values *values = call->values;
-    struct follow_watch watch = {.client = &call->client};
+    struct follow_watch *watch = follow_watch_new(call);
     struct errmsg e = {""};
-    if (cli_no_arguments(call) != 0) {
-        return 1;
+    const json_t *body = cli_own(call, json_pack("{s:b}", "Force", values->force));
+    if ((!values->force && follow_check_order(call, FOLLOW_STOP, &e) != 0) ||
+        follow_act(watch, "stop", body, &e) != 0) {
+        return cli_error("Cannot stop the migration: %s", e.text);
     }
-    int status;
-    if ((!values->force && follow_check_order(&call->client, FOLLOW_STOP, &e) != 0) ||
-        follow_act(&watch, "stop", json_pack("{s:b}", "Force", values->force), &e) != 0) {
-        status = cli_error("Cannot stop the migration: %s", e.text);
-    } else if (follow_await_step(&watch, "stopping", &e) != 0) {
-        status = cli_error("The migration is stopping, but needs attention: %s", e.text);
-    } else {
-        status = follow_say("Rollcall no longer contacts Consul.");
+    if (follow_await_step(watch, "stopping", &e) != 0) {
+        return cli_error("The migration is stopping, but needs attention: %s", e.text);
     }
-    json_decref(watch.status);
-    return status;
+    return cli_println("Rollcall no longer contacts Consul.");
 }
 
 static const struct flag stop_flags[] = {

@@ -1,6 +1,5 @@
 /* follow take-over and follow hand-back: the two commands that change which cluster accepts writes.
  * Each runs the operator's command when the leader waits for it, and then reports its end. */
-#include <stdlib.h>
 #include <string.h>
 
 #include "cli/child_posix.h"
@@ -25,19 +24,16 @@ static const struct switch_plan HAND_BACK = {"hand-back", "hand-back-unfence", "
 struct switch_run {
     const struct switch_plan *plan;
     const struct follow_values *values;
-    struct follow_watch watch;
+    struct follow_watch *watch;
     unsigned timeout_s;
     bool has_run_command;
 };
 
 static int switch_execute(const struct switch_run *run, const char *line, struct errmsg *e)
 {
-    char *copy = strdup(line);
+    char *copy = cli_sprintf(run->watch->call, "%s", line);
     const struct child child = {.args = &copy, .n_args = 1, .shell = true, .input = -1};
-    const int rc = copy != NULL ? child_run(&child, run->timeout_s, NULL, e)
-                                : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    free(copy);
-    return rc;
+    return child_run(&child, run->timeout_s, NULL, e);
 }
 
 /* If the report does not arrive, the leader decides by itself after the timeout. */
@@ -45,8 +41,8 @@ static void switch_run_command(struct switch_run *run)
 {
     struct errmsg e = {""};
     run->has_run_command = true;
-    (void)follow_say("Writes are paused. Running the command to %s Consul's write fence ...",
-                     run->plan->command_effect); /* the last line reports a closed output */
+    (void)cli_println("Writes are paused. Running the command to %s Consul's write fence ...",
+                      run->plan->command_effect); /* the last line reports a closed output */
     if (switch_execute(run, run->values->exec, &e) != 0) {
         err_prefix(&e, "the -exec command failed");
         (void)cli_error("%s", e.text); /* the leader decides what follows */
@@ -55,12 +51,13 @@ static void switch_run_command(struct switch_run *run)
     if (body == NULL) {
         body = json_pack("{s:s}", "Failure", "the -exec command failed");
     }
-    (void)follow_act(&run->watch, "continue", body, &e); /* the status has the result */
+    (void)follow_act(run->watch, "continue", cli_own(run->watch->call, body),
+                     &e); /* the status has the result */
 }
 
 static int switch_await_end(struct switch_run *run, json_t *body, struct errmsg *e)
 {
-    struct follow_watch *watch = &run->watch;
+    struct follow_watch *watch = run->watch;
     (void)json_object_set_new(body, "Timeout",
                               json_sprintf("%us", run->timeout_s)); /* it has a default */
     int rc = follow_act(watch, run->plan->action, body, e);
@@ -70,7 +67,7 @@ static int switch_await_end(struct switch_run *run, json_t *body, struct errmsg 
     cli_interrupt(NULL,
                   "Interrupted. The leader completes or cancels the step by itself; run `rollcall "
                   "follow status` for the result.");
-    (void)follow_say("Rehearsing the %s ...", run->plan->action); /* as above */
+    (void)cli_println("Rehearsing the %s ...", run->plan->action); /* as above */
     while ((rc = follow_poll(watch, e)) == 0 &&
            strncmp(object_str(watch->status, "Phase"), run->plan->action,
                    strlen(run->plan->action)) == 0) {
@@ -89,7 +86,7 @@ static int switch_explain_failed_take_over(struct switch_run *run)
         switch_execute(run, run->values->undo_exec, &e) != 0) {
         (void)cli_error("The -undo-exec command failed: %s", e.text); /* the state follows */
     }
-    if (run->has_run_command && follow_await_mirror(&run->watch, FENCE_REPORT_WAIT_MS, &e) != 0) {
+    if (run->has_run_command && follow_await_mirror(run->watch, FENCE_REPORT_WAIT_MS, &e) != 0) {
         return cli_error(
             "Consul still has all data, and Rollcall follows it. This needs attention: %s", e.text);
     }
@@ -100,7 +97,7 @@ static int switch_explain_failed_take_over(struct switch_run *run)
 
 static int switch_report(struct switch_run *run)
 {
-    struct follow_watch *watch = &run->watch;
+    struct follow_watch *watch = run->watch;
     struct errmsg e = {""};
     const double pause_s = (double)object_int(watch->status, "PauseMs") / 1000;
     if (!follow_is_in(watch, run->plan->to)) {
@@ -118,7 +115,7 @@ static int switch_report(struct switch_run *run)
                          "every Consul server, fix the cause, and repeat the hand-back.");
     }
     if (run->plan == &TAKE_OVER) {
-        return follow_say(
+        return cli_println(
             "Rollcall has taken over. Writes were paused for %.1f s.\n"
             "Keep Consul's write fence. `rollcall follow hand-back` returns to Consul.",
             pause_s);
@@ -134,37 +131,31 @@ static int switch_report(struct switch_run *run)
     if (rc != 0 && object_str(watch->status, "Error")[0] != '\0') {
         return cli_error("%s. This needs attention: %s", result, e.text);
     }
-    return follow_say("%s. Writes were paused for %.1f s.", result, pause_s);
+    return cli_println("%s. Writes were paused for %.1f s.", result, pause_s);
 }
 
-/* Takes ownership of @body. */
 static int switch_perform(struct cli_call *call, const struct switch_plan *plan, json_t *body)
 {
     struct switch_run run = {.plan = plan,
                              .values = call->values,
-                             .watch.client = &call->client,
+                             .watch = follow_watch_new(call),
                              .timeout_s = COMMAND_TIMEOUT_S};
     struct errmsg e = {""};
     if (run.values->exec == NULL || run.values->exec[0] == '\0') {
-        json_decref(body);
         return cli_usage_error(
             call, "Set -exec to a command that can %s the write fence on every Consul server",
             plan->command_effect);
     }
     if (!follow_parse_timeout(run.values->timeout, &run.timeout_s)) {
-        json_decref(body);
         return 1;
     }
     const enum follow_step step = plan == &TAKE_OVER ? FOLLOW_TAKE_OVER : FOLLOW_HAND_BACK;
-    if (!run.values->force && follow_check_order(&call->client, step, &e) != 0) {
-        json_decref(body);
+    if (!run.values->force && follow_check_order(call, step, &e) != 0) {
         return cli_error("Cannot start the %s: %s", plan->action, e.text);
     }
-    const int status = switch_await_end(&run, body, &e) == 0
-                           ? switch_report(&run)
-                           : cli_error("Error in the %s: %s", plan->action, e.text);
-    json_decref(run.watch.status);
-    return status;
+    return switch_await_end(&run, body, &e) == 0
+               ? switch_report(&run)
+               : cli_error("Error in the %s: %s", plan->action, e.text);
 }
 
 #define TIMEOUT_FLAG                                         \
@@ -179,7 +170,7 @@ static int switch_perform(struct cli_call *call, const struct switch_plan *plan,
 
 static int follow_take_over_run(struct cli_call *call)
 {
-    return cli_no_arguments(call) != 0 ? 1 : switch_perform(call, &TAKE_OVER, json_object());
+    return switch_perform(call, &TAKE_OVER, cli_own(call, json_object()));
 }
 
 static const struct flag take_over_flags[] = {
@@ -220,12 +211,8 @@ const struct cli_command cli_follow_take_over = {
 
 static int follow_hand_back_run(struct cli_call *call)
 {
-    if (call->n_args > 1) {
-        return cli_usage_error(call, "Separate the URLs of Consul's servers with commas");
-    }
-    json_t *body = json_object();
+    json_t *body = cli_own(call, json_object());
     if (call->n_args == 1 && !follow_add_settings(body, call->values, call->args[0])) {
-        json_decref(body);
         return 1;
     }
     return switch_perform(call, &HAND_BACK, body);
@@ -243,6 +230,8 @@ static const struct flag hand_back_flags[] = {
 const struct cli_command cli_follow_hand_back = {
     .name = "follow hand-back",
     .args = "-exec=COMMAND [options] [URL[,URL...]]",
+    .max_args = 1,
+    .args_error = "Separate the URLs of Consul's servers with commas",
     .synopsis = "Move the keys, sessions, locks and ACLs back to Consul",
     .help =
         "Pauses writes, replaces the data in the read-only Consul with Rollcall's, and runs the "

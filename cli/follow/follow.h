@@ -3,7 +3,6 @@
 #define CLI_FOLLOW_FOLLOW_H_
 
 #include "cli/request.h"
-#include "cli/command.h"
 
 #define FOLLOW_PATH "/v1/operator/migration"
 
@@ -49,7 +48,8 @@ struct consul_report;
 
 /* Warns of the settings of the clusters that must change before a move. @rollcall_client is NULL
  * if no Rollcall cluster responds. */
-int follow_check_settings(const struct http_client *consul_client,
+int follow_check_settings(struct cli_call *call,
+                          const struct http_client *consul_client,
                           const struct http_client *rollcall_client,
                           struct consul_report *report,
                           struct errmsg *e);
@@ -58,23 +58,23 @@ int follow_check_settings(const struct http_client *consul_client,
 
 /* Appends the other datacenters of the Consul in @status, each with the phase of its Rollcall
  * cluster. With @only_missing, it omits those whose lookups work through Rollcall. */
-void follow_list_datacenters(const struct http_client *client,
+void follow_list_datacenters(struct cli_call *call,
                              const json_t *status,
                              bool only_missing,
                              struct buf *out);
 /* Returns E_BUSY if @status is that of a following secondary whose primary lacks Consul's ACLs. */
-int follow_check_primary(const struct http_client *client, const json_t *status, struct errmsg *e);
+int follow_check_primary(struct cli_call *call, const json_t *status, struct errmsg *e);
 
 enum follow_step { FOLLOW_TAKE_OVER, FOLLOW_HAND_BACK, FOLLOW_STOP };
 
 /* Returns E_BUSY if another datacenter must act before @step, so that no cluster serves outdated
  * tokens or instances. */
-int follow_check_step(const struct http_client *client,
+int follow_check_step(struct cli_call *call,
                       const json_t *status,
                       enum follow_step step,
                       struct errmsg *e);
 /* Reads the status, and then works like follow_check_step(). */
-int follow_check_order(const struct http_client *client, enum follow_step step, struct errmsg *e);
+int follow_check_order(struct cli_call *call, enum follow_step step, struct errmsg *e);
 
 /* ---- follow_request.c ---- */
 
@@ -89,16 +89,22 @@ bool follow_add_settings(json_t *body, const struct follow_values *values, const
 /* Sets *@seconds from -timeout, which may be NULL. Returns false after it has printed an error. */
 bool follow_parse_timeout(const char *text, unsigned *seconds);
 
-/* The state of a migration, as a command observes it. Zeroed, except for `client`. */
+/* The state of a migration, as a command observes it. */
 struct follow_watch {
-    const struct http_client *client;
-    json_t *status;   /* the last response; owned */
+    struct cli_call *call;
+    json_t *status;   /* the last response; NULL before the first */
     uint64_t version; /* the state that the last action has stored */
 };
 
-/* Sends @action with @body, which it frees, and repeats that while the cluster has no leader. If
+/* Returns a new watch, which the call owns. */
+struct follow_watch *follow_watch_new(struct cli_call *call);
+
+/* Sends @action with @body, and repeats that while the cluster has no leader. If
  * an earlier attempt may have succeeded, a conflict is not an error. */
-int follow_act(struct follow_watch *watch, const char *action, json_t *body, struct errmsg *e);
+int follow_act(struct follow_watch *watch,
+               const char *action,
+               const json_t *body,
+               struct errmsg *e);
 /* Waits a moment, and reads a status that is not older than the last action. It outlasts an
  * election. */
 int follow_poll(struct follow_watch *watch, struct errmsg *e);
@@ -106,7 +112,5 @@ bool follow_is_in(const struct follow_watch *watch, const char *phase);
 /* Waits up to @limit_ms until the leader has compared the clusters since the last action, without
  * an error or a difference. Otherwise it returns E_TIMEOUT with the reason. */
 int follow_await_mirror(struct follow_watch *watch, uint64_t limit_ms, struct errmsg *e);
-/* Prints a formatted line to standard output at once. Returns the exit status. */
-int follow_say(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

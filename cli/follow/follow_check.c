@@ -2,12 +2,11 @@
  * parts that would not carry over. It sends only GET requests. */
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "api/migration/consul_survey.h"
-#include "base/escape.h"
 #include "cli/follow/follow.h"
 #include "cli/progress.h"
+#include "cli/show.h"
 #include "cli/snapshot/consul_output.h"
 
 enum { ROLLCALL_TIMEOUT_S = 10 };
@@ -30,11 +29,10 @@ static const struct {
 };
 
 struct follow_check {
+    struct cli_call *call;
     struct http_client consul;
     const struct http_client *rollcall; /* NULL if no Rollcall cluster responded */
-    json_t *rollcall_servers;           /* catalog entries; NULL if the token cannot read them */
-    struct buf server_names;
-    struct buf consul_server_names;
+    const json_t *rollcall_servers;     /* catalog entries; NULL if the token cannot read them */
     struct consul_survey survey;
     struct consul_import *import;
     struct archive_reader *reader;
@@ -44,43 +42,39 @@ struct follow_check {
 
 /* ---- requests ---- */
 
-/* Returns the node names of the servers that @client belongs to, which point into @storage. Sets
- * *@entries to their catalog entries, or to NULL if the token cannot read them. */
-static struct reg_list follow_read_servers(const struct http_client *client,
-                                           struct buf *storage,
-                                           json_t **entries)
+/* Returns the catalog entries of the servers of @client, or NULL if the token cannot read them.
+ * Sets *@names to their node names. */
+static const json_t *follow_read_servers(struct cli_call *call,
+                                         const struct http_client *client,
+                                         struct reg_list *names)
 {
-    struct reg_list_builder names;
-    if (answer_get(client, "/v1/catalog/service/consul", entries, NULL) != 0 ||
-        json_array_size(*entries) == 0) {
-        json_decref(*entries);
-        *entries = NULL;
+    struct cli_request *q = cli_get(call, "/v1/catalog/service/consul");
+    q->client = *client;
+    (void)cli_try(q);
+    struct reg_list_builder builder;
+    reg_list_begin(&builder, cli_buf(call));
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        reg_list_add(&builder, slice_str(object_str(json_array_get(q->json, i), "Node")));
     }
-    reg_list_begin(&names, storage);
-    for (size_t i = 0; i < json_array_size(*entries); i++) {
-        reg_list_add(&names, slice_str(object_str(json_array_get(*entries, i), "Node")));
-    }
-    return reg_list_end(&names);
+    *names = reg_list_end(&builder);
+    return json_array_size(q->json) > 0 ? q->json : NULL;
 }
 
 /* The default address may belong to a Consul agent, which lacks /v1/status/cluster. */
-static void follow_read_rollcall(struct follow_check *check, struct http_client *rollcall)
+static void follow_read_rollcall(struct follow_check *check)
 {
-    json_t *status = NULL;
-    rollcall->progress_s = ROLLCALL_TIMEOUT_S;
-    if (answer_get(rollcall, "/v1/status/cluster", &status, NULL) != 0) {
+    struct cli_call *call = check->call;
+    call->client.progress_s = ROLLCALL_TIMEOUT_S;
+    if (!cli_try(cli_get(call, "/v1/status/cluster"))) {
         return;
     }
-    json_decref(status);
-    check->rollcall = rollcall;
-    check->survey.servers =
-        follow_read_servers(rollcall, &check->server_names, &check->rollcall_servers);
-    json_t *self = NULL;
-    if (answer_get(rollcall, "/v1/agent/self", &self, NULL) == 0) {
+    check->rollcall = &call->client;
+    check->rollcall_servers = follow_read_servers(call, &call->client, &check->survey.servers);
+    struct cli_request *self = cli_get(call, "/v1/agent/self");
+    if (cli_try(self)) {
         check->survey.value_size_max =
-            (uint64_t)object_int(json_object_get(self, "DebugConfig"), "KVMaxValueSize");
+            (uint64_t)object_int(json_object_get(self->json, "DebugConfig"), "KVMaxValueSize");
     }
-    json_decref(self);
 }
 
 static int follow_on_piece(void *arg, struct slice piece)
@@ -97,16 +91,16 @@ static int follow_on_piece(void *arg, struct slice piece)
 static int follow_read_snapshot(struct follow_check *check, bool quiet, struct errmsg *e)
 {
     const struct state_visitor visitor = consul_survey_visitor(&check->survey);
-    const struct http_transfer transfer = {.take = follow_on_piece, .arg = check};
-    struct http_answer answer = {.status = 0};
+    struct cli_request *q = cli_request(check->call, "GET", "/v1/snapshot");
+    q->client = check->consul;
+    q->transfer = &(struct http_transfer){.take = follow_on_piece, .arg = check};
     archive_reader_accept_consul(check->reader, consul_import_begin(check->import, &visitor));
     cli_progress_begin(&check->progress, "Reading", quiet);
-    int rc = http_transfer(&check->consul, "GET", "/v1/snapshot", &transfer, &answer, e);
+    int rc = cli_try(q) ? 0 : err_set(e, q->rc, "%s", q->error.text);
     cli_progress_end(&check->progress);
-    buf_fini(&answer.body);
     if (check->read_error.text[0] != '\0') {
         *e = check->read_error;
-    } else if (answer.status == 403) {
+    } else if (q->response.status == 403) {
         err_prefix(e, "set -consul-token to a token with acl = \"write\"");
     }
     struct archive_meta meta;
@@ -124,10 +118,7 @@ static int follow_examine(struct follow_check *check,
                           const struct follow_values *values,
                           struct errmsg *e)
 {
-    json_t *consul_servers = NULL;
-    check->survey.consul_servers =
-        follow_read_servers(&check->consul, &check->consul_server_names, &consul_servers);
-    json_decref(consul_servers);
+    (void)follow_read_servers(check->call, &check->consul, &check->survey.consul_servers);
     const json_t *server = json_array_get(check->rollcall_servers, 0);
     check->import = consul_import_new(&(struct consul_import_options){
         .skip_unknown = values->skip_unknown,
@@ -141,7 +132,7 @@ static int follow_examine(struct follow_check *check,
         return rc;
     }
     consul_survey_report(&check->survey, consul_import_report(check->import));
-    return follow_check_settings(&check->consul, check->rollcall,
+    return follow_check_settings(check->call, &check->consul, check->rollcall,
                                  consul_import_report(check->import), e);
 }
 
@@ -171,10 +162,10 @@ static void follow_add_text(struct buf *out, const struct follow_check *check)
             buf_printf(out, "  %s: %" PRIu64 "\n", COUNT_NAMES[i].label, check->survey.counts[i]);
         }
     }
-    json_t *report = cli_consul_report_json(consul_import_report(check->import));
+    const json_t *report =
+        cli_own(check->call, cli_consul_report_json(consul_import_report(check->import)));
     out->failed = out->failed || report == NULL;
     cli_consul_report_add(out, report);
-    json_decref(report);
     if (check->rollcall_servers == NULL) {
         buf_add_str(out,
                     "Node and datacenter names were not compared with a Rollcall cluster. To "
@@ -184,10 +175,8 @@ static void follow_add_text(struct buf *out, const struct follow_check *check)
 
 static int follow_print(const struct follow_check *check, bool as_json)
 {
-    struct buf out = BUF_INIT;
-    (as_json ? follow_add_json : follow_add_text)(&out, check);
-    const int status = cli_print(&out);
-    buf_fini(&out);
+    (as_json ? follow_add_json : follow_add_text)(&check->call->out, check);
+    const int status = cli_flush(check->call);
     if (status == 0 && consul_report_needs_attention(consul_import_report(check->import))) {
         return FOLLOW_EXIT_NEEDS_ATTENTION;
     }
@@ -197,28 +186,25 @@ static int follow_print(const struct follow_check *check, bool as_json)
 int follow_check_run(struct cli_call *call)
 {
     const struct follow_values *values = call->values;
-    const bool as_json = values->format != NULL && strcmp(values->format, "json") == 0;
     if (call->n_args != 1) {
-        return cli_usage_error(call, "Give the URL of one Consul agent, such as http://10.0.0.10:8500");
+        return cli_usage_error(call,
+                               "Give the URL of one Consul agent, such as http://10.0.0.10:8500");
     }
-    if (!as_json && values->format != NULL && strcmp(values->format, "pretty") != 0) {
+    if (!cli_format_is_valid(values->format)) {
         return cli_error("Unknown format: %s (use pretty or json)", values->format);
     }
-    struct follow_check check = {.import = NULL};
+    struct follow_check check = {.call = call};
     struct errmsg e = {""};
     if (follow_connect(&check.consul, values->consul, call->args[0], &e) != 0) {
         return cli_error("Error connecting to Consul: %s", e.text);
     }
-    follow_read_rollcall(&check, &call->client);
+    follow_read_rollcall(&check);
     const int status = follow_examine(&check, values, &e) == 0
-                           ? follow_print(&check, as_json)
+                           ? follow_print(&check, cli_format_is_json(values->format))
                            : cli_error("Error reading from Consul: %s", e.text);
     archive_reader_free(check.reader);
     consul_import_free(check.import);
     consul_survey_fini(&check.survey);
-    buf_fini(&check.server_names);
-    buf_fini(&check.consul_server_names);
-    json_decref(check.rollcall_servers);
     http_client_fini(&check.consul);
     return status;
 }

@@ -9,26 +9,38 @@
 enum { FENCE_MINOR_VERSION = 15 }; /* of Consul 1 */
 
 struct cluster_settings {
-    json_t *self;
-    json_t *datacenters;
+    const json_t *self;
+    const json_t *datacenters;
     const json_t *config; /* DebugConfig */
     const char *datacenter;
     const char *primary;
     const json_t *acls_enabled;
 };
 
+/* Sends a GET request to @client. Its `json` is NULL after an error. */
+static const struct cli_request *settings_get(struct cli_request *q,
+                                              const struct http_client *client)
+{
+    q->client = *client;
+    (void)cli_try(q);
+    return q;
+}
+
 /* Returns the error of the list of datacenters. */
-static int settings_read(const struct http_client *client,
+static int settings_read(struct cli_call *call,
+                         const struct http_client *client,
                          struct cluster_settings *out,
                          struct errmsg *e)
 {
-    (void)answer_get(client, "/v1/agent/self", &out->self, NULL); /* it stays NULL */
+    out->self = settings_get(cli_get(call, "/v1/agent/self"), client)->json;
     out->config = json_object_get(out->self, "DebugConfig");
     out->datacenter = object_str(json_object_get(out->self, "Config"), "Datacenter");
     out->primary = object_str(out->config, "PrimaryDatacenter");
     out->primary = out->primary[0] != '\0' ? out->primary : out->datacenter;
     out->acls_enabled = json_object_get(out->config, "ACLsEnabled");
-    return answer_get(client, "/v1/catalog/datacenters", &out->datacenters, e);
+    const struct cli_request *q = settings_get(cli_get(call, "/v1/catalog/datacenters"), client);
+    out->datacenters = q->json;
+    return q->rc == 0 ? 0 : err_set(e, q->rc, "%s", q->error.text);
 }
 
 static void settings_check_version(const struct cluster_settings *consul,
@@ -43,13 +55,11 @@ static void settings_check_version(const struct cluster_settings *consul,
     }
 }
 
-static void settings_check_replication(const struct http_client *client,
+static void settings_check_replication(struct cli_call *call,
+                                       const struct http_client *client,
                                        struct consul_report *report)
 {
-    json_t *state = NULL;
-    if (answer_get(client, "/v1/acl/replication", &state, NULL) != 0) {
-        return;
-    }
+    const json_t *state = settings_get(cli_get(call, "/v1/acl/replication"), client)->json;
     const char *type = object_str(state, "ReplicationType");
     if (type[0] != '\0' && strcmp(type, "tokens") != 0) {
         consul_report_warn(report,
@@ -61,7 +71,6 @@ static void settings_check_replication(const struct http_client *client,
                            "Consul's ACL replication fails, so this datacenter may have outdated "
                            "tokens. See /v1/acl/replication, and check acl.tokens.replication");
     }
-    json_decref(state);
 }
 
 static bool settings_has_datacenter(const struct cluster_settings *cluster, const char *name)
@@ -119,26 +128,23 @@ static void settings_compare_acls(const struct cluster_settings *consul,
     }
 }
 
-int follow_check_settings(const struct http_client *consul_client,
+int follow_check_settings(struct cli_call *call,
+                          const struct http_client *consul_client,
                           const struct http_client *rollcall_client,
                           struct consul_report *report,
                           struct errmsg *e)
 {
     struct cluster_settings consul = {.self = NULL};
     struct cluster_settings rollcall = {.self = NULL};
-    const int rc = settings_read(consul_client, &consul, e);
+    const int rc = settings_read(call, consul_client, &consul, e);
     if (rollcall_client != NULL) {
-        (void)settings_read(rollcall_client, &rollcall, NULL); /* it is then not connected */
+        (void)settings_read(call, rollcall_client, &rollcall, NULL); /* it is then not connected */
     }
     settings_check_version(&consul, report);
     settings_check_federation(&consul, &rollcall, report);
     if (json_array_size(consul.datacenters) > 1) {
-        settings_check_replication(consul_client, report);
+        settings_check_replication(call, consul_client, report);
     }
     settings_compare_acls(&consul, &rollcall, report);
-    json_decref(rollcall.datacenters);
-    json_decref(rollcall.self);
-    json_decref(consul.datacenters);
-    json_decref(consul.self);
     return rc;
 }

@@ -12,24 +12,23 @@
 enum { PHASE_SIZE = 32, PHASE_TIMEOUT_S = 10 };
 
 /* Returns the number of hosts that have not moved in @datacenter. */
-static long long federation_read_phase(const struct http_client *client,
+static long long federation_read_phase(struct cli_call *call,
                                        const char *datacenter,
                                        char phase[PHASE_SIZE])
 {
-    struct http_client remote = *client;
-    struct errmsg e = {""};
-    json_t *status = NULL;
-    remote.datacenter = datacenter;
-    remote.progress_s = PHASE_TIMEOUT_S;
+    const size_t mark = cli_mark(call);
+    struct cli_request *q = cli_get(call, FOLLOW_PATH);
+    q->client.datacenter = datacenter;
+    q->client.progress_s = PHASE_TIMEOUT_S;
     const char *text = "not connected";
-    if (answer_get(&remote, FOLLOW_PATH, &status, &e) == 0) {
-        text = object_str(status, "Phase");
-    } else if (strstr(e.text, "code: 403") != NULL) {
+    if (cli_try(q)) {
+        text = object_str(q->json, "Phase");
+    } else if (strstr(q->error.text, "code: 403") != NULL) {
         text = "token refused";
     }
     (void)snprintf(phase, PHASE_SIZE, "%s", text); /* the names are short */
-    const long long remaining = object_int(json_object_get(status, "Hosts"), "Remaining");
-    json_decref(status);
+    const long long remaining = object_int(json_object_get(q->json, "Hosts"), "Remaining");
+    cli_release(call, mark);
     return remaining;
 }
 
@@ -45,7 +44,7 @@ static const char *federation_other(const json_t *federation, size_t position)
         json_array_get(json_object_get(federation, "OtherConsulDatacenters"), position));
 }
 
-void follow_list_datacenters(const struct http_client *client,
+void follow_list_datacenters(struct cli_call *call,
                              const json_t *status,
                              bool only_missing,
                              struct buf *out)
@@ -54,7 +53,7 @@ void follow_list_datacenters(const struct http_client *client,
     const char *name;
     char phase[PHASE_SIZE];
     for (size_t i = 0; (name = federation_other(federation, i)) != NULL; i++) {
-        (void)federation_read_phase(client, name, phase); /* only the phase is listed */
+        (void)federation_read_phase(call, name, phase); /* only the phase is listed */
         if (!only_missing || !federation_has_data(phase)) {
             buf_printf(out, "%s%s (%s)", out->len > 0 ? ", " : "", name, phase);
         }
@@ -62,7 +61,7 @@ void follow_list_datacenters(const struct http_client *client,
 }
 
 /* Returns the primary from which Rollcall replicates, and reads its phase; otherwise NULL. */
-static const char *federation_read_primary(const struct http_client *client,
+static const char *federation_read_primary(struct cli_call *call,
                                            const json_t *federation,
                                            char phase[PHASE_SIZE])
 {
@@ -70,7 +69,7 @@ static const char *federation_read_primary(const struct http_client *client,
     if (primary[0] == '\0' || strcasecmp(primary, object_str(federation, "Datacenter")) == 0) {
         return NULL;
     }
-    (void)federation_read_phase(client, primary, phase); /* its hosts do not matter */
+    (void)federation_read_phase(call, primary, phase); /* its hosts do not matter */
     return primary;
 }
 
@@ -80,12 +79,12 @@ static bool federation_is_primary(const json_t *federation)
                       object_str(federation, "Datacenter")) == 0;
 }
 
-int follow_check_primary(const struct http_client *client, const json_t *status, struct errmsg *e)
+int follow_check_primary(struct cli_call *call, const json_t *status, struct errmsg *e)
 {
     char phase[PHASE_SIZE];
     const char *primary =
         strcmp(object_str(status, "Phase"), "following") == 0
-            ? federation_read_primary(client, json_object_get(status, "Federation"), phase)
+            ? federation_read_primary(call, json_object_get(status, "Federation"), phase)
             : NULL;
     if (primary == NULL || federation_has_data(phase)) {
         return 0;
@@ -96,9 +95,7 @@ int follow_check_primary(const struct http_client *client, const json_t *status,
                    primary, phase);
 }
 
-static int federation_check_take_over(const struct http_client *client,
-                                      const json_t *status,
-                                      struct errmsg *e)
+static int federation_check_take_over(struct cli_call *call, const json_t *status, struct errmsg *e)
 {
     const json_t *federation = json_object_get(status, "Federation");
     const char *primary = object_str(federation, "ConsulPrimary");
@@ -112,7 +109,7 @@ static int federation_check_take_over(const struct http_client *client,
                        primary, object_str(federation, "Primary"));
     }
     for (size_t i = 0; (name = federation_other(federation, i)) != NULL; i++) {
-        const long long remaining = federation_read_phase(client, name, phase);
+        const long long remaining = federation_read_phase(call, name, phase);
         if (federation_is_primary(federation) && strcmp(phase, "taken-over") != 0) {
             return err_set(e, E_BUSY,
                            "Consul's datacenter %s (%s) would keep accepting revoked tokens. Run "
@@ -126,15 +123,15 @@ static int federation_check_take_over(const struct http_client *client,
                            name);
         }
     }
-    return follow_check_primary(client, status, e);
+    return follow_check_primary(call, status, e);
 }
 
-static int federation_check_hand_back(const struct http_client *client,
+static int federation_check_hand_back(struct cli_call *call,
                                       const json_t *federation,
                                       struct errmsg *e)
 {
     char phase[PHASE_SIZE];
-    const char *primary = federation_read_primary(client, federation, phase);
+    const char *primary = federation_read_primary(call, federation, phase);
     return primary == NULL || strcmp(phase, "following") == 0
                ? 0
                : err_set(e, E_BUSY,
@@ -143,7 +140,7 @@ static int federation_check_hand_back(const struct http_client *client,
                          primary, phase);
 }
 
-static int federation_check_stop(const struct http_client *client,
+static int federation_check_stop(struct cli_call *call,
                                  const json_t *federation,
                                  bool is_following,
                                  struct errmsg *e)
@@ -151,7 +148,7 @@ static int federation_check_stop(const struct http_client *client,
     const char *name;
     char phase[PHASE_SIZE];
     if (!is_following) {
-        name = federation_read_primary(client, federation, phase);
+        name = federation_read_primary(call, federation, phase);
         return name == NULL || strcmp(phase, "following") != 0
                    ? 0
                    : err_set(e, E_BUSY,
@@ -162,7 +159,7 @@ static int federation_check_stop(const struct http_client *client,
     for (size_t i = 0;
          federation_is_primary(federation) && (name = federation_other(federation, i)) != NULL;
          i++) {
-        (void)federation_read_phase(client, name, phase); /* its hosts do not matter */
+        (void)federation_read_phase(call, name, phase); /* its hosts do not matter */
         if (federation_has_data(phase)) {
             return err_set(e, E_BUSY,
                            "Rollcall's datacenter %s (%s) would keep accepting revoked tokens. End "
@@ -173,7 +170,7 @@ static int federation_check_stop(const struct http_client *client,
     return 0;
 }
 
-int follow_check_step(const struct http_client *client,
+int follow_check_step(struct cli_call *call,
                       const json_t *status,
                       enum follow_step step,
                       struct errmsg *e)
@@ -183,33 +180,33 @@ int follow_check_step(const struct http_client *client,
     const bool is_following = strcmp(phase, "following") == 0;
     switch (step) {
         case FOLLOW_TAKE_OVER:
-            return is_following ? federation_check_take_over(client, status, e) : 0;
+            return is_following ? federation_check_take_over(call, status, e) : 0;
         case FOLLOW_HAND_BACK:
-            return is_following ? 0 : federation_check_hand_back(client, federation, e);
+            return is_following ? 0 : federation_check_hand_back(call, federation, e);
         case FOLLOW_STOP:
             return strcmp(phase, "off") == 0
                        ? 0
-                       : federation_check_stop(client, federation, is_following, e);
+                       : federation_check_stop(call, federation, is_following, e);
     }
     return 0;
 }
 
-int follow_check_order(const struct http_client *client, enum follow_step step, struct errmsg *e)
+int follow_check_order(struct cli_call *call, enum follow_step step, struct errmsg *e)
 {
-    struct follow_watch watch = {.client = client};
-    struct http_answer response;
-    if (http_call(client, "GET", FOLLOW_PATH, slice_of(NULL, 0), &response, e) != 0) {
+    struct cli_request *q = cli_request(call, "GET", FOLLOW_PATH);
+    q->any_status = true;
+    if (!cli_try(q)) {
+        *e = q->error;
         return E_CONN;
     }
-    buf_fini(&response.body);
-    if (response.status != 200 && response.status < 500) {
+    if (q->response.status != 200 && q->response.status < 500) {
         return 0; /* the action reports the error */
     }
+    struct follow_watch *watch = follow_watch_new(call);
     struct errmsg why = {""};
-    int rc = follow_poll(&watch, e);
-    if (rc == 0 && follow_check_step(client, watch.status, step, &why) != 0) {
-        rc = err_set(e, E_BUSY, "%s. -force skips this check", why.text);
+    const int rc = follow_poll(watch, e);
+    if (rc == 0 && follow_check_step(call, watch->status, step, &why) != 0) {
+        return err_set(e, E_BUSY, "%s. -force skips this check", why.text);
     }
-    json_decref(watch.status);
     return rc;
 }

@@ -1,6 +1,5 @@
 /* Requests to /v1/operator/migration. */
 #include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
 
@@ -17,20 +16,6 @@ static void follow_sleep(long ns)
     (void)nanosleep(&(struct timespec){.tv_nsec = ns}, NULL); /* less does no harm */
 }
 
-int follow_say(const char *format, ...)
-{
-    char text[2 * ERRMSG_SIZE];
-    struct buf line = BUF_INIT;
-    va_list arguments;
-    va_start(arguments, format);
-    (void)vsnprintf(text, sizeof text, format, arguments); /* a longer text is cut */
-    va_end(arguments);
-    buf_printf(&line, "%s\n", text);
-    const int status = cli_print(&line);
-    buf_fini(&line);
-    return status;
-}
-
 /* ---- flags ---- */
 
 int follow_connect(struct http_client *consul,
@@ -44,13 +29,6 @@ int follow_connect(struct http_client *consul,
         flags.token = token == NULL ? "" : token;
     }
     return http_client_init(consul, &flags, e);
-}
-
-static void follow_set(json_t *body, const char *key, const char *value)
-{
-    if (value != NULL) {
-        (void)json_object_set_new(body, key, json_string(value)); /* the server reports a gap */
-    }
 }
 
 bool follow_add_settings(json_t *body, const struct follow_values *values, const char *url)
@@ -71,14 +49,14 @@ bool follow_add_settings(json_t *body, const struct follow_values *values, const
     if (follow_connect(&reader, token, "http://localhost", &e) != 0) {
         return cli_error("Error reading the Consul token: %s", e.text) == 0;
     }
-    follow_set(body, "Consul", url);
-    follow_set(body, "Token", reader.token);
-    follow_set(body, "CAFile", flags->ca_file);
-    follow_set(body, "ClientCert", flags->client_cert);
-    follow_set(body, "ClientKey", flags->client_key);
-    follow_set(body, "TLSServerName", flags->tls_server_name);
+    object_set_str(body, "Consul", url);
+    object_set_str(body, "Token", reader.token);
+    object_set_str(body, "CAFile", flags->ca_file);
+    object_set_str(body, "ClientCert", flags->client_cert);
+    object_set_str(body, "ClientKey", flags->client_key);
+    object_set_str(body, "TLSServerName", flags->tls_server_name);
     (void)json_object_set_new(body, "SkipUnknown",
-                              json_boolean(values->skip_unknown)); /* likewise */
+                              json_boolean(values->skip_unknown)); /* the server reports a gap */
     http_client_fini(&reader);
     return true;
 }
@@ -99,74 +77,82 @@ bool follow_parse_timeout(const char *text, unsigned *seconds)
 
 /* ---- requests ---- */
 
-/* Returns E_AGAIN if the action may have been stored, or can succeed later. */
-static int follow_act_once(struct follow_watch *watch,
-                           const char *path,
-                           const char *body,
-                           struct errmsg *e)
+static void follow_watch_free(void *pointer)
 {
-    struct http_answer response;
-    int rc = http_call(watch->client, "PUT", path, slice_str(body), &response, e);
-    if (rc != 0) {
-        return watch->status != NULL || rc == E_EOF ? E_AGAIN : rc;
-    }
-    if (response.status == 200) {
-        json_t *result =
-            json_loadb(response.body.len > 0 ? response.body.p : "", response.body.len, 0, NULL);
-        watch->version = (uint64_t)object_int(result, "Version");
-        json_decref(result);
-    } else if (response.status == 404) {
-        rc = err_set(e, E_NOTFOUND,
-                     "the agent cannot follow Consul. Set -http-addr to a current Rollcall agent");
-    } else {
-        rc = response.status == 409 ? E_BUSY : E_INVAL;
-        rc = err_set(e, response.status >= 500 ? E_AGAIN : rc, "%.*s%s", SLICE_ARGS(response.body),
-                     http_cure(&response));
-    }
-    buf_fini(&response.body);
-    return rc;
+    struct follow_watch *watch = pointer;
+    json_decref(watch->status);
+    free(watch);
 }
 
-int follow_act(struct follow_watch *watch, const char *action, json_t *body, struct errmsg *e)
+struct follow_watch *follow_watch_new(struct cli_call *call)
 {
-    char path[64];
-    char *text = json_dumps(body, JSON_COMPACT);
-    json_decref(body);
-    if (text == NULL) {
+    struct follow_watch *watch = cli_alloc(call, sizeof *watch, follow_watch_free);
+    watch->call = call;
+    return watch;
+}
+
+/* Returns E_AGAIN if the action may have been stored, or can succeed later. */
+static int follow_act_once(struct follow_watch *watch, struct cli_request *q, struct errmsg *e)
+{
+    if (!cli_try(q)) {
+        *e = q->error;
+        return watch->status != NULL || q->rc == E_EOF ? E_AGAIN : q->rc;
+    }
+    const int status = q->response.status;
+    if (status == 200) {
+        watch->version = (uint64_t)object_int(cli_json(q), "Version");
+        return 0;
+    }
+    if (status == 404) {
+        return err_set(
+            e, E_NOTFOUND,
+            "the agent cannot follow Consul. Set -http-addr to a current Rollcall agent");
+    }
+    const int rc = status == 409 ? E_BUSY : E_INVAL;
+    return err_set(e, status >= 500 ? E_AGAIN : rc, "%.*s%s", SLICE_ARGS(q->response.body),
+                   http_cure(&q->response));
+}
+
+int follow_act(struct follow_watch *watch, const char *action, const json_t *body, struct errmsg *e)
+{
+    if (body == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    (void)snprintf(path, sizeof path, FOLLOW_PATH "/%s", action); /* the names are short */
+    const size_t mark = cli_mark(watch->call);
+    struct cli_request *q = cli_request(watch->call, "PUT", FOLLOW_PATH "/%s", action);
+    q->body = slice_str(cli_encode(watch->call, body, JSON_COMPACT));
+    q->any_status = true;
     const uint64_t until_ms = clock_mono_ms() + OUTAGE_MS;
     bool may_be_stored = false;
     int rc;
-    while ((rc = follow_act_once(watch, path, text, e)) == E_AGAIN && clock_mono_ms() < until_ms) {
+    while ((rc = follow_act_once(watch, q, e)) == E_AGAIN && clock_mono_ms() < until_ms) {
         may_be_stored = true;
         follow_sleep(RETRY_NS);
     }
-    explicit_bzero(text, strlen(text));
-    free(text);
+    cli_release(watch->call, mark);
     return rc == E_BUSY && may_be_stored ? 0 : rc;
 }
 
 int follow_poll(struct follow_watch *watch, struct errmsg *e)
 {
     const uint64_t until_ms = clock_mono_ms() + OUTAGE_MS;
+    const size_t mark = cli_mark(watch->call);
     for (long pause_ns = POLL_NS;; pause_ns = RETRY_NS) {
-        json_t *status = NULL;
         follow_sleep(pause_ns);
-        int rc = answer_get(watch->client, FOLLOW_PATH, &status, e);
-        if (rc == 0 && (uint64_t)object_int(status, "Version") >= watch->version) {
+        struct cli_request *q = cli_get(watch->call, FOLLOW_PATH);
+        if (cli_try(q) && (uint64_t)object_int(q->json, "Version") >= watch->version) {
             json_decref(watch->status);
-            watch->status = status;
+            watch->status = json_incref(q->json);
+            cli_release(watch->call, mark);
             return 0;
         }
-        json_decref(status);
         if (clock_mono_ms() >= until_ms) {
-            rc = rc != 0 ? rc : err_set(e, E_TIMEOUT, "the agent has an outdated state");
-            err_prefix(
-                e, "the leader continues the step; run `rollcall follow status` for its result");
-            return rc;
+            return err_set(
+                e, q->rc != 0 ? q->rc : E_TIMEOUT,
+                "the leader continues the step; run `rollcall follow status` for its result: %s",
+                q->rc != 0 ? q->error.text : "the agent has an outdated state");
         }
+        cli_release(watch->call, mark);
     }
 }
 

@@ -1,11 +1,9 @@
-/* routes list, match, conflicts. */
-#include <stdio.h>
+/* routes list, routes match and routes conflicts. */
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
-#include "cli/table.h"
+#include "cli/columns.h"
+#include "cli/show.h"
 
 /* Parameters of the API, in the order of their flags. */
 struct routes_values {
@@ -14,120 +12,75 @@ struct routes_values {
     bool passing;
 };
 
-#define ROW(flag, kind, member, value, help)                                   \
-    {                                                                          \
-        flag, FLAG_##kind, offsetof(struct routes_values, member), value, help \
-    }
+#define ROW(flag, kind, member, value, help) \
+    {flag, FLAG_##kind, offsetof(struct routes_values, member), value, help}
 #define FORMAT_ROW \
     ROW("format", STRING, format, "{pretty|json}", "Output format: pretty (default) or json.")
-#define END_ROW                        \
-    {                                  \
-        NULL, FLAG_BOOL, 0, NULL, NULL \
-    }
+#define END_ROW {NULL, FLAG_BOOL, 0, NULL, NULL}
 
-/* ---- asking ---- */
-
-static void add_params(struct buf *path, const struct routes_values *v)
+/* Adds the parameters of the flags to @q, and prints its response. */
+static int routes_show(struct cli_request *q, cli_formatter *pretty)
 {
-    query_add(path, "service", v->service);
-    query_add(path, "host", v->host);
-    query_add(path, "method", v->method);
-    query_add(path, "path", v->path);
-    query_add(path, "auth", v->auth);
-    query_add(path, "label", v->label);
-    query_add(path, "filter", v->filter);
-    query_add(path, "passing", v->passing ? "true" : NULL);
+    const struct routes_values *v = q->call->values;
+    cli_param(q, "service", v->service);
+    cli_param(q, "host", v->host);
+    cli_param(q, "method", v->method);
+    cli_param(q, "path", v->path);
+    cli_param(q, "auth", v->auth);
+    cli_param(q, "label", v->label);
+    cli_param(q, "filter", v->filter);
+    cli_param_if(q, v->passing, "passing=true");
+    return cli_show(q, v->format, "routes", pretty);
 }
 
-static int show(const struct cli_call *call,
-                struct buf *path,
-                void (*pretty)(struct buf *out, const json_t *root))
+/* ---- output ---- */
+
+static void cell_list_or_any(struct table *t, const json_t *list)
 {
-    const struct routes_values *v = call->values;
-    buf_add_char(path, '\0');
-    const int status =
-        answer_show(&call->client, v->format, "routes", buf_ok(path) ? path->p : "/", pretty);
-    buf_fini(path);
-    return status;
+    struct buf text = BUF_INIT;
+    array_join(&text, list, ",");
+    buf_add_str(&text, text.len == 0 ? "any" : "");
+    table_take(t, &text);
 }
 
-/* ---- showing ---- */
-
-static void add_joined(struct table *t, const json_t *list, const char *none)
+/* Uses the notation of a definition: a prefix ends in "*", and an expression starts with "~". */
+static void cell_route_path(struct table *t, const json_t *route)
 {
-    struct buf b = BUF_INIT;
-    for (size_t i = 0; i < json_array_size(list); i++) {
-        buf_printf(&b, "%s%s", i == 0 ? "" : ",", json_string_value(json_array_get(list, i)));
-    }
-    table_add(t, b.len == 0 ? slice_str(none) : buf_slice(&b));
-    buf_fini(&b);
-}
-
-/* A prefix ends in "*", an expression begins with "~": as one writes them. */
-static void add_path(struct table *t, const json_t *route)
-{
-    struct buf b = BUF_INIT;
     const char *match = object_str(route, "Match");
-    buf_printf(&b, "%s%s%s", strcmp(match, "regex") == 0 ? "~" : "", object_str(route, "Path"),
-               strcmp(match, "prefix") == 0 ? "*" : "");
-    table_add(t, buf_slice(&b));
-    buf_fini(&b);
+    table_printf(t, "%s%s%s", strcmp(match, "regex") == 0 ? "~" : "", object_str(route, "Path"),
+                 strcmp(match, "prefix") == 0 ? "*" : "");
 }
 
-static void add_route(struct table *t, const json_t *route)
-{
-    char number[32];
-    table_add_str(t, object_str(route, "Service"));
-    table_add_str(t, object_str(route, "ID"));
-    add_joined(t, json_object_get(route, "Methods"), "any");
-    add_joined(t, json_object_get(route, "Hosts"), "any");
-    add_path(t, route);
-    table_add_str(t, object_str(route, "Auth"));
-    (void)snprintf(number, sizeof number, "%lld", object_int(route, "Priority"));
-    table_add_str(t, number);
-    (void)snprintf(number, sizeof number, "%lld", object_int(route, "Instances"));
-    table_add_str(t, number);
-}
-
-static void begin_table(struct table *t)
-{
-    static const char *const head[] = {"Service", "ID",   "Methods",  "Hosts",
-                                       "Path",    "Auth", "Priority", "Instances"};
-    table_init(t, 8, 2);
-    for (size_t i = 0; i < 8; i++) {
-        table_add_str(t, head[i]);
-    }
-}
+static const struct column route_columns[] = {
+    {"Service", "Service", cell_value, NO_WRAP},
+    {"ID", "ID", cell_value, NO_WRAP},
+    {"Methods", "Methods", cell_list_or_any, NO_WRAP},
+    {"Hosts", "Hosts", cell_list_or_any, NO_WRAP},
+    {"Path", NULL, cell_route_path, NO_WRAP},
+    {"Auth", "Auth", cell_value, NO_WRAP},
+    {"Priority", "Priority", cell_int, NO_WRAP},
+    {"Instances", "Instances", cell_int, NO_WRAP},
+};
 
 static void pretty_list(struct buf *out, const json_t *root)
 {
-    struct table t;
     if (json_array_size(root) == 0) {
         buf_add_str(out, "No routes match the query.\n");
-        return;
+    } else {
+        columns_print(out, COLUMNS(route_columns), root);
     }
-    begin_table(&t);
-    for (size_t i = 0; i < json_array_size(root); i++) {
-        add_route(&t, json_array_get(root, i));
-    }
-    table_print(&t, out);
-    table_fini(&t);
 }
 
 static void pretty_match(struct buf *out, const json_t *root)
 {
     const json_t *route = json_object_get(root, "Route");
     const json_t *instances = json_object_get(root, "Instances");
-    struct table t;
     if (!json_is_object(route)) {
         buf_add_str(out, "No route matches this request.\n");
         return;
     }
-    begin_table(&t);
-    add_route(&t, route);
-    table_print(&t, out);
-    table_fini(&t);
-    const char *path = object_str(root, "Path"); /* an older server does not tell */
+    columns_print(out, COLUMNS(route_columns), route);
+    const char *path = object_str(root, "Path"); /* an older server omits it */
     buf_add_str(out, "\n");
     if (*path != '\0') {
         escape_line(out, "The service receives the path %s", path);
@@ -143,22 +96,14 @@ static void pretty_match(struct buf *out, const json_t *root)
 
 static void pretty_conflicts(struct buf *out, const json_t *root)
 {
-    struct table t;
-    if (json_array_size(root) == 0) {
-        buf_add_str(out, "No conflicts.\n");
-        return;
-    }
+    buf_add_str(out, json_array_size(root) == 0 ? "No conflicts.\n" : "");
     for (size_t i = 0; i < json_array_size(root); i++) {
-        const json_t *one = json_array_get(root, i);
-        const json_t *hidden = json_object_get(one, "Hidden");
-        begin_table(&t); /* the first serves, the others never do */
-        add_route(&t, json_object_get(one, "Serves"));
-        for (size_t k = 0; k < json_array_size(hidden); k++) {
-            add_route(&t, json_array_get(hidden, k));
-        }
-        buf_add_str(out, i == 0 ? "" : "\n");
-        table_print(&t, out);
-        table_fini(&t);
+        const json_t *conflict = json_array_get(root, i);
+        json_t *routes = json_pack("[O?]", json_object_get(conflict, "Serves"));
+        (void)json_array_extend(routes, json_object_get(conflict, "Hidden")); /* it may be absent */
+        buf_add_str(out, i > 0 ? "\n" : "");
+        columns_print(out, COLUMNS(route_columns), routes);
+        json_decref(routes);
     }
 }
 
@@ -187,13 +132,7 @@ static const struct flag list_flags[] = {
 
 static int list_run(struct cli_call *call)
 {
-    struct buf path = BUF_INIT;
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
-    }
-    buf_add_str(&path, "/v1/routes?");
-    add_params(&path, call->values);
-    return show(call, &path, pretty_list);
+    return routes_show(cli_get(call, "/v1/routes?"), pretty_list);
 }
 
 const struct cli_command cli_routes_list = {
@@ -219,20 +158,16 @@ static const struct flag match_flags[] = {
 static int match_run(struct cli_call *call)
 {
     struct routes_values *v = call->values;
-    struct buf path = BUF_INIT;
-    if (call->n_args != 1) {
-        return cli_usage_error(call, "Expected one argument, the path of a request, got %d",
-                          call->n_args);
-    }
     v->path = call->args[0];
-    buf_add_str(&path, "/v1/routes/match?");
-    add_params(&path, v);
-    return show(call, &path, pretty_match);
+    return routes_show(cli_get(call, "/v1/routes/match?"), pretty_match);
 }
 
 const struct cli_command cli_routes_match = {
     .name = "routes match",
     .args = "[options] PATH",
+    .min_args = 1,
+    .max_args = 1,
+    .args_error = "Expected one argument, the path of a request, got %d",
     .synopsis = "Show the route and instances that serve a request",
     .help =
         "Shows the route that matches a request for PATH, and the healthy instances of the route's "
@@ -249,12 +184,7 @@ static const struct flag conflicts_flags[] = {FORMAT_ROW, END_ROW};
 
 static int conflicts_run(struct cli_call *call)
 {
-    struct buf path = BUF_INIT;
-    if (call->n_args > 0) {
-        return cli_usage_error(call, "Too many arguments (expected 0, got %d)", call->n_args);
-    }
-    buf_add_str(&path, "/v1/routes/conflicts");
-    return show(call, &path, pretty_conflicts);
+    return routes_show(cli_get(call, "/v1/routes/conflicts"), pretty_conflicts);
 }
 
 const struct cli_command cli_routes_conflicts = {

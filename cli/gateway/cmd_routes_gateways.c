@@ -1,14 +1,12 @@
-/* routes gateways, routes release: what gateways have reported (api/gateways/gateway_report.h). */
-#include <stdio.h>
+/* routes gateways and routes release, which use the reports of api/gateways/gateway_report.h. */
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/duration.h"
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
-#include "cli/table.h"
+#include "cli/columns.h"
+#include "cli/show.h"
 
 struct gateways_values {
     const char *format;
@@ -20,32 +18,31 @@ static const struct flag gateways_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* ---- showing ---- */
+/* ---- routes gateways ---- */
 
-/* "5m20s ago", for a date of an answer. */
-static void add_age(struct table *t, const char *date)
+/* Adds the age of @date, such as "5m20s ago". */
+static void cell_age(struct table *t, const json_t *date)
 {
     const int64_t s_ns = 1000000000;
     int64_t ns;
     struct buf b = BUF_INIT;
-    if (date_parse(slice_str(date), &ns) == 0) {
+    if (date_parse(slice_str(json_string_value(date)), &ns) == 0) {
         const int64_t age_ns = clock_wall_ns() - ns;
         duration_format(&b, age_ns < 0 ? 0 : age_ns - age_ns % s_ns);
         buf_add_str(&b, " ago");
     }
-    table_add(t, buf_slice(&b));
-    buf_fini(&b);
+    table_take(t, &b);
 }
 
-/* Why @gateway does not run the routes at its member @key, each line below its name. */
-static void add_reason(struct buf *out, const json_t *gateway, const char *key, const char *what)
+/* Appends the reason why @gateway does not run the routes in its field @key. */
+static void add_reason(struct buf *out, const json_t *gateway, const char *key, const char *verb)
 {
     const json_t *newer = json_object_get(gateway, key);
     if (!json_is_object(newer)) {
         return;
     }
     buf_add_char(out, '\n');
-    escape_line(out, "%s %s the routes at index %lld:", object_str(gateway, "Name"), what,
+    escape_line(out, "%s %s the routes at index %lld:", object_str(gateway, "Name"), verb,
                 object_int(newer, "Index"));
     const char *line = object_str(newer, "Error");
     while (*line != '\0') {
@@ -55,35 +52,18 @@ static void add_reason(struct buf *out, const json_t *gateway, const char *key, 
     }
 }
 
-static void add_gateway(struct table *t, const json_t *gateway)
-{
-    char number[32];
-    (void)snprintf(number, sizeof number, "%lld", object_int(gateway, "Index"));
-    table_add_str(t, object_str(gateway, "Name"));
-    table_add_str(t, object_str(gateway, "Format"));
-    table_add_str(t, object_str(gateway, "State"));
-    table_add_str(t, number);
-    add_age(t, object_str(gateway, "Since"));
-    add_age(t, object_str(gateway, "Seen"));
-}
-
 static void pretty_gateways(struct buf *out, const json_t *root)
 {
-    static const char *const head[] = {"Name", "Format", "State", "Index", "Since", "Last seen"};
-    struct table t;
+    static const struct column columns[] = {
+        {"Name", "Name", cell_value, NO_WRAP},   {"Format", "Format", cell_value, NO_WRAP},
+        {"State", "State", cell_value, NO_WRAP}, {"Index", "Index", cell_int, NO_WRAP},
+        {"Since", "Since", cell_age, NO_WRAP},   {"Last seen", "Seen", cell_age, NO_WRAP},
+    };
     if (json_array_size(root) == 0) {
         buf_add_str(out, "No gateway has reported its status.\n");
         return;
     }
-    table_init(&t, 6, 2);
-    for (size_t i = 0; i < 6; i++) {
-        table_add_str(&t, head[i]);
-    }
-    for (size_t i = 0; i < json_array_size(root); i++) {
-        add_gateway(&t, json_array_get(root, i));
-    }
-    table_print(&t, out);
-    table_fini(&t);
+    columns_print(out, COLUMNS(columns), root);
     for (size_t i = 0; i < json_array_size(root); i++) {
         add_reason(out, json_array_get(root, i), "Refused", "rejected");
         add_reason(out, json_array_get(root, i), "Waiting", "is delaying");
@@ -93,9 +73,7 @@ static void pretty_gateways(struct buf *out, const json_t *root)
 static int gateways_run(struct cli_call *call)
 {
     const struct gateways_values *v = call->values;
-    return cli_no_arguments(call) != 0 ? 1
-                                       : answer_show(&call->client, v->format, "gateways",
-                                                     "/v1/routes/gateways", pretty_gateways);
+    return cli_show(cli_get(call, "/v1/routes/gateways"), v->format, "gateways", pretty_gateways);
 }
 
 const struct cli_command cli_routes_gateways = {
@@ -114,35 +92,17 @@ const struct cli_command cli_routes_gateways = {
     .run = gateways_run,
 };
 
-/* ---- releasing ---- */
-
-static int release_routes(const struct cli_call *call, const char *name)
-{
-    struct buf path = BUF_INIT;
-    struct http_answer a;
-    struct errmsg e;
-    buf_add_str(&path, "/v1/routes/gateways/");
-    http_escape_path(&path, slice_str(name));
-    buf_add_str(&path, "?release");
-    buf_add_char(&path, '\0');
-    const int rc =
-        http_call_ok(&call->client, "PUT", buf_ok(&path) ? path.p : "/", slice_str(""), &a, &e);
-    buf_fini(&path);
-    if (rc != 0) {
-        return cli_error("Error releasing routes at %s: %s", name, e.text);
-    }
-    buf_fini(&a.body);
-    return 0;
-}
+/* ---- routes release ---- */
 
 static int release_run(struct cli_call *call)
 {
+    const size_t mark = cli_mark(call);
     int status = 0;
-    if (call->n_args == 0) {
-        return cli_usage_error(call, "Expected the name of a gateway that is delaying routes");
-    }
     for (int i = 0; i < call->n_args; i++) {
-        status |= release_routes(call, call->args[i]);
+        struct cli_request *q = cli_request(call, "PUT", "/v1/routes/gateways/%s", call->args[i]);
+        cli_param_if(q, true, "release");
+        status = cli_send(q, "Error releasing routes at %s", call->args[i]) ? status : 1;
+        cli_release(call, mark);
     }
     return status;
 }
@@ -150,6 +110,9 @@ static int release_run(struct cli_call *call)
 const struct cli_command cli_routes_release = {
     .name = "routes release",
     .args = "[options] GATEWAY...",
+    .min_args = 1,
+    .max_args = CLI_UNLIMITED,
+    .args_error = "Expected the name of a gateway that is delaying routes",
     .synopsis = "Apply delayed routes on a gateway",
     .help =
         "Makes the given gateways apply their delayed routes immediately. A gateway that runs "

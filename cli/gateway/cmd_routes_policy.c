@@ -1,33 +1,20 @@
 /* routes policy read, write and delete. The server validates the policy. */
-#include "cli/command.h"
 #include "cli/input.h"
+#include "cli/request.h"
 
-/* Send a request to the policy's endpoint, and print @success or else the response. */
-static int policy_request(const struct cli_call *call,
-                          const char *method,
-                          struct slice body,
-                          const char *action,
-                          const char *success)
-{
-    struct http_answer response;
-    struct errmsg e;
-    if (http_call_ok(&call->client, method, "/v1/routes/policy", body, &response, &e) != 0) {
-        return cli_error("Error %s the gateway policy: %s", action, e.text);
-    }
-    if (response.body.len > 0 && response.body.p[response.body.len - 1] != '\n') {
-        buf_add_char(&response.body, '\n');
-    }
-    const int status = success != NULL ? cli_print_text(success) : cli_print(&response.body);
-    buf_fini(&response.body);
-    return status;
-}
+#define POLICY_PATH "/v1/routes/policy"
 
 static int policy_read_run(struct cli_call *call)
 {
-    if (cli_no_arguments(call) != 0) {
+    struct cli_request *q = cli_request(call, "GET", POLICY_PATH);
+    if (!cli_send(q, "Error reading the gateway policy")) {
         return 1;
     }
-    return policy_request(call, "GET", slice_str(""), "reading", NULL);
+    struct buf *policy = &q->response.body;
+    if (policy->len > 0 && policy->p[policy->len - 1] != '\n') {
+        buf_add_char(policy, '\n');
+    }
+    return cli_print(policy);
 }
 
 const struct cli_command cli_routes_policy_read = {
@@ -43,22 +30,24 @@ const struct cli_command cli_routes_policy_read = {
 
 static int policy_write_run(struct cli_call *call)
 {
-    struct buf text = BUF_INIT;
+    struct buf *policy = cli_buf(call);
     struct errmsg e;
-    if (call->n_args != 1) {
-        return cli_usage_error(call, "Expected one argument, a file or -, got %d", call->n_args);
+    if (input_file(call->args[0], policy, &e) != 0) {
+        return cli_error("Error writing the gateway policy: %s", e.text);
     }
-    const int status = input_file(call->args[0], &text, &e) != 0
-                           ? cli_error("Error writing the gateway policy: %s", e.text)
-                           : policy_request(call, "PUT", buf_slice(&text), "writing",
-                                            "Wrote the gateway policy.\n");
-    buf_fini(&text);
-    return status;
+    struct cli_request *q = cli_request(call, "PUT", POLICY_PATH);
+    q->body = buf_slice(policy);
+    return cli_send(q, "Error writing the gateway policy")
+               ? cli_println("Wrote the gateway policy.")
+               : 1;
 }
 
 const struct cli_command cli_routes_policy_write = {
     .name = "routes policy write",
     .args = "[options] FILE",
+    .min_args = 1,
+    .max_args = 1,
+    .args_error = "Expected one argument, a file or -, got %d",
     .synopsis = "Validate and replace the gateway policy",
     .help =
         "Replaces the gateway policy with the JSON document in FILE, or with standard input if "
@@ -75,11 +64,10 @@ const struct cli_command cli_routes_policy_write = {
 
 static int policy_delete_run(struct cli_call *call)
 {
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
-    return policy_request(call, "DELETE", slice_str(""), "deleting",
-                          "Deleted the gateway policy.\n");
+    struct cli_request *q = cli_request(call, "DELETE", POLICY_PATH);
+    return cli_send(q, "Error deleting the gateway policy")
+               ? cli_println("Deleted the gateway policy.")
+               : 1;
 }
 
 const struct cli_command cli_routes_policy_delete = {

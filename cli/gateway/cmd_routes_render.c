@@ -1,13 +1,12 @@
-/* routes render: once, or as long as the gateway lives (gateway_watch.h). */
+/* routes render, which renders once or keeps a gateway up to date (gateway_watch.h). */
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/request.h"
-#include "cli/command.h"
 #include "cli/gateway/gateway_flags.h"
 #include "cli/gateway/gateway_watch.h"
 #include "cli/gateway/legacy_ca_file.h"
 #include "cli/gateway/own_config.h"
+#include "cli/request.h"
 #include "cli/terminal.h"
 
 struct render_values {
@@ -19,10 +18,8 @@ struct render_values {
     bool ca_file_ambiguous; /* not a flag: -ca-file verifies the server, but may mean upstreams */
 };
 
-#define ROW(flag, kind, member, value, help)                                   \
-    {                                                                          \
-        flag, FLAG_##kind, offsetof(struct render_values, member), value, help \
-    }
+#define ROW(flag, kind, member, value, help) \
+    {flag, FLAG_##kind, offsetof(struct render_values, member), value, help}
 
 static const struct flag render_flags[] = {
     ROW("service", STRING, service, "name", "Render only the routes of this service."),
@@ -106,41 +103,28 @@ static const struct flag render_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* ---- questions ---- */
-
-/* The one for the rendering, without index and wait. */
-static void add_question(struct buf *path, const struct cli_call *call)
+/* Returns the request for the rendering. A watch adds the parameters of a blocking query. */
+static struct cli_request *render_request(struct cli_call *call)
 {
     const struct render_values *v = call->values;
-    buf_add_str(path, "/v1/routes/render/");
-    http_escape_path(path, slice_str(call->args[0]));
-    buf_add_char(path, '?');
-    query_add(path, "service", v->service);
-    query_add(path, "gateway", v->gateway);
-    query_add(path, "endpoints", v->endpoints);
-    query_add(path, "listen", v->listen);
-    query_add(path, "auth_by", v->auth_by);
-    query_add(path, "unprotected", v->unprotected);
+    struct cli_request *q = cli_request(call, "GET", "/v1/routes/render/%s?", call->args[0]);
+    cli_param(q, "service", v->service);
+    cli_param(q, "gateway", v->gateway);
+    cli_param(q, "endpoints", v->endpoints);
+    cli_param(q, "listen", v->listen);
+    cli_param(q, "auth_by", v->auth_by);
+    cli_param(q, "unprotected", v->unprotected);
     if (v->upstream_ca_file != NULL && v->upstream_ca_file[0] != '\0') {
-        query_add(path, "ca_file", v->upstream_ca_file);
+        cli_param(q, "ca_file", v->upstream_ca_file);
     }
-    query_add(path, "zone", v->zone);
-    buf_add_char(path, '\0');
+    cli_param(q, "zone", v->zone);
+    return q;
 }
 
-/* The one for the list of the same routes, without the index at its end. */
-static void add_list_question(struct buf *path, const struct render_values *v)
-{
-    buf_add_str(path, "/v1/routes?");
-    query_add(path, "service", v->service);
-    query_add(path, "gateway", v->gateway);
-    buf_add_str(path, "since=");
-    buf_add_char(path, '\0');
-}
+/* ---- flags ---- */
 
-/* ---- flags: false, or 0, when it was complained about ---- */
-
-static bool take_check(const struct cli_call *call, struct gateway_file *f)
+/* Fills @f from -out, -check and -timeout. Returns false after it has printed an error. */
+static bool render_parse_check(struct cli_call *call, struct gateway_file *f)
 {
     const struct render_values *v = call->values;
     const char *check = v->check;
@@ -159,7 +143,7 @@ static bool take_check(const struct cli_call *call, struct gateway_file *f)
 }
 
 /* Returns 0, or 1 after it has printed an error. */
-static int check_usage(const struct cli_call *call)
+static int check_usage(struct cli_call *call)
 {
     const struct render_values *v = call->values;
     if (call->n_args == 0) {
@@ -216,80 +200,74 @@ static bool render_prepare(struct cli_call *call, struct http_flag_values *http)
 
 /* ---- running ---- */
 
-static int print_once(const struct cli_call *call, const char *path)
+static int render_print(struct cli_request *q)
 {
-    struct http_answer a;
+    const struct render_values *v = q->call->values;
+    struct buf *text = &q->response.body;
     struct errmsg e;
-    if (gateway_rendering(&call->client, "GET", path, slice_str(""), NULL, &a, &e) != 0) {
-        return cli_error("Error rendering routes: %s", e.text);
+    if (v->ca_file_ambiguous) {
+        (void)legacy_ca_file_warn_if_ambiguous(&q->client, cli_target(q));
     }
-    if (own_config_merge(((const struct render_values *)call->values)->merge, &a.body, &e) != 0) {
-        buf_fini(&a.body);
+    if (gateway_rendering(&q->client, "GET", cli_target(q), q->body, NULL, &q->response, &e) != 0 ||
+        own_config_merge(v->merge, text, &e) != 0) {
         return cli_error("Error rendering routes: %s", e.text);
     }
     /* A gateway needs the exact bytes. */
-    const int status = terminal_width() > 0 ? cli_print(&a.body) : cli_print_raw(&a.body);
-    buf_fini(&a.body);
-    return status;
+    return terminal_width() > 0 ? cli_print(text) : cli_print_raw(text);
 }
 
-/* Does not return but for an error. */
-static int render_watch(const struct cli_call *call, struct gateway_watch *w)
+/* Returns only after an error. */
+static int render_watch(struct cli_call *call, struct gateway_watch *w)
 {
     const struct render_values *v = call->values;
-    struct buf list = BUF_INIT;
     struct errmsg e;
-    add_list_question(&list, v);
+    struct cli_request *list = cli_get(call, "/v1/routes");
+    cli_param(list, "service", v->service);
+    cli_param(list, "gateway", v->gateway);
+    cli_param(list, "since", ""); /* the watch appends the index */
     gateway_report_init(&w->report, &call->client, call->args[0], v->gateway);
     w->inventory =
         (struct inventory){.client = &call->client, .service = v->service, .gateway = v->gateway};
     w->routes.client = &call->client;
     w->routes.question = w->question;
-    w->routes.list = list.p;
+    w->routes.list = cli_target(list);
     w->routes.name = w->report.name;
-    if (buf_ok(&list) && gateway_routes_open(&w->routes, v->out, &e) == 0) {
+    if (gateway_routes_open(&w->routes, v->out, &e) == 0) {
         gateway_watch_forever(w);
     }
-    return cli_error("Error reading the gateway's current routes: %s",
-                     buf_ok(&list) ? e.text : err_text(E_NOMEM));
+    return cli_error("Error reading the gateway's current routes: %s", e.text);
 }
 
 static int render_run(struct cli_call *call)
 {
     const struct render_values *v = call->values;
-    struct gateway_watch w = {.client = &call->client};
-    struct buf question = BUF_INIT;
-    struct errmsg e;
-    int status;
-    w.ca_file_ambiguous = v->ca_file_ambiguous;
-    w.own_file = v->merge;
-    if (!take_check(call, &w.file) || !gateway_flag_share(v->share, v->after, &w.routes)) {
+    struct cli_request *q = render_request(call);
+    struct gateway_watch w = {.client = &call->client,
+                              .question = cli_target(q),
+                              .own_file = v->merge,
+                              .ca_file_ambiguous = v->ca_file_ambiguous,
+                              .command = call->args + 1,
+                              .n_command = call->n_args - 1};
+    if (!render_parse_check(call, &w.file) || !gateway_flag_share(v->share, v->after, &w.routes)) {
         return 1;
     }
-    w.command = call->args + 1;
-    w.n_command = call->n_args - 1;
-    add_question(&question, call);
-    w.question = question.p;
-    if (!buf_ok(&question)) {
-        status = cli_error("%s", err_text(E_NOMEM));
-    } else if (v->out == NULL) {
-        if (v->ca_file_ambiguous) {
-            (void)legacy_ca_file_warn_if_ambiguous(&call->client, question.p);
-        }
-        status = print_once(call, question.p);
+    struct errmsg e;
+    int status;
+    if (v->out == NULL) {
+        status = render_print(q);
     } else if (gateway_file_open(&w.file, &e) != 0) {
         status = cli_error("Error writing routes: %s", e.text);
     } else {
         status = v->watch ? render_watch(call, &w) : gateway_watch_once(&w);
     }
     gateway_file_close(&w.file);
-    buf_fini(&question);
     return status;
 }
 
 const struct cli_command cli_routes_render = {
     .name = "routes render",
     .args = "[options] FORMAT [COMMAND...]",
+    .max_args = CLI_UNLIMITED, /* render_prepare() needs the format, and checks for it */
     .synopsis = "Generate a gateway configuration from the routes",
     .help =
         "Generates the configuration for a gateway. FORMAT is apisix-json, apisix-yaml, caddy, "

@@ -69,7 +69,7 @@ static int routes_ask_since(const struct gateway_routes *r,
     buf_add_str(&path, r->list);
     buf_add_u64(&path, since);
     buf_add_char(&path, '\0');
-    const int rc = buf_ok(&path) ? answer_get(r->client, path.p, root, e)
+    const int rc = buf_ok(&path) ? client_get_json(r->client, path.p, root, e)
                                  : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     buf_fini(&path);
     return rc;
@@ -141,7 +141,7 @@ static bool is_released(const struct gateway_routes *r, const json_t *gateway)
 int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e)
 {
     json_t *gateways = NULL;
-    const int rc = answer_get(r->client, "/v1/routes/gateways", &gateways, e);
+    const int rc = client_get_json(r->client, "/v1/routes/gateways", &gateways, e);
     const uint64_t now_ms = clock_mono_ms();
     bool proven = false;
     *may = false;

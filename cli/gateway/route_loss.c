@@ -9,7 +9,7 @@
 
 #include "api/gateways/route_table.h"
 #include "base/err.h"
-#include "cli/request.h"
+#include "cli/object.h"
 #include "registry/routes/route_text.h"
 
 enum { STEPS = 32768 /* for an expression and a path, as in the server */ };

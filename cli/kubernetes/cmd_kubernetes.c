@@ -3,11 +3,11 @@
 #include "base/date.h"
 #include "base/duration.h"
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
 #include "cli/gateway/gateway_flags.h"
 #include "cli/kubernetes/kube_status.h"
 #include "cli/kubernetes/kube_sync.h"
+#include "cli/object.h"
+#include "cli/show.h"
 
 enum {
     CLUSTER_LENGTH_MAX = 59, /* "k8s-" and the name form a DNS label */
@@ -97,9 +97,6 @@ static const struct flag kubernetes_sync_flags[] = {
 static int kubernetes_sync_run(struct cli_call *call)
 {
     struct kubernetes_values *v = call->values;
-    if (cli_no_arguments(call) != 0) {
-        return 1;
-    }
     if (v->sync.cluster == NULL) {
         return cli_usage_error(call, "-cluster is required");
     }
@@ -219,11 +216,10 @@ static int kubernetes_status_run(struct cli_call *call)
 {
     const struct kubernetes_values *v = call->values;
     const char *cluster = v->sync.cluster;
-    if (cli_no_arguments(call) != 0 ||
-        (cluster != NULL && !kubernetes_is_label("cluster", cluster, CLUSTER_LENGTH_MAX))) {
+    if (cluster != NULL && !kubernetes_is_label("cluster", cluster, CLUSTER_LENGTH_MAX)) {
         return 1;
     }
-    if (v->format != NULL && strcmp(v->format, "json") != 0 && strcmp(v->format, "pretty") != 0) {
+    if (!cli_format_is_valid(v->format)) {
         return cli_error("-format must be pretty or json, not \"%s\"", v->format);
     }
     if (v->ready) {
@@ -232,9 +228,11 @@ static int kubernetes_status_run(struct cli_call *call)
     }
     struct errmsg e;
     json_t *clusters = NULL;
-    int status = kube_status_read(&call->client, cluster, &clusters, &e) == 0
-                     ? answer_print(v->format, clusters, kubernetes_print_clusters)
-                     : cli_error("Error reading the status: %s", e.text);
+    if (kube_status_read(&call->client, cluster, &clusters, &e) != 0) {
+        json_decref(clusters);
+        return cli_error("Error reading the status: %s", e.text);
+    }
+    int status = cli_show_json(call, v->format, cli_own(call, clusters), kubernetes_print_clusters);
     if (status == 0 && json_array_size(clusters) == 0) {
         (void)cli_error(
             "No sync has reported, or the token cannot read the keys below " KUBE_KEY_PREFIX);
@@ -247,7 +245,6 @@ static int kubernetes_status_run(struct cli_call *call)
                              json_object_get(one, "OutdatedSince") == NULL;
         status = healthy ? 0 : EXIT_UNHEALTHY;
     }
-    json_decref(clusters);
     return status;
 }
 

@@ -7,7 +7,7 @@
 
 #include "api/json/registration_parts.h"
 #include "base/text/flags.h"
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/sync/sync_driver.h"
 #include "registry/feature.h"
 #include "registry/routes/route_message.h"

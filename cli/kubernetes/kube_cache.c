@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/kubernetes/kube_mapping.h"
 
 void kube_cache_init(struct kube_cache *cache)

@@ -5,7 +5,7 @@
 
 #include <stdio.h>
 
-#include "cli/request.h"
+#include "cli/object.h"
 
 enum { PORTS_MAX = 64 };
 

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/kubernetes/kube_annotation.h"
 
 static const char *object_namespace(const json_t *object)

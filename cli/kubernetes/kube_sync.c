@@ -11,7 +11,6 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "base/vector.h"
-#include "cli/request.h"
 #include "cli/command.h"
 #include "cli/kubernetes/kube_status.h"
 #include "cli/kubernetes/kube_watch.h"
@@ -209,15 +208,13 @@ int kube_sync_once(struct http_client *client, const struct kube_sync_options *o
     if (kube_sync_apply_once(&s, &e) != 0) {
         status = cli_error("Error synchronizing %s: %s", options->cluster, e.text);
     } else {
-        char summary[160];
-        (void)snprintf(
-            summary, sizeof summary,
+        status = cli_println(
             options->dry_run
                 ? "Dry run: %zu Services selected; %u instances to create, %u to update, %u to "
-                  "delete.\n"
-                : "%zu Services selected; %u instances created, %u updated, %u deleted.\n",
+                  "delete."
+                : "%zu Services selected; %u instances created, %u updated, %u deleted.",
             s.state.services, s.catalog.created, s.catalog.updated, s.catalog.deleted);
-        status = cli_print_text(summary) != 0 || json_object_size(s.catalog.errors) > 0;
+        status = status != 0 || json_object_size(s.catalog.errors) > 0;
     }
     kube_sync_fini(&s);
     return status;
@@ -250,11 +247,11 @@ int kube_sync_purge(struct http_client *client, const struct kube_sync_options *
         rc = rc != 0 ? rc : kube_sync_send(&s, "DELETE", text, "", &e);
     }
     (void)snprintf(
-        text, sizeof text, "%s %zu instances of the node %s.%s\n",
+        text, sizeof text, "%s %zu instances of the node %s.%s",
         options->dry_run ? "Dry run: would delete" : "Deleted", s.catalog.instances, s.node,
         s.catalog.instances == 0 ? " To list the clusters, run: rollcall kubernetes status" : "");
     kube_sync_fini(&s);
-    return rc == 0 ? cli_print_text(text)
+    return rc == 0 ? cli_println("%s", text)
                    : cli_error("Error purging %s: %s", options->cluster, e.text);
 }
 

@@ -1,36 +1,35 @@
-/* kv get, put, delete. Texts and exit statuses are Consul's (docs/internals/consul.md 6). */
-#include <jansson.h>
-#include <stdio.h>
-#include <stdlib.h>
+/* kv get, kv put and kv delete. The messages and exit statuses are Consul's
+ * (docs/internals/consul.md, section 6). */
 #include <string.h>
 
 #include "base/encoding.h"
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
+#include "cli/columns.h"
 #include "cli/input.h"
-#include "cli/table.h"
+#include "cli/kv/kv.h"
+#include "cli/show.h"
 
-/* A key of the command line: one leading slash is forgiven, since keys have none. */
-static const char *key_of(const char *arg)
+const char *kv_key_arg(const struct cli_call *call, int position)
 {
-    return arg[0] == '/' ? arg + 1 : arg;
+    const char *key = position < call->n_args ? call->args[position] : "";
+    return key[0] == '/' ? key + 1 : key;
 }
 
-static void add_key_path(struct buf *b, const char *key)
+bool kv_send_read(struct cli_request *q)
 {
-    buf_add_str(b, "/v1/kv/");
-    http_escape_path(b, slice_str(key));
-    buf_add_char(b, '?');
+    q->any_status = true;
+    if (!cli_send(q, "Error querying agent")) {
+        return false;
+    }
+    if (q->response.status == 200 || q->response.status == 404) {
+        return true;
+    }
+    (void)cli_error("Error querying agent: Unexpected response code: %d (%.*s)%s",
+                    q->response.status, SLICE_ARGS(q->response.body), http_cure(&q->response));
+    return false;
 }
 
-static const char *path_text(struct buf *b)
-{
-    buf_add_char(b, '\0');
-    return buf_ok(b) ? b->p : "/";
-}
-
-/* The decoded value of an entry, appended to @out. */
+/* Appends the decoded value of @entry. */
 static int kv_add_value(struct buf *out, const json_t *entry)
 {
     const char *text = json_string_value(json_object_get(entry, "Value"));
@@ -66,25 +65,21 @@ static const struct flag get_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-static void add_detail(struct table *t, const char *name, const json_t *v)
+static void add_detail(struct table *t, const char *name, const json_t *value)
 {
-    char number[32];
     table_add_str(t, name);
-    if (json_is_string(v) && json_string_length(v) > 0) {
-        table_add_str(t, json_string_value(v));
-    } else if (json_is_integer(v)) {
-        (void)snprintf(number, sizeof number, "%" JSON_INTEGER_FORMAT, json_integer_value(v));
-        table_add_str(t, number);
+    if (json_string_length(value) > 0 || json_is_integer(value)) {
+        cell_value(t, value);
     } else {
         table_add_str(t, "-");
     }
 }
 
-/* The value as the flags want it; -base64 leaves the API's text alone. */
+/* Appends the value of @entry. With -base64, it stays encoded. */
 static int kv_add_shown(struct buf *out, const struct get_values *v, const json_t *entry)
 {
     const char *raw = json_string_value(json_object_get(entry, "Value"));
-    if (json_is_true(json_object_get(entry, "Purged"))) {
+    if (object_bool(entry, "Purged")) {
         buf_add_str(out, "(purged)");
         return 0;
     }
@@ -106,7 +101,6 @@ static int add_entry(struct buf *out, const struct get_values *v, const json_t *
             add_detail(&t, fields[i], json_object_get(entry, fields[i]));
         }
         table_print(&t, out);
-        table_fini(&t);
         buf_add_str(out, "Value            "); /* as wide as ModifyIndex and its gap */
     } else if (v->recurse) {
         escape_add(out, slice_str(json_string_value(json_object_get(entry, "Key"))), ESCAPE_FIELD);
@@ -118,76 +112,57 @@ static int add_entry(struct buf *out, const struct get_values *v, const json_t *
 }
 
 /* Prints values unchanged and keys escaped. */
-static int print_answer(const struct get_values *v, const json_t *root)
+static int kv_print_entries(struct cli_call *call, const json_t *root)
 {
-    struct buf out = BUF_INIT;
+    const struct get_values *v = call->values;
     int rc = json_is_array(root) ? 0 : E_PROTO;
     for (size_t i = 0; rc == 0 && i < json_array_size(root); i++) {
-        const json_t *item = json_array_get(root, i);
+        const json_t *entry = json_array_get(root, i);
         if (v->keys) {
-            escape_line(&out, "%s", json_is_string(item) ? json_string_value(item) : "");
-        } else if (json_is_string(json_object_get(item, "Key"))) {
-            if (v->detailed && i > 0) {
-                buf_add_char(&out, '\n');
-            }
-            rc = add_entry(&out, v, item);
+            escape_line(&call->out, "%s", array_str(root, i));
+        } else if (json_is_string(json_object_get(entry, "Key"))) {
+            buf_add_str(&call->out, v->detailed && i > 0 ? "\n" : "");
+            rc = add_entry(&call->out, v, entry);
         } else {
             rc = E_PROTO;
         }
     }
-    int status =
-        rc == 0 ? cli_print_raw(&out) : cli_error("Error! Cannot parse the agent's response");
-    buf_fini(&out);
-    return status;
+    return rc == 0 ? cli_print_raw(&call->out)
+                   : cli_error("Error! Cannot parse the agent's response");
 }
 
 static int get_run(struct cli_call *call)
 {
     const struct get_values *v = call->values;
-    if (call->n_args > 1) {
-        return cli_usage_error(call, "Too many arguments (expected 1, got %d)", call->n_args);
-    }
-    const char *key = call->n_args == 0 ? "" : key_of(call->args[0]);
-    if (key[0] == '\0' && !v->recurse && !v->keys) {
+    const char *key = kv_key_arg(call, 0);
+    const bool is_list = v->keys || v->recurse;
+    if (key[0] == '\0' && !is_list) {
         return cli_usage_error(call, "Error! Missing KEY argument");
     }
-    struct buf path = BUF_INIT;
-    add_key_path(&path, key);
+    struct cli_request *q = cli_request(call, "GET", "/v1/kv/%s", key);
+    q->trailing_separator = !is_list;
     if (v->keys) {
-        buf_add_str(&path, "keys=&separator=");
-        http_escape_query(&path, slice_str(v->separator == NULL ? "/" : v->separator));
+        cli_param(q, "keys", "");
+        cli_param(q, "separator", v->separator != NULL ? v->separator : "/");
     } else if (v->recurse) {
-        buf_add_str(&path, "recurse=");
+        cli_param(q, "recurse", "");
     }
-    struct http_answer a;
-    struct errmsg e;
-    int rc = http_call(&call->client, "GET", path_text(&path), slice_str(""), &a, &e);
-    buf_fini(&path);
-    if (rc != 0) {
-        return cli_error("Error querying agent: %s", e.text);
+    if (!kv_send_read(q)) {
+        return 1;
     }
-    int status;
-    json_t *root = NULL;
-    bool nothing = a.status == 404 || (a.body.len == 2 && memcmp(a.body.p, "[]", 2) == 0);
-    if (nothing && (v->keys || v->recurse)) { /* not an error, if there really is nothing */
-        status = answer_tell_hidden(&call->client, &a.rights, "keys");
-    } else if (a.status == 404) {
-        status = cli_error("Error! No key exists at: %s", key);
-    } else if (a.status != 200) {
-        status = cli_error("Error querying agent: Unexpected response code: %d (%.*s)%s", a.status,
-                           (int)a.body.len, a.body.p, http_cure(&a));
-    } else {
-        root = input_json(buf_slice(&a.body), &e);
-        status = print_answer(v, root);
+    if (is_list && (q->response.status == 404 || slice_is(buf_slice(&q->response.body), "[]"))) {
+        return cli_report_filtered(q, "keys");
     }
-    json_decref(root);
-    buf_fini(&a.body);
-    return status;
+    if (q->response.status == 404) {
+        return cli_error("Error! No key exists at: %s", key);
+    }
+    return kv_print_entries(call, cli_json(q));
 }
 
 const struct cli_command cli_kv_get = {
     .name = "kv get",
     .args = "[options] [KEY_OR_PREFIX]",
+    .max_args = 1,
     .synopsis = "Read a key, or list keys by prefix",
     .help =
         "Prints the value of a key. With -recurse, prints all entries under a prefix; with -keys, "
@@ -229,7 +204,7 @@ static const struct flag put_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* What is wrong with the combination of flags; NULL if nothing. */
+/* Returns the error for an invalid combination of flags, or NULL. */
 static const char *put_conflict(const struct put_values *v)
 {
     if (v->modify_index != 0 && !v->cas) {
@@ -245,87 +220,62 @@ static const char *put_conflict(const struct put_values *v)
     return NULL;
 }
 
-static void add_put_query(struct buf *path, const struct put_values *v)
-{
-    buf_printf(path, "flags=%llu", (unsigned long long)v->flags);
-    if (v->cas) {
-        buf_printf(path, "&cas=%llu", (unsigned long long)v->modify_index);
-    } else if (v->acquire || v->release) {
-        buf_add_str(path, v->acquire ? "&acquire=" : "&release=");
-        http_escape_query(path, slice_str(v->session));
-    }
-    if (v->note != NULL) {
-        buf_add_char(path, '&');
-        query_add(path, "note", v->note);
-    }
-}
-
-/* Tell what became of the write of @key. */
+/* Prints the result of writing @key. Returns the exit status. */
 static int report_put(const struct put_values *v, const char *key, bool written)
 {
-    if (!written && v->acquire) {
-        return cli_error("Error! Did not acquire lock");
+    if (v->acquire) {
+        return written ? cli_println("Success! Lock acquired on: %s", key)
+                       : cli_error("Error! Did not acquire lock");
     }
-    if (!written && v->release) {
-        return cli_error("Error! Did not release lock");
+    if (v->release) {
+        return written ? cli_println("Success! Lock released on: %s", key)
+                       : cli_error("Error! Did not release lock");
     }
-    if (!written) {
-        return cli_error("Error! Did not write to %s: CAS failed", key);
-    }
-    struct buf out = BUF_INIT;
-    buf_printf(&out, "Success! %s: %s\n",
-               v->acquire   ? "Lock acquired on"
-               : v->release ? "Lock released on"
-                            : "Data written to",
-               key);
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    return written ? cli_println("Success! Data written to: %s", key)
+                   : cli_error("Error! Did not write to %s: CAS failed", key);
 }
 
 static int put_run(struct cli_call *call)
 {
     const struct put_values *v = call->values;
-    if (call->n_args == 0 || key_of(call->args[0])[0] == '\0') {
+    const char *key = kv_key_arg(call, 0);
+    if (key[0] == '\0') {
         return cli_usage_error(call, "Error! Missing KEY argument");
     }
     if (call->n_args > 2) {
         return cli_usage_error(call, "Error! Too many arguments (expected 1 or 2, got %d)",
-                          call->n_args);
+                               call->n_args);
     }
     const char *conflict = put_conflict(v);
     if (conflict != NULL) {
         return cli_error("%s", conflict);
     }
-    const char *key = key_of(call->args[0]);
-    struct buf data = BUF_INIT;
+    struct buf *data = cli_buf(call);
     struct errmsg e = {""};
-    int rc = call->n_args == 2 ? input_argument(call->args[1], &data, &e) : 0;
-    if (rc == 0 && v->base64 && input_base64(&data) != 0) {
-        rc = err_set(&e, E_INVAL, "Cannot base 64 decode data");
-    }
-    if (rc != 0) {
-        buf_fini(&data);
+    if (call->n_args == 2 && input_argument(call->args[1], data, &e) != 0) {
         return cli_error("Error! %s", e.text);
     }
-    struct buf path = BUF_INIT;
-    add_key_path(&path, key);
-    add_put_query(&path, v);
-    struct http_answer a;
-    rc = http_call_ok(&call->client, "PUT", path_text(&path), buf_slice(&data), &a, &e);
-    buf_fini(&path);
-    buf_fini(&data);
-    if (rc != 0) {
-        return cli_error("Error! Failed writing data: %s", e.text);
+    if (v->base64 && input_base64(data) != 0) {
+        return cli_error("Error! Cannot base 64 decode data");
     }
-    bool written = a.body.len >= 4 && memcmp(a.body.p, "true", 4) == 0;
-    buf_fini(&a.body);
-    return report_put(v, key, written);
+    struct cli_request *q = cli_request(call, "PUT", "/v1/kv/%s", key);
+    cli_param_u64(q, "flags", v->flags);
+    if (v->cas) {
+        cli_param_u64(q, "cas", v->modify_index);
+    } else if (v->acquire || v->release) {
+        cli_param(q, v->acquire ? "acquire" : "release", v->session);
+    }
+    cli_param(q, "note", v->note);
+    q->trailing_separator = v->note != NULL;
+    q->body = buf_slice(data);
+    return cli_send(q, "Error! Failed writing data") ? report_put(v, key, cli_response_is_true(q))
+                                                     : 1;
 }
 
 const struct cli_command cli_kv_put = {
     .name = "kv put",
     .args = "[options] KEY [DATA]",
+    .max_args = CLI_UNLIMITED, /* an empty key is reported first */
     .synopsis = "Write a key",
     .help =
         "Writes DATA to KEY. DATA is inline text, @file for the contents of a file, or - for "
@@ -353,7 +303,7 @@ static const struct flag delete_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* What is wrong with the combination of flags; NULL if nothing. */
+/* Returns the error for an invalid combination of flags, or NULL. */
 static const char *delete_conflict(const struct delete_values *v, const char *key)
 {
     if (key[0] == '\0' && !v->recurse) {
@@ -371,46 +321,31 @@ static const char *delete_conflict(const struct delete_values *v, const char *ke
 static int delete_run(struct cli_call *call)
 {
     const struct delete_values *v = call->values;
-    if (call->n_args > 1) {
-        return cli_usage_error(call, "Too many arguments (expected 1, got %d)", call->n_args);
-    }
-    const char *key = call->n_args == 0 ? "" : key_of(call->args[0]);
+    const char *key = kv_key_arg(call, 0);
     const char *conflict = delete_conflict(v, key);
     if (conflict != NULL) {
         return cli_error("%s", conflict);
     }
-    struct buf path = BUF_INIT;
-    add_key_path(&path, key);
+    struct cli_request *q = cli_request(call, "DELETE", "/v1/kv/%s", key);
+    q->trailing_separator = !v->recurse && !v->cas;
     if (v->recurse) {
-        buf_add_str(&path, "recurse=");
+        cli_param(q, "recurse", "");
     } else if (v->cas) {
-        buf_printf(&path, "cas=%llu", (unsigned long long)v->modify_index);
+        cli_param_u64(q, "cas", v->modify_index);
     }
-    struct http_answer a;
-    struct errmsg e;
-    int rc = http_call_ok(&call->client, "DELETE", path_text(&path), slice_str(""), &a, &e);
-    buf_fini(&path);
-    if (rc != 0) {
-        return cli_error("Error! Failed deleting %s %s: %s", v->recurse ? "prefix" : "key", key,
-                         e.text);
+    if (!cli_send(q, "Error! Failed deleting %s %s", v->recurse ? "prefix" : "key", key)) {
+        return 1;
     }
-    bool deleted = a.body.len >= 4 && memcmp(a.body.p, "true", 4) == 0;
-    buf_fini(&a.body);
-    if (!deleted) {
+    if (!cli_response_is_true(q)) {
         return cli_error("Error! Did not delete key %s: CAS failed", key);
     }
-    struct buf out = BUF_INIT;
-    buf_printf(
-        &out, v->recurse ? "Success! Deleted keys with prefix: %s\n" : "Success! Deleted key: %s\n",
-        key);
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    return cli_println("Success! Deleted %s: %s", v->recurse ? "keys with prefix" : "key", key);
 }
 
 const struct cli_command cli_kv_delete = {
     .name = "kv delete",
     .args = "[options] KEY_OR_PREFIX",
+    .max_args = 1,
     .synopsis = "Delete a key, or all keys under a prefix",
     .help =
         "Deletes a key. With -recurse, deletes every key under the prefix; an empty prefix deletes "

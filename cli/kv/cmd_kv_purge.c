@@ -1,15 +1,12 @@
 /* The command `kv purge`. It deletes and purges each key, then follows the erasure of the servers'
  * files. The erasure for the last key also covers the earlier ones. */
-#include <stdio.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
-#include "cli/input.h"
+#include "cli/kv/kv.h"
 
 enum { POLL_MS = 100, PROGRESS_DELAY_MS = 2000, PROGRESS_INTERVAL_MS = 10000 };
 #define TIMEOUT_DEFAULT_NS (INT64_C(600) * 1000000000)
@@ -36,35 +33,6 @@ static const struct {
     {"unsupported", "runs a release that cannot erase files"},
 };
 
-static const char *purge_key_of(const char *arg)
-{
-    return arg[0] == '/' ? arg + 1 : arg;
-}
-
-/* Send DELETE for @key to @endpoint. The caller releases *@response, which may be NULL. */
-static int delete_at(struct cli_call *call,
-                     const char *endpoint,
-                     const char *key,
-                     json_t **response,
-                     struct errmsg *error)
-{
-    struct buf path = BUF_INIT;
-    struct http_answer answer;
-    buf_add_str(&path, endpoint);
-    http_escape_path(&path, slice_str(key));
-    buf_add_char(&path, '\0');
-    const int rc =
-        buf_ok(&path) ? http_call_ok(&call->client, "DELETE", path.p, slice_str(""), &answer, error)
-                      : err_set(error, E_NOMEM, "%s", err_text(E_NOMEM));
-    buf_fini(&path);
-    if (rc == 0) {
-        json_decref(*response);
-        *response = input_json(buf_slice(&answer.body), error);
-        buf_fini(&answer.body);
-    }
-    return rc;
-}
-
 static size_t count_servers(const json_t *erasure, const char *state)
 {
     const json_t *servers = json_object_get(erasure, "Servers");
@@ -75,34 +43,33 @@ static size_t count_servers(const json_t *erasure, const char *state)
     return count;
 }
 
-/* Poll until no server is erasing, or until the timeout. *@erasure becomes the latest progress. */
-static int await_erasure(struct cli_call *call,
-                         int64_t timeout_ns,
-                         json_t **erasure,
-                         struct errmsg *error)
+/* Polls until no server is erasing, or until the timeout. Returns the latest progress, or NULL
+ * after it has printed an error. */
+static const json_t *await_erasure(struct cli_call *call, int64_t timeout_ns, const json_t *erasure)
 {
-    char path[64];
     const uint64_t start_ms = clock_mono_ms();
     uint64_t progress_ms = start_ms + PROGRESS_DELAY_MS;
-    (void)snprintf(path, sizeof path, "/v1/x/erasure/%lld", object_int(*erasure, "Index"));
-    while (count_servers(*erasure, "running") > 0 &&
+    const char *index = cli_sprintf(call, "%lld", object_int(erasure, "Index"));
+    const size_t mark = cli_mark(call);
+    while (count_servers(erasure, "running") > 0 &&
            clock_mono_ms() - start_ms < (uint64_t)(timeout_ns / 1000000)) {
         if (clock_mono_ms() >= progress_ms) {
             (void)cli_error("Erasing the data files: %zu of %zu servers complete",
-                            count_servers(*erasure, "complete"),
-                            json_array_size(json_object_get(*erasure, "Servers")));
+                            count_servers(erasure, "complete"),
+                            json_array_size(json_object_get(erasure, "Servers")));
             progress_ms += PROGRESS_INTERVAL_MS;
         }
         (void)nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);
-        json_t *latest;
-        const int rc = answer_get(&call->client, path, &latest, error);
-        if (rc != 0) {
-            return rc;
+        cli_release(call, mark);
+        struct cli_request *q = cli_get(call, "/v1/x/erasure/%s", index);
+        if (!cli_send(q,
+                      "Error! The values were removed from history, but the erasure of the data "
+                      "files is unconfirmed")) {
+            return NULL;
         }
-        json_decref(*erasure);
-        *erasure = latest;
+        erasure = q->json;
     }
-    return 0;
+    return erasure;
 }
 
 /* Explain why the erasure is incomplete, and return the exit status. */
@@ -129,30 +96,21 @@ static int report_incomplete(const json_t *erasure)
         "Run this command again to confirm the erasure, or check GET /v1/x/erasure/%lld.", index);
 }
 
-static int finish_purge(struct cli_call *call, int64_t timeout_ns, const json_t *response)
+static int finish_purge(struct cli_call *call, int64_t timeout_ns, const json_t *erasure)
 {
-    struct errmsg error;
-    json_t *erasure = json_incref(json_object_get(response, "Erasure"));
-    int status = 0;
-    if (object_int(erasure, "Index") != 0 &&
-        await_erasure(call, timeout_ns, &erasure, &error) != 0) {
-        status = cli_error(
-            "Error! The values were removed from history, but the erasure of the "
-            "data files is unconfirmed: %s",
-            error.text);
-    } else if (!json_is_true(json_object_get(erasure, "Complete"))) {
-        status = report_incomplete(erasure);
-    } else {
-        struct buf out = BUF_INIT;
-        for (int i = 0; i < call->n_args; i++) {
-            escape_line(&out, "Success! Purged key and its history: %s",
-                        purge_key_of(call->args[i]));
+    if (object_int(erasure, "Index") != 0) {
+        erasure = await_erasure(call, timeout_ns, erasure);
+        if (erasure == NULL) {
+            return 1;
         }
-        status = cli_print(&out);
-        buf_fini(&out);
     }
-    json_decref(erasure);
-    return status;
+    if (!object_bool(erasure, "Complete")) {
+        return report_incomplete(erasure);
+    }
+    for (int i = 0; i < call->n_args; i++) {
+        escape_line(&call->out, "Success! Purged key and its history: %s", kv_key_arg(call, i));
+    }
+    return cli_flush(call);
 }
 
 static int kv_purge_run(struct cli_call *call)
@@ -161,7 +119,7 @@ static int kv_purge_run(struct cli_call *call)
     int64_t timeout_ns = TIMEOUT_DEFAULT_NS;
     bool missing = call->n_args == 0;
     for (int i = 0; i < call->n_args; i++) {
-        missing = missing || purge_key_of(call->args[i])[0] == '\0';
+        missing = missing || kv_key_arg(call, i)[0] == '\0';
         if (i > 0 && call->args[i][0] == '-') { /* never delete a key for a misplaced option */
             return cli_usage_error(call, "Error! Options must precede the keys: %s", call->args[i]);
         }
@@ -172,19 +130,22 @@ static int kv_purge_run(struct cli_call *call)
     if (values->timeout != NULL &&
         (duration_parse(slice_str(values->timeout), &timeout_ns) != 0 || timeout_ns < 0)) {
         return cli_usage_error(call, "Error! Invalid -timeout \"%s\": use a duration such as 30s",
-                          values->timeout);
+                               values->timeout);
     }
-    json_t *response = NULL;
+    const size_t mark = cli_mark(call);
+    const json_t *response = NULL;
     int status = 0;
     for (int i = 0; i < call->n_args; i++) {
-        const char *key = purge_key_of(call->args[i]);
-        struct errmsg error;
-        if (delete_at(call, "/v1/kv/", key, &response, &error) != 0 ||
-            delete_at(call, "/v1/x/kv-history/", key, &response, &error) != 0) {
-            json_decref(response);
-            return cli_error("Error! Failed purging %s: %s", key, error.text);
+        const char *key = kv_key_arg(call, i);
+        cli_release(call, mark);
+        struct cli_request *deletion = cli_request(call, "DELETE", "/v1/kv/%s", key);
+        struct cli_request *purge = cli_request(call, "DELETE", "/v1/x/kv-history/%s", key);
+        if (!cli_send(deletion, "Error! Failed purging %s", key) ||
+            !cli_send(purge, "Error! Failed purging %s", key)) {
+            return 1;
         }
-        if (json_is_true(json_object_get(response, "KeyExists"))) {
+        response = cli_json(purge);
+        if (object_bool(response, "KeyExists")) {
             status = cli_error(
                 "Error! Another client wrote %s during the purge. Its current value "
                 "was kept, even if it equals a purged value. Stop that client, "
@@ -192,14 +153,14 @@ static int kv_purge_run(struct cli_call *call)
                 key);
         }
     }
-    status = status == 0 ? finish_purge(call, timeout_ns, response) : status;
-    json_decref(response);
-    return status;
+    return status == 0 ? finish_purge(call, timeout_ns, json_object_get(response, "Erasure"))
+                       : status;
 }
 
 const struct cli_command cli_kv_purge = {
     .name = "kv purge",
     .args = "[options] KEY...",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Delete a key and erase its values from history and from disk",
     .help =
         "Deletes each key, and erases all of its values from history and from the data directory "

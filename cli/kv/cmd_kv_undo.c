@@ -4,12 +4,11 @@
 #include <unistd.h>
 
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
+#include "cli/kv/kv.h"
 #include "cli/timestamp.h"
 #include "cli/undo_request.h"
 
-enum { PREVIEW_KEYS_MAX = 20, INDEX_TEXT_SIZE = 24, ANSWER_SIZE = 16 };
+enum { PREVIEW_KEYS_MAX = 20, REPLY_SIZE = 16 };
 
 struct undo_flags {
     bool recurse, force, skip_blocked, dry_run, yes;
@@ -37,38 +36,32 @@ static const struct flag undo_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* Returns the response, or NULL after it has printed an error. @to and @cas may be NULL. */
-static json_t *send_undo(const struct cli_call *call,
-                         struct undo_request *request,
-                         const char *to,
-                         const char *cas)
+/* Returns the completed request, or NULL after it has printed an error. @to and @cas may be NULL.
+ */
+static struct cli_request *send_undo(struct cli_call *call,
+                                     bool dry_run,
+                                     const char *to,
+                                     const char *cas)
 {
     const struct undo_flags *flags = call->values;
-    const char *key = call->args[0];
-    struct buf path = BUF_INIT;
-    buf_add_str(&path, "/v1/x/kv-undo/");
-    http_escape_path(&path, slice_str(key[0] == '/' ? key + 1 : key));
-    buf_add_char(&path, '?');
-    query_add(&path, "index", flags->index);
-    query_add(&path, "to", to);
-    query_add(&path, "cas", cas);
-    query_add(&path, "note", flags->note);
-    buf_add_str(&path, flags->recurse ? "recurse&" : "");
-    buf_add_str(&path, flags->force ? "force&" : "");
-    buf_add_str(&path, flags->skip_blocked ? "skip-blocked&" : "");
-    request->path = buf_ok(&path) ? buf_slice(&path) : SLICE_LIT("/?");
-    json_t *response = undo_request_send(request);
-    buf_fini(&path);
-    return response;
+    struct cli_request *q = cli_request(call, "PUT", "/v1/x/kv-undo/%s", kv_key_arg(call, 0));
+    cli_param(q, "index", flags->index);
+    cli_param(q, "to", to);
+    cli_param(q, "cas", cas);
+    cli_param(q, "note", flags->note);
+    cli_param_if(q, flags->recurse, "recurse");
+    cli_param_if(q, flags->force, "force");
+    cli_param_if(q, flags->skip_blocked, "skip-blocked");
+    return undo_request_send(q, dry_run, "keys", "Nothing was changed") != NULL ? q : NULL;
 }
 
 /* Prints the target on standard error, so that the output stays a list of changes. */
 static void print_target(const json_t *response)
 {
-    char time[MOMENT_TYPED_MAX];
+    char time[TIMESTAMP_SIZE];
     if (object_int(response, "To") > 0) { /* earlier releases do not return it */
         (void)cli_error("Target: the state at %s (index %lld)",
-                        moment_text(object_str(response, "ToTime"), time),
+                        timestamp_format(object_str(response, "ToTime"), time),
                         object_int(response, "To"));
     }
 }
@@ -114,98 +107,77 @@ static void add_counts(struct buf *out, const json_t *response, bool done)
     }
 }
 
-static int print_undone_keys(const json_t *response, bool dry_run, bool filtered)
+static int print_undone_keys(struct cli_call *call,
+                             const json_t *response,
+                             bool dry_run,
+                             bool filtered)
 {
-    struct buf out = BUF_INIT;
     const size_t skipped = json_array_size(json_object_get(response, "Skipped"));
-    add_key_changes(&out, response, SIZE_MAX);
+    add_key_changes(&call->out, response, SIZE_MAX);
     if (json_array_size(json_object_get(response, "Keys")) == 0) {
-        buf_add_str(&out,
+        buf_add_str(&call->out,
                     skipped > 0 ? "No keys were reverted\n" : "No keys need to be reverted\n");
     } else if (!dry_run) {
-        buf_add_str(&out, skipped > 0 || filtered ? "" : "Success! ");
-        add_counts(&out, response, true);
+        buf_add_str(&call->out, skipped > 0 || filtered ? "" : "Success! ");
+        add_counts(&call->out, response, true);
         if (skipped > 0) {
-            add_key_count(&out, "; skipped", skipped);
+            add_key_count(&call->out, "; skipped", skipped);
         }
-        buf_add_char(&out, '\n');
+        buf_add_char(&call->out, '\n');
     }
-    const int status = cli_print(&out);
-    buf_fini(&out);
+    const int status = cli_flush(call);
     if (filtered) {
         (void)cli_error("Warning: keys that the token cannot read or list were left unchanged");
     }
     return status;
 }
 
-static bool confirm(const json_t *preview)
+static bool confirm_undo(struct cli_call *call, const json_t *preview)
 {
-    struct buf out = BUF_INIT;
-    char answer[ANSWER_SIZE];
-    add_key_changes(&out, preview, PREVIEW_KEYS_MAX);
-    add_counts(&out, preview, false);
-    buf_add_str(&out, "? Type yes to continue: ");
-    const bool shown = cli_print(&out) == 0;
-    buf_fini(&out);
-    return shown && fgets(answer, sizeof answer, stdin) != NULL && strcmp(answer, "yes\n") == 0;
-}
-
-/* Applies a confirmed preview. The target and ?cas keep the undo from changing any other key. */
-static json_t *send_confirmed(const struct cli_call *call,
-                              struct undo_request *request,
-                              const char *to,
-                              const json_t *preview)
-{
-    char target[INDEX_TEXT_SIZE];
-    char cas[INDEX_TEXT_SIZE];
-    (void)snprintf(target, sizeof target, "%lld", object_int(preview, "To"));
-    (void)snprintf(cas, sizeof cas, "%lld", object_int(preview, "Index"));
-    request->dry_run = false;
-    return send_undo(call, request, object_int(preview, "To") > 0 ? target : to, cas);
+    char reply[REPLY_SIZE];
+    add_key_changes(&call->out, preview, PREVIEW_KEYS_MAX);
+    add_counts(&call->out, preview, false);
+    buf_add_str(&call->out, "? Type yes to continue: ");
+    return cli_flush(call) == 0 && fgets(reply, sizeof reply, stdin) != NULL &&
+           strcmp(reply, "yes\n") == 0;
 }
 
 static int run_kv_undo(struct cli_call *call)
 {
     const struct undo_flags *flags = call->values;
     const char *to = flags->to;
-    char time[MOMENT_TYPED_MAX];
-    if (call->n_args != 1) {
-        return cli_usage_error(call, "Error! Missing KEY argument");
-    }
     if (flags->recurse && to == NULL) {
         return cli_error("Error! -recurse requires -to, the time or index to revert to");
     }
-    if (!moment_typed("to", &to, time)) {
+    if (!timestamp_convert_flag(call, "to", &to)) {
         return 1;
     }
-    const bool asks = flags->recurse && !flags->dry_run && !flags->yes &&
-                      isatty(STDIN_FILENO) == 1 && isatty(STDOUT_FILENO) == 1;
-    struct undo_request request = {.client = &call->client,
-                                   .dry_run = flags->dry_run || asks,
-                                   .unit = "keys",
-                                   .refusal_prefix = "Nothing was changed"};
-    json_t *response = send_undo(call, &request, to, NULL);
-    if (to != NULL) {
-        print_target(response);
+    const bool prompts = flags->recurse && !flags->dry_run && !flags->yes &&
+                         isatty(STDIN_FILENO) == 1 && isatty(STDOUT_FILENO) == 1;
+    const struct cli_request *q = send_undo(call, flags->dry_run || prompts, to, NULL);
+    if (q != NULL && to != NULL) {
+        print_target(q->json);
     }
-    if (asks && json_array_size(json_object_get(response, "Keys")) > 0) {
-        json_t *preview = response;
-        if (!confirm(preview)) {
-            json_decref(preview);
+    if (q != NULL && prompts && json_array_size(json_object_get(q->json, "Keys")) > 0) {
+        if (!confirm_undo(call, q->json)) {
             return cli_error("Nothing was changed");
         }
-        response = send_confirmed(call, &request, to, preview);
-        json_decref(preview);
+        /* The preview's target and index keep the undo from changing any other key. */
+        if (object_int(q->json, "To") > 0) {
+            to = cli_sprintf(call, "%lld", object_int(q->json, "To"));
+        }
+        q = send_undo(call, false, to, cli_sprintf(call, "%lld", object_int(q->json, "Index")));
     }
-    const int status =
-        response != NULL ? print_undone_keys(response, flags->dry_run, request.filtered) : 1;
-    json_decref(response);
-    return status;
+    return q != NULL ? print_undone_keys(call, q->json, flags->dry_run, undo_request_is_filtered(q))
+                     : 1;
 }
 
 const struct cli_command cli_kv_undo = {
     .name = "kv undo",
     .args = "[options] KEY_OR_PREFIX",
+    .min_args = 1,
+    .max_args = 1,
+    .args_error = "Error! Missing KEY argument",
     .synopsis = "Revert changes to a key or a prefix",
     .help =
         "Reverts the latest change to a key. With -to, reverts all changes since that time. With "

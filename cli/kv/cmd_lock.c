@@ -1,7 +1,7 @@
-/* lock: run a program while a lock is held.
+/* lock: runs a program while a lock is held.
  *
- *     this process ──► helper: takes the lock, says so, watches it; its end is the lock's end
- *                  └─► the program, once the lock is ours
+ *     this process ──► helper: acquires and monitors the lock, and exits when it is lost
+ *                  └─► the program, after the lock is acquired
  *
  * This process makes no request while the program runs. It reads the time of the last renewal from
  * shared memory and enforces the lease (lock_client.h), so a request that hangs cannot delay it. If
@@ -62,9 +62,9 @@ struct lock_shared {
     _Atomic pid_t program; /* 0: not running */
 };
 
-/* One run. A pid of 0: it does not run. */
+/* The state of the command. A process ID is 0 while the process is not running. */
 struct lock_run {
-    const struct cli_call *call;
+    struct cli_call *call;
     struct lock_client lock;
     int64_t timeout_ms;
     pid_t helper;
@@ -72,19 +72,19 @@ struct lock_run {
     struct lock_shared *shared;
     struct process_tree tree;
     int child_status;
-    bool ended; /* somebody wants an end */
+    bool stopping; /* SIGINT or SIGTERM was received */
 };
 
-/* What the helper says when it has tried; written at once, as it is short. */
+/* The result of the helper's acquisition. It is small enough for an atomic write. */
 struct lock_report {
     int rc;
     struct errmsg why;
 };
 
-static void lock_tell(const struct lock_run *r, const char *text)
+static void lock_log(const struct lock_run *r, const char *text)
 {
     if (((const struct lock_values *)r->call->values)->verbose) {
-        (void)cli_print_text(text); /* it is no failure if nobody reads it */
+        (void)cli_println("%s", text); /* a closed output is not an error */
     }
 }
 
@@ -107,7 +107,7 @@ static void *guard_program(void *arg)
     _exit(0);
 }
 
-static void help_forever(struct lock_run *r, int out)
+static void run_helper(struct lock_run *r, int out)
 {
     struct lock_report report = {.rc = 0};
     pthread_t guard;
@@ -129,7 +129,7 @@ static void help_forever(struct lock_run *r, int out)
     _exit(0);
 }
 
-/* Start it; @in is where its report comes. */
+/* Starts the helper, and sets *@in to the pipe that receives its report. */
 static int start_helper(struct lock_run *r, int *in)
 {
     int ends[2];
@@ -139,8 +139,8 @@ static int start_helper(struct lock_run *r, int *in)
     }
     r->helper = fork();
     if (r->helper == 0) {
-        (void)close(ends[0]); /* the other's */
-        help_forever(r, ends[1]);
+        (void)close(ends[0]); /* the parent's end */
+        run_helper(r, ends[1]);
     }
     (void)close(ends[1]); /* the helper's */
     *in = ends[0];
@@ -155,16 +155,16 @@ static int start_helper(struct lock_run *r, int *in)
 static void stop_helper(struct lock_run *r)
 {
     if (r->helper > 0) {
-        (void)kill(r->helper, SIGKILL); /* it may have ended by itself */
+        (void)kill(r->helper, SIGKILL); /* it may have exited */
         while (waitpid(r->helper, NULL, 0) < 0 && errno == EINTR) {
         }
         r->helper = 0;
     }
 }
 
-/* ---- what happens ---- */
+/* ---- events ---- */
 
-/* Note who has ended. False: nobody. */
+/* Records the processes that have exited. Returns false if there are none. */
 static bool lock_reap(struct lock_run *r)
 {
     int status = 0;
@@ -193,9 +193,9 @@ static int lock_event(struct lock_run *r, const sigset_t *set)
     }
     int sig = sigtimedwait(set, NULL, &tick);
     sig = sig == SIGINT || sig == SIGTERM ? sig : 0;
-    r->ended = r->ended || sig != 0;
+    r->stopping = r->stopping || sig != 0;
     if (sig == SIGINT && r->tree.program > 0) {
-        (void)kill(r->tree.program, sig); /* it may have ended by itself */
+        (void)kill(r->tree.program, sig); /* it may have exited */
     }
     (void)lock_reap(r); /* the caller looks at @r */
     return sig;
@@ -206,7 +206,7 @@ static bool lease_is_older(const struct lock_run *r, uint64_t age_ms)
     return atomic_load(&r->shared->lease.renewed_ms) + age_ms <= clock_boot_ms();
 }
 
-/* Until the helper has said how it went. Returns 0 when the lock is ours. */
+/* Waits for the helper's report. Returns 0 if the lock was acquired. */
 static int await_lock(struct lock_run *r, const sigset_t *set)
 {
     struct lock_report report = {.rc = E_UNKNOWN};
@@ -214,19 +214,19 @@ static int await_lock(struct lock_run *r, const sigset_t *set)
     if (start_helper(r, &in) != 0) {
         return 1;
     }
-    /* Its end, or its report, which we read when the pipe has it: so look at both. */
-    const struct timespec slice = {.tv_nsec = 20 * 1000000};
+    /* The pipe becomes readable when the helper reports or exits. */
+    const struct timespec slice = {.tv_nsec = 20 * 1000000L};
     struct pollfd p = {.fd = in, .events = POLLIN};
-    while (!r->ended && poll(&p, 1, 0) == 0) {
+    while (!r->stopping && poll(&p, 1, 0) == 0) {
         int sig = sigtimedwait(set, NULL, &slice);
-        r->ended = sig == SIGINT || sig == SIGTERM;
+        r->stopping = sig == SIGINT || sig == SIGTERM;
     }
-    ssize_t n = r->ended ? 0 : read(in, &report, sizeof report);
+    ssize_t n = r->stopping ? 0 : read(in, &report, sizeof report);
     (void)close(in); /* only read from */
     if (n == (ssize_t)sizeof report && report.rc == 0) {
         return 0;
     }
-    return r->ended || report.rc == E_TIMEOUT
+    return r->stopping || report.rc == E_TIMEOUT
                ? cli_error("Shutdown triggered or timeout during lock acquisition")
                : cli_error("Lock acquisition failed: %s",
                            n == (ssize_t)sizeof report ? report.why.text : err_text(E_UNKNOWN));
@@ -249,7 +249,7 @@ static void end_child(struct lock_run *r, const sigset_t *set)
     }
 }
 
-/* Run the program while the lock is ours. Returns the status that stands for its end. */
+/* Runs the program while the lock is held. Returns the status for -child-exit-code. */
 static int run_child(struct lock_run *r, const sigset_t *set)
 {
     const struct lock_values *v = r->call->values;
@@ -260,7 +260,7 @@ static int run_child(struct lock_run *r, const sigset_t *set)
                             .input = v->pass_stdin ? STDIN_FILENO : -1};
     struct errmsg e;
     char why[64];
-    lock_tell(r, "Starting handler\n");
+    lock_log(r, "Starting handler");
     process_tree_init(&r->tree);
     int rc = lease_is_older(r, KEY_LOCK_LEASE_MS)
                  ? err_set(&e, E_TIMEOUT, "the lease expired before the program could start")
@@ -271,22 +271,21 @@ static int run_child(struct lock_run *r, const sigset_t *set)
     }
     atomic_store(&r->shared->program, r->tree.program);
     bool expired = false;
-    while (r->tree.program > 0 && r->helper > 0 && !r->ended && !expired) {
-        (void)lock_event(r, set); /* it sets r->ended */
+    while (r->tree.program > 0 && r->helper > 0 && !r->stopping && !expired) {
+        (void)lock_event(r, set); /* it sets r->stopping */
         expired = lease_is_older(r, KEY_LOCK_LEASE_MS);
     }
     const bool killed = r->tree.program > 0;
-    if (killed || r->ended) {
+    if (killed || r->stopping) {
         /* Print afterwards: a full pipe on standard output must not delay the signals. */
         end_child(r, set);
-        lock_tell(r,
-                  r->ended ? "Shutdown triggered, killing child\n" : "Lock lost, killing child\n");
+        lock_log(r, r->stopping ? "Shutdown triggered, killing child" : "Lock lost, killing child");
         if (expired) {
             (void)cli_error("Lock lost: no server renewed the session for %d s",
                             KEY_LOCK_LEASE_MS / 1000);
         }
     } else {
-        lock_tell(r, "Child terminated, releasing lock\n");
+        lock_log(r, "Child terminated, releasing lock");
     }
     child_result(r->child_status, why);
     if (why[0] != '\0') {
@@ -295,7 +294,7 @@ static int run_child(struct lock_run *r, const sigset_t *set)
     return why[0] != '\0' && !killed ? STATUS_CHILD : 0;
 }
 
-static int lock_give_back(struct lock_run *r)
+static int lock_release(struct lock_run *r)
 {
     struct errmsg e = {""};
     if (lock_client_release(&r->lock, &e) != 0) {
@@ -305,7 +304,7 @@ static int lock_give_back(struct lock_run *r)
     if (rc != 0 && rc != E_BUSY) {
         return cli_error("Lock cleanup failed: %s", e.text);
     }
-    lock_tell(r, rc == 0 ? "Cleanup succeeded\n" : "Cleanup aborted, lock in use\n");
+    lock_log(r, rc == 0 ? "Cleanup succeeded" : "Cleanup aborted, lock in use");
     return 0;
 }
 
@@ -322,7 +321,7 @@ static bool lock_number(const char *text, uint64_t *out)
     return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0;
 }
 
-/* Flags and arguments into @r. 0, or 1 after a complaint. */
+/* Fills @r from the flags and arguments. Returns the exit status. */
 static int lock_setup(struct lock_run *r)
 {
     const struct lock_values *v = r->call->values;
@@ -352,26 +351,24 @@ static int lock_setup(struct lock_run *r)
                : 0;
 }
 
-/* Make the session, called after the program unless it has a name. */
+/* Creates the session. Its default name describes the program. */
 static int open_lock(struct lock_run *r)
 {
     const struct lock_values *v = r->call->values;
     struct errmsg e = {""};
-    struct buf name = BUF_INIT;
+    struct buf *name = cli_buf(r->call);
     if (v->name != NULL && v->name[0] != '\0') {
-        buf_add_str(&name, v->name);
+        buf_add_str(name, v->name);
     } else {
-        buf_add_str(&name, "Consul lock for '");
+        buf_add_str(name, "Consul lock for '");
         for (int i = 1; i < r->call->n_args; i++) {
-            buf_printf(&name, "%s%s", i > 1 ? " " : "", r->call->args[i]);
+            buf_printf(name, "%s%s", i > 1 ? " " : "", r->call->args[i]);
         }
-        buf_printf(&name, "' at '%s'", r->lock.prefix);
+        buf_printf(name, "' at '%s'", r->lock.prefix);
     }
-    buf_add_char(&name, '\0');
-    int rc = buf_ok(&name) ? lock_client_open(&r->lock, name.p, &e)
-                           : err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM));
-    buf_fini(&name);
-    return rc == 0 ? 0 : cli_error("Lock acquisition failed: %s", e.text);
+    return lock_client_open(&r->lock, cli_string(name), &e) == 0
+               ? 0
+               : cli_error("Lock acquisition failed: %s", e.text);
 }
 
 static int lock_run(struct cli_call *call)
@@ -396,12 +393,12 @@ static int lock_run(struct cli_call *call)
     }
     (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, waitpid() reports no exit */
     (void)sigprocmask(SIG_BLOCK, &set, NULL);
-    lock_tell(&r, "Attempting lock acquisition\n");
+    lock_log(&r, "Attempting lock acquisition");
     int status = await_lock(&r, &set);
     if (status == 0) {
         int child = run_child(&r, &set);
         stop_helper(&r);
-        status = lock_give_back(&r);
+        status = lock_release(&r);
         status = status == 0 && ((const struct lock_values *)call->values)->child_exit_code
                      ? child
                      : status;
@@ -414,6 +411,7 @@ static int lock_run(struct cli_call *call)
 const struct cli_command cli_lock = {
     .name = "lock",
     .args = "[options] PREFIX PROGRAM...",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Run a program while holding a lock",
     .help =
         "Acquires the lock at the key PREFIX/.lock, runs the program, and releases the lock. The "

@@ -1,5 +1,4 @@
-/* Until this runs the values can be seen, so files and the environment stay the better place; but
- * then it is a moment, not the life of a server. */
+/* The secrets are visible until this code runs, so files and the environment are safer. */
 #include "cli/main/args.h"
 
 #include <openssl/crypto.h>
@@ -13,8 +12,7 @@
 static const char *const secret_flags[] = {"encrypt", "hcl",    "http-addr", "install",
                                            "remove",  "secret", "token",     "use"};
 
-/* "-token", "--token=x": the name of a flag that takes a secret? *@value: behind its "=", or NULL.
- */
+/* Returns true if @arg is a flag with a secret value. *@value is the text after "=", or NULL. */
 static bool is_secret(char *arg, const char *next, char **value)
 {
     if (arg[0] != '-') {
@@ -34,12 +32,12 @@ static bool is_secret(char *arg, const char *next, char **value)
     return is_join && entry != NULL && strchr(entry, '=') != NULL;
 }
 
-/* Move a copy to where core files do not look, if there is room. */
-static char *move(char *copy)
+/* Moves @copy to memory that core dumps omit, if that has space. */
+static char *args_protect(char *copy)
 {
-    enum { ROOM_MAX = 4096 };
+    enum { PROTECTED_MAX = 4096 };
     size_t n = strlen(copy) + 1;
-    char *safe = n > ROOM_MAX ? NULL : OPENSSL_secure_malloc(n);
+    char *safe = n > PROTECTED_MAX ? NULL : OPENSSL_secure_malloc(n);
     if (safe == NULL) {
         return copy;
     }
@@ -66,7 +64,7 @@ char **args_take(int argc, char **argv)
         char *value = NULL;
         if (is_secret(argv[i], i + 1 < argc ? argv[i + 1] : NULL, &value)) {
             value = value == NULL && i + 1 < argc ? argv[++i] : value;
-            copy[i] = move(copy[i]);
+            copy[i] = args_protect(copy[i]);
             memset(value == NULL ? argv[i] + strlen(argv[i]) : value, 'x',
                    value == NULL ? 0 : strlen(value));
         }

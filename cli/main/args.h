@@ -1,9 +1,8 @@
-/* The command line, without the secrets that others could read in the list of processes. */
+/* Hides the secrets of the command line from the process list. */
 #ifndef CLI_MAIN_ARGS_H_
 #define CLI_MAIN_ARGS_H_
 
-/* A copy of @argv that lives as long as the process. What follows a flag that takes a secret is
- * overwritten where it stood. */
+/* Returns a copy of @argv that is never freed, and overwrites the secret values in @argv. */
 char **args_take(int argc, char **argv);
 
 #endif

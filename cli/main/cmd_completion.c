@@ -1,16 +1,13 @@
-/* completion bash, completion zsh: the lines by which a shell asks this program what comes next. */
+/* completion bash and completion zsh, which print the line that enables completion. */
 #include "cli/command.h"
 #include "cli/main/complete.h"
 
-static int print_hook(const struct cli_call *call, const char *shell, const char *before)
+static int print_hook(struct cli_call *call, const char *shell, const char *before)
 {
-    struct buf out = BUF_INIT;
-    buf_printf(&out, "# Completion for %s: source <(%s completion %s)\n%s", shell, call->program,
-               shell, before);
-    complete_hook(&out, call->program, call->program);
-    int rc = cli_print(&out);
-    buf_fini(&out);
-    return rc;
+    buf_printf(&call->out, "# Completion for %s: source <(%s completion %s)\n%s", shell,
+               call->program, shell, before);
+    complete_hook(&call->out, call->program, call->program);
+    return cli_flush(call);
 }
 
 static int bash_run(struct cli_call *call)
@@ -21,6 +18,7 @@ static int bash_run(struct cli_call *call)
 const struct cli_command cli_completion_bash = {
     .name = "completion bash",
     .args = "",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Print the completion script for bash",
     .help =
         "Prints a script that enables tab completion in bash.\n\n"
@@ -38,6 +36,7 @@ static int zsh_run(struct cli_call *call)
 const struct cli_command cli_completion_zsh = {
     .name = "completion zsh",
     .args = "",
+    .max_args = CLI_UNLIMITED,
     .synopsis = "Print the completion script for zsh",
     .help = "Prints a script that enables tab completion in zsh.",
     .example = "source <(rollcall completion zsh)",

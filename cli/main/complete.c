@@ -1,6 +1,5 @@
-/* The words before the last one lead through the names of the commands; flags end a name. A
- * start-up file is written beside itself and renamed, so that it is whole at any time. */
-#include "base/text/shell.h"
+/* The words before the last one select a command, up to the first flag. A startup file is
+ * replaced atomically. */
 #include "cli/main/complete.h"
 
 #include <errno.h>
@@ -12,12 +11,13 @@
 #include <unistd.h>
 
 #include "base/durable.h"
-#include "cli/main/command_table.h"
+#include "base/text/shell.h"
 #include "cli/input.h"
+#include "cli/main/command_table.h"
 
-/* ---- what may come next ---- */
+/* ---- candidates ---- */
 
-/* A candidate on a line of its own, if it begins with @typed and did not come before. */
+/* Adds @word, if it starts with @typed and is not yet listed. */
 static void complete_add(struct buf *out, struct slice typed, struct slice word)
 {
     if (!slice_starts(word, typed)) {
@@ -46,7 +46,7 @@ static void complete_flags(struct buf *out, struct slice typed, const struct fla
     }
 }
 
-/* The next word of @line, which moves behind it. Empty at the end. */
+/* Removes the next word from @line and returns it. The result is empty at the end. */
 static struct slice complete_next(struct slice *line)
 {
     while (line->len > 0 && (line->p[0] == ' ' || line->p[0] == '\t')) {
@@ -64,8 +64,9 @@ static struct slice complete_next(struct slice *line)
 void complete_words(struct buf *out, const char *line)
 {
     struct slice rest = slice_str(line);
-    struct buf path = BUF_INIT; /* the words of a name, each with a blank behind it */
-    struct slice word = complete_next(&rest);
+    struct buf path = BUF_INIT; /* the words of a name, each followed by a space */
+    (void)complete_next(&rest); /* the program */
+    struct slice word;
     const size_t start = out->len;
     bool flags = false;
     for (word = complete_next(&rest); rest.len > 0; word = complete_next(&rest)) {
@@ -113,11 +114,11 @@ void complete_hook(struct buf *out, const char *binary, const char *program)
     buf_printf(out, " %s\n", program);
 }
 
-/* Write @text in the place of the file @path, as it was. */
+/* Replaces the content of the file @path, and keeps its permissions. */
 static int replace_file(const char *path, const struct buf *text)
 {
     struct stat st;
-    char real[PATH_MAX]; /* it may be a link into a folder of such files */
+    char real[PATH_MAX]; /* @path may be a symbolic link */
     struct errmsg e;
     if (realpath(path, real) == NULL || stat(real, &st) != 0) {
         return cli_error("cannot find %s: %s", path, strerror(errno));
@@ -126,7 +127,7 @@ static int replace_file(const char *path, const struct buf *text)
     return durable_replace(&file, buf_slice(text), &e) == 0 ? 0 : cli_error("%s", e.text);
 }
 
-/* Take the lines of @hook out of @text. Returns whether there were any. */
+/* Removes the lines of @hook from @text. Returns true if it found them. */
 static bool drop_hook(struct buf *text, const struct buf *hook)
 {
     bool any = false;
@@ -143,27 +144,25 @@ static bool drop_hook(struct buf *text, const struct buf *hook)
     return any;
 }
 
-/* One shell's file. 0; 1 after a complaint. */
-static int change_file(const char *path, const struct buf *hook, bool remove)
+/* Adds or removes @hook in one startup file. Returns the exit status. */
+static int change_file(struct cli_call *call, const char *path, const struct buf *hook, bool remove)
 {
-    struct buf text = BUF_INIT;
+    struct buf *text = cli_buf(call);
     struct errmsg e = {""};
-    int rc = input_file(path, &text, &e) == 0 ? 0 : cli_error("%s", e.text);
-    bool there = rc == 0 && drop_hook(&text, hook);
-    if (rc == 0 && there != remove) {
-        rc = cli_error("%s: completion is %s installed there", path, remove ? "not" : "already");
-    } else if (rc == 0) {
-        if (!remove) {
-            buf_add_str(&text, text.len > 0 && text.p[text.len - 1] != '\n' ? "\n" : "");
-            buf_add_slice(&text, buf_slice(hook));
-        }
-        rc = buf_ok(&text) ? replace_file(path, &text) : cli_error("%s", err_text(E_NOMEM));
+    if (input_file(path, text, &e) != 0) {
+        return cli_error("%s", e.text);
     }
-    buf_fini(&text);
-    return rc;
+    if (drop_hook(text, hook) != remove) {
+        return cli_error("%s: completion is %s installed there", path, remove ? "not" : "already");
+    }
+    if (!remove) {
+        buf_add_str(text, text->len > 0 && text->p[text->len - 1] != '\n' ? "\n" : "");
+        buf_add_slice(text, buf_slice(hook));
+    }
+    return buf_ok(text) ? replace_file(path, text) : cli_error("%s", err_text(E_NOMEM));
 }
 
-int complete_install(const char *program, bool remove)
+int complete_install(struct cli_call *call, bool remove)
 {
     static const struct {
         const char *file, *before;
@@ -174,17 +173,15 @@ int complete_install(const char *program, bool remove)
     int status = 0;
     unsigned found = 0;
     for (size_t i = 0; n > 0 && home != NULL && i < 2; i++) {
-        struct buf hook = BUF_INIT;
-        char path[PATH_MAX];
+        struct buf *hook = cli_buf(call);
+        const char *path = cli_sprintf(call, "%s/%s", home, shells[i].file);
         binary[n] = '\0';
-        buf_add_str(&hook, shells[i].before);
-        complete_hook(&hook, binary, program);
-        int len = snprintf(path, sizeof path, "%s/%s", home, shells[i].file);
-        if (buf_ok(&hook) && len > 0 && (size_t)len < sizeof path && access(path, F_OK) == 0) {
-            status |= change_file(path, &hook, remove);
+        buf_add_str(hook, shells[i].before);
+        complete_hook(hook, binary, call->program);
+        if (buf_ok(hook) && access(path, F_OK) == 0) {
+            status |= change_file(call, path, hook, remove);
             found++;
         }
-        buf_fini(&hook);
     }
     return found > 0 ? status
                      : cli_error(

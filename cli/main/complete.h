@@ -1,20 +1,17 @@
-/* Completion of command lines: the shell asks this program what may come next (`complete -C`). */
+/* Shell completion. The shell runs this program to get the candidates (`complete -C`). */
 #ifndef CLI_MAIN_COMPLETE_H_
 #define CLI_MAIN_COMPLETE_H_
 
-#include <stdbool.h>
+#include "cli/command.h"
 
-#include "base/buf.h"
-#include "base/err.h"
-
-/* Append what may stand at the end of @line, which begins with the program's name: commands, words
- * of their names, flags; one a line. Nothing: the shell offers files. */
+/* Appends a line for each command word or flag that can complete @line, which starts with the
+ * program's name. Without a candidate, the shell offers files. */
 void complete_words(struct buf *out, const char *line);
 
-/* Append the line by which bash and zsh ask @binary about @program. */
+/* Appends the line that makes bash and zsh run @binary to complete @program. */
 void complete_hook(struct buf *out, const char *binary, const char *program);
 
-/* Add that to the start-up files of the user's shells, or take it out. Returns the exit status. */
-int complete_install(const char *program, bool remove);
+/* Adds that line to the user's startup files, or removes it. Returns the exit status. */
+int complete_install(struct cli_call *call, bool remove);
 
 #endif

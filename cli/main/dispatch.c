@@ -1,4 +1,4 @@
-/* The table of commands, and the way from argv to one of them. */
+/* Finds the command for the words of the command line, and runs it. */
 #include "cli/main/dispatch.h"
 
 #include <stdio.h>
@@ -13,7 +13,7 @@
 
 extern const struct cli_command cli_version;
 
-enum { STATUS_UNKNOWN = 127 }; /* what Consul exits with when there is no such command */
+enum { STATUS_UNKNOWN = 127 }; /* Consul's exit status for an unknown command */
 enum { NAME_WIDTH = 13 };      /* minimum width of the name column in command lists */
 
 static bool is_help(const char *word)
@@ -28,14 +28,13 @@ static bool is_version(const char *word)
            strcmp(word, "--version") == 0;
 }
 
-/* Usage text to standard error, without its last newline, which cli_error() adds. */
-static void print_usage_error(const struct buf *out)
+/* Prints call->out to standard error. cli_error() adds the last line feed. */
+static void print_usage_error(struct cli_call *call)
 {
-    size_t n = out->len > 0 && out->p[out->len - 1] == '\n' ? out->len - 1 : out->len;
-    (void)cli_error("%.*s", (int)n, out->p); /* the caller's status says more */
+    (void)cli_error("%.*s", (int)call->out.len - 1, cli_string(&call->out));
 }
 
-/* How many words of argv the command's name takes; 0 when it is another command. */
+/* Returns the number of words in @name if @argv starts with them, and otherwise 0. */
 static int command_match(const char *name, int argc, char **argv)
 {
     int words = 0;
@@ -131,7 +130,7 @@ static void group_usage(struct buf *out, const char *program, const struct cli_g
     add_subcommands(out, group);
 }
 
-/* The flag groups of a command; returns how many of the three there are. */
+/* Fills @out with the flag groups of @cmd, and returns their number. */
 static size_t flag_groups(const struct cli_command *cmd,
                           void *values,
                           struct http_flag_values *http,
@@ -150,10 +149,10 @@ static size_t flag_groups(const struct cli_command *cmd,
     return n;
 }
 
-/* Commands of Consul that are not here on purpose. */
+/* The commands of Consul that Rollcall deliberately lacks. */
 static const struct {
     const char *name, *why;
-} left_out[] = {
+} unsupported_commands[] = {
 #define MESH "it is part of the service mesh, which Rollcall does not implement"
 #define ENTERPRISE "it is a Consul Enterprise feature, which Rollcall does not implement"
     {"config", MESH},
@@ -180,15 +179,15 @@ static const struct {
 #undef ENTERPRISE
 };
 
-static int unknown_command(const char *program, int argc, char **argv)
+static int unknown_command(struct cli_call *call, int argc, char **argv)
 {
-    for (size_t i = 0; i < sizeof left_out / sizeof left_out[0]; i++) {
-        if (command_match(left_out[i].name, argc, argv) > 0) {
-            return cli_error("`%s %s` is not supported: %s", program, left_out[i].name,
-                             left_out[i].why);
+    const char *program = call->program;
+    for (size_t i = 0; i < sizeof unsupported_commands / sizeof unsupported_commands[0]; i++) {
+        if (command_match(unsupported_commands[i].name, argc, argv) > 0) {
+            return cli_error("`%s %s` is not supported: %s", program, unsupported_commands[i].name,
+                             unsupported_commands[i].why);
         }
     }
-    struct buf out = BUF_INIT;
     const struct cli_group *group = find_group(argv[0]);
     struct suggest s = suggest_for(group != NULL && argc > 1 ? argv[1] : argv[0]);
     size_t skip = group == NULL ? 0 : strlen(group->name) + 1;
@@ -202,96 +201,109 @@ static int unknown_command(const char *program, int argc, char **argv)
         suggest_try(&s, cli_groups[i].name);
     }
     if (group == NULL) {
-        buf_printf(&out, "Unknown command: %s\n", argv[0]);
+        buf_printf(&call->out, "Unknown command: %s\n", argv[0]);
         if (s.best == NULL) {
-            top_usage(&out, program);
+            top_usage(&call->out, program);
         } else {
-            buf_printf(&out, "Did you mean `%s %s`?\n", program, s.best);
+            buf_printf(&call->out, "Did you mean `%s %s`?\n", program, s.best);
         }
     } else if (s.best != NULL && argc > 1) {
-        buf_printf(&out, "Unknown command: %s %s\nDid you mean `%s %s %s`?\n", argv[0], argv[1],
-                   program, argv[0], s.best);
+        buf_printf(&call->out, "Unknown command: %s %s\nDid you mean `%s %s %s`?\n", argv[0],
+                   argv[1], program, argv[0], s.best);
     } else {
-        group_usage(&out, program, group);
+        group_usage(&call->out, program, group);
     }
-    print_usage_error(&out);
-    buf_fini(&out);
+    print_usage_error(call);
     return group == NULL ? STATUS_UNKNOWN : 1;
 }
 
-static int show_help(const char *program, int argc, char **argv)
+static int show_help(struct cli_call *call, int argc, char **argv)
 {
-    struct buf out = BUF_INIT;
     const struct cli_group *group = argc > 0 ? find_group(argv[0]) : NULL;
     if (group != NULL) {
-        group_usage(&out, program, group);
+        group_usage(&call->out, call->program, group);
     } else if (argc > 0 && strcmp(argv[0], "options") == 0) {
-        help_common_options(&out);
+        help_common_options(&call->out);
     } else {
-        top_usage(&out, program);
+        top_usage(&call->out, call->program);
     }
-    int rc = cli_print(&out);
-    buf_fini(&out);
-    return rc;
+    return cli_flush(call);
 }
 
-static int command_run(const char *program, const struct cli_command *cmd, int argc, char **argv)
+/* Returns true if the command accepts this number of arguments. Otherwise prints an error. */
+static bool command_check_args(const struct cli_call *call)
 {
+    const struct cli_command *cmd = call->command;
+    const bool too_many = call->n_args > cmd->max_args;
+    if (!too_many && call->n_args >= cmd->min_args) {
+        return true;
+    }
+    const char *message =
+        too_many && cmd->extra_args_error != NULL ? cmd->extra_args_error : cmd->args_error;
+    const char *count = message != NULL ? strstr(message, "%d") : NULL;
+    if (message == NULL) {
+        (void)cli_usage_error(call, "Too many arguments (expected %d, got %d)", cmd->max_args,
+                              call->n_args);
+    } else if (count == NULL) {
+        (void)cli_usage_error(call, "%s", message);
+    } else {
+        (void)cli_usage_error(call, "%.*s%d%s", (int)(count - message), message, call->n_args,
+                              count + 2);
+    }
+    return false;
+}
+
+static int command_execute(struct cli_call *call, struct http_flag_values *http)
+{
+    const struct cli_command *cmd = call->command;
+    struct errmsg e = {""};
+    if (!timestamp_convert_flag(call, "at", &http->at) ||
+        (cmd->prepare != NULL && !cmd->prepare(call, http))) {
+        return 1;
+    }
+    if (cmd->http && http_client_init(&call->client, http, &e) != 0) {
+        return cli_error("Error connecting to the agent: %s", e.text);
+    }
+    call->client.hint = cli_connection_hint;
+    call->client.warn = cli_error;
+    call->client.long_running = cmd->long_running;
+    return command_check_args(call) ? cmd->run(call) : 1;
+}
+
+static int command_run(struct cli_call *call, const struct cli_command *cmd, int argc, char **argv)
+{
+    call->command = cmd;
     struct http_flag_values http = {0};
-    struct cli_call call = {.command = cmd, .program = program};
     struct flag_group groups[3];
     struct errmsg e = {""};
-    char at[MOMENT_TYPED_MAX];
-    call.values = calloc(1, cmd->values_size + 1);
-    if (call.values == NULL) {
-        return cli_error("%s", err_text(E_NOMEM));
-    }
-    size_t n = flag_groups(cmd, call.values, &http, groups);
-    int rest = 0;
-    int rc = flags_parse(groups, n, argc, argv, &rest, &e);
-    int status = 1;
-    call.args = argv + rest;
-    call.n_args = argc - rest;
+    call->values = cli_alloc(call, cmd->values_size + 1, free);
+    const size_t n_groups = flag_groups(cmd, call->values, &http, groups);
+    int n_flags = 0;
+    const int rc = flags_parse(groups, n_groups, argc, argv, &n_flags, &e);
+    call->args = argv + n_flags;
+    call->n_args = argc - n_flags;
+    int status;
     if (rc == FLAGS_HELP) {
-        struct buf out = BUF_INIT;
-        help_command(&out, program, cmd);
-        add_subcommands(&out, find_group(cmd->name));
-        status = cli_print(&out);
-        buf_fini(&out);
+        help_command(&call->out, call->program, cmd);
+        add_subcommands(&call->out, find_group(cmd->name));
+        status = cli_flush(call);
     } else if (rc != 0) {
-        (void)cli_error(
-            "%s\n"
-            "Run `%s %s --help` to list the options.",
-            e.text, program, cmd->name);
-    } else if (!moment_typed("at", &http.at, at) ||
-               (cmd->prepare != NULL && !cmd->prepare(&call, &http))) {
-        status = 1; /* it has said what is wrong */
-    } else if (cmd->http && http_client_init(&call.client, &http, &e) != 0) {
-        (void)cli_error("Error connecting to the agent: %s", e.text);
+        status = cli_error("%s\nRun `%s %s --help` to list the options.", e.text, call->program,
+                           cmd->name);
     } else {
-        call.client.hint = cli_connection_hint;
-        call.client.warn = cli_error;
-        call.client.long_running = cmd->long_running;
-        status = cmd->run(&call);
-        http_client_fini(&call.client);
+        status = command_execute(call, &http);
     }
-    flags_fini(groups, n);
-    free(call.values);
+    flags_fini(groups, n_groups);
     return status;
 }
 
-/* What bash asks for: COMP_LINE up to the place of the cursor. */
-static int answer_shell(const char *line)
+/* Prints the completion candidates for @line, up to the cursor. */
+static int print_completions(struct cli_call *call, const char *line)
 {
-    struct buf out = BUF_INIT;
     const char *point = getenv("COMP_POINT");
-    size_t n = point == NULL ? strlen(line) : strtoul(point, NULL, 10);
-    char *typed = strndup(line, n);
-    complete_words(&out, typed == NULL ? "" : typed);
-    free(typed);
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    const size_t length = strnlen(line, point != NULL ? strtoul(point, NULL, 10) : SIZE_MAX);
+    complete_words(&call->out, cli_sprintf(call, "%.*s", (int)length, line));
+    return cli_flush(call);
 }
 
 static bool is_option(const char *given, const char *word)
@@ -299,32 +311,29 @@ static bool is_option(const char *given, const char *word)
     return given[0] == '-' && strcmp(given + (given[1] == '-' ? 2 : 1), word) == 0;
 }
 
-int cli_run(int argc, char **argv)
+static int dispatch(struct cli_call *call, int argc, char **argv)
 {
-    const char *slash = argc > 0 ? strrchr(argv[0], '/') : NULL;
-    const char *program = argc == 0 ? "rollcall" : slash == NULL ? argv[0] : slash + 1;
-    const char *asked = getenv("COMP_LINE");
-    if (asked != NULL) {
-        return answer_shell(asked);
+    const char *program = call->program;
+    const char *line = getenv("COMP_LINE");
+    if (line != NULL) {
+        return print_completions(call, line);
     }
     argc -= argc > 0 ? 1 : 0;
     argv++;
     if (argc > 0 && (is_option(argv[0], "autocomplete-install") ||
                      is_option(argv[0], "autocomplete-uninstall"))) {
-        return complete_install(program, is_option(argv[0], "autocomplete-uninstall"));
+        return complete_install(call, is_option(argv[0], "autocomplete-uninstall"));
     }
     if (argc == 0) {
-        struct buf out = BUF_INIT;
-        top_usage(&out, program);
-        print_usage_error(&out);
-        buf_fini(&out);
+        top_usage(&call->out, program);
+        print_usage_error(call);
         return STATUS_UNKNOWN;
     }
     if (is_version(argv[0])) {
-        return command_run(program, &cli_version, 0, argv);
+        return command_run(call, &cli_version, 0, argv);
     }
     if (is_help(argv[0]) && argc == 1) {
-        return show_help(program, 0, NULL);
+        return show_help(call, 0, NULL);
     }
     bool help_first = is_help(argv[0]); /* help kv get = kv get --help */
     argc -= help_first ? 1 : 0;
@@ -332,14 +341,23 @@ int cli_run(int argc, char **argv)
     for (size_t i = cli_commands_count; i-- > 0;) { /* "follow stop" before "follow" */
         int words = command_match(cli_commands[i]->name, argc, argv);
         if (words > 0) {
-            char ask[] = "-help";
-            char *help[] = {ask, NULL};
-            return help_first ? command_run(program, cli_commands[i], 1, help)
-                              : command_run(program, cli_commands[i], argc - words, argv + words);
+            char help_flag[] = "-help";
+            char *help[] = {help_flag, NULL};
+            return help_first ? command_run(call, cli_commands[i], 1, help)
+                              : command_run(call, cli_commands[i], argc - words, argv + words);
         }
     }
     if (help_first || (argc == 2 && is_help(argv[1]) && find_group(argv[0]) != NULL)) {
-        return show_help(program, argc, argv);
+        return show_help(call, argc, argv);
     }
-    return unknown_command(program, argc, argv);
+    return unknown_command(call, argc, argv);
+}
+int cli_run(int argc, char **argv)
+{
+    const char *program = argc > 0 ? argv[0] : "rollcall";
+    const char *slash = strrchr(program, '/');
+    struct cli_call call = {.program = slash != NULL ? slash + 1 : program};
+    const int status = dispatch(&call, argc, argv);
+    cli_call_fini(&call);
+    return status;
 }

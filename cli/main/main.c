@@ -1,12 +1,12 @@
-/* The entry point: hands over to the command named on the command line. */
+/* The entry point, which runs the command that the command line names. */
 #include <openssl/crypto.h>
 #include <signal.h>
 
 #include "agent/confine.h"
 #include "base/process/static_link.h"
 #include "base/text/json_memory.h"
-#include "cli/main/args.h"
 #include "cli/command.h"
+#include "cli/main/args.h"
 #include "cli/main/dispatch.h"
 
 /* Each open TLS session keeps its ephemeral key there, so the size limits the sessions to about
@@ -15,8 +15,7 @@ enum { SECRETS_SIZE = 8 * 1024 * 1024, SECRET_MIN = 64 };
 
 int main(int argc, char **argv)
 {
-    /* Memory for keys and tokens, which core files leave out; without it they are where everything
-     * is. */
+    /* Core dumps omit this memory. If it is unavailable, keys and tokens use the normal heap. */
     (void)CRYPTO_secure_malloc_init(SECRETS_SIZE, SECRET_MIN);
     struct errmsg e;
     if (static_link_isolate(&e) != 0) {
@@ -24,6 +23,6 @@ int main(int argc, char **argv)
     }
     confine_hide_forbidden_clone3();
     json_memory_install();
-    (void)signal(SIGPIPE, SIG_IGN); /* a closed pipe is an error of write(), not the end */
+    (void)signal(SIGPIPE, SIG_IGN); /* write() reports a closed pipe instead */
     return cli_run(argc, args_take(argc, argv));
 }

@@ -1,104 +1,86 @@
-/* snapshot save and restore. Texts are Consul's (docs/internals/consul.md 6). */
+/* snapshot save and snapshot restore. The messages are Consul's (docs/internals/consul.md, section
+ * 6). */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/escape.h"
-#include "cli/request.h"
 #include "cli/interrupt.h"
 #include "cli/progress.h"
 #include "cli/snapshot/consul_output.h"
 #include "cli/snapshot/snapshot.h"
 #include "registry/snapshot/snapshot_file.h"
 
-const char *cli_snapshot_argument(const struct cli_call *call)
-{
-    if (call->n_args == 0) {
-        (void)cli_usage_error(call, "Missing FILE argument");
-        return NULL;
-    }
-    if (call->n_args > 1) {
-        (void)cli_usage_error(call, "Too many arguments (expected 1, got %d)", call->n_args);
-        return NULL;
-    }
-    return call->args[0];
-}
-
 /* ---- save ---- */
 
 struct save_values {
     const char *append;
-    struct snapshot_wish wish;
+    struct snapshot_options options;
 };
 
 static const struct flag save_flags[] = {
     {"append-filename", FLAG_STRING, offsetof(struct save_values, append), "version,dc,node,status",
      "Comma-separated fields to add to the file name before its extension, as in "
      "`backup-dc1.snap`."},
-    {"history", FLAG_BOOL, offsetof(struct save_values, wish.history), NULL, CLI_HISTORY_HELP},
-    {"quiet", FLAG_BOOL, offsetof(struct save_values, wish.quiet), NULL, CLI_QUIET_HELP},
+    {"history", FLAG_BOOL, offsetof(struct save_values, options.history), NULL, CLI_HISTORY_HELP},
+    {"quiet", FLAG_BOOL, offsetof(struct save_values, options.quiet), NULL, CLI_QUIET_HELP},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* What the agent says about @what; NULL: nobody knows that word. */
-static const char *part_of_name(struct slice what, const json_t *self)
+/* Returns the agent's value for @word of -append-filename, or NULL if the word is unknown. */
+static const char *part_of_name(struct slice word, const json_t *self)
 {
     const json_t *config = json_object_get(self, "Config");
     const json_t *consul = json_object_get(json_object_get(self, "Stats"), "consul");
-    if (slice_is(what, "status")) {
+    if (slice_is(word, "status")) {
         return strcmp(object_str(consul, "leader"), "true") == 0 ? "leader" : "follower";
     }
-    return slice_is(what, "version") ? object_str(config, "Version")
-           : slice_is(what, "dc")    ? object_str(config, "Datacenter")
-           : slice_is(what, "node")  ? object_str(config, "NodeName")
+    return slice_is(word, "version") ? object_str(config, "Version")
+           : slice_is(word, "dc")    ? object_str(config, "Datacenter")
+           : slice_is(word, "node")  ? object_str(config, "NodeName")
                                      : NULL;
 }
 
-/* @path with what @append asks for before its extension. */
-static int name_of_save(const struct http_client *c,
-                        const char *path,
-                        const char *append,
-                        struct buf *out,
-                        struct errmsg *e)
+/* Returns @path with the values that @append names before its extension, or NULL after it has
+ * printed an error. */
+static const char *save_path(struct cli_call *call, const char *path, const char *append)
 {
-    json_t *self;
-    int rc = answer_get(c, "/v1/agent/self", &self, e);
-    if (rc != 0) {
-        return rc;
+    struct cli_request *self = cli_get(call, "/v1/agent/self");
+    if (!cli_try(self)) {
+        (void)cli_error("%s", self->error.text);
+        return NULL;
     }
     const char *file = strrchr(path, '/') == NULL ? path : strrchr(path, '/') + 1;
     const char *dot = strrchr(file, '.');
     const char *end = dot == NULL ? file + strlen(file) : dot;
+    struct buf *out = cli_buf(call);
     buf_add(out, path, (size_t)(end - path));
-    for (size_t n; rc == 0 && *append != '\0'; append += n + (append[n] == ',')) {
+    for (size_t n; *append != '\0'; append += n + (append[n] == ',')) {
         n = strcspn(append, ",");
-        const char *part = part_of_name(slice_of(append, n), self);
+        const char *part = part_of_name(slice_of(append, n), self->json);
         if (part == NULL) {
-            rc = err_set(e, E_INVAL,
-                         "-append-filename accepts version, dc, node and status, not \"%.*s\"",
-                         (int)n, append);
+            (void)cli_error("-append-filename accepts version, dc, node and status, not \"%.*s\"",
+                            (int)n, append);
+            return NULL;
         }
         buf_add_char(out, '-');
-        for (; part != NULL && *part != '\0'; part++) {
-            buf_add_char(out, *part == '/' ? '_' : *part);
+        for (; *part != '\0'; part++) {
+            buf_add_char(out, (char)(*part == '/' ? '_' : *part));
         }
     }
     buf_add_str(out, end);
-    buf_add_char(out, '\0');
-    json_decref(self);
-    return rc == 0 && !buf_ok(out) ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM)) : rc;
+    return cli_string(out);
 }
 
 struct download {
     struct snapshot_file *file;
     struct cli_progress progress;
-    uint64_t taken;
-    struct errmsg e; /* what taking a piece failed of */
+    uint64_t received;
+    struct errmsg e; /* the error of storing a piece */
 };
 
 static int on_piece(void *arg, struct slice piece)
@@ -107,33 +89,32 @@ static int on_piece(void *arg, struct slice piece)
     uint64_t done;
     uint64_t size;
     int rc = snapshot_file_add(d->file, piece, &d->e);
-    d->taken += piece.len;
+    d->received += piece.len;
     snapshot_file_progress(d->file, &done, &size);
     cli_progress_at(&d->progress, done, size);
     return rc;
 }
 
-int cli_snapshot_fetch(const struct http_client *c,
+int cli_snapshot_fetch(struct cli_call *call,
                        const char *path,
-                       const struct snapshot_wish *wish,
+                       const struct snapshot_options *options,
                        struct archive_meta *meta,
                        struct errmsg *e)
 {
     struct download d = {.file = NULL};
-    struct http_answer a = {.status = 0};
     const struct http_transfer t = {.take = on_piece, .arg = &d};
     int rc = snapshot_file_open(&d.file, path, e);
     if (rc != 0) {
         return rc;
     }
     cli_interrupt(snapshot_file_name(d.file), "\nInterrupted: nothing was saved.\n");
-    cli_progress_begin(&d.progress, "Saving", wish->quiet);
-    rc = http_transfer(c, "GET", cli_snapshot_path(wish), &t, &a, e);
-    buf_fini(&a.body);
+    cli_progress_begin(&d.progress, "Saving", options->quiet);
+    struct cli_request *q = cli_snapshot_request(call, options, &t);
+    rc = cli_try(q) ? 0 : err_set(e, q->rc, "%s", q->error.text);
     cli_progress_end(&d.progress);
     if (rc == 0) {
         rc = snapshot_file_keep(d.file, meta, e);
-        if (rc == 0 && wish->history && !cli_snapshot_has_past(path)) {
+        if (rc == 0 && options->history && !cli_snapshot_has_history(path)) {
             rc = err_set(
                 e, E_UNSUPPORTED,
                 "Saved without history, because the server's version does not support -history: %s",
@@ -143,11 +124,11 @@ int cli_snapshot_fetch(const struct http_client *c,
         snapshot_file_drop(d.file);
         if (d.e.text[0] != '\0') {
             *e = d.e;
-        } else if (d.taken > 0) {
+        } else if (d.received > 0) {
             err_prefix(e,
                        "Error saving snapshot: the transfer failed after %" PRIu64
                        " MB and nothing was saved; check the server's log",
-                       d.taken / 1000000);
+                       d.received / 1000000);
         } else {
             err_prefix(e, "Error saving snapshot");
         }
@@ -159,37 +140,31 @@ int cli_snapshot_fetch(const struct http_client *c,
 static int save_run(struct cli_call *call)
 {
     const struct save_values *v = call->values;
-    const char *path = cli_snapshot_argument(call);
-    struct archive_meta meta;
-    struct errmsg e = {""};
-    char text[64];
-    struct buf name = BUF_INIT;
-    if (path == NULL) {
-        return 1;
-    }
+    const char *path = call->args[0];
     if (strcmp(path, "-") == 0) {
         return v->append != NULL
                    ? cli_usage_error(call, "-append-filename cannot be used with standard output")
-               : cli_snapshot_print(&call->client, &v->wish, &e) == 0 ? 0
-                                                                      : cli_error("%s", e.text);
+                   : cli_snapshot_print(call, &v->options);
     }
-    int rc = v->append == NULL ? 0 : name_of_save(&call->client, path, v->append, &name, &e);
-    if (rc == 0) {
-        rc = cli_snapshot_fetch(&call->client, v->append == NULL ? path : name.p, &v->wish, &meta,
-                                &e);
+    path = v->append != NULL ? save_path(call, path, v->append) : path;
+    if (path == NULL) {
+        return 1;
     }
-    buf_fini(&name);
-    if (rc != 0) {
+    struct archive_meta meta = {0};
+    struct errmsg e = {""};
+    if (cli_snapshot_fetch(call, path, &v->options, &meta, &e) != 0) {
         return cli_error("%s", e.text);
     }
-    (void)snprintf(text, sizeof text, "Saved and verified snapshot to index %" PRIu64 "\n",
-                   meta.index); /* a number fits */
-    return cli_print_text(text);
+    return cli_println("Saved and verified snapshot to index %" PRIu64, meta.index);
 }
 
 const struct cli_command cli_snapshot_save = {
     .name = "snapshot save",
     .args = "[options] FILE",
+    .min_args = 1,
+    .max_args = 1,
+    .args_error = SNAPSHOT_FILE_MISSING,
+    .extra_args_error = SNAPSHOT_FILE_EXTRA,
     .synopsis = "Save a snapshot to a file",
     .help =
         "Saves a snapshot of the cluster state. The archive is verified before it is renamed to "
@@ -239,14 +214,13 @@ static const struct flag restore_flags[] = {
 };
 
 struct upload {
-    const struct http_client *client;
-    const char *target; /* path and query of the request */
+    struct cli_call *call;
     FILE *file;
     uint64_t sent;
     uint64_t size;
     struct cli_progress progress;
     bool quiet;
-    bool waiting; /* all is sent */
+    bool waiting; /* the whole file has been sent */
     int sys;      /* errno of a failed read */
 };
 
@@ -256,7 +230,7 @@ static int next_piece(void *arg, char *to, size_t room)
     errno = 0;
     size_t n = fread(to, 1, room, u->file);
     if (n == 0) {
-        u->sys = errno != 0 ? errno : EIO; /* it has become shorter meanwhile */
+        u->sys = errno != 0 ? errno : EIO; /* the file has been truncated */
         return E_IO;
     }
     u->sent += n;
@@ -264,35 +238,34 @@ static int next_piece(void *arg, char *to, size_t room)
     return (int)n;
 }
 
-/* What the server tells of the restore, from 0 to 1; less: nothing. */
-static double ask_progress(const struct http_client *c)
+/* Returns the completed share of the restore, from 0 to 1, or -1 if it is unknown. */
+static double restore_read_progress(struct cli_call *call)
 {
-    json_t *root;
-    json_t *gauge;
-    size_t i;
-    double done = -1;
+    const size_t mark = cli_mark(call);
+    struct cli_request *q = cli_get(call, "/v1/agent/metrics");
     /* Only the restore's server knows the progress, and the restore's request monitors it. */
-    struct http_addresses one = {.n = 1, .proxies = c->to->proxies};
-    struct http_client client = *c;
-    one.items[0] = c->to->items[c->to->at];
-    memcpy(one.ip, c->to->ip, sizeof one.ip);
-    client.to = &one;
-    client.warn = NULL;
-    client.progress_s = 2;
-    if (answer_get(&client, "/v1/agent/metrics", &root, NULL) != 0) {
-        return done;
-    }
-    json_array_foreach(json_object_get(root, "Gauges"), i, gauge)
+    const struct http_addresses *all = call->client.to;
+    struct http_addresses one = {.n = 1, .proxies = all->proxies};
+    one.items[0] = all->items[all->at];
+    memcpy(one.ip, all->ip, sizeof one.ip);
+    q->client.to = &one;
+    q->client.warn = NULL;
+    q->client.progress_s = 2;
+    (void)cli_try(q);
+    double done = -1;
+    size_t i;
+    json_t *gauge;
+    json_array_foreach(json_object_get(q->json, "Gauges"), i, gauge)
     {
         if (strcmp(object_str(gauge, "Name"), "rollcall.snapshot.restored_share") == 0) {
             done = json_number_value(json_object_get(gauge, "Value"));
         }
     }
-    json_decref(root);
+    cli_release(call, mark);
     return done;
 }
 
-/* The server has the archive, and puts it through the log. */
+/* Runs while the server, which has received the archive, replicates it. */
 static void on_idle(void *arg)
 {
     struct upload *u = arg;
@@ -305,52 +278,48 @@ static void on_idle(void *arg)
                       "Interrupted. The servers have already received the snapshot and continue to "
                       "restore it; their logs show the result.\n");
     }
-    double done = u->quiet ? -1 : ask_progress(u->client);
+    double done = u->quiet ? -1 : restore_read_progress(u->call);
     if (done >= 0) {
         cli_progress_at(&u->progress, (uint64_t)(done * (double)u->size), u->size);
     }
 }
 
-static int restore_from(struct upload *u, const char *path, struct http_answer *a, struct errmsg *e)
+/* Sends the archive @path. Returns the exit status. */
+static int restore_from(struct upload *u, struct cli_request *q, const char *path)
 {
     struct stat st;
     u->file = cli_snapshot_open(path);
     if (u->file == NULL || fstat(fileno(u->file), &st) != 0) {
-        return err_set(e, err_from_errno(errno), "Error opening snapshot file: %s: %s", path,
-                       strerror(errno));
+        return cli_error("Error opening snapshot file: %s: %s", path, strerror(errno));
     }
     u->size = (uint64_t)st.st_size;
-    const struct http_transfer t = {.next = next_piece, .size = u->size, .idle = on_idle, .arg = u};
+    q->transfer =
+        &(struct http_transfer){.next = next_piece, .size = u->size, .idle = on_idle, .arg = u};
     cli_interrupt(NULL, "\nInterrupted: nothing was restored.\n");
     cli_progress_begin(&u->progress, "Sending", u->quiet);
-    int rc = http_transfer(u->client, "PUT", u->target, &t, a, e);
+    const bool succeeded = cli_try(q);
     cli_progress_end(&u->progress);
     cli_interrupt(NULL, NULL);
     if (u->sys != 0) {
-        return err_set(e, E_IO, "Error reading snapshot file: %s", strerror(u->sys));
+        return cli_error("Error reading snapshot file: %s", strerror(u->sys));
     }
-    if (rc != 0) {
-        err_prefix(e, "Error restoring snapshot");
-    }
-    return rc;
+    return succeeded ? 0 : cli_error("Error restoring snapshot: %s", q->error.text);
 }
 
-static int restore_undo_copy(struct upload *u, struct http_answer *a, struct errmsg *e)
+/* Restores the copy that the server saved before a restore. Returns the exit status. */
+static int restore_undo_copy(struct upload *u, struct cli_request *q)
 {
-    const struct http_transfer t = {.idle = on_idle, .arg = u};
-    int rc;
-    unsigned attempts = 0;
+    q->transfer = &(struct http_transfer){.idle = on_idle, .arg = u};
     u->quiet = true; /* the size of the copy is not known here */
     cli_progress_begin(&u->progress, "Restoring", u->quiet);
-    do {
-        rc = http_transfer(u->client, "PUT", u->target, &t, a, e);
-    } while (rc != 0 && a->status == STATUS_MISDIRECTED && ++attempts < UNDO_ATTEMPTS);
+    for (unsigned attempt = 0; attempt < UNDO_ATTEMPTS; attempt++) {
+        if (cli_try(q) || q->response.status != STATUS_MISDIRECTED) {
+            break;
+        }
+    }
     cli_progress_end(&u->progress);
     cli_interrupt(NULL, NULL);
-    if (rc != 0) {
-        err_prefix(e, "Error undoing the restore");
-    }
-    return rc;
+    return q->rc == 0 ? 0 : cli_error("Error undoing the restore: %s", q->error.text);
 }
 
 static void add_tokens(struct buf *out, const char *heading, const json_t *tokens)
@@ -386,23 +355,21 @@ static void print_undo_hint(const struct restore_values *v, const json_t *undo)
         "  rollcall snapshot restore %s-undo=%s",
         object_str(undo, "Node"), object_str(undo, "Address"), object_str(undo, "Path"),
         v->kv_only ? "-kv-only " : "", object_str(undo, "ID"));
-    if (!json_is_true(json_object_get(undo, "Complete"))) {
+    if (!object_bool(undo, "Complete")) {
         (void)cli_error("Warning: the saved state lacks the writes made while the restore ran.");
     }
 }
 
 /* Prints the result to standard output, and advice to standard error. An older server sends no
  * report. */
-static int print_report(const struct restore_values *v, struct slice body)
+static int print_report(struct cli_call *call, const json_t *report)
 {
-    struct buf out = BUF_INIT;
-    json_t *report = body.len == 0 ? NULL : json_loadb(body.p, body.len, JSON_ALLOW_NUL, NULL);
     const long long deregistered = object_int(report, "InstancesLeftDeregistered");
-    buf_add_str(&out, "Restored snapshot\n");
-    add_tokens(&out, "Tokens restored", json_object_get(report, "TokensRestored"));
-    add_tokens(&out, "Tokens removed", json_object_get(report, "TokensRemoved"));
-    cli_consul_report_add(&out, json_object_get(report, "Consul"));
-    const int status = cli_print(&out);
+    buf_add_str(&call->out, "Restored snapshot\n");
+    add_tokens(&call->out, "Tokens restored", json_object_get(report, "TokensRestored"));
+    add_tokens(&call->out, "Tokens removed", json_object_get(report, "TokensRemoved"));
+    cli_consul_report_add(&call->out, json_object_get(report, "Consul"));
+    const int status = cli_flush(call);
     if (json_object_get(report, "InstancesLeftCritical") != NULL) {
         const char *hint = object_str(report, "Hint");
         (void)cli_error("Instances left critical: %lld.%s%s",
@@ -414,20 +381,8 @@ static int print_report(const struct restore_values *v, struct slice body)
             "Instances that stay deregistered: %lld. To restore them too, use -trust-health.",
             deregistered);
     }
-    print_undo_hint(v, json_object_get(report, "Undo"));
-    json_decref(report);
-    buf_fini(&out);
+    print_undo_hint(call->values, json_object_get(report, "Undo"));
     return status;
-}
-
-static void build_target(struct buf *target, const struct restore_values *v)
-{
-    buf_add_str(target, v->kv_only ? "/v1/snapshot/kv?" : "/v1/snapshot?");
-    query_add(target, "undo", v->undo);
-    query_add(target, "health-grace", v->health_grace);
-    buf_printf(target, "%s%s%sreport", v->skip_save ? "skip-save&" : "",
-               v->skip_unknown ? "skip-unknown&" : "", v->trust_health ? "trust-health&" : "");
-    buf_add_char(target, '\0');
 }
 
 static int restore_run(struct cli_call *call)
@@ -439,30 +394,31 @@ static int restore_run(struct cli_call *call)
     if (v->kv_only && v->trust_health) {
         return cli_usage_error(call, "-trust-health has no effect with -kv-only");
     }
-    const char *path = v->undo != NULL ? "" : cli_snapshot_argument(call);
-    if (path == NULL) {
-        return 1;
+    if (v->undo == NULL && call->n_args != 1) {
+        return call->n_args == 0 ? cli_usage_error(call, SNAPSHOT_FILE_MISSING)
+                                 : cli_usage_error(call, SNAPSHOT_FILE_EXTRA, call->n_args);
     }
-    struct buf target = BUF_INIT;
-    struct http_answer a = {.body = BUF_INIT};
-    struct errmsg e = {""};
-    build_target(&target, v);
-    struct upload u = {.client = &call->client, .target = target.p, .quiet = v->quiet};
-    const int rc = !buf_ok(&target)  ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM))
-                   : v->undo != NULL ? restore_undo_copy(&u, &a, &e)
-                                     : restore_from(&u, path, &a, &e);
+    struct cli_request *q =
+        cli_request(call, "PUT", v->kv_only ? "/v1/snapshot/kv" : "/v1/snapshot");
+    cli_param(q, "undo", v->undo);
+    cli_param(q, "health-grace", v->health_grace);
+    cli_param_if(q, v->skip_save, "skip-save");
+    cli_param_if(q, v->skip_unknown, "skip-unknown");
+    cli_param_if(q, v->trust_health, "trust-health");
+    cli_param_if(q, true, "report");
+    struct upload u = {.call = call, .quiet = v->quiet};
+    const int status =
+        v->undo != NULL ? restore_undo_copy(&u, q) : restore_from(&u, q, call->args[0]);
     if (u.file != NULL) {
         (void)fclose(u.file); /* only read from */
     }
-    const int status = rc == 0 ? print_report(v, buf_slice(&a.body)) : cli_error("%s", e.text);
-    buf_fini(&a.body);
-    buf_fini(&target);
-    return status;
+    return status == 0 ? print_report(call, cli_json(q)) : status;
 }
 
 const struct cli_command cli_snapshot_restore = {
     .name = "snapshot restore",
     .args = "[options] FILE",
+    .max_args = CLI_UNLIMITED, /* the number depends on -undo */
     .synopsis = "Restore a snapshot from a file",
     .help =
         "Restores the archive FILE, or standard input for -. It replaces the KV store, ACLs and "

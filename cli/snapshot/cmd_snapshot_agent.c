@@ -1,5 +1,5 @@
-/* snapshot agent: saves a snapshot now and then, as Consul Enterprise's command of that name, on
- * whichever machine it runs. Servers have a schedule of their own (agent/backups.h). */
+/* snapshot agent: saves snapshots periodically on its own machine, like the command of Consul
+ * Enterprise. Servers have their own schedule (agent/backups.h). */
 #include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
@@ -31,14 +31,14 @@ static const struct flag agent_flags[] = {
 };
 
 struct schedule {
-    const struct http_client *client;
+    struct cli_call *call;
     const char *dir;
     uint64_t interval_ms;
     unsigned retain;
-    struct snapshot_wish wish;
+    struct snapshot_options options;
 };
 
-/* False: it was complained about. */
+/* Returns false after it has printed an error. */
 static bool schedule_parse(struct schedule *s, const struct agent_values *v)
 {
     int64_t ns = (int64_t)3600 * 1000 * MS_NS;
@@ -56,35 +56,33 @@ static bool schedule_parse(struct schedule *s, const struct agent_values *v)
     s->dir = v->path == NULL || v->path[0] == '\0' ? "." : v->path;
     s->interval_ms = (uint64_t)(ns / MS_NS);
     s->retain = (unsigned)retain;
-    s->wish = (struct snapshot_wish){.history = v->history, .quiet = true};
+    s->options = (struct snapshot_options){.history = v->history, .quiet = true};
     return true;
 }
 
 static int schedule_save(const struct schedule *s, struct errmsg *e)
 {
-    struct buf path = BUF_INIT;
+    const size_t mark = cli_mark(s->call);
+    struct buf *path = cli_buf(s->call);
     struct archive_meta meta;
     unsigned removed;
     int rc = snapshot_folder_make(s->dir, e);
     const int64_t date_ns = clock_wall_ns();
-    snapshot_folder_name(&path, s->dir, date_ns);
+    snapshot_folder_name(path, s->dir, date_ns);
+    rc = rc == 0 ? cli_snapshot_fetch(s->call, cli_string(path), &s->options, &meta, e) : rc;
     if (rc == 0) {
-        rc = buf_ok(&path) ? cli_snapshot_fetch(s->client, path.p, &s->wish, &meta, e)
-                           : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
-    if (rc == 0) {
-        log_info("snapshot", "Saved snapshot: path=%s index=%" PRIu64 " mb=%" PRIu64, path.p,
+        log_info("snapshot", "Saved snapshot: path=%s index=%" PRIu64 " mb=%" PRIu64, path->p,
                  meta.index, meta.size >> 20);
         rc = snapshot_folder_tidy(s->dir, date_ns, s->retain, &removed, e);
     }
-    buf_fini(&path);
+    cli_release(s->call, mark);
     return rc;
 }
 
 static int agent_run(struct cli_call *call)
 {
-    struct schedule s = {.client = &call->client};
-    if (cli_no_arguments(call) != 0 || !schedule_parse(&s, call->values)) {
+    struct schedule s = {.call = call};
+    if (!schedule_parse(&s, call->values)) {
         return 1;
     }
     for (;;) {
@@ -106,7 +104,7 @@ static int agent_run(struct cli_call *call)
         wait_ms = took_ms < wait_ms ? wait_ms - took_ms : 0;
         const struct timespec rest = {.tv_sec = (time_t)(wait_ms / 1000),
                                       .tv_nsec = (long)(wait_ms % 1000) * MS_NS};
-        (void)nanosleep(&rest, NULL); /* signals that do not end it are not expected */
+        (void)nanosleep(&rest, NULL); /* only a fatal signal interrupts it */
     }
 }
 

@@ -11,7 +11,6 @@
 #include "api/acl/acl_body.h"
 #include "api/json/prepared_body.h"
 #include "api/json/render.h"
-#include "cli/command.h"
 #include "cli/snapshot/consul_output.h"
 #include "cli/snapshot/snapshot.h"
 #include "registry/catalog/coord.h"
@@ -20,11 +19,11 @@
 #include "registry/snapshot/snapshot.h"
 
 enum { PIECE_SIZE = 64 * 1024 };
-#define DECODE_STATE_MAX ((uint64_t)64 << 30) /* nothing of it is kept */
+#define DECODE_STATE_MAX ((uint64_t)64 << 30) /* it is only streamed */
 
 /* ---- one row as the value of "Data" ---- */
 
-/* Begin what Consul calls a registration, of which a row is one part. */
+/* Starts a registration of Consul. A row is one of its parts. */
 static void begin_register(struct json *j, struct slice node)
 {
     json_obj(j);
@@ -146,7 +145,7 @@ static int decode_coord(struct json *j, struct slice key, struct slice value)
     return 0;
 }
 
-/* The number of the last change that readers of a service see. */
+/* Writes the index of a service's last change. */
 static int decode_index(struct json *j, struct slice key, struct slice value)
 {
     struct rd r = rd_of(value);
@@ -177,7 +176,7 @@ static void decode_links(struct json *j, const char *key, struct reg_list ids)
     json_arr_end(j);
 }
 
-/* As the API shows it, but for the names behind links and for secrets, which are not stored. */
+/* Uses the format of the API, without the names of links and the secrets, which are not stored. */
 static int decode_acl(struct json *j, struct slice key, struct slice value)
 {
     struct reg_acl a;
@@ -216,7 +215,7 @@ static const struct decoder {
     {"acl", NULL, decode_acl},
 };
 
-/* Consul's type of a row of "acl"; NULL: it is the server's own, or damaged. */
+/* Returns Consul's type for a row of the table "acl", or NULL for an internal or damaged row. */
 static const char *acl_type(struct slice value)
 {
     static const char *const types[REG_ACL_KINDS] = {
@@ -237,8 +236,8 @@ static const struct decoder *decoder_of(const char *table)
 
 struct decoding {
     bool print;
-    const struct decoder *of[STATE_TABLES_MAX]; /* by table; NULL: it is left out */
-    unsigned past; /* the table of what was, from 1; 0: there is none */
+    const struct decoder *of[STATE_TABLES_MAX]; /* by table; NULL omits the table */
+    unsigned past;                              /* the position of the history table plus 1, or 0 */
     struct buf line;
 };
 
@@ -282,7 +281,7 @@ static int decode_row(void *arg, unsigned table, struct slice key, struct slice 
     return rc != 0 ? rc : cli_write_lines(buf_slice(&d->line)) ? 0 : E_IO;
 }
 
-/* Read the archive to its end, with or without printing its rows. */
+/* Reads the archive to its end, with or without printing its rows. */
 static int decode_pass(FILE *f,
                        struct consul_import *consul,
                        bool print,
@@ -312,11 +311,10 @@ static int decode_pass(FILE *f,
     return rc;
 }
 
-static int print_header(const struct archive_meta *meta)
+static int print_header(struct cli_call *call, const struct archive_meta *meta)
 {
-    struct buf out = BUF_INIT;
-    struct json j = json_to(&out);
-    buf_add_str(&out, "{\"Data\":");
+    struct json j = json_to(&call->out);
+    buf_add_str(&call->out, "{\"Data\":");
     json_obj(&j);
     json_put_u64(&j, "Version", 1);
     json_put_cstr(&j, "ID", meta->id);
@@ -324,10 +322,8 @@ static int print_header(const struct archive_meta *meta)
     json_put_u64(&j, "Term", meta->term);
     json_put_u64(&j, "Size", meta->size);
     json_obj_end(&j);
-    buf_add_str(&out, ",\"Type\":\"SnapshotHeader\"}\n");
-    int status = cli_print(&out);
-    buf_fini(&out);
-    return status;
+    buf_add_str(&call->out, ",\"Type\":\"SnapshotHeader\"}\n");
+    return cli_flush(call);
 }
 
 struct decode_values {
@@ -345,11 +341,6 @@ static int decode_run(struct cli_call *call)
     const struct decode_values *v = call->values;
     struct archive_meta meta;
     struct errmsg e = {""};
-    if (call->n_args != 1) {
-        return call->n_args == 0
-                   ? cli_usage_error(call, "Missing FILE argument")
-                   : cli_usage_error(call, "Too many arguments (expected 1, got %d)", call->n_args);
-    }
     FILE *f = cli_snapshot_open(call->args[0]);
     if (f == NULL) {
         return cli_error("Error opening snapshot file: open %s: %s", call->args[0],
@@ -362,7 +353,7 @@ static int decode_run(struct cli_call *call)
         status = cli_error("%s", err_text(E_NOMEM));
     } else if (decode_pass(f, consul, false, &meta, &e) != 0) {
         status = cli_error("Error reading snapshot: %s", e.text);
-    } else if (print_header(&meta) != 0) {
+    } else if (print_header(call, &meta) != 0) {
         status = 1;
     } else if (decode_pass(f, consul, true, &meta, &e) != 0 || fflush(stdout) != 0) {
         status = cli_error("Error decoding snapshot: %s", e.text);
@@ -377,6 +368,10 @@ static int decode_run(struct cli_call *call)
 const struct cli_command cli_snapshot_decode = {
     .name = "snapshot decode",
     .args = "[options] FILE",
+    .min_args = 1,
+    .max_args = 1,
+    .args_error = SNAPSHOT_FILE_MISSING,
+    .extra_args_error = SNAPSHOT_FILE_EXTRA,
     .synopsis = "Print the contents of a snapshot file as JSON lines",
     .help =
         "Verifies the archive FILE and prints each entry as a JSON line, such as `{\"Data\": "

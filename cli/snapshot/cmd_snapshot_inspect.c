@@ -1,13 +1,12 @@
-/* snapshot inspect. Texts are Consul's (docs/internals/consul.md 6). */
+/* snapshot inspect. The output is Consul's (docs/internals/consul.md, section 6). */
 #include <errno.h>
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/command.h"
 #include "cli/progress.h"
+#include "cli/show.h"
 #include "cli/snapshot/consul_output.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/table.h"
@@ -22,14 +21,14 @@ struct contents {
     struct snapshot_size types[STATE_TABLES_MAX]; /* under Consul's names for them */
     unsigned n_types;
     unsigned type_of[STATE_TABLES_MAX]; /* by table */
-    unsigned kv;                        /* the table of keys, from 1 on */
+    unsigned kv;                        /* the position of the KV table plus 1 */
     uint64_t rows;
     uint64_t sum;
-    struct snapshot_keys *keys; /* NULL: not asked for */
+    struct snapshot_keys *keys; /* NULL without -kvdetails */
     struct consul_import *consul;
 };
 
-/* Consul's name for what the table holds; its own name where Consul has none. */
+/* Returns Consul's name for the records of a table, or else the name of the table. */
 static const char *type_name(const char *table)
 {
     static const struct {
@@ -102,7 +101,7 @@ static int on_row(void *arg, unsigned table, struct slice key, struct slice valu
     return rc == 0 ? snapshot_keys_add(c->keys, kv.key, size) : rc;
 }
 
-/* Read a whole archive from @f; @c points into itself, so it stays where it is. */
+/* Reads the archive @f. @c points into itself afterwards, so it must not move. */
 static int read_contents(FILE *f, struct contents *c, struct cli_progress *p, struct errmsg *e)
 {
     const struct state_visitor visitor = {on_header, on_row, c};
@@ -154,7 +153,7 @@ static const struct flag inspect_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* As Consul's ByteSize: a unit, one digit behind the point unless it is 0. */
+/* Formats a size like Consul's ByteSize: with a unit, and one decimal unless that is 0. */
 static void byte_size(uint64_t bytes, char out[32])
 {
     static const char *const units[] = {"B", "KB", "MB", "GB", "TB"};
@@ -177,22 +176,13 @@ static int by_size(const void *a, const void *b)
     return x->sum != y->sum ? (x->sum < y->sum) - (x->sum > y->sum) : strcmp(x->name, y->name);
 }
 
-static void add_row(struct table *t, const char *name, const char *count, const char *size)
+static void add_meta(struct table *t, const char *name, uint64_t value)
 {
     table_add_str(t, name);
-    table_add_str(t, count);
-    table_add_str(t, size);
+    table_printf(t, "%" PRIu64, value);
 }
 
-static void add_meta(struct table *t, const char *name, uint64_t v)
-{
-    char number[32];
-    (void)snprintf(number, sizeof number, "%" PRIu64, v); /* 20 digits at most */
-    table_add_str(t, name);
-    table_add_str(t, number);
-}
-
-/* Largest first; those that hold nothing are left out. */
+/* Prints the sorted @rows, without the empty ones. */
 static void print_sizes(const char *title,
                         const struct snapshot_size *rows,
                         size_t n,
@@ -200,42 +190,32 @@ static void print_sizes(const char *title,
                         struct buf *out)
 {
     struct table t;
-    char count[32];
     char size[32];
     table_init(&t, 3, 6);
-    add_row(&t, title, "Count", "Size");
-    add_row(&t, " ----", "----", "----");
-    struct buf name = BUF_INIT;
+    table_add_all(&t, title, "Count", "Size");
+    table_add_all(&t, " ----", "----", "----");
     for (size_t i = 0; i < n && rows[i].count > 0; i++) {
-        buf_reset(&name);
-        buf_add_char(&name, ' ');
-        buf_add_str(&name, rows[i].name);
-        buf_add_char(&name, '\0');
-        (void)snprintf(count, sizeof count, "%" PRIu64, rows[i].count);
         byte_size(rows[i].sum, size);
-        add_row(&t, buf_ok(&name) ? name.p : "", count, size);
+        table_printf(&t, " %s", rows[i].name);
+        table_printf(&t, "%" PRIu64, rows[i].count);
+        table_add_str(&t, size);
     }
-    add_row(&t, " ----", "----", "----");
+    table_add_all(&t, " ----", "----", "----");
     byte_size(sum, size);
-    add_row(&t, " Total", "", size);
+    table_add_all(&t, " Total", "", size);
     table_print(&t, out);
-    table_fini(&t);
-    out->failed = out->failed || !buf_ok(&name);
-    buf_fini(&name);
 }
 
 static void print_pretty(const struct contents *c, struct buf *out)
 {
     struct table t;
     table_init(&t, 2, 6);
-    table_add_str(&t, " ID");
-    table_add_str(&t, c->meta.id);
+    table_add_all(&t, " ID", c->meta.id);
     add_meta(&t, " Size", c->meta.size);
     add_meta(&t, " Index", c->meta.index);
     add_meta(&t, " Term", c->meta.term);
     add_meta(&t, " Version", 1);
     table_print(&t, out);
-    table_fini(&t);
     buf_add_char(out, '\n');
     print_sizes(" Type", c->types, c->n_types, c->sum, out);
     if (c->keys != NULL && c->keys->n > 0) {
@@ -250,12 +230,12 @@ static json_t *sizes_json(const struct snapshot_size *rows, size_t n)
     for (size_t i = 0; i < n && rows[i].count > 0; i++) {
         (void)json_array_append_new(
             all, json_pack("{s:s, s:I, s:I}", "Name", rows[i].name, "Sum", (json_int_t)rows[i].sum,
-                           "Count", (json_int_t)rows[i].count)); /* what is missing fails below */
+                           "Count", (json_int_t)rows[i].count)); /* the caller detects a failure */
     }
     return all;
 }
 
-static void print_json(const struct contents *c, struct buf *out)
+static void print_json(struct cli_call *call, const struct contents *c)
 {
     const struct snapshot_keys *k = c->keys;
     bool keys = k != NULL && k->n > 0;
@@ -265,15 +245,12 @@ static void print_json(const struct contents *c, struct buf *out)
                   (json_int_t)c->meta.term, "Version", 1, "Stats", sizes_json(c->types, c->n_types),
                   "StatsKV", keys ? sizes_json(k->rows, k->n) : json_null(), "TotalSize",
                   (json_int_t)c->sum, "TotalSizeKV", (json_int_t)(keys ? k->sum : 0));
-    char *text = root == NULL ? NULL : json_dumps(root, JSON_INDENT(4));
-    buf_add_str(out, text == NULL ? "" : text);
-    buf_add_char(out, '\n');
-    out->failed = out->failed || text == NULL;
-    free(text);
-    json_decref(root);
+    buf_add_slice(&call->out, slice_str(cli_encode(call, cli_own(call, root), JSON_INDENT(4))));
+    buf_add_char(&call->out, '\n');
+    call->out.failed = call->out.failed || root == NULL;
 }
 
-/* What the flags ask for of the keys; false: they were complained about. */
+/* Fills the key statistics from the flags. Returns false after it has printed an error. */
 static bool take_key_flags(const struct inspect_values *v, struct snapshot_keys *k)
 {
     *k = (struct snapshot_keys){.filter = v->kv_filter == NULL ? "" : v->kv_filter,
@@ -292,14 +269,13 @@ static bool take_key_flags(const struct inspect_values *v, struct snapshot_keys 
 static int inspect_run(struct cli_call *call)
 {
     const struct inspect_values *v = call->values;
-    const char *path = cli_snapshot_argument(call);
-    bool json = v->format != NULL && strcmp(v->format, "json") == 0;
+    const char *path = call->args[0];
     struct errmsg e = {""};
     struct snapshot_keys keys;
-    if (path == NULL || !take_key_flags(v, &keys)) {
+    if (!take_key_flags(v, &keys)) {
         return 1;
     }
-    if (!json && v->format != NULL && strcmp(v->format, "pretty") != 0) {
+    if (!cli_format_is_valid(v->format)) {
         return cli_error("Unknown format: %s (use pretty or json)", v->format);
     }
     FILE *f = cli_snapshot_open(path);
@@ -307,11 +283,11 @@ static int inspect_run(struct cli_call *call)
         return cli_error("Error opening snapshot file: open %s: %s", path, strerror(errno));
     }
     struct cli_progress progress;
-    struct contents *c = calloc(1, sizeof *c);
+    struct contents *c = cli_alloc(call, sizeof *c, free);
     cli_progress_begin(&progress, "Reading", v->quiet);
     struct consul_import *consul = consul_import_new(&(struct consul_import_options){
         .skip_unknown = v->skip_unknown, .on_record = inspect_on_consul_record, .arg = c});
-    int rc = c == NULL || consul == NULL ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
+    int rc = consul == NULL ? err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM)) : 0;
     if (rc == 0) {
         c->consul = consul;
         c->keys = v->kv_details ? &keys : NULL;
@@ -319,28 +295,33 @@ static int inspect_run(struct cli_call *call)
     }
     cli_progress_end(&progress);
     (void)fclose(f); /* only read from */
-    struct buf out = BUF_INIT;
     if (rc == 0) {
         qsort(c->types, c->n_types, sizeof c->types[0], by_size);
         if (keys.n > 0) {
             qsort(keys.rows, keys.n, sizeof keys.rows[0], by_size);
         }
-        (json ? print_json : print_pretty)(c, &out);
+        if (cli_format_is_json(v->format)) {
+            print_json(call, c);
+        } else {
+            print_pretty(c, &call->out);
+        }
     }
-    int status = rc == 0 ? cli_print(&out) : cli_error("Error reading snapshot: %s", e.text);
+    int status = rc == 0 ? cli_flush(call) : cli_error("Error reading snapshot: %s", e.text);
     if (status == 0) {
         cli_consul_report_advise(consul);
     }
     consul_import_free(consul);
-    buf_fini(&out);
     snapshot_keys_fini(&keys);
-    free(c);
     return status;
 }
 
 const struct cli_command cli_snapshot_inspect = {
     .name = "snapshot inspect",
     .args = "[options] FILE",
+    .min_args = 1,
+    .max_args = 1,
+    .args_error = SNAPSHOT_FILE_MISSING,
+    .extra_args_error = SNAPSHOT_FILE_EXTRA,
     .synopsis = "Verify and summarize a snapshot file",
     .help =
         "Verifies the archive FILE and prints its metadata and the number and size of its entries "

@@ -1,8 +1,8 @@
 #include "cli/snapshot/consul_output.h"
 
 #include "base/escape.h"
-#include "cli/request.h"
 #include "cli/command.h"
+#include "cli/object.h"
 
 void cli_consul_report_add(struct buf *out, const json_t *report)
 {
@@ -18,16 +18,14 @@ void cli_consul_report_add(struct buf *out, const json_t *report)
                     count == 1 ? "" : "s");
         const json_t *names = json_object_get(kind, "Names");
         for (size_t k = 0; k < json_array_size(names); k++) {
-            const char *name = json_string_value(json_array_get(names, k));
-            escape_line(out, "    - %s", name == NULL ? "" : name);
+            escape_line(out, "    - %s", array_str(names, k));
         }
     }
     if (json_array_size(warnings) > 0) {
         buf_add_str(out, "Warnings:\n");
     }
     for (size_t i = 0; i < json_array_size(warnings); i++) {
-        const char *text = json_string_value(json_array_get(warnings, i));
-        escape_line(out, "  - %s", text == NULL ? "" : text);
+        escape_line(out, "  - %s", array_str(warnings, i));
     }
 }
 

@@ -1,50 +1,56 @@
-/* What the commands for snapshots share. */
+/* The parts that the `snapshot` commands share. */
 #ifndef CLI_SNAPSHOT_H_
 #define CLI_SNAPSHOT_H_
 
 #include <stdio.h>
 
-#include "cli/command.h"
+#include "cli/request.h"
 #include "registry/snapshot/archive.h"
 
-/* The one argument, FILE; NULL: it was complained about. */
-const char *cli_snapshot_argument(const struct cli_call *call);
-/* How a snapshot is asked for. */
-struct snapshot_wish {
-    bool history; /* with the past */
-    bool quiet;   /* no progress is shown */
+/* The messages for a command whose only argument is FILE. */
+#define SNAPSHOT_FILE_MISSING "Missing FILE argument"
+#define SNAPSHOT_FILE_EXTRA "Too many arguments (expected 1, got %d)"
+
+struct snapshot_options {
+    bool history; /* includes the history */
+    bool quiet;   /* shows no progress */
 };
+
 #define CLI_HISTORY_HELP \
     "Include the history. Only servers that support history can restore such a snapshot."
-/* Fetch a snapshot from the agent into the file @path, which gets that name when all of it is
- * there. On an error, or when the process is interrupted, nothing of it is left. */
-int cli_snapshot_fetch(const struct http_client *c,
+
+/* Returns the request for a snapshot, which streams the body to @transfer. */
+struct cli_request *cli_snapshot_request(struct cli_call *call,
+                                         const struct snapshot_options *options,
+                                         const struct http_transfer *transfer);
+
+/* Downloads a snapshot, and renames it to @path when it is complete. An error or an interrupt
+ * leaves no file. */
+int cli_snapshot_fetch(struct cli_call *call,
                        const char *path,
-                       const struct snapshot_wish *wish,
+                       const struct snapshot_options *options,
                        struct archive_meta *meta,
                        struct errmsg *e);
 
-/* The same to standard output, verified on its way: on an error what was written is worth nothing.
- */
-int cli_snapshot_print(const struct http_client *c,
-                       const struct snapshot_wish *wish,
-                       struct errmsg *e);
-/* Does the archive @path, which is good, hold history? */
-bool cli_snapshot_has_past(const char *path);
-/* What to GET for that. */
-const char *cli_snapshot_path(const struct snapshot_wish *wish);
-/* The archive @path, or the one on standard input for "-", to be read from its beginning, and again
- * after rewind(); fclose() it. NULL: errno says why. */
+/* Streams a snapshot to standard output and verifies it. After an error, the output is unusable.
+ * Returns the exit status. */
+int cli_snapshot_print(struct cli_call *call, const struct snapshot_options *options);
+
+/* Returns true if the valid archive @path contains history. */
+bool cli_snapshot_has_history(const char *path);
+
+/* Opens the archive @path, or standard input for "-", as a seekable file. The caller closes it.
+ * Returns NULL and sets errno after an error. */
 FILE *cli_snapshot_open(const char *path);
 
-/* What rows under one name take. */
+/* The number and the size of the rows that have one name. */
 struct snapshot_size {
     const char *name;
     uint64_t count;
     uint64_t sum; /* bytes */
 };
 
-/* Keys that begin with @filter, counted together by the first @depth parts of their names. */
+/* The keys that start with `filter`, grouped by the first `depth` parts of their names. */
 struct snapshot_keys {
     const char *filter;
     unsigned depth;
@@ -52,9 +58,9 @@ struct snapshot_keys {
     size_t n;
     size_t room;
     uint64_t sum;
-    struct json_t *by_name; /* -> number of the row */
+    struct json_t *by_name; /* maps a name to its position in `rows` */
 };
-/* E_NOMEM. */
+/* Counts one key. Returns 0 or E_NOMEM. */
 int snapshot_keys_add(struct snapshot_keys *k, struct slice key, uint64_t size);
 void snapshot_keys_fini(struct snapshot_keys *k);
 

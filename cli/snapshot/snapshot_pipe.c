@@ -1,7 +1,6 @@
-/* Snapshots by pipes: "-" in the place of a file. What comes in is copied to a file without a name,
- * because its size must be known before it is sent, and `snapshot decode` reads it twice. What goes
- * out cannot be taken back: it is verified on its way, and the exit status tells whether it is
- * whole. */
+/* Snapshots on standard input and output, for the file name "-". Input is copied to a temporary
+ * file, because a restore must know its size and `snapshot decode` reads it twice. Output is
+ * verified while it is written, and the exit status shows whether it is complete. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -9,7 +8,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "cli/request.h"
 #include "cli/progress.h"
 #include "cli/snapshot/snapshot.h"
 #include "registry/snapshot/snapshot.h"
@@ -40,7 +38,7 @@ FILE *cli_snapshot_open(const char *path)
     FILE *f = tmpfile();
     int sys = f == NULL ? errno : copy_all(f, stdin);
     if (f != NULL && sys != 0) {
-        (void)fclose(f); /* nobody will read it */
+        (void)fclose(f); /* the copy is incomplete */
         f = NULL;
     }
     errno = sys;
@@ -49,16 +47,16 @@ FILE *cli_snapshot_open(const char *path)
 
 static int on_header(void *arg, const struct state_header *h, struct slice body)
 {
-    bool *past = arg;
+    bool *has_history = arg;
     (void)body;
-    *past = reg_snapshot_past(h) != 0;
+    *has_history = reg_snapshot_past(h) != 0;
     return E_CANCELED; /* nothing else matters */
 }
 
-bool cli_snapshot_has_past(const char *path)
+bool cli_snapshot_has_history(const char *path)
 {
-    bool past = false;
-    const struct state_visitor visitor = {on_header, state_pass_over.row, &past};
+    bool has_history = false;
+    const struct state_visitor visitor = {on_header, state_pass_over.row, &has_history};
     struct archive_reader *r = archive_reader_new(&visitor, UINT64_MAX);
     FILE *f = fopen(path, "rbe");
     char piece[4096];
@@ -70,18 +68,18 @@ bool cli_snapshot_has_past(const char *path)
         (void)fclose(f); /* only read from */
     }
     archive_reader_free(r);
-    return past;
+    return has_history;
 }
 
-struct outpour {
+struct snapshot_output {
     struct archive_reader *reader;
     struct cli_progress progress;
-    struct errmsg e; /* what passing on a piece failed of */
+    struct errmsg e; /* the error of writing or verifying a piece */
 };
 
-static int on_passing(void *arg, struct slice piece)
+static int on_output_piece(void *arg, struct slice piece)
 {
-    struct outpour *o = arg;
+    struct snapshot_output *o = arg;
     uint64_t done;
     uint64_t size;
     if (fwrite(piece.p, 1, piece.len, stdout) != piece.len) {
@@ -93,45 +91,43 @@ static int on_passing(void *arg, struct slice piece)
     return rc;
 }
 
-const char *cli_snapshot_path(const struct snapshot_wish *wish)
+struct cli_request *cli_snapshot_request(struct cli_call *call,
+                                         const struct snapshot_options *options,
+                                         const struct http_transfer *transfer)
 {
-    return wish->history ? "/v1/snapshot?history" : "/v1/snapshot";
+    struct cli_request *q = cli_request(call, "GET", "/v1/snapshot");
+    cli_param_if(q, options->history, "history");
+    q->transfer = transfer;
+    return q;
 }
 
-static int pour(struct outpour *o, const struct http_client *c, const char *path, struct errmsg *e)
+static int snapshot_output_stream(struct snapshot_output *o, struct cli_request *q)
 {
     struct archive_meta meta;
-    struct http_answer a = {.status = 0};
-    const struct http_transfer t = {.take = on_passing, .arg = o};
     uint64_t rows;
-    int rc = http_transfer(c, "GET", path, &t, &a, e);
-    buf_fini(&a.body);
-    if (rc != 0 && o->e.text[0] != '\0') {
-        *e = o->e;
-        return rc;
+    if (!cli_try(q) && o->e.text[0] != '\0') {
+        return q->rc;
     }
-    if (rc == 0 && fflush(stdout) != 0) {
-        return err_set(e, E_IO, "Error writing snapshot: %s", strerror(errno));
+    if (q->rc == 0 && fflush(stdout) != 0) {
+        return err_set(&o->e, E_IO, "Error writing snapshot: %s", strerror(errno));
     }
-    rc = rc == 0 ? archive_reader_end(o->reader, &meta, &rows, e) : rc;
-    if (rc != 0) {
-        err_prefix(e, "Error saving snapshot: the output is incomplete");
-    }
-    return rc;
+    const int rc = q->rc == 0 ? archive_reader_end(o->reader, &meta, &rows, &q->error) : q->rc;
+    return rc == 0 ? 0
+                   : err_set(&o->e, rc, "Error saving snapshot: the output is incomplete: %s",
+                             q->error.text);
 }
 
-int cli_snapshot_print(const struct http_client *c,
-                       const struct snapshot_wish *wish,
-                       struct errmsg *e)
+int cli_snapshot_print(struct cli_call *call, const struct snapshot_options *options)
 {
-    struct outpour o = {.reader = archive_reader_new(&state_pass_over, UINT64_MAX)};
+    struct snapshot_output o = {.reader = archive_reader_new(&state_pass_over, UINT64_MAX)};
     if (o.reader == NULL) {
-        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+        return cli_error("%s", err_text(E_NOMEM));
     }
+    const struct http_transfer transfer = {.take = on_output_piece, .arg = &o};
     archive_reader_accept_consul(o.reader, NULL);
-    cli_progress_begin(&o.progress, "Saving", wish->quiet);
-    int rc = pour(&o, c, cli_snapshot_path(wish), e);
+    cli_progress_begin(&o.progress, "Saving", options->quiet);
+    const int rc = snapshot_output_stream(&o, cli_snapshot_request(call, options, &transfer));
     cli_progress_end(&o.progress);
     archive_reader_free(o.reader);
-    return rc;
+    return rc == 0 ? 0 : cli_error("%s", o.e.text);
 }

@@ -2,7 +2,7 @@
  * another write, so it is ignored. */
 #include "cli/sync/apisix_echo.h"
 
-#include "cli/request.h"
+#include "cli/object.h"
 
 static const char *echo_key(const json_t *wanted)
 {

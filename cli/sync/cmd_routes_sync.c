@@ -1,7 +1,6 @@
 /* routes sync apisix and routes sync kong: flags and help. */
-#include "cli/request.h"
-#include "cli/command.h"
 #include "cli/gateway/gateway_flags.h"
+#include "cli/request.h"
 #include "cli/sync/sync_loop.h"
 
 enum { SCAN_INTERVAL_DEFAULT_S = 10, OWNER_LENGTH_MAX = 64 };
@@ -109,29 +108,21 @@ static bool is_valid_owner(const char *name)
                length;
 }
 
-static int sync_with_queries(const struct sync_values *v, struct sync_options *options)
+static int sync_with_queries(struct cli_call *call, struct sync_options *options)
 {
-    struct buf parameters = BUF_INIT;
-    struct buf list = BUF_INIT;
-    query_add(&parameters, "gateway", options->api->owner);
-    query_add(&parameters, "endpoints", v->endpoints != NULL ? v->endpoints : "inline");
-    query_add(&parameters, "auth_by", v->auth_by);
-    query_add(&parameters, "unprotected", v->unprotected);
-    query_add(&parameters, "zone", v->zone);
-    buf_add_char(&parameters, '\0');
-    buf_printf(&list, "/v1/routes?gateway=%s&since=", options->api->owner);
-    buf_add_char(&list, '\0');
-    options->parameters = parameters.p;
-    options->guard.list = list.p;
-    int status = 0;
-    if (!buf_ok(&parameters) || !buf_ok(&list)) {
-        status = cli_error("%s", err_text(E_NOMEM));
-    } else {
-        status = v->dry_run || v->once ? sync_once(options) : sync_forever(options);
-    }
-    buf_fini(&list);
-    buf_fini(&parameters);
-    return status;
+    const struct sync_values *v = call->values;
+    struct cli_request *render = cli_get(call, "/?"); /* the loop uses only the query */
+    cli_param(render, "gateway", options->api->owner);
+    cli_param(render, "endpoints", v->endpoints != NULL ? v->endpoints : "inline");
+    cli_param(render, "auth_by", v->auth_by);
+    cli_param(render, "unprotected", v->unprotected);
+    cli_param(render, "zone", v->zone);
+    options->parameters = cli_target(render) + strlen("/?");
+    struct cli_request *list = cli_get(call, "/v1/routes");
+    cli_param(list, "gateway", options->api->owner);
+    cli_param(list, "since", ""); /* the loop appends the index */
+    options->guard.list = cli_target(list);
+    return v->dry_run || v->once ? sync_once(options) : sync_forever(options);
 }
 
 static int sync_run(struct cli_call *call, const struct sync_driver *driver)
@@ -145,7 +136,7 @@ static int sync_run(struct cli_call *call, const struct sync_driver *driver)
                                    .own_file = v->merge,
                                    .dry_run = v->dry_run};
     const char *owner = v->gateway != NULL ? v->gateway : driver->name;
-    if (cli_no_arguments(call) != 0 || !gateway_flag_share(v->share, v->after, &options.guard)) {
+    if (!gateway_flag_share(v->share, v->after, &options.guard)) {
         return 1;
     }
     options.scan_interval_s =
@@ -164,7 +155,7 @@ static int sync_run(struct cli_call *call, const struct sync_driver *driver)
         status = cli_error("Error preparing the Admin API client: %s", e.text);
     } else {
         api.owner = owner;
-        status = sync_with_queries(v, &options);
+        status = sync_with_queries(call, &options);
     }
     admin_api_fini(&api);
     return status;

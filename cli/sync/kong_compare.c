@@ -7,7 +7,7 @@
  * The JSON parser limits the depth of the recursion. */
 #include <stdio.h>
 
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/sync/sync_kong.h"
 
 enum { ACCEPTED_MAX = 100000 };

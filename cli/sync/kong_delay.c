@@ -4,7 +4,7 @@
  * copy or an earlier run. Without memory, a wait starts again. */
 #include "base/clock.h"
 #include "base/vector.h"
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/sync/sync_kong.h"
 
 enum {

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/encoding.h"
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/sync/sync_kong.h"
 
 const struct kong_kind kong_upstreams = {"upstreams", "targets", "targets/all", "upstream",

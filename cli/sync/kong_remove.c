@@ -1,6 +1,6 @@
 /* Deletes objects. Kong deletes the plugins and targets of an entity with it, so an entity with
  * children of another owner is only taken out of use, and reported as rejected. */
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/sync/sync_kong.h"
 
 #define UNUSED_HOST "disabled.invalid"

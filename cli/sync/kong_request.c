@@ -1,6 +1,6 @@
 /* Writes single entities, always by ID. A PUT by name would overwrite another owner's entity. */
 #include "base/clock.h"
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/sync/sync_kong.h"
 
 bool kong_is_conflict(int rc, const struct errmsg *e)

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/vector.h"
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/sync/sync_kong.h"
 
 #define HASH_TAG "rollcall_hash:"

@@ -3,7 +3,7 @@
  * While a protected route waits for its plugins, or if Kong rejects a part of it, a blocker takes
  * its place: a route with the same conditions and no service, for which Kong returns 503. A wider
  * open route therefore cannot receive its requests. */
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/sync/sync_kong.h"
 
 /* Write the entity @wanted and its children. If Kong rejects the entity but it exists in another

@@ -11,7 +11,7 @@
 #include <poll.h>
 #include <stdio.h>
 
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/sync/apisix_echo.h"
 #include "cli/sync/sync_driver.h"
 

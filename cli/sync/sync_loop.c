@@ -4,14 +4,13 @@
 #include "cli/sync/sync_loop.h"
 
 #include <poll.h>
-#include <stdio.h>
 
 #include "base/clock.h"
 #include "base/vector.h"
-#include "cli/request.h"
-#include "cli/command.h"
 #include "cli/gateway/inventory.h"
 #include "cli/gateway/own_config.h"
+#include "cli/object.h"
+#include "cli/request.h"
 #include "cli/sync/reconciler.h"
 
 enum {
@@ -183,7 +182,7 @@ static int sync_resume_hold(struct sync *s, struct errmsg *e)
 {
     json_t *reports = NULL;
     const json_t *report = NULL;
-    int rc = answer_get(s->options->registry, "/v1/routes/gateways", &reports, e);
+    int rc = client_get_json(s->options->registry, "/v1/routes/gateways", &reports, e);
     for (size_t i = 0; i < json_array_size(reports); i++) {
         if (strcmp(object_str(json_array_get(reports, i), "Name"), s->report.name) == 0) {
             report = json_array_get(reports, i);
@@ -302,12 +301,10 @@ int sync_once(const struct sync_options *options)
     if (failed) {
         status = cli_error("Error synchronizing %s: %s", options->api->owner, e.text);
     } else {
-        char summary[128];
-        (void)snprintf(summary, sizeof summary,
-                       options->dry_run ? "Dry run: %u to create, %u to update, %u to delete.\n"
-                                        : "%u created, %u updated, %u deleted.\n",
-                       r->created, r->updated, r->deleted);
-        status = cli_print_text(summary) != 0 || r->partial != NULL;
+        status = cli_println(options->dry_run ? "Dry run: %u to create, %u to update, %u to delete."
+                                              : "%u created, %u updated, %u deleted.",
+                             r->created, r->updated, r->deleted) != 0 ||
+                 r->partial != NULL;
     }
     if (reconciler_rejected(r) > 0) {
         status = cli_error("Objects that could not be updated: %zu", reconciler_rejected(r));

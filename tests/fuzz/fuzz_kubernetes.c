@@ -2,7 +2,7 @@
  * servers must accept the form of every instance that results. */
 #include <assert.h>
 
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/kubernetes/kube_mapping.h"
 #include "cli/kubernetes/kube_watch.h"
 

@@ -21,7 +21,6 @@ static void expect(unsigned columns, unsigned gap, const char *const *cells, con
     buf_add_char(&out, '\0');
     assert_string_equal(out.p, text);
     buf_fini(&out);
-    table_fini(&t);
 }
 
 static void columns_are_as_wide_as_their_widest_cell(void **state)
@@ -98,7 +97,6 @@ static void a_narrow_terminal_gets_cells_of_several_lines(void **state)
         buf_add_char(&out, '\0');
         assert_string_equal(out.p, rows[i].text);
         buf_fini(&out);
-        table_fini(&t);
     }
 }
 

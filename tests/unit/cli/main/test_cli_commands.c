@@ -54,6 +54,8 @@ static void each_command_says_what_it_does(void **state)
             fail_msg("%s: no synopsis, help or example", c->name);
         }
         assert_true(c->http || !c->query); /* a query needs the client */
+        assert_true(c->min_args <= c->max_args);
+        assert_true(c->min_args == 0 || c->args_error != NULL);
     }
 }
 
