@@ -4,6 +4,11 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+const char *cli_usage_args(const struct cli_command *command)
+{
+    return command->args != NULL ? command->args : "[options]";
+}
+
 const char *cli_arg(const struct cli_call *call, int position)
 {
     return position < call->n_args ? call->args[position] : NULL;
@@ -21,7 +26,7 @@ int cli_usage_error(const struct cli_call *call, const char *format, ...)
         has_late_flag = has_late_flag || (call->args[i][0] == '-' && call->args[i][1] != '\0');
     }
     return cli_error("%s; usage: %s %s %s%s", text, call->program, call->command->name,
-                     call->command->args,
+                     cli_usage_args(call->command),
                      has_late_flag ? " (options must come before arguments)" : "");
 }
 

@@ -14,24 +14,30 @@
 
 enum { CLI_UNLIMITED = INT_MAX };
 
+/* How a command uses the agent's HTTP API. */
+enum cli_api {
+    CLI_NO_API,
+    CLI_AGENT_API, /* accepts the HTTP flags, and gets call->client */
+    CLI_QUERY_API, /* also accepts -datacenter, -stale and -at */
+};
+
 struct cli_call;
 
 struct cli_command {
     const char *name; /* "kv get" */
-    const char *args; /* the rest of the usage line: "[options] KEY" */
+    const char *args; /* the rest of the usage line; the default is "[options]" */
     int min_args;
     int max_args; /* CLI_UNLIMITED also suits a command whose flags determine the limit */
     /* The message for a wrong number of arguments. "%d" is replaced with that number. The default
      * is "Too many arguments (expected ...)". */
     const char *args_error;
-    const char *extra_args_error;      /* replaces args_error if there are too many; may be NULL */
-    const char *synopsis;              /* one line for lists of commands */
-    const char *help;                  /* paragraphs for the command's help page */
-    const char *example;               /* shell lines, printed without wrapping; tests run them */
-    const struct flag *flags;          /* may be NULL */
-    size_t values_size;                /* the size of the struct that the flags fill */
-    bool http;                         /* accepts the HTTP flags, and gets call->client */
-    bool query;                        /* also accepts -datacenter, -stale and -at */
+    const char *extra_args_error; /* replaces args_error if there are too many; may be NULL */
+    const char *synopsis;         /* one line for lists of commands */
+    const char *help;             /* paragraphs for the command's help page */
+    const char *example;          /* shell lines, printed without wrapping; tests run them */
+    const struct flag *flags;     /* may be NULL */
+    size_t values_size;           /* the size of the struct that the flags fill */
+    enum cli_api api;
     bool long_running;                 /* see struct http_client */
     int (*run)(struct cli_call *call); /* returns the exit status */
     /* Optional. Runs before call->client is created from @http, which it can change. Returns false
@@ -56,6 +62,8 @@ struct cli_call {
     VECTOR(struct cli_resource) resources; /* private */
 };
 
+/* Returns the usage line of @command after its name. */
+const char *cli_usage_args(const struct cli_command *command);
 /* Returns argument @position, or NULL if there are fewer arguments. */
 const char *cli_arg(const struct cli_call *call, int position);
 /* Prints an error like cli_error(), followed by the usage line. Returns 1. */

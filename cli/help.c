@@ -57,10 +57,10 @@ static void add_flag_names(struct buf *names, const struct flag *flags)
 static void add_common_summary(struct buf *out, const char *program, const struct cli_command *cmd)
 {
     struct buf text = BUF_INIT;
-    if (cmd->http) {
+    if (cmd->api != CLI_NO_API) {
         add_flag_names(&text, cli_http_flags);
     }
-    if (cmd->query) {
+    if (cmd->api == CLI_QUERY_API) {
         add_flag_names(&text, cli_query_flags);
     }
     buf_printf(&text, "\n\nRun `%s help options` for their descriptions.", program);
@@ -72,15 +72,15 @@ static void add_common_summary(struct buf *out, const char *program, const struc
 
 void help_command(struct buf *out, const char *program, const struct cli_command *cmd)
 {
-    buf_printf(out, "Usage: %s %s%s%s\n\n", program, cmd->name, cmd->args[0] != '\0' ? " " : "",
-               cmd->args);
+    const char *args = cli_usage_args(cmd);
+    buf_printf(out, "Usage: %s %s%s%s\n\n", program, cmd->name, args[0] != '\0' ? " " : "", args);
     add_paragraphs(out, cmd->help);
     add_example(out, cmd->example);
     if (cmd->flags != NULL) {
         const struct flag_group own = {"Command Options", cmd->flags, NULL};
         flags_usage(out, &own, 1);
     }
-    if (cmd->http || cmd->query) {
+    if (cmd->api != CLI_NO_API) {
         add_common_summary(out, program, cmd);
     }
 }

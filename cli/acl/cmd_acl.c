@@ -346,15 +346,13 @@ static const struct flag preview_flags[] = {
 
 #define COMMAND(symbol, name_, flags_, run_, synopsis_, help_, example_)         \
     const struct cli_command symbol = {.name = (name_),                          \
-                                       .args = "[options]",                      \
                                        .max_args = CLI_UNLIMITED,                \
                                        .synopsis = (synopsis_),                  \
                                        .help = (help_),                          \
                                        .example = (example_),                    \
                                        .flags = (flags_),                        \
                                        .values_size = sizeof(struct acl_values), \
-                                       .http = true,                             \
-                                       .query = true,                            \
+                                       .api = CLI_QUERY_API,                     \
                                        .run = (run_)}
 
 COMMAND(cli_acl_auth_method_create,
@@ -587,8 +585,7 @@ const struct cli_command cli_acl_bootstrap = {
     .example = "rollcall acl bootstrap",
     .flags = bootstrap_flags,
     .values_size = sizeof(struct acl_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = run_bootstrap,
 };
 const struct cli_command cli_acl_set_agent_token = {
@@ -604,7 +601,6 @@ const struct cli_command cli_acl_set_agent_token = {
         "The agent loses the token when it restarts, unless acl.enable_token_persistence is true "
         "in its configuration. The command prints a warning if the token is not persisted.",
     .example = "rollcall acl set-agent-token dns \"$SECRET_ID\"",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = run_set_agent_token,
 };

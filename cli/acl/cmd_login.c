@@ -80,7 +80,6 @@ static int login_run(struct cli_call *call)
 
 const struct cli_command cli_login = {
     .name = "login",
-    .args = "[options]",
     .max_args = CLI_UNLIMITED,
     .synopsis = "Exchange an external JWT for an ACL token",
     .help =
@@ -90,8 +89,7 @@ const struct cli_command cli_login = {
     .example = "rollcall login -method=ci -bearer-token-file=job.jwt -token-sink-file=token",
     .flags = login_flags,
     .values_size = sizeof(struct login_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = login_run,
 };
 
@@ -102,14 +100,12 @@ static int logout_run(struct cli_call *call)
 
 const struct cli_command cli_logout = {
     .name = "logout",
-    .args = "[options]",
     .max_args = CLI_UNLIMITED,
     .synopsis = "Delete a token that was created by login",
     .help =
         "Deletes the token that authenticates this request. The token must have been created by "
         "`rollcall login`.",
     .example = "rollcall logout -token-file=token",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = logout_run,
 };

@@ -187,7 +187,6 @@ static int agent_run(struct cli_call *call)
 
 const struct cli_command cli_agent = {
     .name = "agent",
-    .args = "[options]",
     .max_args = CLI_UNLIMITED, /* agent_run() rejects them with Consul's message */
     .synopsis = "Run a server or a client agent",
     .help =

@@ -41,12 +41,10 @@ static int datacenters_run(struct cli_call *call)
 
 const struct cli_command cli_catalog_datacenters = {
     .name = "catalog datacenters",
-    .args = "[options]",
     .synopsis = "List datacenters",
     .help = "Prints the name of each known datacenter on its own line.",
     .example = "rollcall catalog datacenters",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = datacenters_run,
 };
 
@@ -111,7 +109,6 @@ static int nodes_run(struct cli_call *call)
 
 const struct cli_command cli_catalog_nodes = {
     .name = "catalog nodes",
-    .args = "[options]",
     .synopsis = "List nodes",
     .help =
         "Lists the nodes in the catalog. With -service, lists only the nodes that run that "
@@ -119,8 +116,7 @@ const struct cli_command cli_catalog_nodes = {
     .example = "rollcall catalog nodes -service=web",
     .flags = nodes_flags,
     .values_size = sizeof(struct nodes_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = nodes_run,
 };
 
@@ -204,7 +200,6 @@ static int services_run(struct cli_call *call)
 
 const struct cli_command cli_catalog_services = {
     .name = "catalog services",
-    .args = "[options]",
     .synopsis = "List services",
     .help =
         "Lists the names of the services in the catalog. With -node, lists only the services on "
@@ -212,7 +207,6 @@ const struct cli_command cli_catalog_services = {
     .example = "rollcall catalog services -tags",
     .flags = services_flags,
     .values_size = sizeof(struct services_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = services_run,
 };

@@ -46,7 +46,7 @@ const struct cli_command cli_join = {
     .example = "rollcall join 10.0.0.1 10.0.0.2",
     .flags = join_flags,
     .values_size = sizeof(struct join_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = join_run,
 };
 
@@ -85,7 +85,7 @@ const struct cli_command cli_force_leave = {
     .example = "rollcall force-leave -prune registry-3",
     .flags = force_flags,
     .values_size = sizeof(struct force_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = force_leave_run,
 };
 
@@ -100,12 +100,11 @@ static int reload_run(struct cli_call *call)
 
 const struct cli_command cli_reload = {
     .name = "reload",
-    .args = "[options]",
     .synopsis = "Reload the agent's configuration",
     .help =
         "Makes the agent read its configuration again, as SIGHUP does. The command lists any "
         "changed settings that require a restart.",
     .example = "rollcall reload",
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = reload_run,
 };

@@ -388,7 +388,6 @@ static int debug_run(struct cli_call *call)
 
 const struct cli_command cli_debug = {
     .name = "debug",
-    .args = "[options]",
     .synopsis = "Capture logs, metrics and agent state in an archive",
     .help =
         "Records the agent's logs, metrics and state for a period and packs them into one archive "
@@ -397,6 +396,6 @@ const struct cli_command cli_debug = {
     .example = "rollcall debug -duration=1m -output=incident",
     .flags = debug_flags,
     .values_size = sizeof(struct debug_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = debug_run,
 };

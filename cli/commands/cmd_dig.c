@@ -70,7 +70,6 @@ const struct cli_command cli_dig = {
         "rollcall dig -at=-10m web.service.consul",
     .flags = dig_flags,
     .values_size = sizeof(struct dig_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = dig_run,
 };

@@ -48,7 +48,6 @@ const struct cli_command cli_event = {
     .example = "rollcall event -name=deploy v1.4.2",
     .flags = event_flags,
     .values_size = sizeof(struct event_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = event_run,
 };

@@ -327,7 +327,6 @@ const struct cli_command cli_explain = {
         "rollcall explain -at=-10m web",
     .flags = explain_flags,
     .values_size = sizeof(struct explain_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = explain_run,
 };

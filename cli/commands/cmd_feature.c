@@ -27,14 +27,12 @@ static int feature_list_run(struct cli_call *call)
 
 const struct cli_command cli_operator_feature_list = {
     .name = "operator feature list",
-    .args = "[options]",
     .synopsis = "List feature gates",
     .help =
         "Lists the feature gates of the cluster. This command exists for Consul compatibility: "
         "Rollcall has no feature gates.",
     .example = "rollcall operator feature list",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = feature_list_run,
 };
 
@@ -59,7 +57,6 @@ const struct cli_command cli_operator_feature_get = {
         "Shows one feature gate. This command exists for Consul compatibility: Rollcall has no "
         "feature gates, so it reports an error for every name.",
     .example = "rollcall operator feature get example",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = feature_get_run,
 };

@@ -134,7 +134,7 @@ const struct cli_command cli_feed = {
     .example = "rollcall feed web",
     .flags = feed_flags,
     .values_size = sizeof(struct feed_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .long_running = true,
     .run = feed_run,
 };

@@ -139,7 +139,6 @@ const struct cli_command cli_history = {
         "rollcall history -key=app/ -by=alice",
     .flags = history_flags,
     .values_size = sizeof(struct history_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = history_run,
 };

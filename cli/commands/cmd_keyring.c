@@ -100,7 +100,6 @@ static int keyring_run(struct cli_call *call)
 
 const struct cli_command cli_keyring = {
     .name = "keyring",
-    .args = "[options]",
     .synopsis = "Manage the cluster encryption keys",
     .help =
         "Lists and changes the cluster encryption keys (the setting `encrypt`) on all servers. "
@@ -114,6 +113,6 @@ const struct cli_command cli_keyring = {
         "rollcall keyring -list",
     .flags = keyring_flags,
     .values_size = sizeof(struct keyring_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = keyring_run,
 };

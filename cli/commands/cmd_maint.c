@@ -130,7 +130,6 @@ static int maint_run(struct cli_call *call)
 
 const struct cli_command cli_maint = {
     .name = "maint",
-    .args = "[options]",
     .max_args = CLI_UNLIMITED, /* conflicting flags are reported first */
     .synopsis = "Enable or disable maintenance mode",
     .help =
@@ -145,6 +144,6 @@ const struct cli_command cli_maint = {
         "rollcall maint -disable -service=web-1",
     .flags = maint_flags,
     .values_size = sizeof(struct maint_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = maint_run,
 };

@@ -133,7 +133,6 @@ static int members_run(struct cli_call *call)
 
 const struct cli_command cli_members = {
     .name = "members",
-    .args = "[options]",
     .synopsis = "List the servers and client agents",
     .help =
         "Lists the cluster members that the agent knows, with their status. The column "
@@ -142,6 +141,6 @@ const struct cli_command cli_members = {
     .example = "rollcall members -status=alive",
     .flags = members_flags,
     .values_size = sizeof(struct members_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = members_run,
 };

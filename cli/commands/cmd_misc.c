@@ -30,14 +30,13 @@ static int info_run(struct cli_call *call)
 
 const struct cli_command cli_info = {
     .name = "info",
-    .args = "[options]",
     .synopsis = "Show the agent's runtime statistics",
     .help =
         "Prints the agent's statistics, such as its Raft state and build information, grouped by "
         "section. On a client agent, the section rollcall shows whether the agent is connected, "
         "and to which server.",
     .example = "rollcall info",
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = info_run,
 };
 
@@ -67,12 +66,11 @@ static int cli_leave_run(struct cli_call *call)
 
 const struct cli_command cli_leave = {
     .name = "leave",
-    .args = "[options]",
     .synopsis = "Remove an agent from the cluster and stop it",
     .help =
         "Makes the agent leave its cluster permanently and then shut down gracefully. The node and "
         "the services of a client agent are removed from the catalog at once.",
     .example = "rollcall leave",
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = cli_leave_run,
 };

@@ -78,7 +78,6 @@ static int monitor_run(struct cli_call *call)
 
 const struct cli_command cli_monitor = {
     .name = "monitor",
-    .args = "[options]",
     .synopsis = "Follow the agent's log",
     .help =
         "Prints the agent's log lines as they are written, until it is interrupted. The log level "
@@ -86,7 +85,7 @@ const struct cli_command cli_monitor = {
     .example = "rollcall monitor -log-level=debug",
     .flags = monitor_flags,
     .values_size = sizeof(struct monitor_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .long_running = true,
     .run = monitor_run,
 };

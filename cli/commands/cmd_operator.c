@@ -55,14 +55,12 @@ static int list_peers_run(struct cli_call *call)
 
 const struct cli_command cli_operator_raft_list_peers = {
     .name = "operator raft list-peers",
-    .args = "[options]",
     .synopsis = "List the Raft peers",
     .help =
         "Lists the servers in the Raft configuration with their role, voting status and "
         "replication progress.",
     .example = "rollcall operator raft list-peers",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = list_peers_run,
 };
 
@@ -104,7 +102,6 @@ static int remove_peer_run(struct cli_call *call)
 
 const struct cli_command cli_operator_raft_remove_peer = {
     .name = "operator raft remove-peer",
-    .args = "[options]",
     .synopsis = "Remove a Raft peer",
     .help =
         "Removes a permanently lost server from the Raft configuration. Do not use it for a server "
@@ -112,8 +109,7 @@ const struct cli_command cli_operator_raft_remove_peer = {
     .example = "rollcall operator raft remove-peer -address=10.0.0.3:8300",
     .flags = remove_flags,
     .values_size = sizeof(struct remove_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = remove_peer_run,
 };
 
@@ -137,14 +133,12 @@ static int transfer_run(struct cli_call *call)
 
 const struct cli_command cli_operator_raft_transfer_leader = {
     .name = "operator raft transfer-leader",
-    .args = "[options]",
     .synopsis = "Transfer leadership to another voter",
     .help = "Makes another voter the leader of the cluster.",
     .example = "rollcall operator raft transfer-leader",
     .flags = transfer_flags,
     .values_size = sizeof(struct transfer_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = transfer_run,
 };
 
@@ -189,12 +183,10 @@ static int get_config_run(struct cli_call *call)
 
 const struct cli_command cli_operator_autopilot_get_config = {
     .name = "operator autopilot get-config",
-    .args = "[options]",
     .synopsis = "Show the Autopilot settings",
     .help = "Prints the Autopilot settings, which apply to all servers of the cluster.",
     .example = "rollcall operator autopilot get-config",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = get_config_run,
 };
 
@@ -279,13 +271,12 @@ static int set_config_run(struct cli_call *call)
 
 const struct cli_command cli_operator_autopilot_set_config = {
     .name = "operator autopilot set-config",
-    .args = "[options]",
     .synopsis = "Change the Autopilot settings",
     .help = "Changes the given Autopilot settings. Other settings keep their values.",
     .example = "rollcall operator autopilot set-config -min-quorum=3",
     .flags = set_config_flags,
     .values_size = sizeof(struct set_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = set_config_run,
 };
 
@@ -360,7 +351,6 @@ static int state_run(struct cli_call *call)
 
 const struct cli_command cli_operator_autopilot_state = {
     .name = "operator autopilot state",
-    .args = "[options]",
     .synopsis = "Show the health of the servers",
     .help =
         "Prints the health and failure tolerance of the cluster, its leader and voters, and the "
@@ -368,7 +358,6 @@ const struct cli_command cli_operator_autopilot_state = {
     .example = "rollcall operator autopilot state",
     .flags = state_flags,
     .values_size = sizeof(struct state_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = state_run,
 };

@@ -111,7 +111,6 @@ static int ports_run(struct cli_call *call)
 
 const struct cli_command cli_troubleshoot_ports = {
     .name = "troubleshoot ports",
-    .args = "[options]",
     .synopsis = "Check which TCP ports of a server are reachable",
     .help =
         "Connects to TCP ports of a server and reports which of them are open. The command does "

@@ -55,7 +55,6 @@ static int ready_run(struct cli_call *call)
 
 const struct cli_command cli_ready = {
     .name = "ready",
-    .args = "[options]",
     .synopsis = "Check whether an agent is ready for client traffic",
     .help =
         "Checks whether the agent is ready for client traffic. Exits with 0 if it is; otherwise "
@@ -69,6 +68,6 @@ const struct cli_command cli_ready = {
         "until rollcall ready -settled; do sleep 1; done",
     .flags = ready_flags,
     .values_size = sizeof(struct ready_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = ready_run,
 };

@@ -180,7 +180,6 @@ static int recover_run(struct cli_call *call)
 
 const struct cli_command cli_operator_recover = {
     .name = "operator recover",
-    .args = "[options]",
     .synopsis = "Recover a cluster that has permanently lost quorum",
     .help =
         "Rewrites the Raft configuration in the data directory of a surviving server, so that it "

@@ -123,6 +123,6 @@ const struct cli_command cli_rtt = {
     .example = "rollcall rtt registry-1",
     .flags = rtt_flags,
     .values_size = sizeof(struct rtt_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = rtt_run,
 };

@@ -303,7 +303,7 @@ const struct cli_command cli_services_register = {
         "    -tag=v2 -route='GET /shop/cart'",
     .flags = register_flags,
     .values_size = sizeof(struct service_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = register_run,
 };
 
@@ -393,6 +393,6 @@ const struct cli_command cli_services_deregister = {
     .example = "rollcall services deregister -id=web-1",
     .flags = deregister_flags,
     .values_size = sizeof(struct service_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = deregister_run,
 };

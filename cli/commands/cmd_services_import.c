@@ -316,6 +316,6 @@ const struct cli_command cli_services_import = {
         "rollcall services import /opt/consul",
     .flags = services_import_flags,
     .values_size = sizeof(struct services_import_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = services_import_run,
 };

@@ -102,6 +102,6 @@ const struct cli_command cli_services_undo = {
     .example = "rollcall services undo web web-1",
     .flags = undo_flags,
     .values_size = sizeof(struct undo_flags),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = run_services_undo,
 };

@@ -118,7 +118,6 @@ static int ca_run(struct cli_call *call)
 
 const struct cli_command cli_tls_ca_create = {
     .name = "tls ca create",
-    .args = "[options]",
     .synopsis = "Create a certificate authority (CA)",
     .help =
         "Creates a CA for a cluster in the current directory. Distribute the certificate, "
@@ -268,7 +267,6 @@ static int cert_run(struct cli_call *call)
 
 const struct cli_command cli_tls_cert_create = {
     .name = "tls cert create",
-    .args = "[options]",
     .synopsis = "Create a certificate signed by the CA",
     .help =
         "Creates a certificate and its private key in the current directory, with names such as "

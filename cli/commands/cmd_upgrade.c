@@ -133,7 +133,6 @@ static int upgrade_status_run(struct cli_call *call)
 
 const struct cli_command cli_operator_upgrade_status = {
     .name = "operator upgrade status",
-    .args = "[options]",
     .synopsis = "Show the releases in the cluster, and whether a rollback is possible",
     .help =
         "Shows the release of each server, the number of client agents of each release, and "
@@ -143,8 +142,7 @@ const struct cli_command cli_operator_upgrade_status = {
     .example = "rollcall operator upgrade status",
     .flags = upgrade_status_flags,
     .values_size = sizeof(struct upgrade_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = upgrade_status_run,
 };
 
@@ -171,7 +169,6 @@ static int upgrade_finalize_run(struct cli_call *call)
 
 const struct cli_command cli_operator_upgrade_finalize = {
     .name = "operator upgrade finalize",
-    .args = "[options]",
     .synopsis = "Enable the features of this release, and end the rollback period",
     .help =
         "Finalizes an upgrade in one datacenter. This cannot be undone: afterwards, the previous "
@@ -180,7 +177,6 @@ const struct cli_command cli_operator_upgrade_finalize = {
         "full disk. It succeeds if "
         "the upgrade is already finalized. Requires operator:write.",
     .example = "rollcall operator upgrade finalize",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = upgrade_finalize_run,
 };

@@ -140,14 +140,12 @@ static int usage_run(struct cli_call *call)
 
 const struct cli_command cli_operator_usage_instances = {
     .name = "operator usage instances",
-    .args = "[options]",
     .synopsis = "Count services and instances",
     .help =
         "Prints the number of services and instances. Service mesh instances are counted by kind.",
     .example = "rollcall operator usage instances",
     .flags = usage_flags,
     .values_size = sizeof(struct usage_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = usage_run,
 };

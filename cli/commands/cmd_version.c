@@ -161,7 +161,6 @@ static int version_run(struct cli_call *call)
 
 const struct cli_command cli_version = {
     .name = "version",
-    .args = "[options]",
     .synopsis = "Print the version",
     .help =
         "Prints the version of Rollcall and the version of Consul with which it is compatible. "

@@ -229,8 +229,7 @@ const struct cli_command cli_watch = {
     .example = "rollcall watch -type=service -service=web -passingonly=true",
     .flags = watch_flags,
     .values_size = sizeof(struct watch_values),
-    .http = true,
+    .api = CLI_QUERY_API,
     .long_running = true,
-    .query = true,
     .run = watch_run,
 };

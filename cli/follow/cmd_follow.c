@@ -120,7 +120,7 @@ const struct cli_command cli_follow = {
         "    http://10.0.0.10:8500,http://10.0.0.11:8500,http://10.0.0.12:8500",
     .flags = follow_flags,
     .values_size = sizeof(struct follow_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = follow_run,
 };
 
@@ -185,7 +185,7 @@ const struct cli_command cli_follow_move_host = {
     .example = "rollcall follow move-host web-1",
     .flags = move_host_flags,
     .values_size = sizeof(struct follow_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = follow_move_host_run,
 };
 
@@ -216,7 +216,6 @@ static const struct flag stop_flags[] = {
 
 const struct cli_command cli_follow_stop = {
     .name = "follow stop",
-    .args = "[options]",
     .synopsis = "End or abandon the migration",
     .help =
         "After the take-over, this command only deletes the address and the token for Consul.\n"
@@ -227,6 +226,6 @@ const struct cli_command cli_follow_stop = {
     .example = "rollcall follow stop",
     .flags = stop_flags,
     .values_size = sizeof(struct follow_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = follow_stop_run,
 };

@@ -141,7 +141,6 @@ static const struct flag status_flags[] = {
 
 const struct cli_command cli_follow_status = {
     .name = "follow status",
-    .args = "[options]",
     .synopsis = "Show the phase, lag and progress of the migration",
     .help =
         "Shows which cluster accepts writes, and which hosts have moved. Lag is the longest time "
@@ -154,6 +153,6 @@ const struct cli_command cli_follow_status = {
     .example = "rollcall follow status",
     .flags = status_flags,
     .values_size = sizeof(struct follow_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = follow_status_run,
 };

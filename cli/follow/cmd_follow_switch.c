@@ -203,7 +203,7 @@ const struct cli_command cli_follow_take_over = {
     .example = "rollcall follow take-over -exec='./fence.sh on' -undo-exec='./fence.sh off'",
     .flags = take_over_flags,
     .values_size = sizeof(struct follow_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = follow_take_over_run,
 };
 
@@ -246,6 +246,6 @@ const struct cli_command cli_follow_hand_back = {
     .example = "rollcall follow hand-back -exec='./fence.sh off'",
     .flags = hand_back_flags,
     .values_size = sizeof(struct follow_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = follow_hand_back_run,
 };

@@ -137,14 +137,12 @@ static int list_run(struct cli_call *call)
 
 const struct cli_command cli_routes_list = {
     .name = "routes list",
-    .args = "[options]",
     .synopsis = "List routes in matching order",
     .help = "Lists the routes that services publish, in the order in which they are matched.",
     .example = "rollcall routes list -service=web",
     .flags = list_flags,
     .values_size = sizeof(struct routes_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = list_run,
 };
 
@@ -175,8 +173,7 @@ const struct cli_command cli_routes_match = {
     .example = "rollcall routes match -method=GET /shop/cart",
     .flags = match_flags,
     .values_size = sizeof(struct routes_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = match_run,
 };
 
@@ -189,7 +186,6 @@ static int conflicts_run(struct cli_call *call)
 
 const struct cli_command cli_routes_conflicts = {
     .name = "routes conflicts",
-    .args = "[options]",
     .synopsis = "List conflicting routes",
     .help =
         "Lists groups of routes that match the same requests. The first route in each group serves "
@@ -197,7 +193,6 @@ const struct cli_command cli_routes_conflicts = {
     .example = "rollcall routes conflicts",
     .flags = conflicts_flags,
     .values_size = sizeof(struct routes_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = conflicts_run,
 };

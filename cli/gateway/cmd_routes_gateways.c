@@ -78,7 +78,6 @@ static int gateways_run(struct cli_call *call)
 
 const struct cli_command cli_routes_gateways = {
     .name = "routes gateways",
-    .args = "[options]",
     .synopsis = "Show the status of each gateway",
     .help =
         "Shows the status that each gateway has reported: the index of its active routes, when it "
@@ -87,8 +86,7 @@ const struct cli_command cli_routes_gateways = {
     .example = "rollcall routes gateways",
     .flags = gateways_flags,
     .values_size = sizeof(struct gateways_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = gateways_run,
 };
 
@@ -118,7 +116,6 @@ const struct cli_command cli_routes_release = {
         "Makes the given gateways apply their delayed routes immediately. A gateway that runs "
         "`routes render -share` delays a large change until another gateway has applied it.",
     .example = "rollcall routes release edge-2",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = release_run,
 };

@@ -19,12 +19,10 @@ static int policy_read_run(struct cli_call *call)
 
 const struct cli_command cli_routes_policy_read = {
     .name = "routes policy read",
-    .args = "[options]",
     .synopsis = "Print the gateway policy",
     .help = "Prints the gateway policy as it was written. Fails if no policy is set.",
     .example = "rollcall routes policy read",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = policy_read_run,
 };
 
@@ -57,8 +55,7 @@ const struct cli_command cli_routes_policy_write = {
     .example =
         "echo '{\"Rules\": [{\"APISIX\": {\"Upstream\": {\"retries\": 2}}}]}' > gateway.json\n"
         "rollcall routes policy write gateway.json",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = policy_write_run,
 };
 
@@ -72,12 +69,10 @@ static int policy_delete_run(struct cli_call *call)
 
 const struct cli_command cli_routes_policy_delete = {
     .name = "routes policy delete",
-    .args = "[options]",
     .synopsis = "Delete the gateway policy",
     .help =
         "Deletes the gateway policy. Gateways then lose the plugins and settings that it added.",
     .example = "rollcall routes policy delete",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = policy_delete_run,
 };

@@ -277,9 +277,8 @@ const struct cli_command cli_routes_render = {
     .example = "rollcall routes render -out=routes.conf nginx",
     .flags = render_flags,
     .values_size = sizeof(struct render_values),
-    .http = true,
+    .api = CLI_QUERY_API,
     .long_running = true,
-    .query = true,
     .run = render_run,
     .prepare = render_prepare,
 };

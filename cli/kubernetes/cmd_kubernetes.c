@@ -134,7 +134,7 @@ const struct cli_command cli_kubernetes_sync = {
     .example = "rollcall kubernetes sync -cluster=prod -namespace=shop -all",
     .flags = kubernetes_sync_flags,
     .values_size = sizeof(struct kubernetes_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .long_running = true,
     .run = kubernetes_sync_run,
 };
@@ -250,7 +250,6 @@ static int kubernetes_status_run(struct cli_call *call)
 
 const struct cli_command cli_kubernetes_status = {
     .name = "kubernetes status",
-    .args = "[options]",
     .synopsis = "Show the state of each Kubernetes sync",
     .help =
         "Shows the active process and the standbys of each cluster, and the Services that have "
@@ -261,6 +260,6 @@ const struct cli_command cli_kubernetes_status = {
     .example = "rollcall kubernetes status -cluster=prod",
     .flags = kubernetes_status_flags,
     .values_size = sizeof(struct kubernetes_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = kubernetes_status_run,
 };

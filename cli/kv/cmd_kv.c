@@ -172,8 +172,7 @@ const struct cli_command cli_kv_get = {
         "rollcall kv get -recurse app/",
     .flags = get_flags,
     .values_size = sizeof(struct get_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = get_run,
 };
 
@@ -283,8 +282,7 @@ const struct cli_command cli_kv_put = {
     .example = "rollcall kv put -note=\"Raise the limit for the sale\" app/limit 200",
     .flags = put_flags,
     .values_size = sizeof(struct put_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = put_run,
 };
 
@@ -355,7 +353,6 @@ const struct cli_command cli_kv_delete = {
         "rollcall kv delete -recurse app/",
     .flags = delete_flags,
     .values_size = sizeof(struct delete_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = delete_run,
 };

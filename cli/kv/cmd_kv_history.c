@@ -86,7 +86,6 @@ const struct cli_command cli_kv_history = {
     .example = "rollcall kv history app/limit",
     .flags = kv_history_flags,
     .values_size = sizeof(struct kv_history_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = kv_history_run,
 };

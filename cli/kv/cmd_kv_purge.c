@@ -176,6 +176,6 @@ const struct cli_command cli_kv_purge = {
     .example = "rollcall kv purge app/password",
     .flags = purge_flags,
     .values_size = sizeof(struct purge_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = kv_purge_run,
 };

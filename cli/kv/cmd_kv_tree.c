@@ -69,8 +69,7 @@ const struct cli_command cli_kv_export = {
         "Prints all entries under the prefix as JSON, or all entries if no prefix is given. `kv "
         "import` reads this format, which is compatible with Consul's.",
     .example = "rollcall kv export app/ > app.json",
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = export_run,
 };
 
@@ -274,7 +273,6 @@ const struct cli_command cli_kv_import = {
     .example = "rollcall kv import @app.json",
     .flags = import_flags,
     .values_size = sizeof(struct import_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = import_run,
 };

@@ -192,6 +192,6 @@ const struct cli_command cli_kv_undo = {
         "rollcall kv undo -recurse -to=-10m -dry-run app/",
     .flags = undo_flags,
     .values_size = sizeof(struct undo_flags),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = run_kv_undo,
 };

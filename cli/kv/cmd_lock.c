@@ -424,6 +424,6 @@ const struct cli_command cli_lock = {
     .example = "rollcall lock -timeout=10s locks/migrate ./migrate.sh",
     .flags = lock_flags_table,
     .values_size = sizeof(struct lock_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .run = lock_run,
 };

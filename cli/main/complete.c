@@ -85,8 +85,8 @@ void complete_words(struct buf *out, const char *line)
             out->len = start; /* a subcommand follows its command, and replaces its flags */
             complete_add(out, word, SLICE_LIT("-help"));
             complete_flags(out, word, c->flags);
-            complete_flags(out, word, c->http ? cli_http_flags : NULL);
-            complete_flags(out, word, c->query ? cli_query_flags : NULL);
+            complete_flags(out, word, c->api != CLI_NO_API ? cli_http_flags : NULL);
+            complete_flags(out, word, c->api == CLI_QUERY_API ? cli_query_flags : NULL);
         } else if (!flags && !is_it && slice_starts(slice_str(c->name), name)) {
             struct slice more = slice_of(c->name + name.len, n - name.len);
             complete_add(out, word, complete_next(&more));

@@ -140,10 +140,10 @@ static size_t flag_groups(const struct cli_command *cmd,
     if (cmd->flags != NULL) {
         out[n++] = (struct flag_group){"Command Options", cmd->flags, values};
     }
-    if (cmd->http) {
+    if (cmd->api != CLI_NO_API) {
         out[n++] = (struct flag_group){"HTTP API Options", cli_http_flags, http};
     }
-    if (cmd->query) {
+    if (cmd->api == CLI_QUERY_API) {
         out[n++] = (struct flag_group){"Query Options", cli_query_flags, http};
     }
     return n;
@@ -261,7 +261,7 @@ static int command_execute(struct cli_call *call, struct http_flag_values *http)
         (cmd->prepare != NULL && !cmd->prepare(call, http))) {
         return 1;
     }
-    if (cmd->http && http_client_init(&call->client, http, &e) != 0) {
+    if (cmd->api != CLI_NO_API && http_client_init(&call->client, http, &e) != 0) {
         return cli_error("Error connecting to the agent: %s", e.text);
     }
     call->client.hint = cli_connection_hint;

@@ -173,8 +173,7 @@ const struct cli_command cli_snapshot_save = {
     .example = "rollcall snapshot save backup.snap",
     .flags = save_flags,
     .values_size = sizeof(struct save_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = save_run,
 };
 
@@ -433,7 +432,6 @@ const struct cli_command cli_snapshot_restore = {
     .example = "rollcall snapshot restore backup.snap",
     .flags = restore_flags,
     .values_size = sizeof(struct restore_values),
-    .http = true,
-    .query = true,
+    .api = CLI_QUERY_API,
     .run = restore_run,
 };

@@ -110,7 +110,6 @@ static int agent_run(struct cli_call *call)
 
 const struct cli_command cli_snapshot_agent = {
     .name = "snapshot agent",
-    .args = "[options]",
     .synopsis = "Save snapshots at regular intervals",
     .help =
         "Saves a snapshot named `consul-<time>.snap` at each interval until it is interrupted. Run "
@@ -119,8 +118,7 @@ const struct cli_command cli_snapshot_agent = {
     .example = "rollcall snapshot agent -interval=1h -retain=24 -local-path=backups",
     .flags = agent_flags,
     .values_size = sizeof(struct agent_values),
-    .http = true,
+    .api = CLI_QUERY_API,
     .long_running = true,
-    .query = true,
     .run = agent_run,
 };

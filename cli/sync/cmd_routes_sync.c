@@ -173,13 +173,12 @@ static int sync_apisix_run(struct cli_call *call)
 
 const struct cli_command cli_routes_sync_apisix = {
     .name = "routes sync apisix",
-    .args = "[options]",
     .synopsis = "Keep APISIX in etcd mode up to date",
     .help = "Writes routes and upstreams to the Admin API of APISIX 3 in etcd mode. " SYNC_HELP,
     .example = "rollcall routes sync apisix -admin-key-file=admin.key -auth-by=jwt-auth",
     .flags = sync_flags,
     .values_size = sizeof(struct sync_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .long_running = true,
     .run = sync_apisix_run,
 };
@@ -191,7 +190,6 @@ static int sync_kong_run(struct cli_call *call)
 
 const struct cli_command cli_routes_sync_kong = {
     .name = "routes sync kong",
-    .args = "[options]",
     .synopsis = "Keep Kong with a database up to date",
     .help =
         "Writes services, routes, plugins and upstreams to the Admin API of Kong 3 with a "
@@ -199,7 +197,7 @@ const struct cli_command cli_routes_sync_kong = {
     .example = "rollcall routes sync kong -admin-url=http://127.0.0.1:8001 -auth-by=key-auth",
     .flags = sync_flags,
     .values_size = sizeof(struct sync_values),
-    .http = true,
+    .api = CLI_AGENT_API,
     .long_running = true,
     .run = sync_kong_run,
 };

@@ -48,12 +48,11 @@ static void each_command_says_what_it_does(void **state)
     for (size_t i = 0; i < cli_commands_count; i++) {
         const struct cli_command *c = cli_commands[i];
         assert_non_null(c->run);
-        assert_non_null(c->args);
+        assert_non_null(cli_usage_args(c));
         if (c->synopsis == NULL || c->synopsis[0] == '\0' || c->help == NULL || !*c->help ||
             c->example == NULL) {
             fail_msg("%s: no synopsis, help or example", c->name);
         }
-        assert_true(c->http || !c->query); /* a query needs the client */
         assert_true(c->min_args <= c->max_args);
         assert_true(c->min_args == 0 || c->args_error != NULL);
     }
@@ -74,8 +73,9 @@ static void no_command_defines_a_flag_twice(void **state)
     static const struct flag help_flags[] = {{.name = "h"}, {.name = "help"}, {.name = NULL}};
     for (size_t i = 0; i < cli_commands_count; i++) {
         const struct cli_command *c = cli_commands[i];
-        const struct flag *const groups[] = {c->flags, c->http ? cli_http_flags : NULL,
-                                             c->query ? cli_query_flags : NULL, help_flags};
+        const struct flag *const groups[] = {
+            c->flags, c->api != CLI_NO_API ? cli_http_flags : NULL,
+            c->api == CLI_QUERY_API ? cli_query_flags : NULL, help_flags};
         const size_t n_groups = sizeof groups / sizeof groups[0];
         for (size_t g = 0; g < n_groups; g++) {
             for (const struct flag *f = groups[g]; f != NULL && f->name != NULL; f++) {
