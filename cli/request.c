@@ -65,6 +65,16 @@ struct cli_request *cli_get(struct cli_call *call, const char *path, ...)
     return q;
 }
 
+struct cli_request *cli_request_like(const struct cli_request *model, const char *method)
+{
+    struct cli_request *q = cli_request(model->call, method, "%s", "");
+    buf_add_slice(&q->target, buf_slice(&model->target));
+    q->has_query = model->has_query;
+    q->trailing_separator = model->trailing_separator;
+    q->needs_json = model->needs_json;
+    return q;
+}
+
 void cli_path_add(struct cli_request *q, struct slice name)
 {
     http_escape_path(&q->target, name);
@@ -92,17 +102,18 @@ void cli_param_u64(struct cli_request *q, const char *name, uint64_t value)
     cli_param(q, name, cli_sprintf(q->call, "%" PRIu64, value));
 }
 
+void cli_param_wait(struct cli_request *q, uint64_t index, const char *duration)
+{
+    cli_param_u64(q, "index", index);
+    cli_param(q, "wait", duration);
+    q->trailing_separator = false;
+}
+
 const char *cli_target(struct cli_request *q)
 {
     const char *separator = q->has_query ? "&" : "?";
     return cli_sprintf(q->call, "%s%s", cli_string(&q->target),
                        q->trailing_separator ? separator : "");
-}
-
-static int request_parse(const struct http_answer *response, json_t **root, struct errmsg *e)
-{
-    *root = input_json(buf_slice(&response->body), NULL);
-    return *root != NULL ? 0 : err_set(e, E_PROTO, "the agent's response is not valid JSON");
 }
 
 bool cli_try(struct cli_request *q)
@@ -116,8 +127,10 @@ bool cli_try(struct cli_request *q)
     } else {
         q->rc = http_call_ok(&q->client, q->method, target, q->body, &q->response, &q->error);
     }
-    if (q->rc == 0 && q->needs_json) {
-        q->rc = request_parse(&q->response, &q->json, &q->error);
+    if (q->needs_json && q->rc == 0) {
+        if (cli_json(q) == NULL) {
+            q->rc = err_set(&q->error, E_PROTO, "the agent's response is not valid JSON");
+        }
         buf_fini(&q->response.body);
     }
     return q->rc == 0;
@@ -136,6 +149,11 @@ bool cli_send(struct cli_request *q, const char *message, ...)
     (void)cli_error("%s: %s", length >= 0 ? text : "Error", q->error.text);
     free(length >= 0 ? text : NULL);
     return false;
+}
+
+int cli_perform(struct cli_request *q, struct errmsg *e)
+{
+    return cli_try(q) ? 0 : err_set(e, q->rc, "%s", q->error.text);
 }
 
 json_t *cli_json(struct cli_request *q)
@@ -163,27 +181,4 @@ void cli_allow_stale_without_leader(struct cli_call *call)
             "Warning: the cluster has no leader. This is the last state that the server knows, and "
             "health changes are not recorded until a leader is elected.");
     }
-}
-
-void query_add(struct buf *path, const char *name, const char *value)
-{
-    if (value != NULL) {
-        buf_printf(path, "%s=", name);
-        http_escape_query(path, slice_str(value));
-        buf_add_char(path, '&');
-    }
-}
-
-int client_get_json(const struct http_client *client,
-                    const char *path,
-                    json_t **root,
-                    struct errmsg *e)
-{
-    struct http_answer response;
-    int rc = http_call_ok(client, "GET", path, slice_str(""), &response, e);
-    if (rc == 0) {
-        rc = request_parse(&response, root, e);
-        buf_fini(&response.body);
-    }
-    return rc;
 }

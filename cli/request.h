@@ -43,11 +43,16 @@ struct cli_request *cli_request(struct cli_call *call, const char *method, const
 struct cli_request *cli_get(struct cli_call *call, const char *path, ...)
     __attribute__((format(printf, 2, 3)));
 
+/* Creates a request with the path and the parameters of @model. */
+struct cli_request *cli_request_like(const struct cli_request *model, const char *method);
+
 /* Appends @name, which may contain NUL, to the path. Call it before adding a parameter. */
 void cli_path_add(struct cli_request *q, struct slice name);
 /* Adds a query parameter, unless @value is NULL. */
 void cli_param(struct cli_request *q, const char *name, const char *value);
 void cli_param_u64(struct cli_request *q, const char *name, uint64_t value);
+/* Makes @q a blocking query that waits for a change after @index, for a duration such as "5s". */
+void cli_param_wait(struct cli_request *q, uint64_t index, const char *duration);
 /* Adds a constant parameter, such as "force" or "wan=1", if @condition is true. */
 void cli_param_if(struct cli_request *q, bool condition, const char *parameter);
 /* Returns the path and the query. */
@@ -59,6 +64,8 @@ bool cli_try(struct cli_request *q);
 /* Like cli_try(), but prints a failure as "MESSAGE: reason". */
 bool cli_send(struct cli_request *q, const char *message, ...)
     __attribute__((format(printf, 2, 3)));
+/* Like cli_try(), but returns `rc`, and copies the message of a failure to @e. */
+int cli_perform(struct cli_request *q, struct errmsg *e);
 /* Returns the body of the response as JSON, or NULL if it is invalid or the request has failed. */
 json_t *cli_json(struct cli_request *q);
 /* Returns true if the body is "true", as after a successful check-and-set. */
@@ -67,15 +74,5 @@ bool cli_response_is_true(const struct cli_request *q);
 /* If the server knows no leader, makes later requests stale and prints a warning. Commands that
  * diagnose an outage call this first. */
 void cli_allow_stale_without_leader(struct cli_call *call);
-
-/* ---- for the sync processes, which keep a client and have no call ---- */
-
-/* Appends "NAME=VALUE&" to a path that already has its "?", unless @value is NULL. */
-void query_add(struct buf *path, const char *name, const char *value);
-/* Sends a GET request with the errors of cli_try(). The caller releases *@root. */
-int client_get_json(const struct http_client *client,
-                    const char *path,
-                    json_t **root,
-                    struct errmsg *e);
 
 #endif

@@ -95,9 +95,7 @@ static int feed_read(struct cli_call *call, struct feed_output *o, struct errmsg
     q->transfer = &(struct http_transfer){.take = feed_take, .idle = feed_idle, .arg = o};
     buf_reset(&o->rest);
     o->received = o->open = false;
-    if (!cli_try(q)) {
-        *e = q->error;
-    }
+    (void)cli_perform(q, e);
     const int rc = q->response.status == 429 || q->response.status >= 500 ? E_BUSY : q->rc;
     cli_release(call, mark);
     return rc;

@@ -44,11 +44,9 @@ static int services_import_call(struct services_import *import,
 {
     q->client.token = import->token;
     q->body = slice_str(cli_encode(import->call, body, JSON_COMPACT));
-    if (!cli_try(q)) {
-        *e = q->error;
-    }
+    const int rc = cli_perform(q, e);
     import->http_status = q->response.status;
-    return q->rc;
+    return rc;
 }
 
 static bool services_import_is_placeholder(const json_t *check)

@@ -96,7 +96,7 @@ static int follow_read_snapshot(struct follow_check *check, bool quiet, struct e
     q->transfer = &(struct http_transfer){.take = follow_on_piece, .arg = check};
     archive_reader_accept_consul(check->reader, consul_import_begin(check->import, &visitor));
     cli_progress_begin(&check->progress, "Reading", quiet);
-    int rc = cli_try(q) ? 0 : err_set(e, q->rc, "%s", q->error.text);
+    int rc = cli_perform(q, e);
     cli_progress_end(&check->progress);
     if (check->read_error.text[0] != '\0') {
         *e = check->read_error;

@@ -195,8 +195,7 @@ int follow_check_order(struct cli_call *call, enum follow_step step, struct errm
 {
     struct cli_request *q = cli_request(call, "GET", FOLLOW_PATH);
     q->any_status = true;
-    if (!cli_try(q)) {
-        *e = q->error;
+    if (cli_perform(q, e) != 0) {
         return E_CONN;
     }
     if (q->response.status != 200 && q->response.status < 500) {

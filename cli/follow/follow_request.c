@@ -94,8 +94,7 @@ struct follow_watch *follow_watch_new(struct cli_call *call)
 /* Returns E_AGAIN if the action may have been stored, or can succeed later. */
 static int follow_act_once(struct follow_watch *watch, struct cli_request *q, struct errmsg *e)
 {
-    if (!cli_try(q)) {
-        *e = q->error;
+    if (cli_perform(q, e) != 0) {
         return watch->status != NULL || q->rc == E_EOF ? E_AGAIN : q->rc;
     }
     const int status = q->response.status;

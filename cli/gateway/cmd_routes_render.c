@@ -206,10 +206,9 @@ static int render_print(struct cli_request *q)
     struct buf *text = &q->response.body;
     struct errmsg e;
     if (v->ca_file_ambiguous) {
-        (void)legacy_ca_file_warn_if_ambiguous(&q->client, cli_target(q));
+        (void)legacy_ca_file_warn_if_ambiguous(q);
     }
-    if (gateway_rendering(&q->client, "GET", cli_target(q), q->body, NULL, &q->response, &e) != 0 ||
-        own_config_merge(v->merge, text, &e) != 0) {
+    if (gateway_rendering(q, NULL, &e) != 0 || own_config_merge(v->merge, text, &e) != 0) {
         return cli_error("Error rendering routes: %s", e.text);
     }
     /* A gateway needs the exact bytes. */
@@ -224,13 +223,10 @@ static int render_watch(struct cli_call *call, struct gateway_watch *w)
     struct cli_request *list = cli_get(call, "/v1/routes");
     cli_param(list, "service", v->service);
     cli_param(list, "gateway", v->gateway);
-    cli_param(list, "since", ""); /* the watch appends the index */
-    gateway_report_init(&w->report, &call->client, call->args[0], v->gateway);
-    w->inventory =
-        (struct inventory){.client = &call->client, .service = v->service, .gateway = v->gateway};
-    w->routes.client = &call->client;
-    w->routes.question = w->question;
-    w->routes.list = cli_target(list);
+    gateway_report_init(&w->report, call, call->args[0], v->gateway);
+    w->inventory = (struct inventory){.call = call, .service = v->service, .gateway = v->gateway};
+    w->routes.rendering = w->rendering;
+    w->routes.list = list;
     w->routes.name = w->report.name;
     if (gateway_routes_open(&w->routes, v->out, &e) == 0) {
         gateway_watch_forever(w);
@@ -242,8 +238,7 @@ static int render_run(struct cli_call *call)
 {
     const struct render_values *v = call->values;
     struct cli_request *q = render_request(call);
-    struct gateway_watch w = {.client = &call->client,
-                              .question = cli_target(q),
+    struct gateway_watch w = {.rendering = q,
                               .own_file = v->merge,
                               .ca_file_ambiguous = v->ca_file_ambiguous,
                               .command = call->args + 1,

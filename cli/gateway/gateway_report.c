@@ -8,14 +8,13 @@
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/text/json.h"
-#include "cli/command.h"
 
 void gateway_report_init(struct gateway_report *r,
-                         const struct http_client *client,
+                         struct cli_call *call,
                          const char *format,
                          const char *name)
 {
-    *r = (struct gateway_report){.client = client, .format = format};
+    *r = (struct gateway_report){.call = call, .format = format};
     if (name != NULL) {
         (void)strncpy(r->name, name, sizeof r->name - 1); /* a longer one is refused anyway */
     } else if (gethostname(r->name, sizeof r->name - 1) != 0) {
@@ -94,27 +93,24 @@ static void report_encode(const struct gateway_report *r, struct buf *out)
     json_obj_end(&j);
 }
 
-/* 0 when it was taken; else after how many seconds to try again. */
-static unsigned report_send(const struct gateway_report *r, struct slice body)
+/* Returns 0 if the report was accepted, and otherwise the seconds until the next attempt. */
+static unsigned report_send(const struct gateway_report *r)
 {
     enum { AGAIN_S = 30, REFUSED_S = 3600 };
-    struct buf path = BUF_INIT;
-    struct http_answer a;
-    struct errmsg e;
-    buf_add_str(&path, "/v1/routes/gateways/");
-    http_escape_path(&path, slice_str(r->name));
-    buf_add_char(&path, '\0');
-    const int rc = http_call(r->client, "PUT", buf_ok(&path) ? path.p : "/", body, &a, &e);
-    buf_fini(&path);
-    if (rc != 0) {
-        return AGAIN_S; /* the next question for routes says why */
+    struct buf *body = cli_buf(r->call);
+    report_encode(r, body);
+    struct cli_request *q = cli_request(r->call, "PUT", "/v1/routes/gateways/%s", r->name);
+    q->body = slice_str(cli_string(body));
+    q->any_status = true;
+    if (!cli_try(q)) {
+        return AGAIN_S; /* the next request for the routes reports the error */
     }
-    if (a.status != 200 && a.status != 404 && a.status != 409 && a.status < 500) {
-        (void)cli_error("The server rejected the status report of gateway %s: %.*s", r->name,
-                        (int)a.body.len, a.body.len == 0 ? "" : a.body.p);
+    const int status = q->response.status;
+    if (status != 200 && status != 404 && status != 409 && status < 500) {
+        (void)cli_error("The server rejected the status report of gateway %s: %s", r->name,
+                        cli_string(&q->response.body));
     }
-    buf_fini(&a.body);
-    return a.status == 200 ? 0 : a.status >= 500 || a.status == 409 ? AGAIN_S : REFUSED_S;
+    return status == 200 ? 0 : status >= 500 || status == 409 ? AGAIN_S : REFUSED_S;
 }
 
 unsigned gateway_report_send(struct gateway_report *r)
@@ -124,10 +120,9 @@ unsigned gateway_report_send(struct gateway_report *r)
         return REPORT_EACH_S; /* there is nothing to tell */
     }
     if (now_ms >= r->at_ms[r->need]) {
-        struct buf body = BUF_INIT;
-        report_encode(r, &body);
-        const unsigned rest_s = buf_ok(&body) ? report_send(r, buf_slice(&body)) : REPORT_EACH_S;
-        buf_fini(&body);
+        const size_t mark = cli_mark(r->call);
+        const unsigned rest_s = report_send(r);
+        cli_release(r->call, mark);
         now_ms = clock_mono_ms();
         r->need = rest_s == 0 ? REPORT_ALIVE : r->need;
         r->at_ms[REPORT_TURNED] = now_ms + rest_s * 1000ull;

@@ -6,12 +6,12 @@
 #ifndef CLI_GATEWAY_REPORT_H_
 #define CLI_GATEWAY_REPORT_H_
 
-#include "base/net/http_client.h"
+#include "cli/request.h"
 
 enum { REPORT_GAP_S = 10, REPORT_EACH_S = 300, REPORT_NAME_SIZE = 129 };
 
 struct gateway_report {
-    const struct http_client *client; /* borrowed, as the next */
+    struct cli_call *call; /* borrowed, as the next */
     const char *format;
     char name[REPORT_NAME_SIZE];
     /* Private. */
@@ -27,7 +27,7 @@ struct gateway_report {
 
 /* @name NULL: the host's. */
 void gateway_report_init(struct gateway_report *r,
-                         const struct http_client *client,
+                         struct cli_call *call,
                          const char *format,
                          const char *name);
 void gateway_report_fini(struct gateway_report *r);

@@ -7,29 +7,18 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "cli/request.h"
 #include "cli/gateway/gateway_names.h"
 
 enum { AGAIN_MS = 60 * 1000 };
 
-int gateway_rendering(const struct http_client *c,
-                      const char *method,
-                      const char *path,
-                      struct slice body,
-                      const char *file,
-                      struct http_answer *a,
-                      struct errmsg *e)
+int gateway_rendering(struct cli_request *q, const char *file, struct errmsg *e)
 {
-    const int rc = http_call_ok(c, method, path, body, a, e);
+    const int rc = cli_perform(q, e);
     if (rc != 0) {
         return rc;
     }
-    gateway_names_settle(&a->body, file);
-    if (!buf_ok(&a->body)) {
-        buf_fini(&a->body);
-        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
-    return 0;
+    gateway_names_settle(&q->response.body, file);
+    return buf_ok(&q->response.body) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
 int gateway_routes_open(struct gateway_routes *r, const char *path, struct errmsg *e)
@@ -59,37 +48,27 @@ void gateway_routes_close(struct gateway_routes *r)
 
 /* ---- the newest ---- */
 
-/* What has changed since the index @since; 0: all there is. */
-static int routes_ask_since(const struct gateway_routes *r,
-                            uint64_t since,
-                            json_t **root,
-                            struct errmsg *e)
+/* Returns the request for the changes since the index @since, or for all routes if it is 0. */
+static struct cli_request *routes_request_since(const struct gateway_routes *r, uint64_t since)
 {
-    struct buf path = BUF_INIT;
-    buf_add_str(&path, r->list);
-    buf_add_u64(&path, since);
-    buf_add_char(&path, '\0');
-    const int rc = buf_ok(&path) ? client_get_json(r->client, path.p, root, e)
-                                 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    buf_fini(&path);
-    return rc;
+    struct cli_request *q = cli_request_like(r->list, "GET");
+    cli_param_u64(q, "since", since);
+    return q;
 }
 
 static int routes_look(struct gateway_routes *r, struct errmsg *e)
 {
-    json_t *root = NULL;
-    int rc = routes_ask_since(r, r->index, &root, e);
-    if (rc == 0 && r->index != 0 && (uint64_t)object_int(root, "Index") != r->index) {
-        json_decref(root);
-        root = NULL;
-        rc = routes_ask_since(r, 0, &root, e);
+    struct cli_request *q = routes_request_since(r, r->index);
+    int rc = cli_perform(q, e);
+    if (rc == 0 && r->index != 0 && (uint64_t)object_int(q->json, "Index") != r->index) {
+        q = routes_request_since(r, 0);
+        rc = cli_perform(q, e);
     }
-    if (rc == 0 && (uint64_t)object_int(root, "Index") != r->index) {
+    if (rc == 0 && (uint64_t)object_int(q->json, "Index") != r->index) {
         json_decref(r->now);
-        r->now = json_incref(json_object_get(root, "Upserted"));
-        r->index = (uint64_t)object_int(root, "Index");
+        r->now = json_incref(json_object_get(q->json, "Upserted"));
+        r->index = (uint64_t)object_int(q->json, "Index");
     }
-    json_decref(root);
     return rc;
 }
 
@@ -98,25 +77,21 @@ int gateway_routes_resume(struct gateway_routes *r,
                           const json_t *waiting,
                           struct errmsg *e)
 {
-    struct buf path = BUF_INIT;
-    struct http_answer response = {.status = 0};
-    buf_printf(&path, "%s0&at=%llu", r->list, (unsigned long long)index);
-    buf_add_char(&path, '\0');
-    int rc = buf_ok(&path) ? http_call(r->client, "GET", path.p, slice_str(""), &response, e)
-                           : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    if (rc == 0 && response.status >= 500) {
-        rc = err_set(e, E_IO, "the request for the previous routes returned %d", response.status);
-    } else if (rc == 0 && response.status == 200) {
-        json_t *root = json_loadb(response.body.p, response.body.len, 0, NULL);
+    struct cli_request *q = routes_request_since(r, 0);
+    cli_param_u64(q, "at", index);
+    q->any_status = true;
+    const int rc = cli_perform(q, e);
+    const int status = q->response.status;
+    if (status >= 500) {
+        return err_set(e, E_IO, "the request for the previous routes returned %d", status);
+    }
+    if (status == 200) {
         json_decref(r->runs);
-        r->runs = json_incref(json_object_get(root, "Upserted"));
+        r->runs = json_incref(json_object_get(q->json, "Upserted"));
         r->waits = (uint64_t)object_int(waiting, "Index");
         (void)snprintf(r->loss.text, sizeof r->loss.text, "%s", object_str(waiting, "Error"));
-        json_decref(root);
     }
-    buf_fini(&response.body);
-    buf_fini(&path);
-    return rc;
+    return status == 0 ? rc : 0;
 }
 
 /* ---- may a change go? ---- */
@@ -140,8 +115,9 @@ static bool is_released(const struct gateway_routes *r, const json_t *gateway)
 
 int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e)
 {
-    json_t *gateways = NULL;
-    const int rc = client_get_json(r->client, "/v1/routes/gateways", &gateways, e);
+    struct cli_request *q = cli_get(r->list->call, "/v1/routes/gateways");
+    const int rc = cli_perform(q, e);
+    const json_t *gateways = q->json;
     const uint64_t now_ms = clock_mono_ms();
     bool proven = false;
     *may = false;
@@ -150,7 +126,6 @@ int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e)
         proven = proven || proves(r, one);
         *may = *may || is_released(r, one);
     }
-    json_decref(gateways);
     r->proven_ms = !proven ? 0 : r->proven_ms == 0 ? now_ms : r->proven_ms;
     *may = *may || (proven && now_ms - r->proven_ms >= r->for_s * 1000ull);
     return rc;
@@ -187,16 +162,15 @@ static int routes_render_before(const struct gateway_routes *r,
                                 struct http_answer *a,
                                 struct errmsg *e)
 {
-    struct buf body = BUF_INIT;
-    struct http_answer before;
-    int rc = route_lists_differ(r->runs, r->now, &body);
-    rc = rc != 0 ? err_set(e, rc, "%s", err_text(rc))
-                 : gateway_rendering(r->client, "POST", r->question, buf_slice(&body), r->of,
-                                     &before, e);
-    buf_fini(&body);
+    struct cli_request *q = cli_request_like(r->rendering, "POST");
+    struct buf *body = cli_buf(q->call);
+    int rc = route_lists_differ(r->runs, r->now, body);
+    q->body = buf_slice(body);
+    rc = rc != 0 ? err_set(e, rc, "%s", err_text(rc)) : gateway_rendering(q, r->of, e);
     if (rc == 0) {
-        buf_fini(&a->body);
-        a->body = before.body;
+        const struct buf newest = a->body;
+        a->body = q->response.body;
+        q->response.body = newest; /* the call frees it */
     }
     return rc;
 }
@@ -238,13 +212,8 @@ int gateway_routes_keep(struct gateway_routes *r, struct errmsg *e)
         (r->runs != NULL && route_lists_same(r->runs, r->now))) {
         return 0;
     }
-    int rc = 0;
-    if (r->of != NULL) {
-        char *text = json_dumps(r->now, JSON_COMPACT);
-        rc = text == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
-                          : gateway_file_put(&r->file, slice_str(text), e);
-        free(text);
-    }
+    const char *text = r->of != NULL ? cli_encode(r->list->call, r->now, JSON_COMPACT) : NULL;
+    const int rc = text != NULL ? gateway_file_put(&r->file, slice_str(text), e) : 0;
     json_decref(r->runs);
     r->runs = json_incref(r->now);
     return rc;

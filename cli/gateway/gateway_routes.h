@@ -11,17 +11,13 @@
 #ifndef CLI_GATEWAY_ROUTES_H_
 #define CLI_GATEWAY_ROUTES_H_
 
-#include <jansson.h>
-
-#include "base/net/http_client.h"
 #include "cli/gateway/gateway_file.h"
 #include "cli/gateway/gateway_report.h"
 #include "cli/gateway/route_loss.h"
 
 struct gateway_routes {
-    const struct http_client *client; /* borrowed, as the next three */
-    const char *question;             /* for the rendering: path and parameters */
-    const char *list;                 /* for the same routes as a list, ends in "since=" */
+    const struct cli_request *rendering; /* the model of the request for the configuration */
+    const struct cli_request *list;      /* the model of the request for the same routes as a list */
     const char *name;                 /* the gateway's */
     unsigned percent;                 /* of a service's requests: more waits; 0: nothing does */
     unsigned for_s;                   /* that another gateway must have run it */
@@ -41,17 +37,11 @@ struct gateway_routes {
     uint64_t proven_ms; /* since when another gateway runs that; 0: none does */
 };
 
-/* Ask for a rendering, with the host names in it settled (gateway_names.h); @file is the gateway's,
- * or NULL. As http_call_ok(). */
-int gateway_rendering(const struct http_client *c,
-                      const char *method,
-                      const char *path,
-                      struct slice body,
-                      const char *file,
-                      struct http_answer *a,
-                      struct errmsg *e);
+/* Sends the request @q for a rendering, and processes its host names (gateway_names.h). @file is
+ * the gateway's, or NULL. Returns the errors of cli_perform(). */
+int gateway_rendering(struct cli_request *q, const char *file, struct errmsg *e);
 
-/* The first six fields are set, the others zeroed; @path, which is borrowed, is that of the
+/* The first five fields are set, the others zeroed; @path, which is borrowed, is that of the
  * gateway's file. Without this call, the routes are kept only in memory. */
 int gateway_routes_open(struct gateway_routes *r, const char *path, struct errmsg *e);
 void gateway_routes_close(struct gateway_routes *r);

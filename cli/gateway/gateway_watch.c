@@ -86,7 +86,7 @@ static enum placed watch_place(struct gateway_watch *w, struct http_answer *a)
         return PLACE_REFUSED;
     }
     if (w->ca_file_ambiguous) {
-        w->ca_file_ambiguous = !legacy_ca_file_warn_if_ambiguous(w->client, w->question);
+        w->ca_file_ambiguous = !legacy_ca_file_warn_if_ambiguous(w->rendering);
     }
     if (gateway_file_put(&w->file, text, &e) == 0) {
         move_body(&w->written, a);
@@ -110,33 +110,14 @@ static enum placed watch_place(struct gateway_watch *w, struct http_answer *a)
     return PLACE_REFUSED;
 }
 
-static int watch_ask(const struct gateway_watch *w,
-                     uint64_t index,
-                     unsigned wait_s,
-                     struct http_answer *a,
-                     struct errmsg *e)
-{
-    struct buf path = BUF_INIT;
-    buf_add_str(&path, w->question);
-    if (index > 0) {
-        buf_printf(&path, "index=%llu&wait=%us", (unsigned long long)index, wait_s);
-    }
-    buf_add_char(&path, '\0');
-    const int rc = gateway_rendering(w->client, "GET", buf_ok(&path) ? path.p : "/", slice_str(""),
-                                     w->file.path, a, e);
-    buf_fini(&path);
-    return rc;
-}
-
 int gateway_watch_once(struct gateway_watch *w)
 {
-    struct http_answer a;
+    struct cli_request *q = cli_request_like(w->rendering, "GET");
     struct errmsg e;
-    if (watch_ask(w, 0, 0, &a, &e) != 0) {
+    if (gateway_rendering(q, w->file.path, &e) != 0) {
         return cli_error("Error rendering routes: %s", e.text);
     }
-    const enum placed placed = watch_place(w, &a);
-    buf_fini(&a.body);
+    const enum placed placed = watch_place(w, &q->response);
     buf_fini(&w->written);
     return placed == PLACED ? run_command(w) : 1;
 }
@@ -168,7 +149,7 @@ static int watch_settle(struct gateway_watch *w, uint64_t index)
     return 0;
 }
 
-/* Returns 0, or 1 when something is to be tried again soon. The body of @a goes. */
+/* Returns 0, or 1 when something is to be tried again soon. */
 static int watch_follow(struct gateway_watch *w, struct http_answer *a)
 {
     struct errmsg e;
@@ -183,15 +164,17 @@ static int watch_follow(struct gateway_watch *w, struct http_answer *a)
     if (placed == PLACE_FAILED && rc != 0) {
         (void)watch_complain_kept(w, "Error selecting routes", &e);
     }
-    buf_fini(&a->body);
     return placed == PLACED ? watch_settle(w, a->index) : placed == PLACE_FAILED;
 }
 
 void gateway_watch_forever(struct gateway_watch *w)
 {
+    struct cli_call *call = w->rendering->call;
+    const size_t mark = cli_mark(call);
     uint64_t index = 0;
     for (;;) {
-        struct http_answer a = {.status = 0};
+        struct cli_request *q = cli_request_like(w->rendering, "GET");
+        struct http_answer *a = &q->response;
         struct errmsg e;
         const unsigned report_s = gateway_report_send(&w->report);
         unsigned wait_s = w->pause_s > 0                     ? w->pause_s
@@ -201,10 +184,13 @@ void gateway_watch_forever(struct gateway_watch *w)
         if (w->inventory.refresh_ms != 0 && wait_s > INVENTORY_DELAY_S) {
             wait_s = INVENTORY_DELAY_S;
         }
-        if (watch_ask(w, index, wait_s, &a, &e) != 0 ||
-            inventory_check(&w->inventory, &a, &e) != 0) {
+        if (index > 0) {
+            cli_param_wait(q, index, cli_sprintf(call, "%us", wait_s));
+        }
+        if (gateway_rendering(q, w->file.path, &e) != 0 ||
+            inventory_check(&w->inventory, a, &e) != 0) {
             (void)watch_complain_kept(w, "Error rendering routes", &e);
-            if (a.status == 403) {
+            if (a->status == 403) {
                 gateway_report_denied(&w->report, e.text);
             }
             index = 0;
@@ -213,12 +199,12 @@ void gateway_watch_forever(struct gateway_watch *w)
             gateway_report_denied(&w->report, w->inventory.reason.text);
             index = 0;
         } else {
-            index = a.index;
-            const bool good = watch_follow(w, &a) == 0;
+            index = a->index;
+            const bool good = watch_follow(w, a) == 0;
             w->pause_s = good ? 0 : w->pause_s == 0 ? 1 : w->pause_s * 2;
             w->pause_s = w->pause_s < WAIT_S ? w->pause_s : WAIT_S;
         }
-        buf_fini(&a.body);
+        cli_release(call, mark);
         (void)sleep(GATHER_S); /* a signal that does not end us may shorten it */
     }
 }

@@ -12,9 +12,8 @@
 #include "cli/gateway/inventory.h"
 
 struct gateway_watch {
-    const struct http_client *client; /* borrowed, as the next two */
-    const char *question;             /* path and parameters, which end in "?" or "&" */
-    char *const *command;             /* run when the file has changed; @n_command 0: none */
+    const struct cli_request *rendering; /* the model of the request for the configuration */
+    char *const *command; /* borrowed; run when the file has changed; @n_command 0: none */
     int n_command;
     bool ca_file_ambiguous;   /* legacy_ca_file_warn_if_ambiguous() has yet to warn */
     const char *own_file;     /* for own_config_merge(); borrowed */

@@ -2,8 +2,6 @@
  * format prometheus-sd, which servers of earlier releases also have. */
 #include "cli/gateway/inventory.h"
 
-#include <stdlib.h>
-
 #include "base/clock.h"
 #include "base/hash.h"
 #include "cli/request.h"
@@ -22,12 +20,11 @@ static int inventory_authorize(struct inventory *next,
                                json_t *names,
                                struct errmsg *e)
 {
-    struct http_answer response = {.status = 0};
-    char *body = json_dumps(questions, JSON_COMPACT);
-    int rc = body != NULL ? http_call_ok(next->client, "POST", "/v1/internal/acl/authorize",
-                                         slice_str(body), &response, e)
-                          : inventory_no_memory(e);
-    json_t *results = rc == 0 ? json_loadb(response.body.p, response.body.len, 0, NULL) : NULL;
+    const size_t mark = cli_mark(next->call);
+    struct cli_request *q = cli_request(next->call, "POST", "/v1/internal/acl/authorize");
+    q->body = slice_str(cli_encode(next->call, questions, JSON_COMPACT));
+    int rc = cli_perform(q, e);
+    const json_t *results = cli_json(q);
     if (rc == 0 && json_array_size(results) != json_array_size(questions)) {
         rc = err_set(e, E_PROTO, "the response about the token's permissions is invalid");
     }
@@ -44,9 +41,7 @@ static int inventory_authorize(struct inventory *next,
             rc = json_object_set(names, name, json_true()) == 0 ? 0 : inventory_no_memory(e);
         }
     }
-    json_decref(results);
-    buf_fini(&response.body);
-    free(body);
+    cli_release(next->call, mark);
     return rc;
 }
 
@@ -84,17 +79,15 @@ static int inventory_read(struct inventory *next,
 {
     const bool of_nodes = loss == LOST_NODES;
     json_t *names = of_nodes ? next->nodes : next->services;
-    struct buf path = BUF_INIT;
-    struct http_answer response = {.status = 0};
-    buf_add_str(&path, of_nodes ? "/v1/routes/render/prometheus-sd?" : "/v1/routes?");
-    query_add(&path, "service", next->service);
-    query_add(&path, "gateway", next->gateway);
-    buf_add_char(&path, '\0');
-    int rc = buf_ok(&path) ? http_call_ok(next->client, "GET", path.p, slice_str(""), &response, e)
-                           : inventory_no_memory(e);
-    json_t *list = rc == 0 ? json_loadb(response.body.p, response.body.len,
-                                        JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, NULL)
-                           : NULL;
+    const size_t mark = cli_mark(next->call);
+    struct cli_request *q = cli_request(
+        next->call, "GET", of_nodes ? "/v1/routes/render/prometheus-sd?" : "/v1/routes?");
+    cli_param(q, "service", next->service);
+    cli_param(q, "gateway", next->gateway);
+    int rc = cli_perform(q, e);
+    const json_t *list =
+        cli_own(next->call, json_loadb(q->response.body.p, q->response.body.len,
+                                       JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL, NULL));
     for (size_t i = 0; rc == 0 && i < json_array_size(list); i++) {
         const json_t *item = json_array_get(list, i);
         const char *name = of_nodes
@@ -104,18 +97,16 @@ static int inventory_read(struct inventory *next,
             rc = json_object_set(names, name, json_true()) == 0 ? 0 : inventory_no_memory(e);
         }
     }
-    if (rc == 0 && response.rights.filtered[0] != '\0') {
+    if (rc == 0 && q->response.rights.filtered[0] != '\0') {
         rc = inventory_find_lost(next, loss, previous, names, e);
     }
     /* The previous names stay if one route has plugins that cannot be parsed. After a 403, either
      * the gateway needs no nodes, or the server has detected the loss itself. */
-    if (response.status == 403 || (rc == 0 && list == NULL)) {
+    if (q->response.status == 403 || (rc == 0 && list == NULL)) {
         rc = previous == NULL || json_object_update(names, previous) == 0 ? 0
                                                                           : inventory_no_memory(e);
     }
-    json_decref(list);
-    buf_fini(&response.body);
-    buf_fini(&path);
+    cli_release(next->call, mark);
     return rc;
 }
 
@@ -148,7 +139,7 @@ int inventory_check(struct inventory *inventory,
                     const struct http_answer *rendering,
                     struct errmsg *e)
 {
-    struct inventory next = {.client = inventory->client,
+    struct inventory next = {.call = inventory->call,
                              .service = inventory->service,
                              .gateway = inventory->gateway,
                              .index = rendering->index,

@@ -4,9 +4,7 @@
 #ifndef CLI_GATEWAY_INVENTORY_H_
 #define CLI_GATEWAY_INVENTORY_H_
 
-#include <jansson.h>
-
-#include "base/net/http_client.h"
+#include "cli/request.h"
 
 /* The names are read this long after an ordinary update, which therefore does not wait for them. */
 enum { INVENTORY_DELAY_S = 5 };
@@ -15,8 +13,8 @@ enum { INVENTORY_DELAY_S = 5 };
 enum inventory_loss { LOST_NOTHING, LOST_SERVICES, LOST_NODES, LOST_CLUSTER };
 
 struct inventory {
-    const struct http_client *client; /* borrowed */
-    const char *service, *gateway;    /* the filters of the rendering; borrowed, may be NULL */
+    struct cli_call *call;
+    const char *service, *gateway; /* the filters of the rendering; borrowed, may be NULL */
     /* The results of inventory_check(), initially zero. */
     enum inventory_loss loss;
     struct errmsg reason; /* of the loss, with the remedy */

@@ -3,9 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cli/request.h"
-#include "cli/command.h"
-
 enum probe_result { PROBE_FAILED, PROBE_PLAIN_HTTP, PROBE_HTTPS };
 
 static const char *probe_hint(int rc, const char *error)
@@ -68,24 +65,14 @@ enum ca_file_use legacy_ca_file_use(const struct http_flag_values *flags, struct
     return CA_FILE_UNDECIDED;
 }
 
-bool legacy_ca_file_warn_if_ambiguous(const struct http_client *client, const char *render_path)
+bool legacy_ca_file_warn_if_ambiguous(const struct cli_request *rendering)
 {
     /* The formats differ in whether and where they use the file, so render with a marker. */
     static const char marker[] = "/rollcall-upstream-ca-marker";
-    struct buf path = BUF_INIT;
-    struct http_answer response;
-    struct errmsg ignored; /* the request for the real output reports errors */
-    bool uses_file = false;
-    buf_add_str(&path, render_path);
-    query_add(&path, "ca_file", marker);
-    buf_add_char(&path, '\0');
-    if (buf_ok(&path) &&
-        http_call_ok(client, "GET", path.p, slice_str(""), &response, &ignored) == 0) {
-        uses_file = response.body.len > 0 &&
-                    memmem(response.body.p, response.body.len, marker, sizeof marker - 1) != NULL;
-        buf_fini(&response.body);
-    }
-    buf_fini(&path);
+    struct cli_request *q = cli_request_like(rendering, "GET");
+    cli_param(q, "ca_file", marker);
+    /* The request for the real output reports errors. */
+    const bool uses_file = cli_try(q) && strstr(cli_string(&q->response.body), marker) != NULL;
     if (uses_file) {
         (void)cli_error(
             "Warning: -ca-file verifies only the Rollcall server, and the gateway verifies HTTPS "

@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-#include "base/net/http_client.h"
+#include "cli/request.h"
 
 enum ca_file_use {
     CA_FILE_FOR_SERVER,
@@ -19,8 +19,8 @@ enum ca_file_use {
  * HTTPS address. For CA_FILE_UNDECIDED, @e has the error of the attempt with the file. */
 enum ca_file_use legacy_ca_file_use(const struct http_flag_values *flags, struct errmsg *e);
 
-/* Prints a warning if an upstream CA file would change the output of the request @render_path,
- * which must end in "?" or "&". Returns true if it printed the warning. */
-bool legacy_ca_file_warn_if_ambiguous(const struct http_client *client, const char *render_path);
+/* Prints a warning if an upstream CA file would change the output of the request @rendering.
+ * Returns true if it printed the warning. */
+bool legacy_ca_file_warn_if_ambiguous(const struct cli_request *rendering);
 
 #endif

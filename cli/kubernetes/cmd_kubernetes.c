@@ -112,10 +112,10 @@ static int kubernetes_sync_run(struct cli_call *call)
         return 1;
     }
     if (v->purge) {
-        return kube_sync_purge(&call->client, &v->sync);
+        return kube_sync_purge(call, &v->sync);
     }
-    return v->once || v->sync.dry_run ? kube_sync_once(&call->client, &v->sync)
-                                      : kube_sync_forever(&call->client, &v->sync);
+    return v->once || v->sync.dry_run ? kube_sync_once(call, &v->sync)
+                                      : kube_sync_forever(call, &v->sync);
 }
 
 const struct cli_command cli_kubernetes_sync = {
@@ -196,19 +196,18 @@ static void kubernetes_print_clusters(struct buf *out, const json_t *clusters)
     }
 }
 
-static int kubernetes_check_ready(const struct http_client *client, const char *cluster)
+static int kubernetes_check_ready(struct cli_call *call, const char *cluster)
 {
     struct errmsg e = {"no sync of this host has a session; see its log"};
     json_t *hosts = NULL;
     bool ready = false;
     const char *session;
     json_t *host;
-    (void)kube_status_processes(client, cluster, &hosts, &e); /* an error finds no host */
+    (void)kube_status_processes(call, cluster, &hosts, &e); /* an error finds no host */
     json_object_foreach(hosts, session, host)
     {
         ready = ready || kube_status_is_own_host(kube_str(host));
     }
-    json_decref(hosts);
     return ready ? 0 : cli_error("Not ready: %s", e.text);
 }
 
@@ -223,16 +222,15 @@ static int kubernetes_status_run(struct cli_call *call)
         return cli_error("-format must be pretty or json, not \"%s\"", v->format);
     }
     if (v->ready) {
-        return cluster != NULL ? kubernetes_check_ready(&call->client, cluster)
+        return cluster != NULL ? kubernetes_check_ready(call, cluster)
                                : cli_usage_error(call, "-ready needs -cluster");
     }
     struct errmsg e;
     json_t *clusters = NULL;
-    if (kube_status_read(&call->client, cluster, &clusters, &e) != 0) {
-        json_decref(clusters);
+    if (kube_status_read(call, cluster, &clusters, &e) != 0) {
         return cli_error("Error reading the status: %s", e.text);
     }
-    int status = cli_show_json(call, v->format, cli_own(call, clusters), kubernetes_print_clusters);
+    int status = cli_show_json(call, v->format, clusters, kubernetes_print_clusters);
     if (status == 0 && json_array_size(clusters) == 0) {
         (void)cli_error(
             "No sync has reported, or the token cannot read the keys below " KUBE_KEY_PREFIX);

@@ -8,8 +8,6 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
-#include "cli/request.h"
-#include "cli/command.h"
 #include "cli/kubernetes/kube_mapping.h"
 #include "cli/sync/sync_driver.h"
 
@@ -142,12 +140,12 @@ static int catalog_read(struct kube_catalog *catalog,
                         void (*visit)(void *arg, json_t *element),
                         struct errmsg *e)
 {
-    char path[2 * KUBE_NAME_SIZE];
-    struct http_answer response = {.status = 0};
-    (void)snprintf(path, sizeof path, "/v1/%s/%s?consistent", endpoint, catalog->node);
-    int rc = http_call_ok(catalog->client, "GET", path, slice_str(""), &response, e);
-    rc = rc != 0 ? rc : kube_each(buf_slice(&response.body), list, others, visit, catalog, e);
-    buf_fini(&response.body);
+    const size_t mark = cli_mark(catalog->call);
+    struct cli_request *q = cli_request(catalog->call, "GET", "/v1/%s/%s", endpoint, catalog->node);
+    cli_param_if(q, true, "consistent");
+    int rc = cli_perform(q, e);
+    rc = rc != 0 ? rc : kube_each(buf_slice(&q->response.body), list, others, visit, catalog, e);
+    cli_release(catalog->call, mark);
     return rc;
 }
 
@@ -185,34 +183,34 @@ static int catalog_transact(struct kube_catalog *catalog,
                             json_t **errors,
                             struct errmsg *e)
 {
-    struct buf body = BUF_INIT;
-    struct http_answer response = {.status = 0};
-    kube_dump(&body, json_pack("[{s:{s:s, s:s, s:s}}, {s:{s:s, s:{s:s, s:s, s:{s:s, s:s}}}}]", "KV",
-                               "Verb", "check-session", "Key", catalog->lock_key, "Session",
-                               catalog->session, "Node", "Verb", "set", "Node", "Node",
-                               catalog->node, "Address", "127.0.0.1", "Meta", "external-source",
-                               "kubernetes", UID_META, catalog->uid));
-    body.len--; /* the closing bracket */
-    buf_add_slice(&body, ops);
-    buf_add_char(&body, ']');
-    int rc = buf_ok(&body)
-                 ? http_call(catalog->client, "PUT", "/v1/txn", buf_slice(&body), &response, e)
-                 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    json_t *result =
-        rc == 0 && response.status == 409 ? kube_parse(buf_slice(&response.body)) : NULL;
+    const size_t mark = cli_mark(catalog->call);
+    struct buf *body = cli_buf(catalog->call);
+    kube_dump(body, json_pack("[{s:{s:s, s:s, s:s}}, {s:{s:s, s:{s:s, s:s, s:{s:s, s:s}}}}]", "KV",
+                              "Verb", "check-session", "Key", catalog->lock_key, "Session",
+                              catalog->session, "Node", "Verb", "set", "Node", "Node",
+                              catalog->node, "Address", "127.0.0.1", "Meta", "external-source",
+                              "kubernetes", UID_META, catalog->uid));
+    body->len--; /* the closing bracket */
+    buf_add_slice(body, ops);
+    buf_add_char(body, ']');
+    struct cli_request *q = cli_request(catalog->call, "PUT", "/v1/txn");
+    q->body = slice_str(cli_string(body));
+    q->any_status = true;
+    int rc = cli_perform(q, e);
+    const json_t *result = rc == 0 && q->response.status == 409
+                               ? cli_own(catalog->call, kube_parse(buf_slice(&q->response.body)))
+                               : NULL;
     const json_t *first = json_array_get(json_object_get(result, "Errors"), 0);
     *errors = NULL;
     if (first != NULL && object_int(first, "OpIndex") >= HEADER_OPS) {
         *errors = json_incref(json_object_get(result, "Errors"));
     } else if (first != NULL) {
         rc = err_set(e, E_DENIED, "%s", object_str(first, "What"));
-    } else if (rc == 0 && response.status != 200) {
-        rc = err_set(e, E_IO, "Unexpected response code: %d (%.*s)%s", response.status,
-                     SLICE_ARGS(buf_slice(&response.body)), http_cure(&response));
+    } else if (rc == 0 && q->response.status != 200) {
+        rc = err_set(e, E_IO, "Unexpected response code: %d (%.*s)%s", q->response.status,
+                     SLICE_ARGS(buf_slice(&q->response.body)), http_cure(&q->response));
     }
-    json_decref(result);
-    buf_fini(&response.body);
-    buf_fini(&body);
+    cli_release(catalog->call, mark);
     return rc;
 }
 

@@ -6,15 +6,15 @@
 #ifndef CLI_KUBERNETES_KUBE_CATALOG_H_
 #define CLI_KUBERNETES_KUBE_CATALOG_H_
 
-#include "base/net/http_client.h"
 #include "cli/kubernetes/kube_cache.h"
+#include "cli/request.h"
 
 enum { KUBE_NAME_SIZE = 128 };
 
 /* The caller sets the fields of the first group, zeroes the others, and calls kube_catalog_init().
  */
 struct kube_catalog {
-    const struct http_client *client;
+    struct cli_call *call;
     struct kube_cache *cache;
     const char *node;
     const char *lock_key;

@@ -43,19 +43,18 @@ static void on_session(void *arg, json_t *session)
     }
 }
 
-int kube_status_processes(const struct http_client *client,
+int kube_status_processes(struct cli_call *call,
                           const char *cluster,
                           json_t **hosts,
                           struct errmsg *e)
 {
-    struct process_search search = {.hosts = kube_new(json_object())};
-    struct http_answer response = {.status = 0};
+    struct process_search search = {.hosts = cli_own(call, kube_new(json_object()))};
     kube_status_session_name(cluster, "", search.prefix);
-    int rc = http_call_ok(client, "GET", "/v1/session/list", slice_str(""), &response, e);
-    rc = rc != 0 ? rc : kube_each(buf_slice(&response.body), NULL, NULL, on_session, &search, e);
-    buf_fini(&response.body);
     *hosts = search.hosts;
-    return rc;
+    struct cli_request *q = cli_request(call, "GET", "/v1/session/list");
+    const int rc = cli_perform(q, e);
+    return rc != 0 ? rc
+                   : kube_each(buf_slice(&q->response.body), NULL, NULL, on_session, &search, e);
 }
 
 /* Adds a key to the status of its cluster in the object @arg. */
@@ -85,10 +84,11 @@ static void on_key(void *arg, json_t *entry)
 }
 
 /* Replaces the session ID in Active by its host, and adds the other hosts. */
-static int status_add_processes(const struct http_client *client, json_t *status, struct errmsg *e)
+static int status_add_processes(struct cli_call *call, json_t *status, struct errmsg *e)
 {
+    const size_t mark = cli_mark(call);
     json_t *hosts = NULL;
-    const int rc = kube_status_processes(client, object_str(status, "Cluster"), &hosts, e);
+    const int rc = kube_status_processes(call, object_str(status, "Cluster"), &hosts, e);
     const char *holder = object_str(status, "Active");
     json_t *standby = kube_new(json_array());
     const char *session;
@@ -103,36 +103,34 @@ static int status_add_processes(const struct http_client *client, json_t *status
     if (json_object_get(hosts, holder) != NULL || holder[0] == '\0') { /* ACLs can hide a session */
         kube_set(status, "Active", json_string(object_str(hosts, holder)));
     }
-    json_decref(hosts);
+    cli_release(call, mark);
     return rc;
 }
 
-int kube_status_read(const struct http_client *client,
+int kube_status_read(struct cli_call *call,
                      const char *cluster,
                      json_t **clusters,
                      struct errmsg *e)
 {
-    char path[2 * KUBE_NAME_SIZE];
-    struct http_answer response = {.status = 0};
-    json_t *found = kube_new(json_object());
-    (void)snprintf(path, sizeof path, "/v1/kv/" KUBE_KEY_PREFIX "%s%s?recurse",
-                   cluster != NULL ? cluster : "", cluster != NULL ? "/" : "");
-    int rc = http_call_ok(client, "GET", path, slice_str(""), &response, e);
-    if (response.status == 404) {
+    json_t *found = cli_own(call, kube_new(json_object()));
+    struct cli_request *q = cluster != NULL
+                                ? cli_request(call, "GET", "/v1/kv/" KUBE_KEY_PREFIX "%s/", cluster)
+                                : cli_request(call, "GET", "/v1/kv/" KUBE_KEY_PREFIX);
+    cli_param_if(q, true, "recurse");
+    int rc = cli_perform(q, e);
+    if (q->response.status == 404) {
         rc = 0;
     } else if (rc == 0) {
-        rc = kube_each(buf_slice(&response.body), NULL, NULL, on_key, found, e);
+        rc = kube_each(buf_slice(&q->response.body), NULL, NULL, on_key, found, e);
     }
-    *clusters = kube_new(json_array());
+    *clusters = cli_own(call, kube_new(json_array()));
     const char *name;
     json_t *status;
     json_object_foreach(found, name, status)
     {
-        rc = rc != 0 ? rc : status_add_processes(client, status, e);
+        rc = rc != 0 ? rc : status_add_processes(call, status, e);
         kube_append(*clusters, json_incref(status));
     }
-    buf_fini(&response.body);
-    json_decref(found);
     return rc;
 }
 

@@ -19,15 +19,16 @@ void kube_status_session_name(const char *cluster,
                               char name[KUBE_SESSION_NAME_SIZE]);
 bool kube_status_is_own_host(const char *host);
 
-/* Sets *@hosts to a new object with the host of each process of @cluster, by its session ID. */
-int kube_status_processes(const struct http_client *client,
+/* Sets *@hosts to an object with the host of each process of @cluster, by its session ID. The call
+ * owns it. */
+int kube_status_processes(struct cli_call *call,
                           const char *cluster,
                           json_t **hosts,
                           struct errmsg *e);
 
-/* Sets *@clusters to a new array with the status of @cluster, or of all clusters if it is NULL.
- * Each status has the stored members, and Cluster, Active and Standby. */
-int kube_status_read(const struct http_client *client,
+/* Sets *@clusters to an array with the status of @cluster, or of all clusters if it is NULL.
+ * Each status has the stored members, and Cluster, Active and Standby. The call owns the array. */
+int kube_status_read(struct cli_call *call,
                      const char *cluster,
                      json_t **clusters,
                      struct errmsg *e);

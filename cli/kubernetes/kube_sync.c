@@ -11,10 +11,10 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "base/vector.h"
-#include "cli/command.h"
 #include "cli/kubernetes/kube_status.h"
 #include "cli/kubernetes/kube_watch.h"
 #include "cli/kv/lock_client.h"
+#include "cli/request.h"
 
 enum {
     STEP_MS = 50, /* changes accumulate during this time */
@@ -49,16 +49,16 @@ struct kube_sync {
 };
 
 static void kube_sync_init(struct kube_sync *s,
-                           struct http_client *client,
+                           struct cli_call *call,
                            const struct kube_sync_options *options)
 {
     *s = (struct kube_sync){.options = options};
     (void)snprintf(s->node, sizeof s->node, "k8s-%s", options->cluster);
     (void)snprintf(s->prefix, sizeof s->prefix, KUBE_KEY_PREFIX "%s", options->cluster);
     (void)snprintf(s->lock_key, sizeof s->lock_key, KUBE_KEY_PREFIX "%s/.lock", options->cluster);
-    client->progress_s = REGISTRY_TIMEOUT_S;
+    call->client.progress_s = REGISTRY_TIMEOUT_S;
     s->catalog = (struct kube_catalog){
-        .client = client, .cache = &s->cache, .node = s->node, .lock_key = s->lock_key};
+        .call = call, .cache = &s->cache, .node = s->node, .lock_key = s->lock_key};
     kube_cache_init(&s->cache);
     kube_catalog_init(&s->catalog);
 }
@@ -107,7 +107,7 @@ static int kube_sync_lock(struct kube_sync *s, struct errmsg *e)
         char name[KUBE_SESSION_NAME_SIZE];
         kube_status_session_name(s->options->cluster, NULL, name);
         s->lease = (struct lock_client_lease){.renewed_ms = 0};
-        s->lock = (struct lock_client){.client = *s->catalog.client,
+        s->lock = (struct lock_client){.client = s->catalog.call->client,
                                        .prefix = s->prefix,
                                        .limit = 1,
                                        .lease = &s->lease,
@@ -199,11 +199,11 @@ static int kube_sync_apply_once(struct kube_sync *s, struct errmsg *e)
     return rc != 0 ? rc : kube_sync_report(s, e);
 }
 
-int kube_sync_once(struct http_client *client, const struct kube_sync_options *options)
+int kube_sync_once(struct cli_call *call, const struct kube_sync_options *options)
 {
     struct kube_sync s;
     struct errmsg e;
-    kube_sync_init(&s, client, options);
+    kube_sync_init(&s, call, options);
     int status = 0;
     if (kube_sync_apply_once(&s, &e) != 0) {
         status = cli_error("Error synchronizing %s: %s", options->cluster, e.text);
@@ -220,39 +220,30 @@ int kube_sync_once(struct http_client *client, const struct kube_sync_options *o
     return status;
 }
 
-static int kube_sync_send(struct kube_sync *s,
-                          const char *method,
-                          const char *path,
-                          const char *body,
-                          struct errmsg *e)
-{
-    struct http_answer response = {.status = 0};
-    const int rc = http_call_ok(s->catalog.client, method, path, slice_str(body), &response, e);
-    buf_fini(&response.body);
-    return rc;
-}
-
-int kube_sync_purge(struct http_client *client, const struct kube_sync_options *options)
+int kube_sync_purge(struct cli_call *call, const struct kube_sync_options *options)
 {
     struct kube_sync s;
     struct errmsg e;
-    char text[3 * KUBE_NAME_SIZE];
-    kube_sync_init(&s, client, options);
+    kube_sync_init(&s, call, options);
     int rc = kube_catalog_scan(&s.catalog, &e);
     rc = rc != 0 ? rc : kube_sync_require_lock(&s, &e);
     if (rc == 0 && !options->dry_run) {
-        (void)snprintf(text, sizeof text, "{\"Node\": \"%s\"}", s.node);
-        rc = kube_sync_send(&s, "PUT", "/v1/catalog/deregister", text, &e);
-        (void)snprintf(text, sizeof text, "/v1/kv/%s/?recurse", s.prefix);
-        rc = rc != 0 ? rc : kube_sync_send(&s, "DELETE", text, "", &e);
+        struct cli_request *node = cli_request(call, "PUT", "/v1/catalog/deregister");
+        node->body = slice_str(cli_sprintf(call, "{\"Node\": \"%s\"}", s.node));
+        struct cli_request *keys = cli_request(call, "DELETE", "/v1/kv/%s/", s.prefix);
+        cli_param_if(keys, true, "recurse");
+        rc = cli_perform(node, &e);
+        rc = rc != 0 ? rc : cli_perform(keys, &e);
     }
-    (void)snprintf(
-        text, sizeof text, "%s %zu instances of the node %s.%s",
-        options->dry_run ? "Dry run: would delete" : "Deleted", s.catalog.instances, s.node,
-        s.catalog.instances == 0 ? " To list the clusters, run: rollcall kubernetes status" : "");
+    const size_t instances = s.catalog.instances;
     kube_sync_fini(&s);
-    return rc == 0 ? cli_println("%s", text)
-                   : cli_error("Error purging %s: %s", options->cluster, e.text);
+    if (rc != 0) {
+        return cli_error("Error purging %s: %s", options->cluster, e.text);
+    }
+    return cli_println(
+        "%s %zu instances of the node %s.%s",
+        options->dry_run ? "Dry run: would delete" : "Deleted", instances, s.node,
+        instances == 0 ? " To list the clusters, run: rollcall kubernetes status" : "");
 }
 
 /* ---- the loop ---- */
@@ -272,21 +263,21 @@ static int kube_sync_check_token(struct kube_sync *s, struct errmsg *e)
  * session of an earlier process on this host, so that a restart need not wait for its expiry. */
 static int kube_sync_start(struct kube_sync *s, struct errmsg *e)
 {
+    struct cli_call *call = s->catalog.call;
+    const size_t mark = cli_mark(call);
     json_t *hosts = NULL;
     int rc = kube_sync_first_scan(s, e);
     rc = rc != 0 ? rc : kube_sync_check_token(s, e);
-    rc = rc != 0 ? rc : kube_status_processes(s->catalog.client, s->options->cluster, &hosts, e);
+    rc = rc != 0 ? rc : kube_status_processes(call, s->options->cluster, &hosts, e);
     const char *session;
     json_t *host;
     json_object_foreach(hosts, session, host)
     {
-        char path[KUBE_NAME_SIZE];
-        (void)snprintf(path, sizeof path, "/v1/session/destroy/%s", session);
-        rc = rc == 0 && kube_status_is_own_host(kube_str(host))
-                 ? kube_sync_send(s, "PUT", path, "", e)
-                 : rc;
+        if (rc == 0 && kube_status_is_own_host(kube_str(host))) {
+            rc = cli_perform(cli_request(call, "PUT", "/v1/session/destroy/%s", session), e);
+        }
     }
-    json_decref(hosts);
+    cli_release(call, mark);
     s->started = rc == 0;
     return rc;
 }
@@ -383,7 +374,7 @@ static void on_stop_signal(int signal)
     atomic_store(&sync_stopping, true);
 }
 
-int kube_sync_forever(struct http_client *client, const struct kube_sync_options *options)
+int kube_sync_forever(struct cli_call *call, const struct kube_sync_options *options)
 {
     /* A second signal ends the process immediately. */
     const struct sigaction stop = {.sa_handler = on_stop_signal, .sa_flags = (int)SA_RESETHAND};
@@ -393,7 +384,7 @@ int kube_sync_forever(struct http_client *client, const struct kube_sync_options
     size_t running = 0;
     (void)sigaction(SIGINT, &stop, NULL); /* these signals can be caught */
     (void)sigaction(SIGTERM, &stop, NULL);
-    kube_sync_init(&s, client, options);
+    kube_sync_init(&s, call, options);
     s.catalog.removal_delay_ms = REMOVAL_DELAY_MS;
     int rc = kube_sync_connect(&s, &e);
     while (rc == 0 && running < KUBE_KINDS) {

@@ -2,6 +2,7 @@
 #ifndef CLI_KUBERNETES_KUBE_SYNC_H_
 #define CLI_KUBERNETES_KUBE_SYNC_H_
 
+#include "cli/command.h"
 #include "cli/kubernetes/kube_api.h"
 #include "cli/kubernetes/kube_object.h"
 
@@ -14,10 +15,10 @@ struct kube_sync_options {
 };
 
 /* Follows the API server until SIGINT or SIGTERM, as the active process or as a standby. */
-int kube_sync_forever(struct http_client *client, const struct kube_sync_options *options);
+int kube_sync_forever(struct cli_call *call, const struct kube_sync_options *options);
 /* Lists the objects, and makes or prints the changes. */
-int kube_sync_once(struct http_client *client, const struct kube_sync_options *options);
+int kube_sync_once(struct cli_call *call, const struct kube_sync_options *options);
 /* Deletes the cluster's node and keys. It does not contact Kubernetes. */
-int kube_sync_purge(struct http_client *client, const struct kube_sync_options *options);
+int kube_sync_purge(struct cli_call *call, const struct kube_sync_options *options);
 
 #endif

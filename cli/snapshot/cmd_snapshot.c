@@ -109,8 +109,7 @@ int cli_snapshot_fetch(struct cli_call *call,
     }
     cli_interrupt(snapshot_file_name(d.file), "\nInterrupted: nothing was saved.\n");
     cli_progress_begin(&d.progress, "Saving", options->quiet);
-    struct cli_request *q = cli_snapshot_request(call, options, &t);
-    rc = cli_try(q) ? 0 : err_set(e, q->rc, "%s", q->error.text);
+    rc = cli_perform(cli_snapshot_request(call, options, &t), e);
     cli_progress_end(&d.progress);
     if (rc == 0) {
         rc = snapshot_file_keep(d.file, meta, e);

@@ -1,6 +1,5 @@
 /* routes sync apisix and routes sync kong: flags and help. */
 #include "cli/gateway/gateway_flags.h"
-#include "cli/request.h"
 #include "cli/sync/sync_loop.h"
 
 enum { SCAN_INTERVAL_DEFAULT_S = 10, OWNER_LENGTH_MAX = 64 };
@@ -108,23 +107,6 @@ static bool is_valid_owner(const char *name)
                length;
 }
 
-static int sync_with_queries(struct cli_call *call, struct sync_options *options)
-{
-    const struct sync_values *v = call->values;
-    struct cli_request *render = cli_get(call, "/?"); /* the loop uses only the query */
-    cli_param(render, "gateway", options->api->owner);
-    cli_param(render, "endpoints", v->endpoints != NULL ? v->endpoints : "inline");
-    cli_param(render, "auth_by", v->auth_by);
-    cli_param(render, "unprotected", v->unprotected);
-    cli_param(render, "zone", v->zone);
-    options->parameters = cli_target(render) + strlen("/?");
-    struct cli_request *list = cli_get(call, "/v1/routes");
-    cli_param(list, "gateway", options->api->owner);
-    cli_param(list, "since", ""); /* the loop appends the index */
-    options->guard.list = cli_target(list);
-    return v->dry_run || v->once ? sync_once(options) : sync_forever(options);
-}
-
 static int sync_run(struct cli_call *call, const struct sync_driver *driver)
 {
     struct sync_values *v = call->values;
@@ -132,7 +114,11 @@ static int sync_run(struct cli_call *call, const struct sync_driver *driver)
     struct errmsg e;
     struct sync_options options = {.driver = driver,
                                    .api = &api,
-                                   .registry = &call->client,
+                                   .call = call,
+                                   .endpoints = v->endpoints != NULL ? v->endpoints : "inline",
+                                   .auth_by = v->auth_by,
+                                   .unprotected = v->unprotected,
+                                   .zone = v->zone,
                                    .own_file = v->merge,
                                    .dry_run = v->dry_run};
     const char *owner = v->gateway != NULL ? v->gateway : driver->name;
@@ -155,7 +141,7 @@ static int sync_run(struct cli_call *call, const struct sync_driver *driver)
         status = cli_error("Error preparing the Admin API client: %s", e.text);
     } else {
         api.owner = owner;
-        status = sync_with_queries(call, &options);
+        status = v->dry_run || v->once ? sync_once(&options) : sync_forever(&options);
     }
     admin_api_fini(&api);
     return status;

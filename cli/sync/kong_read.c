@@ -1,7 +1,7 @@
 /* Reads the stored objects and Kong's schemas. Entities without a valid ID are skipped. */
 #include <stdio.h>
 
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/sync/sync_kong.h"
 
 enum { KONG_PAGE_SIZE = 1000, LIST_PATH_SIZE = 192 };
@@ -35,7 +35,11 @@ static int list_entities(const struct admin_api *api,
             rc = kong_is_id(object_str(entity, "id")) ? visit(arg, entity, e) : 0;
         }
         buf_reset(&offset);
-        query_add(&offset, "offset", json_string_value(json_object_get(page, "offset")));
+        if (json_is_string(json_object_get(page, "offset"))) {
+            buf_add_str(&offset, "offset=");
+            http_escape_query(&offset, slice_str(object_str(page, "offset")));
+            buf_add_char(&offset, '&');
+        }
         rc = rc == 0 && !buf_ok(&offset) ? kong_no_memory(e) : rc;
         json_decref(page);
     }

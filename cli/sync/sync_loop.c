@@ -38,7 +38,6 @@ struct sync {
     struct gateway_routes guard;       /* holds back large changes of the routes */
     struct gateway_routes start_guard; /* holds back large removals that the first scan found */
     const char *format;                /* NULL until the gateway has responded */
-    struct buf query;                  /* the path and parameters of the rendering */
     struct buf config;                 /* the text of the wanted objects */
     enum inventory_loss config_loss;   /* when @config was adopted */
     uint64_t index;                    /* of @config; 0 if it is unconfirmed */
@@ -85,11 +84,13 @@ static int sync_open(struct sync *s, const struct sync_options *options, struct 
     *s = (struct sync){
         .options = options,
         .reconciler = {.driver = options->driver, .api = options->api, .dry_run = options->dry_run},
-        .inventory = {.client = options->registry, .gateway = options->api->owner},
+        .inventory = {.call = options->call, .gateway = options->api->owner},
         .guard = options->guard};
-    options->registry->progress_s = REGISTRY_TIMEOUT_S;
-    gateway_report_init(&s->report, options->registry, options->driver->name, options->api->owner);
-    s->guard.client = options->registry;
+    options->call->client.progress_s = REGISTRY_TIMEOUT_S;
+    gateway_report_init(&s->report, options->call, options->driver->name, options->api->owner);
+    struct cli_request *list = cli_get(options->call, "/v1/routes");
+    cli_param(list, "gateway", options->api->owner);
+    s->guard.list = list;
     s->guard.name = s->report.name;
     s->start_guard = s->guard;
     return reconciler_init(&s->reconciler, e);
@@ -101,7 +102,6 @@ static void sync_close(struct sync *s)
     gateway_report_fini(&s->report);
     inventory_fini(&s->inventory);
     gateway_routes_close(&s->guard);
-    buf_fini(&s->query);
     buf_fini(&s->config);
 }
 
@@ -112,17 +112,8 @@ static int sync_connect(struct sync *s, struct errmsg *e)
     if (rc != 0 || format == s->format) {
         return rc;
     }
-    buf_reset(&s->query);
-    buf_printf(&s->query, "/v1/routes/render/%s?layout=admin&partial&%s", format,
-               s->options->parameters);
-    buf_add_char(&s->query, '\0');
-    if (!buf_ok(&s->query)) {
-        s->format = NULL;
-        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
     s->format = format;
     s->report.format = format;
-    s->guard.question = s->query.p;
     s->index = 0;
     return 0;
 }
@@ -180,9 +171,10 @@ static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
  * routes come from the server's history. Without them, only sync_prune() guards the gateway. */
 static int sync_resume_hold(struct sync *s, struct errmsg *e)
 {
-    json_t *reports = NULL;
+    struct cli_request *q = cli_get(s->options->call, "/v1/routes/gateways");
+    int rc = cli_perform(q, e);
+    const json_t *reports = q->json;
     const json_t *report = NULL;
-    int rc = client_get_json(s->options->registry, "/v1/routes/gateways", &reports, e);
     for (size_t i = 0; i < json_array_size(reports); i++) {
         if (strcmp(object_str(json_array_get(reports, i), "Name"), s->report.name) == 0) {
             report = json_array_get(reports, i);
@@ -194,7 +186,6 @@ static int sync_resume_hold(struct sync *s, struct errmsg *e)
         rc = gateway_routes_resume(&s->guard, index, waiting, e);
         s->routes_index = index;
     }
-    json_decref(reports);
     return rc;
 }
 
@@ -215,23 +206,31 @@ static int sync_configure(struct sync *s, struct http_answer *response, struct e
 /* Read the configuration. Waits up to @wait_ms for a change. */
 static int sync_fetch(struct sync *s, uint64_t wait_ms, struct errmsg *e)
 {
-    struct buf path = BUF_INIT;
-    struct http_answer response = {.status = 0};
-    buf_add_str(&path, s->query.p);
+    const struct sync_options *options = s->options;
+    const size_t mark = cli_mark(options->call);
+    struct cli_request *model =
+        cli_request(options->call, "GET", "/v1/routes/render/%s?", s->format);
+    cli_param(model, "layout", "admin");
+    cli_param_if(model, true, "partial");
+    cli_param(model, "gateway", options->api->owner);
+    cli_param(model, "endpoints", options->endpoints);
+    cli_param(model, "auth_by", options->auth_by);
+    cli_param(model, "unprotected", options->unprotected);
+    cli_param(model, "zone", options->zone);
+    s->guard.rendering = model; /* only this function renders with the guard */
+    struct cli_request *q = cli_request_like(model, "GET");
+    struct http_answer *response = &q->response;
     if (s->index > 0 && wait_ms > 0) {
-        buf_printf(&path, "index=%llu&wait=%llums", (unsigned long long)s->index,
-                   (unsigned long long)wait_ms);
+        cli_param_wait(q, s->index,
+                       cli_sprintf(options->call, "%llums", (unsigned long long)wait_ms));
     }
-    buf_add_char(&path, '\0');
-    int rc = buf_ok(&path)
-                 ? http_call_ok(s->options->registry, "GET", path.p, slice_str(""), &response, e)
-                 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    int rc = cli_perform(q, e);
     /* Before the first configuration, the stored report may have a hold that must be resumed. */
-    if (response.status == 403 && s->watching && (s->guard.percent == 0 || s->config.len > 0)) {
+    if (response->status == 403 && s->watching && (s->guard.percent == 0 || s->config.len > 0)) {
         gateway_report_denied(&s->report, e->text);
     }
     if (rc == 0 && s->watching) {
-        rc = inventory_check(&s->inventory, &response, e);
+        rc = inventory_check(&s->inventory, response, e);
     }
     if (s->reconciler.partial != NULL || s->registry.pause_ms > 0) {
         s->guard.index =
@@ -241,18 +240,17 @@ static int sync_fetch(struct sync *s, uint64_t wait_ms, struct errmsg *e)
         rc = sync_resume_hold(s, e);
     }
     if (rc == 0 && s->guard.percent > 0) {
-        rc = gateway_routes_choose(&s->guard, &response, e);
+        rc = gateway_routes_choose(&s->guard, response, e);
     }
     if (rc == 0) {
-        rc = sync_configure(s, &response, e);
+        rc = sync_configure(s, response, e);
     }
     if (rc == 0 && s->guard.newer == NEWER_NONE) {
         rc = gateway_routes_keep(&s->guard, e);
         s->routes_index = s->guard.index;
     }
-    s->index = rc == 0 ? response.index : 0;
-    buf_fini(&response.body);
-    buf_fini(&path);
+    s->index = rc == 0 ? response->index : 0;
+    cli_release(options->call, mark);
     return rc;
 }
 
@@ -335,7 +333,7 @@ static void sync_update(struct sync *s, uint64_t wait_ms)
     struct errmsg e;
     if (sync_fetch(s, wait_ms, &e) != 0) {
         backoff_fail(&s->registry, "reading the routes (the gateway is unchanged)", &e);
-        struct http_addresses *servers = s->options->registry->to;
+        struct http_addresses *servers = s->options->call->client.to;
         servers->at = (servers->at + 1) % servers->n;
         return;
     }
@@ -468,9 +466,11 @@ int sync_forever(const struct sync_options *options)
         return cli_error("Error synchronizing %s: %s", options->api->owner, e.text);
     }
     s.watching = true;
+    const size_t mark = cli_mark(options->call);
     for (;;) {
         const uint64_t start_ms = clock_mono_ms();
         sync_iterate(&s);
+        cli_release(options->call, mark);
         sleep_until(start_ms + ITERATION_MIN_MS);
     }
 }

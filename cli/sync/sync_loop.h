@@ -13,10 +13,10 @@
 struct sync_options {
     const struct sync_driver *driver;
     struct admin_api *api;
-    struct http_client *registry;
-    const char *parameters;      /* of the rendering; each is followed by "&" */
-    const char *own_file;        /* for own_config_merge(); may be NULL */
-    struct gateway_routes guard; /* with `list`, `percent` and `for_s` set */
+    struct cli_call *call;
+    const char *endpoints, *auth_by, *unprotected, *zone; /* parameters of the rendering */
+    const char *own_file;                                 /* for own_config_merge(); may be NULL */
+    struct gateway_routes guard;                          /* with `percent` and `for_s` set */
     unsigned scan_interval_s;
     bool dry_run;
 };
