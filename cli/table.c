@@ -33,11 +33,10 @@ static size_t char_width(const char *text, size_t *len)
     while (((unsigned char)text[*len] & 0xc0) == 0x80) {
         ++*len;
     }
-    if (utf8 == (locale_t)0 &&
-        (utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0)) == (locale_t)0) {
-        return 1;
+    if (utf8 == (locale_t)0) {
+        utf8 = newlocale(LC_CTYPE_MASK, "C.UTF-8", (locale_t)0);
     }
-    if (utf8_len((const unsigned char *)text, *len) != *len) {
+    if (utf8 == (locale_t)0 || utf8_len((const unsigned char *)text, *len) != *len) {
         return 1;
     }
     /* mbrtowc() is avoided, because it can load a conversion module of the host. */

@@ -12,7 +12,7 @@
 
 #include "base/clock.h"
 #include "base/vector.h"
-#include "cli/request.h"
+#include "cli/object.h"
 
 enum {
     PAGE_OBJECTS = 100,

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/list.h"
-#include "cli/request.h"
+#include "cli/object.h"
 #include "cli/input.h"
 
 enum {

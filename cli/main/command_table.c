@@ -119,7 +119,7 @@
 CLI_COMMANDS(X)
 #undef X
 
-#define X(command) &command,
+#define X(command) &(command),
 const struct cli_command *const cli_commands[] = {CLI_COMMANDS(X)};
 #undef X
 const size_t cli_commands_count = sizeof cli_commands / sizeof cli_commands[0];

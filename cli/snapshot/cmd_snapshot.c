@@ -225,10 +225,9 @@ struct upload {
 static int next_piece(void *arg, char *to, size_t room)
 {
     struct upload *u = arg;
-    errno = 0;
     size_t n = fread(to, 1, room, u->file);
     if (n == 0) {
-        u->sys = errno != 0 ? errno : EIO; /* the file has been truncated */
+        u->sys = ferror(u->file) ? errno : EIO; /* EIO: the file has been truncated */
         return E_IO;
     }
     u->sent += n;

@@ -298,8 +298,9 @@ static int decode_pass(FILE *f,
     if (r != NULL) {
         archive_reader_accept_consul(r, consul_import_begin(consul, &visitor));
     }
-    rewind(f);
-    while (rc == 0 && (n = fread(bytes, 1, sizeof bytes, f)) > 0) {
+    (void)fseek(f, 0, SEEK_SET); /* a pipe cannot seek, so its second pass finds no archive */
+    clearerr(f);
+    while (rc == 0 && !feof(f) && !ferror(f) && (n = fread(bytes, 1, sizeof bytes, f)) > 0) {
         rc = archive_reader_feed(r, slice_of(bytes, n), e);
     }
     if (rc == 0 && ferror(f)) {

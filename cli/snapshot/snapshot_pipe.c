@@ -61,7 +61,8 @@ bool cli_snapshot_has_history(const char *path)
     FILE *f = fopen(path, "rbe");
     char piece[4096];
     size_t n = 0;
-    while (r != NULL && f != NULL && (n = fread(piece, 1, sizeof piece, f)) > 0 &&
+    while (r != NULL && f != NULL && !feof(f) && !ferror(f) &&
+           (n = fread(piece, 1, sizeof piece, f)) > 0 &&
            archive_reader_feed(r, slice_of(piece, n), NULL) == 0) {
     }
     if (f != NULL) {

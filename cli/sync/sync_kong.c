@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "cli/request.h"
 #include "cli/command.h"
+#include "cli/object.h"
 
 enum {
     KONG_ATTEMPTS = 4,          /* for a change that conflicts with a concurrent one */
