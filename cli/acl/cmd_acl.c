@@ -16,9 +16,7 @@ static int acl_send(struct cli_request *q, const json_t *body, const char *id)
     if (!cli_try(q)) {
         return acl_error(q, id);
     }
-    const struct buf *text = &q->response.body;
-    json_t *root = cli_own(q->call, json_loadb(text->p, text->len, JSON_DECODE_ANY, NULL));
-    return json_is_true(root) ? 0 : acl_print(q->call, root);
+    return json_is_true(cli_json(q)) ? 0 : acl_print(q->call, q->json);
 }
 
 static int run_create(struct cli_call *call)

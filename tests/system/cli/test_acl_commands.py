@@ -200,3 +200,8 @@ def test_snapshot_decode_omits_token_secrets(node, acl, tmp_path):
     tokens = [line["Data"] for line in lines if line["Type"] == "ACLToken"]
     assert tokens and {token.get("SecretID") for token in tokens} <= {None, "anonymous"}
     assert node.token not in json.dumps(lines)
+
+
+def test_list_includes_an_object_whose_description_contains_nul(node, acl):
+    node.put("/v1/acl/policy", {"Name": "with-nul", "Description": "a\0b"})
+    assert "with-nul:" in acl("policy list")
