@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "base/list.h"
-#include "cli/object.h"
 #include "cli/input.h"
+#include "cli/object.h"
 
 enum {
     SESSION_ID_LEN = 36,
