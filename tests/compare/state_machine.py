@@ -41,7 +41,7 @@ def link(output, tree, inputs, wrapped):
 def record(logs):
     tests = sorted(ROOT.glob("tests/unit/registry/**/test_*.c"))
     objects = [Path("build/debug") / test.relative_to(ROOT).with_suffix(".o") for test in tests]
-    objects.append(Path("build/debug/cli/main.o"))
+    objects.append(Path("build/debug/cli/main/main.o"))
     archives = [f"build/debug/lib{name}.a" for name in ("support", "rollcall", "server")]
     subprocess.run(["make", "-s", f"-j{os.cpu_count()}", *objects, *archives], check=True)
     partial = Path(tempfile.mkdtemp(dir=WORK))
