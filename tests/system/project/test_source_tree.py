@@ -73,9 +73,9 @@ LAYER_OF = {folder: number for number, layer in enumerate(LAYERS) for folder in 
 INDEPENDENT = {"raft", "cluster", "healthcheck", "dns", "api"}
 
 # These counts may only fall. Lower a limit when a change reduces its count.
-MUTUAL_CALLS_MAX = 19
+MUTUAL_CALLS_MAX = 11
 MUTUAL_INCLUDES_MAX = 11
-SHARED_NAMES_MAX = 456
+SHARED_NAMES_MAX = 447
 
 FILES_IN_FOLDER_MAX = 52
 DEFINITION = re.compile(r"^(?!#|typedef)[a-z][^\n;={}]*?\b(\w+)\((?:[^;{}]*?)\)\n\{", re.MULTILINE)
