@@ -1,4 +1,4 @@
-/* registry/: what follows from rows that are left for later entries (collector.h), and is not the
+/* registry/: what follows from rows that are left for later entries (gc_rows.h), and is not the
  * same at once: routes, and checks of type "session". test_registry_gc has all that is. */
 #include <setjmp.h>
 #include <stdarg.h>
