@@ -127,11 +127,8 @@ bool cli_try(struct cli_request *q)
     } else {
         q->rc = http_call_ok(&q->client, q->method, target, q->body, &q->response, &q->error);
     }
-    if (q->needs_json && q->rc == 0) {
-        if (cli_json(q) == NULL) {
-            q->rc = err_set(&q->error, E_PROTO, "the agent's response is not valid JSON");
-        }
-        buf_fini(&q->response.body);
+    if (q->needs_json && q->rc == 0 && cli_json(q) == NULL) {
+        q->rc = err_set(&q->error, E_PROTO, "the agent's response is not valid JSON");
     }
     return q->rc == 0;
 }
@@ -160,6 +157,7 @@ json_t *cli_json(struct cli_request *q)
 {
     if (q->json == NULL && q->rc == 0) {
         q->json = input_json(buf_slice(&q->response.body), NULL);
+        buf_fini(&q->response.body);
     }
     return q->json;
 }

@@ -66,7 +66,8 @@ bool cli_send(struct cli_request *q, const char *message, ...)
     __attribute__((format(printf, 2, 3)));
 /* Like cli_try(), but returns `rc`, and copies the message of a failure to @e. */
 int cli_perform(struct cli_request *q, struct errmsg *e);
-/* Returns the body of the response as JSON, or NULL if it is invalid or the request has failed. */
+/* Replaces the body of the response with its JSON value, and returns that value. Returns NULL if
+ * the body is invalid or the request has failed. */
 json_t *cli_json(struct cli_request *q);
 /* Returns true if the body is "true", as after a successful check-and-set. */
 bool cli_response_is_true(const struct cli_request *q);

@@ -58,9 +58,11 @@ static struct cli_request *routes_request_since(const struct gateway_routes *r, 
 
 static int routes_look(struct gateway_routes *r, struct errmsg *e)
 {
+    const size_t mark = cli_mark(r->list->call);
     struct cli_request *q = routes_request_since(r, r->index);
     int rc = cli_perform(q, e);
     if (rc == 0 && r->index != 0 && (uint64_t)object_int(q->json, "Index") != r->index) {
+        cli_release(r->list->call, mark);
         q = routes_request_since(r, 0);
         rc = cli_perform(q, e);
     }
@@ -69,6 +71,7 @@ static int routes_look(struct gateway_routes *r, struct errmsg *e)
         r->now = json_incref(json_object_get(q->json, "Upserted"));
         r->index = (uint64_t)object_int(q->json, "Index");
     }
+    cli_release(r->list->call, mark);
     return rc;
 }
 
@@ -162,6 +165,7 @@ static int routes_render_before(const struct gateway_routes *r,
                                 struct http_answer *a,
                                 struct errmsg *e)
 {
+    const size_t mark = cli_mark(r->rendering->call);
     struct cli_request *q = cli_request_like(r->rendering, "POST");
     struct buf *body = cli_buf(q->call);
     int rc = route_lists_differ(r->runs, r->now, body);
@@ -170,8 +174,9 @@ static int routes_render_before(const struct gateway_routes *r,
     if (rc == 0) {
         const struct buf newest = a->body;
         a->body = q->response.body;
-        q->response.body = newest; /* the call frees it */
+        q->response.body = newest;
     }
+    cli_release(r->rendering->call, mark);
     return rc;
 }
 
@@ -212,8 +217,14 @@ int gateway_routes_keep(struct gateway_routes *r, struct errmsg *e)
         (r->runs != NULL && route_lists_same(r->runs, r->now))) {
         return 0;
     }
-    const char *text = r->of != NULL ? cli_encode(r->list->call, r->now, JSON_COMPACT) : NULL;
-    const int rc = text != NULL ? gateway_file_put(&r->file, slice_str(text), e) : 0;
+    int rc = 0;
+    if (r->of != NULL) {
+        /* The gateway must still be reloaded if this large allocation fails. */
+        char *text = json_dumps(r->now, JSON_COMPACT);
+        rc = text == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
+                          : gateway_file_put(&r->file, slice_str(text), e);
+        free(text);
+    }
     json_decref(r->runs);
     r->runs = json_incref(r->now);
     return rc;

@@ -73,6 +73,7 @@ bool legacy_ca_file_warn_if_ambiguous(const struct cli_request *rendering)
     cli_param(q, "ca_file", marker);
     /* The request for the real output reports errors. */
     const bool uses_file = cli_try(q) && strstr(cli_string(&q->response.body), marker) != NULL;
+    buf_fini(&q->response.body);
     if (uses_file) {
         (void)cli_error(
             "Warning: -ca-file verifies only the Rollcall server, and the gateway verifies HTTPS "
