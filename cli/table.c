@@ -93,12 +93,14 @@ void table_printf(struct table *t, const char *format, ...)
     va_start(arguments, format);
     const int length = vasprintf(&text, format, arguments);
     va_end(arguments);
+    t->cells.failed |= length < 0;
     table_add_str(t, length >= 0 ? text : "");
     free(length >= 0 ? text : NULL);
 }
 
 void table_take(struct table *t, struct buf *cell)
 {
+    t->cells.failed |= !buf_ok(cell);
     table_add(t, buf_slice(cell));
     buf_fini(cell);
 }
@@ -184,5 +186,6 @@ void table_print(struct table *t, struct buf *out)
         while (table_print_line(t, cells, out)) {
         }
     }
+    out->failed |= !buf_ok(&t->cells);
     buf_fini(&t->cells);
 }

@@ -32,7 +32,8 @@ void table_add_list(struct table *t, const char *const *cells);
 /* Narrows the table to at most @columns, if possible, by wrapping the columns whose bits are set in
  * @wraps. Call it after adding the last cell. A width of 0 is unlimited. */
 void table_fit(struct table *t, unsigned columns, unsigned wraps);
-/* Appends the rows to @out, and frees the table. A line has no trailing spaces. */
+/* Appends the rows to @out, and frees the table. A line has no trailing spaces. If a cell could not
+ * be stored, @out fails. */
 void table_print(struct table *t, struct buf *out);
 
 #endif

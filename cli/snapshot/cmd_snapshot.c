@@ -103,13 +103,14 @@ int cli_snapshot_fetch(struct cli_call *call,
 {
     struct download d = {.file = NULL};
     const struct http_transfer t = {.take = on_piece, .arg = &d};
+    struct cli_request *q = cli_snapshot_request(call, options, &t);
     int rc = snapshot_file_open(&d.file, path, e);
     if (rc != 0) {
         return rc;
     }
     cli_interrupt(snapshot_file_name(d.file), "\nInterrupted: nothing was saved.\n");
     cli_progress_begin(&d.progress, "Saving", options->quiet);
-    rc = cli_perform(cli_snapshot_request(call, options, &t), e);
+    rc = cli_perform(q, e);
     cli_progress_end(&d.progress);
     if (rc == 0) {
         rc = snapshot_file_keep(d.file, meta, e);

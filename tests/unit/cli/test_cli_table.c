@@ -100,6 +100,20 @@ static void a_narrow_terminal_gets_cells_of_several_lines(void **state)
     }
 }
 
+static void an_incomplete_cell_fails_the_output(void **state)
+{
+    (void)state;
+    struct table t;
+    struct buf cell = {.max = 1};
+    struct buf out = BUF_INIT;
+    table_init(&t, 1, 2);
+    buf_add_str(&cell, "too long");
+    table_take(&t, &cell);
+    table_print(&t, &out);
+    assert_false(buf_ok(&out));
+    buf_fini(&out);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -109,6 +123,7 @@ int main(void)
         cmocka_unit_test(control_characters_cannot_reach_the_terminal),
         cmocka_unit_test(a_narrow_terminal_gets_cells_of_several_lines),
         cmocka_unit_test(a_table_without_cells_prints_nothing),
+        cmocka_unit_test(an_incomplete_cell_fails_the_output),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
