@@ -86,6 +86,9 @@ static bool take_host(struct http_address *a, struct slice s, bool is_url)
         return false;
     }
     s = from(s, n + (brackets ? 1 : 0));
+    if (is_url && brackets) {
+        host.len = length_to(host, "%"); /* the client does not use an IPv6 zone */
+    }
     bool gateway = is_url || a->path[0] != '\0';
     struct slice port =
         a->https ? slice_str(gateway ? "443" : "8501") : slice_str(gateway ? "80" : "8500");
@@ -137,6 +140,7 @@ static int address_parse(struct http_address *a,
                 : err_set(e, E_INVAL, "address %.*s: expected host:port",
                           s.len > 256 ? 256 : (int)s.len, s.len == 0 ? "" : s.p);
 }
+
 int http_address_parse(struct http_address *a, struct slice text, bool https, struct errmsg *e)
 {
     return address_parse(a, text, https, false, e);

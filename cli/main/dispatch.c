@@ -352,6 +352,7 @@ static int dispatch(struct cli_call *call, int argc, char **argv)
     }
     return unknown_command(call, argc, argv);
 }
+
 int cli_run(int argc, char **argv)
 {
     const char *program = argc > 0 ? argv[0] : "rollcall";

@@ -61,6 +61,11 @@ static int open_client(struct admin_api *api, const struct admin_options *option
     if (strpbrk(options->url, ", ?#") != NULL) {
         return err_set(e, E_INVAL, "-admin-url must be one URL, without a query");
     }
+    const char *host = strstr(options->url, "://") + strlen("://");
+    const char *path = host + strcspn(host, "/");
+    if (path[-1] == ':') {
+        return err_set(e, E_INVAL, "-admin-url needs a port after the colon");
+    }
     const int rc = https ? tls_identity_new(&api->tls, &tls, e) : 0;
     return rc != 0 ? rc : http_client_init_url(&api->client, url, api->tls, e);
 }

@@ -229,6 +229,15 @@ def test_unsupported_gateways_are_refused(sync, kong):
     assert kong.writes == []
 
 
+def test_an_incomplete_admin_url_is_refused(sync):
+    for url, advice in (
+        ("http://127.0.0.1:", "needs a port after the colon"),
+        ("http://127.0.0.1:/admin", "needs a port after the colon"),
+        ("127.0.0.1:1", "must begin with http:// or https://"),
+    ):
+        assert advice in sync.once(f"-admin-url={url}", status=1)
+
+
 def test_router_flavor_selects_the_kind_of_route(sync, kong):
     sync.publish("web", {"x": "/x"})
     for flavor, field in (("expressions", "expression"), ("traditional", "paths")):

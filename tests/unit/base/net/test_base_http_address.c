@@ -72,11 +72,13 @@ static void a_url_has_the_default_port_of_its_scheme(void **state)
     static const char *const rows[][2] = {
         {"http://a", "80"}, {"https://u:p@[::1]/", "443"}, {"https://a:", "443"},
         {"http://a:7/b", "7"}};
+    struct http_address a;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct http_address a;
         assert_int_equal(http_address_parse_url(&a, slice_str(rows[i][0]), NULL), 0);
         assert_string_equal(a.port, rows[i][1]);
     }
+    assert_int_equal(http_address_parse_url(&a, slice_str("http://[::1%25lo]:7"), NULL), 0);
+    assert_string_equal(a.host, "::1");
 }
 
 int main(void)
