@@ -1,5 +1,5 @@
 /* The server applies all steps of an undo within one request. While that request is idle, a second
- * request asks for its progress. */
+ * request polls its progress. */
 #include "cli/undo_request.h"
 
 #include <inttypes.h>

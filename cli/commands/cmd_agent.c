@@ -273,10 +273,10 @@ static int validate_addresses(struct config *c, bool alone, bool quiet, struct e
 }
 
 /* Loads the configuration, and runs the checks that an agent runs before it starts. */
-static int validate_whole(const struct config_sources *from,
-                          struct config *c,
-                          bool quiet,
-                          struct errmsg *e)
+static int validate_config(const struct config_sources *from,
+                           struct config *c,
+                           bool quiet,
+                           struct errmsg *e)
 {
     int rc = config_sources_load(c, from, e);
     rc = rc == 0 ? validate_addresses(c, from->data_dir != NULL, quiet, e) : rc;
@@ -345,7 +345,7 @@ static int validate_run(struct cli_call *call)
         from->server = true;
     }
     struct config c;
-    rc = validate_whole(from, &c, v->quiet, &e);
+    rc = validate_config(from, &c, v->quiet, &e);
     if (rc == 0 && !v->quiet) {
         validate_warn(&c, from);
     }

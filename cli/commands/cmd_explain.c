@@ -138,7 +138,7 @@ static bool explain_omits_warnings(const json_t *root)
     return false;
 }
 
-static void explain_add_gone(struct buf *out, const json_t *root)
+static void explain_add_deregistered(struct buf *out, const json_t *root)
 {
     static const struct column columns[] = {
         {"Deregistered", "ID", cell_value, WRAP}, {"Node", "Node", cell_value, WRAP},
@@ -188,7 +188,7 @@ static void explain_pretty(struct buf *out, const json_t *root)
         escape_line(out, "%s", object_str(root, "Note"));
     }
     explain_add_fixes(out, root);
-    explain_add_gone(out, root);
+    explain_add_deregistered(out, root);
 }
 
 /* ---- all services ---- */

@@ -1,8 +1,8 @@
 /* services import: sends the registrations of a Consul data directory to an agent.
  *
  * A registration that the agent already has is left alone, because it may be newer than the file.
- * Each one takes up to three kinds of request: the registration itself, the output of its TTL
- * checks, and its maintenance mode. */
+ * Each registration needs up to three kinds of request: the registration itself, the output of its
+ * TTL checks, and its maintenance mode. */
 #include "agent/import/consul_dir.h"
 #include "agent/import/consul_record.h"
 #include "base/clock.h"
@@ -56,8 +56,8 @@ static bool services_import_is_placeholder(const json_t *check)
 
 /* The next functions return 0 if the agent lacks a record, E_EXISTS if it has it, or an error. */
 
-/* Looks for a check whose @field is @id. With @needs_probe, maintenance does not count. Without it,
- * a placeholder does not, so that a later import can replace it. */
+/* Looks for a check whose @field is @id. With @needs_probe, maintenance checks are ignored.
+ * Otherwise a placeholder is ignored, so that a later import can replace it. */
 static int services_import_find_check(struct services_import *import,
                                       const char *field,
                                       const char *id,

@@ -71,10 +71,9 @@ static const char *watch_path(struct cli_call *call, bool passing, struct errmsg
     watch_set(o, "filter", v->filter);
     json_t *tags = json_array();
     for (size_t i = 0; i < v->tag.n; i++) {
-        (void)json_array_append_new(tags,
-                                    json_string(v->tag.items[i])); /* the parser reports a gap */
+        (void)json_array_append_new(tags, json_string(v->tag.items[i]));
     }
-    (void)json_object_set_new(o, "tag", tags); /* the parser reports a gap */
+    (void)json_object_set_new(o, "tag", tags); /* the parser reports a missing value */
     (void)json_object_set_new(o, "passingonly", json_boolean(passing));
     const char *text =
         cli_encode(call, cli_own(call, json_pack("{s:[o]}", "watches", o)), JSON_COMPACT);
@@ -105,7 +104,7 @@ static volatile sig_atomic_t handler_pid; /* 0: none runs */
 static void on_stop_signal(int sig)
 {
     if (handler_pid > 0) {
-        (void)kill(handler_pid, sig); /* it may have ended by itself */
+        (void)kill(handler_pid, sig); /* it may already have exited */
     }
     _exit(0);
 }
@@ -174,7 +173,7 @@ static int watch_loop(struct cli_call *call, const char *path, bool shell)
         if (rc != 0) {
             (void)cli_error("Watch errored: type=%s error=\"%s\" retry=%us", v->type, e.text,
                             retry_s);
-            (void)sleep(retry_s); /* a shorter one does no harm */
+            (void)sleep(retry_s); /* a shorter delay is harmless */
             retry_s = 2 * retry_s < RETRY_MAX_S ? 2 * retry_s : RETRY_MAX_S;
             continue;
         }

@@ -1,5 +1,5 @@
 /* follow take-over and follow hand-back: the two commands that change which cluster accepts writes.
- * Each runs the operator's command when the leader waits for it, and then reports its end. */
+ * Each runs the operator's command when the leader waits for it, and then reports its result. */
 #include <string.h>
 
 #include "cli/child_posix.h"

@@ -88,9 +88,9 @@ static void pretty_match(struct buf *out, const json_t *root)
     buf_add_str(out,
                 json_array_size(instances) == 0 ? "The service has no healthy instance.\n" : "");
     for (size_t i = 0; i < json_array_size(instances); i++) {
-        const json_t *one = json_array_get(instances, i);
-        escape_line(out, "%s  %s:%lld", object_str(one, "ID"), object_str(one, "Address"),
-                    object_int(one, "Port"));
+        const json_t *instance = json_array_get(instances, i);
+        escape_line(out, "%s  %s:%lld", object_str(instance, "ID"), object_str(instance, "Address"),
+                    object_int(instance, "Port"));
     }
 }
 

@@ -237,10 +237,10 @@ static int kubernetes_status_run(struct cli_call *call)
         status = EXIT_UNHEALTHY;
     }
     for (size_t i = 0; status == 0 && i < json_array_size(clusters); i++) {
-        const json_t *one = json_array_get(clusters, i);
-        const bool healthy = object_str(one, "Active")[0] != '\0' &&
-                             object_int(one, "ErrorCount") == 0 &&
-                             json_object_get(one, "OutdatedSince") == NULL;
+        const json_t *report = json_array_get(clusters, i);
+        const bool healthy = object_str(report, "Active")[0] != '\0' &&
+                             object_int(report, "ErrorCount") == 0 &&
+                             json_object_get(report, "OutdatedSince") == NULL;
         status = healthy ? 0 : EXIT_UNHEALTHY;
     }
     return status;

@@ -234,7 +234,7 @@ static int await_lock(struct lock_run *r, const sigset_t *set)
 
 /* Stops the program and its descendants. SIGKILL follows SIGTERM after the grace period, or earlier
  * if another holder could start before then. */
-static void end_child(struct lock_run *r, const sigset_t *set)
+static void lock_stop_child(struct lock_run *r, const sigset_t *set)
 {
     const uint64_t kill_ms = clock_boot_ms() + GRACE_MS;
     int sig = SIGTERM;
@@ -278,7 +278,7 @@ static int run_child(struct lock_run *r, const sigset_t *set)
     const bool killed = r->tree.program > 0;
     if (killed || r->stopping) {
         /* Print afterwards: a full pipe on standard output must not delay the signals. */
-        end_child(r, set);
+        lock_stop_child(r, set);
         lock_log(r, r->stopping ? "Shutdown triggered, killing child" : "Lock lost, killing child");
         if (expired) {
             (void)cli_error("Lock lost: no server renewed the session for %d s",

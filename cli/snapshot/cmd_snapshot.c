@@ -223,10 +223,10 @@ struct upload {
     int sys;      /* errno of a failed read */
 };
 
-static int next_piece(void *arg, char *to, size_t room)
+static int next_piece(void *arg, char *to, size_t capacity)
 {
     struct upload *u = arg;
-    size_t n = fread(to, 1, room, u->file);
+    size_t n = fread(to, 1, capacity, u->file);
     if (n == 0) {
         u->sys = ferror(u->file) ? errno : EIO; /* EIO: the file has been truncated */
         return E_IO;

@@ -1,7 +1,7 @@
 /* snapshot decode: the state in an archive as lines of JSON, under the names of Consul's types.
  *
- * An archive is read twice: it is good only when its end was reached, and its first line tells what
- * the end says. Rows that only lead to others, which a server makes for itself, are left out. */
+ * An archive is read twice: the first pass verifies it and reads the metadata for the header line.
+ * The second pass prints the rows, except those of internal indexes. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -237,7 +237,7 @@ static const struct decoder *decoder_of(const char *table)
 struct decoding {
     bool print;
     const struct decoder *of[STATE_TABLES_MAX]; /* by table; NULL omits the table */
-    unsigned past;                              /* the position of the history table plus 1, or 0 */
+    unsigned history_table;                     /* the position of the history table plus 1, or 0 */
     struct buf line;
 };
 
@@ -248,7 +248,7 @@ static int decode_header(void *arg, const struct state_header *h, struct slice b
     for (unsigned t = 0; t < h->n_tables; t++) {
         d->of[t] = decoder_of(h->tables[t]);
     }
-    d->past = reg_snapshot_past(h);
+    d->history_table = reg_snapshot_past(h);
     return 0;
 }
 
@@ -257,7 +257,7 @@ static int decode_row(void *arg, unsigned table, struct slice key, struct slice 
     struct decoding *d = arg;
     struct reg_snapshot_was was = {.until = 0};
     const struct decoder *of = d->of[table - 1];
-    if (d->print && table == d->past && reg_snapshot_was(value, &was)) {
+    if (d->print && table == d->history_table && reg_snapshot_was(value, &was)) {
         of = decoder_of(was.table);
         value = was.value;
     }

@@ -251,7 +251,7 @@ static void print_json(struct cli_call *call, const struct contents *c)
 }
 
 /* Fills the key statistics from the flags. Returns false after it has printed an error. */
-static bool take_key_flags(const struct inspect_values *v, struct snapshot_keys *k)
+static bool parse_key_flags(const struct inspect_values *v, struct snapshot_keys *k)
 {
     *k = (struct snapshot_keys){.filter = v->kv_filter == NULL ? "" : v->kv_filter,
                                 .depth = v->kv_depth == 0 ? 2 : (unsigned)v->kv_depth};
@@ -272,7 +272,7 @@ static int inspect_run(struct cli_call *call)
     const char *path = call->args[0];
     struct errmsg e = {""};
     struct snapshot_keys keys;
-    if (!take_key_flags(v, &keys)) {
+    if (!parse_key_flags(v, &keys)) {
         return 1;
     }
     if (!cli_format_is_valid(v->format)) {

@@ -39,7 +39,7 @@ int cli_snapshot_print(struct cli_call *call, const struct snapshot_options *opt
 /* Returns true if the valid archive @path contains history. */
 bool cli_snapshot_has_history(const char *path);
 
-/* Opens the archive @path, or standard input for "-", as a seekable file. The caller closes it.
+/* Opens the archive @path, or a seekable copy of standard input for "-". The caller closes it.
  * Returns NULL and sets errno after an error. */
 FILE *cli_snapshot_open(const char *path);
 
@@ -56,7 +56,7 @@ struct snapshot_keys {
     unsigned depth;
     struct snapshot_size *rows;
     size_t n;
-    size_t room;
+    size_t capacity;
     uint64_t sum;
     struct json_t *by_name; /* maps a name to its position in `rows` */
 };

@@ -19,14 +19,14 @@ static struct slice first_parts(struct slice key, unsigned depth)
 
 static struct snapshot_size *new_row(struct snapshot_keys *k, struct slice name)
 {
-    if (k->n == k->room) {
-        size_t room = k->room == 0 ? 64 : 2 * k->room;
-        void *rows = realloc(k->rows, room * sizeof *k->rows);
+    if (k->n == k->capacity) {
+        size_t capacity = k->capacity == 0 ? 64 : 2 * k->capacity;
+        void *rows = realloc(k->rows, capacity * sizeof *k->rows);
         if (rows == NULL) {
             return NULL;
         }
         k->rows = rows;
-        k->room = room;
+        k->capacity = capacity;
     }
     char *text = strndup(name.p, name.len);
     if (text == NULL || json_object_setn_new_nocheck(k->by_name, name.p, name.len,
