@@ -268,7 +268,7 @@ scenario.step('a wide service is whole over TCP and with EDNS, three records wit
 scenario.step('the operator reads the cluster with the command line', async () => {
   const members = await server.cli('members');
   assert.equal(members.status, 0, members.err);
-  assert.match(members.out, /^Node +Address +Status +Type +Build +Protocol +DC +.*Segment\n/);
+  assert.match(members.out, /^Node +Address +Status +Type +Build +Protocol +DC +.*Segment +Rollcall\n/);
   assert.match(members.out, /\nhttp-gateway +127\.0\.0\.1:\d+ +alive +server +/);
   assert.equal((await server.cli('members', '-status=failed')).status, 2);
 
