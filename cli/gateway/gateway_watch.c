@@ -119,6 +119,8 @@ int gateway_watch_once(struct gateway_watch *w)
     }
     const enum placed placed = watch_place(w, &q->response);
     buf_fini(&w->written);
+    buf_fini(&w->refused);
+    gateway_report_fini(&w->report);
     return placed == PLACED ? run_command(w) : 1;
 }
 

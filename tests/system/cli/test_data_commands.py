@@ -222,3 +222,9 @@ def test_maint_enables_lists_and_disables_maintenance(node):
 )
 def test_maint_rejects_invalid_flags(node, flags, message):
     assert message in node.output("maint", *flags.split(), status=1)
+
+
+def test_routes_render_leaves_no_file_after_a_failed_check(node, tmp_path):
+    flags = f"-out={tmp_path / 'routes.conf'}", "-check=false"
+    assert "failed the check" in node.output("routes", "render", *flags, "nginx", status=1)
+    assert not list(tmp_path.iterdir())
