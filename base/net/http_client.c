@@ -229,6 +229,8 @@ static int on_value(http_parser *p, const char *at, size_t n)
         keep(a, a->rights.filtered, sizeof a->rights.filtered, at, n);
     } else if (is_field(a, "X-Rollcall-Since")) {
         keep(a, a->rights.since, sizeof a->rights.since, at, n);
+    } else if (is_field(a, "X-Rollcall-At")) {
+        a->is_historical = true;
     } else if (is_field(a, "X-Rollcall-Cut")) {
         keep(a, a->rights.cut, sizeof a->rights.cut, at, n);
     } else if (is_field(a, "X-Definition-Warnings")) {

@@ -86,6 +86,7 @@ struct http_answer {
     uint64_t index;            /* X-Consul-Index; 0: none came */
     char hash[HTTP_HASH_SIZE]; /* X-Consul-Contenthash; "": none came */
     struct buf body;
+    bool is_historical; /* the server has applied ?at */
     struct http_rights rights;
     char warnings[1100]; /* X-Definition-Warnings; cut to fit */
     char route_errors[300]; /* X-Route-Errors */

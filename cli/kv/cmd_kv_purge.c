@@ -141,7 +141,7 @@ static int kv_purge_run(struct cli_call *call)
         struct cli_request *deletion = cli_request(call, "DELETE", "/v1/kv/%s", key);
         struct cli_request *purge = cli_request(call, "DELETE", "/v1/x/kv-history/%s", key);
         if (!cli_send(deletion, "Error! Failed purging %s", key) ||
-            !cli_send(purge, "Error! Failed purging %s", key)) {
+            !cli_send(purge, "Error! Deleted %s, but failed purging its history", key)) {
             return 1;
         }
         response = cli_json(purge);

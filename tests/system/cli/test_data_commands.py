@@ -2,7 +2,9 @@
 
 import base64
 import codecs
+import http.server
 import json
+import threading
 
 import pytest
 
@@ -228,3 +230,30 @@ def test_routes_render_leaves_no_file_after_a_failed_check(node, tmp_path):
     flags = f"-out={tmp_path / 'routes.conf'}", "-check=false"
     assert "failed the check" in node.output("routes", "render", *flags, "nginx", status=1)
     assert not list(tmp_path.iterdir())
+
+
+class AgentWithoutHistory(http.server.BaseHTTPRequestHandler):
+    """Like Consul, it ignores ?at and has no endpoint below /v1/x/."""
+
+    def respond(self, status, body):
+        self.send_response(status)
+        self.send_header("Content-Length", len(body))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def do_GET(self):
+        self.respond(200, b'[{"Key": "a", "Value": "MQ=="}]')
+
+    def do_DELETE(self):
+        self.respond(*((404, b"") if self.path.startswith("/v1/x/") else (200, b"true")))
+
+
+def test_kv_commands_report_an_agent_without_history(node):
+    with http.server.HTTPServer(("127.0.0.1", 0), AgentWithoutHistory) as agent:
+        threading.Thread(target=agent.serve_forever, args=(0.01,), daemon=True).start()
+        address = f"-http-addr=127.0.0.1:{agent.server_port}"
+        assert node.output("kv", "get", address, "a") == "1\n"
+        for verb in ("get", "export"):
+            assert "does not support -at" in node.output("kv", verb, address, "-at=1", "a", status=1)
+        assert "Deleted a, but failed" in node.output("kv", "purge", address, "a", status=1)
+        agent.shutdown()
