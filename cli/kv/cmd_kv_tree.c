@@ -28,7 +28,7 @@ static void add_tree_entry(struct buf *out, const json_t *entry)
                (unsigned long long)flags, object_str(entry, "Value"));
 }
 
-static int print_tree(struct cli_call *call, const json_t *list)
+static int print_tree(struct cli_call *call, const json_t *list, bool has_invalid_name)
 {
     size_t n = 0;
     int omitted = 0;
@@ -39,6 +39,10 @@ static int print_tree(struct cli_call *call, const json_t *list)
             omitted = cli_error("Error! Omitted %s, because its value at that time was purged",
                                 object_str(entry, "Key"));
             continue;
+        }
+        if (has_invalid_name && strstr(object_str(entry, "Key"), "\uFFFD") != NULL) {
+            (void)cli_error("Warning: exported a name that is not valid UTF-8 as %s",
+                            object_str(entry, "Key"));
         }
         buf_add_str(&call->out, n++ > 0 ? "," : "");
         add_tree_entry(&call->out, entry);
@@ -54,10 +58,12 @@ static int export_run(struct cli_call *call)
     if (!kv_send_read(q) || cli_report_filtered(q, "keys") != 0) {
         return 1;
     }
+    /* The server uses this escape only as the replacement of an invalid byte. */
+    const bool has_invalid_name = strstr(cli_string(&q->response.body), "\\ufffd") != NULL;
     if (q->response.status != 404 && !json_is_array(cli_json(q))) {
         return cli_error("Error! Cannot parse the agent's response");
     }
-    return print_tree(call, q->json);
+    return print_tree(call, q->json, has_invalid_name);
 }
 
 const struct cli_command cli_kv_export = {

@@ -257,3 +257,10 @@ def test_kv_commands_report_an_agent_without_history(node):
             assert "does not support -at" in node.output("kv", verb, address, "-at=1", "a", status=1)
         assert "Deleted a, but failed" in node.output("kv", "purge", address, "a", status=1)
         agent.shutdown()
+
+
+def test_kv_export_warns_about_a_name_that_is_not_utf8(node):
+    node.put("/v1/kv/bytes/valid%EF%BF%BD", "1")
+    assert "Warning" not in node.output("kv", "export", "bytes/")
+    node.put("/v1/kv/bytes/a%FF", "1")
+    assert "not valid UTF-8 as bytes/a\ufffd" in node.output("kv", "export", "bytes/a")
