@@ -65,8 +65,11 @@ void history_hint_name(const struct cli_request *q, const char *kind, const char
     if (hint_is_redundant(q) || json_array_size(q->json) > 0 || name == NULL || name[0] == '\0') {
         return;
     }
-    const char *similar = hint_search(q->call, kind, name);
-    similar = similar != NULL ? similar : hint_guess(q->call, kind, name);
+    const char *similar = NULL;
+    if (name[strlen(name) - 1] != '/') { /* a prefix is not a misspelling of the keys below it */
+        similar = hint_search(q->call, kind, name);
+        similar = similar != NULL ? similar : hint_guess(q->call, kind, name);
+    }
     if (similar == NULL) {
         (void)cli_error("No history found for %s \"%s\"", kind, name);
     } else if (strcmp(similar, name) == 0) {

@@ -239,6 +239,7 @@ def test_misspelled_names_get_a_suggestion(server):
         ("history -key=app/limti", "app/limit"),
     ):
         assert f'Did you mean "{suggestion}"?' in node.output(*command.split()), command
+    assert "Did you mean" not in node.output("history", "-key=app/", "-by=nobody")
     assert "in this time range" in node.output("history", "-from=0s", "web")
     node.put(REGISTER, {"Name": "Customer-billing", "Port": 80})
     assert 'Did you mean "Customer-billing"?' in node.output("explain", "BILL", status=1)
