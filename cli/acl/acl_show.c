@@ -241,6 +241,24 @@ static void show_all(struct buf *out, const struct layout *a, json_t *root, bool
     buf_add_str(out, out->len > 0 ? "\n" : ""); /* Consul ends with an empty line */
 }
 
+static const struct layout *show_layout(const struct acl_kind *kind)
+{
+    size_t i = 0;
+    while (i + 1 < LAYOUTS && layouts[i].kind != kind) {
+        i++;
+    }
+    return &layouts[i];
+}
+
+/* Prints the roles or policies of an expanded token. */
+static void show_linked(struct buf *out, const struct acl_kind *kind, json_t *list, bool meta)
+{
+    for (size_t i = 0; i < json_array_size(list); i++) {
+        buf_printf(out, "Linked %s:\n", kind->noun);
+        show_all(out, show_layout(kind), json_array_get(list, i), meta);
+    }
+}
+
 int acl_print(struct cli_call *call, json_t *root)
 {
     const struct acl_values *v = call->values;
@@ -250,10 +268,8 @@ int acl_print(struct cli_call *call, json_t *root)
     /* The preview of a templated policy is a policy. */
     const struct acl_kind *kind =
         json_object_get(root, "Rules") != NULL ? &acl_policy : acl_kind_of(call);
-    for (size_t i = 0; i < LAYOUTS; i++) {
-        if (layouts[i].kind == kind) {
-            show_all(&call->out, &layouts[i], root, v->meta);
-        }
-    }
+    show_all(&call->out, show_layout(kind), root, v->meta);
+    show_linked(&call->out, &acl_role, json_object_get(root, "ExpandedRoles"), v->meta);
+    show_linked(&call->out, &acl_policy, json_object_get(root, "ExpandedPolicies"), v->meta);
     return cli_flush(call);
 }

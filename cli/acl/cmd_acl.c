@@ -39,7 +39,16 @@ static int run_read(struct cli_call *call)
         return 1;
     }
     cli_param_if(q, v->expanded, "expanded");
-    return acl_send(q, NULL, id);
+    if (!cli_try(q)) {
+        return acl_error(q, id);
+    }
+    const char *accessor = object_str(cli_json(q), "AccessorID");
+    if (v->self && v->expanded && accessor[0] != '\0') { /* only a read by ID expands a token */
+        struct cli_request *by_id = cli_get(call, "/v1/acl/token/%s", accessor);
+        cli_param_if(by_id, true, "expanded");
+        q = cli_send(by_id, "Warning: cannot read the token's policies and roles") ? by_id : q;
+    }
+    return acl_print(call, q->json);
 }
 
 static int run_list(struct cli_call *call)

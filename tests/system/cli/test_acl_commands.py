@@ -205,3 +205,14 @@ def test_snapshot_decode_omits_token_secrets(node, acl, tmp_path):
 def test_list_includes_an_object_whose_description_contains_nul(node, acl):
     node.put("/v1/acl/policy", {"Name": "with-nul", "Description": "a\0b"})
     assert "with-nul:" in acl("policy list")
+
+
+def test_expanded_token_shows_its_roles_and_rules(acl):
+    acl("policy create -name=expanded", f"-rules={RULES}")
+    acl("role create -name=expanded -description=of-role -policy-name=expanded")
+    token = acl("token create -role-name=expanded")
+    output = acl(f"token read -expanded -id={field(token, 'AccessorID')}")
+    assert RULES in output and "of-role" in output
+    assert 'acl = "write"' in acl("token read -self -expanded")
+    output = acl("token read -self -expanded", token=field(token, "SecretID"))
+    assert "Warning" in output and field(token, "AccessorID") in output and RULES not in output
