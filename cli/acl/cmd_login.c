@@ -1,5 +1,6 @@
 /* login exchanges an external JWT for an ACL token, and logout deletes that token. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -22,18 +23,23 @@ static const struct flag login_flags[] = {
     {"bearer-token-file", FLAG_STRING, offsetof(struct login_values, bearer), "path",
      "File that contains the external JWT. Required."},
     {"token-sink-file", FLAG_STRING, offsetof(struct login_values, sink), "path",
-     "File to write the new token's secret to. Required."},
+     "File to write the new token's secret to. Only its owner can read a new file. Required."},
     {"meta", FLAG_LIST, offsetof(struct login_values, meta), "name=value",
      "Metadata to add to the token's description; may be repeated."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-static int save_secret(const char *path, const char *secret)
+/* Creates the missing directories of @path. An existing file keeps its mode. */
+static int save_secret(char *path, const char *secret)
 {
-    FILE *f = fopen(path, "we");
-    bool good = f != NULL && fputs(secret, f) >= 0 && fflush(f) == 0 &&
-                durable_sync_file(fileno(f), path) == 0;
-    good = (f == NULL || fclose(f) == 0) && good;
+    for (char *slash = strchr(path, '/'); slash != NULL; slash = strchr(slash + 1, '/')) {
+        *slash = '\0';
+        (void)durable_mkdir(path, 0755); /* open() reports a missing directory */
+        *slash = '/';
+    }
+    const int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    bool good = fd >= 0 && dprintf(fd, "%s", secret) >= 0 && durable_sync_file(fd, path) == 0;
+    good = (fd < 0 || close(fd) == 0) && good;
     return good ? 0 : cli_error("Cannot write '%s': %s", path, strerror(errno));
 }
 
@@ -75,7 +81,7 @@ static int login_run(struct cli_call *call)
     if (!login_try(q)) {
         return cli_error("Error logging in: %s", q->error.text);
     }
-    return save_secret(v->sink, object_str(cli_json(q), "SecretID"));
+    return save_secret(cli_sprintf(call, "%s", v->sink), object_str(cli_json(q), "SecretID"));
 }
 
 const struct cli_command cli_login = {

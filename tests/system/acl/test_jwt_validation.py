@@ -132,9 +132,11 @@ def test_login_command_retries_after_a_failed_fetch(node, issuer, tmp_path):
     web, _, method = start_issuer(node, issuer)
     web.failures = [503]
     (tmp_path / "jwt").write_text(sign() + "\r\n", encoding="utf-16")  # as PowerShell saves it
-    flags = f"-method={method}", "-bearer-token-file=jwt", "-token-sink-file=token"
+    flags = f"-method={method}", "-bearer-token-file=jwt", "-token-sink-file=new/token"
     assert node.output("login", *flags, cwd=tmp_path).count("retrying") == 1
-    assert node.get("/v1/acl/token/self", token=(tmp_path / "token").read_text())["AuthMethod"]
+    sink = tmp_path / "new/token"
+    assert node.get("/v1/acl/token/self", token=sink.read_text())["AuthMethod"]
+    assert sink.stat().st_mode & 0o077 == 0
     (tmp_path / "jwt").write_text(sign({"exp": 1}))
     assert "retrying" not in node.output("login", *flags, cwd=tmp_path, status=1)
 
