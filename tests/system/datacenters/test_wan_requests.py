@@ -213,3 +213,12 @@ def test_a_caller_cannot_send_a_query_definition(entry):
     response = entry.request("GET", "/v1/query/any/execute?definition=AAAA")
     assert response.status == 403
     assert entry.request("GET", "/v1/query/any/execute?definition=AAAA&dc=dc2").status == 403
+
+
+@pytest.mark.parametrize("datacenter", ["dc1", "dc2"])
+def test_kv_get_reads_an_earlier_value(world, entry, datacenter):
+    key, owner = f"earlier-{entry.name}", getattr(world, datacenter)
+    owner.put(f"/v1/kv/{key}", b"old")
+    index = owner.get(f"/v1/kv/{key}")[0]["ModifyIndex"]
+    owner.put(f"/v1/kv/{key}", b"new")
+    assert entry.output("kv", "get", f"-datacenter={datacenter}", f"-at={index}", key) == "old\n"
