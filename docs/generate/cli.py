@@ -37,7 +37,8 @@ outputs differ:
 - Tables show ASCII control characters as spaces.
 - JSON output uses JSON escapes, so it decodes to the original text.
 - `kv get` prints values unchanged, but escapes key names. `kv export` contains the exact names.
-  JSON cannot hold a name that is not valid UTF-8, so `kv export` warns about it. A snapshot keeps such names.
+  JSON cannot hold a name that is not valid UTF-8, so `kv export` warns about it.
+  A snapshot keeps such names.
 - `routes render` escapes its output only on a terminal.
 """
 # Options, paths, settings, variables and placeholders, which the page sets in code font.

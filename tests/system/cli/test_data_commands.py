@@ -254,7 +254,8 @@ def test_kv_commands_report_an_agent_without_history(node):
         address = f"-http-addr=127.0.0.1:{agent.server_port}"
         assert node.output("kv", "get", address, "a") == "1\n"
         for verb in ("get", "export"):
-            assert "does not support -at" in node.output("kv", verb, address, "-at=1", "a", status=1)
+            output = node.output("kv", verb, address, "-at=1", "a", status=1)
+            assert "does not support -at" in output
         assert "Deleted a, but failed" in node.output("kv", "purge", address, "a", status=1)
         agent.shutdown()
 
