@@ -33,12 +33,11 @@ NOT_EXPORTED = {"rollcall_tls_crl_expiry"}
 RELEASED_NAMING_EXCEPTIONS = 18
 
 
-@pytest.fixture(scope="module")
-def source_strings():
-    """The string literals of the server's source, with adjacent literals joined."""
+def source_strings(folders):
+    """The string literals of the source in folders, with adjacent literals joined."""
     return [
         "".join(part[1:-1] for part in re.findall(STRING, literal))
-        for folder in SOURCE_DIRS
+        for folder in folders
         for path in (ROOT / folder).rglob("*.c")
         for literal in TOKEN.findall(path.read_text())
         if literal
@@ -87,12 +86,12 @@ def quoted(cell):
     return re.findall(r"`([^`]+)`", cell)
 
 
-def test_metrics_page_lists_each_metric_with_its_type_and_labels(source_strings, exported_metrics):
+def test_metrics_page_lists_each_metric_with_its_type_and_labels(exported_metrics):
     documented = {
         quoted(name)[0]: (kind, set(quoted(labels)))
         for name, kind, labels, _ in table_rows("docs/reference/metrics.md", "Metric")
     }
-    names = filter(METRIC_NAME.fullmatch, set(source_strings) - NOT_METRICS)
+    names = filter(METRIC_NAME.fullmatch, set(source_strings(SOURCE_DIRS)) - NOT_METRICS)
     assert set(documented) == {name.replace(".", "_") for name in names}
     for name in NOT_EXPORTED:
         del documented[name]
@@ -123,12 +122,12 @@ def test_monitoring_page_lists_each_alert_with_its_severity():
     assert {(quoted(row[0])[0], row[1]) for row in rows} == defined
 
 
-def test_troubleshooting_page_quotes_messages_of_the_source(source_strings):
+def test_troubleshooting_page_quotes_messages_of_the_source():
     """In a quoted message, `...` stands for any text."""
     rows = table_rows("docs/troubleshooting.md", "Message")
     messages = [message for row in rows for message in quoted(row[0])]
     assert messages
-    source = "\n".join(source_strings)
+    source = "\n".join(source_strings([*SOURCE_DIRS, "cli"]))
 
     def is_in_source(message):
         parts = filter(None, map(str.strip, message.split("...")))
