@@ -48,7 +48,7 @@ ACL = {
     "tokens": {"initial_management": MANAGEMENT_TOKEN, "default": MANAGEMENT_TOKEN},
 }
 CONSUL_CONFIG = {
-    "limits": {"http_max_conns_per_client": 100000},
+    "limits": {"http_max_conns_per_client": 5000},
     "ports": {"grpc": -1, "https": -1},
 }
 SERVER_PORT = re.compile(rb'"Port":[12]\d{4},')  # the range of free_ports()
