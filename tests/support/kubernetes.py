@@ -58,6 +58,7 @@ class ControlPlane:
         self.kubeconfig = directory / "admin.conf"
         self._signing_key = directory / "service-accounts.key"
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
+        self._arguments: dict[str, tuple[str, ...]] = {}
         self._tls: ssl.SSLContext | None = None
         directory.mkdir(parents=True, exist_ok=True)
         self._write_credentials()
@@ -101,6 +102,7 @@ class ControlPlane:
         self.kubeconfig.write_text(json.dumps(config))
 
     def _start(self, name: str, *args: str) -> None:
+        self._arguments[name] = args
         with (self.directory / f"{name}.log").open("ab") as log:
             self._processes[name] = subprocess.Popen(
                 [self.programs / name, *args],
@@ -157,6 +159,13 @@ class ControlPlane:
 
     def kill_api_server(self) -> None:
         self._kill("kube-apiserver")
+
+    def restart_controllers(self) -> None:
+        """Restart both controllers, which can stall for minutes after an API server failure."""
+        for name in ("kube-scheduler", "kube-controller-manager"):
+            args = self._arguments[name]
+            self._kill(name)
+            self._start(name, *args)
 
     def start_proxy(self, node: str) -> None:
         """Start kube-proxy, so that cluster IPs work in this network namespace. It needs root."""

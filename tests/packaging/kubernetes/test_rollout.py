@@ -175,6 +175,7 @@ def test_no_request_fails(control_plane, cluster, tmp_path):
         time.sleep(1)  # the controllers have begun the change
         plane.kill_api_server()
         plane.start_api_server()
+        plane.restart_controllers()
 
     with contextlib.ExitStack() as stack:
         stack.callback(pods.close)
