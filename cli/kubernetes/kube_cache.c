@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "cli/object.h"
 #include "cli/kubernetes/kube_mapping.h"
+#include "cli/object.h"
 
 void kube_cache_init(struct kube_cache *cache)
 {

@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "cli/object.h"
 #include "cli/kubernetes/kube_annotation.h"
+#include "cli/object.h"
 
 static const char *object_namespace(const json_t *object)
 {

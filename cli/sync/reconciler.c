@@ -6,8 +6,8 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/vector.h"
-#include "cli/request.h"
 #include "cli/command.h"
+#include "cli/request.h"
 
 enum { RETRY_MIN_MS = 250, RETRY_MAX_MS = 60000 };
 

@@ -2,9 +2,9 @@
  * servers must accept the form of every instance that results. */
 #include <assert.h>
 
-#include "cli/object.h"
 #include "cli/kubernetes/kube_mapping.h"
 #include "cli/kubernetes/kube_watch.h"
+#include "cli/object.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
