@@ -127,6 +127,12 @@ bool cli_try(struct cli_request *q)
     } else {
         q->rc = http_call_ok(&q->client, q->method, target, q->body, &q->response, &q->error);
     }
+    /* Consul ignores ?at, and so do a few of Rollcall's endpoints. */
+    const bool is_current = q->response.index != 0 && !q->response.is_historical;
+    if (q->rc == 0 && q->client.at != NULL && q->response.status == 200 && is_current) {
+        q->rc =
+            err_set(&q->error, E_UNSUPPORTED, "the agent does not support -at for this request");
+    }
     if (q->needs_json && q->rc == 0 && cli_json(q) == NULL) {
         q->rc = err_set(&q->error, E_PROTO, "the agent's response is not valid JSON");
     }

@@ -51,7 +51,7 @@ void cli_path_add(struct cli_request *q, struct slice name);
 /* Adds a query parameter, unless @value is NULL. */
 void cli_param(struct cli_request *q, const char *name, const char *value);
 void cli_param_u64(struct cli_request *q, const char *name, uint64_t value);
-/* Makes @q a blocking query that waits for a change after @index, for a duration such as "5s". */
+/* Makes @q a blocking query for changes after @index. @duration is its timeout, such as "5s". */
 void cli_param_wait(struct cli_request *q, uint64_t index, const char *duration);
 /* Adds a constant parameter, such as "force" or "wan=1", if @condition is true. */
 void cli_param_if(struct cli_request *q, bool condition, const char *parameter);
@@ -59,7 +59,7 @@ void cli_param_if(struct cli_request *q, bool condition, const char *parameter);
 const char *cli_target(struct cli_request *q);
 
 /* Sends the request, which may be repeated. Returns false if it fails. `rc` and `error` are then
- * those of http_call_ok(), or E_PROTO for invalid JSON. */
+ * those of http_call_ok(), E_PROTO for invalid JSON, or E_UNSUPPORTED if -at was ignored. */
 bool cli_try(struct cli_request *q);
 /* Like cli_try(), but prints a failure as "MESSAGE: reason". */
 bool cli_send(struct cli_request *q, const char *message, ...)

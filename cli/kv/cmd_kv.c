@@ -21,10 +21,6 @@ bool kv_send_read(struct cli_request *q)
     if (!cli_send(q, "Error querying agent")) {
         return false;
     }
-    if (q->response.status == 200 && q->client.at != NULL && !q->response.is_historical) {
-        (void)cli_error("Error! The agent does not support -at, and returned the current value");
-        return false;
-    }
     if (q->response.status == 200 || q->response.status == 404) {
         return true;
     }

@@ -238,6 +238,7 @@ class AgentWithoutHistory(http.server.BaseHTTPRequestHandler):
     def respond(self, status, body):
         self.send_response(status)
         self.send_header("Content-Length", len(body))
+        self.send_header("X-Consul-Index", "7")
         self.end_headers()
         self.wfile.write(body)
 
@@ -248,13 +249,13 @@ class AgentWithoutHistory(http.server.BaseHTTPRequestHandler):
         self.respond(*((404, b"") if self.path.startswith("/v1/x/") else (200, b"true")))
 
 
-def test_kv_commands_report_an_agent_without_history(node):
+def test_commands_report_an_agent_without_history(node):
     with http.server.HTTPServer(("127.0.0.1", 0), AgentWithoutHistory) as agent:
         threading.Thread(target=agent.serve_forever, args=(0.01,), daemon=True).start()
         address = f"-http-addr=127.0.0.1:{agent.server_port}"
         assert node.output("kv", "get", address, "a") == "1\n"
-        for verb in ("get", "export"):
-            output = node.output("kv", verb, address, "-at=1", "a", status=1)
+        for command in ("kv export", "catalog nodes", "catalog services", "acl policy list"):
+            output = node.output(*command.split(), address, "-at=1", status=1)
             assert "does not support -at" in output
         assert "Deleted a, but failed" in node.output("kv", "purge", address, "a", status=1)
         agent.shutdown()
@@ -265,3 +266,8 @@ def test_kv_export_warns_about_a_name_that_is_not_utf8(node):
     assert "Warning" not in node.output("kv", "export", "bytes/")
     node.put("/v1/kv/bytes/a%FF", "1")
     assert "not valid UTF-8 as bytes/a\ufffd" in node.output("kv", "export", "bytes/a")
+
+
+def test_snapshot_save_refuses_an_earlier_time(node, tmp_path):
+    output = node.output("snapshot", "save", "-at=1", tmp_path / "earlier.snap", status=1)
+    assert "does not support -at" in output and not list(tmp_path.iterdir())
