@@ -1,6 +1,6 @@
 /* Host names in the configuration of a gateway that refuses all of it when it does not find one.
  *
- * The registry marks the lines in question (api/gateways/formats/route_to_nginx.c). They are looked up
+ * The registry marks the lines in question (api/gateways/formats/nginx.c). They are looked up
  * here, where the gateway runs, and each address gets a line: so the gateway starts without DNS,
  * too. */
 #ifndef CLI_GATEWAY_NAMES_H_

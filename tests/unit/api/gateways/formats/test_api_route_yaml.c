@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "api/gateways/formats/route_yaml.h"
+#include "api/gateways/formats/yaml.h"
 
 static void what_has_numbers_is_written_in_lines(void **state)
 {

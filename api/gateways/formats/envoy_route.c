@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/gateways/formats/route_envoy.h"
+#include "api/gateways/formats/envoy.h"
 #include "api/gateways/route_encoded.h"
 
 enum {

@@ -16,7 +16,7 @@
  * have a line each, and long names of upstreams are cut. Tables of plain keys have a size that
  * nginx wants to be told; expressions do not. All texts stand in quotes, where a backslash is
  * written twice. */
-#include "api/gateways/formats/route_nginx.h"
+#include "api/gateways/formats/nginx.h"
 
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_tls.h"

@@ -4,7 +4,7 @@
  *
  * What a rendering takes as parameters stands in the file that Envoy starts with, as it can only
  * post: node.metadata.rollcall. */
-#include "api/gateways/formats/route_envoy.h"
+#include "api/gateways/formats/envoy.h"
 
 #include <stdlib.h>
 

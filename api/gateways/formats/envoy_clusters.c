@@ -3,7 +3,7 @@
  * The instances stand in it. With endpoints=discovery Envoy asks for those of each cluster by
  * itself, once a second: that keeps connections where other instances change, and is much work
  * where there are many clusters. */
-#include "api/gateways/formats/route_envoy.h"
+#include "api/gateways/formats/envoy.h"
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_tls.h"
 

@@ -6,7 +6,7 @@
  * that route's copies. Two routes may overlap if the fixed part of one starts with the fixed part
  * of the other. When the routes are sorted by that part, the longer ones follow a route directly,
  * and the shorter ones are on its chain of parents. */
-#include "api/gateways/formats/route_kong_admin.h"
+#include "api/gateways/formats/kong_order.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* Texts stay as JSON has them, in quotes. */
-#include "api/gateways/formats/route_yaml.h"
+#include "api/gateways/formats/yaml.h"
 
 static void yaml_value(struct buf *b, const struct rj_value *v, unsigned indent);
 

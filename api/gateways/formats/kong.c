@@ -5,8 +5,8 @@
  * spelt anew (names of upstreams) or left out (instances at odd addresses). */
 #include <stdlib.h>
 
-#include "api/gateways/formats/route_kong.h"
-#include "api/gateways/formats/route_kong_admin.h"
+#include "api/gateways/formats/kong.h"
+#include "api/gateways/formats/kong_order.h"
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_doubt.h"
 #include "api/gateways/route_json.h"

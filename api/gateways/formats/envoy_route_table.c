@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/gateways/formats/route_envoy.h"
+#include "api/gateways/formats/envoy.h"
 #include "api/gateways/route_encoded.h"
 
 enum {

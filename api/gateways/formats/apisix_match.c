@@ -1,5 +1,5 @@
 /* The path stands in `uri` or `uris` as far as the router is to look at it, the rest in `vars`. */
-#include "api/gateways/formats/route_apisix.h"
+#include "api/gateways/formats/apisix.h"
 
 #include "api/gateways/route_front.h"
 #include "api/gateways/route_json.h"

@@ -7,8 +7,8 @@
  * It leaves out a route that it cannot take, as when a plugin is not switched on. So behind a
  * protected route comes one like it that leads nowhere, else an open one might take its requests.
  * YAML says the same as JSON (route_yaml.h). */
-#include "api/gateways/formats/route_apisix.h"
-#include "api/gateways/formats/route_yaml.h"
+#include "api/gateways/formats/apisix.h"
+#include "api/gateways/formats/yaml.h"
 #include "api/gateways/route_address.h"
 #include "api/gateways/route_front.h"
 #include "api/gateways/route_json.h"

@@ -1,7 +1,7 @@
 /* For a host that some route names, every route that takes it and may come before the last such
  * route is written with it. So among the routes that name this host all are in our order; likewise
  * for hosts with "*", and for methods. What comes later is tried later anyhow. */
-#include "api/gateways/formats/route_kong.h"
+#include "api/gateways/formats/kong.h"
 
 #include <stdlib.h>
 

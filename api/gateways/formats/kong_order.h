@@ -5,7 +5,7 @@
 #ifndef API_GATEWAYS_ROUTE_KONG_ADMIN_H_
 #define API_GATEWAYS_ROUTE_KONG_ADMIN_H_
 
-#include "api/gateways/formats/route_kong.h"
+#include "api/gateways/formats/kong.h"
 
 /* Return an order for each route of @g, to be passed to kong_ways() with that route. The result is
  * in the request's memory. */

@@ -8,7 +8,7 @@
  *         "~^/(?:files)(?:/|\\z)" $rollcall_2;
  *     }
  */
-#include "api/gateways/formats/route_nginx.h"
+#include "api/gateways/formats/nginx.h"
 
 #include <stdlib.h>
 

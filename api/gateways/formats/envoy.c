@@ -2,7 +2,7 @@
  * a file that it starts with. */
 #include <string.h>
 
-#include "api/gateways/formats/route_envoy.h"
+#include "api/gateways/formats/envoy.h"
 
 #define NETWORK_FILTER "envoy.filters.network.http_connection_manager"
 #define EXTENSIONS(name) ENVOY_TYPE("extensions.filters." name)
