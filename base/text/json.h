@@ -1,7 +1,9 @@
 /* Writing JSON: appends compact JSON to a buffer, the way Go's encoder spells it. Pure.
  *
  * Strings are escaped as encoding/json does (also <, >, & and U+2028/9 as \uXXXX; invalid UTF-8 as
- * \ufffd). The writer only tracks commas; the caller keeps brackets balanced. */
+ * \ufffd). The writer only tracks commas; the caller keeps brackets balanced.
+ *
+ * These functions write single elements. json_emit.h writes a fixed structure in one call. */
 #ifndef API_JSON_JSON_H_
 #define API_JSON_JSON_H_
 

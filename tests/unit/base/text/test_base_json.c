@@ -11,7 +11,7 @@
 #include <cmocka.h>
 
 #include "base/rand.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 
 /* SLICE_LIT() as a constant initialiser. */
 #define LIT(s)              \
@@ -220,12 +220,47 @@ static void numbers_are_as_short_as_go_writes_them(void **state)
     }
 }
 
+static void templates_quote_keys_and_escape_arguments(void **state)
+{
+    (void)state;
+    struct buf b = BUF_INIT;
+    struct json j = json_to(&b);
+    json_emit(&j, "{a:?,'b:?':'[c]',?:[", J(SLICE_LIT("<\"")), J("k\n"));
+    json_emit(&j, "?,?,?,?", J(-1), J(UINT64_MAX), J(0.5), J_BOOL(b.len > 0));
+    json_emit(&j, "{},null,-7");
+    json_emit(&j, "],d:");
+    json_u64(&j, 1);
+    json_emit(&j, "e:[?,?,?]}", J_DURATION(1000), J_TIME_MS(0), J_RAW(SLICE_LIT("[]")));
+    buf_add_char(&b, '\0');
+    assert_string_equal(b.p,
+                        "{\"a\":\"\\u003c\\\"\",\"b:?\":\"[c]\",\"k\\n\":[-1,18446744073709551615,"
+                        "0.5,true,{},null,-7],\"d\":1,\"e\":[\"1\xc2\xb5s\",\"\",[]]}");
+    buf_fini(&b);
+}
+
+static void a_failed_argument_or_a_limit_fails_a_template(void **state)
+{
+    (void)state;
+    struct buf text = {.failed = true};
+    struct buf b = BUF_INIT;
+    struct json j = json_to(&b);
+    json_emit(&j, "[?,1]", J(&text));
+    assert_false(buf_ok(&b));
+    buf_fini(&b);
+    b.max = 4;
+    json_emit(&j, "{name:1}");
+    assert_false(buf_ok(&b));
+    buf_fini(&b);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(strings_are_escaped_as_go_does),
         cmocka_unit_test(commas_go_between_elements_only),
         cmocka_unit_test(numbers_are_as_short_as_go_writes_them),
+        cmocka_unit_test(templates_quote_keys_and_escape_arguments),
+        cmocka_unit_test(a_failed_argument_or_a_limit_fails_a_template),
         cmocka_unit_test(base64_is_padded),
         cmocka_unit_test(pretty_text_is_what_go_indents),
         cmocka_unit_test(a_reader_gets_back_what_was_written),
