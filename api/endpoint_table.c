@@ -5,6 +5,7 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/erasure.h"
 #include "api/endpoints/handlers.h"
+#include "api/gateways/formats/handlers.h"
 #include "api/gateways/handlers.h"
 #include "api/migration/handlers.h"
 #include "api/steps/stepped_write.h"

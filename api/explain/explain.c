@@ -8,7 +8,7 @@
 #include "api/console/location.h"
 #include "api/endpoints/common.h"
 #include "api/explain/deregistered.h"
-#include "api/gateways/route_render.h"
+#include "api/gateways/formats/formats.h"
 #include "api/history/author_name.h"
 #include "base/net/http_client.h"
 #include "registry/query/visibility.h"
@@ -33,7 +33,7 @@ static bool select_gateway(struct explain *x, struct slice name)
             x->format = slice_of(quoted.p + 1, quoted.len - 2);
         }
     }
-    return x->gateway.len > 0 || route_format_is_known(name);
+    return x->gateway.len > 0 || format_find(name) != NULL;
 }
 
 /* Returns an error text, or NULL. */

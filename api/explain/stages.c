@@ -3,7 +3,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
-#include "api/gateways/route_render.h"
+#include "api/gateways/formats/formats.h"
 #include "base/clock.h"
 #include "base/net/url.h"
 #include "base/text/labels.h"
@@ -27,7 +27,7 @@ void explain_load_gateways(struct explain *x)
     struct reg_iter it;
     reg_routes(x->r->reader, &it, x->service);
     while (reg_routes_next(&it, &each.route)) {
-        each.objection = route_render_objection(x->r, x->format, &each.route);
+        each.objection = route_render_objection(x->r, format_find(x->format), &each.route);
         buf_add(routes, &each, sizeof each);
     }
     reg_iter_end(&it);

@@ -4,6 +4,7 @@
 #define API_GATEWAYS_HANDLERS_H_
 
 #include "api/http/endpoint.h"
+#include "base/text/json.h"
 
 /* GET routes */
 void routes_find(struct api_req *r, struct api_resource *res);
@@ -20,13 +21,6 @@ void routes_match_render(struct api_req *r, struct buf *out);
 /* GET routes/conflicts */
 void routes_conflicts_find(struct api_req *r, struct api_resource *res);
 void routes_conflicts_render(struct api_req *r, struct buf *out);
-/* GET routes/render/ */
-void routes_render_find(struct api_req *r, struct api_resource *res);
-void routes_render_render(struct api_req *r, struct buf *out);
-/* POST routes/render/: with other routes of some services (route_swap.h) */
-void routes_render_post(struct api_req *r);
-/* POST to where Envoy asks for its resources */
-void routes_envoy(struct api_req *r);
 /* GET routes/gateways, PUT routes/gateways/ */
 void routes_gateways_find(struct api_req *r, struct api_resource *res);
 void routes_gateways_render(struct api_req *r, struct buf *out);
@@ -38,6 +32,7 @@ void routes_policy_put(struct api_req *r);
 void routes_policy_delete(struct api_req *r);
 /* GET routes/errors */
 void routes_errors_find(struct api_req *r, struct api_resource *res);
-void routes_errors_render(struct api_req *r, struct buf *out);
+/* Writes the errors of the stored routes to the open array. formats/ renders the response. */
+void routes_put_stored_errors(struct api_req *r, struct json *j);
 
 #endif

@@ -3,17 +3,11 @@
 
 #include "api/json/render.h"
 
-static void put(struct json *j, const char *key, struct slice s)
-{
-    json_key(j, key);
-    json_str(j, s);
-}
-
-void route_methods_json(struct json *j, uint16_t methods)
+void route_write_methods(struct json *j, const struct json_arg *arg)
 {
     json_arr(j);
     for (unsigned i = 0; i < ROUTE_VERBS; i++) {
-        if ((methods & 1U << i) != 0) {
+        if ((arg->u64 & 1U << i) != 0) {
             json_cstr(j, route_verbs[i]);
         }
     }
@@ -22,44 +16,26 @@ void route_methods_json(struct json *j, uint16_t methods)
 
 void route_members_json(struct json *j, const struct reg_route *r)
 {
-    put(j, "ID", r->id);
-    put(j, "Service", r->service);
-    json_key(j, "Methods");
-    route_methods_json(j, r->methods);
-    json_key(j, "Hosts");
-    render_strings(j, r->hosts);
-    put(j, "Path", r->path);
-    json_put_cstr(j, "Match", route_match_names[r->match]);
-    json_put_cstr(j, "Auth", route_auth_names[r->auth]);
-    json_key(j, "Scopes");
-    render_strings(j, r->scopes);
-    json_put_i64(j, "Priority", r->priority);
-    put(j, "Strip", r->strip);
-    put(j, "Rewrite", r->rewrite);
-    json_put_u64(j, "TimeoutMS", r->timeout_ms);
-    json_put_bool(j, "Websocket", r->websocket);
-    json_put_cstr(j, "Scheme", route_scheme_names[r->scheme]);
+    json_emit(j, "ID:?,Service:?,Methods:?,Hosts:?,Path:?,Match:?", J(r->id), J(r->service),
+              J_METHODS(r->methods), J_STRINGS(r->hosts), J(r->path),
+              J(route_match_names[r->match]));
+    json_emit(j, "Auth:?,Scopes:?,Priority:?,Strip:?,Rewrite:?", J(route_auth_names[r->auth]),
+              J_STRINGS(r->scopes), J(r->priority), J(r->strip), J(r->rewrite));
+    json_emit(j, "TimeoutMS:?,Websocket:?,Scheme:?", J(r->timeout_ms), J_BOOL(r->websocket),
+              J(route_scheme_names[r->scheme]));
     if (r->scheme == ROUTE_HTTPS) {
-        put(j, "TLSName", r->tls_name);
-        json_put_bool(j, "Verify", !r->verify_none);
+        json_emit(j, "TLSName:?,Verify:?", J(r->tls_name), J_BOOL(!r->verify_none));
     }
-    put(j, "Subset", r->subset);
-    if (r->port.len > 0) {
-        put(j, "Port", r->port);
-    }
-    json_key(j, "Labels");
-    render_map(j, r->labels);
+    json_put_str(j, "Subset", r->subset);
+    json_put_optional_str(j, "Port", r->port);
+    json_emit(j, "Labels:?", J_MAP(r->labels));
     if (r->plugins.len > 0) {
-        json_key(j, "Plugins");
-        json_raw(j, r->plugins);
+        json_emit(j, "Plugins:?", J_RAW(r->plugins));
     }
-    json_put_bool(j, "Enabled", !r->disabled);
-    json_put_u64(j, "Revision", r->revision);
-    json_put_cstr(j, "Source", route_source_names[r->source]);
-    json_put_bool(j, "Pinned", r->source == ROUTE_KV);
-    json_put_u64(j, "Instances", r->instances);
-    json_put_u64(j, "CreateIndex", r->create_index);
-    json_put_u64(j, "ModifyIndex", r->modify_index);
+    json_emit(j, "Enabled:?,Revision:?,Source:?,Pinned:?", J_BOOL(!r->disabled), J(r->revision),
+              J(route_source_names[r->source]), J_BOOL(r->source == ROUTE_KV));
+    json_emit(j, "Instances:?,CreateIndex:?,ModifyIndex:?", J(r->instances), J(r->create_index),
+              J(r->modify_index));
 }
 
 void route_json(struct json *j, const struct reg_route *r)

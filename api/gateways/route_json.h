@@ -3,14 +3,16 @@
 #define API_GATEWAYS_ROUTE_JSON_H_
 
 #include "api/json/filter/filter.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/routes/route.h"
 
-/* One route, as /v1/routes shows it and PUT takes it back; the same without its braces; its methods,
- * [] for any. */
+/* One route, as /v1/routes shows it and PUT takes it back; the same without its braces. */
 void route_json(struct json *j, const struct reg_route *r);
 void route_members_json(struct json *j, const struct reg_route *r);
-void route_methods_json(struct json *j, uint16_t methods);
+
+/* An argument of json_emit() with the names of a route's methods. The array is empty for any. */
+#define J_METHODS(methods) ((struct json_arg){route_write_methods, .u64 = (methods)})
+void route_write_methods(struct json *j, const struct json_arg *arg);
 
 struct filter_route {
     struct reg_route r;

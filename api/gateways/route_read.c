@@ -1,4 +1,4 @@
-/* GET /v1/routes and below, but for renderings (route_render.c). */
+/* GET /v1/routes and below, but for renderings (formats/formats.c). */
 #include <stdio.h>
 
 #include "api/endpoints/common.h"
@@ -322,12 +322,10 @@ static void put_ignored_path_lists(struct api_req *r, struct json *j)
     reg_iter_end(&it);
 }
 
-void routes_errors_render(struct api_req *r, struct buf *out)
+void routes_put_stored_errors(struct api_req *r, struct json *j)
 {
-    struct json j = json_to(out);
     struct reg_iter it;
     struct reg_route_error e;
-    json_arr(&j);
     reg_route_errors(r->reader, &it);
     while (reg_route_errors_next(&it, &e)) {
         if (!r->server->route_imports && route_where_is_import(e.where)) {
@@ -336,7 +334,7 @@ void routes_errors_render(struct api_req *r, struct buf *out)
         if (e.service.len == 0 && slice_is(e.where, ROUTE_POLICY_KEY)) {
             const char *error = route_policy_error(r); /* the stored text is for pinned routes */
             if (error != NULL) {
-                put_error(&j, e.service, e.where, error);
+                put_error(j, e.service, e.where, error);
             }
             continue;
         }
@@ -344,12 +342,10 @@ void routes_errors_render(struct api_req *r, struct buf *out)
             reg_read_hide(r->reader);
             continue;
         }
-        put_error(&j, e.service, e.where, route_message(e.text).text);
+        put_error(j, e.service, e.where, route_message(e.text).text);
     }
     reg_iter_end(&it);
     if (!r->server->route_imports) {
-        put_ignored_path_lists(r, &j);
+        put_ignored_path_lists(r, j);
     }
-    route_refusals(r, &j);
-    json_arr_end(&j);
 }

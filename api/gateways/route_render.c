@@ -3,56 +3,17 @@
 
 #include <jansson.h>
 #include <limits.h>
-#include <openssl/sha.h>
 #include <stdlib.h>
 
 #include "api/endpoints/common.h"
-#include "api/gateways/handlers.h"
 #include "api/gateways/route_address.h"
-#include "api/gateways/route_doubt.h"
 #include "api/gateways/route_fallback.h"
 #include "api/gateways/route_priority.h"
 #include "api/gateways/route_tls.h"
 #include "api/gateways/route_zone.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
-#include "registry/query/visibility.h"
 #include "registry/routes/route_check.h"
-
-static const struct route_format formats[] = {
-    {"apisix-json", NULL, false, NULL, route_to_apisix, GUARD_NAMED, route_doubt_refuses},
-    {"apisix-yaml", "application/yaml", false, NULL, route_to_apisix_yaml, GUARD_NAMED,
-     route_doubt_refuses},
-    {"caddy", NULL, true, ":8080", route_to_caddy, GUARD_NAMED, route_caddy_refuses},
-    {"envoy", NULL, true, ":10000", route_to_envoy, GUARD_NAMED, NULL},
-    {"haproxy", "text/plain", true, ":8080", route_to_haproxy, GUARD_NAMED, route_doubt_refuses},
-    {"kong", NULL, false, NULL, route_to_kong, GUARD_NAMED, route_kong_fields_refuse},
-    {"kong-expressions", NULL, false, NULL, route_to_kong_expressions, GUARD_NAMED,
-     route_kong_refuses},
-    {"nginx", "text/plain", true, NULL, route_to_nginx, GUARD_USER, route_doubt_refuses},
-    {"openapi", NULL, false, NULL, route_to_openapi, GUARD_USER, NULL},
-    {"prometheus-sd", NULL, true, NULL, route_to_prometheus, GUARD_USER, NULL},
-    {"traefik", NULL, true, NULL, route_to_traefik, GUARD_NAMED, NULL},
-};
-
-static const struct route_format *format_of(struct slice name)
-{
-    for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
-        if (slice_is(name, formats[i].name)) {
-            return &formats[i];
-        }
-    }
-    return NULL;
-}
-
-/* Return the section of the gateway policy that applies to @f, or NULL. */
-static const char *policy_section(const struct route_format *f)
-{
-    if (f->render == route_to_apisix || f->render == route_to_apisix_yaml) {
-        return "APISIX";
-    }
-    return f->render == route_to_kong || f->render == route_to_kong_expressions ? "Kong" : NULL;
-}
 
 /* ---- parts of texts ---- */
 
@@ -81,98 +42,6 @@ void route_lossy(struct rendering *g, const char *what)
     }
     buf_add_str(g->lossy, g->lossy->len > 0 ? ", " : "");
     buf_add_str(g->lossy, what);
-}
-
-void route_put_layout(const struct rendering *g, struct json *j)
-{
-    json_put_cstr(j, "layout", "admin");
-    if (g->access.denial != NULL) {
-        json_key(j, "partial");
-        json_obj(j);
-        json_put_cstr(j, "reason", g->access.denial);
-        json_put_u64(j, "fingerprint", (uint32_t)hash64_mix(g->access.fingerprint));
-        json_obj_end(j);
-    }
-}
-
-void route_upstream_id(struct buf *b, const struct route_upstream *u)
-{
-    buf_add_slice(b, u->name);
-    if (u->variant != 0) {
-        buf_printf(b, ".v%016llx", (unsigned long long)u->variant);
-    }
-}
-
-void route_domain(struct buf *b, const struct route_upstream *u)
-{
-    buf_add_str(b, ".service");
-    if (u->port.len > 0) {
-        buf_add_char(b, '.');
-        route_name(b, u->port);
-        buf_add_str(b, ".port");
-    }
-    buf_add_str(b, ".consul");
-}
-
-void route_address(struct buf *b, const struct route_backend *i)
-{
-    bool v6 = memchr(i->address.p, ':', i->address.len) != NULL;
-    buf_add_str(b, v6 ? "[" : "");
-    buf_add_slice(b, i->address);
-    buf_add_str(b, v6 ? "]:" : ":");
-    buf_add_u64(b, (uint64_t)i->port);
-}
-
-void route_add_methods(struct buf *b, uint16_t methods, const char *separator)
-{
-    const char *between = "";
-    for (unsigned i = 0; i < ROUTE_VERBS; i++) {
-        if ((methods & 1U << i) != 0) {
-            buf_add_str(b, between);
-            buf_add_str(b, route_verbs[i]);
-            between = separator;
-        }
-    }
-}
-
-void route_shorten(struct buf *b, size_t from, size_t max)
-{
-    enum { DIGEST = 16, TAIL = 1 + 2 * DIGEST };
-    unsigned char digest[SHA256_DIGEST_LENGTH];
-    if (!buf_ok(b) || b->len - from <= max) {
-        return;
-    }
-    SHA256((const unsigned char *)b->p + from, b->len - from, digest);
-    b->len = from + max - TAIL;
-    buf_add_char(b, '.');
-    for (int i = 0; i < DIGEST; i++) {
-        buf_printf(b, "%02x", digest[i]);
-    }
-}
-
-void route_id(struct buf *b, const struct rendering *g, unsigned i)
-{
-    const size_t from = b->len;
-    buf_add_slice(b, g->to[i]->name);
-    buf_add_char(b, '.');
-    buf_add_slice(b, g->names[i]);
-    route_shorten(b, from, 64);
-}
-
-bool route_plugins(const struct reg_route *route, const char *gateway, struct rj_value *out)
-{
-    struct rj_value all;
-    struct slice key;
-    if (route->plugins.len == 0 || !rj_parse(route->plugins, &all) || all.type != RJ_OBJECT) {
-        return false;
-    }
-    struct rj_iter it = rj_iter(&all);
-    while (rj_next(&it, &key, out)) {
-        if (slice_is(key, gateway)) {
-            return true;
-        }
-    }
-    return false;
 }
 
 /* Bytes @from to @to of the path; runs of what means itself are copied at once. */
@@ -421,21 +290,14 @@ static bool is_denied(const struct api_req *r,
 {
     struct slice v;
     return route->auth == ROUTE_AUTH_REQUIRED &&
-           (f->guard == GUARD_NONE ||
-            (f->guard == GUARD_NAMED && !(api_param(r, "auth_by", &v) && v.len > 0))) &&
+           (f->flags & FORMAT_USER_AUTH) == 0 && !(api_param(r, "auth_by", &v) && v.len > 0) &&
            !(api_param(r, "unprotected", &v) && slice_is(v, "serve"));
 }
 
-bool route_format_is_known(struct slice name)
-{
-    return format_of(name) != NULL;
-}
-
 const char *route_render_objection(const struct api_req *r,
-                                   struct slice format,
+                                   const struct route_format *f,
                                    const struct reg_route *route)
 {
-    const struct route_format *f = format_of(format);
     if (!route_is_active(r, route)) {
         return "the route is imported, and the setting route_imports is off";
     }
@@ -476,7 +338,7 @@ static bool gather(struct gathering *a)
         }
         const struct route_settings *settings = route_settings_get(a->policy, route);
         const unsigned to = upstream_of(a, route, t->places[i], settings);
-        if (route_has_rate_limit(route) && policy_section(a->format) == NULL) {
+        if (route_has_rate_limit(route) && a->format->policy_section == NULL) {
             route_lossy(g, "rate_limit");
         }
         buf_add(a->published, &route, sizeof route);
@@ -527,8 +389,7 @@ static void link_upstreams(struct gathering *a)
     g->denied = (const bool *)(const void *)a->denied->p;
     g->upstreams = upstreams_of(a);
     struct route_backends walk = {.rd = NULL};
-    const bool is_gateway =
-        a->format->render != route_to_prometheus && a->format->render != route_to_openapi;
+    const bool is_gateway = (a->format->flags & FORMAT_NO_GATEWAY) == 0;
     for (unsigned i = 0; g->listed && i < g->n_upstreams; i++) {
         list_backends(g, &upstreams_of(a)[i], &walk, is_gateway);
     }
@@ -537,28 +398,21 @@ static void link_upstreams(struct gathering *a)
     }
 }
 
-static bool wants_instances(struct api_req *r, const struct route_format *f)
+bool route_render_is_inline(struct api_req *r, const struct route_format *f)
 {
     struct slice v;
-    return api_param(r, "endpoints", &v) ? slice_is(v, "inline") : f->inline_by_default;
+    return api_param(r, "endpoints", &v) ? slice_is(v, "inline") : (f->flags & FORMAT_INLINE) != 0;
 }
 
-/* Formats that list instances with endpoints=discovery, too: those that discovery would lose. */
-static bool lists_some(const struct route_format *f)
+bool route_render_is_partial(const struct api_req *r, const struct route_format *f)
 {
-    return f->render == route_to_apisix || f->render == route_to_apisix_yaml ||
-           f->render == route_to_kong || f->render == route_to_kong_expressions;
+    return api_flag(r, "partial") && api_flag(r, "layout") && f->policy_section != NULL;
 }
 
-static bool accepts_partial(const struct api_req *r, const struct route_format *f)
-{
-    return api_flag(r, "partial") && api_flag(r, "layout") && policy_section(f) != NULL;
-}
-
-static void render_table(struct api_req *r,
-                         const struct route_format *f,
-                         const struct route_table *table,
-                         struct buf *out)
+void route_render(struct api_req *r,
+                  const struct route_format *f,
+                  const struct route_table *table,
+                  struct buf *out)
 {
     struct gathering a = {.format = f,
                           .table = table,
@@ -571,21 +425,21 @@ static void render_table(struct api_req *r,
                           .upstreams = api_buf(r)};
     struct rendering *g = &a.g;
     g->r = r;
-    g->instances = wants_instances(r, f);
-    g->listed = g->instances || (lists_some(f) && api_denial_any(r, ACL_NODE) == NULL);
+    g->instances = route_render_is_inline(r, f);
+    g->listed = g->instances || (f->policy_section != NULL && api_denial_any(r, ACL_NODE) == NULL);
     g->lossy = api_buf(r);
     g->scratch = api_buf(r);
     g->listen = slice_str(f->listen);
     (void)api_param(r, "listen", &g->listen); /* else the default stays */
     (void)api_param(r, "auth_by", &g->auth);
     (void)api_param(r, "ca_file", &g->ca_file);
-    a.policy = route_settings_open(r, policy_section(f), g->lossy);
-    if (accepts_partial(r, f)) {
+    a.policy = route_settings_open(r, f->policy_section, g->lossy);
+    if (route_render_is_partial(r, f)) {
         g->access = route_access_check(r, table, true);
     }
     if (gather(&a)) {
         link_upstreams(&a);
-        if (api_flag(r, "layout") && policy_section(f) != NULL) {
+        if (api_flag(r, "layout") && f->policy_section != NULL) {
             g->priorities = route_stable_priorities(g);
         }
         f->render(g, out);
@@ -598,39 +452,7 @@ static void render_table(struct api_req *r,
     out->failed = out->failed || !buf_ok(g->lossy) || !buf_ok(g->scratch);
 }
 
-void route_render(struct api_req *r, const struct route_format *f, struct buf *out)
-{
-    render_table(r, f, route_table(r), out);
-}
-
-void route_refusals(struct api_req *r, struct json *j)
-{
-    const struct route_table *t = route_table(r);
-    for (size_t f = 0; t != NULL && f < sizeof formats / sizeof formats[0]; f++) {
-        for (unsigned i = 0; formats[f].refuses != NULL && i < t->n; i++) {
-            const struct reg_route *route = &t->routes[i];
-            const char *why = route->disabled ? NULL : formats[f].refuses(route);
-            if (why == NULL || !acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ)) {
-                continue;
-            }
-            struct buf *where = api_buf(r);
-            buf_add_str(where, "route ");
-            buf_add_slice(where, route->id);
-            json_obj(j);
-            json_key(j, "Service");
-            json_str(j, route->service);
-            json_key(j, "Where");
-            json_str(j, buf_slice(where));
-            json_put_cstr(j, "Error", why);
-            json_put_cstr(j, "Gateway", formats[f].name);
-            json_obj_end(j);
-            j->b->failed = j->b->failed || !buf_ok(where);
-        }
-    }
-    j->b->failed = j->b->failed || t == NULL;
-}
-
-/* ---- the read ---- */
+/* ---- parameters ---- */
 
 static bool plain_line(struct slice s)
 {
@@ -664,82 +486,4 @@ const char *route_render_fault(struct api_req *r)
         return "Invalid value for ?ca_file: must be a path of letters, digits and -._~+,=:@/";
     }
     return NULL;
-}
-
-void routes_render_find(struct api_req *r, struct api_resource *res)
-{
-    struct route_query q;
-    const struct route_format *f = format_of(r->tail);
-    const char *fault = route_render_fault(r);
-    if (f == NULL) {
-        res->status = 404;
-        res->error =
-            "Unknown format: use one of apisix-json, apisix-yaml, caddy, envoy, haproxy, kong, "
-            "kong-expressions, nginx, openapi, prometheus-sd and traefik";
-    } else if (fault != NULL) {
-        res->status = 400;
-        res->error = fault;
-    } else if (api_flag(r, "layout") &&
-               (policy_section(f) == NULL || f->render == route_to_apisix_yaml)) {
-        res->status = 400;
-        res->error = "?layout is supported only by apisix-json, kong and kong-expressions";
-    } else if (wants_instances(r, f) && !api_find_allowed(res, api_denial_any(r, ACL_NODE))) {
-        return; /* without nodes there are no instances: each route would lead nowhere */
-    } else if (route_query_parse(r, res, &q)) {
-        res->content_type = f->content_type;
-        const bool with_instances = q.passing || wants_instances(r, f) || lists_some(f);
-        route_resource(r, res, with_instances);
-        if (api_flag(r, "zone") || (f->render == route_to_traefik && route_zone_is_possible(r))) {
-            /* X-Route-Lossy names "zone" only for zone-aware services. */
-            handler_watch(res, REG_W_INSTANCES, slice_of(NULL, 0));
-        }
-        const struct route_table *t = route_table(r);
-        res->is_long = t != NULL && t->n > ROUTES_LONG && q.service.len == 0;
-        /* A configuration without the policy could lack a limit or a restriction. */
-        res->error = policy_section(f) != NULL ? route_policy_error(r) : NULL;
-        res->status = res->error != NULL ? 500 : 200;
-        res->private_body = !reg_instances_are_all_visible(r->acl);
-        const struct route_access access = route_access_check(r, t, with_instances);
-        if (!reg_read_cut(r->reader) && (access.lost_places == NULL || !accepts_partial(r, f))) {
-            (void)api_find_allowed(res, access.denial); /* it sets the status */
-        }
-    }
-}
-
-void routes_render_render(struct api_req *r, struct buf *out)
-{
-    route_render(r, format_of(r->tail), out);
-}
-
-/* ---- the same with routes of the caller's ---- */
-
-static void render_swapped(struct api_req *r, struct buf *out)
-{
-    struct api_resource res = {.status = 200};
-    struct route_swap swap;
-    struct errmsg e;
-    routes_render_find(r, &res);
-    r->status = res.status;
-    r->type = res.status == 200 ? res.content_type : "text/plain";
-    if (res.status != 200) {
-        buf_add_str(out, res.error);
-    } else if (route_swap_read(r, &swap, &e) != 0) {
-        r->status = 400;
-        r->type = "text/plain";
-        buf_add_str(out, e.text);
-    } else {
-        const struct route_table *t = route_table_new(r, &swap);
-        render_table(r, format_of(r->tail), t, out);
-        route_table_free(t);
-    }
-}
-
-static void reply_swapped(struct api_req *r)
-{
-    api_reply_render(r, render_swapped);
-}
-
-void routes_render_post(struct api_req *r)
-{
-    api_await_read(r, reply_swapped);
 }

@@ -34,7 +34,7 @@ struct route_upstream {
     bool falls_back;    /* the backends are those of another datacenter: route_fallback.h */
     bool zoned;         /* the service is zone-aware, and the request has a zone or ?zone= */
     /* Routes with different upstream settings have upstreams with the same name. All but one of
-     * these have a variant other than 0; see route_upstream_id(). */
+     * these have a variant other than 0; see format_upstream_id(). */
     const struct route_settings *settings;
     uint64_t variant;
     unsigned first;    /* route to it; rendering.next leads on */
@@ -66,21 +66,26 @@ struct rendering {
     struct buf *scratch; /* the format's own; a failure of it fails the rendering */
 };
 
-/* Who asks for authentication where a route wants it. Where nobody does the route is denied, unless
- * ?unprotected=serve says that something in front of the gateway does. */
-enum route_guard {
-    GUARD_USER,  /* what the user writes around the rendering, which names these routes */
-    GUARD_NAMED, /* the gateway, by what ?auth_by= names */
-    GUARD_NONE
+enum route_format_flag {
+    FORMAT_INLINE = 1 << 0, /* the default of ?endpoints= is inline */
+    /* The user's own configuration authenticates. Without this flag, a route that requires
+     * authentication is denied, unless there is ?auth_by= or ?unprotected=serve. */
+    FORMAT_USER_AUTH = 1 << 1,
+    FORMAT_ADMIN_LAYOUT = 1 << 2, /* it supports ?layout=admin */
+    FORMAT_NO_GATEWAY = 1 << 3,   /* it forwards no requests, so it gets no fallback instances */
+    FORMAT_REPORTS_ZONE = 1 << 4  /* it can report "zone" as lossy without ?zone= */
 };
 
+/* A row of the table in formats/formats.c. */
 struct route_format {
     const char *name;
-    const char *content_type; /* NULL: JSON */
-    bool inline_by_default;
-    const char *listen;
     void (*render)(struct rendering *g, struct buf *out);
-    enum route_guard guard;
+    unsigned flags;           /* enum route_format_flag */
+    const char *content_type; /* NULL: JSON */
+    const char *listen;       /* the default of ?listen= */
+    /* The section of the gateway policy that applies, or NULL. A format with a section also lists
+     * the instances that the gateway's discovery would miss. */
+    const char *policy_section;
     /* Why this gateway cannot take the route, or NULL. Such a route is left out, and told in
      * X-Route-Lossy and /v1/routes/errors; if it wants authentication all below the fixed front of
      * its path is denied in its place, else an open route might take its requests. Pure. */
@@ -89,16 +94,8 @@ struct route_format {
 
 /* The name of a service in lower case, by route_name(); a very long one ends in a hash. */
 void route_service_name(struct api_req *r, struct buf *b, struct slice service);
-/* Append the name of @u and its variant. The result is unique. */
-void route_upstream_id(struct buf *b, const struct route_upstream *u);
-/* Write the members that describe a configuration with ?layout=admin. */
-void route_put_layout(const struct rendering *g, struct json *j);
 /* The format cannot say @what of some route: name it in X-Route-Lossy. */
 void route_lossy(struct rendering *g, const char *what);
-/* ".service[.PORT.port].consul": what follows the names of @u's service in DNS. */
-void route_domain(struct buf *b, const struct route_upstream *u);
-/* ADDRESS:PORT, with brackets where they belong. */
-void route_address(struct buf *b, const struct route_backend *i);
 /* The path as an expression for all of it. With @rest, what is to be kept of it is a group of that
  * name ("": a plain one). */
 void route_regex(struct buf *b, const struct reg_route *route, const char *rest);
@@ -108,52 +105,24 @@ bool route_moves(const struct reg_route *route);
 bool route_moves_to_one(const struct reg_route *route);
 /* The front of the new path, or all of it. */
 void route_add_target(struct buf *b, const struct reg_route *route);
-/* Make what stands in @b from @from on no longer than @max, at least 34: another text becomes
- * another one all the same, whoever chose it. */
-void route_shorten(struct buf *b, size_t from, size_t max);
-/* A name for the route @i that all gateways take as an id: letters, digits, "-", "_" and ".", at
- * most 64 of them. */
-void route_id(struct buf *b, const struct rendering *g, unsigned i);
-/* What an operator wrote for @gateway among the plugins of a route. False: nothing. */
-bool route_plugins(const struct reg_route *route, const char *gateway, struct rj_value *out);
-/* Methods, joined with @separator. */
-void route_add_methods(struct buf *b, uint16_t methods, const char *separator);
 
-/* ---- one for each format ---- */
-
-void route_to_apisix(struct rendering *g, struct buf *out);
-void route_to_apisix_yaml(struct rendering *g, struct buf *out);
-void route_to_caddy(struct rendering *g, struct buf *out);
-const char *route_caddy_refuses(const struct reg_route *route);
-void route_to_haproxy(struct rendering *g, struct buf *out);
-void route_to_kong(struct rendering *g, struct buf *out);
-void route_to_kong_expressions(struct rendering *g, struct buf *out);
-const char *route_kong_refuses(const struct reg_route *route);
-const char *route_kong_fields_refuse(const struct reg_route *route);
-void route_to_nginx(struct rendering *g, struct buf *out);
-void route_to_openapi(struct rendering *g, struct buf *out);
-void route_to_prometheus(struct rendering *g, struct buf *out);
-void route_to_traefik(struct rendering *g, struct buf *out);
-/* A file to start with; then the resources of one type, as an array. */
-void route_to_envoy(struct rendering *g, struct buf *out);
-void route_to_envoy_clusters(struct rendering *g, struct buf *out);
-void route_to_envoy_endpoints(struct rendering *g, struct buf *out);
-void route_to_envoy_listeners(struct rendering *g, struct buf *out);
-void route_to_envoy_routes(struct rendering *g, struct buf *out);
-
-bool route_format_is_known(struct slice name);
-/* Why a gateway with a rendering in this format, and with the parameters of @r, lets no request
- * through to the service by @route, in words; NULL: it does. */
+/* Why a gateway with a rendering in the format @f, and with the parameters of @r, lets no request
+ * through to the service by @route, in words; NULL: it does. @f may be NULL. */
 const char *route_render_objection(const struct api_req *r,
-                                   struct slice format,
+                                   const struct route_format *f,
                                    const struct reg_route *route);
 /* Can a gateway be told this address and port? Others are left out. */
 bool route_backend_is_reachable(const struct route_backend *b);
-/* What formats refuse, as members of the open array of /v1/routes/errors. */
-void route_refusals(struct api_req *r, struct json *j);
+/* Returns true if @r asks for a configuration that lists all instances. */
+bool route_render_is_inline(struct api_req *r, const struct route_format *f);
+/* Returns true if @r accepts a configuration without the routes that its token has lost. */
+bool route_render_is_partial(const struct api_req *r, const struct route_format *f);
 /* What is wrong with the parameters of a rendering, or NULL. */
 const char *route_render_fault(struct api_req *r);
 /* Gather what @f needs and render it; inside a bracket of the reader. Fails @out without memory. */
-void route_render(struct api_req *r, const struct route_format *f, struct buf *out);
+void route_render(struct api_req *r,
+                  const struct route_format *f,
+                  const struct route_table *table,
+                  struct buf *out);
 
 #endif

@@ -94,6 +94,16 @@ void render_map_or_null(struct json *j, struct reg_list l)
     }
 }
 
+void schema_write_strings(struct json *j, const struct json_arg *arg)
+{
+    render_strings(j, (struct reg_list){arg->text});
+}
+
+void schema_write_map(struct json *j, const struct json_arg *arg)
+{
+    render_map(j, (struct reg_list){arg->text});
+}
+
 /* Writes an array of values for each name. */
 static void schema_render_headers(struct json *j, struct reg_list headers)
 {

@@ -7,7 +7,7 @@
 
 #include <stddef.h>
 
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/model.h"
 
 /* schema_is_empty() relies on the order: slices, lists, single bytes, numbers, and the others. */
@@ -119,5 +119,11 @@ void schema_render_members(struct json *j,
 void render_strings(struct json *j, struct reg_list l);
 void render_map(struct json *j, struct reg_list l);
 void render_map_or_null(struct json *j, struct reg_list l);
+
+/* Arguments of json_emit() for a struct reg_list. */
+#define J_STRINGS(list) ((struct json_arg){schema_write_strings, .text = (list).raw})
+#define J_MAP(list) ((struct json_arg){schema_write_map, .text = (list).raw})
+void schema_write_strings(struct json *j, const struct json_arg *arg);
+void schema_write_map(struct json *j, const struct json_arg *arg);
 
 #endif

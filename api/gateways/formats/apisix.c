@@ -1,397 +1,408 @@
-/* APISIX: the objects of its Admin API, as apisix.json or apisix.yaml hold them in standalone mode.
+/* APISIX: the objects of its Admin API, as apisix.json and apisix.yaml have them.
  *
- * Its router takes whole paths first, then the longest front, and only then priorities: so
- * route_front.h says under which front each route stands, and what is left of its path becomes a
- * condition. That works with each of its routers, as far as no route names hosts.
+ * Its router tries whole paths first, then the longest prefix, and only then priorities.
+ * route_front.h therefore chooses a prefix for each route, and the rest of the path becomes a
+ * condition in `vars`. This works with all of its routers, unless a route has hosts.
  *
- * It leaves out a route that it cannot take, as when a plugin is not switched on. So behind a
- * protected route comes one like it that leads nowhere, else an open one might take its requests.
- * YAML says the same as JSON (route_yaml.h). */
-#include "api/gateways/formats/apisix.h"
+ * APISIX ignores a route that it cannot load, such as one with a disabled plugin. An open route
+ * could then get the requests of a protected one, so a guard route follows each protected route. */
+#include "api/gateways/formats/common.h"
 #include "api/gateways/formats/yaml.h"
-#include "api/gateways/route_address.h"
 #include "api/gateways/route_front.h"
-#include "api/gateways/route_json.h"
-#include "api/gateways/route_render.h"
-#include "api/gateways/route_zone.h"
-#include "api/json/render.h"
+#include "api/gateways/route_priority.h"
 
-enum { NAME_MAX = 256 }; /* of a service */
+enum { ID_MAX = 64, SERVICE_NAME_MAX = 256, LABELS_MAX = 16, LABEL_VALUE_MAX = 64 };
 
-static void apisix_put(struct json *j, const char *key, struct slice s)
+/* ---- matching ---- */
+
+/* The ID of a guard route ends in two dots, which no other ID does. */
+static struct buf *apisix_route_id(const struct rendering *ctx, unsigned i, bool is_guard)
 {
-    json_key(j, key);
-    json_str(j, s);
-}
-
-static void apisix_put_regex_uri(struct api_req *r, struct json *j, const struct reg_route *route)
-{
-    struct buf *from = api_buf(r);
-    struct buf *to = api_buf(r);
-    route_regex(from, route, "");
-    route_add_target(to, route);
-    buf_add_str(to, route_moves_to_one(route) ? "" : "$1");
-    json_obj(j);
-    json_key(j, "regex_uri");
-    json_arr(j);
-    json_str(j, buf_slice(from));
-    json_str(j, buf_slice(to));
-    json_arr_end(j);
-    json_obj_end(j);
-    j->b->failed = j->b->failed || !buf_ok(from) || !buf_ok(to);
-}
-
-/* Write the plugin proxy-rewrite, with the policy's settings for it, such as headers. */
-static void apisix_put_rewrite(struct rendering *g, struct json *j, unsigned i)
-{
-    struct rj_value overrides;
-    json_key(j, "proxy-rewrite");
-    if (!rj_member(g->settings[i]->plugins.raw, "proxy-rewrite", &overrides)) {
-        apisix_put_regex_uri(g->r, j, g->routes[i]);
-        return;
+    enum { KEPT_PREFIX = 40 };
+    struct buf *id = format_route_id(ctx, i);
+    if (is_guard && buf_ok(id)) {
+        if (id->len > ID_MAX - 2) { /* the end of the ID makes it unique */
+            memmove(id->p + KEPT_PREFIX, id->p + KEPT_PREFIX + 2, id->len - KEPT_PREFIX - 2);
+            id->len -= 2;
+        }
+        buf_add_str(id, "..");
     }
-    struct json generated = json_to(api_buf(g->r));
-    apisix_put_regex_uri(g->r, &generated, g->routes[i]);
-    route_settings_put_merged(j, buf_slice(generated.b), overrides.raw);
+    return id;
 }
 
-/* Is @name among the plugins @own of an operator? */
-static bool apisix_has_plugin(const struct rj_value *own, struct slice name)
+/* "/a/{id}" is also written as "/a/:id", so that plugins can use the parameter. */
+static void apisix_put_prefix(const struct rendering *ctx,
+                              struct json *j,
+                              const struct reg_route *route,
+                              size_t prefix_len)
 {
-    struct rj_iter it = rj_iter(own);
+    const bool has_parameters = route->match == ROUTE_TEMPLATE &&
+                                prefix_len == route_front_own(route) &&
+                                route->path.p[prefix_len] == '{';
+    if (has_parameters) {
+        struct buf *uri = format_scratch(ctx);
+        for (size_t i = 0; i < route->path.len; i++) {
+            const char c = route->path.p[i];
+            buf_add(uri, c == '{' ? ":" : &c, c == '}' ? 0 : 1);
+        }
+        json_emit(j, "uris:[?", J(uri));
+    }
+    struct buf *prefix = format_scratch(ctx);
+    buf_add(prefix, route->path.p, prefix_len);
+    buf_add_char(prefix, '*');
+    if (has_parameters) {
+        json_emit(j, "?]", J(prefix));
+    } else {
+        json_emit(j, "uri:?", J(prefix));
+    }
+}
+
+/* The router can use the host of the request line, but the service sees the Host header. The
+ * condition on the header makes them agree. */
+static void apisix_put_conditions(const struct rendering *ctx,
+                                  struct json *j,
+                                  const struct reg_route *route,
+                                  bool checks_path)
+{
+    json_emit(j, "vars:[");
+    if (checks_path) {
+        route_regex(format_scratch(ctx), route, NULL);
+        json_emit(j, "['uri','~~',?]", J(ctx->scratch));
+    }
+    if (reg_list_count(route->hosts) > 0) {
+        struct buf *regex = format_scratch(ctx);
+        buf_add_str(regex, "^(");
+        format_add_hosts_regex(regex, route->hosts, ".+", "|");
+        buf_add_str(regex, ")\\.?(:[0-9]*)?$");
+        json_emit(j, "['http_host','~*',?]", J(regex));
+    }
+    json_arr_end(j);
+}
+
+/* APISIX rejects a host that occurs twice. */
+static void apisix_put_hosts(struct json *j, struct reg_list hosts)
+{
+    struct slice seen[ROUTE_HOSTS_MAX];
+    struct rd it = reg_list_iter(hosts);
+    unsigned n = 0;
+    json_emit(j, "hosts:[");
+    while (n < ROUTE_HOSTS_MAX && reg_list_next(&it, &seen[n])) {
+        unsigned first = 0;
+        while (!slice_eq(seen[first], seen[n])) {
+            first++;
+        }
+        if (first == n) {
+            json_str(j, seen[n++]);
+        }
+    }
+    json_arr_end(j);
+}
+
+/* Opens a route. A guard route matches the same requests, with the next lower priority. */
+static void apisix_open_route(const struct rendering *ctx,
+                              struct json *j,
+                              unsigned i,
+                              size_t prefix_len,
+                              bool is_guard)
+{
+    const struct reg_route *route = ctx->routes[i];
+    const bool has_hosts = reg_list_count(route->hosts) > 0;
+    bool checks_path = false;
+    json_emit(j, "{id:?", J(apisix_route_id(ctx, i, is_guard)));
+    if (prefix_len == ROUTE_FRONT_WHOLE) {
+        json_emit(j, "uri:?", J(route->path));
+    } else {
+        apisix_put_prefix(ctx, j, route, prefix_len);
+        checks_path = route->match != ROUTE_PREFIX || prefix_len != route->path.len;
+    }
+    if (checks_path || has_hosts) {
+        apisix_put_conditions(ctx, j, route, checks_path);
+    }
+    if (route->methods != 0) {
+        json_emit(j, "methods:?", J_METHODS(route->methods));
+    }
+    if (has_hosts) {
+        apisix_put_hosts(j, route->hosts);
+    }
+    /* APISIX stores numbers with 14 digits, so the origin is subtracted. */
+    const int64_t order = ctx->priorities != NULL ? ctx->priorities[i] - ROUTE_PRIORITY_ORIGIN
+                                                  : (int64_t)(ctx->n - i);
+    json_emit(j, "priority:?", J(2 * order + (is_guard ? 0 : 1)));
+}
+
+/* ---- plugins ---- */
+
+static bool apisix_has_plugin(const struct rj_value *plugins, struct slice wanted)
+{
     struct rj_value config;
-    struct slice key;
-    while (rj_next(&it, &key, &config)) {
-        if (slice_eq(key, name)) {
+    struct slice name;
+    for (struct rj_iter it = rj_iter(plugins); rj_next(&it, &name, &config);) {
+        if (slice_eq(name, wanted)) {
             return true;
         }
     }
     return false;
 }
 
-/* The plugins of a pinned route take precedence over the policy's, and those over generated ones. */
-static void apisix_put_plugins(struct rendering *g, struct json *j, unsigned i)
+static void apisix_put_regex_uri(const struct rendering *ctx,
+                                 struct json *j,
+                                 const struct reg_route *route)
 {
-    const struct reg_route *route = g->routes[i];
-    const struct rj_value *policy = &g->settings[i]->plugins;
-    struct rj_value own;
+    route_regex(format_scratch(ctx), route, "");
+    json_emit(j, "{regex_uri:[?", J(ctx->scratch));
+    json_emit(j, "?]}", J(format_replacement(ctx, route, "$1")));
+}
+
+/* The plugins of a pinned route override the policy's, and those override generated ones. */
+static void apisix_put_plugins(const struct rendering *ctx, struct json *j, unsigned i)
+{
+    const struct reg_route *route = ctx->routes[i];
+    const struct rj_value policy = format_policy_plugins(ctx, i);
+    const struct rj_value pinned = format_pinned_plugins(route, "apisix", RJ_OBJECT);
     struct rj_value config;
-    struct slice key;
-    const bool any = route_plugins(route, "apisix", &own) && own.type == RJ_OBJECT;
-    if (route_moves(route) && !(any && apisix_has_plugin(&own, SLICE_LIT("proxy-rewrite")))) {
-        apisix_put_rewrite(g, j, i);
+    struct slice name;
+    if (route_moves(route) && !apisix_has_plugin(&pinned, SLICE_LIT("proxy-rewrite"))) {
+        json_key(j, "proxy-rewrite");
+        format_put_plugin_config(ctx, j, i, "proxy-rewrite", apisix_put_regex_uri);
     }
-    if (route->auth == ROUTE_AUTH_REQUIRED && g->auth.len > 0) {
-        if (!(any && apisix_has_plugin(&own, g->auth)) &&
-            !(policy->type == RJ_OBJECT && apisix_has_plugin(policy, g->auth))) {
-            json_key_slice(j, g->auth);
-            json_obj(j);
-            json_obj_end(j);
-        }
-    } else if (route->auth != ROUTE_AUTH_NONE) {
-        route_lossy(g, "auth");
+    if (format_authenticates(ctx, i) && !apisix_has_plugin(&pinned, ctx->auth) &&
+        !apisix_has_plugin(&policy, ctx->auth)) {
+        json_emit(j, "?:{}", J(ctx->auth));
     }
-    if (policy->type == RJ_OBJECT) {
-        for (struct rj_iter it = rj_iter(policy); rj_next(&it, &key, &config);) {
-            const bool merged = route_moves(route) && slice_is(key, "proxy-rewrite");
-            if (!merged && !(any && apisix_has_plugin(&own, key))) {
-                json_key_slice(j, key);
-                json_raw(j, config.raw);
-            }
+    for (struct rj_iter it = rj_iter(&policy); rj_next(&it, &name, &config);) {
+        const bool is_merged = route_moves(route) && slice_is(name, "proxy-rewrite");
+        if (!is_merged && !apisix_has_plugin(&pinned, name)) {
+            json_emit(j, "?:?", J(name), J_RAW(config.raw));
         }
     }
-    if (any) {
-        struct rj_iter it = rj_iter(&own);
-        while (rj_next(&it, &key, &config)) {
-            json_key_slice(j, key);
-            json_raw(j, config.raw);
-        }
+    for (struct rj_iter it = rj_iter(&pinned); rj_next(&it, &name, &config);) {
+        json_emit(j, "?:?", J(name), J_RAW(config.raw));
     }
 }
 
-static void apisix_put_denial(struct rendering *g, struct json *j)
-{
-    route_lossy(g, "auth");
-    json_key(j, "fault-injection");
-    json_obj(j);
-    json_key(j, "abort");
-    json_obj(j);
-    json_put_u64(j, "http_status", 403);
-    json_obj_end(j);
-    json_obj_end(j);
-}
+/* ---- upstreams ---- */
 
-/* Can its client of the registry find the instances? It asks by the name as it stands, but for
- * "consul", takes all instances, and looks up no host names or addresses of nodes. In the file,
- * "${{" in a name would be a variable of its environment. */
-static bool apisix_is_discovered(const struct rendering *g, const struct route_upstream *u)
+/* Returns true if APISIX's Consul client is used for @u. That client skips the service "consul",
+ * ignores tags, and uses neither host names nor node addresses. In a file, "${{" in a service name
+ * would refer to an environment variable. */
+static bool apisix_uses_discovery(const struct rendering *ctx, const struct route_upstream *u)
 {
-    bool named = !slice_is(u->service, "consul") && u->service.len <= NAME_MAX;
-    for (size_t i = 0; named && i < u->service.len; i++) {
+    bool is_valid_name = !slice_is(u->service, "consul") && u->service.len <= SERVICE_NAME_MAX;
+    for (size_t i = 0; is_valid_name && i < u->service.len; i++) {
         const char c = slice_lower(u->service.p[i]);
-        named =
+        is_valid_name =
             (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_' || c == '.';
     }
-    bool all = u->subset.len == 0 && u->port.len == 0 && !u->zoned && !u->falls_back;
-    for (unsigned i = 0; all && i < u->n_backends; i++) {
-        all = !u->backends[i].at_node && route_address_is_ip(u->backends[i].address);
+    bool finds_all = u->subset.len == 0 && u->port.len == 0 && !u->zoned && !u->falls_back;
+    for (unsigned i = 0; finds_all && i < u->n_backends; i++) {
+        finds_all = !u->backends[i].at_node && route_address_is_ip(u->backends[i].address);
     }
-    return named && !g->instances && (all || !g->listed);
+    return is_valid_name && !ctx->instances && (finds_all || !ctx->listed);
 }
 
-static bool is_timeout(struct slice name)
+static void apisix_put_nodes(const struct rendering *ctx,
+                             struct json *j,
+                             const struct route_upstream *u)
 {
-    return slice_is(name, "timeout");
-}
-
-/* From version 3.15, APISIX rejects an IPv6 address without brackets. */
-static void apisix_put_host(struct rendering *g, struct json *j, struct slice address)
-{
-    if (memchr(address.p, ':', address.len) != NULL) {
-        g->scratch->len = 0;
-        buf_printf(g->scratch, "[%.*s]", SLICE_ARGS(address));
-        address = buf_slice(g->scratch);
-    }
-    apisix_put(j, "host", address);
-}
-
-/* What is the same for all routes to an upstream: the members of the open object. */
-static void apisix_put_target(struct rendering *g, struct json *j, const struct route_upstream *u)
-{
-    static const char *const schemes[] = {"http", "https", "grpc"};
-    if (!route_settings_has(&u->settings->upstream, "type")) {
-        json_put_cstr(j, "type", "roundrobin");
-    }
-    json_put_cstr(j, "scheme", schemes[u->scheme]);
-    route_settings_put(j, &u->settings->upstream, is_timeout);
-    if (u->scheme == ROUTE_HTTPS && !u->verify_none) {
-        route_lossy(g, "verify");
-    }
-    if (apisix_is_discovered(g, u)) {
-        json_put_cstr(j, "discovery_type", "consul");
-        apisix_put(j, "service_name", u->service);
-        route_zone_report_dns(g, u);
-        if (u->subset.len > 0) {
-            route_lossy(g, "subset");
+    json_emit(j, "nodes:[");
+    for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
+        const struct route_backend *backend = &u->backends[i];
+        struct slice host = backend->address;
+        if (memchr(host.p, ':', host.len) != NULL) { /* version 3.15 requires the brackets */
+            buf_printf(format_scratch(ctx), "[%.*s]", SLICE_ARGS(host));
+            host = buf_slice(ctx->scratch);
         }
-        if (u->port.len > 0) {
-            route_lossy(g, "port");
-        }
-        for (unsigned k = 1; k < u->n_backends; k++) {
-            if (u->backends[k].weight != u->backends[0].weight) {
-                route_lossy(g, "weight");
-            }
-        }
-        return;
-    }
-    json_key(j, "nodes");
-    json_arr(j);
-    for (unsigned k = 0; k < u->n_backends + u->n_backups; k++) {
-        json_obj(j);
-        apisix_put_host(g, j, u->backends[k].address);
-        json_put_i64(j, "port", u->backends[k].port);
-        json_put_i64(j, "weight", u->backends[k].weight);
-        if (k >= u->n_backends) {
-            json_put_i64(j, "priority", -1); /* used when all nodes of priority 0 have failed */
+        json_emit(j, "{host:?,port:?,weight:?", J(host), J(backend->port), J(backend->weight));
+        if (i >= u->n_backends) {
+            json_emit(j, "priority:-1"); /* used when all nodes of priority 0 have failed */
         }
         json_obj_end(j);
     }
     json_arr_end(j);
 }
 
-/* Write the timeouts of the policy. A route's @timeout_ms, unless 0, replaces all but `connect`. */
+static bool apisix_is_timeout(struct slice name)
+{
+    return slice_is(name, "timeout");
+}
+
+/* Writes the members of an upstream that are equal for all of its routes. */
+static void apisix_put_upstream_members(struct rendering *ctx,
+                                        struct json *j,
+                                        const struct route_upstream *u)
+{
+    if (!route_settings_has(&u->settings->upstream, "type")) {
+        json_emit(j, "type:'roundrobin'");
+    }
+    json_emit(j, "scheme:?", J(route_scheme_names[u->scheme]));
+    route_settings_put(j, &u->settings->upstream, apisix_is_timeout);
+    format_lossy_if(ctx, u->scheme == ROUTE_HTTPS && !u->verify_none, "verify");
+    if (!apisix_uses_discovery(ctx, u)) {
+        apisix_put_nodes(ctx, j, u);
+        return;
+    }
+    json_emit(j, "discovery_type:'consul',service_name:?", J(u->service));
+    route_zone_report_dns(ctx, u);
+    format_lossy_if(ctx, u->subset.len > 0, "subset");
+    format_lossy_if(ctx, u->port.len > 0, "port");
+    format_lossy_if(ctx, !format_has_equal_weights(u), "weight");
+}
+
+/* Writes the timeouts of the policy. A route's @timeout_ms, unless 0, replaces all but `connect`.
+ */
 static void apisix_put_timeout(struct json *j, const struct route_upstream *u, uint32_t timeout_ms)
 {
     struct rj_value policy;
     struct rj_value connect;
     const bool has_policy = rj_member(u->settings->upstream.raw, "timeout", &policy);
-    if (timeout_ms == 0) {
-        if (has_policy) {
-            json_key(j, "timeout");
-            json_raw(j, policy.raw);
-        }
-        return;
+    if (timeout_ms != 0) {
+        const uint64_t seconds = ((uint64_t)timeout_ms + 999) / 1000;
+        const bool has_connect = has_policy && rj_member(policy.raw, "connect", &connect);
+        json_emit(j, "timeout:{connect:?,send:?,read:?}",
+                  J_RAW(has_connect ? connect.raw : SLICE_LIT("6")), J(seconds), J(seconds));
+    } else if (has_policy) {
+        json_emit(j, "timeout:?", J_RAW(policy.raw));
     }
-    const uint64_t seconds = ((uint64_t)timeout_ms + 999) / 1000;
-    const bool has_connect = has_policy && rj_member(policy.raw, "connect", &connect);
-    json_obj_member(j, "timeout");
-    json_key(j, "connect");
-    json_raw(j, has_connect ? connect.raw : SLICE_LIT("6"));
-    json_put_u64(j, "send", seconds);
-    json_put_u64(j, "read", seconds);
-    json_obj_end(j);
 }
 
-static void apisix_put_upstream_id(struct rendering *g,
-                                   struct json *j,
-                                   const char *key,
-                                   const struct route_upstream *u)
+static struct buf *apisix_upstream_id(const struct rendering *ctx, const struct route_upstream *u)
 {
-    g->scratch->len = 0;
-    route_upstream_id(g->scratch, u);
-    route_shorten(g->scratch, 0, 64);
-    json_put_str(j, key, buf_slice(g->scratch));
+    struct buf *id = format_upstream_id(ctx, u);
+    format_shorten(id, ID_MAX);
+    return id;
 }
 
-static void apisix_put_upstream(struct rendering *g, struct json *j, unsigned i)
+static void apisix_put_route_upstream(struct rendering *ctx, struct json *j, unsigned i)
 {
-    struct route_upstream *u = g->to[i];
-    const struct reg_route *route = g->routes[i];
-    if (g->priorities != NULL) {
-        apisix_put_upstream_id(g, j, "upstream_id", u);
-        if (route->timeout_ms != 0) {
-            apisix_put_timeout(j, u, route->timeout_ms);
+    struct route_upstream *u = ctx->to[i];
+    const uint32_t timeout_ms = ctx->routes[i]->timeout_ms;
+    if (ctx->priorities != NULL) {
+        json_emit(j, "upstream_id:?", J(apisix_upstream_id(ctx, u)));
+        if (timeout_ms != 0) {
+            apisix_put_timeout(j, u, timeout_ms);
         }
         return;
     }
     if (u->text.len == 0) {
-        struct buf *b = api_buf(g->r);
-        struct json once = json_to(b);
-        apisix_put_target(g, &once, u);
-        u->text = buf_slice(b);
-        j->b->failed = j->b->failed || !buf_ok(b);
+        struct json members = json_to(api_buf(ctx->r));
+        apisix_put_upstream_members(ctx, &members, u);
+        u->text = buf_slice(members.b);
+        j->b->failed = j->b->failed || !buf_ok(members.b);
     }
-    json_key(j, "upstream");
-    json_obj(j);
-    json_raw(j, u->text); /* members instead of one value: the commas are the same */
-    apisix_put_timeout(j, u, route->timeout_ms);
+    json_emit(j, "upstream:{");
+    json_raw(j, u->text);
+    apisix_put_timeout(j, u, timeout_ms);
     json_obj_end(j);
 }
 
-/* It takes 16 labels of 64 bytes; one is ours, and `routes sync` adds two. */
-static void apisix_put_labels(struct rendering *g, struct json *j, const struct reg_route *route)
+/* ---- routes ---- */
+
+/* One label is rollcall_auth, and `routes sync` adds two more. */
+static void apisix_put_labels(struct rendering *ctx, struct json *j, const struct reg_route *route)
 {
-    unsigned n = g->priorities != NULL ? 3 : 1;
+    unsigned n = ctx->priorities != NULL ? 3 : 1;
     struct rd it = reg_list_iter(route->labels);
-    struct slice k;
-    struct slice v;
-    json_key(j, "labels");
-    json_obj(j);
-    json_put_cstr(j, "rollcall_auth", route_auth_names[route->auth]);
-    while (reg_list_next(&it, &k) && reg_list_next(&it, &v)) {
-        if (v.len > 64 || n == 16 || slice_is(k, "rollcall_auth")) {
-            route_lossy(g, "labels");
-            continue;
+    struct slice name;
+    struct slice value;
+    json_emit(j, "labels:{rollcall_auth:?", J(route_auth_names[route->auth]));
+    while (reg_list_next(&it, &name) && reg_list_next(&it, &value)) {
+        if (value.len > LABEL_VALUE_MAX || n == LABELS_MAX || slice_is(name, "rollcall_auth")) {
+            route_lossy(ctx, "labels");
+        } else {
+            json_emit(j, "?:?", J(name), J(value));
+            n++;
         }
-        json_key_slice(j, k);
-        json_str(j, v);
-        n++;
     }
     json_obj_end(j);
 }
 
-static void apisix_put_route(struct rendering *g, struct json *j, unsigned i, size_t front)
+static void apisix_put_route(struct rendering *ctx, struct json *j, unsigned i, size_t prefix_len)
 {
-    const struct reg_route *route = g->routes[i];
-    json_obj(j);
-    apisix_put_match(g, j, i, front, false);
-    if (route->websocket) {
-        json_put_bool(j, "enable_websocket", true);
-    }
-    apisix_put_labels(g, j, route);
-    json_key(j, "plugins");
-    json_obj(j);
-    if (g->denied[i]) {
-        apisix_put_denial(g, j);
+    apisix_open_route(ctx, j, i, prefix_len, false);
+    json_put_optional_bool(j, "enable_websocket", ctx->routes[i]->websocket);
+    apisix_put_labels(ctx, j, ctx->routes[i]);
+    format_report_auth(ctx, i);
+    json_emit(j, "plugins:{");
+    if (ctx->denied[i]) {
+        json_emit(j, "fault-injection:{abort:{http_status:403}}");
     } else {
-        apisix_put_plugins(g, j, i);
+        apisix_put_plugins(ctx, j, i);
     }
     json_obj_end(j);
-    apisix_put_upstream(g, j, i);
+    apisix_put_route_upstream(ctx, j, i);
     json_obj_end(j);
 }
 
-/* The end of the way for what a protected route should have taken: 503. */
-static void apisix_put_end(struct rendering *g, struct json *j, unsigned i, size_t front)
+/* Moves the route in @j to the list @yaml, unless that is NULL. */
+static void apisix_move_to_yaml(struct json *j, struct buf *yaml)
 {
-    json_obj(j);
-    apisix_put_match(g, j, i, front, true);
-    json_key(j, "upstream");
-    json_obj(j);
-    json_put_cstr(j, "type", "roundrobin");
-    json_key(j, "nodes");
-    json_arr(j);
-    json_arr_end(j);
-    json_obj_end(j);
-    json_obj_end(j);
+    struct rj_value route;
+    if (yaml == NULL) {
+        return;
+    }
+    buf_add_str(yaml, "  ");
+    if (rj_parse(buf_slice(j->b), &route)) {
+        yaml_add_item(yaml, &route, 4);
+    } else { /* its plugins are nested too deeply, but JSON is also YAML */
+        buf_add_str(yaml, "- ");
+        buf_add_slice(yaml, buf_slice(j->b));
+    }
+    buf_add_char(yaml, '\n');
+    j->b->len = 0;
+    j->comma = false;
 }
 
-/* Each route, and the end behind a protected one, to @put. */
-static void each_route(struct rendering *g,
-                       struct buf *out,
-                       void (*put_one)(struct buf *out, struct slice json))
+static void apisix_put_routes(struct rendering *ctx, struct json *j, struct buf *yaml)
 {
-    size_t *fronts = api_alloc(g->r, (g->n + 1) * sizeof *fronts);
-    struct buf *text = api_buf(g->r);
-    const bool ok = route_fronts(g->routes, g->n, fronts);
-    for (unsigned i = 0; ok && i < g->n; i++) {
-        const bool guarded =
-            g->denied[i] || (g->routes[i]->auth == ROUTE_AUTH_REQUIRED && g->auth.len > 0);
-        struct json j = json_to(text);
-        text->len = 0;
-        apisix_put_route(g, &j, i, fronts[i]);
-        put_one(out, buf_slice(text));
-        if (guarded) {
-            j = json_to(text);
-            text->len = 0;
-            apisix_put_end(g, &j, i, fronts[i]);
-            put_one(out, buf_slice(text));
+    size_t *prefix_lens = api_alloc(ctx->r, (ctx->n + 1) * sizeof *prefix_lens);
+    if (!route_fronts(ctx->routes, ctx->n, prefix_lens)) {
+        j->b->failed = true;
+        return;
+    }
+    for (unsigned i = 0; i < ctx->n; i++) {
+        apisix_put_route(ctx, j, i, prefix_lens[i]);
+        apisix_move_to_yaml(j, yaml);
+        if (format_protects(ctx, i)) { /* an upstream without nodes returns 503 */
+            apisix_open_route(ctx, j, i, prefix_lens[i], true);
+            json_emit(j, "upstream:{type:'roundrobin',nodes:[]}}");
+            apisix_move_to_yaml(j, yaml);
         }
     }
-    out->failed = out->failed || !ok || !buf_ok(text);
 }
 
-static void put_json(struct buf *out, struct slice json)
+/* With ?layout=admin, each upstream is a separate object, so that a change of its instances
+ * changes only that object. */
+static void apisix_put_admin_members(struct rendering *ctx, struct json *j)
 {
-    buf_add_str(out, buf_ok(out) && out->p[out->len - 1] == '[' ? "" : ",");
-    buf_add_slice(out, json);
-}
-
-/* With ?layout=admin, upstreams are objects of their own, so that a change of the instances
- * changes one object. */
-static void apisix_put_upstreams(struct rendering *g, struct json *j)
-{
-    route_put_layout(g, j);
-    apisix_put(j, "auth_by", g->auth); /* `routes sync` checks rejected routes for this plugin */
-    json_arr_member(j, "upstreams");
-    for (unsigned i = 0; i < g->n_upstreams; i++) {
-        json_obj(j);
-        apisix_put_upstream_id(g, j, "id", &g->upstreams[i]);
-        apisix_put_target(g, j, &g->upstreams[i]);
-        apisix_put_timeout(j, &g->upstreams[i], 0);
+    format_put_layout(ctx, j);
+    /* `routes sync` checks rejected routes for the plugin in auth_by. */
+    json_emit(j, "auth_by:?,upstreams:[", J(ctx->auth));
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        json_emit(j, "{id:?", J(apisix_upstream_id(ctx, &ctx->upstreams[i])));
+        apisix_put_upstream_members(ctx, j, &ctx->upstreams[i]);
+        apisix_put_timeout(j, &ctx->upstreams[i], 0);
         json_obj_end(j);
     }
     json_arr_end(j);
 }
 
-void route_to_apisix(struct rendering *g, struct buf *out)
+void apisix_render_json(struct rendering *ctx, struct buf *out)
 {
     struct json j = json_to(out);
     json_obj(&j);
-    if (g->priorities != NULL) {
-        apisix_put_upstreams(g, &j);
+    if (ctx->priorities != NULL) {
+        apisix_put_admin_members(ctx, &j);
     }
-    json_arr_member(&j, "routes");
-    each_route(g, out, put_json);
-    buf_add_str(out, "]}");
+    json_emit(&j, "routes:[");
+    apisix_put_routes(ctx, &j, NULL);
+    json_emit(&j, "]}");
 }
 
-static void put_yaml(struct buf *out, struct slice json)
+void apisix_render_yaml(struct rendering *ctx, struct buf *out)
 {
-    struct rj_value v;
-    buf_add_str(out, "  ");
-    if (rj_parse(json, &v)) {
-        route_yaml_item(out, &v, 4);
-    } else { /* plugins of an operator that nest too deep */
-        buf_add_str(out, "- ");
-        buf_add_slice(out, json);
-    }
-    buf_add_char(out, '\n');
-}
-
-void route_to_apisix_yaml(struct rendering *g, struct buf *out)
-{
-    buf_add_str(out, g->n > 0 ? "routes:\n" : "routes: []\n");
-    each_route(g, out, put_yaml);
-    buf_add_str(out, "#END\n"); /* without it APISIX reads the file again later */
+    struct json j = json_to(api_buf(ctx->r));
+    buf_add_str(out, ctx->n > 0 ? "routes:\n" : "routes: []\n");
+    apisix_put_routes(ctx, &j, out);
+    buf_add_str(out, "#END\n"); /* APISIX waits for this line before it loads the file */
+    out->failed = out->failed || !buf_ok(j.b);
 }

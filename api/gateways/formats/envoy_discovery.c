@@ -1,50 +1,24 @@
-/* Envoy's discovery by REST: it posts the version that it has and is told what there is, or 304
- * when that is the same. It asks for each kind by itself, and for routes and endpoints by their
- * names: an answer must have these and no others, or Envoy takes nothing of it.
+/* Envoy: its discovery service over REST.
  *
- * What a rendering takes as parameters stands in the file that Envoy starts with, as it can only
- * post: node.metadata.rollcall. */
-#include "api/gateways/formats/envoy.h"
-
+ * Envoy posts the version that it has, and gets the current resources, or 304 if the version is
+ * current. It requests each type separately, and routes and endpoints by name. It rejects a
+ * response that has other names.
+ *
+ * Envoy cannot send a query string, so the parameters are in node.metadata.rollcall. */
 #include <stdlib.h>
 
 #include "api/endpoints/common.h"
+#include "api/gateways/formats/envoy.h"
+#include "api/gateways/formats/handlers.h"
 #include "api/gateways/gateway_write.h"
-#include "api/gateways/handlers.h"
 #include "base/encoding.h"
 #include "base/hash.h"
 
-struct kind {
-    const char *path;
-    const char *type;
-    struct route_format format;
-};
+/* The request gets these parameters from its body. */
+#define RESOURCE_PARAM "resource" /* the name of a requested resource; there can be several */
+#define NODE_PARAM "node"         /* the name of the Envoy */
 
-static const struct kind kinds[] = {
-    {"/v3/discovery:clusters",
-     ENVOY_TYPE("config.cluster.v3.Cluster"),
-     {"envoy", NULL, true, NULL, route_to_envoy_clusters, GUARD_NAMED, NULL}},
-    {"/v3/discovery:endpoints",
-     ENVOY_TYPE("config.endpoint.v3.ClusterLoadAssignment"),
-     {"envoy", NULL, true, NULL, route_to_envoy_endpoints, GUARD_NAMED, NULL}},
-    {"/v3/discovery:listeners",
-     ENVOY_TYPE("config.listener.v3.Listener"),
-     {"envoy", NULL, false, ":10000", route_to_envoy_listeners, GUARD_NAMED, NULL}},
-    {"/v3/discovery:routes",
-     ENVOY_TYPE("config.route.v3.RouteConfiguration"),
-     {"envoy", NULL, false, NULL, route_to_envoy_routes, GUARD_NAMED, NULL}},
-};
-
-static const struct kind *discovery_kind_of(const struct api_req *r)
-{
-    const struct kind *k = kinds;
-    while (!slice_is(r->path, k->path)) {
-        k++; /* the table of endpoints has these four */
-    }
-    return k;
-}
-
-/* ---- what Envoy posts ---- */
+/* ---- the request body ---- */
 
 struct metadata {
     struct reg_list rollcall;
@@ -79,22 +53,22 @@ static const struct decode_field node_fields[] = {
     DECODE_SUB("metadata", OBJECT, struct node, metadata, &metadata),
 };
 static const struct decode_object node = {"Node", sizeof(struct node), node_fields, 3, false, true};
-static const struct decode_field fields[] = {
+static const struct decode_field discovery_fields[] = {
     DECODE_FIELD("version_info", STR, struct discovery, version),
     DECODE_FIELD("resource_names", STRS, struct discovery, names),
     DECODE_SUB("node", OBJECT, struct discovery, node, &node),
 };
 static const struct decode_object discovery_request = {
-    "DiscoveryRequest", sizeof(struct discovery), fields, 3, false, true};
+    "DiscoveryRequest", sizeof(struct discovery), discovery_fields, 3, false, true};
 
-/* Return the part of a resource name before "@". */
+/* Returns the part of a resource name before "@". */
 static struct slice resource_cluster(struct slice name)
 {
     const char *at = name.len == 0 ? NULL : memchr(name.p, '@', name.len);
     return at == NULL ? name : slice_of(name.p, (size_t)(at - name.p));
 }
 
-/* Order names by cluster, then by their position in the request. */
+/* Orders names by cluster, then by their position in the request. */
 static int resource_order(const void *a, const void *b)
 {
     const struct slice *x = a;
@@ -103,17 +77,23 @@ static int resource_order(const void *a, const void *b)
     return order != 0 ? order : (x->p > y->p) - (x->p < y->p);
 }
 
-struct envoy_resources envoy_resources_of(struct api_req *r)
+/* The resource_names of a request. There can be too many to make each a parameter. */
+struct resource_names {
+    struct slice *names; /* sorted */
+    size_t n;
+};
+
+static struct resource_names resource_names_of(struct api_req *r)
 {
     const struct decode_memory memory = handler_memory(r);
-    struct envoy_resources resources = {.n = 0};
-    struct discovery d = {.version = {NULL, 0}};
+    struct resource_names resources = {.n = 0};
+    struct discovery body = {.version = {NULL, 0}};
     struct errmsg e;
-    if (decode_body(&memory, r->body, &discovery_request, &d, &e) != 0) {
+    if (decode_body(&memory, r->body, &discovery_request, &body, &e) != 0) {
         return resources; /* routes_envoy() has already refused such a body */
     }
-    struct rd it = reg_list_iter(d.names);
-    resources.names = api_alloc(r, (reg_list_count(d.names) + 1) * sizeof *resources.names);
+    struct rd it = reg_list_iter(body.names);
+    resources.names = api_alloc(r, (reg_list_count(body.names) + 1) * sizeof *resources.names);
     while (reg_list_next(&it, &resources.names[resources.n])) {
         resources.n++;
     }
@@ -121,10 +101,20 @@ struct envoy_resources envoy_resources_of(struct api_req *r)
     return resources;
 }
 
-bool envoy_resources_find(const struct envoy_resources *resources,
-                          struct slice cluster,
-                          struct slice *name)
+/* Finds the first name with which @r requests the endpoints of @cluster. The name has the suffix
+ * "@rollcall", unless it is for a cluster of the bootstrap file. Returns false if there is none. */
+static bool resource_names_find(const struct api_req *r,
+                                const struct resource_names *resources,
+                                struct slice cluster,
+                                struct slice *name)
 {
+    for (unsigned i = 0; i < r->n_params; i++) {
+        *name = r->params[i].value;
+        if (slice_is(r->params[i].name, RESOURCE_PARAM) &&
+            slice_eq(resource_cluster(*name), cluster)) {
+            return true;
+        }
+    }
     size_t low = 0;
     for (size_t high = resources->n; low < high;) {
         const size_t middle = low + (high - low) / 2;
@@ -141,7 +131,82 @@ bool envoy_resources_find(const struct envoy_resources *resources,
     return true;
 }
 
-/* Of two parameters of one name the first counts. Return false if there are too many. */
+/* ---- the types of resources ---- */
+
+static void discovery_render_clusters(struct rendering *ctx, struct buf *out)
+{
+    struct json j = json_to(out);
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        json_emit(&j, "{@type:?", J(ENVOY_CLUSTER));
+        envoy_put_cluster(ctx, &j, &ctx->upstreams[i]);
+        json_obj_end(&j);
+    }
+}
+
+static void discovery_render_endpoints(struct rendering *ctx, struct buf *out)
+{
+    struct json j = json_to(out);
+    struct slice name;
+    const bool wants_all = !api_param(ctx->r, RESOURCE_PARAM, &name);
+    const struct resource_names resources = resource_names_of(ctx->r);
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        const struct route_upstream *u = &ctx->upstreams[i];
+        if (wants_all || resource_names_find(ctx->r, &resources, u->name, &name)) {
+            json_emit(&j, "{@type:?,cluster_name:?", J(ENVOY_ENDPOINTS),
+                      wants_all ? J(envoy_cluster_name(ctx, u)) : J(name));
+            envoy_put_endpoints(&j, u, false);
+            json_obj_end(&j);
+        }
+    }
+}
+
+static void discovery_render_listener(struct rendering *ctx, struct buf *out)
+{
+    struct json j = json_to(out);
+    json_emit(&j, "{@type:?", J(ENVOY_LISTENER));
+    envoy_put_listener(ctx, &j, false);
+    json_obj_end(&j);
+}
+
+static void discovery_render_routes(struct rendering *ctx, struct buf *out)
+{
+    struct json j = json_to(out);
+    struct slice name = SLICE_LIT(ENVOY_NAME);
+    (void)api_param(ctx->r, RESOURCE_PARAM, &name);
+    json_emit(&j, "{@type:?", J(ENVOY_ROUTE_TABLE));
+    envoy_put_route_table(ctx, &j, name);
+    json_obj_end(&j);
+}
+
+/* The name of each format is its path. It renders the elements of the array "resources". */
+static const struct resource_type {
+    const char *type_url;
+    struct route_format format;
+} resource_types[] = {
+    {ENVOY_CLUSTER, {"/v3/discovery:clusters", discovery_render_clusters, .flags = FORMAT_INLINE}},
+    {ENVOY_ENDPOINTS,
+     {"/v3/discovery:endpoints", discovery_render_endpoints, .flags = FORMAT_INLINE}},
+    {ENVOY_LISTENER, {"/v3/discovery:listeners", discovery_render_listener, .listen = ":10000"}},
+    {ENVOY_ROUTE_TABLE, {"/v3/discovery:routes", discovery_render_routes, .flags = 0}},
+};
+
+static const struct resource_type *resource_type_of(const struct api_req *r)
+{
+    const struct resource_type *type = resource_types;
+    while (!slice_is(r->path, type->format.name)) {
+        type++; /* the endpoint table has only these paths */
+    }
+    return type;
+}
+
+static bool resource_type_has_instances(const struct resource_type *type)
+{
+    return (type->format.flags & FORMAT_INLINE) != 0;
+}
+
+/* ---- parameters ---- */
+
+/* An earlier parameter with the same name takes precedence. Returns false if there are too many. */
 static bool discovery_add_param(struct api_req *r, struct slice name, struct slice value)
 {
     if (r->n_params == API_PARAMS_MAX) {
@@ -151,8 +216,7 @@ static bool discovery_add_param(struct api_req *r, struct slice name, struct sli
     return true;
 }
 
-/* The service whose instances the cluster @name has: what stands before "..", with route_name()
- * undone. */
+/* Returns the service of the cluster @name: the part before "..", with route_name() reversed. */
 static struct slice discovery_service_of(struct api_req *r, struct slice name)
 {
     char *out = api_alloc(r, name.len + 1);
@@ -173,64 +237,68 @@ static struct slice discovery_service_of(struct api_req *r, struct slice name)
     return slice_of(out, n);
 }
 
-/* Return false if the parameters exceed API_PARAMS_MAX. */
-static bool discovery_add_params(struct api_req *r, const struct kind *k, const struct discovery *d)
+/* Returns false if the parameters exceed API_PARAMS_MAX. */
+static bool discovery_add_params(struct api_req *r,
+                                 const struct resource_type *type,
+                                 const struct discovery *body)
 {
-    struct rd it = reg_list_iter(d->names);
+    struct rd it = reg_list_iter(body->names);
     struct slice name;
     struct slice value;
-    const bool endpoints = k->format.render == route_to_envoy_endpoints;
-    bool fits = discovery_add_param(r, SLICE_LIT("version"), d->version);
+    const bool endpoints = type->format.render == discovery_render_endpoints;
+    bool fits = discovery_add_param(r, SLICE_LIT("version"), body->version);
     if (endpoints) {
         fits = discovery_add_param(r, SLICE_LIT("endpoints"), SLICE_LIT("inline"));
     }
-    if (endpoints && reg_list_count(d->names) == 1 && reg_list_next(&it, &name)) {
+    if (endpoints && reg_list_count(body->names) == 1 && reg_list_next(&it, &name)) {
         fits = discovery_add_param(r, SLICE_LIT("service"), discovery_service_of(r, name));
     }
-    it = reg_list_iter(d->names);
-    if (reg_list_next(&it, &name)) { /* envoy_resources_of() reads the others */
-        fits = discovery_add_param(r, SLICE_LIT(ENVOY_RESOURCE), name);
+    it = reg_list_iter(body->names);
+    if (reg_list_next(&it, &name)) { /* resource_names_of() reads the others */
+        fits = discovery_add_param(r, SLICE_LIT(RESOURCE_PARAM), name);
     }
-    if (d->node != NULL) {
-        fits = discovery_add_param(r, SLICE_LIT(ENVOY_NODE), d->node->id);
+    if (body->node != NULL) {
+        fits = discovery_add_param(r, SLICE_LIT(NODE_PARAM), body->node->id);
     }
-    if (d->node != NULL && d->node->metadata != NULL) {
-        it = reg_list_iter(d->node->metadata->rollcall);
+    if (body->node != NULL && body->node->metadata != NULL) {
+        it = reg_list_iter(body->node->metadata->rollcall);
         while (fits && reg_list_next(&it, &name) && reg_list_next(&it, &value)) {
             fits = discovery_add_param(r, name, value);
         }
     }
-    if (fits && d->node != NULL && d->node->locality != NULL && d->node->locality->zone.len > 0) {
-        fits = discovery_add_param(r, SLICE_LIT("zone"), d->node->locality->zone);
+    if (fits && body->node != NULL && body->node->locality != NULL &&
+        body->node->locality->zone.len > 0) {
+        fits = discovery_add_param(r, SLICE_LIT("zone"), body->node->locality->zone);
     }
     return fits;
 }
 
-/* ---- the answer ---- */
+/* ---- the response ---- */
 
-/* Moves with routes, with the instances that are shown, and with the program, which may say the
- * same in another way. */
-static struct slice discovery_version_of(struct api_req *r, const struct kind *k)
+/* The version changes with the routes and the listed instances. It also changes with the build,
+ * which can render the same state differently. */
+static struct slice discovery_version_of(struct api_req *r, const struct resource_type *type)
 {
     struct api_resource res = {.status = 200};
     struct slice service;
     struct buf *b = api_buf(r);
-    if (api_param(r, "service", &service) && k->format.render == route_to_envoy_endpoints) {
+    if (api_param(r, "service", &service) && type->format.render == discovery_render_endpoints) {
         res.index = reg_index(r->reader, REG_W_SERVICE, service);
     } else {
-        route_resource(r, &res, k->format.inline_by_default);
+        route_resource(r, &res, resource_type_has_instances(type));
     }
     buf_add_u64(b, res.index);
     buf_add_char(b, '-');
     buf_add_str(b, r->server->revision);
     const struct slice zone = api_caller_zone(r);
-    if (k->format.inline_by_default && zone.len > 0) { /* another server may assume another zone */
+    if (resource_type_has_instances(type) &&
+        zone.len > 0) { /* another server may assume another zone */
         buf_printf(b, "-%016llx", (unsigned long long)hash64(0, zone));
     }
     return buf_slice(b);
 }
 
-/* The index in such a version; 0: there is none. */
+/* Returns the index in a version, or 0. */
 static uint64_t discovery_index_of(struct slice version)
 {
     const char *dash = version.len == 0 ? NULL : memchr(version.p, '-', version.len);
@@ -243,30 +311,27 @@ static uint64_t discovery_index_of(struct slice version)
 
 static void discovery_render(struct api_req *r, struct buf *out)
 {
-    const struct kind *k = discovery_kind_of(r);
-    struct slice known = {NULL, 0};
+    const struct resource_type *type = resource_type_of(r);
+    struct slice current = {NULL, 0};
     struct json j = json_to(out);
-    (void)api_param(r, "version", &known);
-    const struct slice version = discovery_version_of(r, k);
+    (void)api_param(r, "version", &current);
+    const struct slice version = discovery_version_of(r, type);
     r->type = "application/json";
-    r->status = slice_eq(known, version) ? 304 : 200;
+    r->status = slice_eq(current, version) ? 304 : 200;
     if (r->status == 304) {
         return;
     }
-    const char *denial = route_access_check(r, route_table(r), k->format.inline_by_default).denial;
+    const char *denial =
+        route_access_check(r, route_table(r), resource_type_has_instances(type)).denial;
     if (denial != NULL) {
         r->status = 403;
         r->type = "text/plain";
         buf_add_str(out, denial);
         return;
     }
-    json_obj(&j);
-    json_key(&j, "version_info");
-    json_str(&j, version);
-    json_put_cstr(&j, "type_url", k->type);
-    json_key(&j, "resources");
-    route_render(r, &k->format, out);
-    buf_add_char(out, '}');
+    json_emit(&j, "{version_info:?,type_url:?,resources:[", J(version), J(type->type_url));
+    route_render(r, &type->format, route_table(r), out);
+    json_emit(&j, "]}");
 }
 
 static void discovery_reply(struct api_req *r)
@@ -274,43 +339,43 @@ static void discovery_reply(struct api_req *r)
     api_reply_render(r, discovery_render);
 }
 
-/* The routes that it has say what it runs (gateway_write.h). */
-static void discovery_answer(struct api_req *r)
+/* A poll for routes also reports the version that the gateway runs (gateway_write.h). */
+static void discovery_respond(struct api_req *r)
 {
-    const struct kind *k = discovery_kind_of(r);
-    struct gateway_poll p = {.format = SLICE_LIT("envoy")};
-    struct slice known = {NULL, 0};
-    if (k->format.render != route_to_envoy_routes || !api_param(r, ENVOY_NODE, &p.name)) {
+    const struct resource_type *type = resource_type_of(r);
+    struct gateway_poll poll = {.format = SLICE_LIT("envoy")};
+    struct slice current = {NULL, 0};
+    if (type->format.render != discovery_render_routes || !api_param(r, NODE_PARAM, &poll.name)) {
         discovery_reply(r);
         return;
     }
-    (void)api_param(r, "version", &known);
+    (void)api_param(r, "version", &current);
     reg_read_begin(r->reader);
-    const struct slice newest = discovery_version_of(r, k);
+    const struct slice newest = discovery_version_of(r, type);
     reg_read_end(r->reader);
-    if (!slice_eq(known, newest)) {
+    if (!slice_eq(current, newest)) {
         discovery_reply(r); /* Envoy waits for a second at most, and a write may take longer */
         return;
     }
-    p.runs = discovery_index_of(known);
-    gateway_poll_note(r, &p, discovery_reply);
+    poll.runs = discovery_index_of(current);
+    gateway_poll_note(r, &poll, discovery_reply);
 }
 
 void routes_envoy(struct api_req *r)
 {
-    const struct kind *k = discovery_kind_of(r);
-    const char *denial = k->format.inline_by_default ? api_denial_any(r, ACL_NODE) : NULL;
-    struct discovery d = {.version = {NULL, 0}};
+    const struct resource_type *type = resource_type_of(r);
+    const char *denial = resource_type_has_instances(type) ? api_denial_any(r, ACL_NODE) : NULL;
+    struct discovery body = {.version = {NULL, 0}};
     struct api_resource res = {.status = 200};
-    struct route_query q;
+    struct route_query query;
     if (denial != NULL) {
         api_reply_denied(r, denial);
         return;
     }
-    if (!handler_decode(r, &discovery_request, &d)) {
+    if (!handler_decode(r, &discovery_request, &body)) {
         return;
     }
-    if (!discovery_add_params(r, k, &d)) {
+    if (!discovery_add_params(r, type, &body)) {
         api_reply_error(r, 400,
                         "node.metadata.rollcall: too many entries. A request can have %d "
                         "parameters, including its query string and up to 6 that the server adds. "
@@ -318,13 +383,13 @@ void routes_envoy(struct api_req *r)
                         API_PARAMS_MAX);
         return;
     }
-    const char *fault = route_render_fault(r);
-    if (fault == NULL && !route_query_parse(r, &res, &q)) {
-        fault = res.error;
+    const char *error = route_render_fault(r);
+    if (error == NULL && !route_query_parse(r, &res, &query)) {
+        error = res.error;
     }
-    if (fault != NULL) {
-        api_reply_error(r, 400, "node.metadata.rollcall: %s", fault);
+    if (error != NULL) {
+        api_reply_error(r, 400, "node.metadata.rollcall: %s", error);
         return;
     }
-    api_await_fresh(r, false, discovery_answer);
+    api_await_fresh(r, false, discovery_respond);
 }

@@ -1,192 +1,139 @@
-/* Envoy: one of the routes in its table. */
-#include <stdio.h>
-#include <string.h>
-
+/* Envoy: a list of routes. */
 #include "api/gateways/formats/envoy.h"
 #include "api/gateways/route_encoded.h"
 
-enum {
-    /* Envoy refuses expressions of more than 100 steps, and all routes with them, unless they say
-     * how many they may have. */
-    REGEX_PLAIN_MAX = 90,
-    REGEX_STEPS_MAX = 1000 * 1000
-};
+/* Envoy rejects all routes if a regular expression has a program size above 100, unless that
+ * expression sets its own limit. */
+enum { DEFAULT_PROGRAM_SIZE_MAX = 90 };
 
-/* ---- what a route takes ---- */
-
-/* No fewer than Envoy counts: one for a character, up to some ten for a class. */
-static size_t envoy_count_steps(struct slice regex)
+/* The estimate is never below Envoy's count: 1 for a character, and at most 10 for a class. */
+static void envoy_put_regex(struct json *j, const char *key, struct buf *regex)
 {
-    size_t steps = regex.len;
-    for (size_t i = 0; i < regex.len; i++) {
-        steps += strchr("[.\\", regex.p[i]) != NULL ? 9 : 0;
+    size_t program_size = regex->len;
+    for (size_t i = 0; i < regex->len; i++) {
+        program_size += strchr("[.\\", regex->p[i]) != NULL ? 9 : 0;
     }
-    return steps;
-}
-
-static void envoy_put_regex(struct json *j, const char *key, struct slice regex)
-{
-    json_obj_member(j, key);
-    envoy_put(j, "regex", regex);
-    if (envoy_count_steps(regex) > REGEX_PLAIN_MAX) {
-        json_obj_member(j, "google_re2");
-        json_put_u64(j, "max_program_size", REGEX_STEPS_MAX);
-        json_obj_end(j);
-    }
-    json_obj_end(j);
-}
-
-static void envoy_put_methods(struct json *j, uint16_t methods, struct buf *b)
-{
-    b->len = 0;
-    route_add_methods(b, methods, "|");
-    json_obj(j);
-    json_put_cstr(j, "name", ":method");
-    json_obj_member(j, "string_match");
-    if ((methods & (methods - 1)) == 0) {
-        envoy_put(j, "exact", buf_slice(b)); /* costs less */
+    json_key(j, key);
+    if (program_size > DEFAULT_PROGRAM_SIZE_MAX) {
+        json_emit(j, "{regex:?,google_re2:{max_program_size:1000000}}", J(regex));
     } else {
-        envoy_put_regex(j, "safe_regex", buf_slice(b));
+        json_emit(j, "{regex:?}", J(regex));
     }
-    json_obj_end(j);
-    json_obj_end(j);
 }
 
-/* Envoy looks at headers before it looks at the path. */
-static void envoy_put_front(struct json *j, const struct reg_route *r)
+static void envoy_put_match(const struct rendering *ctx,
+                            struct json *j,
+                            const struct reg_route *route,
+                            bool checks_hosts)
 {
-    json_obj(j);
-    json_put_cstr(j, "name", ":path");
-    json_obj_member(j, "string_match");
-    envoy_put(j, "prefix", route_encoded_front(r));
-    json_obj_end(j);
-    json_obj_end(j);
-}
-
-/* With or without a port, in any case. */
-static void envoy_put_authority(struct json *j, struct reg_list hosts, struct buf *b)
-{
-    struct rd it = reg_list_iter(hosts);
-    struct slice h;
-    const char *separator = "(?i)(";
-    b->len = 0;
-    for (; reg_list_next(&it, &h); separator = "|") {
-        buf_add_str(b, separator);
-        for (size_t i = 0; i < h.len; i++) {
-            buf_add_str(b, h.p[i] == '*' ? "[^:]" : h.p[i] == '.' ? "\\" : "");
-            buf_add_char(b, h.p[i] == '*' ? '+' : h.p[i]);
+    if (route_encoded_needs_regex(route)) {
+        json_emit(j, "match:{");
+        route_encoded_regex(format_scratch(ctx), route, NULL);
+        envoy_put_regex(j, "safe_regex", ctx->scratch);
+        /* Envoy checks headers first, so the prefix avoids most runs of the expression. */
+        json_emit(j, "headers:[{name:':path',string_match:{prefix:?}}",
+                  J(route_encoded_front(route)));
+    } else {
+        json_emit(j, "match:{?:?,headers:[", J(route->match == ROUTE_EXACT ? "path" : "prefix"),
+                  J(route->path));
+    }
+    if (route->methods != 0) {
+        format_add_methods(format_scratch(ctx), route->methods, "|");
+        json_emit(j, "{name:':method',string_match:{");
+        if ((route->methods & (route->methods - 1)) == 0) { /* one method */
+            json_emit(j, "exact:?", J(ctx->scratch));
+        } else {
+            envoy_put_regex(j, "safe_regex", ctx->scratch);
         }
+        json_emit(j, "}}");
     }
-    buf_add_str(b, ")(:[0-9]*)?");
-    json_obj(j);
-    json_put_cstr(j, "name", ":authority");
-    json_obj_member(j, "string_match");
-    envoy_put_regex(j, "safe_regex", buf_slice(b));
-    json_obj_end(j);
-    json_obj_end(j);
+    if (checks_hosts && reg_list_count(route->hosts) > 0) {
+        struct buf *regex = format_scratch(ctx);
+        buf_add_str(regex, "(?i)(");
+        format_add_hosts_regex(regex, route->hosts, "[^:]+", "|");
+        buf_add_str(regex, ")(:[0-9]*)?");
+        json_emit(j, "{name:':authority',string_match:{");
+        envoy_put_regex(j, "safe_regex", regex);
+        json_emit(j, "}}");
+    }
+    json_emit(j, "]}");
 }
 
-static void envoy_put_match(struct json *j, const struct reg_route *r, bool hosts, struct buf *b)
+/* A path that was matched as plain text can also be replaced as plain text. */
+static void envoy_put_rewrite(const struct rendering *ctx,
+                              struct json *j,
+                              const struct reg_route *route)
 {
-    const bool regex = route_encoded_needs_regex(r);
-    json_obj_member(j, "match");
-    if (!regex) {
-        envoy_put(j, r->match == ROUTE_EXACT ? "path" : "prefix", r->path);
-    } else {
-        b->len = 0;
-        route_encoded_regex(b, r, NULL);
-        envoy_put_regex(j, "safe_regex", buf_slice(b));
-    }
-    json_arr_member(j, "headers");
-    if (regex) {
-        envoy_put_front(j, r);
-    }
-    if (r->methods != 0) {
-        envoy_put_methods(j, r->methods, b);
-    }
-    if (hosts && reg_list_count(r->hosts) > 0) {
-        envoy_put_authority(j, r->hosts, b);
-    }
-    json_arr_end(j);
-    json_obj_end(j);
-}
-
-/* ---- where it leads ---- */
-
-/* The path that the service sees. What Envoy matched by its text it can replace by a text. */
-static void envoy_put_rewrite(struct json *j, const struct reg_route *r, struct buf *b)
-{
-    b->len = 0;
-    if (!route_encoded_needs_regex(r) && r->strip.len < r->path.len) {
-        buf_add_slice(b, r->rewrite);
-        buf_add(b, r->path.p + r->strip.len, r->path.len - r->strip.len);
-        envoy_put(j, "prefix_rewrite", buf_slice(b));
+    struct buf *b = format_scratch(ctx);
+    if (!route_encoded_needs_regex(route) && route->strip.len < route->path.len) {
+        buf_add_slice(b, route->rewrite);
+        buf_add_slice(b, slice_from(route->path, route->strip.len));
+        json_emit(j, "prefix_rewrite:?", J(b));
         return;
     }
-    json_obj_member(j, "regex_rewrite");
-    route_encoded_regex(b, r, "");
-    envoy_put_regex(j, "pattern", buf_slice(b));
-    b->len = 0;
-    route_add_target(b, r);
-    buf_add_str(b, route_moves_to_one(r) ? "" : "\\1");
-    envoy_put(j, "substitution", buf_slice(b));
-    json_obj_end(j);
+    json_emit(j, "regex_rewrite:{");
+    route_encoded_regex(b, route, "");
+    envoy_put_regex(j, "pattern", b);
+    json_emit(j, "substitution:?}", J(format_replacement(ctx, route, "\\1")));
 }
 
-static void envoy_put_action(struct json *j,
-                             const struct reg_route *r,
-                             const struct route_upstream *u,
-                             struct buf *b)
+static void envoy_put_action(const struct rendering *ctx, struct json *j, unsigned i)
 {
-    json_obj_member(j, "route");
-    envoy_put_cluster(j, "cluster", u);
-    json_put_cstr(j, "timeout", "0s"); /* else an answer may take 15 seconds, however it goes on */
-    if (r->timeout_ms != 0) {
-        char text[32];
-        (void)snprintf(text, sizeof text, "%u.%03us", r->timeout_ms / 1000, r->timeout_ms % 1000);
-        json_put_cstr(j, "idle_timeout", text);
+    const struct reg_route *route = ctx->routes[i];
+    /* The default timeout would end any response after 15 seconds. */
+    json_emit(j, "route:{cluster:?,timeout:'0s'", J(envoy_cluster_name(ctx, ctx->to[i])));
+    if (route->timeout_ms != 0) {
+        buf_printf(format_scratch(ctx), "%u.%03us", route->timeout_ms / 1000,
+                   route->timeout_ms % 1000);
+        json_emit(j, "idle_timeout:?", J(ctx->scratch));
     }
-    if (route_moves(r)) {
-        envoy_put_rewrite(j, r, b);
+    if (route_moves(route)) {
+        envoy_put_rewrite(ctx, j, route);
     }
-    if (r->websocket) {
-        json_key(j, "upgrade_configs");
-        json_raw(j, SLICE_LIT("[{\"upgrade_type\":\"websocket\"}]"));
+    if (route->websocket) {
+        json_emit(j, "upgrade_configs:[{upgrade_type:'websocket'}]");
     }
     json_obj_end(j);
 }
 
-void envoy_put_open(struct json *j, struct slice filter)
+/* The filter of ?auth_by= applies to every route that does not disable it. */
+static void envoy_disable_auth(const struct rendering *ctx, struct json *j)
 {
-    json_obj_member(j, "typed_per_filter_config");
-    json_key_slice(j, filter);
-    json_raw(
-        j,
-        SLICE_LIT("{\"@type\":\"" ENVOY_TYPE("config.route.v3.FilterConfig") "\","
-                                                                             "\"disabled\":true}"));
-    json_obj_end(j);
+    json_emit(j, "typed_per_filter_config:{?:{@type:?,disabled:true}}", J(ctx->auth),
+              J(ENVOY_TYPE("config.route.v3.FilterConfig")));
 }
 
-void envoy_put_route(struct rendering *g, struct json *j, unsigned i, bool hosts)
+void envoy_put_routes(struct rendering *ctx,
+                      struct json *j,
+                      const unsigned *routes,
+                      size_t n,
+                      bool checks_hosts)
 {
-    struct buf *b = g->scratch;
-    const struct reg_route *r = g->routes[i];
-    json_obj(j);
-    b->len = 0;
-    route_id(b, g, i);
-    envoy_put(j, "name", buf_slice(b));
-    envoy_put_match(j, r, hosts, b);
-    if (g->denied[i]) {
-        json_key(j, "direct_response");
-        json_raw(j, SLICE_LIT("{\"status\":403}"));
-    } else {
-        envoy_put_action(j, r, g->to[i], b);
+    /* The first route rejects dots beside an encoded slash. Envoy does not remove them, and a
+     * service could follow them past a protected route. */
+    json_emit(j,
+              "routes:[{name:'rollcall',match:{safe_regex:{"
+              "regex:'(?i).*(/|%2f|%5c)([.]|%2e)([.]|%2e)?(/|%2f|%5c|$).*'}},"
+              "direct_response:{status:400}}");
+    for (size_t k = 0; k < n; k++) {
+        const unsigned i = routes[k];
+        json_emit(j, "{name:?", J(format_route_id(ctx, i)));
+        envoy_put_match(ctx, j, ctx->routes[i], checks_hosts);
+        if (ctx->denied[i]) {
+            json_emit(j, "direct_response:{status:403}");
+        } else {
+            envoy_put_action(ctx, j, i);
+        }
+        if (ctx->auth.len > 0 && !format_authenticates(ctx, i)) {
+            envoy_disable_auth(ctx, j);
+        }
+        json_obj_end(j);
+        format_lossy_if(ctx, ctx->denied[i] || ctx->routes[i]->auth == ROUTE_AUTH_OPTIONAL, "auth");
     }
-    if (g->auth.len > 0 && (g->denied[i] || r->auth != ROUTE_AUTH_REQUIRED)) {
-        envoy_put_open(j, g->auth);
+    if (ctx->auth.len > 0) { /* otherwise the filter would respond to requests without a route */
+        json_emit(j, "{match:{prefix:'/'},direct_response:{status:404}");
+        envoy_disable_auth(ctx, j);
+        json_obj_end(j);
     }
-    json_obj_end(j);
-    if (g->denied[i] || r->auth == ROUTE_AUTH_OPTIONAL) {
-        route_lossy(g, "auth");
-    }
+    json_arr_end(j);
 }

@@ -1,151 +1,114 @@
-/* HAProxy: a frontend whose rules stand in our order, and a backend for each upstream. A route that
- * changes the path, has a time of its own or is protected gets a backend of its own: frontends
- * choose after they have changed what they change.
+/* HAProxy: a frontend with one rule for each route, and a backend for each upstream.
+ *
+ * A route with a rewrite, a timeout or authentication gets its own backend, because a frontend
+ * applies its changes before it chooses a backend. The sections are:
  *
  *     rollcall-routes                    the frontend
  *     rollcall:orders                    the instances of a service
- *     rollcall:orders:files              ... for the route "files" alone
+ *     rollcall:orders:files              the same, for the route "files"
  *     rollcall-denied, rollcall-none     403 and 404
  *
- * All sections share one space of names, with the user's (HAProxy 3.3 refuses "frontend web" beside
- * "backend web"). So no service may choose a whole name.
+ * They share one namespace with the user's sections, so a service never determines a whole name.
  *
- * Rules look at a copy of the path, without doubled slashes and with the encoded characters decoded
- * that may stand in the paths of routes: else "//admin", "/%61dmin" or "/admin%2Fx" would pass by
- * the rule for "/admin/". The service sees the path as it came.
- *
- * Everything that is ours stands in single quotes, where HAProxy changes nothing, and holds none.
- */
-#include "api/gateways/route_address.h"
-#include "api/gateways/route_render.h"
-#include "api/gateways/route_tls.h"
-#include "api/gateways/route_zone.h"
+ * The rules match a copy of the path, with merged slashes and decoded characters. Otherwise
+ * "//admin", "/%61dmin" or "/admin%2Fx" would bypass the rule for "/admin/". The service gets the
+ * original path. Generated values are in single quotes, and never contain one. */
+#include "api/gateways/formats/common.h"
 
 enum { WEIGHT_MAX = 256 };
 
-/* Each "%" is encoded once more first, so that only what is named here is decoded: letters, digits
- * and -._~+,=:@/ */
-static const char frontend_head[] =
+/* Each "%" is first encoded again, so that only letters, digits and -._~+,=:@/ are decoded. */
+static const char normalization_rules[] =
     "    http-request set-var(txn.rollcall_path) 'path,regsub(\"%\",\"%25\",g),"
     "regsub(\"%25(2[b-f]|3[0-9ad]|4[0-9a-f]|5[0-9af]|6[1-9a-f]|7[0-9ae])\",\"%\\1\",gi),url_dec,"
     "regsub(\"//+\",\"/\",g)'\n"
     "    http-request set-var(txn.rollcall_host) 'req.hdr(host),field(1,:),lower,rtrim(.)'\n"
-    /* A service would follow ".." to what it does not publish. */
+    /* A service could follow dot segments to an unpublished path. */
     "    http-request deny deny_status 400 if "
     "{ var(txn.rollcall_path) -m reg -i '(/|\\\\|%5c)\\.\\.?(/|\\\\|%5c|;|$)' }\n";
 
-/* Does the gateway authenticate for this route? */
-static bool is_guarded(const struct rendering *g, unsigned i)
+static bool haproxy_has_own_backend(const struct rendering *ctx, unsigned i)
 {
-    return g->routes[i]->auth == ROUTE_AUTH_REQUIRED && g->auth.len > 0 && !g->denied[i];
+    const struct reg_route *route = ctx->routes[i];
+    return !ctx->denied[i] &&
+           (route_moves(route) || route->timeout_ms != 0 || format_authenticates(ctx, i));
 }
 
-static bool has_own_backend(const struct rendering *g, unsigned i)
+static void haproxy_add_backend_name(const struct rendering *ctx, unsigned i, struct buf *out)
 {
-    const struct reg_route *r = g->routes[i];
-    return !g->denied[i] && (route_moves(r) || r->timeout_ms != 0 || is_guarded(g, i));
-}
-
-static void add_backend_name(const struct rendering *g, unsigned i, struct buf *out)
-{
-    if (g->denied[i]) {
+    if (ctx->denied[i]) {
         buf_add_str(out, "rollcall-denied");
         return;
     }
     buf_add_str(out, "rollcall:");
-    buf_add_slice(out, g->to[i]->name);
-    if (has_own_backend(g, i)) {
+    buf_add_slice(out, ctx->to[i]->name);
+    if (haproxy_has_own_backend(ctx, i)) {
         buf_add_char(out, ':');
-        buf_add_slice(out, g->names[i]);
+        buf_add_slice(out, ctx->names[i]);
     }
 }
 
-static void add_hosts(struct reg_list hosts, struct buf *out)
+static void haproxy_add_rule(const struct rendering *ctx, unsigned i, struct buf *out)
 {
-    struct rd it = reg_list_iter(hosts);
-    struct slice h;
-    buf_add_str(out, " { var(txn.rollcall_host) -m reg");
-    while (reg_list_next(&it, &h)) {
-        buf_add_str(out, " '^");
-        for (size_t i = 0; i < h.len; i++) {
-            buf_add_str(out, h.p[i] == '*' ? "." : h.p[i] == '.' ? "\\" : "");
-            buf_add_char(out, h.p[i] == '*' ? '+' : h.p[i]);
-        }
-        buf_add_str(out, "$'");
-    }
-    buf_add_str(out, " }");
-}
-
-/* What requests have for a path that the route's is to be compared with. */
-static const char *compared_path(const struct reg_route *r)
-{
-    bool doubled = r->path.len > 0 && memmem(r->path.p, r->path.len, "//", 2) != NULL;
-    return doubled ? "path" : "var(txn.rollcall_path)";
-}
-
-static void haproxy_add_rule(const struct rendering *g, unsigned i, struct buf *out)
-{
-    const struct reg_route *r = g->routes[i];
+    const struct reg_route *route = ctx->routes[i];
     buf_add_str(out, "    use_backend ");
-    add_backend_name(g, i, out);
+    haproxy_add_backend_name(ctx, i, out);
     buf_add_str(out, " if { ");
-    buf_add_str(out, compared_path(r));
-    switch ((enum route_match)r->match) {
-        case ROUTE_EXACT:
-        case ROUTE_PREFIX:
-            buf_add_str(out, r->match == ROUTE_EXACT ? " -m str '" : " -m beg '");
-            buf_add_slice(out, r->path);
-            break;
-        case ROUTE_TEMPLATE:
-        case ROUTE_REGEX:
-            buf_add_str(out, " -m reg '");
-            route_regex(out, r, NULL);
-            break;
+    buf_add_str(out, format_has_double_slash(route) ? "path" : "var(txn.rollcall_path)");
+    if (route->match == ROUTE_EXACT || route->match == ROUTE_PREFIX) {
+        buf_add_str(out, route->match == ROUTE_EXACT ? " -m str '" : " -m beg '");
+        buf_add_slice(out, route->path);
+    } else {
+        buf_add_str(out, " -m reg '");
+        route_regex(out, route, NULL);
     }
     buf_add_str(out, "' }");
-    if (r->methods != 0) {
+    if (route->methods != 0) {
         buf_add_str(out, " { method ");
-        route_add_methods(out, r->methods, " ");
+        format_add_methods(out, route->methods, " ");
         buf_add_str(out, " }");
     }
-    if (reg_list_count(r->hosts) > 0) {
-        add_hosts(r->hosts, out);
+    if (reg_list_count(route->hosts) > 0) {
+        buf_add_str(out, " { var(txn.rollcall_host) -m reg '^");
+        format_add_hosts_regex(out, route->hosts, ".+", "$' '^");
+        buf_add_str(out, "$' }");
     }
     buf_add_char(out, '\n');
 }
 
 /* ---- servers ---- */
 
-static unsigned most_weight(const struct route_upstream *u)
+static unsigned haproxy_heaviest_weight(const struct route_upstream *u)
 {
-    unsigned most = 1;
+    unsigned heaviest = 1;
     for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
         const unsigned weight = route_backend_weight(&u->backends[i]);
-        most = weight > most ? weight : most;
+        heaviest = weight > heaviest ? weight : heaviest;
     }
-    return most;
+    return heaviest;
 }
 
-/* Weights end at WEIGHT_MAX: larger ones shrink together, so that shares stay what they were. */
-static void add_weight(struct rendering *g, unsigned weight, unsigned most, struct buf *out)
+/* If a weight exceeds WEIGHT_MAX, all are scaled by the same factor. */
+static void haproxy_add_weight(struct rendering *ctx,
+                               unsigned weight,
+                               unsigned heaviest,
+                               struct buf *out)
 {
     uint64_t scaled = weight;
-    if (most > WEIGHT_MAX) {
-        scaled = ((uint64_t)weight * WEIGHT_MAX + most / 2) / most;
+    if (heaviest > WEIGHT_MAX) {
+        scaled = ((uint64_t)weight * WEIGHT_MAX + heaviest / 2) / heaviest;
         scaled = scaled > 0 ? scaled : 1;
-        if (scaled * most != (uint64_t)weight * WEIGHT_MAX) {
-            route_lossy(g, "weight");
-        }
+        format_lossy_if(ctx, scaled * heaviest != (uint64_t)weight * WEIGHT_MAX, "weight");
     }
     buf_add_str(out, " weight ");
     buf_add_u64(out, scaled);
 }
 
-/* How to talk to a server that calls itself @name. */
-static void add_protocol(struct rendering *g,
-                         const struct route_upstream *u,
-                         struct slice name,
-                         struct buf *out)
+/* Ends the line of a server with its protocol. @name is the name in its certificate. */
+static void haproxy_add_protocol(struct rendering *ctx,
+                                 const struct route_upstream *u,
+                                 struct slice name,
+                                 struct buf *out)
 {
     if (u->scheme == ROUTE_GRPC) {
         buf_add_str(out, " proto h2");
@@ -154,7 +117,7 @@ static void add_protocol(struct rendering *g,
         buf_add_slice(out, name);
         buf_add_str(out, u->verify_none ? ")' verify none" : ")' verify required ca-file ");
         if (!u->verify_none) {
-            buf_add_slice(out, g->ca_file.len > 0 ? g->ca_file : SLICE_LIT("@system-ca"));
+            buf_add_slice(out, ctx->ca_file.len > 0 ? ctx->ca_file : SLICE_LIT("@system-ca"));
         }
     }
     buf_add_char(out, '\n');
@@ -173,117 +136,106 @@ static void haproxy_add_zone_role(const struct route_upstream *u, unsigned i, st
     }
 }
 
-static void haproxy_add_servers(struct rendering *g,
+static void haproxy_add_servers(struct rendering *ctx,
                                 const struct route_upstream *u,
                                 struct buf *out)
 {
-    buf_add_str(out, "    option redispatch 1\n"); /* to another one, when one was not reached */
-    if (!g->instances) {
-        buf_add_str(out, "    server-template i 32 _");
-        route_name(out, u->service);
-        buf_add_str(out, "._");
-        route_name(out, u->subset.len > 0 ? u->subset : SLICE_LIT("tcp"));
-        route_domain(out, u);
+    buf_add_str(out, "    option redispatch 1\n"); /* retry at another server */
+    if (!ctx->instances) {
+        buf_add_str(out, "    server-template i 32 ");
+        format_add_srv_labels(out, u);
+        buf_add_char(out, '.');
+        format_add_domain(out, u);
         buf_add_str(out, " resolvers rollcall init-addr none");
-        add_protocol(g, u, u->tls_name, out);
-        route_lossy(g, "weight"); /* it divides those of SRV records by 256 */
-        route_zone_report_dns(g, u);
-        if (!route_is_in_dns(u)) {
-            route_lossy(g, "name");
-        }
+        haproxy_add_protocol(ctx, u, u->tls_name, out);
+        route_lossy(ctx, "weight"); /* HAProxy divides SRV weights by 256 */
+        format_report_srv(ctx, u);
     }
     if (u->n_backups > 0) {
         buf_add_str(out, "    option allbackups\n");
     }
-    const unsigned most = most_weight(u);
+    const unsigned heaviest = haproxy_heaviest_weight(u);
     for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
-        const struct route_backend *b = &u->backends[i];
+        const struct route_backend *backend = &u->backends[i];
         buf_add_str(out, "    server ");
-        route_name(out, b->id);
+        route_name(out, backend->id);
         buf_add_char(out, ':');
-        route_name(out, b->node);
+        route_name(out, backend->node);
         buf_add_char(out, ' ');
-        route_address(out, b);
-        add_weight(g, route_backend_weight(b), most, out);
-        buf_add_str(out, " init-addr last,libc,none"); /* a name that is not found stops nothing */
+        format_add_address(out, backend);
+        haproxy_add_weight(ctx, route_backend_weight(backend), heaviest, out);
+        buf_add_str(out, " init-addr last,libc,none"); /* an unknown name is not an error */
         haproxy_add_zone_role(u, i, out);
-        add_protocol(g, u, route_tls_name(u, b), out);
+        haproxy_add_protocol(ctx, u, route_tls_name(u, backend), out);
     }
 }
 
 /* ---- sections ---- */
 
-/* Put another front on the path. One that was written oddly, as "//files", is not found here: the
- * request is refused, else the service would get it whole. */
-static void add_move(const struct reg_route *r, struct buf *out)
+/* Replaces the prefix of the path. A request with another spelling of the prefix, such as
+ * "//files", is rejected, because the service would get its whole path. */
+static void haproxy_add_rewrite(const struct reg_route *route, struct buf *out)
 {
-    if (r->strip.len > 0) {
-        buf_add_str(out, "    http-request deny deny_status 400 unless { path -m str '");
-        buf_add_slice(out, r->strip);
-        buf_add_str(out, "' } || { path -m beg '");
-        buf_add_slice(out, r->strip);
-        buf_add_str(out, "/' }\n");
+    if (route->strip.len > 0) {
+        buf_printf(out,
+                   "    http-request deny deny_status 400 unless { path -m str '%.*s' } || "
+                   "{ path -m beg '%.*s/' }\n",
+                   SLICE_ARGS(route->strip), SLICE_ARGS(route->strip));
     }
     buf_add_str(out, "    http-request replace-path '^");
-    for (size_t i = 0; i < r->strip.len; i++) {
-        buf_add_str(out, r->strip.p[i] == '.' || r->strip.p[i] == '+' ? "\\" : "");
-        buf_add_char(out, r->strip.p[i]);
+    for (size_t i = 0; i < route->strip.len; i++) {
+        buf_add_str(out, route->strip.p[i] == '.' || route->strip.p[i] == '+' ? "\\" : "");
+        buf_add_char(out, route->strip.p[i]);
     }
     buf_add_str(out, "/?(.*)$' '");
-    route_add_target(out, r);
-    buf_add_str(out, route_moves_to_one(r) ? "'\n" : "\\1'\n");
+    route_add_target(out, route);
+    buf_add_str(out, route_moves_to_one(route) ? "'\n" : "\\1'\n");
 }
 
-static void add_own_backend(struct rendering *g, unsigned i, struct buf *out)
+static void haproxy_add_own_backend(struct rendering *ctx, unsigned i, struct buf *out)
 {
-    const struct reg_route *r = g->routes[i];
+    const struct reg_route *route = ctx->routes[i];
     buf_add_str(out, "backend ");
-    add_backend_name(g, i, out);
-    if (is_guarded(g, i)) { /* the user's section says how */
-        buf_add_str(out, " from ");
-        buf_add_slice(out, g->auth);
+    haproxy_add_backend_name(ctx, i, out);
+    if (format_authenticates(ctx, i)) { /* the user's defaults section authenticates */
+        buf_printf(out, " from %.*s", SLICE_ARGS(ctx->auth));
     }
     buf_add_str(out, "\n    mode http\n");
-    if (r->timeout_ms != 0) { /* it counts to 24.8 days */
+    if (route->timeout_ms != 0) { /* HAProxy's limit is 24.8 days */
         buf_printf(out, "    timeout server %ums\n",
-                   r->timeout_ms > INT32_MAX ? (uint32_t)INT32_MAX : r->timeout_ms);
+                   route->timeout_ms > INT32_MAX ? (uint32_t)INT32_MAX : route->timeout_ms);
     }
-    if (route_moves(r)) {
-        add_move(r, out);
+    if (route_moves(route)) {
+        haproxy_add_rewrite(route, out);
     }
-    haproxy_add_servers(g, g->to[i], out);
+    haproxy_add_servers(ctx, ctx->to[i], out);
 }
 
-static void add_refusal(const char *name, int status, struct buf *out)
+static void haproxy_add_error_backend(const char *name, int status, struct buf *out)
 {
     buf_printf(out, "backend %s\n    mode http\n    http-request deny deny_status %d\n", name,
                status);
 }
 
-void route_to_haproxy(struct rendering *g, struct buf *out)
+void haproxy_render(struct rendering *ctx, struct buf *out)
 {
-    buf_add_str(out, "frontend rollcall-routes\n    mode http\n    bind ");
-    buf_add_slice(out, g->listen);
-    buf_add_char(out, '\n');
-    buf_add_str(out, frontend_head);
-    for (unsigned i = 0; i < g->n; i++) {
-        haproxy_add_rule(g, i, out);
-        if (g->routes[i]->auth != ROUTE_AUTH_NONE && !is_guarded(g, i)) {
-            route_lossy(g, "auth");
-        }
+    buf_printf(out, "frontend rollcall-routes\n    mode http\n    bind %.*s\n%s",
+               SLICE_ARGS(ctx->listen), normalization_rules);
+    for (unsigned i = 0; i < ctx->n; i++) {
+        haproxy_add_rule(ctx, i, out);
+        format_report_auth(ctx, i);
     }
     buf_add_str(out, "    default_backend rollcall-none\n");
-    add_refusal("rollcall-none", 404, out);
-    add_refusal("rollcall-denied", 403, out);
-    for (unsigned i = 0; i < g->n_upstreams; i++) {
-        buf_add_str(out, "backend rollcall:");
-        buf_add_slice(out, g->upstreams[i].name);
-        buf_add_str(out, "\n    mode http\n");
-        haproxy_add_servers(g, &g->upstreams[i], out);
+    haproxy_add_error_backend("rollcall-none", 404, out);
+    haproxy_add_error_backend("rollcall-denied", 403, out);
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        buf_printf(out, "backend rollcall:%.*s\n    mode http\n",
+                   SLICE_ARGS(ctx->upstreams[i].name));
+        haproxy_add_servers(ctx, &ctx->upstreams[i], out);
     }
-    for (unsigned i = 0; i < g->n; i++) {
-        if (has_own_backend(g, i)) {
-            add_own_backend(g, i, out);
+    for (unsigned i = 0; i < ctx->n; i++) {
+        if (haproxy_has_own_backend(ctx, i)) {
+            haproxy_add_own_backend(ctx, i, out);
         }
     }
 }

@@ -1,61 +1,47 @@
-/* Kong without a database: kong.yml, which JSON is. All paths are expressions, since Kong looks at
- * these by priority, and at others by length (route_kong.h has the order).
+/* Kong: its declarative configuration, kong.yml, as JSON. All paths are regular expressions,
+ * because Kong orders those by priority and plain paths by length (see kong.h).
  *
- * One thing that Kong does not take makes it refuse all of it. So what is not known to be good is
- * spelt anew (names of upstreams) or left out (instances at odd addresses). */
+ * Kong rejects the whole configuration because of one invalid value. An upstream with an invalid
+ * name is therefore renamed, and an instance with an invalid address is omitted. */
+#include "api/gateways/formats/kong.h"
+
 #include <stdlib.h>
 
-#include "api/gateways/formats/kong.h"
-#include "api/gateways/formats/kong_order.h"
-#include "api/gateways/route_address.h"
 #include "api/gateways/route_doubt.h"
-#include "api/gateways/route_json.h"
-#include "api/gateways/route_render.h"
-#include "api/gateways/route_zone.h"
-#include "api/json/render.h"
 #include "base/hash.h"
 
-enum { WEIGHT_MAX = 65535, HOST_MAX = 200, LABEL_MAX = 63, PLUGINS_MAX = 64 };
-#define TIMEOUT_MAX 2147483646u
-
-struct kong {
-    struct rendering *g;
-    struct json j;
-    const struct kong_order *order; /* NULL: expressions; with ?layout=admin, of each route */
-    const uint8_t *strict;          /* of each route */
+enum {
+    WEIGHT_MAX = 65535,
+    UPSTREAM_NAME_MAX = 200,
+    LABEL_MAX = 63,
+    PLUGINS_MAX = 64,
+    TIMEOUT_MS_MAX = INT32_MAX - 1
 };
 
-static void kong_put(struct json *j, const char *key, struct slice s)
+/* Both arrays have an element for each route. */
+struct kong_router {
+    const struct kong_rank *ranks; /* NULL for the expressions router */
+    const uint8_t *excluded;
+};
+
+const char *kong_expressions_refuses(const struct reg_route *route)
 {
-    json_key(j, key);
-    json_str(j, s);
+    return route->match != ROUTE_REGEX && format_has_double_slash(route)
+               ? "Kong merges repeated slashes in a request path, so this path can never match"
+               : NULL;
 }
 
-const char *route_kong_refuses(const struct reg_route *r)
+/* The traditional router uses PCRE. */
+const char *kong_traditional_refuses(const struct reg_route *route)
 {
-    const bool twice = r->match != ROUTE_REGEX && r->path.len > 0 &&
-                       memmem(r->path.p, r->path.len, "//", 2) != NULL;
-    return twice ? "Kong merges repeated slashes in a request path, so this path can never match"
-                 : NULL;
-}
-
-/* With router_flavor=traditional expressions are those of PCRE. */
-const char *route_kong_fields_refuse(const struct reg_route *r)
-{
-    const char *why = route_kong_refuses(r);
-    return why != NULL ? why : route_doubt_refuses(r);
+    const char *reason = kong_expressions_refuses(route);
+    return reason != NULL ? reason : route_doubt_refuses(route);
 }
 
 /* ---- plugins ---- */
 
-static void put_plugin(struct json *j, struct slice name)
-{
-    json_obj(j);
-    kong_put(j, "name", name);
-}
-
-/* The next plugin of an operator's list that has a name. */
-static bool next_plugin(struct rj_iter *it, struct rj_value *plugin, struct slice *name)
+/* Reads the next plugin with a name from the list of a pinned route. */
+static bool kong_next_plugin(struct rj_iter *it, struct rj_value *plugin, struct slice *name)
 {
     struct slice key;
     struct rj_value value;
@@ -63,7 +49,7 @@ static bool next_plugin(struct rj_iter *it, struct rj_value *plugin, struct slic
         struct rj_iter members = rj_iter(plugin);
         while (plugin->type == RJ_OBJECT && rj_next(&members, &key, &value)) {
             if (slice_is(key, "name") && value.type == RJ_STRING && value.raw.len > 2) {
-                *name = slice_of(value.raw.p + 1, value.raw.len - 2); /* plain: they are ids */
+                *name = slice_of(value.raw.p + 1, value.raw.len - 2); /* an ID has no escapes */
                 return true;
             }
         }
@@ -71,14 +57,12 @@ static bool next_plugin(struct rj_iter *it, struct rj_value *plugin, struct slic
     return false;
 }
 
-/* Is one called @wanted among the first @n of the list @own? Kong refuses a second one of the same
- * name on a route. */
-static bool kong_has_plugin(const struct rj_value *own, struct slice wanted, unsigned n)
+/* Returns true if one of the first @n plugins in @pinned is called @wanted. */
+static bool kong_has_plugin(const struct rj_value *pinned, struct slice wanted, unsigned n)
 {
-    struct rj_iter it = rj_iter(own);
     struct rj_value plugin;
     struct slice name;
-    while (own->type == RJ_ARRAY && n-- > 0 && next_plugin(&it, &plugin, &name)) {
+    for (struct rj_iter it = rj_iter(pinned); n-- > 0 && kong_next_plugin(&it, &plugin, &name);) {
         if (slice_eq(name, wanted)) {
             return true;
         }
@@ -86,182 +70,114 @@ static bool kong_has_plugin(const struct rj_value *own, struct slice wanted, uns
     return false;
 }
 
-static void put_own_plugins(struct rendering *g, struct json *j, const struct rj_value *own)
+static void kong_put_new_uri(const struct rendering *ctx,
+                             struct json *j,
+                             const struct reg_route *route)
 {
-    struct rj_iter it = rj_iter(own);
-    struct rj_value plugin;
+    json_emit(j, "{replace:{uri:?}}", J(format_replacement(ctx, route, "$(uri_captures[1])")));
+}
+
+/* The plugins of a pinned route override the policy's, and those override generated ones. Kong
+ * rejects a route that has a plugin twice. */
+static void kong_put_plugins(struct rendering *ctx, struct json *j, unsigned i)
+{
+    const struct reg_route *route = ctx->routes[i];
+    const struct rj_value policy = format_policy_plugins(ctx, i);
+    const struct rj_value pinned = format_pinned_plugins(route, "kong", RJ_ARRAY);
+    bool needs_auth = format_authenticates(ctx, i);
+    struct rj_value value;
     struct slice name;
-    for (unsigned i = 0; own->type == RJ_ARRAY && next_plugin(&it, &plugin, &name); i++) {
-        if (i == PLUGINS_MAX) {
-            route_lossy(g, "plugins");
-            return;
-        }
-        if (!kong_has_plugin(own, name, i)) {
-            json_raw(j, plugin.raw);
-        }
+    if (route_moves(route) &&
+        !kong_has_plugin(&pinned, SLICE_LIT("request-transformer"), PLUGINS_MAX)) {
+        json_emit(j, "{name:'request-transformer',config:");
+        format_put_plugin_config(ctx, j, i, "request-transformer", kong_put_new_uri);
+        json_obj_end(j);
     }
-}
-
-static void kong_put_denial(struct json *j)
-{
-    put_plugin(j, SLICE_LIT("request-termination"));
-    json_key(j, "config");
-    json_obj(j);
-    json_put_u64(j, "status_code", 403);
-    json_obj_end(j);
-    json_obj_end(j);
-}
-
-static void kong_put_new_uri(struct rendering *g, struct json *j, const struct reg_route *r)
-{
-    struct buf *to = g->scratch;
-    to->len = 0;
-    route_add_target(to, r);
-    buf_add_str(to, route_moves_to_one(r) ? "" : "$(uri_captures[1])");
-    json_obj(j);
-    json_key(j, "replace");
-    json_obj(j);
-    kong_put(j, "uri", buf_slice(to));
-    json_obj_end(j);
-    json_obj_end(j);
-}
-
-/* Write the plugin request-transformer, with the policy's settings for it, such as headers. */
-static void kong_put_rewrite(struct rendering *g, struct json *j, unsigned i)
-{
-    struct rj_value overrides;
-    put_plugin(j, SLICE_LIT("request-transformer"));
-    json_key(j, "config");
-    if (rj_member(g->settings[i]->plugins.raw, "request-transformer", &overrides)) {
-        struct json generated = json_to(api_buf(g->r));
-        kong_put_new_uri(g, &generated, g->routes[i]);
-        route_settings_put_merged(j, buf_slice(generated.b), overrides.raw);
-    } else {
-        kong_put_new_uri(g, j, g->routes[i]);
-    }
-    json_obj_end(j);
-}
-
-/* Write the policy's plugins for the route @i, except those in the pinned route's list @own.
- * Returns true if the policy has the authentication plugin. */
-static bool kong_put_policy_plugins(struct rendering *g,
-                                    struct json *j,
-                                    unsigned i,
-                                    const struct rj_value *own)
-{
-    const struct rj_value *policy = &g->settings[i]->plugins;
-    struct rj_value config;
-    struct slice name;
-    bool has_auth = false;
-    if (policy->type != RJ_OBJECT) {
-        return false;
-    }
-    for (struct rj_iter it = rj_iter(policy); rj_next(&it, &name, &config);) {
-        const bool merged = route_moves(g->routes[i]) && slice_is(name, "request-transformer");
-        has_auth = has_auth || slice_eq(name, g->auth);
-        if (!merged && !kong_has_plugin(own, name, PLUGINS_MAX)) {
-            put_plugin(j, name);
-            json_key(j, "config");
-            json_raw(j, config.raw);
-            json_obj_end(j);
+    for (struct rj_iter it = rj_iter(&policy); rj_next(&it, &name, &value);) {
+        const bool is_merged = route_moves(route) && slice_is(name, "request-transformer");
+        needs_auth = needs_auth && !slice_eq(name, ctx->auth);
+        if (!is_merged && !kong_has_plugin(&pinned, name, PLUGINS_MAX)) {
+            json_emit(j, "{name:?,config:?}", J(name), J_RAW(value.raw));
         }
     }
-    return has_auth;
-}
-
-/* The plugins of a pinned route take precedence over the policy's, and those over generated ones.
- */
-static void kong_put_plugins(struct rendering *g, struct json *j, unsigned i)
-{
-    const struct reg_route *r = g->routes[i];
-    struct rj_value own = {.type = RJ_NULL};
-    (void)route_plugins(r, "kong", &own); /* else there are none */
-    if (route_moves(r) && !kong_has_plugin(&own, SLICE_LIT("request-transformer"), PLUGINS_MAX)) {
-        kong_put_rewrite(g, j, i);
+    if (needs_auth && !kong_has_plugin(&pinned, ctx->auth, PLUGINS_MAX)) {
+        json_emit(j, "{name:?}", J(ctx->auth));
     }
-    const bool has_auth = kong_put_policy_plugins(g, j, i, &own);
-    if (r->auth == ROUTE_AUTH_REQUIRED && g->auth.len > 0) {
-        if (!has_auth && !kong_has_plugin(&own, g->auth, PLUGINS_MAX)) {
-            put_plugin(j, g->auth);
-            json_obj_end(j);
+    struct rj_iter it = rj_iter(&pinned);
+    for (unsigned n = 0; n <= PLUGINS_MAX && kong_next_plugin(&it, &value, &name); n++) {
+        if (n == PLUGINS_MAX) {
+            route_lossy(ctx, "plugins");
+        } else if (!kong_has_plugin(&pinned, name, n)) {
+            json_raw(j, value.raw);
         }
-    } else if (r->auth != ROUTE_AUTH_NONE) {
-        route_lossy(g, "auth");
     }
-    put_own_plugins(g, j, &own);
 }
 
 /* ---- routes ---- */
 
-/* Write the tags by which `routes sync` orders its writes and applies -share. */
-static void kong_put_tags(struct rendering *g, struct json *j, unsigned i)
+/* Writes the members that follow the matching rules, and closes the route. */
+static void kong_close_route(struct rendering *ctx, struct json *j, unsigned i)
 {
-    struct buf *b = g->scratch;
-    b->len = 0;
-    buf_add_str(b, "rollcall_service:");
-    route_service_name(g->r, b, g->to[i]->service);
-    json_arr_member(j, "tags");
-    json_cstr(j, kong_route_is_protected(g, i) ? "rollcall_auth:required" : "rollcall_auth:none");
-    json_str(j, buf_slice(b));
-    json_arr_end(j);
-}
-
-/* Write the route @i in the way @ways[@copy]. @ways is NULL for an expression. */
-static void kong_put_route(struct kong *k, unsigned i, const struct kong_way *ways, unsigned copy)
-{
-    const struct kong_way *way = ways != NULL ? &ways[copy] : NULL;
-    struct rendering *g = k->g;
-    struct json *j = &k->j;
-    const struct reg_route *r = g->routes[i];
-    struct buf *b = g->scratch;
-    b->len = 0;
-    json_obj(j);
-    route_id(b, g, i);
-    if (way != NULL && g->priorities != NULL) {
-        kong_add_name_suffix(b, g, &k->order[i], i, &ways[0], way);
-    } else if (copy > 0) {
-        buf_printf(b, "..%u", copy); /* no other one has two dots */
+    json_emit(j, "strip_path:false,preserve_host:true");
+    if (ctx->priorities != NULL) { /* `routes sync` orders its writes and applies -share by tags */
+        struct buf *tag = format_scratch(ctx);
+        buf_add_str(tag, "rollcall_service:");
+        route_service_name(ctx->r, tag, ctx->to[i]->service);
+        json_emit(j, "tags:[?,?]",
+                  J(format_protects(ctx, i) ? "rollcall_auth:required" : "rollcall_auth:none"),
+                  J(tag));
     }
-    kong_put(j, "name", buf_slice(b));
-    if (way == NULL) {
-        kong_put_expression(g, j, i, k->strict[i]);
+    format_report_auth(ctx, i);
+    json_emit(j, "plugins:[");
+    if (ctx->denied[i]) {
+        json_emit(j, "{name:'request-termination',config:{status_code:403}}");
     } else {
-        kong_put_fields(g, j, r, k->strict[i], way, k->order->priorities[i]);
+        kong_put_plugins(ctx, j, i);
     }
-    json_put_bool(j, "strip_path", false);
-    json_put_bool(j, "preserve_host", true);
-    if (g->priorities != NULL) {
-        kong_put_tags(g, j, i);
-    }
-    json_key(j, "plugins");
-    json_arr(j);
-    if (g->denied[i]) {
-        route_lossy(g, "auth");
-        kong_put_denial(j);
-    } else {
-        kong_put_plugins(g, j, i);
-    }
-    json_arr_end(j);
-    json_obj_end(j);
+    json_emit(j, "]}");
 }
 
-static void kong_put_ways(struct kong *k, unsigned i)
+static void kong_put_expression_route(struct rendering *ctx,
+                                      struct json *j,
+                                      const struct kong_router *router,
+                                      unsigned i)
 {
-    struct kong_way ways[KONG_WAYS_MAX];
-    if (k->order == NULL) {
-        kong_put_route(k, i, NULL, 0);
-        return;
-    }
-    const unsigned n = kong_ways(k->g, &k->order[k->g->priorities != NULL ? i : 0], i, ways);
-    if (n == 0) {
-        route_lossy(k->g, "hosts");
-    }
-    for (unsigned copy = 0; copy < n; copy++) {
-        kong_put_route(k, i, ways, copy);
+    json_emit(j, "{name:?", J(format_route_id(ctx, i)));
+    json_emit(j, "expression:?,priority:?",
+              J(kong_expression(ctx, ctx->routes[i], router->excluded[i])),
+              J(ctx->priorities != NULL ? ctx->priorities[i] : (int64_t)(ctx->n - i)));
+    kong_close_route(ctx, j, i);
+}
+
+static void kong_put_traditional_route(struct rendering *ctx,
+                                       struct json *j,
+                                       const struct kong_router *router,
+                                       unsigned i)
+{
+    struct kong_variant variants[KONG_VARIANTS_MAX];
+    const unsigned n = kong_variants(ctx, &router->ranks[i], i, variants);
+    format_lossy_if(ctx, n == 0, "hosts");
+    for (unsigned k = 0; k < n; k++) {
+        struct buf *name = format_route_id(ctx, i);
+        if (ctx->priorities != NULL) {
+            kong_add_variant_suffix(name, ctx, &router->ranks[i], i, variants, k);
+        } else if (k > 0) {
+            buf_printf(name, "..%u", k); /* no other name has this suffix */
+        }
+        json_emit(j, "{name:?", J(name));
+        json_emit(j, "paths:[?]", J(kong_path(ctx, ctx->routes[i], router->excluded[i])));
+        if (variants[k].methods != 0) {
+            json_emit(j, "methods:?", J_METHODS(variants[k].methods));
+        }
+        if (reg_list_count(variants[k].hosts) > 0) {
+            json_emit(j, "hosts:?", J_STRINGS(variants[k].hosts));
+        }
+        json_emit(j, "regex_priority:?", J(router->ranks[i].priority));
+        kong_close_route(ctx, j, i);
     }
 }
 
-/* ---- services and upstreams ---- */
+/* ---- services ---- */
 
 static bool kong_is_label(struct slice s)
 {
@@ -274,228 +190,163 @@ static bool kong_is_label(struct slice s)
     return s.len <= LABEL_MAX && (s.len == 0 || s.p[s.len - 1] != '-');
 }
 
-/* Does DNS find its instances? Else they are listed. */
-static bool kong_is_discovered(const struct rendering *g, const struct route_upstream *u)
+/* Returns true if Kong finds the instances of @u through DNS. Otherwise they are listed. */
+static bool kong_uses_dns(const struct rendering *ctx, const struct route_upstream *u)
 {
-    return !g->instances && !(u->zoned && g->listed) && !u->falls_back &&
+    return !ctx->instances && !(u->zoned && ctx->listed) && !u->falls_back &&
            kong_is_label(u->service) && kong_is_label(u->subset) && kong_is_label(u->port);
 }
 
-/* The name of an upstream of Kong, which must be a host name and no address. */
-static void kong_add_upstream_name(struct buf *b, const struct route_upstream *u)
+/* The name of an upstream must be a host name, and not an IP address. */
+static struct buf *kong_upstream_name(const struct rendering *ctx, const struct route_upstream *u)
 {
-    const size_t start = b->len;
-    route_upstream_id(b, u);
-    const struct slice name = slice_from(buf_slice(b), start);
-    if (name.len > HOST_MAX || !kong_takes_host(name) || route_address_is_ip(name)) {
-        const uint64_t hash = hash64(0, name);
-        b->len = start;
-        buf_printf(b, "upstream-%016llx", (unsigned long long)hash);
+    const struct slice id = buf_slice(format_upstream_id(ctx, u));
+    if (id.len > UPSTREAM_NAME_MAX || !kong_accepts_host(id) || route_address_is_ip(id)) {
+        const uint64_t hash = hash64(0, id);
+        buf_printf(format_scratch(ctx), "upstream-%016llx", (unsigned long long)hash);
     }
+    return ctx->scratch;
 }
 
-static void kong_put_host(struct rendering *g, struct json *j, const struct route_upstream *u)
+static struct buf *kong_dns_name(struct rendering *ctx, const struct route_upstream *u)
 {
-    struct buf *b = g->scratch;
-    b->len = 0;
-    if (kong_is_discovered(g, u)) {
-        if (u->subset.len > 0) {
-            route_name(b, u->subset);
-            buf_add_char(b, '.');
-        }
-        route_name(b, u->service);
-        route_domain(b, u);
-        route_zone_report_dns(g, u);
-        if (u->settings->upstream.type == RJ_OBJECT) {
-            route_lossy(g, "upstream");
-        }
-        for (unsigned i = 1; i < u->n_backends; i++) {
-            if (u->backends[i].weight != u->backends[0].weight) {
-                route_lossy(g, "weight");
-            }
-        }
-    } else {
-        kong_add_upstream_name(b, u);
+    struct buf *b = format_scratch(ctx);
+    if (u->subset.len > 0) {
+        route_name(b, u->subset);
+        buf_add_char(b, '.');
     }
-    kong_put(j, "host", buf_slice(b));
+    route_name(b, u->service);
+    buf_add_char(b, '.');
+    format_add_domain(b, u);
+    route_zone_report_dns(ctx, u);
+    format_lossy_if(ctx, u->settings->upstream.type == RJ_OBJECT, "upstream");
+    format_lossy_if(ctx, !format_has_equal_weights(u), "weight");
+    return b;
 }
 
-static bool is_route_timeout(struct slice name)
+static bool kong_is_route_timeout(struct slice name)
 {
     return slice_is(name, "read_timeout") || slice_is(name, "write_timeout");
 }
 
-/* A service of Kong for the routes to @u that have the timeout @timeout_ms. */
-static void kong_put_service(struct kong *k, const struct route_upstream *u, uint32_t timeout_ms)
+/* Kong sets timeouts in a service, so the routes to @u with @timeout_ms form one service. */
+static void kong_put_service(struct rendering *ctx,
+                             struct json *j,
+                             const struct kong_router *router,
+                             const struct route_upstream *u,
+                             uint32_t timeout_ms)
 {
-    static const char *const protocols[] = {"http", "https", "grpc"};
-    struct rendering *g = k->g;
-    struct json *j = &k->j;
-    struct buf *b = g->scratch;
-    b->len = 0;
-    route_upstream_id(b, u);
+    struct buf *name = format_upstream_id(ctx, u);
     if (timeout_ms != 0) {
-        buf_printf(b, "..%ums", (unsigned)timeout_ms);
+        buf_printf(name, "..%ums", timeout_ms);
     }
-    json_obj(j);
-    kong_put(j, "name", buf_slice(b));
-    kong_put_host(g, j, u);
-    json_put_i64(j, "port", 80);
-    json_put_cstr(j, "protocol", protocols[u->scheme]);
-    route_settings_put(j, &u->settings->service, timeout_ms != 0 ? is_route_timeout : NULL);
+    json_emit(j, "{name:?", J(name));
+    json_emit(j, "host:?,port:80,protocol:?",
+              J(kong_uses_dns(ctx, u) ? kong_dns_name(ctx, u) : kong_upstream_name(ctx, u)),
+              J(route_scheme_names[u->scheme]));
+    route_settings_put(j, &u->settings->service, timeout_ms != 0 ? kong_is_route_timeout : NULL);
     if (timeout_ms != 0) {
-        const uint32_t ms = timeout_ms > TIMEOUT_MAX ? TIMEOUT_MAX : timeout_ms;
-        json_put_u64(j, "read_timeout", ms);
-        json_put_u64(j, "write_timeout", ms);
+        const uint32_t limited = timeout_ms > TIMEOUT_MS_MAX ? TIMEOUT_MS_MAX : timeout_ms;
+        json_emit(j, "read_timeout:?,write_timeout:?", J(limited), J(limited));
     }
-    json_key(j, "routes");
-    json_arr(j);
-    for (unsigned i = u->first; i < g->n; i = g->next[i]) {
-        if (g->routes[i]->timeout_ms == timeout_ms) {
-            kong_put_ways(k, i);
+    json_emit(j, "routes:[");
+    for (unsigned i = u->first; i < ctx->n; i = ctx->next[i]) {
+        if (ctx->routes[i]->timeout_ms != timeout_ms) {
+            continue;
+        }
+        if (router->ranks != NULL) {
+            kong_put_traditional_route(ctx, j, router, i);
+        } else {
+            kong_put_expression_route(ctx, j, router, i);
         }
     }
-    json_arr_end(j);
-    json_obj_end(j);
-    if (u->scheme == ROUTE_HTTPS && !u->verify_none) {
-        route_lossy(g, "verify");
-    }
+    json_emit(j, "]}");
+    format_lossy_if(ctx, u->scheme == ROUTE_HTTPS && !u->verify_none, "verify");
 }
 
-/* The shortest timeout of its routes that is longer than @than; 0: there is none. */
-static uint32_t next_timeout(const struct rendering *g,
-                             const struct route_upstream *u,
-                             uint32_t than)
+/* Returns the shortest timeout of the routes to @u that is above @previous, or -1. */
+static int64_t kong_next_timeout(const struct rendering *ctx,
+                                 const struct route_upstream *u,
+                                 int64_t previous)
 {
-    uint32_t next = 0;
-    for (unsigned i = u->first; i < g->n; i = g->next[i]) {
-        const uint32_t t = g->routes[i]->timeout_ms;
-        next = t > than && (next == 0 || t < next) ? t : next;
+    int64_t next = -1;
+    for (unsigned i = u->first; i < ctx->n; i = ctx->next[i]) {
+        const int64_t timeout_ms = ctx->routes[i]->timeout_ms;
+        next = timeout_ms > previous && (next < 0 || timeout_ms < next) ? timeout_ms : next;
     }
     return next;
 }
 
-static bool has_default_timeout(const struct rendering *g, const struct route_upstream *u)
-{
-    unsigned i = u->first;
-    while (i < g->n && g->routes[i]->timeout_ms != 0) {
-        i = g->next[i];
-    }
-    return i < g->n;
-}
+/* ---- upstreams ---- */
 
-static void kong_put_services(struct kong *k, const struct route_upstream *u)
-{
-    if (has_default_timeout(k->g, u)) {
-        kong_put_service(k, u, 0);
-    }
-    for (uint32_t t = 0; (t = next_timeout(k->g, u, t)) != 0;) {
-        kong_put_service(k, u, t);
-    }
-}
-
-static int by_target(const void *a, const void *b)
+static int kong_target_order(const void *a, const void *b)
 {
     const struct route_backend *x = *(const struct route_backend *const *)a;
     const struct route_backend *y = *(const struct route_backend *const *)b;
-    const int c = slice_cmp(x->address, y->address);
-    return c != 0 ? c : (x->port > y->port) - (x->port < y->port);
+    const int order = slice_cmp(x->address, y->address);
+    return order != 0 ? order : (x->port > y->port) - (x->port < y->port);
 }
 
-static void kong_put_target(struct rendering *g,
-                            struct json *j,
-                            const struct route_backend *at,
-                            uint64_t weight)
+/* Kong accepts a target only once, so instances with the same address and port are merged. */
+static void kong_put_upstream(struct rendering *ctx, struct json *j, const struct route_upstream *u)
 {
-    struct buf *b = g->scratch;
-    b->len = 0;
-    route_address(b, at);
-    json_obj(j);
-    kong_put(j, "target", buf_slice(b));
-    json_put_u64(j, "weight", weight > WEIGHT_MAX ? WEIGHT_MAX : weight);
-    json_obj_end(j);
-    if (weight > WEIGHT_MAX) {
-        route_lossy(g, "weight");
-    }
-}
-
-/* Instances at the same address are one target, which Kong takes only once. */
-static void kong_put_targets(struct rendering *g, struct json *j, const struct route_upstream *u)
-{
-    const struct route_backend **sorted = api_alloc(g->r, (u->n_backends + 1) * sizeof *sorted);
+    const struct route_backend **sorted = api_alloc(ctx->r, (u->n_backends + 1) * sizeof(void *));
     unsigned n = 0;
     for (unsigned i = 0; i < u->n_backends; i++) {
-        if (kong_takes_host(u->backends[i].address)) {
+        if (kong_accepts_host(u->backends[i].address)) {
             sorted[n++] = &u->backends[i];
         } else {
-            route_lossy(g, "address");
+            route_lossy(ctx, "address");
         }
     }
-    qsort(sorted, n, sizeof *sorted, by_target);
-    for (unsigned from = 0, to; from < n; from = to) {
-        uint64_t weight = 0;
-        for (to = from; to < n && by_target(&sorted[from], &sorted[to]) == 0; to++) {
-            weight += sorted[to]->weight > 0 ? (uint64_t)sorted[to]->weight : 0;
-        }
-        kong_put_target(g, j, sorted[from], weight);
-    }
-}
-
-static void kong_put_upstream(struct rendering *g, struct json *j, const struct route_upstream *u)
-{
-    struct buf *b = g->scratch;
-    b->len = 0;
-    json_obj(j);
-    kong_add_upstream_name(b, u);
-    kong_put(j, "name", buf_slice(b));
+    qsort(sorted, n, sizeof(void *), kong_target_order);
+    json_emit(j, "{name:?", J(kong_upstream_name(ctx, u)));
     route_settings_put(j, &u->settings->upstream, NULL);
-    json_key(j, "targets");
-    json_arr(j);
-    kong_put_targets(g, j, u);
-    json_arr_end(j);
-    json_obj_end(j);
+    json_emit(j, "targets:[");
+    for (unsigned start = 0, end = 0; start < n; start = end) {
+        uint64_t weight = 0;
+        for (; end < n && kong_target_order(&sorted[start], &sorted[end]) == 0; end++) {
+            weight += sorted[end]->weight > 0 ? (uint64_t)sorted[end]->weight : 0;
+        }
+        format_add_address(format_scratch(ctx), sorted[start]);
+        json_emit(j, "{target:?,weight:?}", J(ctx->scratch),
+                  J(weight > WEIGHT_MAX ? WEIGHT_MAX : weight));
+        format_lossy_if(ctx, weight > WEIGHT_MAX, "weight");
+    }
+    json_emit(j, "]}");
 }
 
-static void kong_render(struct kong *k)
+static void kong_render(struct rendering *ctx, struct buf *out, const struct kong_rank *ranks)
 {
-    struct rendering *g = k->g;
-    json_obj(&k->j);
-    json_put_cstr(&k->j, "_format_version", "3.0");
-    if (g->priorities != NULL) {
-        route_put_layout(g, &k->j);
+    const struct kong_router router = {ranks, kong_excluded_encodings(ctx)};
+    struct json j = json_to(out);
+    json_emit(&j, "{_format_version:'3.0'");
+    if (ctx->priorities != NULL) {
+        format_put_layout(ctx, &j);
     }
-    json_key(&k->j, "services");
-    json_arr(&k->j);
-    for (unsigned i = 0; i < g->n_upstreams; i++) {
-        kong_put_services(k, &g->upstreams[i]);
-    }
-    json_arr_end(&k->j);
-    json_key(&k->j, "upstreams");
-    json_arr(&k->j);
-    for (unsigned i = 0; i < g->n_upstreams; i++) {
-        if (!kong_is_discovered(g, &g->upstreams[i])) {
-            kong_put_upstream(g, &k->j, &g->upstreams[i]);
+    json_emit(&j, "services:[");
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        const struct route_upstream *u = &ctx->upstreams[i];
+        for (int64_t ms = kong_next_timeout(ctx, u, -1); ms >= 0;
+             ms = kong_next_timeout(ctx, u, ms)) {
+            kong_put_service(ctx, &j, &router, u, (uint32_t)ms);
         }
     }
-    json_arr_end(&k->j);
-    json_obj_end(&k->j);
-}
-
-void route_to_kong(struct rendering *g, struct buf *out)
-{
-    struct kong_order order;
-    struct kong k = {.g = g, .j = json_to(out), .order = &order};
-    if (g->priorities != NULL) {
-        k.order = kong_admin_orders(g);
-    } else {
-        kong_order_find(g, &order);
+    json_emit(&j, "],upstreams:[");
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        if (!kong_uses_dns(ctx, &ctx->upstreams[i])) {
+            kong_put_upstream(ctx, &j, &ctx->upstreams[i]);
+        }
     }
-    k.strict = kong_strict(g);
-    kong_render(&k);
+    json_emit(&j, "]}");
 }
 
-void route_to_kong_expressions(struct rendering *g, struct buf *out)
+void kong_render_traditional(struct rendering *ctx, struct buf *out)
 {
-    struct kong k = {.g = g, .j = json_to(out), .strict = kong_strict(g)};
-    kong_render(&k);
+    kong_render(ctx, out, kong_ranks(ctx));
+}
+
+void kong_render_expressions(struct rendering *ctx, struct buf *out)
+{
+    kong_render(ctx, out, NULL);
 }

@@ -1,66 +1,62 @@
-/* For api/gateways/ only: which requests a route of Kong takes, and when it is tried.
+/* The order and the matching rules of Kong's routes. Results are in the request's memory.
  *
- * Kong has two kinds of routes. Expressions have a priority, and nothing else counts: they keep our
- * order as it is. Of routes with fields (hosts, methods, paths) that with more kinds of them is
- * tried first, then that with whole host names only, and only then `regex_priority` counts. So
- * there a route is written in several ways, with the hosts and methods that later ones name, where
- * these would be tried before it. */
-#ifndef API_GATEWAYS_ROUTE_KONG_H_
-#define API_GATEWAYS_ROUTE_KONG_H_
+ * The expressions router uses only priorities, so it keeps Rollcall's order. The traditional router
+ * first prefers the route with more kinds of fields (hosts, methods, paths), then the route without
+ * wildcard hosts, and only then the higher `regex_priority`. A route therefore gets variants with
+ * the hosts and methods of the later routes that Kong would otherwise prefer. */
+#ifndef API_GATEWAYS_FORMATS_KONG_H_
+#define API_GATEWAYS_FORMATS_KONG_H_
 
-#include "api/gateways/route_render.h"
+#include "api/gateways/formats/common.h"
 
-enum {
-    KONG_PRIORITY_MAX = 1023, /* a higher regex_priority counts as more fields */
-    KONG_WAYS_MAX = 6,
-    KONG_COPIES_MAX = 2000, /* of open routes, beyond one for each: loading them takes Kong long */
-    KONG_HOSTS_MAX = 100000 /* names of hosts in copies of protected routes */
-};
+enum { KONG_VARIANTS_MAX = 6 }; /* of one route */
 
-/* Does Kong take @s as a host, of a target or of requests? One that it does not take makes it
- * refuse the whole document. Pure. */
-bool kong_takes_host(struct slice s);
-
-/* What the routes of a rendering have to do with each other; in the request's memory. */
-struct kong_order {
-    const unsigned *priorities; /* of each route */
-    struct reg_list whole;      /* the hosts that routes name, each once ... */
-    struct reg_list wild;       /* ... and those with "*" */
-    unsigned hosts_end;         /* behind the last route that names hosts */
-    unsigned methods_end;       /* ... methods */
-    bool crowded; /* too many copies: only protected routes are written in several ways ... */
-    bool closed;  /* ... and these name too many hosts: open routes must not name any */
-};
-void kong_order_find(struct rendering *g, struct kong_order *o);
-/* Set the hosts of @o from the slices in @b, which this function sorts. */
-void kong_order_set_hosts(struct rendering *g, struct kong_order *o, struct buf *b);
-/* Return true if Kong authenticates or denies the requests of the route @i. */
-bool kong_route_is_protected(const struct rendering *g, unsigned i);
-
-/* One way to write a route. */
-struct kong_way {
+/* The hosts and methods with which a route is written. */
+struct kong_variant {
     struct reg_list hosts;
     uint16_t methods;
 };
-/* Those of the route @i: how many; 0: it would pass by a protected one, or Kong takes none of its
- * hosts. The first is the route as it is. */
-unsigned kong_ways(struct rendering *g,
-                   const struct kong_order *o,
-                   unsigned i,
-                   struct kong_way ways[KONG_WAYS_MAX]);
 
-/* Of each route, characters that no path it takes may hold as codes, as "%2F". Kong leaves some as
- * they are, but a service may find "/admin/x" in "/admin%2Fx". So open routes of a service that has
- * protected ones, too, do not take what these have in their paths. 0: all. */
-const uint8_t *kong_strict(struct rendering *g);
+/* The position of one route in the traditional router. */
+struct kong_rank {
+    unsigned priority;
+    /* The hosts and methods of later routes, which the variants of this route need. */
+    struct reg_list exact_hosts;
+    struct reg_list wildcard_hosts;
+    bool needs_methods;
+    /* These apply to open routes, if the configuration exceeds a limit. */
+    bool omits_variants;
+    bool omits_if_hosts; /* a route with hosts could bypass a protected one */
+};
 
-/* Members of the open object, for either kind. */
-void kong_put_fields(struct rendering *g,
-                     struct json *j,
-                     const struct reg_route *route,
-                     uint8_t strict,
-                     const struct kong_way *way,
-                     unsigned priority);
-void kong_put_expression(struct rendering *g, struct json *j, unsigned i, uint8_t strict);
+/* Returns the rank of each route. */
+const struct kong_rank *kong_ranks(struct rendering *ctx);
+/* Fills @variants and returns their number. The first is the route itself. The result is 0 if the
+ * route could bypass a protected one, or if Kong accepts none of its hosts. */
+unsigned kong_variants(struct rendering *ctx,
+                       const struct kong_rank *rank,
+                       unsigned i,
+                       struct kong_variant variants[KONG_VARIANTS_MAX]);
+/* Appends the suffix of the name of @variants[@k], for ?layout=admin. */
+void kong_add_variant_suffix(struct buf *b,
+                             const struct rendering *ctx,
+                             const struct kong_rank *rank,
+                             unsigned i,
+                             const struct kong_variant *variants,
+                             unsigned k);
+
+/* Returns true if Kong accepts @host in a route or a target. It rejects the whole configuration
+ * because of one invalid host. */
+bool kong_accepts_host(struct slice host);
+
+/* Returns for each route the set of characters that it must not match in encoded form. Kong leaves
+ * "/admin%2Fx" encoded, but a service can read it as "/admin/x". The open routes of a service
+ * therefore exclude the characters that are in the paths of its protected routes. */
+const uint8_t *kong_excluded_encodings(const struct rendering *ctx);
+/* These return the path or the expression of a route, in the scratch buffer. */
+struct buf *kong_path(const struct rendering *ctx, const struct reg_route *route, uint8_t excluded);
+struct buf *kong_expression(const struct rendering *ctx,
+                            const struct reg_route *route,
+                            uint8_t excluded);
 
 #endif

@@ -1,31 +1,225 @@
-/* Priorities: only 1 to KONG_PRIORITY_MAX work, because traditional_compatible shifts the value
- * within 32 bits. A route gets a base value from its own rank, and is raised above each later route
- * that may overlap with it.
+/* Kong: the priorities and variants of routes for the traditional router.
  *
- * Copies: a route needs the hosts and methods of each later route that may overlap with it, and of
- * that route's copies. Two routes may overlap if the fixed part of one starts with the fixed part
- * of the other. When the routes are sorted by that part, the longer ones follow a route directly,
- * and the shorter ones are on its chain of parents. */
-#include "api/gateways/formats/kong_order.h"
-
+ * In a file, the routes are numbered consecutively, and all routes count as overlapping.
+ *
+ * With ?layout=admin, the rank of a route depends only on the routes that can overlap with it, so
+ * that `routes sync` does not rewrite it when an unrelated route is added. A route gets a base
+ * priority from its own fields, and is raised above each later route that overlaps with it. It
+ * needs the hosts and methods of those routes, and of their variants. Two routes can overlap if the
+ * fixed part of one starts with the fixed part of the other. When the routes are sorted by that
+ * part, the longer ones follow a route directly, and the shorter ones are its chain of parents. */
 #include <assert.h>
 #include <stdlib.h>
 
+#include "api/gateways/formats/kong.h"
 #include "base/hash.h"
 #include "base/vector.h"
 
 enum {
-    BASE_NEGATIVE = 1, /* for the route option prio */
+    PRIORITY_MAX = 1023, /* traditional_compatible shifts the value within 32 bits */
+    BASE_NEGATIVE = 1,   /* for the route option prio */
     BASE_DEFAULT = 32,
     BASE_POSITIVE = 864,
-    BASE_LENGTHS = 100,         /* longer paths share a base value */
-    OVERLAP_STEPS_MAX = 2000000 /* after these, all routes count as overlapping */
+    BASE_LENGTHS = 100,          /* longer paths share a base priority */
+    OVERLAP_STEPS_MAX = 2000000, /* after these, all routes count as overlapping */
+    EXTRA_VARIANTS_MAX = 2000,   /* of all open routes; Kong loads them slowly */
+    VARIANT_HOSTS_MAX = 100000,  /* in the variants of all open, or of all protected routes */
+    ALL_METHODS = (1U << ROUTE_VERBS) - 1
 };
 
 static_assert(BASE_DEFAULT + 4 * 2 * BASE_LENGTHS <= BASE_POSITIVE, "four kinds of match must fit");
 
-/* Return a priority that depends only on @route. reg_route_rank() defines the fields. */
-static unsigned base_priority(const struct reg_route *route)
+/* ---- hosts ---- */
+
+static bool is_wildcard(struct slice host)
+{
+    return host.p[0] == '*';
+}
+
+bool kong_accepts_host(struct slice host)
+{
+    const bool is_ipv6 = host.len > 0 && memchr(host.p, ':', host.len) != NULL;
+    bool is_name = false;
+    for (size_t i = 0; i < host.len; i++) {
+        const char c = slice_lower(host.p[i]);
+        const bool ends_label = i + 1 == host.len || host.p[i + 1] == '.';
+        is_name = is_name || (c >= 'a' && c <= 'z') || c == '-' || c == '_';
+        if ((c == '-' && ends_label) ||
+            (c == '.' && (is_ipv6 || i == 0 || (ends_label && i + 1 < host.len)))) {
+            return false; /* this includes "::ffff:10.0.0.1" */
+        }
+    }
+    return route_address_is_valid(host) && (is_name || route_address_is_ip(host));
+}
+
+static bool kong_accepts_route_host(struct slice host)
+{
+    return kong_accepts_host(slice_from(host, is_wildcard(host) ? strlen("*.") : 0));
+}
+
+static struct reg_list kong_end_list(struct rendering *ctx, struct reg_list_builder *builder)
+{
+    const struct reg_list list = reg_list_end(builder);
+    ctx->scratch->failed = ctx->scratch->failed || !buf_ok(builder->b);
+    return buf_ok(builder->b) ? list : (struct reg_list){{NULL, 0}};
+}
+
+/* Sets the hosts of @rank from an array of format_collect_hosts(). */
+static void kong_set_hosts(struct rendering *ctx, struct kong_rank *rank, struct buf *array)
+{
+    const size_t n = format_sort_hosts(array);
+    const struct slice *hosts = (const struct slice *)(const void *)array->p;
+    struct reg_list_builder exact;
+    struct reg_list_builder wildcards;
+    reg_list_begin(&exact, api_buf(ctx->r));
+    reg_list_begin(&wildcards, api_buf(ctx->r));
+    for (size_t i = 0; i < n; i++) {
+        if (kong_accepts_route_host(hosts[i])) {
+            reg_list_add(is_wildcard(hosts[i]) ? &wildcards : &exact, hosts[i]);
+        }
+    }
+    rank->exact_hosts = kong_end_list(ctx, &exact);
+    rank->wildcard_hosts = kong_end_list(ctx, &wildcards);
+    ctx->scratch->failed = ctx->scratch->failed || !buf_ok(array);
+}
+
+static uint64_t kong_count_hosts(const struct kong_rank *rank)
+{
+    return reg_list_count(rank->exact_hosts) + reg_list_count(rank->wildcard_hosts);
+}
+
+/* Returns those of @hosts that @route matches. If it is NULL, returns those that Kong accepts. */
+static struct reg_list kong_filter_hosts(struct rendering *ctx,
+                                         struct reg_list hosts,
+                                         const struct reg_route *route)
+{
+    struct reg_list_builder kept;
+    struct slice host;
+    reg_list_begin(&kept, api_buf(ctx->r));
+    for (struct rd it = reg_list_iter(hosts); reg_list_next(&it, &host);) {
+        if (route == NULL ? kong_accepts_route_host(host) : route_takes_host(route, host)) {
+            reg_list_add(&kept, host);
+        }
+    }
+    return kong_end_list(ctx, &kept);
+}
+
+/* ---- variants ---- */
+
+static bool kong_has_wildcard(const struct reg_route *route)
+{
+    struct slice host;
+    for (struct rd it = reg_list_iter(route->hosts); reg_list_next(&it, &host);) {
+        if (is_wildcard(host)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+unsigned kong_variants(struct rendering *ctx,
+                       const struct kong_rank *rank,
+                       unsigned i,
+                       struct kong_variant variants[KONG_VARIANTS_MAX])
+{
+    const struct reg_route *route = ctx->routes[i];
+    const bool has_hosts = reg_list_count(route->hosts) > 0;
+    const bool is_open = !format_protects(ctx, i);
+    const struct reg_list own =
+        has_hosts ? kong_filter_hosts(ctx, route->hosts, NULL) : route->hosts;
+    if (has_hosts && (reg_list_count(own) == 0 || (is_open && rank->omits_if_hosts))) {
+        return 0;
+    }
+    unsigned n = 0;
+    variants[n++] = (struct kong_variant){own, route->methods};
+    if (is_open && rank->omits_variants) {
+        return n;
+    }
+    if (!has_hosts && reg_list_count(rank->wildcard_hosts) > 0) {
+        variants[n++] = (struct kong_variant){rank->wildcard_hosts, route->methods};
+    }
+    if (reg_list_count(rank->exact_hosts) > 0 && (!has_hosts || kong_has_wildcard(route))) {
+        const struct reg_list exact =
+            has_hosts ? kong_filter_hosts(ctx, rank->exact_hosts, route) : rank->exact_hosts;
+        variants[n] = (struct kong_variant){exact, route->methods};
+        n += reg_list_count(exact) > 0;
+    }
+    if (route->methods == 0 && rank->needs_methods) { /* the originals match all other methods */
+        for (unsigned k = 0; k < n; k++) {
+            variants[n + k] = (struct kong_variant){variants[k].hosts, ALL_METHODS};
+        }
+        n *= 2;
+    }
+    return n;
+}
+
+static void kong_apply_limits(struct rendering *ctx,
+                              struct kong_rank *ranks,
+                              unsigned extra_variants,
+                              uint64_t open_hosts,
+                              uint64_t protected_hosts)
+{
+    const bool omits_variants =
+        extra_variants > EXTRA_VARIANTS_MAX || open_hosts > VARIANT_HOSTS_MAX;
+    for (unsigned i = 0; i < ctx->n; i++) {
+        ranks[i].omits_variants = omits_variants;
+        ranks[i].omits_if_hosts = protected_hosts > VARIANT_HOSTS_MAX;
+    }
+    format_lossy_if(ctx, omits_variants, "priority");
+}
+
+/* ---- ranks in a file ---- */
+
+/* If there are too few priorities, routes that only their names put in order share one. */
+static void kong_number_routes(struct rendering *ctx, struct kong_rank *ranks)
+{
+    unsigned priority = 1;
+    for (unsigned i = ctx->n; i-- > 0;) {
+        priority += i + 1 < ctx->n &&
+                    (ctx->n <= PRIORITY_MAX ||
+                     reg_route_rank(ctx->routes[i]) != reg_route_rank(ctx->routes[i + 1]));
+        format_lossy_if(ctx, priority > PRIORITY_MAX, "priority");
+        ranks[i] = (struct kong_rank){.priority = MIN(priority, (unsigned)PRIORITY_MAX)};
+    }
+}
+
+/* Every route before the last one with hosts gets all hosts. The same holds for methods. */
+static void kong_rank_globally(struct rendering *ctx, struct kong_rank *ranks)
+{
+    struct buf *hosts = api_buf(ctx->r);
+    struct kong_rank all = {.priority = 0};
+    unsigned hosts_end = 0;
+    unsigned methods_end = 0;
+    kong_number_routes(ctx, ranks);
+    for (unsigned i = 0; i < ctx->n; i++) {
+        format_collect_hosts(hosts, ctx->routes[i]->hosts);
+        hosts_end = reg_list_count(ctx->routes[i]->hosts) > 0 ? i + 1 : hosts_end;
+        methods_end = ctx->routes[i]->methods != 0 ? i + 1 : methods_end;
+    }
+    kong_set_hosts(ctx, &all, hosts);
+    unsigned n_protected = 0;
+    unsigned extra_variants = 0;
+    for (unsigned i = 0; i < ctx->n; i++) {
+        struct kong_variant variants[KONG_VARIANTS_MAX];
+        if (i + 1 < hosts_end) {
+            ranks[i].exact_hosts = all.exact_hosts;
+            ranks[i].wildcard_hosts = all.wildcard_hosts;
+        }
+        ranks[i].needs_methods = i + 1 < methods_end;
+        if (format_protects(ctx, i)) {
+            n_protected += i < hosts_end;
+        } else if (extra_variants <= EXTRA_VARIANTS_MAX) {
+            extra_variants += kong_variants(ctx, &ranks[i], i, variants) - 1;
+        }
+    }
+    kong_apply_limits(ctx, ranks, extra_variants, kong_count_hosts(&all) * extra_variants,
+                      kong_count_hosts(&all) * n_protected);
+}
+
+/* ---- ranks with ?layout=admin ---- */
+
+/* Returns a priority that depends only on @route. reg_route_rank() defines the fields. */
+static unsigned kong_base_priority(const struct reg_route *route)
 {
     if (route->priority != 0) {
         return route->priority < 0 ? BASE_NEGATIVE : BASE_POSITIVE;
@@ -37,35 +231,29 @@ static unsigned base_priority(const struct reg_route *route)
 }
 
 struct path_entry {
-    struct slice fixed;
+    struct slice fixed; /* the first member, for slice_order() */
     unsigned route;
     const struct path_entry *parent; /* the nearest earlier entry with which @fixed starts */
 };
 
 struct overlaps {
-    struct rendering *g;
-    struct kong_order *orders;
-    unsigned *priorities;
-    struct buf *hosts; /* slices, for the current route */
+    struct rendering *ctx;
+    struct kong_rank *ranks;
+    struct buf *hosts; /* for the current route */
     size_t steps;
 };
 
-static int by_fixed_part(const void *a, const void *b)
+static struct path_entry *kong_sort_paths(const struct rendering *ctx)
 {
-    return slice_cmp(((const struct path_entry *)a)->fixed, ((const struct path_entry *)b)->fixed);
-}
-
-static struct path_entry *sorted_paths(struct rendering *g)
-{
-    struct path_entry *entries = api_alloc(g->r, (g->n + 1) * sizeof *entries);
-    for (unsigned i = 0; i < g->n; i++) {
-        const struct reg_route *route = g->routes[i];
-        const bool literal = route->match == ROUTE_EXACT || route->match == ROUTE_PREFIX;
-        const size_t length = literal ? route->path.len : route_fixed_part(route);
+    struct path_entry *entries = api_alloc(ctx->r, (ctx->n + 1) * sizeof *entries);
+    for (unsigned i = 0; i < ctx->n; i++) {
+        const struct reg_route *route = ctx->routes[i];
+        const bool is_literal = route->match == ROUTE_EXACT || route->match == ROUTE_PREFIX;
+        const size_t length = is_literal ? route->path.len : route_fixed_part(route);
         entries[i] = (struct path_entry){slice_of(route->path.p, length), i, NULL};
     }
-    qsort(entries, g->n, sizeof *entries, by_fixed_part);
-    for (unsigned i = 1; i < g->n; i++) {
+    qsort(entries, ctx->n, sizeof *entries, slice_order);
+    for (unsigned i = 1; i < ctx->n; i++) {
         const struct path_entry *parent = &entries[i - 1];
         while (parent != NULL && !slice_starts(entries[i].fixed, parent->fixed)) {
             parent = parent->parent;
@@ -75,125 +263,103 @@ static struct path_entry *sorted_paths(struct rendering *g)
     return entries;
 }
 
-static void collect_hosts(struct overlaps *o, struct reg_list hosts)
-{
-    struct slice host;
-    for (struct rd it = reg_list_iter(hosts); reg_list_next(&it, &host); o->steps++) {
-        buf_add(o->hosts, &host, sizeof host);
-    }
-}
-
-/* If @other is later than @entry and overlaps with it, collect its priority, hosts and methods. */
-static void collect_overlap(struct overlaps *o,
-                            const struct path_entry *entry,
-                            const struct path_entry *other)
+/* If @other is later than @entry and overlaps with it, collects its priority, hosts and methods. */
+static void kong_collect_overlap(struct overlaps *o,
+                                 const struct path_entry *entry,
+                                 const struct path_entry *other)
 {
     const struct path_entry *shorter = entry->fixed.len < other->fixed.len ? entry : other;
-    const struct reg_route *route = o->g->routes[other->route];
-    const struct kong_order *later = &o->orders[other->route];
+    const struct reg_route *route = o->ctx->routes[other->route];
+    const struct kong_rank *later = &o->ranks[other->route];
+    struct kong_rank *rank = &o->ranks[entry->route];
     if (++o->steps > OVERLAP_STEPS_MAX || other->route < entry->route ||
-        o->g->priorities[other->route] >= o->g->priorities[entry->route] ||
+        o->ctx->priorities[other->route] >= o->ctx->priorities[entry->route] ||
         (entry->fixed.len != other->fixed.len &&
-         o->g->routes[shorter->route]->match == ROUTE_EXACT)) {
+         o->ctx->routes[shorter->route]->match == ROUTE_EXACT)) {
         return;
     }
-    o->priorities[entry->route] = MAX(o->priorities[entry->route], o->priorities[other->route] + 1);
-    collect_hosts(o, route->hosts);
-    collect_hosts(o, later->whole);
-    collect_hosts(o, later->wild);
-    if (route->methods != 0 || later->methods_end > 0) {
-        o->orders[entry->route].methods_end = o->g->n;
-    }
+    rank->priority = MAX(rank->priority, later->priority + 1);
+    rank->needs_methods = rank->needs_methods || route->methods != 0 || later->needs_methods;
+    format_collect_hosts(o->hosts, route->hosts);
+    format_collect_hosts(o->hosts, later->exact_hosts);
+    format_collect_hosts(o->hosts, later->wildcard_hosts);
+    o->steps += reg_list_count(route->hosts) + kong_count_hosts(later);
 }
 
-/* Set each order. Returns false if that needs too many steps or priorities. */
-static bool find_overlaps(struct rendering *g, struct kong_order *orders)
+/* Returns false if the ranks need too many steps or priorities. */
+static bool kong_rank_by_overlap(struct rendering *ctx, struct kong_rank *ranks)
 {
-    unsigned *priorities = api_alloc(g->r, (g->n + 1) * sizeof *priorities);
-    struct overlaps o = {g, orders, priorities, api_buf(g->r), 0};
-    const struct path_entry *entries = sorted_paths(g);
-    unsigned *positions = api_alloc(g->r, (g->n + 1) * sizeof *positions);
-    for (unsigned i = 0; i < g->n; i++) {
+    struct overlaps o = {ctx, ranks, api_buf(ctx->r), 0};
+    const struct path_entry *entries = kong_sort_paths(ctx);
+    unsigned *positions = api_alloc(ctx->r, (ctx->n + 1) * sizeof *positions);
+    for (unsigned i = 0; i < ctx->n; i++) {
         positions[entries[i].route] = i;
-        priorities[i] = base_priority(g->published[i]);
-        orders[i] = (struct kong_order){.priorities = priorities};
+        ranks[i] = (struct kong_rank){.priority = kong_base_priority(ctx->published[i])};
     }
-    for (unsigned i = g->n; i-- > 0 && o.steps <= OVERLAP_STEPS_MAX;) {
+    for (unsigned i = ctx->n; i-- > 0 && o.steps <= OVERLAP_STEPS_MAX;) {
         const struct path_entry *entry = &entries[positions[i]];
         o.hosts->len = 0;
         for (const struct path_entry *other = entry->parent; other != NULL; other = other->parent) {
-            collect_overlap(&o, entry, other);
+            kong_collect_overlap(&o, entry, other);
         }
         for (const struct path_entry *other = entry + 1;
-             other < entries + g->n && slice_starts(other->fixed, entry->fixed); other++) {
-            collect_overlap(&o, entry, other);
+             other < entries + ctx->n && slice_starts(other->fixed, entry->fixed); other++) {
+            kong_collect_overlap(&o, entry, other);
         }
-        if (priorities[i] > KONG_PRIORITY_MAX) {
+        if (ranks[i].priority > PRIORITY_MAX) {
             return false;
         }
         if (o.hosts->len > 0 || !buf_ok(o.hosts)) {
-            kong_order_set_hosts(g, &orders[i], o.hosts);
-            orders[i].hosts_end = g->n;
+            kong_set_hosts(ctx, &ranks[i], o.hosts);
         }
     }
     return o.steps <= OVERLAP_STEPS_MAX;
 }
 
-const struct kong_order *kong_admin_orders(struct rendering *g)
+const struct kong_rank *kong_ranks(struct rendering *ctx)
 {
-    struct kong_order *orders = api_alloc(g->r, (g->n + 1) * sizeof *orders);
-    if (!find_overlaps(g, orders)) {
-        struct kong_order all;
-        kong_order_find(g, &all);
-        for (unsigned i = 0; i < g->n; i++) {
-            orders[i] = all;
-        }
-        return orders;
+    struct kong_rank *ranks = api_alloc(ctx->r, (ctx->n + 1) * sizeof *ranks);
+    if (ctx->priorities == NULL || !kong_rank_by_overlap(ctx, ranks)) {
+        kong_rank_globally(ctx, ranks);
+        return ranks;
     }
-    uint64_t copies = 0;
+    unsigned extra_variants = 0;
     uint64_t open_hosts = 0;
     uint64_t protected_hosts = 0;
-    for (unsigned i = 0; i < g->n; i++) {
-        struct kong_way ways[KONG_WAYS_MAX];
-        const uint64_t hosts = reg_list_count(orders[i].whole) + reg_list_count(orders[i].wild);
-        if (kong_route_is_protected(g, i)) {
-            protected_hosts += hosts;
-        } else if (copies <= KONG_COPIES_MAX) {
-            const unsigned n = kong_ways(g, &orders[i], i, ways);
-            copies += n > 0 ? n - 1 : 0;
-            open_hosts += n > 1 ? hosts * (n - 1) : 0;
+    for (unsigned i = 0; i < ctx->n; i++) {
+        struct kong_variant variants[KONG_VARIANTS_MAX];
+        if (format_protects(ctx, i)) {
+            protected_hosts += kong_count_hosts(&ranks[i]);
+        } else if (extra_variants <= EXTRA_VARIANTS_MAX) {
+            const unsigned n = kong_variants(ctx, &ranks[i], i, variants);
+            extra_variants += n > 0 ? n - 1 : 0;
+            open_hosts += n > 0 ? kong_count_hosts(&ranks[i]) * (n - 1) : 0;
         }
     }
-    const bool crowded = copies > KONG_COPIES_MAX || open_hosts > KONG_HOSTS_MAX;
-    for (unsigned i = 0; i < g->n; i++) {
-        orders[i].crowded = crowded;
-        orders[i].closed = protected_hosts > KONG_HOSTS_MAX;
-    }
-    if (crowded) {
-        route_lossy(g, "priority");
-    }
-    return orders;
+    kong_apply_limits(ctx, ranks, extra_variants, open_hosts, protected_hosts);
+    return ranks;
 }
 
 /* The name of a protected route has each value that other routes can change. `routes sync` then
  * replaces the route, and deletes the old one only after the open routes that it kept out. */
-void kong_add_name_suffix(struct buf *b,
-                          const struct rendering *g,
-                          const struct kong_order *order,
-                          unsigned i,
-                          const struct kong_way *own,
-                          const struct kong_way *way)
+void kong_add_variant_suffix(struct buf *b,
+                             const struct rendering *ctx,
+                             const struct kong_rank *rank,
+                             unsigned i,
+                             const struct kong_variant *variants,
+                             unsigned k)
 {
-    if (kong_route_is_protected(g, i) && order->priorities[i] != base_priority(g->published[i])) {
-        buf_printf(b, "..priority-%u", order->priorities[i]);
+    const struct reg_list hosts = variants[k].hosts;
+    if (format_protects(ctx, i) && rank->priority != kong_base_priority(ctx->published[i])) {
+        buf_printf(b, "..priority-%u", rank->priority);
     }
     struct slice host;
-    struct rd it = reg_list_iter(way->hosts);
-    if (way->hosts.raw.p != own->hosts.raw.p && reg_list_next(&it, &host)) {
-        buf_add_str(b, host.p[0] == '*' ? "..wildcards" : "..hosts");
-        if (kong_route_is_protected(g, i)) {
-            buf_printf(b, "-%016llx", (unsigned long long)hash64(HASH64_INIT, way->hosts.raw));
+    struct rd it = reg_list_iter(hosts);
+    if (hosts.raw.p != variants[0].hosts.raw.p && reg_list_next(&it, &host)) {
+        buf_add_str(b, is_wildcard(host) ? "..wildcards" : "..hosts");
+        if (format_protects(ctx, i)) {
+            buf_printf(b, "-%016llx", (unsigned long long)hash64(HASH64_INIT, hosts.raw));
         }
     }
-    buf_add_str(b, way->methods != own->methods ? "..methods" : "");
+    buf_add_str(b, variants[k].methods != variants[0].methods ? "..methods" : "");
 }

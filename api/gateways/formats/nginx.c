@@ -1,29 +1,60 @@
-/* nginx: a file for the http block. A map finds the route, by expressions in our order; a server of
- * the user's sends the request on (docs/guides/gateways/nginx.md):
+/* nginx: a file for the http block. A map finds the route, and the user's server block forwards
+ * the request with these variables (docs/guides/gateways/nginx.md):
  *
- *     $rollcall_route       "upstream/id/auth", "" when no route takes the request
- *     $rollcall_upstream    its upstream, and $rollcall_scheme, http or https
- *     $rollcall_uri         the path that the service wants to see, "" for the same; decoded
- *     $rollcall_target      the same as the client wrote it, with its query; "" where that is the
- *                           request's own, or would lead out of the new front
- *     $rollcall_grpc        the path for a service with gRPC, "" for others
- *     $rollcall_auth        none, optional or required; $rollcall_realm, for auth_basic
- *     $rollcall_tls_name    behind https: whom to expect; $rollcall_verify, yes or no
- *     $rollcall_host        the host that the route was found by, with the port that was asked for
- *     $rollcall_connection  what "Connection" must say, for web sockets
+ *     $rollcall_route       "upstream/id/auth", or "" if no route matches
+ *     $rollcall_upstream    the upstream; $rollcall_scheme is http or https
+ *     $rollcall_uri         the decoded path for the service, or "" if it is unchanged
+ *     $rollcall_target      that path in the client's encoding, with the query; "" if it is
+ *                           unchanged, or would leave the new prefix
+ *     $rollcall_grpc        the path for a gRPC service, or ""
+ *     $rollcall_auth        none, optional or required; $rollcall_realm is for auth_basic
+ *     $rollcall_tls_name    the name in the certificate; $rollcall_verify is yes or no
+ *     $rollcall_host        the matched host, with the requested port
+ *     $rollcall_connection  the Connection header for WebSockets
  *
- * A word of nginx's configuration ends at 4,095 bytes, which no registration may pass: so hosts
- * have a line each, and long names of upstreams are cut. Tables of plain keys have a size that
- * nginx wants to be told; expressions do not. All texts stand in quotes, where a backslash is
- * written twice. */
-#include "api/gateways/formats/nginx.h"
+ * A token of the configuration has at most 4,095 bytes, so each host gets its own line, and long
+ * upstream names are shortened. All keys are regular expressions, because plain keys need a
+ * configured hash size. All values are in quotes, where a backslash is doubled.
+ *
+ * nginx tries the lines of a map in order, at about 50 ns each. Many routes are therefore split
+ * into shards, by their first path segment or their host. A line without that key is in every
+ * shard.
+ *
+ *     map $uri $rollcall_found {
+ *         default $rollcall_0;
+ *         "~^/(?:orders|pay)(?:/|\\z)" $rollcall_1;
+ *         "~^/(?:files)(?:/|\\z)" $rollcall_2;
+ *     }
+ */
+#include <stdlib.h>
 
-#include "api/gateways/route_address.h"
-#include "api/gateways/route_tls.h"
-#include "api/gateways/route_zone.h"
+#include "api/gateways/formats/common.h"
 #include "base/hash.h"
 
-void nginx_add_literal(struct buf *out, struct slice s)
+enum {
+    SHARD_LINES = 64, /* the preferred size */
+    SHARDS_MAX = 32,  /* each is a variable of every request */
+    KEY_MAX = 255,
+    KEYS_SIZE = 3000 /* with one more escaped key, a token stays below 4,096 bytes */
+};
+
+/* A route with one of its hosts. */
+struct map_line {
+    unsigned route;
+    struct slice host; /* empty: any host */
+    struct slice key;  /* empty: the line is in every shard */
+    unsigned shard;    /* from 1; 0 without a key */
+};
+
+struct route_map {
+    struct map_line *lines;
+    size_t n;
+    unsigned n_shards; /* 0: the map is not split */
+    bool by_host;
+};
+
+/* Appends a name or a host to a quoted regular expression. Only "." and "+" need an escape. */
+static void nginx_add_literal(struct buf *out, struct slice s)
 {
     for (size_t i = 0; i < s.len; i++) {
         buf_add_str(out, s.p[i] == '.' || s.p[i] == '+' ? "\\\\" : "");
@@ -31,59 +62,55 @@ void nginx_add_literal(struct buf *out, struct slice s)
     }
 }
 
-/* Its name; of a long one the front, a hash, which ".-" sets off as no other name has it, and what
- * the maps look for. */
-static void add_upstream_name(struct buf *out, const struct route_upstream *u)
+/* A long name is shortened with ".-" and a hash, which no other name has. It keeps its scheme,
+ * because the maps match that. */
+static void nginx_add_upstream_name(struct buf *out, const struct route_upstream *u)
 {
-    enum { LONG = 255, FRONT = 200 };
-    if (u->name.len <= LONG) {
+    enum { LENGTH_MAX = 255, KEPT_PREFIX = 200 };
+    if (u->name.len <= LENGTH_MAX) {
         buf_add_slice(out, u->name);
         return;
     }
-    buf_add(out, u->name.p, FRONT);
+    buf_add(out, u->name.p, KEPT_PREFIX);
     buf_printf(out, ".-%016llx", (unsigned long long)hash64(0, u->name));
     if (u->scheme != ROUTE_HTTP) {
         buf_printf(out, "...%s", route_scheme_names[u->scheme]);
     }
 }
 
-/* "upstream/id/auth", and " STRIP REWRITE TLS" if there is any of these. STRIP is "-" where the
- * path stays, and "=" where REWRITE is all of the new one; TLS is the name that the certificate
- * must have, behind a "!" if nobody is to look at it. */
-void nginx_add_value(const struct rendering *g, unsigned i, struct buf *out)
+/* Appends the value of $rollcall_found: "upstream/id/auth", and if necessary " STRIP REWRITE TLS".
+ * STRIP is "-" if the path is unchanged, and "=" if REWRITE is the whole new path. TLS is the name
+ * in the certificate, after a "!" if it is not verified. */
+static void nginx_add_value(const struct rendering *ctx, unsigned i, struct buf *out)
 {
-    const struct reg_route *r = g->routes[i];
-    const struct slice tls = g->to[i]->text;
-    add_upstream_name(out, g->to[i]);
+    const struct reg_route *route = ctx->routes[i];
+    const struct slice tls = ctx->to[i]->text;
+    nginx_add_upstream_name(out, ctx->to[i]);
     buf_add_char(out, '/');
-    buf_add_slice(out, r->id);
+    buf_add_slice(out, route->id);
     buf_add_char(out, '/');
-    buf_add_str(out, route_auth_names[r->auth]);
-    if (!route_moves(r)) {
+    buf_add_str(out, route_auth_names[route->auth]);
+    if (!route_moves(route)) {
         buf_add_str(out, tls.len > 0 ? " - - " : "");
-    } else if (route_moves_to_one(r)) {
+    } else if (route_moves_to_one(route)) {
         buf_add_str(out, " = ");
-        route_add_target(out, r);
+        route_add_target(out, route);
         buf_add_char(out, ' ');
     } else {
-        buf_add_char(out, ' ');
-        buf_add_slice(out, r->strip);
-        buf_add_char(out, ' ');
-        buf_add_slice(out, r->rewrite);
-        buf_add_char(out, ' ');
+        buf_printf(out, " %.*s %.*s ", SLICE_ARGS(route->strip), SLICE_ARGS(route->rewrite));
     }
     buf_add_slice(out, tls);
 }
 
-/* What nginx_add_value() says of TLS, once for each upstream. */
-static void note_tls(struct rendering *g)
+/* Stores the TLS part of nginx_add_value() in each upstream. */
+static void nginx_prepare_tls(struct rendering *ctx)
 {
-    for (unsigned i = 0; i < g->n; i++) {
-        struct route_upstream *u = g->to[i];
+    for (unsigned i = 0; i < ctx->n; i++) {
+        struct route_upstream *u = ctx->to[i];
         if (u->scheme == ROUTE_HTTPS && u->text.len == 0) {
-            struct buf *text = api_buf(g->r);
+            struct buf *text = api_buf(ctx->r);
             buf_add_str(text, u->verify_none ? "!" : "");
-            buf_add_slice(text, route_tls_common_name(g, u));
+            buf_add_slice(text, route_tls_common_name(ctx, u));
             u->text = buf_slice(text);
         }
     }
@@ -91,78 +118,221 @@ static void note_tls(struct rendering *g)
 
 /* ---- upstreams ---- */
 
-/* nginx refuses a file with a host name that it does not find. So `rollcall routes render` puts
- * addresses in the place of those that are marked here (cli/gateway/gateway_names.h). */
-static void add_servers(struct rendering *g, const struct route_upstream *u, struct buf *out)
+/* nginx rejects a file with a host name that it cannot resolve. `rollcall routes render` therefore
+ * replaces the names that are marked here with addresses (cli/gateway/gateway_names.h). */
+static void nginx_add_servers(struct rendering *ctx,
+                              const struct route_upstream *u,
+                              struct buf *out)
 {
     for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
-        const struct route_backend *one = &u->backends[i];
+        const struct route_backend *backend = &u->backends[i];
         buf_add_slice(out, SLICE_LIT("    server "));
-        route_address(out, one);
-        buf_printf(out, " weight=%d%s;%s\n", one->weight > 0 ? one->weight : 1,
+        format_add_address(out, backend);
+        buf_printf(out, " weight=%u%s;%s\n", route_backend_weight(backend),
                    i < u->n_backends ? "" : " backup",
-                   route_address_is_ip(one->address) ? "" : " # name");
+                   route_address_is_ip(backend->address) ? "" : " # name");
     }
-    if (u->n_backends == 0 && g->instances) {
+    if (u->n_backends == 0 && ctx->instances) {
         buf_add_slice(out, SLICE_LIT("    server 127.0.0.1:1 down; # no instance passes\n"));
     }
 }
 
-/* 1.27.3 and later ask for _name._tcp.service.consul, or with a tag in the place of "tcp"; an
- * answer has weights. */
-static void add_discovery(struct rendering *g, const struct route_upstream *u, struct buf *out)
+/* Version 1.27.3 and later can resolve SRV records, including their weights. */
+static void nginx_add_discovery(struct rendering *ctx,
+                                const struct route_upstream *u,
+                                struct buf *out)
 {
     buf_add_slice(out, SLICE_LIT("    zone "));
-    add_upstream_name(out, u);
+    nginx_add_upstream_name(out, u);
     buf_add_slice(out, SLICE_LIT(" 64k;\n    server "));
-    g->scratch->len = 0;
-    route_domain(g->scratch, u);
-    buf_add(out, g->scratch->p + 1, g->scratch->len - 1); /* without its dot */
-    buf_add_slice(out, SLICE_LIT(" service=_"));
-    route_name(out, u->service);
-    buf_add_slice(out, SLICE_LIT("._"));
-    route_name(out, u->subset.len > 0 ? u->subset : SLICE_LIT("tcp"));
-    buf_add_slice(out, SLICE_LIT(" resolve;\n"));
-    route_zone_report_dns(g, u);
-    if (!route_is_in_dns(u)) {
-        route_lossy(g, "name");
-    }
+    format_add_domain(out, u);
+    buf_add_str(out, " service=");
+    format_add_srv_labels(out, u);
+    buf_add_str(out, " resolve;\n");
+    format_report_srv(ctx, u);
 }
 
-static void add_upstreams(struct rendering *g, struct buf *out)
+static void nginx_add_upstreams(struct rendering *ctx, struct buf *out)
 {
-    for (unsigned i = 0; i < g->n_upstreams; i++) {
-        const struct route_upstream *u = &g->upstreams[i];
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        const struct route_upstream *u = &ctx->upstreams[i];
         buf_add_slice(out, SLICE_LIT("upstream "));
-        add_upstream_name(out, u);
+        nginx_add_upstream_name(out, u);
         buf_add_slice(out, SLICE_LIT(" {\n"));
-        if (!g->instances) {
-            add_discovery(g, u, out);
+        if (!ctx->instances) {
+            nginx_add_discovery(ctx, u, out);
         }
-        add_servers(g, u, out);
+        nginx_add_servers(ctx, u, out);
         buf_add_slice(out, SLICE_LIT("}\n"));
     }
 }
 
-/* ---- all of it ---- */
+/* ---- the map of routes ---- */
 
-static void tell_lossy(struct rendering *g)
+/* Appends "~^METHODS HOST PATH$" and its value, which is empty for a denied route. The flag (?s)
+ * and the anchor \z keep a path with a line feed from bypassing a protected route. */
+static void nginx_add_line(const struct rendering *ctx,
+                           const struct map_line *line,
+                           struct buf *out)
 {
-    for (unsigned i = 0; i < g->n; i++) {
-        if (g->routes[i]->auth != ROUTE_AUTH_NONE) {
-            route_lossy(g, "auth"); /* only a server that looks at the variable asks for it */
+    const struct reg_route *route = ctx->routes[line->route];
+    const bool is_wildcard = line->host.len > 0 && line->host.p[0] == '*';
+    buf_add_slice(out, SLICE_LIT("    \"~(?s)^"));
+    buf_add_str(out, route->methods == 0 ? "[^ ]+" : "(?:");
+    format_add_methods(out, route->methods, "|");
+    buf_add_str(out, route->methods == 0 ? " " : ") ");
+    buf_add_str(out, line->host.len == 0 ? "[^ ]*" : is_wildcard ? "[^ ]+" : "");
+    nginx_add_literal(out,
+                      is_wildcard ? slice_of(line->host.p + 1, line->host.len - 1) : line->host);
+    buf_add_char(out, ' ');
+    struct buf *pattern = format_scratch(ctx);
+    route_regex(pattern, route, route_moves(route) ? "rollcall_rest" : NULL);
+    for (size_t i = 1; buf_ok(pattern) && i + 1 < pattern->len; i++) { /* without "^" and "$" */
+        buf_add_str(out, pattern->p[i] == '\\' ? "\\" : "");
+        buf_add_char(out, pattern->p[i]);
+    }
+    buf_add_slice(out, SLICE_LIT("\\\\z\" \""));
+    if (!ctx->denied[line->route]) {
+        nginx_add_value(ctx, line->route, out);
+    }
+    buf_add_slice(out, SLICE_LIT("\";\n"));
+}
+
+/* Returns false if memory is exhausted. */
+static bool nginx_list_lines(const struct rendering *ctx, struct route_map *map)
+{
+    struct buf *lines = api_buf(ctx->r);
+    for (unsigned i = 0; i < ctx->n; i++) {
+        struct rd it = reg_list_iter(ctx->routes[i]->hosts);
+        struct map_line line = {.route = i};
+        while (reg_list_next(&it, &line.host)) {
+            buf_add(lines, &line, sizeof line);
         }
-        if (g->routes[i]->timeout_ms != 0) {
-            route_lossy(g, "timeout");
+        if (line.host.len == 0) {
+            buf_add(lines, &line, sizeof line);
         }
+    }
+    map->lines = (struct map_line *)(void *)lines->p;
+    map->n = buf_ok(lines) ? lines->len / sizeof *map->lines : 0;
+    return buf_ok(lines);
+}
+
+/* Returns the first path segment of a route, or an empty slice if that is variable. */
+static struct slice nginx_first_segment(const struct reg_route *route)
+{
+    const bool exact = route->match == ROUTE_EXACT;
+    const size_t fixed = exact ? route->path.len : route_fixed_part(route);
+    const char *slash = fixed < 2 ? NULL : memchr(route->path.p + 1, '/', fixed - 1);
+    if (slash == NULL && !exact) {
+        return slice_of(NULL, 0);
+    }
+    return slice_of(route->path.p + 1,
+                    slash == NULL ? fixed - 1 : (size_t)(slash - route->path.p) - 1);
+}
+
+static struct slice nginx_line_key(const struct rendering *ctx,
+                                   const struct map_line *line,
+                                   bool by_host)
+{
+    const bool is_wildcard = line->host.len > 0 && line->host.p[0] == '*';
+    const struct slice key = by_host ? line->host : nginx_first_segment(ctx->routes[line->route]);
+    return key.len > KEY_MAX || (by_host && is_wildcard) ? slice_of(NULL, 0) : key;
+}
+
+/* Chooses the kind of key that more lines have, and assigns the lines to shards. */
+static void nginx_split_lines(const struct rendering *ctx, struct route_map *map)
+{
+    size_t n_keyless[2] = {0, 0};
+    for (size_t i = 0; i < map->n; i++) {
+        n_keyless[0] += nginx_line_key(ctx, &map->lines[i], false).len == 0 ? 1 : 0;
+        n_keyless[1] += nginx_line_key(ctx, &map->lines[i], true).len == 0 ? 1 : 0;
+    }
+    map->by_host = n_keyless[1] < n_keyless[0];
+    const size_t common = n_keyless[map->by_host ? 1 : 0];
+    size_t n_shards = map->n / SHARD_LINES;
+    while (n_shards > 1 && common * n_shards > map->n) { /* the file may double in size */
+        n_shards /= 2;
+    }
+    map->n_shards = n_shards < 2 ? 0 : n_shards < SHARDS_MAX ? (unsigned)n_shards : SHARDS_MAX;
+    for (size_t i = 0; map->n_shards > 0 && i < map->n; i++) {
+        struct map_line *line = &map->lines[i];
+        line->key = nginx_line_key(ctx, line, map->by_host);
+        line->shard = line->key.len == 0
+                          ? 0
+                          : (unsigned)(hash64_mix(hash64(0, line->key)) % map->n_shards) + 1;
     }
 }
 
-/* What follows from $rollcall_found, which nginx_add_value() has written.
+static int nginx_line_order(const void *a, const void *b)
+{
+    const struct map_line *x = a;
+    const struct map_line *y = b;
+    return x->shard != y->shard ? (x->shard > y->shard) - (x->shard < y->shard)
+                                : slice_cmp(x->key, y->key);
+}
+
+/* Appends the map that selects a shard. It reorders the lines. */
+static void nginx_add_selector(struct route_map *map, struct buf *out)
+{
+    const char *begin = map->by_host ? "    \"~^(?:" : "    \"~^/(?:";
+    const char *end = map->by_host ? ")$" : ")(?:/|\\\\z)";
+    size_t from = 0; /* the start of the current token; 0 between tokens */
+    buf_printf(out, "map %s $rollcall_found {\n    default $rollcall_0;\n",
+               map->by_host ? "$host" : "$uri");
+    qsort(map->lines, map->n, sizeof *map->lines, nginx_line_order);
+    for (size_t i = 0; i < map->n; i++) {
+        const struct map_line *line = &map->lines[i];
+        const struct map_line *next =
+            i + 1 < map->n && line[1].shard == line->shard ? line + 1 : NULL;
+        if (line->shard == 0 || (next != NULL && slice_eq(next->key, line->key))) {
+            continue;
+        }
+        buf_add_str(out, from > 0 ? "|" : begin);
+        from = from > 0 ? from : out->len;
+        nginx_add_literal(out, line->key);
+        if (next == NULL || out->len - from > KEYS_SIZE) {
+            buf_printf(out, "%s\" $rollcall_%u;\n", end, line->shard);
+            from = 0;
+        }
+    }
+    buf_add_slice(out, SLICE_LIT("}\n"));
+}
+
+static void nginx_add_routes(struct rendering *ctx, struct buf *out)
+{
+    struct route_map map = {.n = 0};
+    if (!nginx_list_lines(ctx, &map)) {
+        out->failed = true;
+        return;
+    }
+    nginx_split_lines(ctx, &map);
+    for (unsigned shard = 0; shard <= map.n_shards; shard++) {
+        buf_add_slice(out, SLICE_LIT("map \"$request_method $host $uri\" $rollcall_"));
+        if (map.n_shards > 0) {
+            buf_printf(out, "%u", shard);
+        } else {
+            buf_add_str(out, "found");
+        }
+        buf_add_slice(out, SLICE_LIT(" {\n    default \"\";\n"));
+        for (size_t i = 0; i < map.n; i++) {
+            if (map.lines[i].shard == 0 || map.lines[i].shard == shard) {
+                nginx_add_line(ctx, &map.lines[i], out);
+            }
+        }
+        buf_add_slice(out, SLICE_LIT("}\n"));
+    }
+    if (map.n_shards > 0) {
+        nginx_add_selector(&map, out);
+    }
+}
+
+/* ---- the file ---- */
+
+/* These maps derive the other variables from $rollcall_found.
  *
- * What was encoded in a path has to stay so. The path as the client wrote it can be cut where its
- * front is plain; not with "//" or dots in it, which would lead the service elsewhere. */
-static const char maps[] =
+ * $rollcall_target must keep the client's encoding, so it is cut from the original path. It is not
+ * set for a path with "//" or dot segments, which could lead the service elsewhere. */
+static const char derived_maps[] =
     "map $rollcall_found $rollcall_route {\n"
     "    default \"\";\n"
     "    \"~^(?<rollcall_id>[^ ]+)\" $rollcall_id;\n"
@@ -188,7 +358,7 @@ static const char maps[] =
     "    \"~^[^ ]+ - \" \"\";\n"
     "    \"~^[^ ]+ = (?<rollcall_front>[^ ]+)\" $rollcall_front;\n"
     "    \"~^[^ ]+ [^ ]* (?<rollcall_front>[^ ]*)\" $rollcall_front/$rollcall_rest;\n"
-    "    \"~(?!)(?<rollcall_rest>)\" \"\";\n" /* never: but the variable has to be there */
+    "    \"~(?!)(?<rollcall_rest>)\" \"\";\n" /* it only declares the variable */
     "}\n"
     "map $rollcall_found $rollcall_move {\n"
     "    default -;\n"
@@ -225,11 +395,15 @@ static const char maps[] =
     "    \"\" \"\";\n"
     "}\n";
 
-void route_to_nginx(struct rendering *g, struct buf *out)
+void nginx_render(struct rendering *ctx, struct buf *out)
 {
-    note_tls(g);
-    add_upstreams(g, out);
-    nginx_add_routes(g, out);
-    buf_add_slice(out, slice_of(maps, sizeof maps - 1));
-    tell_lossy(g);
+    nginx_prepare_tls(ctx);
+    nginx_add_upstreams(ctx, out);
+    nginx_add_routes(ctx, out);
+    buf_add_slice(out, slice_of(derived_maps, sizeof derived_maps - 1));
+    for (unsigned i = 0; i < ctx->n; i++) {
+        /* The user's server block has to check $rollcall_auth. */
+        format_lossy_if(ctx, ctx->routes[i]->auth != ROUTE_AUTH_NONE, "auth");
+        format_lossy_if(ctx, ctx->routes[i]->timeout_ms != 0, "timeout");
+    }
 }

@@ -1,204 +1,143 @@
-/* The paths that there are, as an OpenAPI document. Paths that differ in the names in braces only
- * are one there, so the first of them speaks for its methods. */
+/* OpenAPI: a document with the paths of the routes.
+ *
+ * OpenAPI treats paths that differ only in the names of their parameters as one path. Of such
+ * routes, the first that has a method defines the operation for that method. */
 #include <stdlib.h>
 
-#include "api/gateways/route_render.h"
+#include "api/gateways/formats/common.h"
 
-enum { ALL = (1U << ROUTE_VERBS) - 1 };
+/* OpenAPI has neither CONNECT nor PURGE. */
+enum { OPENAPI_METHODS = ((1U << ROUTE_VERBS) - 1) & ~(1U << 7 | 1U << 9) };
 
-/* How often the name in braces that begins at @at stands in the path before. */
-static unsigned times_before(struct slice path, size_t at)
+/* Returns the length of the parameter at @start, with its braces. A stored path has the "}". */
+static size_t openapi_parameter_len(struct slice path, size_t start)
 {
-    const char *end = memchr(path.p + at, '}', path.len - at);
-    const size_t len = (size_t)(end - path.p) - at + 1;
-    unsigned n = 0;
-    for (size_t i = 0; i + len <= at; i++) {
-        n += memcmp(path.p + i, path.p + at, len) == 0 ? 1 : 0;
-    }
-    return n;
+    return (size_t)((const char *)memchr(path.p + start, '}', path.len - start) - path.p) - start +
+           1;
 }
 
-/* "/a/{x}/{x_2}", and what a prefix leaves open as "{rest}": a name may be there only once. */
-static void add_path(struct buf *b, const struct reg_route *r)
+/* Returns the character at *@at and advances. A parameter and the open end of a prefix are both
+ * returned as "{". The end is '\0'. */
+static char openapi_next_char(const struct reg_route *route, size_t *at)
 {
-    unsigned again = 0;
-    for (size_t i = 0; i < r->path.len; i++) {
-        const char c = r->path.p[i];
-        again = c == '{' ? times_before(r->path, i) : again;
-        if (c == '}' && again > 0) {
-            buf_printf(b, "_%u", again + 1);
-        }
-        buf_add_char(b, c);
+    if (*at >= route->path.len) {
+        return (*at)++ == route->path.len && route->match == ROUTE_PREFIX ? '{' : '\0';
     }
-    buf_add_str(b, r->match == ROUTE_PREFIX ? "{rest}" : "");
-}
-
-static void put_parameters(struct json *j, struct slice path)
-{
-    json_key(j, "parameters");
-    json_arr(j);
-    for (size_t i = 0; i < path.len; i++) {
-        if (path.p[i] != '{') {
-            continue;
-        }
-        size_t from = i + 1;
-        i = (size_t)((const char *)memchr(path.p + i, '}', path.len - i) - path.p);
-        json_obj(j);
-        json_key(j, "name");
-        json_str(j, slice_of(path.p + from, i - from));
-        json_put_cstr(j, "in", "path");
-        json_put_bool(j, "required", true);
-        json_key(j, "schema");
-        json_obj(j);
-        json_put_cstr(j, "type", "string");
-        json_obj_end(j);
-        json_obj_end(j);
-    }
-    json_arr_end(j);
-}
-
-static void put_operation(struct rendering *g, struct json *j, unsigned i, unsigned verb)
-{
-    const struct reg_route *r = g->routes[i];
-    char method[16];
-    size_t n = 0;
-    for (const char *p = route_verbs[verb]; *p != '\0'; p++) {
-        method[n++] = slice_lower(*p);
-    }
-    method[n] = '\0';
-    struct buf *id = g->scratch;
-    id->len = 0;
-    route_id(id, g, i);
-    buf_add_char(id, '.');
-    buf_add_str(id, method);
-    json_key(j, method);
-    json_obj(j);
-    json_key(j, "operationId");
-    json_str(j, buf_slice(id));
-    json_key(j, "tags");
-    json_arr(j);
-    json_str(j, r->service);
-    json_arr_end(j);
-    json_put_cstr(j, "x-rollcall-auth", route_auth_names[r->auth]);
-    json_key(j, "responses");
-    json_obj(j);
-    json_key(j, "default");
-    json_obj(j);
-    json_put_cstr(j, "description", "The service's response");
-    json_obj_end(j);
-    json_obj_end(j);
-    json_obj_end(j);
-}
-
-/* Step over "{name}", which is one character here, as is what a prefix leaves open; '\0' at the
- * end. */
-static char next_char(const struct reg_route *r, size_t *at)
-{
-    if (*at >= r->path.len) {
-        const bool open = *at == r->path.len && r->match == ROUTE_PREFIX;
-        *at = r->path.len + 1;
-        return open ? '{' : '\0';
-    }
-    char c = r->path.p[(*at)++];
-    while (c == '{' && r->path.p[(*at)++] != '}') { /* it ends: route_check.h */
-    }
+    const char c = route->path.p[*at];
+    *at += c == '{' ? openapi_parameter_len(route->path, *at) : 1;
     return c;
 }
 
-static int compare_paths(const struct reg_route *a, const struct reg_route *b)
+static int openapi_compare_paths(const struct reg_route *a, const struct reg_route *b)
 {
-    size_t i = 0;
-    size_t k = 0;
-    char x;
-    char y;
-    do {
-        x = next_char(a, &i);
-        y = next_char(b, &k);
-    } while (x == y && x != '\0');
-    return (x > y) - (x < y);
-}
-
-/* OpenAPI knows neither CONNECT nor PURGE. */
-static uint16_t methods_of(struct rendering *g, const struct reg_route *r)
-{
-    const uint16_t known = ALL & (uint16_t) ~(1U << 7 | 1U << 9);
-    if ((r->methods & (uint16_t)~known) != 0) {
-        route_lossy(g, "methods");
+    for (size_t at_a = 0, at_b = 0;;) {
+        const char x = openapi_next_char(a, &at_a);
+        const char y = openapi_next_char(b, &at_b);
+        if (x != y || x == '\0') {
+            return (x > y) - (x < y);
+        }
     }
-    return r->methods == 0 ? known : r->methods & known;
 }
 
-/* By path, names in braces being all the same; then by our order. */
-static int by_path(const void *a, const void *b, void *arg)
+/* Sorts the positions of routes by path, and equal paths by position. */
+static int openapi_route_order(const void *a, const void *b, void *arg)
 {
-    const struct rendering *g = arg;
-    unsigned i = *(const unsigned *)a;
-    unsigned k = *(const unsigned *)b;
-    int c = compare_paths(g->routes[i], g->routes[k]);
-    return c != 0 ? c : (i > k) - (i < k);
+    const struct rendering *ctx = arg;
+    const unsigned x = *(const unsigned *)a;
+    const unsigned y = *(const unsigned *)b;
+    const int order = openapi_compare_paths(ctx->routes[x], ctx->routes[y]);
+    return order != 0 ? order : (x > y) - (x < y);
 }
 
-/* The @n routes at @group share a path; the first that has a method speaks for it. */
-static void put_path(struct rendering *g,
-                     struct json *j,
-                     const unsigned *group,
-                     unsigned n,
-                     struct buf *path)
+/* A parameter name must be unique, so "/{x}/{x}" becomes "/{x}/{x_2}". A prefix gets "{rest}". */
+static void openapi_add_path(struct buf *b, const struct reg_route *route)
 {
-    path->len = 0;
-    uint16_t done = 0;
-    add_path(path, g->routes[group[0]]);
-    json_key_slice(j, buf_slice(path));
-    json_obj(j);
+    const struct slice path = route->path;
+    unsigned repeats = 0;
+    for (size_t i = 0; i < path.len; i++) {
+        if (path.p[i] == '{') {
+            const size_t len = openapi_parameter_len(path, i);
+            repeats = 0;
+            for (size_t earlier = 0; earlier + len <= i; earlier++) {
+                repeats += memcmp(path.p + earlier, path.p + i, len) == 0;
+            }
+        } else if (path.p[i] == '}' && repeats > 0) {
+            buf_printf(b, "_%u", repeats + 1);
+        }
+        buf_add_char(b, path.p[i]);
+    }
+    buf_add_str(b, route->match == ROUTE_PREFIX ? "{rest}" : "");
+}
+
+static void openapi_put_operation(const struct rendering *ctx,
+                                  struct json *j,
+                                  unsigned i,
+                                  const char *method)
+{
+    struct buf *id = format_route_id(ctx, i);
+    buf_add_char(id, '.');
+    const size_t method_start = id->len;
+    for (const char *c = method; *c != '\0'; c++) {
+        buf_add_char(id, slice_lower(*c));
+    }
+    json_emit(j, "?:{operationId:?,tags:[?],x-rollcall-auth:?,responses:{default:{description:?}}}",
+              J(slice_from(buf_slice(id), method_start)), J(id), J(ctx->routes[i]->service),
+              J(route_auth_names[ctx->routes[i]->auth]), J("The service's response"));
+}
+
+/* Writes the path of the @n routes in @group. */
+static void openapi_put_path(struct rendering *ctx,
+                             struct json *j,
+                             const unsigned *group,
+                             unsigned n)
+{
+    openapi_add_path(format_scratch(ctx), ctx->routes[group[0]]);
+    json_emit(j, "?:{", J(ctx->scratch));
+    unsigned remaining = OPENAPI_METHODS;
     for (unsigned k = 0; k < n; k++) {
-        uint16_t methods = methods_of(g, g->routes[group[k]]) & (uint16_t)~done;
+        const struct reg_route *route = ctx->routes[group[k]];
+        const unsigned methods = route->methods == 0 ? remaining : route->methods & remaining;
         for (unsigned verb = 0; verb < ROUTE_VERBS; verb++) {
             if ((methods & 1U << verb) != 0) {
-                put_operation(g, j, group[k], verb);
+                openapi_put_operation(ctx, j, group[k], route_verbs[verb]);
             }
         }
-        done |= methods;
-        if (reg_list_count(g->routes[group[k]]->hosts) > 0) {
-            route_lossy(g, "hosts");
+        remaining &= ~methods;
+        format_lossy_if(ctx, (route->methods & ~OPENAPI_METHODS) != 0, "methods");
+        format_lossy_if(ctx, reg_list_count(route->hosts) > 0, "hosts");
+    }
+    json_emit(j, "parameters:[");
+    openapi_add_path(format_scratch(ctx), ctx->routes[group[0]]);
+    const struct slice path = buf_slice(ctx->scratch);
+    for (size_t i = 0; buf_ok(ctx->scratch) && i < path.len; i++) {
+        if (path.p[i] == '{') {
+            json_emit(j, "{name:?,in:'path',required:true,schema:{type:'string'}}",
+                      J(slice_of(path.p + i + 1, openapi_parameter_len(path, i) - 2)));
         }
     }
-    put_parameters(j, buf_slice(path));
-    json_obj_end(j);
+    json_emit(j, "]}");
 }
 
-void route_to_openapi(struct rendering *g, struct buf *out)
+void openapi_render_routes(struct rendering *ctx, struct buf *out)
 {
-    struct json j = json_to(out);
-    json_obj(&j);
-    json_put_cstr(&j, "openapi", "3.0.3");
-    json_key(&j, "info");
-    json_obj(&j);
-    json_put_cstr(&j, "title", "Routes of the services");
-    json_put_cstr(&j, "version", "1");
-    json_obj_end(&j);
-    json_key(&j, "paths");
-    json_obj(&j);
-    struct buf *path = api_buf(g->r);
-    unsigned *order = api_alloc(g->r, (g->n + 1) * sizeof *order);
+    unsigned *order = api_alloc(ctx->r, (ctx->n + 1) * sizeof *order);
     unsigned n = 0;
-    for (unsigned i = 0; i < g->n; i++) {
-        if (g->routes[i]->match == ROUTE_REGEX) {
-            route_lossy(g, "regex");
+    for (unsigned i = 0; i < ctx->n; i++) {
+        if (ctx->routes[i]->match == ROUTE_REGEX) {
+            route_lossy(ctx, "regex");
         } else {
             order[n++] = i;
         }
     }
-    qsort_r(order, n, sizeof *order, by_path, g);
-    for (unsigned i = 0; i < n;) {
-        unsigned same = 1;
-        while (i + same < n &&
-               compare_paths(g->routes[order[i]], g->routes[order[i + same]]) == 0) {
-            same++;
-        }
-        put_path(g, &j, &order[i], same, path);
-        i += same;
+    qsort_r(order, n, sizeof *order, openapi_route_order, ctx);
+    struct json j = json_to(out);
+    json_emit(&j, "{openapi:'3.0.3',info:{title:'Routes of the services',version:'1'},paths:{");
+    for (unsigned start = 0, end = 0; start < n; start = end) {
+        do {
+            end++;
+        } while (end < n &&
+                 openapi_compare_paths(ctx->routes[order[start]], ctx->routes[order[end]]) == 0);
+        openapi_put_path(ctx, &j, &order[start], end - start);
     }
-    json_obj_end(&j);
-    json_obj_end(&j);
-    out->failed = out->failed || !buf_ok(path);
+    json_emit(&j, "}}");
 }

@@ -1,80 +1,62 @@
-/* Prometheus: targets for http_sd_configs: the instances of services that have routes. All of them:
- * who watches wants to see those that fail. */
+/* Prometheus: the targets for http_sd_configs. These are all instances of the services that have
+ * routes, including the unhealthy ones. */
 #include <stdlib.h>
 
-#include "api/gateways/route_address.h"
-#include "api/gateways/route_render.h"
+#include "api/gateways/formats/common.h"
 #include "registry/zones/zone.h"
 
-static void put(struct json *j, const char *key, struct slice s)
+static void prometheus_put_target(const struct rendering *ctx,
+                                  struct json *j,
+                                  const struct reg_service *instance,
+                                  const struct route_backend *target)
 {
-    json_key(j, key);
-    json_str(j, s);
-}
-
-static void put_target(struct json *j,
-                       const struct reg_service *s,
-                       const struct route_backend *at,
-                       struct buf *b)
-{
-    b->len = 0;
-    route_address(b, at);
-    json_obj(j);
-    json_key(j, "targets");
-    json_arr(j);
-    json_str(j, buf_slice(b));
-    json_arr_end(j);
-    json_key(j, "labels");
-    json_obj(j);
-    put(j, "__meta_rollcall_service", s->name);
-    put(j, "__meta_rollcall_service_id", s->id);
-    put(j, "__meta_rollcall_node", s->node);
-    json_put_optional_str(j, "__meta_rollcall_zone", at->zone);
-    b->len = 0; /* ",a,b,", as consul_sd_configs writes them */
-    buf_add_char(b, ',');
-    struct rd it = reg_list_iter(s->tags);
+    format_add_address(format_scratch(ctx), target);
+    json_emit(j,
+              "{targets:[?],labels:{"
+              "__meta_rollcall_service:?,__meta_rollcall_service_id:?,__meta_rollcall_node:?",
+              J(ctx->scratch), J(instance->name), J(instance->id), J(instance->node));
+    json_put_optional_str(j, "__meta_rollcall_zone", target->zone);
+    struct buf *tags = format_scratch(ctx); /* ",a,b,", as in consul_sd_configs */
     struct slice tag;
-    while (reg_list_next(&it, &tag)) {
-        buf_add_slice(b, tag);
-        buf_add_char(b, ',');
+    buf_add_char(tags, ',');
+    for (struct rd it = reg_list_iter(instance->tags); reg_list_next(&it, &tag);) {
+        buf_add_slice(tags, tag);
+        buf_add_char(tags, ',');
     }
-    put(j, "__meta_rollcall_tags", buf_slice(b));
-    json_obj_end(j);
-    json_obj_end(j);
+    json_emit(j, "__meta_rollcall_tags:?}}", J(tags));
 }
 
-static void put_service(struct rendering *g, struct json *j, struct slice service, struct buf *b)
+static void prometheus_put_service(const struct rendering *ctx, struct json *j, struct slice name)
 {
     struct reg_iter it;
-    struct reg_service s;
-    reg_instances(g->r->reader, &it, service);
-    while (reg_instances_next(&it, &s)) {
-        struct route_backend at = {.address = s.address, .port = s.port};
-        struct reg_node n;
-        if (reg_node_find(g->r->reader, s.node, &n)) {
-            at.address = at.address.len > 0 ? at.address : n.address;
-            at.zone = zone_of_instance(&s, &n);
+    struct reg_service instance;
+    reg_instances(ctx->r->reader, &it, name);
+    while (reg_instances_next(&it, &instance)) {
+        struct route_backend target = {.address = instance.address, .port = instance.port};
+        struct reg_node node;
+        if (reg_node_find(ctx->r->reader, instance.node, &node)) {
+            target.address = target.address.len > 0 ? target.address : node.address;
+            target.zone = zone_of_instance(&instance, &node);
         }
-        if (route_address_is_valid(at.address) && at.port > 0 && at.port <= UINT16_MAX) {
-            put_target(j, &s, &at, b);
+        if (route_backend_is_reachable(&target)) {
+            prometheus_put_target(ctx, j, &instance, &target);
         }
     }
     reg_iter_end(&it);
 }
 
-void route_to_prometheus(struct rendering *g, struct buf *out)
+void prometheus_render_targets(struct rendering *ctx, struct buf *out)
 {
     struct json j = json_to(out);
-    struct buf *b = g->scratch;
-    struct slice *names = api_alloc(g->r, (g->n_upstreams + 1) * sizeof *names);
-    for (unsigned i = 0; i < g->n_upstreams; i++) { /* a service may have several */
-        names[i] = g->upstreams[i].service;
+    struct slice *names = api_alloc(ctx->r, (ctx->n_upstreams + 1) * sizeof *names);
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        names[i] = ctx->upstreams[i].service;
     }
-    qsort(names, g->n_upstreams, sizeof *names, slice_order);
+    qsort(names, ctx->n_upstreams, sizeof *names, slice_order);
     json_arr(&j);
-    for (unsigned i = 0; i < g->n_upstreams; i++) {
-        if (i == 0 || !slice_eq(names[i], names[i - 1])) {
-            put_service(g, &j, names[i], b);
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        if (i == 0 || !slice_eq(names[i], names[i - 1])) { /* a service can have many upstreams */
+            prometheus_put_service(ctx, &j, names[i]);
         }
     }
     json_arr_end(&j);

@@ -1,258 +1,163 @@
-/* Traefik: what its HTTP provider polls. Priorities go down with our order.
+/* Traefik: the configuration that its HTTP provider polls.
  *
- * A service is there once for each timeout of routes to it, as Traefik has that in the transport of
- * a service: "orders", "orders+1500ms". Where weights differ each instance is a service of its own,
- * "orders*0", for only these have weights in all versions. With endpoints=discovery the services
- * are those of its own consulcatalog provider, under the names that it gives them. */
-#include <stdio.h>
-
+ * Traefik sets timeouts in the transport of a service, so an upstream has one service for each
+ * timeout of its routes: "orders", "orders+1500ms". Only services have weights in all versions, so
+ * instances with different weights are separate services: "orders*0". With endpoints=discovery,
+ * the routers refer to the services of Traefik's consulcatalog provider. */
+#include "api/gateways/formats/common.h"
 #include "api/gateways/route_encoded.h"
-#include "api/gateways/route_render.h"
-#include "api/gateways/route_tls.h"
 
-/* The middleware before routes that Traefik cannot protect. It answers 403. */
-#define DENIED "rollcall-denied"
-/* ... before all others: what could not reach an instance is tried at another. */
-#define RETRY "rollcall-retry"
-/* The router of what no service is to see. */
-#define DOTS "rollcall-dots"
+#define DENY_MIDDLEWARE "rollcall-denied" /* returns 403 */
+#define RETRY_MIDDLEWARE "rollcall-retry" /* tries another instance if a connection fails */
 
-/* OR over @n items: (Method(`GET`) || Method(`POST`)), which versions 2 and 3 read alike. */
-static void traefik_add_methods(struct buf *b, uint16_t methods)
-{
-    const char *separator = "(";
-    for (unsigned i = 0; i < ROUTE_VERBS; i++) {
-        if ((methods & 1U << i) != 0) {
-            buf_add_str(b, separator);
-            buf_add_slice(b, SLICE_LIT("Method(`"));
-            buf_add_str(b, route_verbs[i]);
-            buf_add_slice(b, SLICE_LIT("`)"));
-            separator = " || ";
-        }
-    }
-    buf_add_slice(b, SLICE_LIT(") && "));
-}
+enum { SERVICE_NAME_MAX = 200 }; /* Traefik rejects keys of more than about 1,000 bytes */
+
+/* ---- rules ---- */
 
 static void traefik_add_hosts(struct buf *b, struct reg_list hosts)
 {
-    struct rd it = reg_list_iter(hosts);
-    struct slice h;
-    const char *separator = "(";
-    for (; reg_list_next(&it, &h); separator = " || ") {
-        buf_add_str(b, separator);
-        if (h.p[0] != '*') {
-            buf_add_slice(b, SLICE_LIT("Host(`"));
-            buf_add_slice(b, h);
-            buf_add_slice(b, SLICE_LIT("`)"));
-            continue;
+    const char *before = "(";
+    struct slice host;
+    for (struct rd it = reg_list_iter(hosts); reg_list_next(&it, &host); before = " || ") {
+        buf_add_str(b, before);
+        if (host.p[0] == '*') {
+            buf_add_str(b, "HostRegexp(`^");
+            format_add_host_regex(b, host, ".+");
+            buf_add_str(b, "$`)");
+        } else {
+            buf_printf(b, "Host(`%.*s`)", SLICE_ARGS(host));
         }
-        buf_add_slice(b, SLICE_LIT("HostRegexp(`^.+"));
-        for (size_t i = 1; i < h.len; i++) {
-            buf_add_str(b, h.p[i] == '.' ? "\\" : "");
-            buf_add_char(b, h.p[i]);
-        }
-        buf_add_slice(b, SLICE_LIT("$`)"));
     }
-    buf_add_slice(b, SLICE_LIT(") && "));
+    buf_add_str(b, ") && ");
 }
 
-static void traefik_add_rule(struct buf *b, const struct reg_route *r)
+/* Each matcher has one argument, because versions 2 and 3 then read the rule in the same way. */
+static struct buf *traefik_rule(const struct rendering *ctx, const struct reg_route *route)
 {
-    if (r->methods != 0) {
-        traefik_add_methods(b, r->methods);
+    struct buf *b = format_scratch(ctx);
+    if (route->methods != 0) {
+        buf_add_str(b, "(Method(`");
+        format_add_methods(b, route->methods, "`) || Method(`");
+        buf_add_str(b, "`)) && ");
     }
-    if (reg_list_count(r->hosts) > 0) {
-        traefik_add_hosts(b, r->hosts);
+    if (reg_list_count(route->hosts) > 0) {
+        traefik_add_hosts(b, route->hosts);
     }
-    if (!route_encoded_needs_regex(r)) {
-        buf_add_str(b, r->match == ROUTE_EXACT ? "Path(`" : "PathPrefix(`");
-        buf_add_slice(b, r->path);
+    if (route_encoded_needs_regex(route)) {
+        buf_add_str(b, "PathPrefix(`"); /* it rejects most other paths at a low cost */
+        buf_add_slice(b, route_encoded_front(route));
+        buf_add_str(b, "`) && PathRegexp(`");
+        route_encoded_regex(b, route, NULL);
     } else {
-        buf_add_slice(b, SLICE_LIT("PathPrefix(`")); /* what it does not take costs less so */
-        buf_add_slice(b, route_encoded_front(r));
-        buf_add_slice(b, SLICE_LIT("`) && PathRegexp(`"));
-        route_encoded_regex(b, r, NULL);
+        buf_add_str(b, route->match == ROUTE_EXACT ? "Path(`" : "PathPrefix(`");
+        buf_add_slice(b, route->path);
     }
-    buf_add_slice(b, SLICE_LIT("`)"));
+    buf_add_str(b, "`)");
+    return b;
 }
 
-/* The consulcatalog provider joins runs of letters and digits by "-", so that "a_b" and "a-b" are
- * one service there. */
-static void traefik_add_catalog_name(struct rendering *g, struct buf *b, struct slice service)
+/* ---- routers and middlewares ---- */
+
+/* Returns the name of the service of a route, in the scratch buffer. */
+static struct buf *traefik_service_name(const struct rendering *ctx, unsigned i)
 {
-    const size_t from = b->len;
-    bool gap = false;
+    struct buf *b = format_scratch(ctx);
+    buf_add_slice(b, ctx->to[i]->name);
+    format_shorten(b, SERVICE_NAME_MAX);
+    if (ctx->routes[i]->timeout_ms != 0) {
+        buf_printf(b, "+%ums", ctx->routes[i]->timeout_ms);
+    }
+    return b;
+}
+
+/* The consulcatalog provider joins runs of letters and digits with "-", so "a_b" and "a-b" are the
+ * same service there. */
+static struct buf *traefik_catalog_name(struct rendering *ctx, struct slice service)
+{
+    struct buf *b = format_scratch(ctx);
+    bool is_after_gap = false;
     for (size_t i = 0; i < service.len; i++) {
-        char l = slice_lower(service.p[i]);
-        bool plain = (l >= 'a' && l <= 'z') || (l >= '0' && l <= '9') || (l & 0x80) != 0;
-        if (plain) {
-            buf_add_str(b, gap && b->len > from ? "-" : "");
+        const char c = slice_lower(service.p[i]);
+        const bool is_kept = (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || (c & 0x80) != 0;
+        if (is_kept) {
+            buf_add_str(b, is_after_gap && b->len > 0 ? "-" : "");
             buf_add_char(b, service.p[i]);
         }
-        gap = !plain;
+        is_after_gap = !is_kept;
     }
-    if (buf_ok(b) && !slice_eq(slice_of(b->p + from, b->len - from), service)) {
-        route_lossy(g, "name");
-    }
-    buf_add_slice(b, SLICE_LIT("@consulcatalog"));
+    format_lossy_if(ctx, buf_ok(b) && !slice_eq(buf_slice(b), service), "name");
+    buf_add_str(b, "@consulcatalog");
+    return b;
 }
 
-static void traefik_put(struct json *j, const char *key, struct slice value)
+/* Traefik ignores a router whose middleware does not exist, and a broader router would then get
+ * the requests. A guard router with the next lower priority denies them. */
+static void traefik_put_router(struct rendering *ctx, struct json *j, unsigned i, bool is_guard)
 {
-    json_key(j, key);
-    json_str(j, value);
+    const struct reg_route *route = ctx->routes[i];
+    struct buf *name = format_route_id(ctx, i);
+    buf_add_str(name, is_guard ? "+closed" : "");
+    json_emit(j, "?:{", J(name));
+    json_emit(j, "rule:?,priority:?", J(traefik_rule(ctx, route)),
+              J(2 * (ctx->n - i) + (is_guard ? 0 : 1)));
+    json_emit(j, "service:?,middlewares:[",
+              J(ctx->instances ? traefik_service_name(ctx, i)
+                               : traefik_catalog_name(ctx, route->service)));
+    if (format_protects(ctx, i)) {
+        json_str(j, is_guard || ctx->denied[i] ? SLICE_LIT(DENY_MIDDLEWARE) : ctx->auth);
+    }
+    if (route_moves(route)) {
+        json_emit(j, "?", J(format_route_id(ctx, i)));
+    }
+    json_emit(j, "?]}", J(RETRY_MIDDLEWARE));
 }
 
-/* ---- routers ---- */
-
-static void traefik_add_service_name(struct buf *b,
-                                     const struct route_upstream *u,
-                                     uint32_t timeout_ms)
+static void traefik_report_lossy(struct rendering *ctx, unsigned i)
 {
-    const size_t from = b->len;
-    buf_add_slice(b, u->name);
-    route_shorten(b, from, 200); /* Traefik takes no key of more than 1,000 or so */
-    if (timeout_ms != 0) {
-        buf_printf(b, "+%ums", timeout_ms);
-    }
-}
-
-/* @auth: what authenticates before the service sees a request; empty: nothing. */
-static void traefik_put_middlewares(struct rendering *g,
-                                    struct json *j,
-                                    unsigned i,
-                                    struct slice auth,
-                                    struct buf *b)
-{
-    json_key(j, "middlewares");
-    json_arr(j);
-    if (auth.len > 0) {
-        json_str(j, auth);
-    }
-    if (route_moves(g->routes[i])) {
-        b->len = 0;
-        route_id(b, g, i);
-        json_str(j, buf_slice(b));
-    }
-    json_cstr(j, RETRY);
-    json_arr_end(j);
-}
-
-static void traefik_tell_lossy(struct rendering *g, unsigned i)
-{
-    const struct reg_route *r = g->routes[i];
-    if (g->denied[i] || r->auth == ROUTE_AUTH_OPTIONAL) {
-        route_lossy(g, "auth");
-    }
-    if (!g->instances && r->timeout_ms != 0) {
-        route_lossy(g, "timeout");
-    }
-    if (!g->instances && r->subset.len > 0) {
-        route_lossy(g, "subset");
-    }
-    if (!g->instances && r->port.len > 0) {
-        route_lossy(g, "port");
-    }
-    if (!g->instances && g->to[i]->zoned && api_caller_zone(g->r).len > 0) {
-        route_lossy(g, "zone"); /* its catalog provider queries without ?passing */
-    }
-    if (!g->instances && r->scheme != ROUTE_HTTP) {
-        route_lossy(g, "scheme");
+    const struct reg_route *route = ctx->routes[i];
+    format_lossy_if(ctx, ctx->denied[i] || route->auth == ROUTE_AUTH_OPTIONAL, "auth");
+    if (!ctx->instances) {
+        format_lossy_if(ctx, route->timeout_ms != 0, "timeout");
+        format_lossy_if(ctx, route->subset.len > 0, "subset");
+        format_lossy_if(ctx, route->port.len > 0, "port");
+        /* The catalog provider queries without ?passing. */
+        format_lossy_if(ctx, ctx->to[i]->zoned && api_caller_zone(ctx->r).len > 0, "zone");
+        format_lossy_if(ctx, route->scheme != ROUTE_HTTP, "scheme");
     }
 }
 
-/* Routers come in the order of our routes, and behind each there is room for one more. */
-static void traefik_put_router(struct rendering *g,
-                               struct json *j,
-                               unsigned i,
-                               struct slice auth,
-                               bool closed)
+static void traefik_put_routers(struct rendering *ctx, struct json *j)
 {
-    struct buf *b = g->scratch;
-    const struct reg_route *r = g->routes[i];
-    b->len = 0;
-    route_id(b, g, i);
-    buf_add_str(b, closed ? "+closed" : "");
-    json_key_slice(j, buf_slice(b));
-    json_obj(j);
-    b->len = 0;
-    traefik_add_rule(b, r);
-    traefik_put(j, "rule", buf_slice(b));
-    json_put_u64(j, "priority", 2 * (g->n - i) + (closed ? 0 : 1));
-    b->len = 0;
-    if (g->instances) {
-        traefik_add_service_name(b, g->to[i], r->timeout_ms);
-    } else {
-        traefik_add_catalog_name(g, b, r->service);
+    /* The first router denies the dot segments that Traefik does not remove. A service could
+     * follow them past a protected route. */
+    json_emit(j,
+              "routers:{rollcall-dots:{"
+              "rule:'PathRegexp(`(?i)//|(/|%2f|%5c)([.]|%2e)([.]|%2e)?(/|%2f|%5c|$)`)',"
+              "priority:?,service:'noop@internal',middlewares:[?]}",
+              J(2 * ctx->n + 2), J(DENY_MIDDLEWARE));
+    for (unsigned i = 0; i < ctx->n; i++) {
+        traefik_put_router(ctx, j, i, false);
+        if (format_authenticates(ctx, i)) {
+            traefik_put_router(ctx, j, i, true);
+        }
+        traefik_report_lossy(ctx, i);
     }
-    traefik_put(j, "service", buf_slice(b));
-    traefik_put_middlewares(g, j, i, auth, b);
     json_obj_end(j);
 }
 
-static void traefik_put_route(struct rendering *g, struct json *j, unsigned i)
+static void traefik_put_middlewares(const struct rendering *ctx, struct json *j)
 {
-    const struct slice closed = SLICE_LIT(DENIED);
-    const bool protected = g->routes[i]->auth == ROUTE_AUTH_REQUIRED && g->auth.len > 0;
-    traefik_put_router(g, j, i,
-                       g->denied[i] ? closed
-                       : protected  ? g->auth
-                                    : slice_of(NULL, 0),
-                       false);
-    if (protected && !g->denied[i]) {
-        /* A router whose middleware does not exist is none, and a broader one would take over. */
-        traefik_put_router(g, j, i, closed, true);
-    }
-    traefik_tell_lossy(g, i);
-}
-
-/* What Traefik's own clean-up of paths leaves, more of it in older versions, a service may take for
- * the way up, past a route that is protected. */
-static void traefik_put_dots(const struct rendering *g, struct json *j)
-{
-    json_key(j, DOTS);
-    json_obj(j);
-    json_put_cstr(j, "rule", "PathRegexp(`(?i)//|(/|%2f|%5c)([.]|%2e)([.]|%2e)?(/|%2f|%5c|$)`)");
-    json_put_u64(j, "priority", 2 * g->n + 2);
-    json_put_cstr(j, "service", "noop@internal");
-    json_key(j, "middlewares");
-    json_arr(j);
-    json_cstr(j, DENIED);
-    json_arr_end(j);
-    json_obj_end(j);
-}
-
-/* ---- middlewares ---- */
-
-static void traefik_put_rewrite(struct rendering *g, struct json *j, unsigned i, struct buf *b)
-{
-    const struct reg_route *r = g->routes[i];
-    b->len = 0;
-    route_id(b, g, i);
-    json_key_slice(j, buf_slice(b));
-    json_obj(j);
-    json_obj_member(j, "replacePathRegex");
-    b->len = 0;
-    route_encoded_regex(b, r, "");
-    traefik_put(j, "regex", buf_slice(b));
-    b->len = 0;
-    route_add_target(b, r);
-    buf_add_str(b, route_moves_to_one(r) ? "" : "$1");
-    traefik_put(j, "replacement", buf_slice(b));
-    json_obj_end(j);
-    json_obj_end(j);
-}
-
-static void traefik_put_all_middlewares(struct rendering *g, struct json *j, struct buf *b)
-{
-    json_obj_member(j, "middlewares");
-    json_key(j, DENIED); /* nobody has this address */
-    json_raw(j, SLICE_LIT("{\"ipAllowList\":{\"sourceRange\":[\"255.255.255.255/32\"]}}"));
-    json_key(j, RETRY);
-    json_raw(j, SLICE_LIT("{\"retry\":{\"attempts\":4}}"));
-    for (unsigned i = 0; i < g->n; i++) {
-        if (route_moves(g->routes[i])) {
-            traefik_put_rewrite(g, j, i, b);
+    /* No client has the allowed address. */
+    json_emit(j,
+              "middlewares:{?:{ipAllowList:{sourceRange:['255.255.255.255/32']}},"
+              "?:{retry:{attempts:4}}",
+              J(DENY_MIDDLEWARE), J(RETRY_MIDDLEWARE));
+    for (unsigned i = 0; i < ctx->n; i++) {
+        if (route_moves(ctx->routes[i])) {
+            json_emit(j, "?:{replacePathRegex:{", J(format_route_id(ctx, i)));
+            route_encoded_regex(format_scratch(ctx), ctx->routes[i], "");
+            json_emit(j, "regex:?", J(ctx->scratch));
+            json_emit(j, "replacement:?}}", J(format_replacement(ctx, ctx->routes[i], "$1")));
         }
     }
     json_obj_end(j);
@@ -260,178 +165,115 @@ static void traefik_put_all_middlewares(struct rendering *g, struct json *j, str
 
 /* ---- services ---- */
 
-/* Call @put for each service that routes lead to: an upstream, with one of their timeouts. */
-static void traefik_each_service(struct rendering *g,
-                                 struct json *j,
-                                 void (*each)(struct rendering *g,
-                                              struct json *j,
-                                              const struct route_upstream *u,
-                                              uint32_t timeout_ms))
+/* Returns true if no earlier route has the same upstream and timeout. */
+static bool traefik_is_first_of_service(const struct rendering *ctx, unsigned i)
 {
-    for (unsigned i = 0; i < g->n; i++) {
-        const struct route_upstream *u = g->to[i];
-        unsigned k = u->first;
-        while (k < i && g->routes[k]->timeout_ms != g->routes[i]->timeout_ms) {
-            k = g->next[k];
-        }
-        if (k == i) {
-            each(g, j, u, g->routes[i]->timeout_ms);
-        }
+    unsigned first = ctx->to[i]->first;
+    while (first < i && ctx->routes[first]->timeout_ms != ctx->routes[i]->timeout_ms) {
+        first = ctx->next[first];
     }
+    return first == i;
 }
 
-static bool traefik_needs_transport(const struct route_upstream *u, uint32_t timeout_ms)
+static bool traefik_needs_transport(const struct rendering *ctx, unsigned i)
 {
-    return u->scheme == ROUTE_HTTPS || timeout_ms != 0;
+    return ctx->to[i]->scheme == ROUTE_HTTPS || ctx->routes[i]->timeout_ms != 0;
 }
 
-/* Instances @from to @to. */
-static void traefik_put_balancer(struct rendering *g,
-                                 struct json *j,
-                                 const struct route_upstream *u,
-                                 uint32_t timeout_ms,
-                                 unsigned from,
-                                 unsigned to)
+static void traefik_put_load_balancer(const struct rendering *ctx,
+                                      struct json *j,
+                                      unsigned i,
+                                      const struct route_backend *backends,
+                                      unsigned n)
 {
     static const char *const schemes[] = {"http://", "https://", "h2c://"};
-    struct buf *b = g->scratch;
-    json_obj(j);
-    json_obj_member(j, "loadBalancer");
-    if (traefik_needs_transport(u, timeout_ms)) {
-        b->len = 0;
-        traefik_add_service_name(b, u, timeout_ms);
-        traefik_put(j, "serversTransport", buf_slice(b));
+    json_emit(j, "{loadBalancer:{");
+    if (traefik_needs_transport(ctx, i)) {
+        json_emit(j, "serversTransport:?", J(traefik_service_name(ctx, i)));
     }
-    json_key(j, "servers");
-    json_arr(j);
-    for (unsigned i = from; i < to; i++) {
-        b->len = 0;
-        buf_add_str(b, schemes[u->scheme]);
-        route_address(b, &u->backends[i]);
-        json_obj(j);
-        traefik_put(j, "url", buf_slice(b));
-        json_obj_end(j);
+    json_emit(j, "servers:[");
+    for (unsigned k = 0; k < n; k++) {
+        struct buf *url = format_scratch(ctx);
+        buf_add_str(url, schemes[ctx->to[i]->scheme]);
+        format_add_address(url, &backends[k]);
+        json_emit(j, "{url:?}", J(url));
     }
-    json_arr_end(j);
-    json_obj_end(j);
-    json_obj_end(j);
+    json_emit(j, "]}}");
 }
 
-static bool traefik_same_weights(const struct route_upstream *u)
+static void traefik_put_service(const struct rendering *ctx, struct json *j, unsigned i)
 {
-    for (unsigned i = 1; i < u->n_backends; i++) {
-        if (u->backends[i].weight != u->backends[0].weight) {
-            return false;
-        }
-    }
-    return true;
-}
-
-static void traefik_put_service(struct rendering *g,
-                                struct json *j,
-                                const struct route_upstream *u,
-                                uint32_t timeout_ms)
-{
-    struct buf *b = g->scratch;
-    b->len = 0;
-    traefik_add_service_name(b, u, timeout_ms);
-    json_key_slice(j, buf_slice(b));
-    if (traefik_same_weights(u)) {
-        traefik_put_balancer(g, j, u, timeout_ms, 0, u->n_backends);
+    const struct route_upstream *u = ctx->to[i];
+    json_emit(j, "?:", J(traefik_service_name(ctx, i)));
+    if (format_has_equal_weights(u)) {
+        traefik_put_load_balancer(ctx, j, i, u->backends, u->n_backends);
         return;
     }
-    json_obj(j);
-    json_obj_member(j, "weighted");
-    json_key(j, "services");
-    json_arr(j);
-    for (unsigned i = 0; i < u->n_backends; i++) {
-        b->len = 0;
-        traefik_add_service_name(b, u, timeout_ms);
-        buf_printf(b, "*%u", i);
-        json_obj(j);
-        traefik_put(j, "name", buf_slice(b));
-        json_put_i64(j, "weight", u->backends[i].weight > 0 ? u->backends[i].weight : 1);
-        json_obj_end(j);
+    json_emit(j, "{weighted:{services:[");
+    for (unsigned k = 0; k < u->n_backends; k++) {
+        buf_printf(traefik_service_name(ctx, i), "*%u", k);
+        json_emit(j, "{name:?,weight:?}", J(ctx->scratch),
+                  J(route_backend_weight(&u->backends[k])));
     }
-    json_arr_end(j);
-    json_obj_end(j);
-    json_obj_end(j);
-    for (unsigned i = 0; i < u->n_backends; i++) {
-        b->len = 0;
-        traefik_add_service_name(b, u, timeout_ms);
-        buf_printf(b, "*%u", i);
-        json_key_slice(j, buf_slice(b));
-        traefik_put_balancer(g, j, u, timeout_ms, i, i + 1);
+    json_emit(j, "]}}");
+    for (unsigned k = 0; k < u->n_backends; k++) {
+        buf_printf(traefik_service_name(ctx, i), "*%u", k);
+        json_emit(j, "?:", J(ctx->scratch));
+        traefik_put_load_balancer(ctx, j, i, &u->backends[k], 1);
     }
 }
 
-static void traefik_put_transport(struct rendering *g,
-                                  struct json *j,
-                                  const struct route_upstream *u,
-                                  uint32_t timeout_ms)
+static void traefik_put_transport(struct rendering *ctx, struct json *j, unsigned i)
 {
-    struct buf *b = g->scratch;
-    if (!traefik_needs_transport(u, timeout_ms)) {
-        return;
-    }
-    b->len = 0;
-    traefik_add_service_name(b, u, timeout_ms);
-    json_key_slice(j, buf_slice(b));
-    json_obj(j);
+    const struct route_upstream *u = ctx->to[i];
+    json_emit(j, "?:{", J(traefik_service_name(ctx, i)));
     if (u->scheme == ROUTE_HTTPS) {
-        traefik_put(j, "serverName", route_tls_common_name(g, u));
-        json_put_bool(j, "insecureSkipVerify", u->verify_none);
-        if (g->ca_file.len > 0) {
-            json_key(j, "rootCAs");
-            json_arr(j);
-            json_str(j, g->ca_file);
-            json_arr_end(j);
+        json_emit(j, "serverName:?,insecureSkipVerify:?", J(route_tls_common_name(ctx, u)),
+                  J_BOOL(u->verify_none));
+        if (ctx->ca_file.len > 0) {
+            json_emit(j, "rootCAs:[?]", J(ctx->ca_file));
         }
     }
-    if (timeout_ms != 0) {
-        char text[32];
-        (void)snprintf(text, sizeof text, "%ums", timeout_ms);
-        json_obj_member(j, "forwardingTimeouts");
-        json_put_cstr(j, "responseHeaderTimeout", text);
-        json_obj_end(j);
+    if (ctx->routes[i]->timeout_ms != 0) {
+        buf_printf(format_scratch(ctx), "%ums", ctx->routes[i]->timeout_ms);
+        json_emit(j, "forwardingTimeouts:{responseHeaderTimeout:?}", J(ctx->scratch));
     }
     json_obj_end(j);
 }
 
-static void traefik_put_all_services(struct rendering *g, struct json *j)
+static void traefik_put_services(struct rendering *ctx, struct json *j)
 {
-    bool transports = false;
-    json_obj_member(j, "services");
-    traefik_each_service(g, j, traefik_put_service);
+    bool has_transports = false;
+    json_emit(j, "services:{");
+    for (unsigned i = 0; i < ctx->n; i++) {
+        if (traefik_is_first_of_service(ctx, i)) {
+            traefik_put_service(ctx, j, i);
+            has_transports = has_transports || traefik_needs_transport(ctx, i);
+        }
+    }
+    if (has_transports) {
+        json_emit(j, "},serversTransports:{");
+        for (unsigned i = 0; i < ctx->n; i++) {
+            if (traefik_needs_transport(ctx, i) && traefik_is_first_of_service(ctx, i)) {
+                traefik_put_transport(ctx, j, i);
+            }
+        }
+    }
     json_obj_end(j);
-    for (unsigned i = 0; i < g->n; i++) {
-        transports = transports || traefik_needs_transport(g->to[i], g->routes[i]->timeout_ms);
-    }
-    if (transports) {
-        json_obj_member(j, "serversTransports");
-        traefik_each_service(g, j, traefik_put_transport);
-        json_obj_end(j);
-    }
 }
 
-void route_to_traefik(struct rendering *g, struct buf *out)
+void traefik_render(struct rendering *ctx, struct buf *out)
 {
     struct json j = json_to(out);
-    struct buf *b = g->scratch;
-    json_obj(&j);
-    if (g->n > 0) { /* Traefik refuses sections that are there and empty */
-        json_obj_member(&j, "http");
-        json_obj_member(&j, "routers");
-        traefik_put_dots(g, &j);
-        for (unsigned i = 0; i < g->n; i++) {
-            traefik_put_route(g, &j, i);
-        }
-        json_obj_end(&j);
-        traefik_put_all_middlewares(g, &j, b);
-        if (g->instances) {
-            traefik_put_all_services(g, &j);
-        }
-        json_obj_end(&j);
+    if (ctx->n == 0) { /* Traefik rejects an empty section */
+        json_emit(&j, "{}");
+        return;
     }
-    json_obj_end(&j);
+    json_emit(&j, "{http:{");
+    traefik_put_routers(ctx, &j);
+    traefik_put_middlewares(ctx, &j);
+    if (ctx->instances) {
+        traefik_put_services(ctx, &j);
+    }
+    json_emit(&j, "}}");
 }

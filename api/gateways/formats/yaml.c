@@ -1,97 +1,97 @@
-/* Texts stay as JSON has them, in quotes. */
+/* Strings keep the quotes and escapes of JSON. */
 #include "api/gateways/formats/yaml.h"
 
-static void yaml_value(struct buf *b, const struct rj_value *v, unsigned indent);
+static void yaml_add_value(struct buf *b, const struct rj_value *value, unsigned indent);
 
-static void yaml_line(struct buf *b, unsigned indent)
+static void yaml_new_line(struct buf *b, unsigned indent)
 {
     buf_printf(b, "\n%*s", (int)indent, "");
 }
 
-/* Nothing but texts, lists of them, and names for them? */
-static bool is_texts(const struct rj_value *v)
+/* Returns true if @value is a string, or a list or map that contains only such values. */
+static bool yaml_has_only_strings(const struct rj_value *value)
 {
-    struct rj_iter it = rj_iter(v);
+    struct rj_iter it = rj_iter(value);
     struct rj_value item;
     struct slice ignored;
-    if (v->type != RJ_ARRAY && v->type != RJ_OBJECT) {
-        return v->type == RJ_STRING;
+    if (value->type != RJ_ARRAY && value->type != RJ_OBJECT) {
+        return value->type == RJ_STRING;
     }
     while (rj_next(&it, &ignored, &item)) {
-        if (!is_texts(&item)) {
+        if (!yaml_has_only_strings(&item)) {
             return false;
         }
     }
     return true;
 }
 
-/* In quotes, unless it is a name that means nothing else. */
-static void yaml_key(struct buf *b, struct slice key)
+/* A key is quoted, unless it is a word without a special meaning in YAML. */
+static void yaml_add_key(struct buf *b, struct slice key)
 {
-    static const char *const other[] = {"y",   "n",    "yes",   "no",  "on",
-                                        "off", "true", "false", "null"};
-    bool plain = key.len > 0;
+    static const char *const reserved[] = {"y",   "n",    "yes",   "no",  "on",
+                                           "off", "true", "false", "null"};
+    bool is_plain = key.len > 0;
     for (size_t i = 0; i < key.len; i++) {
         const char c = slice_lower(key.p[i]);
-        plain = plain && ((c >= 'a' && c <= 'z') || (i > 0 && (c == '_' || c == '-')));
+        is_plain = is_plain && ((c >= 'a' && c <= 'z') || (i > 0 && (c == '_' || c == '-')));
     }
-    for (size_t i = 0; plain && i < sizeof other / sizeof other[0]; i++) {
-        plain = !slice_ieq(key, slice_str(other[i]));
+    for (size_t i = 0; is_plain && i < sizeof reserved / sizeof reserved[0]; i++) {
+        is_plain = !slice_ieq(key, slice_str(reserved[i]));
     }
-    buf_add_str(b, plain ? "" : "\"");
+    buf_add_str(b, is_plain ? "" : "\"");
     buf_add_slice(b, key);
-    buf_add_str(b, plain ? ":" : "\":");
+    buf_add_str(b, is_plain ? ":" : "\":");
 }
 
-/* The members of an object, the first one where the text stands. */
-static void yaml_members(struct buf *b, const struct rj_value *v, unsigned indent)
+/* Appends the members of an object. The first one continues the current line. */
+static void yaml_add_members(struct buf *b, const struct rj_value *value, unsigned indent)
 {
-    struct rj_iter it = rj_iter(v);
+    struct rj_iter it = rj_iter(value);
     struct rj_value member;
     struct slice key;
     for (unsigned n = 0; rj_next(&it, &key, &member); n++) {
         if (n > 0) {
-            yaml_line(b, indent);
+            yaml_new_line(b, indent);
         }
-        yaml_key(b, key);
-        yaml_value(b, &member, indent);
+        yaml_add_key(b, key);
+        yaml_add_value(b, &member, indent);
     }
 }
 
-static bool is_empty(const struct rj_value *v)
+static bool yaml_is_empty(const struct rj_value *value)
 {
-    struct rj_iter it = rj_iter(v);
+    struct rj_iter it = rj_iter(value);
     struct rj_value ignored;
     struct slice key;
     return !rj_next(&it, &key, &ignored);
 }
 
-void route_yaml_item(struct buf *b, const struct rj_value *v, unsigned indent)
+void yaml_add_item(struct buf *b, const struct rj_value *value, unsigned indent)
 {
     buf_add_str(b, "- ");
-    if (v->type == RJ_OBJECT && !is_empty(v)) {
-        yaml_members(b, v, indent);
+    if (value->type == RJ_OBJECT && !yaml_is_empty(value)) {
+        yaml_add_members(b, value, indent);
     } else {
-        buf_add_slice(b, v->raw);
+        buf_add_slice(b, value->raw);
     }
 }
 
-/* What stands behind the colon of a key with @indent. */
-static void yaml_value(struct buf *b, const struct rj_value *v, unsigned indent)
+/* Appends the value of a key that has @indent spaces. */
+static void yaml_add_value(struct buf *b, const struct rj_value *value, unsigned indent)
 {
-    struct rj_iter it = rj_iter(v);
+    struct rj_iter it = rj_iter(value);
     struct rj_value item;
     struct slice ignored;
-    if (v->type == RJ_OBJECT && !is_texts(v)) {
-        yaml_line(b, indent + 2);
-        yaml_members(b, v, indent + 2);
-    } else if (v->type == RJ_ARRAY && !is_texts(v)) {
+    if (value->type == RJ_OBJECT && !yaml_has_only_strings(value)) {
+        yaml_new_line(b, indent + 2);
+        yaml_add_members(b, value, indent + 2);
+    } else if (value->type == RJ_ARRAY && !yaml_has_only_strings(value)) {
         while (rj_next(&it, &ignored, &item)) {
-            yaml_line(b, indent + 2);
-            route_yaml_item(b, &item, indent + 4);
+            yaml_new_line(b, indent + 2);
+            yaml_add_item(b, &item, indent + 4);
         }
     } else {
         buf_add_char(b, ' ');
-        buf_add_slice(b, v->raw);
+        buf_add_slice(b, value->raw);
     }
 }

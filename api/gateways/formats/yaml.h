@@ -1,15 +1,15 @@
-/* For api/gateways/ only: JSON as YAML that small parsers read, too.
+/* Converts JSON to YAML that simple parsers can read. The function is pure.
  *
- * JSON is YAML. But the parser of older APISIX takes numbers in brackets for texts, and no map in
- * brackets as an item of a list. So maps, and lists of other things than texts, are written as
- * lines with an indent. Pure. */
-#ifndef API_GATEWAYS_ROUTE_YAML_H_
-#define API_GATEWAYS_ROUTE_YAML_H_
+ * JSON is valid YAML. However, the parser of older APISIX versions reads numbers in brackets as
+ * strings, and rejects a map in braces as a list item. Only values that consist of strings
+ * therefore keep their JSON form. All others are written as indented lines. */
+#ifndef API_GATEWAYS_FORMATS_YAML_H_
+#define API_GATEWAYS_FORMATS_YAML_H_
 
 #include "registry/routes/route_json.h"
 
-/* Append the object @v as an item of a list, its lines @indent blanks further in than the dash.
- * Nests as deep as rj_parse() does. */
-void route_yaml_item(struct buf *b, const struct rj_value *v, unsigned indent);
+/* Appends @value as a list item, whose further lines have @indent spaces. The recursion is limited
+ * by the depth that rj_parse() accepts. */
+void yaml_add_item(struct buf *b, const struct rj_value *value, unsigned indent);
 
 #endif

@@ -30,7 +30,7 @@ static void what_has_numbers_is_written_in_lines(void **state)
         struct buf b = BUF_INIT;
         struct rj_value v;
         assert_true(rj_parse(slice_str(rows[i].json), &v));
-        route_yaml_item(&b, &v, 2);
+        yaml_add_item(&b, &v, 2);
         buf_add_char(&b, '\0');
         assert_string_equal(b.p, rows[i].yaml);
         buf_fini(&b);

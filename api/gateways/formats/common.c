@@ -1,0 +1,212 @@
+#include "api/gateways/formats/common.h"
+
+#include <openssl/sha.h>
+#include <stdlib.h>
+
+#include "base/hash.h"
+
+void format_report_auth(struct rendering *ctx, unsigned i)
+{
+    format_lossy_if(ctx, ctx->routes[i]->auth != ROUTE_AUTH_NONE && !format_authenticates(ctx, i),
+                    "auth");
+}
+
+void format_report_srv(struct rendering *ctx, const struct route_upstream *u)
+{
+    route_zone_report_dns(ctx, u);
+    format_lossy_if(ctx, !route_is_in_dns(u), "name");
+}
+
+struct buf *format_route_id(const struct rendering *ctx, unsigned i)
+{
+    struct buf *b = format_scratch(ctx);
+    buf_add_slice(b, ctx->to[i]->name);
+    buf_add_char(b, '.');
+    buf_add_slice(b, ctx->names[i]);
+    format_shorten(b, 64);
+    return b;
+}
+
+struct buf *format_upstream_id(const struct rendering *ctx, const struct route_upstream *u)
+{
+    struct buf *b = format_scratch(ctx);
+    buf_add_slice(b, u->name);
+    if (u->variant != 0) {
+        buf_printf(b, ".v%016llx", (unsigned long long)u->variant);
+    }
+    return b;
+}
+
+struct buf *format_replacement(const struct rendering *ctx,
+                               const struct reg_route *route,
+                               const char *capture)
+{
+    struct buf *b = format_scratch(ctx);
+    route_add_target(b, route);
+    buf_add_str(b, route_moves_to_one(route) ? "" : capture);
+    return b;
+}
+
+/* The hash is cryptographic, so that a service cannot choose the name of another one's route. */
+void format_shorten(struct buf *b, size_t max)
+{
+    enum { DIGEST_BYTES = 16, SUFFIX_LEN = 1 + 2 * DIGEST_BYTES };
+    unsigned char digest[SHA256_DIGEST_LENGTH];
+    if (!buf_ok(b) || b->len <= max) {
+        return;
+    }
+    SHA256((const unsigned char *)b->p, b->len, digest);
+    b->len = max - SUFFIX_LEN;
+    buf_add_char(b, '.');
+    for (int i = 0; i < DIGEST_BYTES; i++) {
+        buf_printf(b, "%02x", digest[i]);
+    }
+}
+
+void format_add_address(struct buf *b, const struct route_backend *backend)
+{
+    const bool is_ipv6 = memchr(backend->address.p, ':', backend->address.len) != NULL;
+    buf_add_str(b, is_ipv6 ? "[" : "");
+    buf_add_slice(b, backend->address);
+    buf_add_str(b, is_ipv6 ? "]:" : ":");
+    buf_add_u64(b, (uint64_t)backend->port);
+}
+
+void format_add_domain(struct buf *b, const struct route_upstream *u)
+{
+    buf_add_str(b, "service");
+    if (u->port.len > 0) {
+        buf_add_char(b, '.');
+        route_name(b, u->port);
+        buf_add_str(b, ".port");
+    }
+    buf_add_str(b, ".consul");
+}
+
+void format_add_srv_labels(struct buf *b, const struct route_upstream *u)
+{
+    buf_add_char(b, '_');
+    route_name(b, u->service);
+    buf_add_str(b, "._");
+    route_name(b, u->subset.len > 0 ? u->subset : SLICE_LIT("tcp"));
+}
+
+void format_add_methods(struct buf *b, uint16_t methods, const char *separator)
+{
+    const char *before = "";
+    for (unsigned i = 0; i < ROUTE_VERBS; i++) {
+        if ((methods & 1U << i) != 0) {
+            buf_add_str(b, before);
+            buf_add_str(b, route_verbs[i]);
+            before = separator;
+        }
+    }
+}
+
+void format_add_host_regex(struct buf *b, struct slice host, const char *wildcard)
+{
+    for (size_t i = 0; i < host.len; i++) {
+        if (host.p[i] == '*' || host.p[i] == '.') {
+            buf_add_str(b, host.p[i] == '*' ? wildcard : "\\.");
+        } else {
+            buf_add_char(b, host.p[i]);
+        }
+    }
+}
+
+void format_add_hosts_regex(struct buf *b,
+                            struct reg_list hosts,
+                            const char *wildcard,
+                            const char *separator)
+{
+    const char *before = "";
+    struct slice host;
+    for (struct rd it = reg_list_iter(hosts); reg_list_next(&it, &host); before = separator) {
+        buf_add_str(b, before);
+        format_add_host_regex(b, host, wildcard);
+    }
+}
+
+void format_collect_hosts(struct buf *array, struct reg_list hosts)
+{
+    struct slice host;
+    for (struct rd it = reg_list_iter(hosts); reg_list_next(&it, &host);) {
+        buf_add(array, &host, sizeof host);
+    }
+}
+
+size_t format_sort_hosts(struct buf *array)
+{
+    struct slice *hosts = (struct slice *)(void *)array->p;
+    const size_t n = buf_ok(array) ? array->len / sizeof *hosts : 0;
+    if (n == 0) {
+        return 0;
+    }
+    qsort(hosts, n, sizeof *hosts, slice_order);
+    size_t n_distinct = 1;
+    for (size_t i = 1; i < n; i++) {
+        if (!slice_eq(hosts[i], hosts[n_distinct - 1])) {
+            hosts[n_distinct++] = hosts[i];
+        }
+    }
+    return n_distinct;
+}
+
+bool format_has_double_slash(const struct reg_route *route)
+{
+    return route->path.len > 0 && memmem(route->path.p, route->path.len, "//", 2) != NULL;
+}
+
+bool format_has_equal_weights(const struct route_upstream *u)
+{
+    for (unsigned i = 1; i < u->n_backends; i++) {
+        if (u->backends[i].weight != u->backends[0].weight) {
+            return false;
+        }
+    }
+    return true;
+}
+
+struct rj_value format_pinned_plugins(const struct reg_route *route,
+                                      const char *gateway,
+                                      enum rj_type type)
+{
+    struct rj_value plugins;
+    const bool exists = route->plugins.len > 0 && rj_parse(route->plugins, &plugins) &&
+                        rj_member(route->plugins, gateway, &plugins);
+    const struct rj_value empty = {type, type == RJ_ARRAY ? SLICE_LIT("[]") : SLICE_LIT("{}")};
+    return exists && plugins.type == type ? plugins : empty;
+}
+
+struct rj_value format_policy_plugins(const struct rendering *ctx, unsigned i)
+{
+    const struct rj_value plugins = ctx->settings[i]->plugins;
+    return plugins.type == RJ_OBJECT ? plugins : (struct rj_value){RJ_OBJECT, SLICE_LIT("{}")};
+}
+
+void format_put_plugin_config(const struct rendering *ctx,
+                              struct json *j,
+                              unsigned i,
+                              const char *name,
+                              void (*generate)(const struct rendering *ctx,
+                                               struct json *j,
+                                               const struct reg_route *route))
+{
+    struct rj_value overrides;
+    if (rj_member(ctx->settings[i]->plugins.raw, name, &overrides)) {
+        struct json generated = json_to(api_buf(ctx->r));
+        generate(ctx, &generated, ctx->routes[i]);
+        route_settings_put_merged(j, buf_slice(generated.b), overrides.raw);
+    } else {
+        generate(ctx, j, ctx->routes[i]);
+    }
+}
+
+void format_put_layout(const struct rendering *ctx, struct json *j)
+{
+    json_emit(j, "layout:'admin'");
+    if (ctx->access.denial != NULL) {
+        json_emit(j, "partial:{reason:?,fingerprint:?}", J(ctx->access.denial),
+                  J((uint32_t)hash64_mix(ctx->access.fingerprint)));
+    }
+}

@@ -1,0 +1,100 @@
+/* Functions that several formats use. An argument @i is the position of a route in ctx->routes. */
+#ifndef API_GATEWAYS_FORMATS_COMMON_H_
+#define API_GATEWAYS_FORMATS_COMMON_H_
+
+#include "api/gateways/formats/formats.h"
+#include "api/gateways/route_address.h"
+#include "api/gateways/route_json.h"
+#include "api/gateways/route_tls.h"
+#include "api/gateways/route_zone.h"
+#include "api/json/schema.h"
+
+/* Empties and returns the scratch buffer. Its content is valid until the next use, so one template
+ * can have only one argument that is in this buffer. */
+static inline struct buf *format_scratch(const struct rendering *ctx)
+{
+    ctx->scratch->len = 0;
+    return ctx->scratch;
+}
+
+/* Returns true if the gateway authenticates the requests of a route with ?auth_by=. */
+static inline bool format_authenticates(const struct rendering *ctx, unsigned i)
+{
+    return ctx->routes[i]->auth == ROUTE_AUTH_REQUIRED && ctx->auth.len > 0 && !ctx->denied[i];
+}
+
+/* Returns true if the gateway authenticates or denies the requests of a route. */
+static inline bool format_protects(const struct rendering *ctx, unsigned i)
+{
+    return ctx->denied[i] || format_authenticates(ctx, i);
+}
+
+/* Names @feature in X-Route-Lossy if @is_lost. */
+static inline void format_lossy_if(struct rendering *ctx, bool is_lost, const char *feature)
+{
+    if (is_lost) {
+        route_lossy(ctx, feature);
+    }
+}
+
+/* Reports a route that asks for an authentication that the gateway does not perform. */
+void format_report_auth(struct rendering *ctx, unsigned i);
+/* Reports the features that are lost when the gateway finds the instances of @u in SRV records. */
+void format_report_srv(struct rendering *ctx, const struct route_upstream *u);
+
+/* The next three functions return the scratch buffer. */
+
+/* Returns a unique ID for a route. It has at most 64 letters, digits, "-", "_" and ".". */
+struct buf *format_route_id(const struct rendering *ctx, unsigned i);
+/* Returns the name of @u with its variant, which is unique. */
+struct buf *format_upstream_id(const struct rendering *ctx, const struct route_upstream *u);
+/* Returns the new path of a route. @capture is the gateway's reference to the kept part. */
+struct buf *format_replacement(const struct rendering *ctx,
+                               const struct reg_route *route,
+                               const char *capture);
+
+/* Replaces the end of a text longer than @max bytes with a hash. @max is at least 34. */
+void format_shorten(struct buf *b, size_t max);
+/* Appends ADDRESS:PORT. An IPv6 address gets brackets. */
+void format_add_address(struct buf *b, const struct route_backend *backend);
+/* Appends "service[.PORT.port].consul", the DNS domain that contains the service of @u. */
+void format_add_domain(struct buf *b, const struct route_upstream *u);
+/* Appends "_SERVICE._TAG", the first labels of the SRV records of @u. */
+void format_add_srv_labels(struct buf *b, const struct route_upstream *u);
+/* Appends the names of @methods, with @separator between them. */
+void format_add_methods(struct buf *b, uint16_t methods, const char *separator);
+/* Appends a regular expression for @host, with @wildcard in place of a leading "*". */
+void format_add_host_regex(struct buf *b, struct slice host, const char *wildcard);
+/* Does the same for each of @hosts, with @separator between them. */
+void format_add_hosts_regex(struct buf *b,
+                            struct reg_list hosts,
+                            const char *wildcard,
+                            const char *separator);
+
+/* Appends each of @hosts to @array, as a struct slice. */
+void format_collect_hosts(struct buf *array, struct reg_list hosts);
+/* Sorts such an array, removes its duplicates and returns its length. That is 0 if it has failed.
+ */
+size_t format_sort_hosts(struct buf *array);
+
+bool format_has_double_slash(const struct reg_route *route);
+/* Ignores the backups of @u. */
+bool format_has_equal_weights(const struct route_upstream *u);
+/* Returns the plugins of a pinned route for @gateway, or an empty value. Either has the @type. */
+struct rj_value format_pinned_plugins(const struct reg_route *route,
+                                      const char *gateway,
+                                      enum rj_type type);
+/* Returns the object with the policy's plugins for a route. It can be empty. */
+struct rj_value format_policy_plugins(const struct rendering *ctx, unsigned i);
+/* Writes the object from @generate, merged with the policy's settings for the plugin @name. */
+void format_put_plugin_config(const struct rendering *ctx,
+                              struct json *j,
+                              unsigned i,
+                              const char *name,
+                              void (*generate)(const struct rendering *ctx,
+                                               struct json *j,
+                                               const struct reg_route *route));
+/* Writes the members that describe a configuration with ?layout=admin. */
+void format_put_layout(const struct rendering *ctx, struct json *j);
+
+#endif

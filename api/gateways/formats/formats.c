@@ -1,0 +1,169 @@
+/* The table of formats, and the endpoints that use it. */
+#include "api/gateways/formats/formats.h"
+
+#include "api/endpoints/common.h"
+#include "api/gateways/formats/handlers.h"
+#include "api/gateways/handlers.h"
+#include "api/gateways/route_doubt.h"
+#include "api/gateways/route_zone.h"
+#include "registry/query/visibility.h"
+
+static const struct route_format formats[] = {
+    {"apisix-json", apisix_render_json, FORMAT_ADMIN_LAYOUT, .refuses = route_doubt_refuses,
+     .policy_section = "APISIX"},
+    {"apisix-yaml", apisix_render_yaml, 0, .refuses = route_doubt_refuses,
+     .policy_section = "APISIX", .content_type = "application/yaml"},
+    {"caddy", caddy_render, FORMAT_INLINE, .refuses = caddy_refuses, .listen = ":8080"},
+    {"envoy", envoy_render, FORMAT_INLINE, .listen = ":10000"},
+    {"haproxy", haproxy_render, FORMAT_INLINE, .refuses = route_doubt_refuses, .listen = ":8080",
+     .content_type = "text/plain"},
+    {"kong", kong_render_traditional, FORMAT_ADMIN_LAYOUT, .refuses = kong_traditional_refuses,
+     .policy_section = "Kong"},
+    {"kong-expressions", kong_render_expressions, FORMAT_ADMIN_LAYOUT,
+     .refuses = kong_expressions_refuses, .policy_section = "Kong"},
+    {"nginx", nginx_render, FORMAT_INLINE | FORMAT_USER_AUTH, .refuses = route_doubt_refuses,
+     .content_type = "text/plain"},
+    {"openapi", openapi_render_routes, .flags = FORMAT_USER_AUTH | FORMAT_NO_GATEWAY},
+    {"prometheus-sd", prometheus_render_targets,
+     .flags = FORMAT_INLINE | FORMAT_USER_AUTH | FORMAT_NO_GATEWAY},
+    {"traefik", traefik_render, .flags = FORMAT_INLINE | FORMAT_REPORTS_ZONE},
+};
+enum { N_FORMATS = sizeof formats / sizeof formats[0] };
+
+const struct route_format *format_find(struct slice name)
+{
+    for (size_t i = 0; i < N_FORMATS; i++) {
+        if (slice_is(name, formats[i].name)) {
+            return &formats[i];
+        }
+    }
+    return NULL;
+}
+
+/* Returns @prefix and a list of the formats that have all of @flags. The request owns the text. */
+static const char *format_list(struct api_req *r, const char *prefix, unsigned flags)
+{
+    const char *names[N_FORMATS];
+    size_t n = 0;
+    for (size_t i = 0; i < N_FORMATS; i++) {
+        if ((formats[i].flags & flags) == flags) {
+            names[n++] = formats[i].name;
+        }
+    }
+    struct buf *text = api_buf(r);
+    for (size_t i = 0; i < n; i++) {
+        buf_printf(text, "%s%s", i == 0 ? prefix : i + 1 < n ? ", " : " and ", names[i]);
+    }
+    buf_add_char(text, '\0');
+    return buf_ok(text) ? text->p : prefix;
+}
+
+/* Sets the watch keys and the status of a request whose parameters are valid. */
+static void format_find_resource(struct api_req *r,
+                                 struct api_resource *res,
+                                 const struct route_format *format,
+                                 const struct route_query *query)
+{
+    const bool has_policy = format->policy_section != NULL;
+    const bool with_instances = query->passing || route_render_is_inline(r, format) || has_policy;
+    res->content_type = format->content_type;
+    route_resource(r, res, with_instances);
+    if (api_flag(r, "zone") ||
+        ((format->flags & FORMAT_REPORTS_ZONE) != 0 && route_zone_is_possible(r))) {
+        /* X-Route-Lossy names "zone" only for zone-aware services. */
+        handler_watch(res, REG_W_INSTANCES, slice_of(NULL, 0));
+    }
+    const struct route_table *table = route_table(r);
+    res->is_long = table != NULL && table->n > ROUTES_LONG && query->service.len == 0;
+    /* A configuration without the policy could lack a limit or a restriction. */
+    res->error = has_policy ? route_policy_error(r) : NULL;
+    res->status = res->error != NULL ? 500 : 200;
+    res->private_body = !reg_instances_are_all_visible(r->acl);
+    const struct route_access access = route_access_check(r, table, with_instances);
+    if (!reg_read_cut(r->reader) &&
+        (access.lost_places == NULL || !route_render_is_partial(r, format))) {
+        (void)api_find_allowed(res, access.denial); /* it sets the status */
+    }
+}
+
+void routes_render_find(struct api_req *r, struct api_resource *res)
+{
+    struct route_query query;
+    const struct route_format *format = format_find(r->tail);
+    const char *error = route_render_fault(r);
+    if (format == NULL) {
+        res->status = 404;
+        res->error = format_list(r, "Unknown format: use one of ", 0);
+    } else if (error != NULL) {
+        res->status = 400;
+        res->error = error;
+    } else if (api_flag(r, "layout") && (format->flags & FORMAT_ADMIN_LAYOUT) == 0) {
+        res->status = 400;
+        res->error = format_list(r, "?layout is supported only by ", FORMAT_ADMIN_LAYOUT);
+    } else if (route_render_is_inline(r, format) &&
+               !api_find_allowed(res, api_denial_any(r, ACL_NODE))) {
+        return; /* a token that cannot read nodes would get routes without instances */
+    } else if (route_query_parse(r, res, &query)) {
+        format_find_resource(r, res, format, &query);
+    }
+}
+
+void routes_render_render(struct api_req *r, struct buf *out)
+{
+    route_render(r, format_find(r->tail), route_table(r), out);
+}
+
+static void format_render_swapped(struct api_req *r, struct buf *out)
+{
+    struct api_resource res = {.status = 200};
+    struct route_swap swap;
+    struct errmsg e;
+    routes_render_find(r, &res);
+    r->status = res.status;
+    r->type = res.status == 200 ? res.content_type : "text/plain";
+    if (res.status != 200) {
+        buf_add_str(out, res.error);
+    } else if (route_swap_read(r, &swap, &e) != 0) {
+        r->status = 400;
+        r->type = "text/plain";
+        buf_add_str(out, e.text);
+    } else {
+        const struct route_table *table = route_table_new(r, &swap);
+        route_render(r, format_find(r->tail), table, out);
+        route_table_free(table);
+    }
+}
+
+static void reply_swapped(struct api_req *r)
+{
+    api_reply_render(r, format_render_swapped);
+}
+
+void routes_render_post(struct api_req *r)
+{
+    api_await_read(r, reply_swapped);
+}
+
+/* Lists the stored errors, and then the routes that each format omits. */
+void routes_errors_render(struct api_req *r, struct buf *out)
+{
+    struct json j = json_to(out);
+    json_arr(&j);
+    routes_put_stored_errors(r, &j);
+    const struct route_table *table = route_table(r);
+    struct buf *where = api_buf(r);
+    for (size_t f = 0; table != NULL && f < N_FORMATS; f++) {
+        for (unsigned i = 0; formats[f].refuses != NULL && i < table->n; i++) {
+            const struct reg_route *route = &table->routes[i];
+            const char *reason = route->disabled ? NULL : formats[f].refuses(route);
+            if (reason != NULL && acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ)) {
+                where->len = 0;
+                buf_printf(where, "route %.*s", SLICE_ARGS(route->id));
+                json_emit(&j, "{Service:?,Where:?,Error:?,Gateway:?}", J(route->service), J(where),
+                          J(reason), J(formats[f].name));
+            }
+        }
+    }
+    json_arr_end(&j);
+    out->failed = out->failed || table == NULL;
+}
