@@ -96,6 +96,11 @@ void json_write_duration(struct json *j, const struct json_arg *arg)
     json_duration(j, arg->i64);
 }
 
+void json_write_date(struct json *j, const struct json_arg *arg)
+{
+    json_date(j, arg->i64);
+}
+
 void json_write_time_ms(struct json *j, const struct json_arg *arg)
 {
     if (arg->i64 == 0) {

@@ -49,6 +49,7 @@ struct json_arg {
 #define J_BOOL(value) J_RAW((value) ? SLICE_LIT("true") : SLICE_LIT("false"))
 #define J_RAW(encoded) ((struct json_arg){json_write_raw, .text = (encoded)})
 #define J_DURATION(ns) ((struct json_arg){json_write_duration, .i64 = (ns)})
+#define J_DATE(unix_ns) ((struct json_arg){json_write_date, .i64 = (unix_ns)})
 #define J_TIME_MS(ms) ((struct json_arg){json_write_time_ms, .i64 = (ms)}) /* see json_put_ms() */
 
 /* The rest of this file implements the macros above. */
@@ -60,6 +61,7 @@ void json_write_i64(struct json *j, const struct json_arg *arg);
 void json_write_f64(struct json *j, const struct json_arg *arg);
 void json_write_raw(struct json *j, const struct json_arg *arg);
 void json_write_duration(struct json *j, const struct json_arg *arg);
+void json_write_date(struct json *j, const struct json_arg *arg);
 void json_write_time_ms(struct json *j, const struct json_arg *arg);
 
 #define JSON_ARG_TYPE(name, type, member)                             \
