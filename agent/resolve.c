@@ -1,7 +1,7 @@
 #include "agent/resolve.h"
 
 #include "agent/daemon_options.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "dns/once.h"
 
 struct resolving {
@@ -14,18 +14,12 @@ static void resolve_record(void *arg, const struct dns_once_record *record)
 {
     struct resolving *x = arg;
     if (record->section != x->section) {
-        json_arr_end(x->j);
-        json_key(x->j, "Additional");
-        json_arr(x->j);
+        json_emit(x->j, "],Additional:[");
         x->section = record->section;
     }
     x->query->n_answers += record->section == DNS_SECTION_ANSWER;
-    json_obj(x->j);
-    json_put_cstr(x->j, "Name", record->name);
-    json_put_cstr(x->j, "Type", record->type);
-    json_put_u64(x->j, "TTL", record->ttl);
-    json_put_cstr(x->j, "Data", record->data);
-    json_obj_end(x->j);
+    json_emit(x->j, "{Name:?,Type:?,TTL:?,Data:?}", J(record->name), J(record->type),
+              J(record->ttl), J(record->data));
 }
 
 int resolve_as_json(void *arg, struct api_dns_query *query, struct json *j, struct errmsg *e)
@@ -42,11 +36,9 @@ int resolve_as_json(void *arg, struct api_dns_query *query, struct json *j, stru
     struct resolving x = {j, query, DNS_SECTION_ANSWER};
     query->status = "";
     query->n_answers = 0;
-    json_key(j, "Answer");
-    json_arr(j);
+    json_emit(j, "Answer:[");
     const int rc =
         dns_answer_once(d->store, &options, &question, &query->status, resolve_record, &x, e);
-    json_arr_end(j);
-    json_put_cstr(j, "Status", query->status);
+    json_emit(j, "],Status:?", J(query->status));
     return rc;
 }

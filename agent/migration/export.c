@@ -11,6 +11,7 @@
 #include "api/migration/consul_request.h"
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/text/json_emit.h"
 
 enum {
     TXN_OPERATIONS_MAX = 64,
@@ -105,17 +106,14 @@ static void export_flush(struct export_pass *x)
 static struct json export_begin_operation(struct buf *text, const char *kind, const char *verb)
 {
     struct json j = json_to(text);
-    json_obj(&j);
-    json_obj_member(&j, kind);
-    json_put_cstr(&j, "Verb", verb);
+    json_emit(&j, "{?:{Verb:?", J(kind), J(verb));
     return j;
 }
 
 /* Queues the operation, and frees its text. */
 static void export_end_operation(struct export_pass *x, struct json *j)
 {
-    json_obj_end(j);
-    json_obj_end(j);
+    json_emit(j, "}}");
     buf_put_bytes(&x->operations, buf_slice(j->b));
     x->operations.failed = x->operations.failed || !buf_ok(j->b);
     buf_fini(j->b);
@@ -197,10 +195,8 @@ static int on_export_remove(void *arg, const struct reg_deregister *change)
     }
     struct json j = export_begin_operation(&text, "Service", "delete");
     export_put_node_name(&j, change->node);
-    json_obj_member(&j, "Service");
-    json_put_str(&j, "ID", change->service_id);
-    json_put_str(&j, "Service", node_content_find_service(n->have, change->service_id)->name);
-    json_obj_end(&j);
+    json_emit(&j, "Service:{ID:?,Service:?}", J(change->service_id),
+              J(node_content_find_service(n->have, change->service_id)->name));
     export_end_operation(n->x, &j);
     return 0;
 }

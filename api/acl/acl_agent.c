@@ -3,6 +3,7 @@
 #include "api/acl/acl_body.h"
 #include "api/acl/handlers.h"
 #include "base/date.h"
+#include "base/text/json_emit.h"
 #include "registry/federation.h"
 
 /* ---- agent/token ---- */
@@ -127,17 +128,11 @@ void acl_authorize(struct api_req *r)
         if (!question_answer(r, &q[i], &allowed)) {
             return;
         }
-        json_obj(&j);
-        json_key(&j, "Resource");
-        json_str(&j, q[i].resource);
+        json_emit(&j, "{Resource:?", J(q[i].resource));
         if (q[i].segment.len > 0) {
-            json_key(&j, "Segment");
-            json_str(&j, q[i].segment);
+            json_emit(&j, "Segment:?", J(q[i].segment));
         }
-        json_key(&j, "Access");
-        json_str(&j, q[i].access);
-        json_put_bool(&j, "Allow", allowed);
-        json_obj_end(&j);
+        json_emit(&j, "Access:?,Allow:?}", J(q[i].access), J_BOOL(allowed));
     }
     json_arr_end(&j);
     api_reply_json(r, buf_slice(b));
@@ -167,20 +162,13 @@ void acl_replication(struct api_req *r)
     struct buf *b = api_buf(r);
     struct buf *room = api_buf(r);
     struct json j = json_to(b);
-    json_obj(&j);
-    json_put_bool(&j, "Enabled", enabled);
-    json_put_bool(&j, "Running", state.running);
-    json_key(&j, "SourceDatacenter");
-    json_cstr(&j, enabled ? r->server->primary_datacenter : "");
-    json_key(&j, "ReplicationType");
-    json_cstr(&j, enabled ? "tokens" : "");
-    json_put_u64(&j, "ReplicatedIndex", state.index);
-    json_put_u64(&j, "ReplicatedRoleIndex", state.index);
-    json_put_u64(&j, "ReplicatedTokenIndex", state.index);
+    json_emit(&j, "{Enabled:?,Running:?,SourceDatacenter:?,ReplicationType:?", J_BOOL(enabled),
+              J_BOOL(state.running), J(enabled ? r->server->primary_datacenter : ""),
+              J(enabled ? "tokens" : ""));
+    json_emit(&j, "ReplicatedIndex:?,ReplicatedRoleIndex:?,ReplicatedTokenIndex:?", J(state.index),
+              J(state.index), J(state.index));
     put_time(&j, "LastSuccess", state.last_success_ns, room);
     put_time(&j, "LastError", state.last_error_ns, room);
-    json_key(&j, "LastErrorMessage");
-    json_cstr(&j, state.last_error);
-    json_obj_end(&j);
+    json_emit(&j, "LastErrorMessage:?}", J(state.last_error));
     api_reply_json(r, buf_slice(b));
 }

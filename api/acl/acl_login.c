@@ -13,6 +13,7 @@
 #include "api/acl/review_queue.h"
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/text/json_emit.h"
 #include "base/text/json_member.h"
 #include "registry/acl/acl_builtin.h"
 
@@ -261,8 +262,7 @@ static struct slice describe(struct api_req *r, struct reg_list meta)
         buf_add_str(b, ": ");
         json_obj(&j);
         while (reg_list_next(&it, &k) && reg_list_next(&it, &v)) {
-            json_key_slice(&j, k);
-            json_str(&j, v);
+            json_emit(&j, "?:?", J(k), J(v));
         }
         json_obj_end(&j);
     }

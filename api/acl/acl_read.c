@@ -5,6 +5,7 @@
 #include "api/endpoints/acl_secret.h"
 #include "base/clock.h"
 #include "base/rand.h"
+#include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"
 
 static const struct slice none = {NULL, 0};
@@ -277,14 +278,9 @@ static void render_expanded(struct api_req *r, struct json *j, const struct reg_
     } else {
         render_roles(r, j, a->roles);
     }
-    json_key(j, "NamespaceDefaultPolicyIDs");
-    json_nil(j);
-    json_key(j, "NamespaceDefaultRoleIDs");
-    json_nil(j);
-    json_put_cstr(j, "AgentACLDefaultPolicy",
-                  acl_mode(r->reader, r->server->acl).allow ? "allow" : "deny");
-    json_put_cstr(j, "AgentACLDownPolicy", "extend-cache");
-    json_put_cstr(j, "ResolvedByAgent", r->server->node);
+    json_emit(j, "NamespaceDefaultPolicyIDs:null,NamespaceDefaultRoleIDs:null");
+    json_emit(j, "AgentACLDefaultPolicy:?,AgentACLDownPolicy:'extend-cache',ResolvedByAgent:?",
+              J(acl_mode(r->reader, r->server->acl).allow ? "allow" : "deny"), J(r->server->node));
 }
 
 void acl_object_render(struct api_req *r, struct buf *out)
@@ -309,16 +305,11 @@ void acl_object_render(struct api_req *r, struct buf *out)
 
 static void render_template(struct json *j, const struct acl_template *t)
 {
-    json_obj(j);
-    json_put_cstr(j, "TemplateName", t->name);
-    json_put_cstr(j, "Schema",
-                  t->needs_name
-                      ? "{\"type\":\"object\",\"properties\":{\"name\":{\"type\":\"string\"}},"
-                        "\"required\":[\"name\"]}"
-                      : "");
-    json_put_cstr(j, "Template", t->text);
-    json_put_cstr(j, "Description", t->description);
-    json_obj_end(j);
+    static const char name_schema[] =
+        "{\"type\":\"object\",\"properties\":{\"name\":{\"type\":\"string\"}},"
+        "\"required\":[\"name\"]}";
+    json_emit(j, "{TemplateName:?,Schema:?,Template:?,Description:?}", J(t->name),
+              J(t->needs_name ? name_schema : ""), J(t->text), J(t->description));
 }
 
 void acl_templates_get(struct api_req *r)

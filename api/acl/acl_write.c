@@ -6,6 +6,7 @@
 #include "api/acl/acl_spelling.h"
 #include "api/acl/handlers.h"
 #include "base/rand.h"
+#include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/acl/acl_rules.h"
@@ -37,8 +38,7 @@ static void reply_object(struct api_req *r, const struct written *w)
     if (found && w->kind == REG_ACL_TOKEN) {
         json_obj(&j);
         if (w->named) {
-            json_key(&j, "ID");
-            json_str(&j, w->secret);
+            json_emit(&j, "ID:?", J(w->secret));
         }
         acl_render_token(&j, r->reader, &a, w->secret);
         json_obj_end(&j);
@@ -302,10 +302,7 @@ static struct slice bind_vars_text(struct api_req *r, const struct acl_body *b)
     if (b->bind_vars == NULL || b->bind_vars->name.len == 0) {
         return slice_of(NULL, 0);
     }
-    json_obj(&j);
-    json_key(&j, "Name");
-    json_str(&j, b->bind_vars->name);
-    json_obj_end(&j);
+    json_emit(&j, "{Name:?}", J(b->bind_vars->name));
     return buf_slice(j.b);
 }
 

@@ -7,6 +7,7 @@
 #include "api/console/health/service_row.h"
 #include "api/endpoints/common.h"
 #include "base/date.h"
+#include "base/text/json_emit.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/service_names.h"
 #include "registry/query/members.h"
@@ -224,10 +225,8 @@ static void render_preview(struct api_req *r, struct buf *out)
         /* api_reply_render() adds the header only for other tokens. */
         api_set_header(r, "X-Consul-Results-Filtered-By-Acls", SLICE_LIT("true"));
     }
-    json_obj(&j);
-    json_put_u64(&j, "Changes", changes);
-    json_put_u64(&j, "HealthyNow", healthy_now);
-    json_put_u64(&j, "HealthyAfter", healthy_after);
+    json_emit(&j, "{Changes:?,HealthyNow:?,HealthyAfter:?", J(changes), J(healthy_now),
+              J(healthy_after));
     write_consumers(r, &j, bulk->in.service);
     json_put_u64(&j, "Routes", healthy_after > 0 ? 0 : service_routes(r, bulk->in.service));
     json_put_bool(&j, "Risky", healthy_now > 0 && healthy_after == 0);

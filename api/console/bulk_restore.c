@@ -8,6 +8,7 @@
 #include "api/console/health/transitions.h"
 #include "api/explain/deregistered.h"
 #include "base/hash.h"
+#include "base/text/json_emit.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/restored_check.h"
@@ -176,10 +177,7 @@ static void plan_instance(struct restore *p,
                                 !find_fact(p, NODE_UNHEALTHY, s.node, SLICE_LIT(""), false);
     finish_group(p, 1);
     if (bulk->dry_run) {
-        json_obj(&bulk->listed);
-        json_put_str(&bulk->listed, "ID", s.id);
-        json_put_str(&bulk->listed, "Node", s.node);
-        json_obj_end(&bulk->listed);
+        json_emit(&bulk->listed, "{ID:?,Node:?}", J(s.id), J(s.node));
     } else {
         json_str(&bulk->listed, s.id);
     }

@@ -2,6 +2,7 @@
 #include "api/console/consumers.h"
 
 #include "api/gateways/route_table.h"
+#include "base/text/json_emit.h"
 #include "registry/feature.h"
 #include "registry/history/history.h"
 #include "registry/query/members.h"
@@ -155,16 +156,12 @@ static bool lacks_agent_lookups(const struct api_req *r, const struct demand_vie
 void consumers_put_scope(struct api_req *r, struct json *j)
 {
     const struct demand_view *view = lookups_of(r);
-    json_obj_member(j, "Lookups");
-    json_put_bool(j, "Available", view != NULL);
+    json_emit(j, "Lookups:{Available:?", J_BOOL(view != NULL));
     (void)put_server_names(r, j, "Servers", true);
     const unsigned missing = put_server_names(r, j, "Missing", false);
     const bool truncated = view != NULL && (view->gaps & LOOKUP_GAP_TRUNCATED) != 0;
     const bool lacks_agents = view != NULL && lacks_agent_lookups(r, view);
-    json_put_bool(j, "AgentsMissing", lacks_agents);
-    json_put_bool(j, "Complete",
-                  view != NULL && view->merged && missing == 0 && !truncated && !lacks_agents);
-    json_put_bool(j, "Truncated", truncated);
-    json_put_ms(j, "Updated", view != NULL ? view->updated_s * 1000 : 0);
-    json_obj_end(j);
+    json_emit(j, "AgentsMissing:?,Complete:?,Truncated:?,Updated:?}", J_BOOL(lacks_agents),
+              J_BOOL(view != NULL && view->merged && missing == 0 && !truncated && !lacks_agents),
+              J_BOOL(truncated), J_TIME_MS(view != NULL ? view->updated_s * 1000 : 0));
 }

@@ -3,6 +3,7 @@
 #include "api/console/health/health_request.h"
 #include "api/console/health/service_row.h"
 #include "api/console/listing.h"
+#include "base/text/json_emit.h"
 
 static void lookups_find(struct api_req *r, struct api_resource *res)
 {
@@ -36,9 +37,7 @@ static void write_consumer(struct api_req *r, const void *data, struct json *j)
     const bool known = row->is_service && service_view(r, row->name, &health);
     json_obj(j);
     json_put_str(j, dependency ? "Service" : "Reader", row->name);
-    json_put_cstr(j, "How", row->how);
-    json_key(j, "PerMinute");
-    json_f64(j, row->per_minute);
+    json_emit(j, "How:?,PerMinute:?", J(row->how), J(row->per_minute));
     json_put_ms(j, "Last", row->last_ms);
     json_put_cstr(j, "State", known ? reg_state_name(health.state) : "");
     if (dependency) {

@@ -7,6 +7,7 @@
 #include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
 #include "base/clock.h"
+#include "base/text/json_emit.h"
 #include "registry/history/history.h"
 
 unsigned gateways_visible(struct api_req *r, struct gateway_record **out)
@@ -91,15 +92,11 @@ void gateways_render(struct api_req *r, struct buf *out)
     json_arr(&j);
     for (unsigned i = 0; i < n; i++) {
         const enum gateway_state state = gateway_record_state(&gateways[i], clock_wall_ns());
-        json_obj(&j);
-        json_put_str(&j, "Name", gateways[i].name);
-        json_key(&j, "Kind");
-        json_raw(&j, gateways[i].raw[REPORT_FORMAT]);
-        json_put_cstr(&j, "State", gateway_state_names[state]);
-        json_put_ms(&j, "Synced", synced_ns(&gateways[i]) / 1000000);
-        json_put_u64(&j, "Routes", count_gateway_routes(table, &gateways[i]));
-        json_put_cstr(&j, "Error", gateways_problem(r, &gateways[i], state));
-        json_obj_end(&j);
+        json_emit(&j, "{Name:?,Kind:?,State:?", J(gateways[i].name),
+                  J_RAW(gateways[i].raw[REPORT_FORMAT]), J(gateway_state_names[state]));
+        json_emit(&j, "Synced:?,Routes:?,Error:?}", J_TIME_MS(synced_ns(&gateways[i]) / 1000000),
+                  J(count_gateway_routes(table, &gateways[i])),
+                  J(gateways_problem(r, &gateways[i], state)));
     }
     json_arr_end(&j);
     out->failed = out->failed || (table == NULL && !historical);

@@ -147,12 +147,7 @@ static void put_element(struct json *j,
                         struct slice reason,
                         struct slice author)
 {
-    json_arr(j);
-    json_i64(j, ms);
-    json_u64(j, state);
-    json_str(j, reason);
-    json_str(j, author);
-    json_arr_end(j);
+    json_emit(j, "[?,?,?,?]", J(ms), J(state), J(reason), J(author));
 }
 
 static void put_step(struct api_req *r,
@@ -225,19 +220,11 @@ static void instances_write(struct api_req *r, const void *data, struct json *j)
     }
     reg_condition(r->reader, &s, &condition);
     location_address(address, &s, &node);
-    json_obj(j);
-    json_put_str(j, "ID", s.id);
-    json_put_str(j, "Service", s.name);
-    json_put_str(j, "Node", s.node);
-    json_put_str(j, "Address", buf_slice(address));
-    json_put_str(j, "Zone", zone_of_instance(&s, &node));
-    json_key(j, "Tags");
-    render_strings(j, s.tags);
-    json_put_i64(j, "Weight", s.weight_passing);
-    json_put_cstr(j, "State", reg_state_name(condition.state));
-    json_put_ms(j, "Since", reg_condition_since(r->reader, &condition));
-    json_put_str(j, "Why", condition.why);
-    json_key(j, "History");
+    json_emit(j, "{ID:?,Service:?,Node:?,Address:?,Zone:?", J(s.id), J(s.name), J(s.node),
+              J(buf_slice(address)), J(zone_of_instance(&s, &node)));
+    json_emit(j, "Tags:?,Weight:?,State:?,Since:?,Why:?,History:", J_STRINGS(s.tags),
+              J(s.weight_passing), J(reg_state_name(condition.state)),
+              J_TIME_MS(reg_condition_since(r->reader, &condition)), J(condition.why));
     put_timeline(r, row->transitions, &s, &condition, j);
     json_obj_end(j);
 }

@@ -5,7 +5,7 @@
 #include "api/console/handlers.h"
 #include "api/console/search_terms.h"
 #include "api/endpoints/common.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 
 enum {
     LIMIT_DEFAULT = 60,
@@ -78,10 +78,8 @@ void kv_search_render(struct api_req *r, struct buf *out)
         const char *match = in_key ? NULL : search_term_find(entry.value, query);
         if (in_key || match != NULL) {
             limit--;
-            json_obj(&j);
-            json_put_str(&j, "Key", entry.key);
-            json_put_str(&j, "Line", in_key ? none : excerpt(entry.value, match));
-            json_obj_end(&j);
+            json_emit(&j, "{Key:?,Line:?}", J(entry.key),
+                      J(in_key ? none : excerpt(entry.value, match)));
         }
     }
     reg_iter_end(&it);

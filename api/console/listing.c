@@ -7,6 +7,7 @@
 #include "api/console/handlers.h"
 #include "api/console/search_terms.h"
 #include "api/endpoints/common.h"
+#include "base/text/json_emit.h"
 
 static const struct listing_kind *const kinds[] = {&listing_services,     &listing_instances,
                                                    &listing_nodes,        &listing_routes,
@@ -210,8 +211,7 @@ void listing_put_access(struct api_req *r,
         /* Sessions are listed even if the keys of their locks are hidden. */
         none = none || named || (i != ACL_KEY && !acl_check_any(r->acl, i, need));
     }
-    json_arr_end(j);
-    json_put_cstr(j, "Access", none ? "none" : partial ? "partial" : "full");
+    json_emit(j, "],Access:?", J(none ? "none" : partial ? "partial" : "full"));
 }
 
 void listing_render(struct api_req *r, struct buf *out)
@@ -232,9 +232,7 @@ void listing_render(struct api_req *r, struct buf *out)
         qsort_r(matches, n, sizeof *matches, compare_matches, &l);
     }
     struct json j = json_to(out);
-    json_obj(&j);
-    json_put_u64(&j, "Total", n);
-    json_arr_member(&j, "Rows");
+    json_emit(&j, "{Total:?,Rows:[", J(n));
     for (uint64_t i = l.offset; i < n && i < l.offset + l.limit; i++) {
         l.kind->write(r, l.rows->p + matches[i].offset, &j);
     }

@@ -3,6 +3,7 @@
 #include "api/console/health/view.h"
 #include "api/console/listing.h"
 #include "api/endpoints/common.h"
+#include "base/text/json_emit.h"
 #include "registry/history/history.h"
 #include "registry/query/members.h"
 #include "registry/zones/zone.h"
@@ -142,20 +143,15 @@ static void nodes_write(struct api_req *r, const void *row, struct json *j)
     const struct node_row *n = row;
     char marks[VIEW_MARKS_MAX];
     const struct reg_since since = node_since(n);
-    json_obj(j);
-    json_put_str(j, "Node", n->node.name);
-    json_put_str(j, "Address", n->node.address);
-    json_put_str(j, "Zone", zone_of_node(&n->node));
-    json_put_str(j, "Kind", reg_map_value(n->node.meta, "kind"));
-    json_put_str(j, "Version", reg_map_value(n->node.meta, "version"));
-    json_put_cstr(j, "State", reg_state_name(node_state(n)));
-    json_put_u64(j, "Instances", n->totals.total);
-    json_put_u64(j, "Failing", view_failing(&n->totals));
-    json_put_str(j, "Why", node_reason(r, n));
-    json_put_str(j, "Marks", slice_of(marks, view_marks(&n->totals, marks, NODE_MARKS)));
-    json_put_ms(j, "Since", since.ms != 0 ? since.ms : reg_time_of(r->reader, since.index));
-    json_put_cstr(j, "Agent", node_agent_role(r, n));
-    json_obj_end(j);
+    json_emit(j, "{Node:?,Address:?,Zone:?,Kind:?", J(n->node.name), J(n->node.address),
+              J(zone_of_node(&n->node)), J(reg_map_value(n->node.meta, "kind")));
+    json_emit(j, "Version:?,State:?,Instances:?,Failing:?",
+              J(reg_map_value(n->node.meta, "version")), J(reg_state_name(node_state(n))),
+              J(n->totals.total), J(view_failing(&n->totals)));
+    json_emit(j, "Why:?,Marks:?,Since:?,Agent:?}", J(node_reason(r, n)),
+              J(slice_of(marks, view_marks(&n->totals, marks, NODE_MARKS))),
+              J_TIME_MS(since.ms != 0 ? since.ms : reg_time_of(r->reader, since.index)),
+              J(node_agent_role(r, n)));
 }
 
 const struct listing_kind listing_nodes = {

@@ -14,6 +14,7 @@
 #include "api/gateways/route_table.h"
 #include "base/clock.h"
 #include "base/log/metrics.h"
+#include "base/text/json_emit.h"
 #include "registry/history/history.h"
 
 enum { UNHEALTHY_MAX = 100, UNHEALTHY_MARKS = 64, SUMMARIES_MAX = 1200 };
@@ -73,8 +74,7 @@ static uint32_t put_unhealthy_services(struct api_req *r,
     }
     json_arr_member(j, "Needs");
     put_caused_by(r, j, rows, listed, NULL);
-    json_arr_end(j);
-    json_put_u64(j, "NeedsTotal", total);
+    json_emit(j, "],NeedsTotal:?", J(total));
     return total;
 }
 
@@ -88,16 +88,12 @@ static uint32_t put_unhealthy_nodes(struct api_req *r, struct json *j)
         const struct slice name = health_instance_node(nodes, x);
         if (x->state != REG_IS_MAINTAINED && acl_may(r->acl, ACL_NODE, name, ACL_READ) &&
             total++ < UNHEALTHY_MAX) {
-            json_obj(j);
-            json_put_str(j, "Node", name);
-            json_put_cstr(j, "State", reg_state_name(x->state));
-            json_put_str(j, "Why", health_instance_reason(nodes, x));
-            json_put_ms(j, "Since", health_instance_since(r->reader, x));
-            json_obj_end(j);
+            json_emit(j, "{Node:?,State:?,Why:?,Since:?}", J(name), J(reg_state_name(x->state)),
+                      J(health_instance_reason(nodes, x)),
+                      J_TIME_MS(health_instance_since(r->reader, x)));
         }
     }
-    json_arr_end(j);
-    json_put_u64(j, "UnhealthyNodesTotal", total);
+    json_emit(j, "],UnhealthyNodesTotal:?", J(total));
     return total;
 }
 
@@ -107,12 +103,8 @@ static void put_summaries(struct json *j, const struct view *views, uint32_t n)
 {
     json_arr_member(j, "Roll");
     for (uint32_t i = 0; i < n && i < SUMMARIES_MAX; i++) {
-        json_arr(j);
-        json_str(j, views[i].service->name);
-        json_u64(j, views[i].state);
-        json_u64(j, views[i].healthy);
-        json_u64(j, views[i].total);
-        json_arr_end(j);
+        json_emit(j, "[?,?,?,?]", J(views[i].service->name), J(views[i].state), J(views[i].healthy),
+                  J(views[i].total));
     }
     json_arr_end(j);
 }
@@ -135,10 +127,8 @@ static void put_last_recovery(struct api_req *r,
     if (last == NULL) {
         json_nil(j);
     } else {
-        json_obj(j);
-        json_put_str(j, "Service", last->service->name);
-        json_put_ms(j, "Ended", last->recovered->since_ms);
-        json_obj_end(j);
+        json_emit(j, "{Service:?,Ended:?}", J(last->service->name),
+                  J_TIME_MS(last->recovered->since_ms));
     }
 }
 
@@ -147,13 +137,7 @@ static void put_last_recovery(struct api_req *r,
 /* Write a sentence with a link to the console's @screen, filtered by @query. */
 static void put_suggestion(struct json *j, const char *screen, const char *query, const char *text)
 {
-    json_obj(j);
-    json_put_cstr(j, "Text", text);
-    json_put_strs(j, "Go", (const struct slice[]){slice_str(screen)}, 1);
-    json_obj_member(j, "Query");
-    json_put_cstr(j, "q", query);
-    json_obj_end(j);
-    json_obj_end(j);
+    json_emit(j, "{Text:?,Go:[?],Query:{q:?}}", J(text), J(screen), J(query));
 }
 
 static unsigned count_route_conflicts(struct api_req *r)
@@ -247,10 +231,8 @@ void console_overview_render(struct api_req *r, struct buf *out)
         instances += views[i].total;
     }
     struct json j = json_to(out);
-    json_obj(&j);
-    json_put_ms(&j, "Time", request_time_ms(r));
-    json_put_u64(&j, "Services", n);
-    json_put_u64(&j, "Instances", instances);
+    json_emit(&j, "{Time:?,Services:?,Instances:?", J_TIME_MS(request_time_ms(r)), J(n),
+              J(instances));
     uint32_t unhealthy = put_unhealthy_services(r, &j, views, n);
     unhealthy += put_unhealthy_nodes(r, &j);
     put_summaries(&j, views, n);

@@ -8,6 +8,7 @@
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_table.h"
 #include "api/history/author_name.h"
+#include "base/text/json_emit.h"
 #include "registry/history/changelog.h"
 
 struct route_row {
@@ -91,11 +92,10 @@ static void routes_write(struct api_req *r, const void *data, struct json *j)
     const struct reg_author author = reg_author_of(r->reader, changed);
     json_obj(j);
     route_members_json(j, row->route);
-    json_put_u64(j, "Order", row->order);
-    json_put_u64(j, "Healthy", visible ? health.healthy : 0);
-    json_put_cstr(j, "State", reg_state_name(visible ? health.state : REG_IS_CRITICAL));
-    json_put_ms(j, "Changed", reg_time_of(r->reader, changed));
-    json_put_str(j, "By", author_name(r, &author));
+    json_emit(j, "Order:?,Healthy:?,State:?,Changed:?,By:?", J(row->order),
+              J(visible ? health.healthy : 0),
+              J(reg_state_name(visible ? health.state : REG_IS_CRITICAL)),
+              J_TIME_MS(reg_time_of(r->reader, changed)), J(author_name(r, &author)));
     json_arr_member(j, "Gateways"); /* that run the current version of the route */
     for (unsigned i = 0; i < row->n_gateways; i++) {
         uint64_t index;
@@ -103,9 +103,7 @@ static void routes_write(struct api_req *r, const void *data, struct json *j)
             json_str(j, row->gateways[i].name);
         }
     }
-    json_arr_end(j);
-    json_put_bool(j, "Conflict", row->conflict);
-    json_obj_end(j);
+    json_emit(j, "],Conflict:?}", J_BOOL(row->conflict));
 }
 
 const struct listing_kind listing_routes = {

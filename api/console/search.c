@@ -12,6 +12,7 @@
 #include "api/console/search_terms.h"
 #include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
+#include "base/text/json_emit.h"
 
 enum hit_kind { HIT_SERVICE, HIT_NODE, HIT_INSTANCE, HIT_KEY, HIT_ROUTE, HIT_KINDS };
 enum { HITS_MAX = 7 /* of each kind */, SCANNED_KEYS_MAX = 200000 };
@@ -182,18 +183,12 @@ static int compare_scores(const void *a, const void *b)
 
 static void hit_write(struct json *j, const struct hit *h)
 {
-    json_obj(j);
-    json_put_cstr(j, "Kind", hit_kinds[h->kind].name);
-    json_put_str(j, "Name", h->name);
-    json_put_str(j, "Detail", h->detail);
-    json_put_cstr(j, "State", h->state == NULL ? "" : h->state);
-    json_arr_member(j, "Go");
-    json_cstr(j, hit_kinds[h->kind].screen);
+    json_emit(j, "{Kind:?,Name:?,Detail:?,State:?,Go:[?", J(hit_kinds[h->kind].name), J(h->name),
+              J(h->detail), J(h->state == NULL ? "" : h->state), J(hit_kinds[h->kind].screen));
     for (int i = 0; i < 2 && (h->path[i].len > 0 || h->path[1].len > 0); i++) {
         json_str(j, h->path[i]);
     }
-    json_arr_end(j);
-    json_obj_end(j);
+    json_emit(j, "]}");
 }
 
 void console_search_find(struct api_req *r, struct api_resource *res)

@@ -37,14 +37,9 @@ static void put_dependencies(struct api_req *r, struct json *j, struct slice ser
     for (unsigned i = 0; i < n; i++) {
         struct view v;
         if (service_view(r, rows[i].name, &v)) {
-            json_obj(j);
-            json_put_str(j, "Service", v.service->name);
-            json_put_cstr(j, "How", rows[i].how);
-            json_put_cstr(j, "State", reg_state_name(v.state));
-            json_put_u64(j, "Healthy", v.healthy);
-            json_put_u64(j, "Total", v.total);
-            json_put_str(j, "Why", view_reason(&v));
-            json_obj_end(j);
+            json_emit(j, "{Service:?,How:?,State:?", J(v.service->name), J(rows[i].how),
+                      J(reg_state_name(v.state)));
+            json_emit(j, "Healthy:?,Total:?,Why:?}", J(v.healthy), J(v.total), J(view_reason(&v)));
         }
     }
     json_arr_end(j);
@@ -124,9 +119,7 @@ static void services_write(struct api_req *r, const void *data, struct json *j)
     const struct service_row *row = data;
     json_obj(j);
     service_put_members(r, j, &row->view, VIEW_MARKS_MAX);
-    json_key(j, "MatchedTags");
-    render_strings(j, row->matching_tags);
-    json_obj_end(j);
+    json_emit(j, "MatchedTags:?}", J_STRINGS(row->matching_tags));
 }
 
 const struct listing_kind listing_services = {

@@ -6,6 +6,7 @@
 #include "api/endpoints/key_listing.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "base/text/json_emit.h"
 #include "registry/query/held.h"
 
 struct session_row {
@@ -85,14 +86,10 @@ static void sessions_write(struct api_req *r, const void *data, struct json *j)
     const struct session_row *row = data;
     const struct reg_session *s = &row->session;
     (void)r;
-    json_obj(j);
-    json_put_str(j, "Key", row->key);
-    json_put_str(j, "ID", s->id);
-    json_put_str(j, "Name", s->name);
-    json_put_str(j, "Node", s->node);
-    json_put_str(j, "TTL", s->ttl);
-    json_put_cstr(j, "Behavior", s->behavior == REG_SESSION_DELETE ? "delete" : "release");
-    json_put_duration(j, "LockDelay", s->lock_delay_ns);
+    json_emit(j, "{Key:?,ID:?,Name:?,Node:?", J(row->key), J(s->id), J(s->name), J(s->node));
+    json_emit(j, "TTL:?,Behavior:?,LockDelay:?", J(s->ttl),
+              J(s->behavior == REG_SESSION_DELETE ? "delete" : "release"),
+              J_DURATION(s->lock_delay_ns));
     put_checks(j, s);
     json_obj_end(j);
 }

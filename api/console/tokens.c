@@ -6,6 +6,7 @@
 #include "api/console/listing.h"
 #include "api/endpoints/common.h"
 #include "base/clock.h"
+#include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_mode.h"
@@ -119,23 +120,16 @@ static void tokens_write(struct api_req *r, const void *data, struct json *j)
     const struct token_row *row = data;
     struct sources sources = {.memory = api_buf(r)};
     load_sources(r, &row->token, &sources);
-    json_obj(j);
-    json_put_str(j, "AccessorID", row->token.id);
-    json_put_str(j, "Description", row->description);
-    json_put_str(j, "May", row->summary);
-    json_arr_member(j, "Policies");
+    json_emit(j, "{AccessorID:?,Description:?,May:?,Policies:[", J(row->token.id),
+              J(row->description), J(row->summary));
     for (const struct acl_source *s = sources.begin; s != sources.end; s++) {
         if (s->kind == ACL_SOURCE_POLICY && s->role.len == 0) {
             json_str(j, s->name);
         }
     }
-    json_arr_end(j);
-    json_put_str(j, "AuthMethod", row->token.method);
-    json_put_bool(j, "Local", row->token.local);
-    json_put_ms(j, "Expires", row->token.expires_ns / 1000000);
-    json_put_ms(j, "Created", row->token.created_ns / 1000000);
-    json_put_ms(j, "LastUsed", row->used_s * 1000);
-    json_obj_end(j);
+    json_emit(j, "],AuthMethod:?,Local:?,Expires:?,Created:?,LastUsed:?}", J(row->token.method),
+              J_BOOL(row->token.local), J_TIME_MS(row->token.expires_ns / 1000000),
+              J_TIME_MS(row->token.created_ns / 1000000), J_TIME_MS(row->used_s * 1000));
 }
 
 const struct listing_kind listing_tokens = {
@@ -225,13 +219,8 @@ static void policies_write(struct api_req *r, const void *data, struct json *j)
 {
     const struct policy_row *row = data;
     (void)r;
-    json_obj(j);
-    json_put_str(j, "ID", row->id);
-    json_put_str(j, "Name", row->name);
-    json_put_str(j, "Description", row->description);
-    json_put_str(j, "Rules", row->rules);
-    json_put_i64(j, "Tokens", row->tokens);
-    json_obj_end(j);
+    json_emit(j, "{ID:?,Name:?,Description:?,Rules:?,Tokens:?}", J(row->id), J(row->name),
+              J(row->description), J(row->rules), J(row->tokens));
 }
 
 const struct listing_kind listing_policies = {

@@ -80,14 +80,9 @@ static enum verdict render_one(struct api_req *r,
 {
     struct buf checks = BUF_INIT;
     enum verdict v = judge(r, live, s, &checks);
-    json_obj(j);
-    json_key(j, "AggregatedStatus");
-    json_cstr(j, verdicts[v].text);
-    json_key(j, "Service");
+    json_emit(j, "{AggregatedStatus:?,Service:", J(verdicts[v].text));
     render_agent_service(j, handler_datacenter(r), s, slice_of(NULL, 0));
-    json_key(j, "Checks");
-    json_raw(j, buf_slice(&checks));
-    json_obj_end(j);
+    json_emit(j, "Checks:?}", J_RAW(buf_slice(&checks)));
     j->b->failed = j->b->failed || !buf_ok(&checks);
     buf_fini(&checks);
     return v;

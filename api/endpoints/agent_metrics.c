@@ -9,7 +9,7 @@
 #include "api/endpoints/handlers.h"
 #include "base/clock.h"
 #include "base/log/metrics.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 
 static const char *const kind_text[] = {"counter", "gauge", "summary"};
 
@@ -129,8 +129,7 @@ static void add_member(struct json *j, const char *key, double v)
 
 static void add_labels(struct json *j, const struct metric_spec *spec)
 {
-    json_key(j, "Labels");
-    json_obj(j);
+    json_emit(j, "Labels:{");
     for (int i = 0; i < METRICS_LABELS && spec->labels[i].key != NULL; i++) {
         json_key(j, spec->labels[i].key);
         json_cstr(j, spec->labels[i].value);
@@ -148,9 +147,7 @@ static void add_gauge_of_host(struct json *j, const char *host, const struct met
     }
     struct buf name = BUF_INIT;
     buf_printf(&name, "%s%s.%s", service, host, p->spec->name + n);
-    json_obj(j);
-    json_key(j, "Name");
-    json_str(j, buf_slice(&name));
+    json_emit(j, "{Name:?", J(buf_slice(&name)));
     add_member(j, "Value", p->value);
     add_labels(j, p->spec);
     json_obj_end(j);
@@ -161,14 +158,11 @@ static void add_json(void *to, const struct metric_point *p)
 {
     struct lists *l = to;
     struct json *j = &l->j[p->spec->kind];
-    json_obj(j);
-    json_key(j, "Name");
-    json_cstr(j, p->spec->name);
+    json_emit(j, "{Name:?", J(p->spec->name));
     if (p->spec->kind == METRIC_GAUGE) {
         add_member(j, "Value", p->value);
     } else {
-        json_key(j, "Count");
-        json_u64(j, p->count);
+        json_emit(j, "Count:?", J(p->count));
         add_member(j, "Rate", p->sum / l->interval->seconds);
         add_member(j, "Sum", p->sum);
         add_member(j, "Min", p->least);
@@ -191,8 +185,7 @@ static void add_timestamp(struct json *j, int64_t wall_ns)
     if (gmtime_r(&s, &tm) != NULL) {
         (void)strftime(text, sizeof text, "%Y-%m-%d %H:%M:%S +0000 UTC", &tm);
     }
-    json_key(j, "Timestamp");
-    json_cstr(j, text);
+    json_emit(j, "Timestamp:?", J(text));
 }
 
 /* The last interval, in a buffer of the request; *@start_ns tells intervals apart. */
@@ -217,8 +210,7 @@ static struct slice last_interval(struct api_req *r, int64_t *start_ns)
         json_key(&j, keys[order[i]]);
         json_raw(&j, buf_slice(list->b));
         if (i == 0) {
-            json_key(&j, "Points");
-            json_raw(&j, SLICE_LIT("[]"));
+            json_emit(&j, "Points:[]");
         }
     }
     json_obj_end(&j);

@@ -10,12 +10,6 @@
 #include "registry/catalog/maintenance.h"
 #include "registry/query/members.h"
 
-static void str(struct json *j, const char *key, const char *value)
-{
-    json_key(j, key);
-    json_cstr(j, value);
-}
-
 /* A DNS domain without its final dot; "" for none. */
 static void domain(struct json *j, const char *key, const char *value)
 {
@@ -25,40 +19,21 @@ static void domain(struct json *j, const char *key, const char *value)
     json_str(j, s);
 }
 
-static void number(struct json *j, const char *key, int64_t value)
-{
-    json_key(j, key);
-    json_i64(j, value);
-}
-
-static void boolean(struct json *j, const char *key, bool value)
-{
-    json_key(j, key);
-    json_bool(j, value);
-}
-
 static void decimal_str(struct json *j, const char *key, uint64_t value)
 {
     char text[24];
     (void)snprintf(text, sizeof text, "%llu", (unsigned long long)value);
-    str(j, key, text);
+    json_put_cstr(j, key, text);
 }
 
 static void config(struct json *j, const struct api_server *s)
 {
-    json_key(j, "Config");
-    json_obj(j);
-    str(j, "Datacenter", s->datacenter);
-    str(j, "PrimaryDatacenter",
-        s->primary_datacenter != NULL ? s->primary_datacenter : s->datacenter);
-    str(j, "NodeName", s->node);
-    str(j, "NodeID", s->node_id);
-    str(j, "BindAddr", s->bind);
-    str(j, "BuildDate", s->build_date);
-    str(j, "Revision", s->revision);
-    boolean(j, "Server", s->client == NULL);
-    str(j, "Version", s->version);
-    json_obj_end(j);
+    json_emit(j, "Config:{Datacenter:?,PrimaryDatacenter:?,NodeName:?,NodeID:?,BindAddr:?",
+              J(s->datacenter),
+              J(s->primary_datacenter != NULL ? s->primary_datacenter : s->datacenter), J(s->node),
+              J(s->node_id), J(s->bind));
+    json_emit(j, "BuildDate:?,Revision:?,Server:?,Version:?}", J(s->build_date), J(s->revision),
+              J_BOOL(s->client == NULL), J(s->version));
 }
 
 static void add_endpoint(struct json *j, const char *scheme, const char *address, unsigned port)
@@ -74,57 +49,35 @@ static void debug_config(struct json *j, const struct api_req *r, const struct r
 {
     const struct api_server *s = r->server;
     const struct reg_server *self = handler_self(v);
-    json_key(j, "DebugConfig");
-    json_obj(j);
-    json_key(j, "ACLTokens");
-    json_obj(j);
-    boolean(j, "EnablePersistence", r->server->acl != NULL && r->server->acl->keep != NULL);
-    json_obj_end(j);
-    boolean(j, "ACLsEnabled", r->acl != NULL);
-    str(j, "AdvertiseAddrLAN", s->address);
-    str(j, "BindAddr", s->bind);
-    boolean(j, "Bootstrap", self != NULL && self->expect == 1);
-    str(j, "BuildDate", s->build_date);
-    number(j, "CheckOutputMaxSize", s->output_max);
-    json_key(j, "ClientAddrs");
-    json_arr(j);
+    json_emit(j, "DebugConfig:{ACLTokens:{EnablePersistence:?},ACLsEnabled:?,AdvertiseAddrLAN:?",
+              J_BOOL(r->server->acl != NULL && r->server->acl->keep != NULL),
+              J_BOOL(r->acl != NULL), J(s->address));
+    json_emit(j, "BindAddr:?,Bootstrap:?,BuildDate:?,CheckOutputMaxSize:?,ClientAddrs:[",
+              J(s->bind), J_BOOL(self != NULL && self->expect == 1), J(s->build_date),
+              J(s->output_max));
     for (size_t i = 0; i < API_CLIENT_ADDRS_MAX && s->client_addrs[i] != NULL; i++) {
         json_cstr(j, s->client_addrs[i]);
     }
-    json_arr_end(j);
-    boolean(j, "ConnectEnabled", false);
-    json_key(j, "DNSAddrs");
-    json_arr(j);
+    json_emit(j, "],ConnectEnabled:false,DNSAddrs:[");
     add_endpoint(j, "tcp", s->address, s->dns_port);
     add_endpoint(j, "udp", s->address, s->dns_port);
     json_arr_end(j);
     domain(j, "DNSAltDomain", s->alt_domain);
     domain(j, "DNSDomain", s->domain);
-    number(j, "DNSPort", s->dns_port);
-    str(j, "Datacenter", s->datacenter);
-    boolean(j, "EnableDebug", false);
-    boolean(j, "EnableLocalScriptChecks", s->scripts_local);
-    boolean(j, "EnableRemoteScriptChecks", s->scripts_remote);
-    number(j, "GRPCPort", -1);
-    number(j, "GRPCTLSPort", -1);
-    number(j, "HTTPPort", s->http_port);
-    json_key(j, "KVMaxValueSize");
-    json_u64(j, s->kv_value_max);
-    str(j, "NodeID", s->node_id);
-    str(j, "NodeName", s->node);
-    str(j, "PrimaryDatacenter",
-        s->primary_datacenter != NULL ? s->primary_datacenter : s->datacenter);
-    str(j, "Revision", s->revision);
-    json_key(j, "SerfAdvertiseAddrLAN");
+    json_emit(j, "DNSPort:?,Datacenter:?,EnableDebug:false,EnableLocalScriptChecks:?",
+              J(s->dns_port), J(s->datacenter), J_BOOL(s->scripts_local));
+    json_emit(j, "EnableRemoteScriptChecks:?,GRPCPort:-1,GRPCTLSPort:-1,HTTPPort:?",
+              J_BOOL(s->scripts_remote), J(s->http_port));
+    json_emit(j, "KVMaxValueSize:?,NodeID:?,NodeName:?", J(s->kv_value_max), J(s->node_id),
+              J(s->node));
+    json_emit(j, "PrimaryDatacenter:?,Revision:?,SerfAdvertiseAddrLAN:",
+              J(s->primary_datacenter != NULL ? s->primary_datacenter : s->datacenter),
+              J(s->revision));
     add_endpoint(j, "tcp", s->address, s->serf_lan_port);
-    number(j, "SerfPortLAN", s->serf_lan_port);
-    boolean(j, "ServerMode", s->client == NULL);
-    number(j, "ServerPort", s->server_port);
-    json_key(j, "Telemetry");
+    json_emit(j, "SerfPortLAN:?,ServerMode:?,ServerPort:?", J(s->serf_lan_port),
+              J_BOOL(s->client == NULL), J(s->server_port));
     /* Above 0: some ask for Prometheus text only then. */
-    json_raw(j, SLICE_LIT("{\"PrometheusOpts\":{\"Expiration\":\"24h0m0s\"}}"));
-    str(j, "Version", s->version);
-    json_obj_end(j);
+    json_emit(j, "Telemetry:{PrometheusOpts:{Expiration:'24h0m0s'}},Version:?}", J(s->version));
 }
 
 /* ---- Stats ---- */
@@ -178,7 +131,7 @@ static void stats_pair(void *to, const char *section, const char *key, const cha
         json_obj(s->j);
     }
     if (!pool_pair(s, section, key)) {
-        str(s->j, key, value);
+        json_put_cstr(s->j, key, value);
     }
 }
 
@@ -213,10 +166,7 @@ static void stats(struct json *j, struct api_req *r, const struct reg_cluster_vi
 {
     struct counts n;
     agent_counts(r, &n);
-    json_key(j, "Stats");
-    json_obj(j);
-    json_key(j, "agent");
-    json_obj(j);
+    json_emit(j, "Stats:{agent:{");
     decimal_str(j, "check_monitors", n.scripts);
     decimal_str(j, "check_ttls", n.ttls);
     decimal_str(j, "checks", n.checks);
@@ -299,11 +249,7 @@ void agent_version(struct api_req *r)
 {
     struct buf *b = api_buf(r);
     struct json j = json_to(b);
-    json_obj(&j);
-    str(&j, "SHA", r->server->revision);
-    str(&j, "BuildDate", r->server->build_date);
-    str(&j, "HumanVersion", r->server->version);
-    str(&j, "FIPS", "");
-    json_obj_end(&j);
+    json_emit(&j, "{SHA:?,BuildDate:?,HumanVersion:?,FIPS:''}", J(r->server->revision),
+              J(r->server->build_date), J(r->server->version));
     api_reply_json(r, buf_slice(b));
 }

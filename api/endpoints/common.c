@@ -5,7 +5,7 @@
 #include <stdio.h>
 
 #include "api/endpoints/key_listing.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/query/visibility.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_message.h"
@@ -342,18 +342,10 @@ void handler_query_meta(struct api_req *r, struct json *j, uint64_t index)
     bool known;
     uint64_t last_contact_ms;
     api_contact(r, &known, &last_contact_ms);
-    json_key(j, "Index");
-    json_u64(j, index);
-    json_key(j, "LastContact"); /* a Go duration: nanoseconds */
-    json_u64(j, level == API_STALE ? last_contact_ms * 1000000 : 0);
-    json_key(j, "KnownLeader");
-    json_bool(j, known);
-    json_key(j, "ConsistencyLevel");
-    json_cstr(j, levels[level]);
-    json_key(j, "NotModified");
-    json_bool(j, false);
-    json_key(j, "Backend");
-    json_u64(j, 0);
+    /* LastContact is a Go duration, in nanoseconds. */
+    json_emit(j, "Index:?,LastContact:?,KnownLeader:?", J(index),
+              J(level == API_STALE ? last_contact_ms * 1000000 : 0), J_BOOL(known));
+    json_emit(j, "ConsistencyLevel:?,NotModified:false,Backend:0", J(levels[level]));
 }
 
 struct slice handler_datacenter(const struct api_req *r)

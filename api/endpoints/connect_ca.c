@@ -3,7 +3,7 @@
  * for another one is answered when his time is over. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 
 void connect_roots_find(struct api_req *r, struct api_resource *res)
 {
@@ -20,22 +20,11 @@ void connect_roots_find(struct api_req *r, struct api_resource *res)
 
 static void render_root(struct json *j, const struct api_root *root, bool active)
 {
-    json_obj(j);
-    json_put_cstr(j, "ID", root->id);
-    json_put_cstr(j, "Name", API_AUTHORITY_NAME);
-    json_put_u64(j, "SerialNumber", root->serial);
-    json_put_cstr(j, "SigningKeyID", root->key_id);
-    json_put_cstr(j, "NotBefore", root->not_before);
-    json_put_cstr(j, "NotAfter", root->not_after);
-    json_put_cstr(j, "RootCert", root->pem);
-    json_key(j, "IntermediateCerts");
-    json_nil(j);
-    json_put_bool(j, "Active", active);
-    json_put_cstr(j, "PrivateKeyType", "ed25519");
-    json_put_u64(j, "PrivateKeyBits", 256);
-    json_put_u64(j, "CreateIndex", 1);
-    json_put_u64(j, "ModifyIndex", 1);
-    json_obj_end(j);
+    json_emit(j, "{ID:?,Name:?,SerialNumber:?,SigningKeyID:?", J(root->id), J(API_AUTHORITY_NAME),
+              J(root->serial), J(root->key_id));
+    json_emit(j, "NotBefore:?,NotAfter:?,RootCert:?,IntermediateCerts:null,Active:?",
+              J(root->not_before), J(root->not_after), J(root->pem), J_BOOL(active));
+    json_emit(j, "PrivateKeyType:'ed25519',PrivateKeyBits:256,CreateIndex:1,ModifyIndex:1}");
 }
 
 void connect_roots_render(struct api_req *r, struct buf *out)
@@ -45,14 +34,9 @@ void connect_roots_render(struct api_req *r, struct buf *out)
     char domain[API_TRUST_DOMAIN] = "";
     struct json j = json_to(out);
     const unsigned n = a->roots(a->arg, domain, roots);
-    json_obj(&j);
-    json_put_cstr(&j, "ActiveRootID", n == 0 ? "" : roots[0].id);
-    json_put_cstr(&j, "TrustDomain", domain);
-    json_key(&j, "Roots");
-    json_arr(&j);
+    json_emit(&j, "{ActiveRootID:?,TrustDomain:?,Roots:[", J(n == 0 ? "" : roots[0].id), J(domain));
     for (unsigned i = 0; i < n; i++) {
         render_root(&j, &roots[i], i == 0);
     }
-    json_arr_end(&j);
-    json_obj_end(&j);
+    json_emit(&j, "]}");
 }

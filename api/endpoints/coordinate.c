@@ -2,34 +2,18 @@
  * cluster with client agents from the measurements in cluster/. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/catalog/coord.h"
 
 /* ---- reading ---- */
 
 static void render_coordinate(struct json *j, const struct reg_coord *c)
 {
-    json_obj(j);
-    json_key(j, "Node");
-    json_str(j, c->node);
-    json_key(j, "Segment");
-    json_str(j, c->segment);
-    json_key(j, "Coord");
-    json_obj(j);
-    json_key(j, "Vec");
-    json_arr(j);
+    json_emit(j, "{Node:?,Segment:?,Coord:{Vec:[", J(c->node), J(c->segment));
     for (int i = 0; i < REG_COORD_DIMENSIONS; i++) {
         json_f64(j, c->vec[i]);
     }
-    json_arr_end(j);
-    json_key(j, "Error");
-    json_f64(j, c->error);
-    json_key(j, "Adjustment");
-    json_f64(j, c->adjustment);
-    json_key(j, "Height");
-    json_f64(j, c->height);
-    json_obj_end(j);
-    json_obj_end(j);
+    json_emit(j, "],Error:?,Adjustment:?,Height:?}}", J(c->error), J(c->adjustment), J(c->height));
 }
 
 static bool segment_passes(const struct api_req *r, const struct reg_coord *c)
@@ -101,13 +85,7 @@ static void render_datacenter(struct json *j,
                               const struct reg_wan_member *members,
                               unsigned count)
 {
-    json_obj(j);
-    json_key(j, "Datacenter");
-    json_cstr(j, name);
-    json_key(j, "AreaID");
-    json_cstr(j, "wan");
-    json_key(j, "Coordinates");
-    json_arr(j);
+    json_emit(j, "{Datacenter:?,AreaID:'wan',Coordinates:[", J(name));
     for (unsigned i = 0; i < count; i++) {
         char node[WAN_NAME_SIZE];
         struct reg_coord c;
@@ -120,8 +98,7 @@ static void render_datacenter(struct json *j,
         c.height = i == 0 ? c.height : (double)members[i].rtt_ns / 1e9;
         render_coordinate(j, &c);
     }
-    json_arr_end(j);
-    json_obj_end(j);
+    json_emit(j, "]}");
 }
 
 void coordinate_datacenters(struct api_req *r)

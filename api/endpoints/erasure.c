@@ -2,6 +2,7 @@
 #include "api/endpoints/erasure.h"
 
 #include "api/endpoints/common.h"
+#include "base/text/json_emit.h"
 #include "registry/cluster.h"
 
 static const char *const state_names[] = {
@@ -45,22 +46,15 @@ bool erasure_is_complete(struct api_req *r, uint64_t index)
 void erasure_write(struct api_req *r, uint64_t index, struct json *json)
 {
     const struct reg_cluster_view *view = load_view(r);
-    json_obj(json);
-    json_put_u64(json, "Index", index);
-    json_put_bool(json, "Complete", is_complete(view, index));
-    json_key(json, "Servers");
-    json_arr(json);
+    json_emit(json, "{Index:?,Complete:?,Servers:[", J(index), J_BOOL(is_complete(view, index)));
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *server = &view->servers[i];
         if (reg_server_is_expected(view, server)) {
-            json_obj(json);
-            json_put_cstr(json, "Name", visible_name(r, server));
-            json_put_cstr(json, "State", state_names[reg_server_erasure(server, index)]);
-            json_obj_end(json);
+            json_emit(json, "{Name:?,State:?}", J(visible_name(r, server)),
+                      J(state_names[reg_server_erasure(server, index)]));
         }
     }
-    json_arr_end(json);
-    json_obj_end(json);
+    json_emit(json, "]}");
 }
 
 void erasure_get(struct api_req *r)

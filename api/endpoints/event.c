@@ -8,7 +8,7 @@
 #include "api/json/regex.h"
 #include "base/encoding.h"
 #include "base/rand.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/kv/event.h"
 
 /* What Consul's gossip can carry: an event's name, and its form on the wire. */
@@ -46,12 +46,7 @@ static void render_event(struct json *j, const struct reg_event *e, uint64_t lti
     } filters[] = {{"NodeFilter", e->node_filter},
                    {"ServiceFilter", e->service_filter},
                    {"TagFilter", e->tag_filter}};
-    json_obj(j);
-    json_key(j, "ID");
-    json_str(j, e->id);
-    json_key(j, "Name");
-    json_str(j, e->name);
-    json_key(j, "Payload");
+    json_emit(j, "{ID:?,Name:?,Payload:", J(e->id), J(e->name));
     if (e->payload.len == 0) {
         json_nil(j);
     } else {
@@ -61,11 +56,7 @@ static void render_event(struct json *j, const struct reg_event *e, uint64_t lti
         json_key(j, filters[i].key);
         json_str(j, filters[i].value);
     }
-    json_key(j, "Version");
-    json_u64(j, 1);
-    json_key(j, "LTime");
-    json_u64(j, ltime);
-    json_obj_end(j);
+    json_emit(j, "Version:1,LTime:?}", J(ltime));
 }
 
 static void on_fired(struct api_req *r, int status, const struct reg_result *result)

@@ -76,22 +76,12 @@ static struct filter_member member(struct api_req *r,
 
 static void render(struct json *j, const struct filter_member *m)
 {
-    json_obj(j);
-    json_key(j, "Name");
-    json_str(j, m->name);
-    json_key(j, "Addr");
-    json_str(j, m->address);
-    json_put_i64(j, "Port", m->port);
-    json_key(j, "Tags");
-    render_map(j, m->tags);
-    json_put_i64(j, "Status", m->status);
-    json_put_i64(j, "ProtocolMin", m->protocol[0]);
-    json_put_i64(j, "ProtocolMax", m->protocol[1]);
-    json_put_i64(j, "ProtocolCur", m->protocol[2]);
-    json_put_i64(j, "DelegateMin", m->delegate[0]);
-    json_put_i64(j, "DelegateMax", m->delegate[1]);
-    json_put_i64(j, "DelegateCur", m->delegate[2]);
-    json_obj_end(j);
+    json_emit(j, "{Name:?,Addr:?,Port:?,Tags:?", J(m->name), J(m->address), J(m->port),
+              J_MAP(m->tags));
+    json_emit(j, "Status:?,ProtocolMin:?,ProtocolMax:?,ProtocolCur:?", J(m->status),
+              J(m->protocol[0]), J(m->protocol[1]), J(m->protocol[2]));
+    json_emit(j, "DelegateMin:?,DelegateMax:?,DelegateCur:?}", J(m->delegate[0]), J(m->delegate[1]),
+              J(m->delegate[2]));
 }
 
 void render_member(struct json *j, struct api_req *r, const struct reg_server *s)

@@ -392,19 +392,16 @@ static void render_row(struct api_req *r, struct json *j, const struct row *row)
         wan_address_of_node(&n);
         wan_address_of_instance(&s);
     }
-    json_obj(j);
-    json_key(j, "Node");
+    json_emit(j, "{Node:");
     render_node(j, handler_datacenter(r), &n);
     json_key(j, "Service");
     render_node_service(j, &s);
-    json_key(j, "Checks");
-    json_arr(j);
+    json_emit(j, "Checks:[");
     reg_host_checks(r->reader, &it, &s);
     query_checks(j, &it);
     reg_instance_checks(r->reader, &it, row->node, row->service_id);
     query_checks(j, &it);
-    json_arr_end(j);
-    json_obj_end(j);
+    json_emit(j, "]}");
 }
 
 static void render_execute(struct api_req *r, struct reg_prepared *q, struct buf *out)
@@ -421,24 +418,11 @@ static void render_execute(struct api_req *r, struct reg_prepared *q, struct buf
     size_t n = gather(r, q, &rows);
     struct row *p = (struct row *)(void *)rows.p;
     sort_near(r, q, p, n);
-    json_obj(&j);
-    json_key(&j, "Service");
-    json_str(&j, q->service);
-    json_key(&j, "Nodes");
-    json_arr(&j);
+    json_emit(&j, "{Service:?,Nodes:[", J(q->service));
     for (size_t i = 0; i < n && (f->limit <= 0 || i < (uint64_t)f->limit); i++) {
         render_row(r, &j, &p[i]);
     }
-    json_arr_end(&j);
-    json_key(&j, "DNS");
-    json_obj(&j);
-    json_key(&j, "TTL");
-    json_str(&j, q->ttl);
-    json_obj_end(&j);
-    json_key(&j, "Datacenter");
-    json_str(&j, handler_datacenter(r));
-    json_key(&j, "Failovers");
-    json_u64(&j, 0);
+    json_emit(&j, "],DNS:{TTL:?},Datacenter:?,Failovers:0", J(q->ttl), J(handler_datacenter(r)));
     handler_query_meta(r, &j, 1); /* as Consul: it has no index of its own, and none is 0 */
     json_obj_end(&j);
     out->failed = out->failed || !buf_ok(&rows);
@@ -464,8 +448,7 @@ void prepared_get_render(struct api_req *r, struct buf *out)
     } else if (ask == ASK_EXECUTE) {
         render_execute(r, &run.q, out);
     } else {
-        json_obj(&j);
-        json_key(&j, "Query");
+        json_emit(&j, "{Query:");
         show(r, &j, &run.q, api_buf(r));
         handler_query_meta(r, &j, 1); /* as Consul: it has no index of its own, and none is 0 */
         json_obj_end(&j);
@@ -553,10 +536,7 @@ static void on_created(struct api_req *r, int status, const struct reg_result *r
     }
     struct buf *b = api_buf(r);
     struct json j = json_to(b);
-    json_obj(&j);
-    json_key(&j, "ID");
-    json_cstr(&j, r->user);
-    json_obj_end(&j);
+    json_emit(&j, "{ID:?}", J((const char *)r->user));
     api_reply_json(r, buf_slice(b));
 }
 

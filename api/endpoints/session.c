@@ -112,10 +112,7 @@ static void on_created(struct api_req *r, int status, const struct reg_result *r
     }
     struct buf *b = api_buf(r);
     struct json j = json_to(b);
-    json_obj(&j);
-    json_key(&j, "ID");
-    json_str(&j, creation->session.id);
-    json_obj_end(&j);
+    json_emit(&j, "{ID:?}", J(creation->session.id));
     api_reply_json(r, buf_slice(b));
 }
 

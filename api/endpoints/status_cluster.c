@@ -7,7 +7,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/operator/migration.h"
 
 /* Returns true if this server reaches @server, directly or through the leader. */
@@ -72,8 +72,7 @@ static void put_servers(struct api_req *r, struct json *j, const struct reg_clus
     const bool is_operator = acl_may(r->acl, ACL_OPERATOR, SLICE_LIT(""), ACL_READ);
     reg_read_begin(r->reader);
     const struct acl *filter = reg_read_as(r->reader, NULL); /* each name is checked below */
-    json_key(j, "Servers");
-    json_arr(j);
+    json_emit(j, "Servers:[");
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *server = &view->servers[i];
         if (!server->configured && !server->self) {
@@ -81,14 +80,10 @@ static void put_servers(struct api_req *r, struct json *j, const struct reg_clus
         }
         const struct slice name = visible_server_name(r->reader, server);
         const bool visible = is_operator || acl_may(r->acl, ACL_NODE, name, ACL_READ);
-        json_obj(j);
-        json_put_str(j, "Name", visible ? name : SLICE_LIT(""));
-        json_put_cstr(j, "Address", server->address);
+        json_emit(j, "{Name:?,Address:?", J(visible ? name : SLICE_LIT("")), J(server->address));
         json_put_optional_str(j, "Release", slice_str(visible ? server->release : ""));
-        json_put_bool(j, "Self", server->self);
-        json_put_bool(j, "Voter", server->voter);
-        json_put_bool(j, "Reachable", is_reachable(server));
-        json_obj_end(j);
+        json_emit(j, "Self:?,Voter:?,Reachable:?}", J_BOOL(server->self), J_BOOL(server->voter),
+                  J_BOOL(is_reachable(server)));
     }
     json_arr_end(j);
     (void)reg_read_as(r->reader, filter); /* returns the NULL from above */
@@ -119,8 +114,7 @@ void status_cluster(struct api_req *r)
     r->server->leadership(r->server->arg, &has_leader, leader_address, &age_ms);
 
     struct json j = json_to(api_buf(r));
-    json_obj(&j);
-    json_put_cstr(&j, "Contact", contact_names[contact.state]);
+    json_emit(&j, "{Contact:?", J(contact_names[contact.state]));
     if (contact.state != REG_CONTACT_OK) {
         json_put_cstr(&j, "Reason", reg_contact_text(contact.cause));
     }

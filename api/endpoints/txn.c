@@ -102,8 +102,7 @@ static void add_kv(struct txn *t, const struct kv_op *in)
 
 static void open_results(struct json *j)
 {
-    json_obj(j);
-    json_key(j, "Results");
+    json_emit(j, "{Results:");
 }
 
 /* What follows the results; @t only read: the metadata of the query behind it. @looked: the state
@@ -117,18 +116,9 @@ static void close_results(struct api_req *r, const struct txn *t, bool looked, s
         if (looked && api_consistency(r) == API_STALE) {
             api_contact(r, &known_leader, &contact_ms);
         }
-        json_key(j, "Index");
-        json_u64(j, looked ? 1 : 0);
-        json_key(j, "LastContact"); /* a Go duration */
-        json_u64(j, contact_ms * 1000000);
-        json_key(j, "KnownLeader");
-        json_bool(j, known_leader);
-        json_key(j, "ConsistencyLevel");
-        json_cstr(j, "");
-        json_key(j, "NotModified");
-        json_bool(j, false);
-        json_key(j, "Backend");
-        json_u64(j, 0);
+        json_emit(j, "Index:?,LastContact:?,KnownLeader:?", J(looked ? 1 : 0),
+                  J(contact_ms * 1000000), J_BOOL(known_leader)); /* a Go duration */
+        json_emit(j, "ConsistencyLevel:'',NotModified:false,Backend:0");
         (void)snprintf(digits, sizeof digits, "%" PRIu64, contact_ms);
         api_set_header(r, "X-Consul-Knownleader", slice_str(known_leader ? "true" : "false"));
         api_set_header(r, "X-Consul-Lastcontact", slice_str(digits));
@@ -138,20 +128,13 @@ static void close_results(struct api_req *r, const struct txn *t, bool looked, s
 
 static void add_error(struct json *j, uint32_t op, struct slice what)
 {
-    json_obj(j);
-    json_key(j, "OpIndex");
-    json_u64(j, op);
-    json_key(j, "What");
-    json_str(j, what);
-    json_obj_end(j);
+    json_emit(j, "{OpIndex:?,What:?}", J(op), J(what));
 }
 
 static void begin_errors(struct json *j)
 {
     open_results(j);
-    json_nil(j);
-    json_key(j, "Errors");
-    json_arr(j);
+    json_emit(j, "null,Errors:[");
 }
 
 static void reply_errors(struct api_req *r, struct json *j, const struct buf *b)
@@ -202,9 +185,7 @@ static void render_done(struct api_req *r, struct buf *out)
             render_result(r, &j, kind, record);
         }
     }
-    json_arr_end(&j);
-    json_key(&j, "Errors");
-    json_nil(&j);
+    json_emit(&j, "],Errors:null");
     close_results(r, t, true, &j);
 }
 

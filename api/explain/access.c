@@ -6,7 +6,7 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "base/clock.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_mode.h"
@@ -132,21 +132,15 @@ static void put_source(struct json *j, const struct acl_source *source)
     static const char *const kinds[] = {"policy", "role", "service-identity", "node-identity",
                                         "templated-policy"};
     struct slice datacenter;
-    json_obj(j);
-    json_put_cstr(j, "Kind", kinds[source->kind]);
-    json_put_str(j, "Name", source->name);
-    json_put_str(j, "Argument", source->argument);
-    json_put_str(j, "Role", source->role);
-    json_put_bool(j, "Applies", source->applies);
-    json_arr_member(j, "Datacenters");
+    json_emit(j, "{Kind:?,Name:?,Argument:?,Role:?,Applies:?,Datacenters:[", J(kinds[source->kind]),
+              J(source->name), J(source->argument), J(source->role), J_BOOL(source->applies));
     for (struct rd it = reg_list_iter(source->datacenter_list); reg_list_next(&it, &datacenter);) {
         json_str(j, datacenter);
     }
     for (struct slice rest = source->datacenters; acl_next_datacenter(&rest, &datacenter);) {
         json_str(j, datacenter);
     }
-    json_arr_end(j);
-    json_obj_end(j);
+    json_emit(j, "]}");
 }
 
 /* Writes Rules and Truncated. Intention rules are omitted, because they have no effect. */
@@ -166,20 +160,15 @@ static void put_rules(struct api_req *r, struct json *j, const struct grants *g)
             continue;
         }
         const struct acl_source *source = source_of(g, rule->at);
-        json_obj(j);
-        json_put_cstr(j, "Resource", acl_resource_name(rule->resource));
-        json_put_str(j, "Name", rule->name);
-        json_put_bool(j, "Prefix", rule->prefix);
-        json_put_cstr(j, "Access", acl_access_name(rule->access));
+        json_emit(j, "{Resource:?,Name:?,Prefix:?,Access:?", J(acl_resource_name(rule->resource)),
+                  J(rule->name), J_BOOL(rule->prefix), J(acl_access_name(rule->access)));
         put_rule(j, "Rule", rule, text);
-        json_put_i64(
-            j, "Source",
-            source == NULL ? -1 : source - (const struct acl_source *)(void *)g->sources->p);
-        json_put_bool(j, "Effective", rule->effective);
-        json_obj_end(j);
+        json_emit(
+            j, "Source:?,Effective:?}",
+            J(source == NULL ? -1 : source - (const struct acl_source *)(void *)g->sources->p),
+            J_BOOL(rule->effective));
     }
-    json_arr_end(j);
-    json_put_bool(j, "Truncated", total > RULES_SHOWN_MAX);
+    json_emit(j, "],Truncated:?", J_BOOL(total > RULES_SHOWN_MAX));
 }
 
 /* Renders the draft policy in r->user, or without one the grants that the parameters select. */
@@ -193,12 +182,9 @@ void permissions_render(struct api_req *r, struct buf *out)
         out->failed = acl_rules_parse(rules, &g.rules, &g.error) != 0;
     }
     const struct acl_source *sources = (const void *)g.sources->p;
-    json_obj(&j);
-    json_put_str(&j, "Datacenter", handler_datacenter(r));
-    json_put_cstr(&j, "Default", acl_mode(r->reader, r->server->acl).allow ? "allow" : "deny");
-    json_put_bool(&j, "Expired", g.expired);
-    json_put_cstr(&j, "Error", g.error.text);
-    json_arr_member(&j, "Sources");
+    json_emit(&j, "{Datacenter:?,Default:?,Expired:?,Error:?,Sources:[", J(handler_datacenter(r)),
+              J(acl_mode(r->reader, r->server->acl).allow ? "allow" : "deny"), J_BOOL(g.expired),
+              J(g.error.text));
     for (size_t i = 0; i < g.sources->len / sizeof *sources; i++) {
         put_source(&j, &sources[i]);
     }
@@ -262,13 +248,11 @@ void access_render(struct api_req *r, struct buf *out)
     const bool allowed = acl != NULL && acl_check(acl, needed.resource, needed.name, needed.access);
     const bool matches = acl_rules_decide(&g.rules, needed.resource, needed.name, &deciding);
     const struct acl_source *source = matches ? source_of(&g, deciding.at) : NULL;
-    json_obj(&j);
-    json_put_bool(&j, "Allowed", allowed);
-    json_put_str(&j, "Policy", source != NULL ? source->policy : none);
+    json_emit(&j, "{Allowed:?,Policy:?", J_BOOL(allowed),
+              J(source != NULL ? source->policy : none));
     put_rule(&j, "Rule", matches ? &deciding : NULL, api_buf(r));
     put_rule(&j, "Needs", allowed ? NULL : &needed, api_buf(r));
-    json_put_cstr(&j, "Default", allow ? "allow" : "deny");
-    json_obj_end(&j);
+    json_emit(&j, "Default:?}", J(allow ? "allow" : "deny"));
     out->failed = out->failed || !buf_ok(g.sources) || !buf_ok(&g.rules.rows);
     acl_free(acl);
     acl_rules_fini(&g.rules);

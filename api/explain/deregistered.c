@@ -8,6 +8,7 @@
 #include "api/history/author_name.h"
 #include "base/clock.h"
 #include "base/date.h"
+#include "base/text/json_emit.h"
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/owned.h"
@@ -185,19 +186,13 @@ void deregistered_put(struct api_req *r, struct json *j, struct slice service)
     const unsigned n = find_instances(r, service, request_time_ms(r) - WINDOW_MS, &found);
     json_arr_member(j, "Gone");
     for (unsigned i = 0; i < n && i < SHOWN_MAX; i++) {
-        json_obj(j);
-        json_put_str(j, "ID", found[i].id);
-        json_put_str(j, "Node", found[i].node);
-        json_put_ms(j, "Since", found[i].ms);
-        json_put_str(j, "By", found[i].author);
-        json_put_str(j, "Server", found[i].server);
-        json_put_cstr(j, "Why", deregistered_cause_texts[found[i].cause]);
-        json_obj_end(j);
+        json_emit(j, "{ID:?,Node:?,Since:?", J(found[i].id), J(found[i].node),
+                  J_TIME_MS(found[i].ms));
+        json_emit(j, "By:?,Server:?,Why:?}", J(found[i].author), J(found[i].server),
+                  J(deregistered_cause_texts[found[i].cause]));
     }
-    json_arr_end(j);
-    json_put_u64(j, "GoneTotal", n);
-    json_put_bool(j, "GoneTruncated", n == FOUND_MAX);
-    json_put_cstr(j, "Undo", undo_command(r, service, found, n));
+    json_emit(j, "],GoneTotal:?,GoneTruncated:?,Undo:?", J(n), J_BOOL(n == FOUND_MAX),
+              J(undo_command(r, service, found, n)));
 }
 
 bool deregistered_describe_last(struct api_req *r, struct slice service, struct buf *out)

@@ -8,6 +8,7 @@
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
 #include "base/clock.h"
+#include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
 #include "registry/acl/acl_replica.h"
@@ -125,8 +126,7 @@ static void resolve_test_query(struct api_req *r)
                                  "client in zone \"%.*s\".",
                                  warning, warning[0] != '\0' ? " " : "", SLICE_ARGS(query.zone));
     }
-    json_put_cstr(&j, "Warning", warning);
-    json_obj_end(&j);
+    json_emit(&j, "Warning:?}", J(warning));
     api_reply_json(r, buf_slice(j.b));
 }
 

@@ -11,6 +11,7 @@
 #include "api/gateways/formats/formats.h"
 #include "api/history/author_name.h"
 #include "base/net/http_client.h"
+#include "base/text/json_emit.h"
 #include "registry/query/visibility.h"
 
 enum { LIMIT_DEFAULT = 200, LIMIT_MAX = 10000, TAGS_SHOWN = 100 };
@@ -198,11 +199,8 @@ static void put_stages(const struct explain *x,
     for (int i = 0; i < STAGE_RETURNED; i++) {
         positions[i + 1] = positions[i] + stages[i].applies;
         if (stages[i].applies) {
-            json_obj(j);
-            json_put_cstr(j, "Name", stages[i].name);
-            json_put_cstr(j, "Else", stages[i].failure);
-            json_put_u64(j, "Left", summary->passed[i]);
-            json_obj_end(j);
+            json_emit(j, "{Name:?,Else:?,Left:?}", J(stages[i].name), J(stages[i].failure),
+                      J(summary->passed[i]));
         }
     }
     json_arr_end(j);
@@ -224,22 +222,16 @@ static void put_instance(const struct explain *x,
     struct reg_change change;
     const bool has_author =
         unhealthy && c.by.probe.kind == REG_PROBE_NONE && reg_check_since(reader, &c.by, &change);
-    json_obj(j);
-    json_put_str(j, "ID", s->id);
-    json_put_str(j, "Node", s->node);
-    json_put_str(j, "Address", buf_slice(address));
-    json_put_bool(j, "In", result.stage == STAGE_RETURNED);
-    json_put_u64(j, "Stage", position);
-    json_put_cstr(j, "State", reg_state_name(c.state));
-    json_put_bool(j, "Pending", result.stage == STAGE_CHECKS && reg_check_has_not_run(&c.by));
-    json_put_str(j, "Why", result.why);
-    json_put_str(j, "By", has_author ? author_name(x->r, &change.by) : none);
-    json_put_cstr(j, "Fix", result.fix);
-    json_put_cstr(j, "Command", result.command);
-    json_put_ms(j, "Since",
-                unhealthy || result.stage == STAGE_RETURNED ? reg_condition_since(reader, &c)
-                                                            : reg_time_of(reader, s->modify_index));
-    json_obj_end(j);
+    json_emit(j, "{ID:?,Node:?,Address:?,In:?", J(s->id), J(s->node), J(buf_slice(address)),
+              J_BOOL(result.stage == STAGE_RETURNED));
+    json_emit(j, "Stage:?,State:?,Pending:?,Why:?", J(position), J(reg_state_name(c.state)),
+              J_BOOL(result.stage == STAGE_CHECKS && reg_check_has_not_run(&c.by)), J(result.why));
+    json_emit(j, "By:?,Fix:?,Command:?,Since:?}",
+              J(has_author ? author_name(x->r, &change.by) : none), J(result.fix),
+              J(result.command),
+              J_TIME_MS(unhealthy || result.stage == STAGE_RETURNED
+                            ? reg_condition_since(reader, &c)
+                            : reg_time_of(reader, s->modify_index)));
 }
 
 /* Returns a command that sends the query. */
@@ -308,13 +300,10 @@ void explain_render(struct api_req *r, struct buf *out)
     explain_load_zone(x);
     summarize_explanation(x, &summary);
     out->failed = out->failed || !buf_ok(summary.rows);
-    json_obj(&j);
-    json_put_str(&j, "Service", x->service);
-    json_put_cstr(&j, "As", interface_names[x->interface]);
-    json_put_u64(&j, "In", summary.passed[STAGE_RETURNED - 1]);
-    json_put_u64(&j, "Healthy", summary.healthy);
-    json_put_u64(&j, "Total", summary.passed[STAGE_REGISTERED]);
-    json_put_cstr(&j, "Ask", query_command(x));
+    json_emit(&j, "{Service:?,As:?,In:?", J(x->service), J(interface_names[x->interface]),
+              J(summary.passed[STAGE_RETURNED - 1]));
+    json_emit(&j, "Healthy:?,Total:?,Ask:?", J(summary.healthy),
+              J(summary.passed[STAGE_REGISTERED]), J(query_command(x)));
     const struct slice limits = x->interface == EXPLAIN_DNS ? dns_note(x, &summary) : none;
     const char *zones = explain_zone_note(x);
     const char *gap = zones[0] != '\0' && limits.len > 0 ? " " : "";
@@ -332,6 +321,5 @@ void explain_render(struct api_req *r, struct buf *out)
             put_instance(x, &j, &s, positions[rows[i].stage]);
         }
     }
-    json_arr_end(&j);
-    json_obj_end(&j);
+    json_emit(&j, "]}");
 }

@@ -5,6 +5,7 @@
 #include "api/gateways/gateway_record.h"
 #include "api/gateways/handlers.h"
 #include "base/clock.h"
+#include "base/text/json_emit.h"
 
 const char *const gateway_state_names[GATEWAY_STATES] = {"current", "refused", "waiting", "silent"};
 
@@ -41,10 +42,8 @@ void routes_gateways_render(struct api_req *r, struct buf *out)
     reg_kvs(r->reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, now_ns, &p)) {
         if (acl_may(r->acl, ACL_SERVICE, p.name, ACL_READ)) {
-            json_obj(&j);
-            json_key(&j, "Name");
-            json_str(&j, p.name);
-            json_put_cstr(&j, "State", gateway_state_names[gateway_record_state(&p, now_ns)]);
+            json_emit(&j, "{Name:?,State:?", J(p.name),
+                      J(gateway_state_names[gateway_record_state(&p, now_ns)]));
             gateway_record_members(&j, &p);
             json_obj_end(&j);
         }

@@ -6,6 +6,7 @@
 #include "api/gateways/handlers.h"
 #include "base/clock.h"
 #include "base/date.h"
+#include "base/text/json_emit.h"
 #include "registry/routes/route_check.h"
 
 /* ---- what is written ---- */
@@ -48,16 +49,6 @@ static const struct decode_object report_object = {
     report_fields,   sizeof report_fields / sizeof report_fields[0],
     false,           false};
 
-static void report_add_date(struct json *j, const char *key, int64_t ns)
-{
-    struct buf text = BUF_INIT;
-    date_format(&text, ns);
-    json_key(j, key);
-    json_str(j, buf_slice(&text));
-    j->b->failed = j->b->failed || !buf_ok(&text);
-    buf_fini(&text);
-}
-
 /* The report that a key with this value is. */
 static bool report_of(struct slice value, struct gateway_record *out)
 {
@@ -98,14 +89,10 @@ static void put_newer(struct json *j,
     if (in == NULL) {
         return;
     }
-    json_key(j, report_members[m]);
-    json_obj(j);
-    json_put_u64(j, "Index", in->index);
-    report_add_date(j, "Since", since_of(in->since, since_at(before, in->index), now_ns));
-    json_key(j, "Error");
-    json_str(j, slice_of(in->error.p,
-                         in->error.len < GATEWAY_ERROR_MAX ? in->error.len : GATEWAY_ERROR_MAX));
-    json_obj_end(j);
+    json_emit(j, "?:{Index:?,Since:?,Error:?}", J(report_members[m]), J(in->index),
+              J_DATE(since_of(in->since, since_at(before, in->index), now_ns)),
+              J(slice_of(in->error.p,
+                         in->error.len < GATEWAY_ERROR_MAX ? in->error.len : GATEWAY_ERROR_MAX)));
 }
 
 /* @before: the value that the key has now; may be empty. */
@@ -115,12 +102,8 @@ static void encode_report(struct buf *out, const struct report_in *in, struct sl
     struct gateway_record was;
     (void)report_of(before, &was); /* what is missing stays empty */
     struct json j = json_to(out);
-    json_obj(&j);
-    json_key(&j, "Format");
-    json_str(&j, in->format);
-    json_put_u64(&j, "Index", in->index);
-    report_add_date(&j, "Since", since_of(in->since, since_at(before, in->index), now_ns));
-    report_add_date(&j, "Seen", now_ns);
+    json_emit(&j, "{Format:?,Index:?,Since:?,Seen:?", J(in->format), J(in->index),
+              J_DATE(since_of(in->since, since_at(before, in->index), now_ns)), J_DATE(now_ns));
     put_newer(&j, REPORT_REFUSED, in->refused, was.raw[REPORT_REFUSED], now_ns);
     put_newer(&j, REPORT_WAITING, in->waiting, was.raw[REPORT_WAITING], now_ns);
     if (in->waiting != NULL && was.raw[REPORT_RELEASED].len > 0) {

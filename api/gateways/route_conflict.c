@@ -11,6 +11,7 @@
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_query.h"
 #include "base/hash.h"
+#include "base/text/json_emit.h"
 
 /* The first GROUP_MAX routes of a shape are compared with all later ones, and each other route with
  * this many. */
@@ -91,18 +92,15 @@ static void put_group(struct json *j, const struct route_table *t, const struct 
             continue;
         }
         if (!open) {
-            json_obj(j);
-            json_key(j, "Serves");
+            json_emit(j, "{Serves:");
             route_json(j, first);
-            json_key(j, "Hidden");
-            json_arr(j);
+            json_emit(j, "Hidden:[");
             open = true;
         }
         route_json(j, other);
     }
     if (open) {
-        json_arr_end(j);
-        json_obj_end(j);
+        json_emit(j, "]}");
     }
 }
 

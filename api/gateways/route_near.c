@@ -2,6 +2,7 @@
 #include "api/gateways/route_near.h"
 
 #include "api/gateways/route_json.h"
+#include "base/text/json_emit.h"
 
 enum { NEAR_SHOWN = 2 };
 
@@ -72,8 +73,7 @@ static void near_put(struct api_req *r,
             if (nearly) {
                 json_obj(j);
                 route_members_json(j, route);
-                json_put_str(j, "Because", buf_slice(&because));
-                json_obj_end(j);
+                json_emit(j, "Because:?}", J(buf_slice(&because)));
             } else {
                 route_json(j, route);
             }
@@ -89,14 +89,11 @@ void route_put_near(struct api_req *r,
                     struct route_query *q,
                     const struct reg_route *route)
 {
-    json_key(j, "Next");
-    json_arr(j);
+    json_emit(j, "Next:[");
     if (route != NULL) {
         near_put(r, j, t, q, (unsigned)(route - t->routes) + 1, false);
     }
-    json_arr_end(j);
-    json_key(j, "Nearly");
-    json_arr(j);
+    json_emit(j, "],Nearly:[");
     if (route == NULL && t != NULL) {
         near_put(r, j, t, q, 0, true);
     }

@@ -9,6 +9,8 @@
 #include "api/gateways/route_path.h"
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_render.h"
+#include "base/text/json_emit.h"
+#include "registry/query/visibility.h"
 #include "registry/catalog/service_names.h"
 #include "registry/query/visibility.h"
 #include "registry/routes/route_import.h"
@@ -55,20 +57,14 @@ static void put_deleted(struct api_req *r, struct json *j, uint64_t since)
     struct reg_iter it;
     struct reg_route_gone g;
     struct reg_route back;
-    json_key(j, "Deleted");
-    json_arr(j);
+    json_emit(j, "Deleted:[");
     reg_routes_gone(r->reader, &it);
     while (reg_routes_gone_next(&it, &g)) {
         if (g.index <= since || g.service.len == 0 ||
             (reg_route_find(r->reader, g.service, g.id, &back) && route_is_active(r, &back))) {
             continue;
         }
-        json_obj(j);
-        json_key(j, "Service");
-        json_str(j, g.service);
-        json_key(j, "ID");
-        json_str(j, g.id);
-        json_obj_end(j);
+        json_emit(j, "{Service:?,ID:?}", J(g.service), J(g.id));
     }
     reg_iter_end(&it);
     json_arr_end(j);
@@ -95,10 +91,8 @@ void routes_render(struct api_req *r, struct buf *out)
         return;
     }
     if (delta) {
-        json_obj(&j);
-        json_put_u64(&j, "Index", reg_index(r->reader, REG_W_ROUTES, none));
-        json_put_bool(&j, "Full", full);
-        json_key(&j, "Upserted");
+        json_emit(&j, "{Index:?,Full:?,Upserted:", J(reg_index(r->reader, REG_W_ROUTES, none)),
+                  J_BOOL(full));
     }
     json_arr(&j);
     for (unsigned i = 0; i < t->n; i++) {
@@ -211,23 +205,14 @@ static void put_instances(struct api_req *r, struct json *j, const struct reg_ro
 {
     struct route_backends b = {.rd = NULL};
     struct route_backend i;
-    json_key(j, "Instances");
-    json_arr(j);
+    json_emit(j, "Instances:[");
     if (route == NULL) {
         json_arr_end(j);
         return;
     }
     route_backends_begin(&b, r->reader, route->service, route->subset, route->port);
     while (route_backends_next(&b, &i)) {
-        json_obj(j);
-        json_key(j, "ID");
-        json_str(j, i.id);
-        json_key(j, "Node");
-        json_str(j, i.node);
-        json_key(j, "Address");
-        json_str(j, i.address);
-        json_put_i64(j, "Port", i.port);
-        json_obj_end(j);
+        json_emit(j, "{ID:?,Node:?,Address:?,Port:?}", J(i.id), J(i.node), J(i.address), J(i.port));
     }
     route_backends_end(&b);
     json_arr_end(j);
@@ -240,8 +225,7 @@ void routes_match_render(struct api_req *r, struct buf *out)
     route_query_get(r, &q);
     const struct route_table *t = route_table(r);
     const struct reg_route *route = match(r, t, &q);
-    json_obj(&j);
-    json_key(&j, "Route");
+    json_emit(&j, "{Route:");
     if (route != NULL) {
         route_json(&j, route);
     } else {
@@ -250,9 +234,7 @@ void routes_match_render(struct api_req *r, struct buf *out)
     if (route != NULL) {
         struct buf *seen = api_buf(r);
         route_path_seen(seen, route, q.target, q.path);
-        json_key(&j, "Path");
-        json_str(&j, buf_slice(seen));
-        out->failed = out->failed || !buf_ok(seen);
+        json_emit(&j, "Path:?", J(seen));
     }
     route_put_near(r, &j, t, &q, route);
     put_instances(r, &j, route);
@@ -297,11 +279,7 @@ static bool error_is_hidden(struct api_req *r, const struct reg_route_error *e)
 
 static void put_error(struct json *j, struct slice service, struct slice where, const char *text)
 {
-    json_obj(j);
-    json_put_str(j, "Service", service);
-    json_put_str(j, "Where", where);
-    json_put_cstr(j, "Error", text);
-    json_obj_end(j);
+    json_emit(j, "{Service:?,Where:?,Error:?}", J(service), J(where), J(text));
 }
 
 /* Report each service whose key `routes` takes effect only with `route_imports`. */

@@ -1,7 +1,7 @@
 /* x/change: the time of the previous or next health change, for stepping through history. */
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "base/text/moment.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/service_names.h"
@@ -78,7 +78,5 @@ void console_change_render(struct api_req *r, struct buf *out)
     reg_read_end(rd);
     reg_reader_close(rd);
     struct json j = json_to(out);
-    json_obj(&j);
-    json_put_ms(&j, "Time", ms);
-    json_obj_end(&j);
+    json_emit(&j, "{Time:?}", J_TIME_MS(ms));
 }

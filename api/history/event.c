@@ -203,24 +203,19 @@ static void put_texts(struct json *j, const struct event *e)
 
 static void put_outage(struct json *j, const struct event *e)
 {
-    json_put_ms(j, "Start", e->start_ms);
-    json_put_u64(j, "DurationMs", e->duration_ms);
+    json_emit(j, "Start:?,DurationMs:?", J_TIME_MS(e->start_ms), J(e->duration_ms));
     if (e->type == EVENT_QUORUM) {
-        json_key(j, "Missing");
-        render_strings(j, e->missing);
+        json_emit(j, "Missing:?", J_STRINGS(e->missing));
     }
 }
 
 void event_write(struct json *j, const struct event *e)
 {
-    json_obj(j);
-    json_put_u64(j, "Index", e->index);
-    json_put_ms(j, "Time", e->ms);
+    json_emit(j, "{Index:?,Time:?", J(e->index), J_TIME_MS(e->ms));
     if (e->count > 1) {
         json_put_ms(j, "First", e->first_ms);
     }
-    json_put_cstr(j, "Kind", type_names[e->type].kind);
-    json_put_cstr(j, "Type", type_names[e->type].type);
+    json_emit(j, "Kind:?,Type:?", J(type_names[e->type].kind), J(type_names[e->type].type));
     json_put_optional_str(j, "Service", e->service);
     json_put_optional_str(j, "Instance", e->instance);
     json_put_optional_str(j, "Node", e->node);
@@ -244,6 +239,5 @@ void event_write(struct json *j, const struct event *e)
     }
     json_put_optional_bool(j, "Approximate", e->is_approximate);
     json_put_optional_bool(j, "Undo", e->is_undo);
-    json_put_u64(j, "Count", e->count);
-    json_obj_end(j);
+    json_emit(j, "Count:?}", J(e->count));
 }

@@ -3,6 +3,7 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/history/author_name.h"
+#include "base/text/json_emit.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history_purge.h"
 
@@ -21,10 +22,7 @@ void kv_history_find(struct api_req *r, struct api_resource *res)
 static void write_version(struct api_req *r, const struct reg_change *change, struct json *j)
 {
     const bool purged = change->exists && reg_kv_is_purged(&change->after.kv);
-    json_obj(j);
-    json_put_u64(j, "Index", change->index);
-    json_key(j, "Time");
-    json_date(j, change->ms * 1000000);
+    json_emit(j, "{Index:?,Time:?", J(change->index), J_DATE(change->ms * 1000000));
     author_write(r, &change->by, j);
     json_key(j, "Value");
     if (change->exists && !purged) {

@@ -7,6 +7,7 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/erasure.h"
+#include "base/text/json_emit.h"
 #include "registry/history/history_purge.h"
 
 struct purge_request {
@@ -19,10 +20,8 @@ static void reply_for_key(struct api_req *r, const struct purge_request *request
 {
     struct buf *out = api_buf(r);
     struct json json = json_to(out);
-    json_obj(&json);
-    json_put_u64(&json, "Erased", request->purge.versions);
-    json_put_bool(&json, "KeyExists", request->key_exists);
-    json_key(&json, "Erasure");
+    json_emit(&json, "{Erased:?,KeyExists:?,Erasure:", J(request->purge.versions),
+              J_BOOL(request->key_exists));
     erasure_write(r, request->index, &json);
     json_obj_end(&json);
     api_reply_json(r, buf_slice(out));

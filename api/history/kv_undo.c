@@ -8,6 +8,7 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/history/kv_undo_plan.h"
+#include "base/text/json_emit.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history_purge.h"
@@ -74,11 +75,8 @@ static void render_response(struct api_req *r, struct kv_undo *undo)
 {
     struct json j = json_to(undo->response);
     write_plan_flush(&undo->write.plan);
-    json_obj(&j);
-    json_put_u64(&j, "Index", undo->index);
-    json_put_u64(&j, "To", undo->target);
-    json_key(&j, "ToTime");
-    json_date(&j, undo->target_ms * 1000000);
+    json_emit(&j, "{Index:?,To:?,ToTime:?", J(undo->index), J(undo->target),
+              J_DATE(undo->target_ms * 1000000));
     json_put_bool(&j, "Done", !api_flag(r, "dry-run") || undo->write.plan.n_steps == 0);
     json_put_u64(&j, "Steps", undo->write.plan.n_steps);
     json_put_array(&j, "Keys", &undo->keys);

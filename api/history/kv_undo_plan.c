@@ -3,6 +3,7 @@
 
 #include <sys/param.h>
 
+#include "base/text/json_emit.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history_purge.h"
@@ -44,8 +45,7 @@ enum kv_undo_action kv_undo_decide(const struct reg_kv *target,
 
 static void list_key(struct json *j, struct slice key, const char *field, const char *value)
 {
-    json_obj(j);
-    json_put_str(j, "Key", key);
+    json_emit(j, "{Key:?", J(key));
     json_put_cstr(j, field, value);
     json_obj_end(j);
 }

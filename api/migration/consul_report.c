@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/log/log.h"
+#include "base/text/json_emit.h"
 
 static const struct {
     const char *kind;
@@ -96,14 +97,11 @@ static void report_render_texts(struct json *out,
 
 void consul_report_render(const struct consul_report *report, struct json *out)
 {
-    json_obj(out);
-    json_arr_member(out, "Dropped");
+    json_emit(out, "{Dropped:[");
     for (unsigned i = 0; i < CONSUL_DROPS; i++) {
         if (report->dropped[i] > 0) {
-            json_obj(out);
-            json_put_cstr(out, "Kind", DROPS[i].kind);
-            json_put_cstr(out, "Description", DROPS[i].description);
-            json_put_u64(out, "Count", report->dropped[i]);
+            json_emit(out, "{Kind:?,Description:?,Count:?", J(DROPS[i].kind),
+                      J(DROPS[i].description), J(report->dropped[i]));
             report_render_texts(out, "Names", &report->names[i], report->n_names[i]);
             json_obj_end(out);
         }

@@ -9,9 +9,7 @@ static void request_begin(struct json *j, struct slice node)
     struct buf name = BUF_INIT;
     buf_add_slice(&name, node);
     buf_add_str(&name, MIGRATION_NODE_SUFFIX);
-    json_obj(j);
-    json_put_str(j, "Node", buf_slice(&name));
-    j->b->failed = j->b->failed || !buf_ok(&name);
+    json_emit(j, "{Node:?", J(&name));
     buf_fini(&name);
 }
 
@@ -36,6 +34,5 @@ void consul_request_register(struct json *j, const struct reg_register *change)
     for (unsigned i = 0; i < change->n_checks; i++) {
         consul_request_check(j, change->node.name, &change->checks[i]);
     }
-    json_arr_end(j);
-    json_obj_end(j);
+    json_emit(j, "]}");
 }

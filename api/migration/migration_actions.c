@@ -5,7 +5,7 @@
 #include "api/migration/handlers.h"
 #include "base/clock.h"
 #include "base/log/log.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/operator/migration.h"
 
 #define SECOND_NS INT64_C(1000000000)
@@ -217,9 +217,7 @@ static void on_action_stored(struct api_req *r, int status, const struct reg_res
         api_reply_proposal_error(r, status, result);
     } else {
         struct json j = json_to(api_buf(r));
-        json_obj(&j);
-        json_put_u64(&j, "Version", a->version);
-        json_obj_end(&j);
+        json_emit(&j, "{Version:?}", J(a->version));
         api_reply_json(r, buf_slice(j.b));
     }
 }

@@ -4,7 +4,7 @@
 #include "api/migration/consul_hosts.h"
 #include "api/migration/handlers.h"
 #include "base/clock.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "base/vector.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/operator/migration.h"
@@ -18,17 +18,13 @@ static void status_render_hosts(struct api_req *r,
     if (state->phase != MIGRATION_OFF) {
         consul_hosts_count(r->reader, &hosts);
     }
-    json_obj_member(j, "Hosts");
-    json_put_u64(j, "Moved", hosts.moved);
-    json_put_u64(j, "Remaining", hosts.remaining);
+    json_emit(j, "Hosts:{Moved:?,Remaining:?", J(hosts.moved), J(hosts.remaining));
     json_put_strs(j, "RemainingNames", hosts.examples, MIN(hosts.remaining, CONSUL_HOSTS_LISTED));
-    json_put_str(j, "RemainingServer", hosts.server);
-    json_arr_member(j, "Moving");
+    json_emit(j, "RemainingServer:?,Moving:[", J(hosts.server));
     for (struct rd all = rd_of(state->moving); migration_moving_next(&all, &moving);) {
         json_str(j, moving.node);
     }
-    json_arr_end(j);
-    json_obj_end(j);
+    json_emit(j, "]}");
 }
 
 static void status_render_mirror(const struct reg_migration *state,
@@ -40,13 +36,10 @@ static void status_render_mirror(const struct reg_migration *state,
         json_nil(j);
         return;
     }
-    json_obj(j);
-    json_put_ms(j, "LastSync", report->synced_ms);
-    json_put_u64(j, "Version", report->synced_version);
-    json_put_u64(j, "LagMs", migration_lag_ms(report, clock_wall_ns() / 1000000));
-    json_put_u64(j, "Differences", report->differences);
-    json_put_bool(j, "ConsulIndexAhead", report->consul_index_ahead);
-    json_obj_end(j);
+    json_emit(j, "{LastSync:?,Version:?,LagMs:?,Differences:?,ConsulIndexAhead:?}",
+              J_TIME_MS(report->synced_ms), J(report->synced_version),
+              J(migration_lag_ms(report, clock_wall_ns() / 1000000)), J(report->differences),
+              J_BOOL(report->consul_index_ahead));
 }
 
 /* Without ACLs, no datacenter is the primary. */
@@ -60,16 +53,12 @@ static void status_render_federation(const struct api_req *r,
     const char *primary =
         server->primary_datacenter != NULL ? server->primary_datacenter : server->datacenter;
     struct slice name;
-    json_obj_member(j, "Federation");
-    json_put_cstr(j, "Datacenter", server->datacenter);
-    json_put_cstr(j, "Primary", has_acls ? primary : "");
-    json_put_str(j, "ConsulPrimary", consul.primary);
-    json_arr_member(j, "OtherConsulDatacenters");
+    json_emit(j, "Federation:{Datacenter:?,Primary:?,ConsulPrimary:?,OtherConsulDatacenters:[",
+              J(server->datacenter), J(has_acls ? primary : ""), J(consul.primary));
     for (struct rd all = reg_list_iter(consul.datacenters); reg_list_next(&all, &name);) {
         json_str(j, name);
     }
-    json_arr_end(j);
-    json_obj_end(j);
+    json_emit(j, "]}");
 }
 
 /* A leader that is stuck or absent reports no error, so the lag is an error by itself. */
@@ -112,13 +101,10 @@ static void status_render(struct api_req *r, struct buf *out)
     const struct acl *filter = reg_read_as(r->reader, NULL);
     reg_migration_get(r->reader, &state);
     reg_migration_get_report(r->reader, &report);
-    json_obj(&j);
-    json_put_cstr(&j, "Phase", migration_rules_of(state.phase)->name);
-    json_put_u64(&j, "Version", state.version);
-    json_put_ms(&j, "Since", state.since_ms);
-    json_put_cstr(&j, "Writer", status_writer(state.phase));
-    json_put_str(&j, "Consul", state.consul.addresses);
-    json_put_str(&j, "Failure", state.failure);
+    json_emit(&j, "{Phase:?,Version:?,Since:?", J(migration_rules_of(state.phase)->name),
+              J(state.version), J_TIME_MS(state.since_ms));
+    json_emit(&j, "Writer:?,Consul:?,Failure:?", J(status_writer(state.phase)),
+              J(state.consul.addresses), J(state.failure));
     status_render_error(&state, &report, &j);
     json_put_u64(&j, "PauseMs", state.pause_ms);
     status_render_mirror(&state, &report, &j);

@@ -36,20 +36,14 @@ static void reply_config(struct api_req *r)
     struct json j = json_to(api_buf(r));
     reg_read_begin(r->reader);
     reg_autopilot_get(r->reader, &a);
-    json_obj(&j);
-    json_put_bool(&j, "CleanupDeadServers", a.cleanup_dead_servers);
-    json_put_duration(&j, "LastContactThreshold", a.last_contact_threshold_ns);
-    json_put_u64(&j, "MaxTrailingLogs", a.max_trailing_logs);
-    json_put_u64(&j, "MinQuorum", a.min_quorum);
-    json_put_duration(&j, "ServerStabilizationTime", a.server_stabilization_ns);
-    json_key(&j, "RedundancyZoneTag");
-    json_str(&j, a.redundancy_zone_tag);
-    json_put_bool(&j, "DisableUpgradeMigration", a.disable_upgrade_migration);
-    json_key(&j, "UpgradeVersionTag");
-    json_str(&j, a.upgrade_version_tag);
-    json_put_u64(&j, "CreateIndex", a.create_index);
-    json_put_u64(&j, "ModifyIndex", a.modify_index);
-    json_obj_end(&j);
+    json_emit(&j, "{CleanupDeadServers:?,LastContactThreshold:?,MaxTrailingLogs:?,MinQuorum:?",
+              J_BOOL(a.cleanup_dead_servers), J_DURATION(a.last_contact_threshold_ns),
+              J(a.max_trailing_logs), J(a.min_quorum));
+    json_emit(&j, "ServerStabilizationTime:?,RedundancyZoneTag:?,DisableUpgradeMigration:?",
+              J_DURATION(a.server_stabilization_ns), J(a.redundancy_zone_tag),
+              J_BOOL(a.disable_upgrade_migration));
+    json_emit(&j, "UpgradeVersionTag:?,CreateIndex:?,ModifyIndex:?}", J(a.upgrade_version_tag),
+              J(a.create_index), J(a.modify_index));
     reg_read_end(r->reader);
     api_reply_json(r, buf_slice(j.b));
 }
@@ -113,16 +107,11 @@ static void server_fields(struct json *j, const struct reg_server *s, const char
 {
     static const char *const states[] = {"none", "alive", "leaving", "left", "failed"};
     assert((size_t)s->status < sizeof states / sizeof states[0]);
-    json_obj(j);
-    json_put_cstr(j, "ID", s->node_id);
-    json_put_cstr(j, "Name", s->name);
-    json_put_cstr(j, "Address", s->address);
+    json_emit(j, "{ID:?,Name:?,Address:?", J(s->node_id), J(s->name), J(s->address));
     json_put_cstr(j, key, states[s->status]);
-    json_put_cstr(j, "Version", s->version);
-    json_put_duration(j, "LastContact", (int64_t)s->last_contact_ms * 1000000);
-    json_put_u64(j, "LastTerm", s->last_term);
-    json_put_u64(j, "LastIndex", s->last_index);
-    json_put_bool(j, "Healthy", s->healthy);
+    json_emit(j, "Version:?,LastContact:?,LastTerm:?,LastIndex:?,Healthy:?", J(s->version),
+              J_DURATION((int64_t)s->last_contact_ms * 1000000), J(s->last_term), J(s->last_index),
+              J_BOOL(s->healthy));
     stable_since(j, s->stable_since_ns);
 }
 
@@ -130,22 +119,16 @@ void operator_autopilot_health(struct api_req *r)
 {
     const struct reg_cluster_view *v = handler_cluster(r);
     struct json j = json_to(api_buf(r));
-    json_obj(&j);
-    json_put_bool(&j, "Healthy", v->healthy);
-    json_put_u64(&j, "FailureTolerance", v->failure_tolerance);
-    json_key(&j, "Servers");
-    json_arr(&j);
+    json_emit(&j, "{Healthy:?,FailureTolerance:?,Servers:[", J_BOOL(v->healthy),
+              J(v->failure_tolerance));
     for (unsigned i = 0; i < v->n; i++) {
         const struct reg_server *s = &v->servers[i];
         if (s->configured) {
             server_fields(&j, s, "SerfStatus");
-            json_put_bool(&j, "Leader", s->leader);
-            json_put_bool(&j, "Voter", s->voter);
-            json_obj_end(&j);
+            json_emit(&j, "Leader:?,Voter:?}", J_BOOL(s->leader), J_BOOL(s->voter));
         }
     }
-    json_arr_end(&j);
-    json_obj_end(&j);
+    json_emit(&j, "]}");
     if (v->healthy) {
         api_reply_json(r, buf_slice(j.b));
     } else {
@@ -172,12 +155,8 @@ void operator_autopilot_state(struct api_req *r)
     const struct reg_cluster_view *v = handler_cluster(r);
     struct json j = json_to(api_buf(r));
     const char *leader = "";
-    json_obj(&j);
-    json_put_bool(&j, "Healthy", v->healthy);
-    json_put_u64(&j, "FailureTolerance", v->failure_tolerance);
-    json_put_u64(&j, "OptimisticFailureTolerance", v->failure_tolerance);
-    json_key(&j, "Servers");
-    json_obj(&j);
+    json_emit(&j, "{Healthy:?,FailureTolerance:?,OptimisticFailureTolerance:?,Servers:{",
+              J_BOOL(v->healthy), J(v->failure_tolerance), J(v->failure_tolerance));
     reg_read_begin(r->reader);
     for (unsigned i = 0; i < v->n; i++) {
         if (v->servers[i].configured) {
@@ -186,16 +165,12 @@ void operator_autopilot_state(struct api_req *r)
         }
     }
     reg_read_end(r->reader);
-    json_obj_end(&j);
-    json_put_cstr(&j, "Leader", leader);
-    json_key(&j, "Voters");
-    json_arr(&j);
+    json_emit(&j, "},Leader:?,Voters:[", J(leader));
     for (unsigned i = 0; i < v->n; i++) {
         if (v->servers[i].configured && v->servers[i].voter) {
             json_cstr(&j, v->servers[i].node_id);
         }
     }
-    json_arr_end(&j);
-    json_obj_end(&j);
+    json_emit(&j, "]}");
     api_reply_json(r, buf_slice(j.b));
 }

@@ -8,7 +8,7 @@
  */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/federation.h"
 
 struct keyring_body {
@@ -93,10 +93,7 @@ static void refuse_keyring(struct api_req *r,
 
 static void add_pool(struct json *j, const char *datacenter, const struct reg_keyring *k, bool wan)
 {
-    json_obj(j);
-    json_put_bool(j, "WAN", wan);
-    json_put_cstr(j, "Datacenter", datacenter);
-    json_put_cstr(j, "Segment", "");
+    json_emit(j, "{WAN:?,Datacenter:?,Segment:''", J_BOOL(wan), J(datacenter));
     for (int primary = 0; primary < 2; primary++) {
         json_key(j, primary ? "PrimaryKeys" : "Keys");
         json_obj(j);
@@ -108,8 +105,7 @@ static void add_pool(struct json *j, const char *datacenter, const struct reg_ke
         }
         json_obj_end(j);
     }
-    json_put_u64(j, "NumNodes", k->n_servers);
-    json_obj_end(j);
+    json_emit(j, "NumNodes:?}", J(k->n_servers));
 }
 
 /* ---- all datacenters ---- */

@@ -3,29 +3,22 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 
 static void render_server(struct json *j, const struct reg_server *s)
 {
-    json_obj(j);
-    json_put_cstr(j, "ID", s->node_id);
+    json_emit(j, "{ID:?", J(s->node_id));
     json_put_cstr(j, "Node",
                   s->name[0] != '\0' ? s->name : "(unknown)"); /* never heard of since the start */
-    json_put_cstr(j, "Address", s->address);
-    json_put_bool(j, "Leader", s->leader);
-    json_put_cstr(j, "ProtocolVersion", "3");
-    json_put_bool(j, "Voter", s->voter);
-    json_put_u64(j, "LastIndex", s->last_index);
-    json_obj_end(j);
+    json_emit(j, "Address:?,Leader:?,ProtocolVersion:'3',Voter:?,LastIndex:?}", J(s->address),
+              J_BOOL(s->leader), J_BOOL(s->voter), J(s->last_index));
 }
 
 void operator_raft_configuration(struct api_req *r)
 {
     const struct reg_cluster_view *v = handler_cluster(r);
     struct json j = json_to(api_buf(r));
-    json_obj(&j);
-    json_key(&j, "Servers");
-    json_arr(&j);
+    json_emit(&j, "{Servers:[");
     for (unsigned i = 0; i < v->n; i++) {
         if (v->servers[i].configured) {
             render_server(&j, &v->servers[i]);

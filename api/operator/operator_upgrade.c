@@ -6,7 +6,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/feature.h"
 #include "registry/query/members.h"
 
@@ -41,8 +41,7 @@ static const char *upgrade_release_of(uint8_t version)
 
 static void upgrade_put_features(struct json *j, uint8_t active)
 {
-    json_key(j, "WaitingFeatures");
-    json_arr(j);
+    json_emit(j, "WaitingFeatures:[");
     for (size_t i = 0; active != 0 && i < sizeof features / sizeof features[0]; i++) {
         if (features[i].version > active) {
             json_str(j, slice_str(features[i].text));
@@ -53,18 +52,14 @@ static void upgrade_put_features(struct json *j, uint8_t active)
 
 static void upgrade_put_servers(struct json *j, const struct reg_cluster_view *view)
 {
-    json_key(j, "Servers");
-    json_arr(j);
+    json_emit(j, "Servers:[");
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *server = &view->servers[i];
         if (reg_server_is_expected(view, server)) {
-            json_obj(j);
-            json_put_cstr(j, "Name", server->name);
-            json_put_cstr(j, "Address", server->address);
-            json_put_cstr(j, "Release", server->release);
-            json_put_u64(j, "FeatureVersion", server->feature_version);
-            json_put_bool(j, "Reachable", server->status == REG_SERVER_ALIVE && !server->refuses);
-            json_obj_end(j);
+            json_emit(j, "{Name:?,Address:?,Release:?,FeatureVersion:?,Reachable:?}",
+                      J(server->name), J(server->address), J(server->release),
+                      J(server->feature_version),
+                      J_BOOL(server->status == REG_SERVER_ALIVE && !server->refuses));
         }
     }
     json_arr_end(j);
@@ -103,14 +98,10 @@ static void upgrade_put_agents(struct api_req *r, struct json *j, bool knows_rel
         }
     }
     reg_iter_end(&nodes);
-    json_key(j, "ClientAgents");
-    json_arr(j);
+    json_emit(j, "ClientAgents:[");
     for (unsigned i = 0; i < counts.n; i++) {
         if (counts.agents[i] > 0) {
-            json_obj(j);
-            json_put_str(j, "Release", counts.releases[i]);
-            json_put_u64(j, "Count", counts.agents[i]);
-            json_obj_end(j);
+            json_emit(j, "{Release:?,Count:?}", J(counts.releases[i]), J(counts.agents[i]));
         }
     }
     json_arr_end(j);
@@ -131,10 +122,8 @@ void operator_upgrade_get(struct api_req *r)
     const uint8_t newest = upgrade_newest_version(view);
     const bool is_pending = active >= FEATURE_HISTORY && active < newest;
     struct json j = json_to(api_buf(r));
-    json_obj(&j);
-    json_put_u64(&j, "ActiveFeatureVersion", active);
-    json_put_u64(&j, "SupportedFeatureVersion", newest);
-    json_put_bool(&j, "Finalized", active == newest);
+    json_emit(&j, "{ActiveFeatureVersion:?,SupportedFeatureVersion:?,Finalized:?", J(active),
+              J(newest), J_BOOL(active == newest));
     json_put_bool(&j, "RollbackPossible", is_pending);
     json_put_optional_str(&j, "RollbackTo",
                           slice_str(is_pending ? upgrade_release_of(active) : ""));

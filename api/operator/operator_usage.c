@@ -3,7 +3,7 @@
  * A blocking query is also woken by a change of an instance that leaves the counts the same. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "registry/catalog/instance_groups.h"
 
 /* Kinds of instances of a mesh, in Consul's order; natives are no kind of their own. */
@@ -48,25 +48,12 @@ void operator_usage_render(struct api_req *r, struct buf *out)
     reg_count(r->reader, &all);
     reg_each_instance_group(r->reader, usage_count, &u);
     operator_usage_find(r, &res);
-    json_obj(&j);
-    json_key(&j, "Usage");
-    json_obj(&j);
-    json_key_slice(&j, handler_datacenter(r));
-    json_obj(&j);
-    json_put_u64(&j, "Nodes", all.nodes);
-    json_put_u64(&j, "Services", all.services);
-    json_put_u64(&j, "ServiceInstances", all.instances);
-    json_key(&j, "ConnectServiceInstances");
-    json_obj(&j);
+    json_emit(&j, "{Usage:{?:{Nodes:?,Services:?,ServiceInstances:?,ConnectServiceInstances:{",
+              J(handler_datacenter(r)), J(all.nodes), J(all.services), J(all.instances));
     for (int i = 0; i < KINDS; i++) {
         json_put_u64(&j, kinds[i], u.kinds[i]);
     }
-    json_obj_end(&j);
-    json_put_u64(&j, "BillableServiceInstances", u.billable);
-    json_obj_end(&j);
-    json_obj_end(&j);
+    json_emit(&j, "},BillableServiceInstances:?}}", J(u.billable));
     handler_query_meta(r, &j, res.index);
-    json_key(&j, "ResultsFilteredByACLs");
-    json_bool(&j, false);
-    json_obj_end(&j);
+    json_emit(&j, "ResultsFilteredByACLs:false}");
 }

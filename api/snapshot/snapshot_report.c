@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/catalog/owned.h"
@@ -123,18 +124,12 @@ int report_end(struct restore_report *report, bool find_removed)
 static void render_tokens(struct json *j, const char *key, const struct report_tokens *tokens)
 {
     json_key(j, key);
-    json_obj(j);
-    json_put_u64(j, "Count", tokens->count);
-    json_key(j, "Tokens");
-    json_arr(j);
+    json_emit(j, "{Count:?,Tokens:[", J(tokens->count));
     for (struct rd it = rd_of(buf_slice(&tokens->listed)); rd_left(&it) > 0;) {
-        json_obj(j);
-        json_put_str(j, "AccessorID", rd_bytes(&it));
-        json_put_str(j, "Description", rd_bytes(&it));
-        json_obj_end(j);
+        const struct slice accessor = rd_bytes(&it);
+        json_emit(j, "{AccessorID:?,Description:?}", J(accessor), J(rd_bytes(&it)));
     }
-    json_arr_end(j);
-    json_obj_end(j);
+    json_emit(j, "]}");
 }
 
 void report_render(const struct restore_report *report, struct json *j)

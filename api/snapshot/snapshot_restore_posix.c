@@ -34,6 +34,7 @@
 #include "base/log/metrics.h"
 #include "base/log/progress.h"
 #include "base/rand.h"
+#include "base/text/json_emit.h"
 #include "registry/disk/restore_room.h"
 #include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/snapshot.h"
@@ -576,18 +577,12 @@ static void reply_report(struct api_req *r, const struct restoring *w, struct sl
 {
     struct buf *body = api_buf(r);
     struct json j = json_to(body);
-    json_obj(&j);
-    json_key(&j, "Undo");
+    json_emit(&j, "{Undo:");
     if (w->copy.number == 0) {
         json_nil(&j);
     } else {
-        json_obj(&j);
-        json_put_str(&j, "ID", undo_id);
-        json_put_cstr(&j, "Node", r->server->node);
-        json_put_cstr(&j, "Address", r->server->address);
-        json_put_cstr(&j, "Path", w->copy.path);
-        json_put_bool(&j, "Complete", w->copy_is_exact);
-        json_obj_end(&j);
+        json_emit(&j, "{ID:?,Node:?,Address:?,Path:?,Complete:?}", J(undo_id), J(r->server->node),
+                  J(r->server->address), J(w->copy.path), J_BOOL(w->copy_is_exact));
     }
     report_render(&w->report, &j);
     json_put_u64(&j, "InstancesLeftCritical", w->left_critical);

@@ -9,7 +9,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/undo_note.h"
 #include "base/buf_file.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 #include "base/text/moment.h"
 #include "registry/catalog/service_names.h"
 #include "registry/core/capacity.h"
@@ -242,10 +242,8 @@ void stepped_write_progress(struct api_req *r)
     for (struct list *l = running.next; l != &running && out->len == 0; l = l->next) {
         struct stepped_write *w = container_of(l, struct stepped_write, progress_link);
         if (slice_eq(w->progress_id, r->tail) && slice_eq(w->accessor, accessor_of(r))) {
-            json_obj(&j);
-            json_put_u64(&j, "Applied", atomic_load(&w->n_items_applied));
-            json_put_u64(&j, "Total", w->plan.n_items);
-            json_obj_end(&j);
+            json_emit(&j, "{Applied:?,Total:?}", J(atomic_load(&w->n_items_applied)),
+                      J(w->plan.n_items));
         }
     }
     pthread_mutex_unlock(&running_lock);

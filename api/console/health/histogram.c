@@ -6,7 +6,7 @@
 #include "api/console/health/intervals.h"
 #include "api/console/health/view.h"
 #include "api/endpoints/common.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
 
 enum {
     BUCKETS = 320,
@@ -181,9 +181,7 @@ void console_histogram_render(struct api_req *r, struct buf *out)
     out->failed = out->failed || h.counted == NULL || h.intervals > INTERVALS_MAX;
     free(h.counted);
     struct json j = json_to(out);
-    json_obj(&j);
-    json_put_ms(&j, "From", h.from_ms);
-    json_put_ms(&j, "To", h.to_ms);
+    json_emit(&j, "{From:?,To:?", J_TIME_MS(h.from_ms), J_TIME_MS(h.to_ms));
     put_counts(&j, "Critical", h.critical, out->failed ? 0 : h.n);
     put_counts(&j, "Warning", h.warning, out->failed ? 0 : h.n);
     json_obj_end(&j);

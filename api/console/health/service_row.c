@@ -9,6 +9,7 @@
 #include "api/console/health/intervals.h"
 #include "api/console/search_terms.h"
 #include "api/gateways/route_table.h"
+#include "base/text/json_emit.h"
 #include "registry/routes/route.h"
 
 enum {
@@ -176,27 +177,21 @@ void service_put_members(struct api_req *r, struct json *j, const struct view *v
     char text[VIEW_MARKS_MAX];
     const uint32_t flaps = service_flaps(r, v, request_time_ms(r));
     const bool only_flapping = flaps > 0 && v->state == REG_IS_PASSING;
-    json_put_str(j, "Service", v->service->name);
-    json_put_cstr(j, "State", reg_state_name(only_flapping ? REG_IS_WARNING : v->state));
-    json_put_u64(j, "Healthy", v->healthy);
-    json_put_u64(j, "Total", v->total);
-    json_put_str(j, "Marks", slice_of(text, view_marks(v, text, marks)));
-    json_put_ms(j, "Since", service_since(r, v));
+    json_emit(j, "Service:?,State:?,Healthy:?", J(v->service->name),
+              J(reg_state_name(only_flapping ? REG_IS_WARNING : v->state)), J(v->healthy));
+    json_emit(j, "Total:?,Marks:?,Since:?", J(v->total),
+              J(slice_of(text, view_marks(v, text, marks))), J_TIME_MS(service_since(r, v)));
     (void)snprintf(text, sizeof text, "flapping: %u status changes in 10 minutes", flaps);
-    json_put_str(j, "Why", only_flapping ? slice_str(text) : view_reason(v));
-    json_put_u64(j, "Flaps", flaps);
+    json_emit(j, "Why:?,Flaps:?", J(only_flapping ? slice_str(text) : view_reason(v)), J(flaps));
 
     const struct health_service *cause = service_cause(r, v);
     json_key(j, "Cause");
     if (cause == NULL) {
         json_nil(j);
     } else {
-        json_obj(j);
-        json_put_str(j, "Service", cause->name);
-        json_obj_end(j);
+        json_emit(j, "{Service:?}", J(cause->name));
     }
-    json_put_str(j, "Owner", service_meta(r, v, "owner"));
-    json_put_str(j, "Notes", service_meta(r, v, "notes"));
+    json_emit(j, "Owner:?,Notes:?", J(service_meta(r, v, "owner")), J(service_meta(r, v, "notes")));
 
     const struct service_consumers consumers = service_consumers(r, v);
     json_put_u64(j, "Readers", consumers.count);
