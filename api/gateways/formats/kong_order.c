@@ -209,7 +209,8 @@ static void kong_rank_globally(struct rendering *ctx, struct kong_rank *ranks)
         if (format_protects(ctx, i)) {
             n_protected += i < hosts_end;
         } else if (extra_variants <= EXTRA_VARIANTS_MAX) {
-            extra_variants += kong_variants(ctx, &ranks[i], i, variants) - 1;
+            const unsigned n = kong_variants(ctx, &ranks[i], i, variants);
+            extra_variants += n > 0 ? n - 1 : 0;
         }
     }
     kong_apply_limits(ctx, ranks, extra_variants, kong_count_hosts(&all) * extra_variants,
