@@ -16,6 +16,7 @@
 /* ---- nodes ---- */
 
 #define SCHEMA_RECORD struct node_object
+/* Both shapes of a node have these rows. A new field belongs here. */
 #define NODE_FIELDS                                                                          \
     FIELD("ID", TEXT, stored.id, SCHEMA_NOT_EXPORTED),                                       \
         FIELD("Node", TEXT, stored.name, SCHEMA_REQUIRED),                                   \
@@ -57,6 +58,13 @@ static const struct schema_field weights_schema[] = {
     SCHEMA_END,
 };
 
+/* All three shapes of an instance have these rows. A new field belongs here. The other rows are
+ * repeated, because Consul's shapes differ in their order or in their empty values. */
+#define SERVICE_FIELDS(prefix)                                                \
+    FIELD(prefix "Port", I32, port, 0),                                       \
+        FIELD(prefix "Ports", PORTS, ports, OMIT_EMPTY | SCHEMA_NOT_EXPORTED, \
+              .nested = port_schema, .since = CONSUL_VERSION(1, 22))
+
 const struct schema_field service_schema[] = {
     FIELD("Kind", TEXT, kind, OMIT_EMPTY),
     FIELD("ID", TEXT, id, 0),
@@ -65,13 +73,7 @@ const struct schema_field service_schema[] = {
     FIELD("Address", TEXT, address, 0),
     FIELD("TaggedAddresses", ADDRESSES, tagged, OMIT_EMPTY),
     FIELD("Meta", MAP, meta, NULL_IF_ABSENT),
-    FIELD("Port", I32, port, 0),
-    FIELD("Ports",
-          PORTS,
-          ports,
-          OMIT_EMPTY | SCHEMA_NOT_EXPORTED,
-          .nested = port_schema,
-          .since = CONSUL_VERSION(1, 22)),
+    SERVICE_FIELDS(""),
     FIELD("SocketPath", TEXT, socket_path, OMIT_EMPTY),
     SCHEMA_ROW("Weights", OBJECT, 0, .nested = weights_schema),
     FIELD("EnableTagOverride", BOOL, enable_tag_override, 0),
@@ -100,8 +102,7 @@ const struct schema_field flat_service_schema[] = {
     FIELD("ServiceTaggedAddresses", ADDRESSES, tagged, OMIT_EMPTY),
     SCHEMA_ROW("ServiceWeights", OBJECT, 0, .nested = weights_schema),
     FIELD("ServiceMeta", MAP, meta, 0),
-    FIELD("ServicePort", I32, port, 0),
-    FIELD("ServicePorts", PORTS, ports, OMIT_EMPTY, .nested = port_schema),
+    SERVICE_FIELDS("Service"),
     FIELD("ServiceSocketPath", TEXT, socket_path, 0),
     FIELD("ServiceEnableTagOverride", BOOL, enable_tag_override, 0),
     FIELD("ServiceProxy", MESH, proxy, 0, .mesh = &mesh_proxy, .empty = EMPTY_PROXY),
@@ -111,26 +112,27 @@ const struct schema_field flat_service_schema[] = {
     SCHEMA_END,
 };
 
-#undef SCHEMA_RECORD
-#define SCHEMA_RECORD struct agent_service_object
+/* A struct agent_service_object begins with the record, so both have the same offsets. */
+#define AGENT_TEXT(key, member, options)                                                    \
+    SCHEMA_ROW(key, TEXT, options, .offset = offsetof(struct agent_service_object, member), \
+               .size = sizeof(struct slice))
 const struct schema_field agent_service_schema[] = {
-    FIELD("Kind", TEXT, stored.kind, OMIT_EMPTY),
-    FIELD("ID", TEXT, stored.id, 0),
-    FIELD("Service", TEXT, stored.name, 0),
-    FIELD("Tags", STRINGS, stored.tags, 0),
-    FIELD("Meta", MAP, stored.meta, 0),
-    FIELD("Port", I32, stored.port, 0),
-    FIELD("Ports", PORTS, stored.ports, OMIT_EMPTY, .nested = port_schema),
-    FIELD("Address", TEXT, stored.address, 0),
-    FIELD("SocketPath", TEXT, stored.socket_path, OMIT_EMPTY),
-    FIELD("TaggedAddresses", ADDRESSES, stored.tagged, OMIT_EMPTY),
+    FIELD("Kind", TEXT, kind, OMIT_EMPTY),
+    FIELD("ID", TEXT, id, 0),
+    FIELD("Service", TEXT, name, 0),
+    FIELD("Tags", STRINGS, tags, 0),
+    FIELD("Meta", MAP, meta, 0),
+    SERVICE_FIELDS(""),
+    FIELD("Address", TEXT, address, 0),
+    FIELD("SocketPath", TEXT, socket_path, OMIT_EMPTY),
+    FIELD("TaggedAddresses", ADDRESSES, tagged, OMIT_EMPTY),
     SCHEMA_ROW("Weights", OBJECT, 0, .nested = weights_schema),
-    FIELD("EnableTagOverride", BOOL, stored.enable_tag_override, 0),
-    FIELD("ContentHash", TEXT, hash, OMIT_EMPTY),
-    FIELD("Proxy", MESH, stored.proxy, OMIT_EMPTY, .mesh = &mesh_proxy),
-    FIELD("Connect", MESH, stored.connect, OMIT_EMPTY, .mesh = &mesh_connect),
-    FIELD("Datacenter", TEXT, datacenter, 0),
-    FIELD("Locality", MESH, stored.locality, OMIT_EMPTY, LOCALITY),
+    FIELD("EnableTagOverride", BOOL, enable_tag_override, 0),
+    AGENT_TEXT("ContentHash", hash, OMIT_EMPTY),
+    FIELD("Proxy", MESH, proxy, OMIT_EMPTY, .mesh = &mesh_proxy),
+    FIELD("Connect", MESH, connect, OMIT_EMPTY, .mesh = &mesh_connect),
+    AGENT_TEXT("Datacenter", datacenter, 0),
+    FIELD("Locality", MESH, locality, OMIT_EMPTY, LOCALITY),
     SCHEMA_END,
 };
 
