@@ -59,13 +59,13 @@ static struct reg_list member_tags(struct api_req *r, const struct reg_server *s
     return reg_list_end(&lb);
 }
 
-static struct filter_member member(struct api_req *r,
+static struct member_object member(struct api_req *r,
                                    const struct reg_server *s,
                                    const char *name,
                                    uint16_t port,
                                    bool wan)
 {
-    return (struct filter_member){.name = slice_str(name),
+    return (struct member_object){.name = slice_str(name),
                                   .address = slice_str(s->host),
                                   .port = port,
                                   .tags = member_tags(r, s, wan),
@@ -74,20 +74,10 @@ static struct filter_member member(struct api_req *r,
                                   .delegate = {2, 5, 4}};
 }
 
-static void render(struct json *j, const struct filter_member *m)
-{
-    json_emit(j, "{Name:?,Addr:?,Port:?,Tags:?", J(m->name), J(m->address), J(m->port),
-              J_MAP(m->tags));
-    json_emit(j, "Status:?,ProtocolMin:?,ProtocolMax:?,ProtocolCur:?", J(m->status),
-              J(m->protocol[0]), J(m->protocol[1]), J(m->protocol[2]));
-    json_emit(j, "DelegateMin:?,DelegateMax:?,DelegateCur:?}", J(m->delegate[0]), J(m->delegate[1]),
-              J(m->delegate[2]));
-}
-
 void render_member(struct json *j, struct api_req *r, const struct reg_server *s)
 {
-    struct filter_member m = member(r, s, s->name, s->serf_port, false);
-    render(j, &m);
+    struct member_object m = member(r, s, s->name, s->serf_port, false);
+    schema_render(j, member_schema, &m, SCHEMA_FOR_DETAIL);
 }
 
 /* ---- the list ---- */
@@ -103,10 +93,10 @@ struct member_list {
     struct json *json;
 };
 
-static void members_add(struct member_list *list, const struct filter_member *m)
+static void members_add(struct member_list *list, const struct member_object *m)
 {
     if (list->filter == NULL || filter_match(list->filter, m)) {
-        render(list->json, m);
+        schema_render(list->json, member_schema, m, SCHEMA_FOR_DETAIL);
     }
 }
 
@@ -126,7 +116,7 @@ static void members_add_servers(struct member_list *list)
             reg_node_is_client_agent(r->reader, slice_str(s->name))) {
             continue; /* its host runs a client agent now */
         }
-        const struct filter_member m = member(r, s, s->name, s->serf_port, false);
+        const struct member_object m = member(r, s, s->name, s->serf_port, false);
         members_add(list, &m);
     }
 }
@@ -151,7 +141,7 @@ static void members_add_wan_servers(struct member_list *list)
                            : s.expect;
         }
         if (acl_may(r->acl, ACL_NODE, slice_str(wan->name), ACL_READ)) {
-            const struct filter_member m = member(r, &s, wan_name(wan, name), wan->serf_port, true);
+            const struct member_object m = member(r, &s, wan_name(wan, name), wan->serf_port, true);
             members_add(list, &m);
         }
     }
@@ -193,7 +183,7 @@ static struct reg_list members_client_tags(struct member_list *list, const struc
 
 static void members_add_client(struct member_list *list, const struct reg_member *agent)
 {
-    const struct filter_member m = {.name = agent->name,
+    const struct member_object m = {.name = agent->name,
                                     .address = agent->address,
                                     .port = agent->settings.port,
                                     .tags = members_client_tags(list, agent),
@@ -246,7 +236,7 @@ static void members_add_known(struct member_list *list)
         s.status = REG_SERVER_FAILED;
         (void)snprintf(s.datacenter, sizeof s.datacenter, "%s", own->datacenter); /* it fits */
         if (acl_may(r->acl, ACL_NODE, slice_str(s.name), ACL_READ)) {
-            const struct filter_member m = member(r, &s, s.name, own->serf_lan_port, false);
+            const struct member_object m = member(r, &s, s.name, own->serf_lan_port, false);
             members_add(list, &m);
         }
     }

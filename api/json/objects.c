@@ -13,7 +13,7 @@
 #define EMPTY_PROXY "{\"Mode\":\"\",\"MeshGateway\":{},\"Expose\":{}}"
 #define LOCALITY .mesh = &mesh_locality, .since = CONSUL_VERSION(1, 16)
 
-/* ---- nodes ---- */
+/* ---- nodes and members ---- */
 
 #define SCHEMA_RECORD struct node_object
 /* Both shapes of a node have these rows. A new field belongs here. */
@@ -36,6 +36,23 @@ const struct schema_field node_schema[] = {
 const struct schema_field flat_node_schema[] = {
     NODE_FIELDS,
     FIELD("NodeMeta", MAP, stored.meta, NULL_IF_ABSENT),
+    SCHEMA_END,
+};
+
+#undef SCHEMA_RECORD
+#define SCHEMA_RECORD struct member_object
+const struct schema_field member_schema[] = {
+    FIELD("Name", TEXT, name, 0),
+    FIELD("Addr", TEXT, address, 0),
+    FIELD("Port", I32, port, 0),
+    FIELD("Tags", MAP, tags, 0),
+    FIELD("Status", I32, status, 0),
+    FIELD("ProtocolMin", I32, protocol[0], 0),
+    FIELD("ProtocolMax", I32, protocol[1], 0),
+    FIELD("ProtocolCur", I32, protocol[2], 0),
+    FIELD("DelegateMin", I32, delegate[0], 0),
+    FIELD("DelegateMax", I32, delegate[1], 0),
+    FIELD("DelegateCur", I32, delegate[2], 0),
     SCHEMA_END,
 };
 

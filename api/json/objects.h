@@ -30,6 +30,18 @@ struct query_object {
     struct slice peer;
 };
 
+/* A server or a client agent, as /v1/agent/members lists it. It has no record of its own. */
+struct member_object {
+    struct slice name;
+    struct slice address;
+    int32_t port;
+    struct reg_list tags;
+    int32_t status;
+    int32_t protocol[3]; /* the lowest, the highest and the current version */
+    int32_t delegate[3];
+};
+
+extern const struct schema_field member_schema[];
 extern const struct schema_field node_schema[];
 extern const struct schema_field service_schema[];    /* struct reg_service */
 extern const struct schema_field check_schema[];      /* struct reg_check */

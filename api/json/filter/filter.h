@@ -41,7 +41,7 @@ struct filter_field {
     const struct filter_type *type; /* OBJECT, OBJECTS */
 };
 
-/* The texts, lists, 32-bit numbers and booleans that @rows show of the struct at @offset. */
+/* The texts, lists, 32-bit numbers, booleans and objects in @rows, of the struct at @offset. */
 struct filter_table {
     const struct schema_field *rows;
     size_t offset;

@@ -325,13 +325,22 @@ static const struct filter_field *filter_find_row(const struct parser *p,
     } types[SCHEMA_OPAQUE + 1] = {
         [SCHEMA_TEXT] = {true, FILTER_STR},  [SCHEMA_I32] = {true, FILTER_INT},
         [SCHEMA_BOOL] = {true, FILTER_BOOL}, [SCHEMA_STRINGS] = {true, FILTER_STRS},
-        [SCHEMA_MAP] = {true, FILTER_MAP},   [SCHEMA_ADDRESSES] = {true, FILTER_ADDRS}};
+        [SCHEMA_MAP] = {true, FILTER_MAP},   [SCHEMA_ADDRESSES] = {true, FILTER_ADDRS},
+        [SCHEMA_OBJECT] = {true, FILTER_OBJECT}};
     for (const struct schema_field *row = table->rows; row->name != NULL; row++) {
         if (types[row->type].is_selectable && (row->flags & SCHEMA_NOT_SHOWN) == 0 &&
             slice_is(name, row->name)) {
             struct filter_field *field = p->m->alloc(p->m->arg, sizeof *field);
             *field = (struct filter_field){row->name, types[row->type].kind,
                                            table->offset + row->offset, NULL};
+            if (row->type == SCHEMA_OBJECT) {
+                struct filter_table *tables = p->m->alloc(p->m->arg, 2 * sizeof *tables);
+                struct filter_type *type = p->m->alloc(p->m->arg, sizeof *type);
+                tables[0] = (struct filter_table){row->nested, 0};
+                tables[1] = (struct filter_table){NULL, 0};
+                *type = (struct filter_type){.tables = tables};
+                field->type = type;
+            }
             return field;
         }
     }

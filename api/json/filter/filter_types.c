@@ -7,10 +7,7 @@
 
 #include "api/json/objects.h"
 
-#define STR(name, t, m) {name, FILTER_STR, offsetof(t, m), NULL}
 #define BLANK(name) {name, FILTER_BLANK, 0, NULL}
-#define INT(name, t, m) {name, FILTER_INT, offsetof(t, m), NULL}
-#define MAP(name, t, m) {name, FILTER_MAP, offsetof(t, m), NULL}
 #define OBJECT(name, at, type) {name, FILTER_OBJECT, at, type}
 #define OBJECTS(name, t, m, type) {name, FILTER_OBJECTS, offsetof(t, m), type}
 #define TYPE(fields, t) {fields, sizeof(fields) / sizeof(fields)[0], sizeof(t), NULL}
@@ -31,12 +28,6 @@
 static_assert(offsetof(struct filter_node, datacenter) == sizeof(struct reg_node), "layout");
 static_assert(offsetof(struct filter_service_node, datacenter) == sizeof(struct reg_node),
               "layout");
-
-static const struct filter_field weights_fields[] = {
-    INT("Passing", struct reg_service, weight_passing),
-    INT("Warning", struct reg_service, weight_warning),
-};
-static const struct filter_type weights = TYPE(weights_fields, struct reg_service);
 
 #define MEMBER(name, kind, t, m) {name, FILTER_MEMBER_##kind, offsetof(t, m), NULL}
 
@@ -63,7 +54,6 @@ const struct filter_type filter_type_node =
 static const struct filter_field service_node_fields[] = {
     OBJECT("ServiceProxy", offsetof(struct filter_service_node, service), &proxy),
     OBJECT("ServiceConnect", offsetof(struct filter_service_node, service), &connect),
-    OBJECT("ServiceWeights", offsetof(struct filter_service_node, service), &weights),
     PEER,
 };
 const struct filter_type filter_type_service_node =
@@ -75,7 +65,6 @@ const struct filter_type filter_type_service_node =
 static const struct filter_field service_fields[] = {
     OBJECT("Proxy", 0, &proxy),
     OBJECT("Connect", 0, &connect),
-    OBJECT("Weights", 0, &weights),
     PEER,
 };
 const struct filter_type filter_type_service =
@@ -92,17 +81,6 @@ static const struct filter_field health_fields[] = {
 };
 const struct filter_type filter_type_health = TYPE(health_fields, struct filter_health);
 
-static const struct filter_field member_fields[] = {
-    STR("Name", struct filter_member, name),
-    STR("Addr", struct filter_member, address),
-    INT("Port", struct filter_member, port),
-    MAP("Tags", struct filter_member, tags),
-    INT("Status", struct filter_member, status),
-    INT("ProtocolMin", struct filter_member, protocol[0]),
-    INT("ProtocolMax", struct filter_member, protocol[1]),
-    INT("ProtocolCur", struct filter_member, protocol[2]),
-    INT("DelegateMin", struct filter_member, delegate[0]),
-    INT("DelegateMax", struct filter_member, delegate[1]),
-    INT("DelegateCur", struct filter_member, delegate[2]),
-};
-const struct filter_type filter_type_member = TYPE(member_fields, struct filter_member);
+const struct filter_type filter_type_member = {
+    .size = sizeof(struct member_object),
+    .tables = (const struct filter_table[]){{member_schema, 0}, {NULL, 0}}};

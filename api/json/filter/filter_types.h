@@ -3,6 +3,7 @@
 #define API_JSON_FILTER_TYPES_H_
 
 #include "api/json/filter/filter.h"
+#include "api/json/objects.h"
 
 struct filter_node {
     struct reg_node node;
@@ -21,22 +22,11 @@ struct filter_health {
     struct decode_array checks; /* of struct reg_check */
 };
 
-/* A server as agent/members shows it. Protocols: least, greatest, current. */
-struct filter_member {
-    struct slice name;
-    struct slice address;
-    int32_t port;
-    struct reg_list tags;
-    int32_t status;
-    int32_t protocol[3];
-    int32_t delegate[3];
-};
-
 extern const struct filter_type filter_type_node;         /* struct filter_node */
 extern const struct filter_type filter_type_service_node; /* struct filter_service_node */
 extern const struct filter_type filter_type_service;      /* struct reg_service */
 extern const struct filter_type filter_type_check;        /* struct reg_check */
 extern const struct filter_type filter_type_health;       /* struct filter_health */
-extern const struct filter_type filter_type_member;       /* struct filter_member */
+extern const struct filter_type filter_type_member;       /* struct member_object */
 
 #endif
