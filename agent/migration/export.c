@@ -11,7 +11,6 @@
 #include "api/migration/consul_request.h"
 #include "base/clock.h"
 #include "base/hash.h"
-#include "base/text/json_emit.h"
 
 enum {
     TXN_OPERATIONS_MAX = 64,
@@ -28,16 +27,6 @@ struct node_export {
     unsigned n_changes;
     struct slice first_id; /* of the first instance that differs */
 };
-
-static void export_put_node_name(struct json *j, struct slice node)
-{
-    struct buf name = BUF_INIT;
-    buf_add_slice(&name, node);
-    buf_add_str(&name, MIGRATION_NODE_SUFFIX);
-    json_put_str(j, "Node", buf_slice(&name));
-    j->b->failed = j->b->failed || !buf_ok(&name);
-    buf_fini(&name);
-}
 
 static int export_register(struct mirror_pass *pass,
                            const struct reg_register *change,
@@ -102,36 +91,16 @@ static void export_flush(struct export_pass *x)
     x->n_operations = 0;
 }
 
-/* Opens an operation in @text, and its member @kind with the verb. */
-static struct json export_begin_operation(struct buf *text, const char *kind, const char *verb)
+static void export_queue(struct export_pass *x, const struct consul_operation *operation)
 {
-    struct json j = json_to(text);
-    json_emit(&j, "{?:{Verb:?", J(kind), J(verb));
-    return j;
-}
-
-/* Queues the operation, and frees its text. */
-static void export_end_operation(struct export_pass *x, struct json *j)
-{
-    json_emit(j, "}}");
-    buf_put_bytes(&x->operations, buf_slice(j->b));
-    x->operations.failed = x->operations.failed || !buf_ok(j->b);
-    buf_fini(j->b);
+    struct buf text = BUF_INIT;
+    consul_request_operation(&(struct json){.b = &text}, operation);
+    buf_put_bytes(&x->operations, buf_slice(&text));
+    x->operations.failed = x->operations.failed || !buf_ok(&text);
+    buf_fini(&text);
     if (++x->n_operations == TXN_OPERATIONS_MAX || x->operations.len >= TXN_SIZE) {
         export_flush(x);
     }
-}
-
-static void export_check_operation(struct export_pass *x,
-                                   const char *verb,
-                                   struct slice node,
-                                   const struct reg_check *check)
-{
-    struct buf text = BUF_INIT;
-    struct json j = export_begin_operation(&text, "Check", verb);
-    json_key(&j, "Check");
-    consul_request_check(&j, node, check);
-    export_end_operation(x, &j);
 }
 
 /* ---- changes ---- */
@@ -175,7 +144,8 @@ static int on_export_put(void *arg, const struct reg_register *change)
     }
     if (change->flags == 0 || id.len == 0 || node_content_find_service(n->have, id) != NULL) {
         for (unsigned i = 0; i < change->n_checks; i++) {
-            export_check_operation(n->x, "set", change->node.name, &change->checks[i]);
+            export_queue(n->x, &(struct consul_operation){"set", change->node.name,
+                                                          .check = &change->checks[i]});
         }
     }
     return 0;
@@ -184,20 +154,18 @@ static int on_export_put(void *arg, const struct reg_register *change)
 static int on_export_remove(void *arg, const struct reg_deregister *change)
 {
     struct node_export *n = arg;
-    struct buf text = BUF_INIT;
     if (!export_count(n, change->service_id)) {
         return 0;
     }
     if (change->service_id.len == 0) {
-        export_check_operation(n->x, "delete", change->node,
-                               &(struct reg_check){.check_id = change->check_id});
-        return 0;
+        const struct reg_check check = {.check_id = change->check_id};
+        export_queue(n->x, &(struct consul_operation){"delete", change->node, .check = &check});
+    } else {
+        const struct reg_service service = {
+            .id = change->service_id,
+            .name = node_content_find_service(n->have, change->service_id)->name};
+        export_queue(n->x, &(struct consul_operation){"delete", change->node, .service = &service});
     }
-    struct json j = export_begin_operation(&text, "Service", "delete");
-    export_put_node_name(&j, change->node);
-    json_emit(&j, "Service:{ID:?,Service:?}", J(change->service_id),
-              J(node_content_find_service(n->have, change->service_id)->name));
-    export_end_operation(n->x, &j);
     return 0;
 }
 
@@ -247,12 +215,7 @@ bool export_node(struct export_pass *x,
 
 void export_remove_node(struct export_pass *x, struct slice name)
 {
-    struct buf text = BUF_INIT;
-    struct json j = export_begin_operation(&text, "Node", "delete");
-    json_obj_member(&j, "Node");
-    export_put_node_name(&j, name);
-    json_obj_end(&j);
-    export_end_operation(x, &j);
+    export_queue(x, &(struct consul_operation){"delete", .node = name});
 }
 
 void export_pass_end(struct export_pass *x)

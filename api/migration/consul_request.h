@@ -10,7 +10,14 @@
 
 /* Writes the body of /v1/catalog/register. */
 void consul_request_register(struct json *j, const struct reg_register *change);
-/* Writes a check of @node, as that body and a transaction have it. */
-void consul_request_check(struct json *j, struct slice node, const struct reg_check *check);
+
+/* An operation of a transaction. It applies to @service or @check, or else to the node. */
+struct consul_operation {
+    const char *verb;
+    struct slice node;
+    const struct reg_service *service;
+    const struct reg_check *check;
+};
+void consul_request_operation(struct json *j, const struct consul_operation *operation);
 
 #endif
