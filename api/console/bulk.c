@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "api/console/consumers.h"
-#include "api/console/health/service_row.h"
+#include "api/console/service_row.h"
 #include "api/endpoints/common.h"
 #include "base/date.h"
 #include "base/text/json_emit.h"

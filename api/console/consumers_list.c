@@ -1,8 +1,8 @@
 /* The lists x/list/readers (consumers of a service or key) and x/list/reads (dependencies). */
 #include "api/console/consumers.h"
 #include "api/console/health/health_request.h"
-#include "api/console/health/service_row.h"
 #include "api/console/listing.h"
+#include "api/console/service_row.h"
 #include "base/text/json_emit.h"
 
 static void lookups_find(struct api_req *r, struct api_resource *res)

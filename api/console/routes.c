@@ -2,8 +2,8 @@
  * service and the gateways that run them. */
 #include "api/console/gateways.h"
 #include "api/console/health/health_request.h"
-#include "api/console/health/service_row.h"
 #include "api/console/listing.h"
+#include "api/console/service_row.h"
 #include "api/endpoints/common.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_table.h"

@@ -7,9 +7,9 @@
 
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
-#include "api/console/health/service_row.h"
 #include "api/console/location.h"
 #include "api/console/search_terms.h"
+#include "api/console/service_row.h"
 #include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
 #include "base/text/json_emit.h"

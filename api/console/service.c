@@ -4,8 +4,8 @@
 #include "api/console/consumers.h"
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
-#include "api/console/health/service_row.h"
 #include "api/console/listing.h"
+#include "api/console/service_row.h"
 #include "api/endpoints/common.h"
 #include "api/json/render.h"
 

@@ -1,8 +1,8 @@
 /* The row of a service in x/overview, x/service and x/list/services.
  *
  * All functions use the snapshot of the request (health_request.h) and apply the caller's ACLs. */
-#ifndef API_CONSOLE_HEALTH_SERVICE_ROW_H_
-#define API_CONSOLE_HEALTH_SERVICE_ROW_H_
+#ifndef API_CONSOLE_SERVICE_ROW_H_
+#define API_CONSOLE_SERVICE_ROW_H_
 
 #include "api/console/health/view.h"
 #include "api/http/endpoint.h"

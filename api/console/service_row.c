@@ -1,5 +1,5 @@
 /* Combines the view of a service with its flapping, consumers, routes and metadata. */
-#include "api/console/health/service_row.h"
+#include "api/console/service_row.h"
 
 #include <search.h>
 #include <stdio.h>
