@@ -5,8 +5,10 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/erasure.h"
 #include "api/endpoints/handlers.h"
+#include "api/explain/handlers.h"
 #include "api/gateways/formats/handlers.h"
 #include "api/gateways/handlers.h"
+#include "api/history/handlers.h"
 #include "api/migration/handlers.h"
 #include "api/steps/stepped_write.h"
 

@@ -6,7 +6,7 @@
 
 #include "api/console/bulk.h"
 #include "api/console/health/transitions.h"
-#include "api/explain/deregistered.h"
+#include "api/history/deregistration.h"
 #include "base/hash.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/maintenance.h"
@@ -189,7 +189,7 @@ static bool is_move(struct restore *p, struct reg_changelog *log, const struct r
 {
     struct reg_service other;
     reg_changelog_read_after(log);
-    return deregistered_has_moved(p->history, &change->before.service, &other) ||
+    return deregistration_is_move(p->history, &change->before.service, &other) ||
            (p->bulk->in.node.len == 0 && change->by.server.len == 0 &&
             slice_starts(change->by.note, SLICE_LIT(REG_SUPERSEDED_NOTE)));
 }
@@ -206,7 +206,7 @@ static bool is_registered(struct restore *p, const struct reg_service *s)
         }
         return true;
     }
-    return deregistered_has_moved(p->now, s, &other) ||
+    return deregistration_is_move(p->now, s, &other) ||
            (s->origin == REG_ORIGIN_CLUSTER &&
             reg_owned_find_of(p->now, s->address, s->id, NULL, &other));
 }
@@ -229,7 +229,7 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
     const bool is_owned = s.origin == REG_ORIGIN_CLUSTER;
     p->change_ms = change->ms;
     if (!is_owned && reg_origin_is_agent(s.origin) &&
-        deregistered_cause(p->history, log, &change->by, &s) == DEREGISTERED_WITH_AGENT) {
+        deregistration_cause(p->history, log, &change->by, &s) == DEREGISTERED_WITH_AGENT) {
         (void)find_fact(p, INSTANCE_SEEN, s.node, s.id, true);
         return; /* the agent registers it again when it returns */
     }
@@ -253,7 +253,7 @@ static void plan_deletion(struct restore *p, struct reg_changelog *log, struct r
     if (is_registered(p, &s)) {
         return;
     }
-    if (deregistered_is_final(bulk->server->store, p->history, log, change) ||
+    if (deregistration_is_final(bulk->server->store, p->history, log, change) ||
         has_other_agent(p, &s)) {
         /* The servers never had the definitions of its checks. */
         stepped_write_refuse(&bulk->write, 409,

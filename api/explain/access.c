@@ -3,8 +3,8 @@
  *
  * Both get their rules from acl_grant_sources(), which also authorizes requests. */
 #include "api/acl/acl_spelling.h"
-#include "api/console/handlers.h"
 #include "api/endpoints/common.h"
+#include "api/explain/handlers.h"
 #include "base/clock.h"
 #include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"

@@ -6,14 +6,10 @@
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
 #include "api/history/author_name.h"
+#include "api/history/deregistration.h"
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/text/json_emit.h"
-#include "registry/catalog/agent_marks.h"
-#include "registry/catalog/handover.h"
-#include "registry/catalog/owned.h"
-#include "registry/catalog/superseded.h"
-#include "registry/query/members.h"
 
 enum {
     WINDOW_MS = 3600 * 1000, /* an older deregistration is unlikely to be a mistake */
@@ -28,67 +24,9 @@ struct instance {
     struct slice author, server; /* @server qualifies an author that is a loopback address */
     uint64_t index;
     int64_t ms;
-    enum deregistered_cause cause;
+    enum deregistration_cause cause;
     bool suggests_undo;
 };
-
-const char *const deregistered_cause_texts[] = {
-    [DEREGISTERED_BY_OPERATOR] = "deregistered",
-    [DEREGISTERED_BY_ITSELF] = "deregistered by the instance itself",
-    [DEREGISTERED_AS_CRITICAL] = "deregistered because its check was critical for too long",
-    [DEREGISTERED_WITH_AGENT] = "deregistered with the node of its client agent",
-    [DEREGISTERED_AS_SUPERSEDED] = "deregistered because its ID was registered at a new address"};
-
-bool deregistered_has_moved(struct reg_reader *rd,
-                            const struct reg_service *s,
-                            struct reg_service *other)
-{
-    return (s->origin == REG_ORIGIN_CLUSTER && reg_owned_find(rd, s->id, NULL, other) &&
-            !slice_ieq(other->node, s->node) && reg_service_same_place(other, s)) ||
-           reg_handover_find(rd, s, other);
-}
-
-bool deregistered_is_final(struct reg *store,
-                           struct reg_reader *rd,
-                           struct reg_changelog *log,
-                           const struct reg_change *change)
-{
-    const struct reg_service *s = &change->before.service;
-    struct reg_node node;
-    struct reg_member agent;
-    reg_changelog_read_before(log);
-    return reg_origin_is_agent(s->origin) && reg_node_find(rd, s->node, &node) &&
-           reg_member_read(rd, &node, &agent) &&
-           (reg_feature_version(store) < FEATURE_AGENT_REMOVALS ||
-            agent.settings.feature_version < FEATURE_AGENT_REMOVALS ||
-            clock_wall_ns() / 1000000 - change->ms >= REG_AGENT_UNDO_MS);
-}
-
-enum deregistered_cause deregistered_cause(struct reg_reader *rd,
-                                           struct reg_changelog *log,
-                                           const struct reg_author *by,
-                                           const struct reg_service *s)
-{
-    struct reg_condition c;
-    reg_changelog_read_after(log);
-    const bool lacks_agent =
-        reg_origin_is_agent(s->origin) && !reg_node_is_client_agent(rd, s->node);
-    reg_changelog_read_before(log);
-    if (lacks_agent && reg_node_is_client_agent(rd, s->node)) {
-        return DEREGISTERED_WITH_AGENT;
-    }
-    reg_condition(rd, s, &c);
-    if (by->address.len + by->accessor.len == 0) {
-        if (slice_starts(by->note, SLICE_LIT(REG_SUPERSEDED_NOTE))) {
-            return DEREGISTERED_AS_SUPERSEDED;
-        }
-        return c.state == REG_IS_CRITICAL ? DEREGISTERED_AS_CRITICAL : DEREGISTERED_BY_OPERATOR;
-    }
-    /* Every host has the loopback address, so that address identifies no instance. */
-    return author_server(by).len == 0 && reg_same_ip(by->address, s->address)
-               ? DEREGISTERED_BY_ITSELF
-               : DEREGISTERED_BY_OPERATOR;
-}
 
 /* Returns true if @s is among the first @n of @found, or is registered again. */
 static bool deregistered_is_known(struct reg_reader *rd,
@@ -103,7 +41,7 @@ static bool deregistered_is_known(struct reg_reader *rd,
         }
     }
     return reg_service_find(rd, s->node, s->id, &current) ||
-           deregistered_has_moved(rd, s, &current);
+           deregistration_is_move(rd, s, &current);
 }
 
 /* Sets @out to the deregistered instances, newest first, and returns their number. */
@@ -126,7 +64,7 @@ static unsigned find_instances(struct api_req *r,
             continue;
         }
         reg_changelog_read_after(log); /* the author has the name of that time */
-        if (deregistered_has_moved(r->reader, s, &other)) {
+        if (deregistration_is_move(r->reader, s, &other)) {
             continue;
         }
         struct instance found = {.id = api_copy(r, s->id),
@@ -137,9 +75,9 @@ static unsigned find_instances(struct api_req *r,
         if (slice_eq(found.author, c.by.address)) {
             found.server = api_copy(r, author_visible_server(r, &c.by));
         }
-        found.cause = deregistered_cause(r->reader, log, &c.by, s);
+        found.cause = deregistration_cause(r->reader, log, &c.by, s);
         found.suggests_undo = found.cause == DEREGISTERED_BY_OPERATOR &&
-                              !deregistered_is_final(r->server->store, r->reader, log, &c);
+                              !deregistration_is_final(r->server->store, r->reader, log, &c);
         buf_add(list, &found, sizeof found);
         n = (unsigned)(list->len / sizeof found);
     }
@@ -189,7 +127,7 @@ void deregistered_put(struct api_req *r, struct json *j, struct slice service)
         json_emit(j, "{ID:?,Node:?,Since:?", J(found[i].id), J(found[i].node),
                   J_TIME_MS(found[i].ms));
         json_emit(j, "By:?,Server:?,Why:?}", J(found[i].author), J(found[i].server),
-                  J(deregistered_cause_texts[found[i].cause]));
+                  J(deregistration_cause_texts[found[i].cause]));
     }
     json_emit(j, "],GoneTotal:?,GoneTruncated:?,Undo:?", J(n), J_BOOL(n == FOUND_MAX),
               J(undo_command(r, service, found, n)));
@@ -203,7 +141,7 @@ bool deregistered_describe_last(struct api_req *r, struct slice service, struct 
         return false;
     }
     buf_printf(out, " Its last instance, %.*s, was %s", SLICE_ARGS(last->id),
-               deregistered_cause_texts[last->cause]);
+               deregistration_cause_texts[last->cause]);
     if (last->author.len > 0 && last->cause == DEREGISTERED_BY_OPERATOR) {
         buf_printf(out, " by %.*s", SLICE_ARGS(last->author));
     }

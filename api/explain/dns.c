@@ -4,9 +4,9 @@
  * name with that token, and warns about a difference. */
 #include <string.h>
 
-#include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
+#include "api/explain/handlers.h"
 #include "base/clock.h"
 #include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"

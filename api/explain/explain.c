@@ -4,14 +4,15 @@
 
 #include <stdlib.h>
 
-#include "api/console/handlers.h"
 #include "api/console/location.h"
 #include "api/endpoints/common.h"
 #include "api/explain/deregistered.h"
+#include "api/explain/handlers.h"
 #include "api/gateways/formats/formats.h"
 #include "api/history/author_name.h"
 #include "base/net/http_client.h"
 #include "base/text/json_emit.h"
+#include "registry/history/changelog.h"
 #include "registry/query/visibility.h"
 
 enum { LIMIT_DEFAULT = 200, LIMIT_MAX = 10000, TAGS_SHOWN = 100 };

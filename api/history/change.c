@@ -1,6 +1,6 @@
 /* x/change: the time of the previous or next health change, for stepping through history. */
-#include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
+#include "api/history/handlers.h"
 #include "base/text/json_emit.h"
 #include "base/text/moment.h"
 #include "registry/catalog/condition.h"

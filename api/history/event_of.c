@@ -4,7 +4,7 @@
 
 #include "api/console/health/summary.h"
 #include "api/endpoints/common.h"
-#include "api/explain/deregistered.h"
+#include "api/history/deregistration.h"
 #include "api/history/revision.h"
 #include "base/hash.h"
 
@@ -126,7 +126,7 @@ static bool event_of_registration(const struct event_source *source,
     const struct reg_service *before = c->existed ? &c->before.service : NULL;
     struct reg_service elsewhere;
     reg_changelog_read_before(source->log);
-    if (before == NULL && deregistered_has_moved(source->r->reader, s, &elsewhere)) {
+    if (before == NULL && deregistration_is_move(source->r->reader, s, &elsewhere)) {
         before = &elsewhere;
         e->previous_node = elsewhere.node;
     }
@@ -154,18 +154,18 @@ static bool event_of_deregistration(const struct event_source *source,
     const struct reg_service *s = &c->before.service;
     struct reg_service elsewhere;
     reg_changelog_read_after(source->log);
-    if (deregistered_has_moved(source->r->reader, s, &elsewhere)) {
+    if (deregistration_is_move(source->r->reader, s, &elsewhere)) {
         e->type = EVENT_MOVED;
         e->previous_node = s->node;
         set_instance(e, &elsewhere);
         return source->reports_departures;
     }
-    const enum deregistered_cause cause =
-        deregistered_cause(source->r->reader, source->log, &c->by, s);
+    const enum deregistration_cause cause =
+        deregistration_cause(source->r->reader, source->log, &c->by, s);
     reg_changelog_read_before(source->log);
     e->type = EVENT_DEREGISTERED;
     set_instance(e, s);
-    e->reason = slice_str(deregistered_cause_texts[cause]);
+    e->reason = slice_str(deregistration_cause_texts[cause]);
     e->from = state_of(source, s);
     e->to = REG_IS_AWAY;
     return true;

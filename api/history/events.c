@@ -3,12 +3,12 @@
  * The change log is the main source, and its index serves the service, node and key filters. ACL
  * changes are interleaved by index. Cluster events are interleaved by time, because a restored
  * history has the indexes of another cluster. */
-#include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/undo_note.h"
 #include "api/history/author_name.h"
 #include "api/history/event_list.h"
 #include "api/history/event_of.h"
+#include "api/history/handlers.h"
 #include "base/date.h"
 #include "base/text/moment.h"
 

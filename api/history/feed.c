@@ -11,8 +11,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "api/console/handlers.h"
 #include "api/endpoints/common.h"
+#include "api/history/handlers.h"
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/service_names.h"
 

@@ -1,8 +1,8 @@
 /* GET /v1/x/kv-history/KEY: the versions of a key, newest first, each with its author and note. */
 
-#include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/history/author_name.h"
+#include "api/history/handlers.h"
 #include "base/text/json_emit.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history_purge.h"

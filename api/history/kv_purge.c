@@ -4,9 +4,9 @@
  * Both start an erasure of the servers' files (api/endpoints/erasure.h). The response for a key
  * reports its progress. The body for a token is only `true`, so that request waits for the erasure,
  * and returns 202 if it is incomplete. */
-#include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/erasure.h"
+#include "api/history/handlers.h"
 #include "base/text/json_emit.h"
 #include "registry/history/history_purge.h"
 

@@ -5,8 +5,8 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "api/console/handlers.h"
 #include "api/endpoints/common.h"
+#include "api/history/handlers.h"
 #include "api/history/kv_undo_plan.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/service_names.h"

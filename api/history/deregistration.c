@@ -1,0 +1,68 @@
+#include "api/history/deregistration.h"
+
+#include "api/history/author_name.h"
+#include "base/clock.h"
+#include "registry/catalog/agent_marks.h"
+#include "registry/catalog/condition.h"
+#include "registry/catalog/handover.h"
+#include "registry/catalog/owned.h"
+#include "registry/catalog/superseded.h"
+#include "registry/query/members.h"
+
+const char *const deregistration_cause_texts[] = {
+    [DEREGISTERED_BY_OPERATOR] = "deregistered",
+    [DEREGISTERED_BY_ITSELF] = "deregistered by the instance itself",
+    [DEREGISTERED_AS_CRITICAL] = "deregistered because its check was critical for too long",
+    [DEREGISTERED_WITH_AGENT] = "deregistered with the node of its client agent",
+    [DEREGISTERED_AS_SUPERSEDED] = "deregistered because its ID was registered at a new address"};
+
+bool deregistration_is_move(struct reg_reader *rd,
+                            const struct reg_service *s,
+                            struct reg_service *other)
+{
+    return (s->origin == REG_ORIGIN_CLUSTER && reg_owned_find(rd, s->id, NULL, other) &&
+            !slice_ieq(other->node, s->node) && reg_service_same_place(other, s)) ||
+           reg_handover_find(rd, s, other);
+}
+
+bool deregistration_is_final(struct reg *store,
+                             struct reg_reader *rd,
+                             struct reg_changelog *log,
+                             const struct reg_change *change)
+{
+    const struct reg_service *s = &change->before.service;
+    struct reg_node node;
+    struct reg_member agent;
+    reg_changelog_read_before(log);
+    return reg_origin_is_agent(s->origin) && reg_node_find(rd, s->node, &node) &&
+           reg_member_read(rd, &node, &agent) &&
+           (reg_feature_version(store) < FEATURE_AGENT_REMOVALS ||
+            agent.settings.feature_version < FEATURE_AGENT_REMOVALS ||
+            clock_wall_ns() / 1000000 - change->ms >= REG_AGENT_UNDO_MS);
+}
+
+enum deregistration_cause deregistration_cause(struct reg_reader *rd,
+                                               struct reg_changelog *log,
+                                               const struct reg_author *by,
+                                               const struct reg_service *s)
+{
+    struct reg_condition c;
+    reg_changelog_read_after(log);
+    const bool lacks_agent =
+        reg_origin_is_agent(s->origin) && !reg_node_is_client_agent(rd, s->node);
+    reg_changelog_read_before(log);
+    if (lacks_agent && reg_node_is_client_agent(rd, s->node)) {
+        return DEREGISTERED_WITH_AGENT;
+    }
+    reg_condition(rd, s, &c);
+    if (by->address.len + by->accessor.len == 0) {
+        if (slice_starts(by->note, SLICE_LIT(REG_SUPERSEDED_NOTE))) {
+            return DEREGISTERED_AS_SUPERSEDED;
+        }
+        return c.state == REG_IS_CRITICAL ? DEREGISTERED_AS_CRITICAL : DEREGISTERED_BY_OPERATOR;
+    }
+    /* Every host has the loopback address, so that address identifies no instance. */
+    return author_server(by).len == 0 && reg_same_ip(by->address, s->address)
+               ? DEREGISTERED_BY_ITSELF
+               : DEREGISTERED_BY_OPERATOR;
+}
