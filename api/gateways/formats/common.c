@@ -171,11 +171,22 @@ struct rj_value format_pinned_plugins(const struct reg_route *route,
                                       const char *gateway,
                                       enum rj_type type)
 {
+    struct rj_value found = {type, type == RJ_ARRAY ? SLICE_LIT("[]") : SLICE_LIT("{}")};
     struct rj_value plugins;
-    const bool exists = route->plugins.len > 0 && rj_parse(route->plugins, &plugins) &&
-                        rj_member(route->plugins, gateway, &plugins);
-    const struct rj_value empty = {type, type == RJ_ARRAY ? SLICE_LIT("[]") : SLICE_LIT("{}")};
-    return exists && plugins.type == type ? plugins : empty;
+    struct slice name;
+    if (route->plugins.len == 0 || !rj_parse(route->plugins, &plugins) ||
+        plugins.type != RJ_OBJECT) {
+        return found;
+    }
+    for (struct rj_iter it = rj_iter(&plugins); rj_next(&it, &name, &plugins);) {
+        if (plugins.type == type && slice_is(name, gateway)) {
+            return plugins;
+        }
+        if (plugins.type == type && slice_ieq(name, slice_str(gateway))) {
+            found = plugins; /* the gateway policy spells the names "Kong" and "APISIX" */
+        }
+    }
+    return found;
 }
 
 struct rj_value format_policy_plugins(const struct rendering *ctx, unsigned i)

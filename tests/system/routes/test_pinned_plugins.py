@@ -1,0 +1,19 @@
+"""A gateway receives only its own member of a pinned route's Plugins."""
+
+AUTH, CORS = [{"name": "key-auth"}], [{"name": "cors"}]
+CASES = [  # Plugins, and the plugins for Kong and for APISIX
+    ({"Kong": AUTH, "APISIX": {"cors": {}}}, AUTH, {"cors": {}}),
+    ({"kong": AUTH, "Kong": CORS}, AUTH, None),
+    ({"Kong": CORS, "kong": AUTH}, AUTH, None),
+    ({"apisix": {"cors": {}}, "other": CORS}, None, {"cors": {}}),
+]
+
+
+def test_member_is_found_by_its_name_in_any_case(server):
+    node = server()
+    for plugins, for_kong, for_apisix in CASES:
+        node.put("/v1/routes/service/web/a", {"Path": "/a", "Plugins": plugins})
+        kong = node.request("GET", "/v1/routes/render/kong").json()
+        apisix = node.request("GET", "/v1/routes/render/apisix-json").json()
+        assert (kong["services"][0]["routes"][0].get("plugins") or None) == for_kong, plugins
+        assert (apisix["routes"][0].get("plugins") or None) == for_apisix, plugins
