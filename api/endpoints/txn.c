@@ -117,7 +117,7 @@ static void close_results(struct api_req *r, const struct txn *t, bool looked, s
             api_contact(r, &known_leader, &contact_ms);
         }
         json_emit(j, "Index:?,LastContact:?,KnownLeader:?", J(looked ? 1 : 0),
-                  J(contact_ms * 1000000), J_BOOL(known_leader)); /* a Go duration */
+                  J(contact_ms * 1000000) /* a Go duration */, J_BOOL(known_leader));
         json_emit(j, "ConsistencyLevel:'',NotModified:false,Backend:0");
         (void)snprintf(digits, sizeof digits, "%" PRIu64, contact_ms);
         api_set_header(r, "X-Consul-Knownleader", slice_str(known_leader ? "true" : "false"));

@@ -10,7 +10,7 @@
 void route_json(struct json *j, const struct reg_route *r);
 void route_members_json(struct json *j, const struct reg_route *r);
 
-/* An argument of json_emit() with the names of a route's methods. The array is empty for any. */
+/* An argument of json_emit() with the names of a route's methods. An empty array means all. */
 #define J_METHODS(methods) ((struct json_arg){route_write_methods, .u64 = (methods)})
 void route_write_methods(struct json *j, const struct json_arg *arg);
 

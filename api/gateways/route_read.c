@@ -10,7 +10,6 @@
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_render.h"
 #include "base/text/json_emit.h"
-#include "registry/query/visibility.h"
 #include "registry/catalog/service_names.h"
 #include "registry/query/visibility.h"
 #include "registry/routes/route_import.h"

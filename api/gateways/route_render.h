@@ -113,9 +113,9 @@ const char *route_render_objection(const struct api_req *r,
                                    const struct reg_route *route);
 /* Can a gateway be told this address and port? Others are left out. */
 bool route_backend_is_reachable(const struct route_backend *b);
-/* Returns true if @r asks for a configuration that lists all instances. */
+/* Returns true if @r requests a configuration that lists all instances. */
 bool route_render_is_inline(struct api_req *r, const struct route_format *f);
-/* Returns true if @r accepts a configuration without the routes that its token has lost. */
+/* Returns true if @r accepts a configuration without routes that its token can no longer read. */
 bool route_render_is_partial(const struct api_req *r, const struct route_format *f);
 /* What is wrong with the parameters of a rendering, or NULL. */
 const char *route_render_fault(struct api_req *r);

@@ -2,6 +2,8 @@
  * 1.1). Where its versions differ, the choice is one that no studied client minds. */
 #include "api/json/objects.h"
 
+#include <assert.h>
+
 #include "api/json/mesh_types.h"
 #include "api/json/registration.h"
 #include "registry/cluster_session.h"
@@ -129,7 +131,7 @@ const struct schema_field flat_service_schema[] = {
     SCHEMA_END,
 };
 
-/* A struct agent_service_object begins with the record, so both have the same offsets. */
+static_assert(offsetof(struct agent_service_object, stored) == 0, "the rows use its offsets");
 #define AGENT_TEXT(key, member, options)                                                    \
     SCHEMA_ROW(key, TEXT, options, .offset = offsetof(struct agent_service_object, member), \
                .size = sizeof(struct slice))

@@ -7,7 +7,8 @@
  * value or a key. A template can open and close any brackets, and the writer adds the comma between
  * two calls. tests/system/project/test_json_templates.py checks every template.
  *
- * The arguments are evaluated in any order, and before anything is written. */
+ * The arguments are evaluated in any order, and before anything is written. The writer reserves
+ * twice the length of a template, so it can reach the limit of a buffer that much earlier. */
 #ifndef BASE_TEXT_JSON_EMIT_H_
 #define BASE_TEXT_JSON_EMIT_H_
 

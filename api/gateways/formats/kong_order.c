@@ -1,6 +1,6 @@
 /* Kong: the priorities and variants of routes for the traditional router.
  *
- * In a file, the routes are numbered consecutively, and all routes count as overlapping.
+ * In a file, the routes are numbered consecutively, and any two routes are assumed to overlap.
  *
  * With ?layout=admin, the rank of a route depends only on the routes that can overlap with it, so
  * that `routes sync` does not rewrite it when an unrelated route is added. A route gets a base
@@ -21,7 +21,7 @@ enum {
     BASE_DEFAULT = 32,
     BASE_POSITIVE = 864,
     BASE_LENGTHS = 100,          /* longer paths share a base priority */
-    OVERLAP_STEPS_MAX = 2000000, /* after these, all routes count as overlapping */
+    OVERLAP_STEPS_MAX = 2000000, /* after these, all routes are assumed to overlap */
     EXTRA_VARIANTS_MAX = 2000,   /* of all open routes; Kong loads them slowly */
     VARIANT_HOSTS_MAX = 100000,  /* in the variants of all open, or of all protected routes */
     ALL_METHODS = (1U << ROUTE_VERBS) - 1
@@ -88,7 +88,7 @@ static uint64_t kong_count_hosts(const struct kong_rank *rank)
     return reg_list_count(rank->exact_hosts) + reg_list_count(rank->wildcard_hosts);
 }
 
-/* Returns those of @hosts that @route matches. If it is NULL, returns those that Kong accepts. */
+/* Returns the @hosts that @route matches or, if @route is NULL, the @hosts that Kong accepts. */
 static struct reg_list kong_filter_hosts(struct rendering *ctx,
                                          struct reg_list hosts,
                                          const struct reg_route *route)
@@ -170,7 +170,7 @@ static void kong_apply_limits(struct rendering *ctx,
 
 /* ---- ranks in a file ---- */
 
-/* If there are too few priorities, routes that only their names put in order share one. */
+/* If there are too few priorities, routes that are ordered only by name share a priority. */
 static void kong_number_routes(struct rendering *ctx, struct kong_rank *ranks)
 {
     unsigned priority = 1;
@@ -342,7 +342,7 @@ const struct kong_rank *kong_ranks(struct rendering *ctx)
 }
 
 /* The name of a protected route has each value that other routes can change. `routes sync` then
- * replaces the route, and deletes the old one only after the open routes that it kept out. */
+ * replaces the route, and deletes the old one only after the open routes that it overrode. */
 void kong_add_variant_suffix(struct buf *b,
                              const struct rendering *ctx,
                              const struct kong_rank *rank,

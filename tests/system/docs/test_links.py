@@ -49,7 +49,7 @@ def anchors(path):
 def exists(name, source, files):
     """Look for a file from the root, from the citing file and, if it has no folder, everywhere.
 
-    The name may be a pattern, such as cmd_*.c or route_to_NAME.c.
+    The name may be a pattern, such as cmd_*.c or test_NAME.c.
     """
     if not name.endswith("README.md"):
         name = re.sub(r"(?<![a-z])[A-Z]+(?=\.[ch]$|\.md$)", "*", name)
