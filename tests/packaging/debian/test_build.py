@@ -14,7 +14,11 @@ def test_consensus_storage_and_conformance():
     paths = [*unit.glob("raft/*/test_*.c"), *unit.glob("registry/storage/test_*.c")]
     suites = ["sim-quick", "cluster-failover", "storage-crash_recovery", "conformance-transcripts"]
     suites += ["test_raft_repl", *sorted(path.stem for path in paths)]
+    # tests/run would install all packages of the ci level for this test, which needs none of them.
+    suites.remove("test_raft_log_reuse")
+    log_reuse = "make CI=1 UNIT_TREE=debug unit TEST=test_raft_log_reuse"
     # Under nice, the build uses the idle time of the other suites without delaying them.
     build = "nice -n 19 make -j$(nproc) CI=1 UNIT_TREE=debug build/debug/rollcall unit-bins"
-    script = f'make quick-deps && {build} && tests/run --tree=debug "$@"'
+    packages = "make quick-deps && deploy/install-packages lld"  # lld links three times as fast
+    script = f'{packages} && {build} && {log_reuse} && tests/run --tree=debug "$@"'
     run_on(other_release(), "sh", "-c", script, "sh", *suites, system=f"{other_release()}-quick")
