@@ -156,7 +156,7 @@ static enum steward_role members_role_of(int role)
                                   : STEWARD_SPARE;
 }
 
-static void members_fill_peer(struct steward_server *server, const struct peer *peer)
+static void members_fill_peer(struct steward_server *server, const struct peer *peer, uint64_t now)
 {
     server->known = peer->has_hello;
     server->alive = peer->state == PEER_ALIVE && peer->has_status;
@@ -168,7 +168,8 @@ static void members_fill_peer(struct steward_server *server, const struct peer *
     /* The end of one that stops is expected: there is no need to wait until it is silent. */
     server->alive = server->here || (server->alive && !server->stopping);
     server->non_voter = peer->has_hello && peer->hello.non_voter;
-    server->state_since_ms = peer->since_ms;
+    /* If it is down but not yet failed, since_ms is still the time at which it became alive. */
+    server->state_since_ms = !server->alive && peer->state == PEER_ALIVE ? now : peer->since_ms;
     server->last_index = peer->has_status ? peer->status.last_index : 0;
     server->term = peer->has_status ? peer->status.term : 0;
 }
@@ -192,7 +193,7 @@ unsigned members_list(struct repl *repl, struct steward_server out[FORMING_SERVE
             server->term = repl->raft.current_term;
             server->state_since_ms = repl->members.leading_since_ms;
         } else if (peer != NULL) {
-            members_fill_peer(server, peer);
+            members_fill_peer(server, peer, core_now_ms(repl));
         } else {
             server->state_since_ms = repl->members.leading_since_ms;
         }
@@ -210,7 +211,7 @@ unsigned members_list(struct repl *repl, struct steward_server out[FORMING_SERVE
             out[n] = (struct steward_server){.id = peer->raft_id,
                                              .role = STEWARD_ABSENT,
                                              .dismissed = members_is_dismissed(repl, peer)};
-            members_fill_peer(&out[n], peer);
+            members_fill_peer(&out[n], peer, core_now_ms(repl));
             for (unsigned k = 0; out[n].alive && repl->running && k < conf->n && k < n; k++) {
                 out[k].replaced |= strcmp(conf->servers[k].address, peer->address) == 0;
             }

@@ -61,6 +61,16 @@ def test_cluster_is_not_settled_after_the_leader_has_removed_a_failed_voter(clus
     assert [s["Voter"] for s in status(follower)["Servers"]] == [True] * 3
 
 
+def test_dead_server_timeout_of_a_stopped_server_begins_when_it_has_failed(cluster):
+    servers = cluster(config={"dead_server_timeout": "1s"})
+    leader, (stopped, _) = servers.leader(), servers.followers()
+    # The command takes a second, so the server has then been alive for longer than the timeout.
+    until("a settled cluster", lambda: leader.cli("ready", "-settled").returncode == 0)
+    stopped.stop()
+    leader.wait_logged("Removing a server")
+    assert "state=failed" in leader.log().partition("Removing a server")[0]
+
+
 def test_restarted_server_still_misses_a_removed_voter(cluster):
     """No bootstrap_expect remains, as after a replacement of the servers."""
     autopilot = {"server_stabilization_time": "1s"}
