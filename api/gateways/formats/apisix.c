@@ -403,6 +403,7 @@ void apisix_render_yaml(struct rendering *ctx, struct buf *out)
     struct json j = json_to(api_buf(ctx->r));
     buf_add_str(out, ctx->n > 0 ? "routes:\n" : "routes: []\n");
     apisix_put_routes(ctx, &j, out);
+    yaml_replace_surrogates(out);
     buf_add_str(out, "#END\n"); /* APISIX waits for this line before it loads the file */
     out->failed = out->failed || !buf_ok(j.b);
 }

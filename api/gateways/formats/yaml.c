@@ -1,6 +1,12 @@
 /* Strings keep the quotes and escapes of JSON. */
 #include "api/gateways/formats/yaml.h"
 
+#include <stdio.h>
+
+#include "base/encoding.h"
+
+enum { ESCAPE_SIZE = 6 }; /* of "\uXXXX" */
+
 static void yaml_add_value(struct buf *b, const struct rj_value *value, unsigned indent);
 
 static void yaml_new_line(struct buf *b, unsigned indent)
@@ -94,4 +100,43 @@ static void yaml_add_value(struct buf *b, const struct rj_value *value, unsigned
         buf_add_char(b, ' ');
         buf_add_slice(b, value->raw);
     }
+}
+
+/* Returns the code of the surrogate whose escape is at the start of @text, or 0. */
+static int yaml_read_surrogate(struct slice text)
+{
+    int code = text.len >= ESCAPE_SIZE && slice_starts(text, SLICE_LIT("\\u")) ? 0 : -1;
+    for (size_t i = 2; code >= 0 && i < ESCAPE_SIZE; i++) {
+        code = hex_value(text.p[i]) < 0 ? -1 : code * 16 + hex_value(text.p[i]);
+    }
+    return code >= 0xd800 && code < 0xe000 ? code : 0;
+}
+
+void yaml_replace_surrogates(struct buf *b)
+{
+    size_t written = 0;
+    for (struct slice rest = buf_slice(b); rest.len > 0;) {
+        const int first = rest.p[0] == '\\' ? yaml_read_surrogate(rest) : 0;
+        if (first == 0) {
+            const size_t skip = slice_starts(rest, SLICE_LIT("\\\\")) ? 2 : 1;
+            const char *next = memchr(rest.p + skip, '\\', rest.len - skip);
+            const size_t size = next != NULL ? (size_t)(next - rest.p) : rest.len;
+            memmove(b->p + written, rest.p, size);
+            written += size;
+            rest = slice_from(rest, size);
+            continue;
+        }
+        const int second = yaml_read_surrogate(slice_from(rest, ESCAPE_SIZE));
+        const bool is_pair = first < 0xdc00 && second >= 0xdc00;
+        char escape[2 * ESCAPE_SIZE] = "\\uFFFD";
+        if (is_pair) {
+            (void)snprintf(escape, sizeof escape, "\\U%08X",
+                           0x10000U + ((unsigned)first % 0x400 << 10) + (unsigned)second % 0x400);
+        }
+        for (const char *c = escape; *c != '\0'; c++) {
+            b->p[written++] = *c;
+        }
+        rest = slice_from(rest, is_pair ? 2 * ESCAPE_SIZE : ESCAPE_SIZE);
+    }
+    b->len = written;
 }

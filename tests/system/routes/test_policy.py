@@ -4,6 +4,7 @@ import concurrent.futures
 import json
 
 import pytest
+import yaml
 
 from tests.system.routes.sample_services import register
 from tests.system.routes.watcher import deregister_all
@@ -232,3 +233,15 @@ def test_commands_write_read_and_delete_a_file(node, tmp_path, encoding):
     assert json.loads(node.output("routes", "policy", "read")) == policy
     node.output("routes", "policy", "delete")
     assert "No gateway policy is set" in node.output("routes", "policy", "read", status=1)
+
+
+def test_emoji_are_valid_yaml(node):
+    """JSON escapes them as two surrogates, which makes libyaml reject the whole file."""
+    text = "\U0001f600\U0010ffff \\ud83d \\\U0001f600 \u00e9"
+    pinned = {"apisix": {"pinned": {"body": f"{text}\ud800 \udc00"}}}
+    node.put("/v1/routes/service/a/x", {"Path": "/x", "Plugins": pinned})
+    write(node, plugins(policy={"body": text}))
+    document = node.request("GET", f"{RENDER}apisix-yaml").text
+    [route] = yaml.load(document, yaml.CSafeLoader)["routes"]
+    assert route["plugins"]["policy"] == {"body": text}
+    assert route["plugins"]["pinned"] == {"body": f"{text}\ufffd \ufffd"}
