@@ -17,13 +17,12 @@
 
 /* ---- parts of texts ---- */
 
-/* Return true if @item is an element of the comma-separated @list. */
-static bool list_has_item(struct slice list, const char *item)
+bool route_lossy_has(struct slice list, struct slice item)
 {
     while (list.len > 0) {
         const char *comma = memchr(list.p, ',', list.len);
         const size_t length = comma == NULL ? list.len : (size_t)(comma - list.p);
-        if (slice_is(slice_of(list.p, length), item)) {
+        if (slice_eq(slice_of(list.p, length), item)) {
             return true;
         }
         list = slice_from(list, comma == NULL ? length : length + strlen(", "));
@@ -37,7 +36,7 @@ void route_lossy(struct rendering *g, const char *what)
         return;
     }
     g->last_lossy = what;
-    if (!buf_ok(g->lossy) || list_has_item(buf_slice(g->lossy), what)) {
+    if (!buf_ok(g->lossy) || route_lossy_has(buf_slice(g->lossy), slice_str(what))) {
         return;
     }
     buf_add_str(g->lossy, g->lossy->len > 0 ? ", " : "");

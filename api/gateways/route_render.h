@@ -96,6 +96,8 @@ struct route_format {
 void route_service_name(struct api_req *r, struct buf *b, struct slice service);
 /* The format cannot say @what of some route: name it in X-Route-Lossy. */
 void route_lossy(struct rendering *g, const char *what);
+/* Returns true if @item is in @list, a value of X-Route-Lossy. */
+bool route_lossy_has(struct slice list, struct slice item);
 /* The path as an expression for all of it. With @rest, what is to be kept of it is a group of that
  * name ("": a plain one). */
 void route_regex(struct buf *b, const struct reg_route *route, const char *rest);

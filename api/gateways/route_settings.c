@@ -6,6 +6,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/gateway_policy.h"
+#include "api/gateways/route_render.h"
 #include "api/gateways/route_table.h"
 #include "base/hash.h"
 #include "base/vector.h"
@@ -170,11 +171,18 @@ static struct rj_value serialize_part(struct settings_cache *cache, const json_t
 
 static void report_bad_meta(struct settings_cache *cache, struct slice service, const char *key)
 {
-    if (cache->lossy->len < LOSSY_BYTES_MAX) {
-        buf_add_str(cache->lossy, cache->lossy->len > 0 ? ", meta=" : "meta=");
-        route_name(cache->lossy, service);
-        buf_add_char(cache->lossy, '/');
-        route_name(cache->lossy, slice_str(key));
+    struct buf *lossy = cache->lossy;
+    if (lossy->len < LOSSY_BYTES_MAX) {
+        const size_t before = lossy->len;
+        buf_add_str(lossy, before > 0 ? ", " : "");
+        const size_t start = lossy->len;
+        buf_add_str(lossy, "meta=");
+        route_name(lossy, service);
+        buf_add_char(lossy, '/');
+        route_name(lossy, slice_str(key));
+        if (route_lossy_has(slice_of(lossy->p, before), slice_from(buf_slice(lossy), start))) {
+            lossy->len = before;
+        }
     }
 }
 

@@ -245,3 +245,10 @@ def test_emoji_are_valid_yaml(node):
     [route] = yaml.load(document, yaml.CSafeLoader)["routes"]
     assert route["plugins"]["policy"] == {"body": text}
     assert route["plugins"]["pinned"] == {"body": f"{text}\ufffd \ufffd"}
+
+
+def test_unusable_metadata_is_reported_once(node):
+    register(node, "a", 9, {"route-x": "/x label.k=v", "route-y": "/y", "key": "text"})
+    first_rule = plugins(p={"n": {"FromMeta": "key", "Default": 1}})
+    write(node, first_rule, {"Label": "k:v", **plugins(q={})})
+    assert node.request("GET", f"{RENDER}apisix-json").headers["X-Route-Lossy"] == "meta=a/key"
