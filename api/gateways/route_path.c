@@ -82,9 +82,10 @@ void route_path_seen(struct buf *b,
     if (route_moves_to_one(route) || normal.len <= cut) {
         buf_add_str(b, route->rewrite.len == 0 ? "/" : "");
     } else if (slice_starts(path, route->strip) && is_resolved(path, normal)) {
+        buf_add_str(b, normal.p[cut] == '/' ? "" : "/");
         buf_add(b, path.p + cut, path.len - cut);
     } else {
-        buf_add_char(b, '/'); /* the rest begins with it */
-        http_escape_path(b, slice_of(normal.p + cut + 1, normal.len - cut - 1));
+        buf_add_char(b, '/');
+        http_escape_path(b, slice_from(normal, normal.p[cut] == '/' ? cut + 1 : cut));
     }
 }

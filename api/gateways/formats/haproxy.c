@@ -176,11 +176,13 @@ static void haproxy_add_servers(struct rendering *ctx,
  * "//files", is rejected, because the service would get its whole path. */
 static void haproxy_add_rewrite(const struct reg_route *route, struct buf *out)
 {
+    const bool ends_in_segment =
+        route->match == ROUTE_PREFIX && slice_eq(route->strip, route->path);
     if (route->strip.len > 0) {
         buf_printf(out,
                    "    http-request deny deny_status 400 unless { path -m str '%.*s' } || "
-                   "{ path -m beg '%.*s/' }\n",
-                   SLICE_ARGS(route->strip), SLICE_ARGS(route->strip));
+                   "{ path -m beg '%.*s%s' }\n",
+                   SLICE_ARGS(route->strip), SLICE_ARGS(route->strip), ends_in_segment ? "" : "/");
     }
     buf_add_str(out, "    http-request replace-path '^");
     for (size_t i = 0; i < route->strip.len; i++) {

@@ -49,6 +49,7 @@ SERVICES = [
         "files",
         {
             "files": "GET,HEAD,PUT /files/* strip=/files",
+            "bare": "/bare* strip=/bare",
             "old": "/old strip=/old rewrite=/new",
             "legacy": "/legacy/* strip=/legacy rewrite=/v0",
         },
@@ -201,6 +202,7 @@ REQUESTS = [
     row("strip", "GET /files/a/b.txt?q=1", "files /a/b.txt?q=1"),
     row("strip: all of it", "GET /files/", "files /"),
     row("strip: not without the slash", "GET /files", NOBODY),
+    row("strip: within a segment", "GET /barex", "files /x"),
     row("rewrite: one path", "GET /old", "files /new"),
     row("rewrite: no longer path", "GET /oldest", NOBODY),
     row("rewrite: a front", "GET /legacy/x?y=1", "files /v0/x?y=1"),
