@@ -13,7 +13,9 @@ function serve(name) {
         const parts = [];
         stream.on('data', (part) => parts.push(part));
         stream.on('end', () => {
-            stream.respond({':status': 200, 'content-type': 'application/grpc', served: `${name} ${headers[':path']}`},
+            const host = headers[':authority'] ?? headers.host;
+            stream.respond({':status': host.includes('..') ? 400 : 200,
+                'content-type': 'application/grpc', served: `${name} ${headers[':path']}`},
                 {waitForTrailers: true});
             stream.on('wantTrailers', () => stream.sendTrailers({'grpc-status': '0'}));
             stream.end(Buffer.concat(parts));
