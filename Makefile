@@ -113,7 +113,7 @@ $(B)/$(1)/%.o: %.c | deps $(B)/gen/revision.h
 	@$$(call progress,$(1),SRCS)$$(call progress,$(1),TESTS)
 	$$(Q)$(2) $$(BASE_CFLAGS) $(3) $$(LAST_CFLAGS) -c $$< -o $$@
 $(B)/$(1)/api/endpoints/openapi.o: $(B)/gen/openapi.inc
-$(B)/$(1)/api/http/page.o: $(B)/gen/console.inc
+$(B)/$(1)/api/http/server/page.o: $(B)/gen/console.inc
 $(B)/$(1)/libserver.a: $$(patsubst %.c,$(B)/$(1)/%.o,$$(filter-out $$(MAIN),$$(SRCS)))
 	$$(Q)rm -f $$@ && ar rcs $$@ $$^
 $(B)/$(1)/librollcall.a: $$(patsubst %.c,$(B)/$(1)/%.o,$$(filter client/%,$$(CLIENT_SRCS)))

@@ -152,7 +152,7 @@ struct api_server {
     struct audit *audit;             /* NULL: no audit trail is kept */
     struct clients *clients;         /* connections for each address; NULL: not limited */
     struct request_limits *limits;   /* how often they may ask; NULL: as often as they like */
-    uint64_t state_max;        /* bytes of the state; see api/http/capacity.h. 0: not limited */
+    uint64_t state_max;        /* bytes of the state; see api/http/request/capacity.h. 0: not limited */
     uint64_t live_max;         /* checks and sessions; the same */
     bool dns_only_passing;     /* dns_config.only_passing: what DNS leaves out */
     unsigned dns_udp_answers;  /* dns_config.udp_answer_limit; 0: as many as fit */

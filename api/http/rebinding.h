@@ -6,7 +6,7 @@
 #define API_HTTP_REBINDING_H_
 
 #include "api/http/access.h"
-#include "api/http/conn/http1.h"
+#include "api/http/http1.h"
 
 /* Returns true if a browser on a loopback address sent @head for a host that is not an IP address,
  * "localhost" or one of access->hosts. *@host is then that name without its port, borrowed from

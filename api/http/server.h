@@ -27,7 +27,7 @@ struct api_listen {
     /* Connections get no file descriptor from here on: the log, the state and the probes need some,
      * too; 0 = all may be used. */
     unsigned files_max;
-    uint64_t held_max;  /* bytes held for clients, see api/http/conn/client_memory.h; 0 = 128 MiB */
+    uint64_t held_max;  /* bytes held for clients, see api/http/request/client_memory.h; 0 = 128 MiB */
     uint64_t names_max; /* bytes of what waiting queries ask for; 0 = 64 MiB */
     struct tls_identity *tls; /* HTTPS: who we are; borrowed. NULL: in the clear */
     unsigned handshake_ms;    /* from accepting to hands shaken; 0 = 5 s */

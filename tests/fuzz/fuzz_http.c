@@ -5,7 +5,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 
-#include "api/http/conn/http1.h"
+#include "api/http/http1.h"
 #include "api/http/target.h"
 #include "base/err.h"
 #include "base/hash.h"

@@ -6,7 +6,7 @@
 
 #include <uv.h>
 
-#include "api/http/loop.h"
+#include "api/http/request/loop.h"
 #include "api/http/server.h"
 #include "tests/support/store.h"
 

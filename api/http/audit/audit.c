@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/http/authorize.h"
-#include "api/http/request.h"
+#include "api/http/request/authorize.h"
+#include "api/http/request/request.h"
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/log/log.h"

@@ -12,7 +12,7 @@
 #include "api/http/conn/clients.h"
 #include "api/http/conn/conn_send_uv.h"
 #include "api/http/conn/stream_h2.h"
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 #include "base/log/log.h"
 
 enum {

@@ -12,7 +12,7 @@
 #include "api/http/conn/conn_send_uv.h"
 #include "api/http/conn/conn_tls.h"
 #include "api/http/read/read.h"
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log/log.h"

@@ -5,14 +5,14 @@
  * of one read leave in one write. A connection costs some 500 bytes while it is idle or parked.
  * What a client may make it hold is bounded: a head by header_max, unread pipelined bytes by 64
  * KiB, a body by its endpoint's limit, one unsent answer; and what all of them may, by
- * api/http/conn/client_memory.h.
+ * api/http/request/client_memory.h.
  *
  * A connection frees itself; whoever holds one across a callback is told by request_detach() or
  * waiter_unpark(). */
 #ifndef API_HTTP_CONN_UV_H_
 #define API_HTTP_CONN_UV_H_
 
-#include "api/http/conn/exchange.h"
+#include "api/http/request/exchange.h"
 
 /*    ┌─────────────────────────── answered ──────────────────────────┐
  *    ▼                                                               │

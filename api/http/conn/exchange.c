@@ -1,6 +1,6 @@
 /* What both versions of HTTP have in common, from a head that was read to the fields of an answer.
  */
-#include "api/http/conn/exchange.h"
+#include "api/http/request/exchange.h"
 
 #include <assert.h>
 #include <stdio.h>
@@ -9,8 +9,8 @@
 #include "api/http/read/read.h"
 #include "api/http/read/read_client.h"
 #include "api/http/rebinding.h"
-#include "api/http/request.h"
-#include "api/http/tunnel_origin.h"
+#include "api/http/request/request.h"
+#include "api/http/request/tunnel_origin.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log/metrics.h"

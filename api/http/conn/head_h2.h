@@ -5,7 +5,7 @@
 
 #include <nghttp2/nghttp2.h>
 
-#include "api/http/conn/http1.h"
+#include "api/http/http1.h"
 
 /* Append a field of a request's head to @b. */
 void head_h2_add(struct buf *b, struct slice name, struct slice value);

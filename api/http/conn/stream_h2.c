@@ -10,7 +10,7 @@
 #include "api/http/conn/conn_uv.h"
 #include "api/http/conn/head_h2.h"
 #include "api/http/read/channel.h"
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 #include "base/err.h"
 
 enum {

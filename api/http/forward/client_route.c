@@ -5,9 +5,9 @@
 
 #include <openssl/crypto.h>
 
-#include "api/http/authorize.h"
 #include "api/http/forward/forward.h"
 #include "api/http/read/read_client.h"
+#include "api/http/request/authorize.h"
 #include "registry/cache/cache.h"
 #include "registry/client_agent.h"
 

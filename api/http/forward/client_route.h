@@ -5,7 +5,7 @@
 #ifndef API_HTTP_FORWARD_CLIENT_ROUTE_H_
 #define API_HTTP_FORWARD_CLIENT_ROUTE_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* Returns true if only a server can serve @r, whatever the cache contains. */
 bool client_route_needs_server(const struct request *r);

@@ -7,7 +7,7 @@
 #ifndef API_HTTP_FORWARD_CONSUL_GATE_H_
 #define API_HTTP_FORWARD_CONSUL_GATE_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 enum {
     CONSUL_HOLD_MS = 10000,         /* a write that is held for longer fails with 503 */

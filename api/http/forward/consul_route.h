@@ -3,7 +3,7 @@
 #ifndef API_HTTP_FORWARD_CONSUL_ROUTE_H_
 #define API_HTTP_FORWARD_CONSUL_ROUTE_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 enum consul_route {
     CONSUL_ROUTE_NONE, /* Rollcall serves it in every phase */

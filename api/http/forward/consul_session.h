@@ -5,7 +5,7 @@
 #ifndef API_HTTP_FORWARD_CONSUL_SESSION_H_
 #define API_HTTP_FORWARD_CONSUL_SESSION_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* Replaces *@path or *@body, which are those of @r, if they name a member. The new values live as
  * long as @r. Returns true if the request creates a session on an exported node. */

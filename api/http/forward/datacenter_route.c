@@ -4,7 +4,7 @@
 #include "api/http/forward/datacenter_pool.h"
 #include "api/http/forward/primary_write.h"
 #include "api/http/forward/query_failover.h"
-#include "api/http/tunnel_origin.h"
+#include "api/http/request/tunnel_origin.h"
 #include "registry/routes/route_json.h"
 
 static struct slice datacenter_route_other(const struct request *r, struct slice name)

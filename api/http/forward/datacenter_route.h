@@ -5,7 +5,7 @@
 #ifndef API_HTTP_FORWARD_DATACENTER_ROUTE_H_
 #define API_HTTP_FORWARD_DATACENTER_ROUTE_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* Returns the other datacenter that ?dc= names, or an empty slice. */
 struct slice datacenter_route_named(const struct request *r);

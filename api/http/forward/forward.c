@@ -14,11 +14,11 @@
 #include <stdlib.h>
 
 #include "api/http/audit/audit.h"
-#include "api/http/conn/exchange.h"
 #include "api/http/forward/forward_request.h"
 #include "api/http/forward/last_response.h"
 #include "api/http/forward/parked_request.h"
 #include "api/http/read/read_client.h"
+#include "api/http/request/exchange.h"
 #include "registry/federation.h"
 
 enum {

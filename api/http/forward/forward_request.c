@@ -1,12 +1,12 @@
 /* The target and the end-to-end headers are copied unchanged. The agent frames the body itself, and
- * adds the headers of api/http/tunnel_origin.h. */
+ * adds the headers of api/http/request/tunnel_origin.h. */
 #include "api/http/forward/forward_request.h"
 
 #include <inttypes.h>
 
 #include "api/http/forward/forward_response.h"
+#include "api/http/request/tunnel_origin.h"
 #include "api/http/target.h"
-#include "api/http/tunnel_origin.h"
 #include "base/encoding.h"
 #include "registry/acl/acl_replica.h"
 

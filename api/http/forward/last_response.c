@@ -7,7 +7,7 @@
 
 #include <openssl/sha.h>
 
-#include "api/http/conn/exchange.h"
+#include "api/http/request/exchange.h"
 #include "api/http/target.h"
 
 enum {

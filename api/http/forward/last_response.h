@@ -6,7 +6,7 @@
 #define API_HTTP_FORWARD_LAST_RESPONSE_H_
 
 #include "api/http/forward/forward_response.h"
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 enum { LAST_RESPONSE_SIZE_MAX = 1024 * 1024 }; /* bytes of a body */
 

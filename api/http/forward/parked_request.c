@@ -4,7 +4,7 @@
 #include <assert.h>
 
 #include "api/http/conn/head_h2.h"
-#include "api/http/tunnel_origin.h"
+#include "api/http/request/tunnel_origin.h"
 
 bool parked_request_store(struct parked_request *parked, struct request *r)
 {

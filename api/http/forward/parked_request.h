@@ -4,8 +4,8 @@
 #ifndef API_HTTP_FORWARD_PARKED_REQUEST_H_
 #define API_HTTP_FORWARD_PARKED_REQUEST_H_
 
-#include "api/http/conn/exchange.h"
-#include "api/http/request.h"
+#include "api/http/request/exchange.h"
+#include "api/http/request/request.h"
 
 struct parked_request {
     struct exchange_holder holder; /* the owner sets it, and calls parked_request_drop() in it */

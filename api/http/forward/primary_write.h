@@ -4,7 +4,7 @@
 #ifndef API_HTTP_FORWARD_PRIMARY_WRITE_H_
 #define API_HTTP_FORWARD_PRIMARY_WRITE_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* Forwards or rejects @r, which may then be freed. Returns false if this datacenter serves it. */
 bool primary_write_take(struct request *r);

@@ -3,7 +3,7 @@
 #ifndef API_HTTP_FORWARD_QUERY_FAILOVER_H_
 #define API_HTTP_FORWARD_QUERY_FAILOVER_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* Returns true if @r executes a prepared query. */
 bool query_failover_applies(const struct request *r);

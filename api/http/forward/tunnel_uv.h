@@ -6,7 +6,7 @@
 #define API_HTTP_FORWARD_TUNNEL_UV_H_
 
 #include "api/http/forward/tunnel_call.h"
-#include "api/http/loop.h"
+#include "api/http/request/loop.h"
 #include "transport/stream_uv.h"
 
 /* A server that resumes after a stall rejects the writes that are too old. It knows only the age of

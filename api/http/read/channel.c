@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 enum { PART_MAX = 64 * 1024 /* bytes of text, unless more comes at once */ };
 

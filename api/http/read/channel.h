@@ -13,13 +13,13 @@
  *
  * CHANNELS_BYTES covers the logs (CHANNELS_LOG_BYTES) and the text that a look is writing (twice
  * CHANNELS_PENDING_BYTES). Long text is stored once for all channels, as a *shared text*. Starts,
- * and text that a client is being sent, count as client memory (api/http/conn/client_memory.h).
+ * and text that a client is being sent, count as client memory (api/http/request/client_memory.h).
  *
  * channel.c is the log, channels.c all of a loop, follow.c their clients. One loop only. */
 #ifndef API_HTTP_CHANNEL_H_
 #define API_HTTP_CHANNEL_H_
 
-#include "api/http/loop.h"
+#include "api/http/request/loop.h"
 
 struct exchange;
 struct request;

@@ -4,10 +4,10 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "api/http/authorize.h"
-#include "api/http/conn/exchange.h"
 #include "api/http/read/channel.h"
-#include "api/http/request.h"
+#include "api/http/request/authorize.h"
+#include "api/http/request/exchange.h"
+#include "api/http/request/request.h"
 #include "base/err.h"
 
 enum {

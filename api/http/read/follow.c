@@ -10,10 +10,10 @@
 #include <stdlib.h>
 
 #include "api/http/audit/audit.h"
-#include "api/http/authorize.h"
-#include "api/http/conn/exchange.h"
 #include "api/http/read/channel.h"
 #include "api/http/read/long_read.h"
+#include "api/http/request/authorize.h"
+#include "api/http/request/exchange.h"
 #include "base/err.h"
 
 enum {

@@ -3,7 +3,7 @@
  * instance again. */
 #include "api/http/read/list_cache.h"
 #include "api/http/read/long_read.h"
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 #include "api/json/filter/filter.h"
 #include "registry/query/instance_changes.h"
 

@@ -8,7 +8,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 enum { WAITING_MAX = 1024 }; /* reads; the last of them would wait for minutes */
 

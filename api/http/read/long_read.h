@@ -13,7 +13,7 @@
 
 #include "api/http/access.h"
 #include "api/http/read/read.h"
-#include "api/http/work.h"
+#include "api/http/request/work.h"
 
 /* How a look ended, on the loop. @answer is borrowed, NULL when there is nothing new. @touched:
  * what was looked at has changed since. @g is pinned. @r is the callee's to finish, park or free.

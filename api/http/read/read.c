@@ -1,6 +1,6 @@
 /* How: equal reads share a name: their target without index and wait. A read asks, in this order:
  *
- *   1. the read barrier (api/http/read/read_barrier.h), unless it takes a stale answer;
+ *   1. the read barrier (api/http/request/read_barrier.h), unless it takes a stale answer;
  *   2. the cache: is there an answer under this name that the client does not know?
  *   3. the parked reads of this name: are they up to date? Then it parks without touching the
  * store;
@@ -14,13 +14,13 @@
 #include <stdio.h>
 
 #include "api/http/audit/audit.h"
-#include "api/http/authorize.h"
-#include "api/http/conn/exchange.h"
 #include "api/http/read/long_read.h"
 #include "api/http/read/read_client.h"
 #include "api/http/read/read_demand.h"
 #include "api/http/read/read_lookups.h"
 #include "api/http/read/read_zone.h"
+#include "api/http/request/authorize.h"
+#include "api/http/request/exchange.h"
 #include "api/http/target.h"
 #include "base/err.h"
 #include "base/hash.h"

@@ -6,7 +6,7 @@
 #ifndef API_HTTP_READ_READ_CLIENT_H_
 #define API_HTTP_READ_READ_CLIENT_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* Returns true if the loop belongs to a client agent whose cache is not current. */
 bool read_client_is_disconnected(struct api_loop *a);

@@ -2,7 +2,7 @@
 #ifndef API_HTTP_READ_DEMAND_H_
 #define API_HTTP_READ_DEMAND_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* What @r reads, for answers that are kept; 0: nothing that is counted. */
 uint64_t read_subject(const struct request *r);

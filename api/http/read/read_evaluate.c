@@ -6,13 +6,13 @@
 
 #include <assert.h>
 
-#include "api/http/authorize.h"
-#include "api/http/read/etag.h"
 #include "api/http/read/long_read.h"
 #include "api/http/read/read_client.h"
 #include "api/http/read/read_demand.h"
 #include "api/http/read/read_past.h"
 #include "api/http/read/read_zone.h"
+#include "api/http/request/authorize.h"
+#include "api/http/request/etag.h"
 #include "api/json/filter/filter.h"
 #include "base/buf_file.h"
 #include "registry/snapshot/snapshot.h"

@@ -2,7 +2,7 @@
 #ifndef API_HTTP_READ_EVALUATE_H_
 #define API_HTTP_READ_EVALUATE_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* What an evaluation is for. */
 struct read_aim {

@@ -4,8 +4,8 @@
 
 #include <assert.h>
 
-#include "api/http/authorize.h"
 #include "api/http/read/read_past.h"
+#include "api/http/request/authorize.h"
 
 static bool can_merge(const struct request *r)
 {

@@ -3,7 +3,7 @@
 #ifndef API_HTTP_READ_READ_LOOKUPS_H_
 #define API_HTTP_READ_READ_LOOKUPS_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* Returns false if the read @r needs no merge. Otherwise takes over @r and later calls @then,
  * unless the client disconnects, loses its permission, or receives 503 because too many wait. */

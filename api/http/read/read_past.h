@@ -6,7 +6,7 @@
 #ifndef API_HTTP_READ_PAST_H_
 #define API_HTTP_READ_PAST_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* Does the request ask for the past? Then it never waits, and no answer is kept. */
 bool read_past_asked(const struct request *r);

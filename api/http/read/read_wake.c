@@ -3,12 +3,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/http/authorize.h"
-#include "api/http/conn/exchange.h"
 #include "api/http/read/channel.h"
 #include "api/http/read/long_read.h"
 #include "api/http/read/read.h"
 #include "api/http/read/read_zone.h"
+#include "api/http/request/authorize.h"
+#include "api/http/request/exchange.h"
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/history/history.h"

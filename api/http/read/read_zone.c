@@ -2,7 +2,7 @@
 #include "api/http/read/read_zone.h"
 
 #include "api/http/read/cache.h"
-#include "api/http/tunnel_origin.h"
+#include "api/http/request/tunnel_origin.h"
 #include "registry/cache/zone_subnets.h"
 
 enum { SUFFIX_MARK = '\n', SUFFIX_SIZE = 1 + sizeof(uint16_t) };

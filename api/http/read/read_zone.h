@@ -4,11 +4,11 @@
  * therefore ends in a zone suffix, and blocking queries are shared only within a zone. A response
  * that did not use api_caller_zone() is cached without the suffix, so all zones share it and
  * read_cached() finds it from the target alone. A server without zone_subnets adds no suffix.
- * Forwarded requests have the suffix of api/http/tunnel_origin.h instead. */
+ * Forwarded requests have the suffix of api/http/request/tunnel_origin.h instead. */
 #ifndef API_HTTP_READ_READ_ZONE_H_
 #define API_HTTP_READ_READ_ZONE_H_
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 
 /* Appends the zone suffix to @key, if @r needs one. */
 void read_zone_add_suffix(struct request *r, struct buf *key);

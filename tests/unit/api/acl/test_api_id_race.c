@@ -15,7 +15,7 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 #include "registry/acl/acl_builtin.h"
 #include "tests/support/api.h"
 

@@ -12,7 +12,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 #include "registry/client_agent.h"
 #include "tests/support/api.h"
 

@@ -13,7 +13,7 @@
 #include <sys/socket.h>
 
 #include "api/http/read/long_read.h"
-#include "api/http/request.h"
+#include "api/http/request/request.h"
 #include "tests/support/api.h"
 
 enum { VALUE = 400 * 1024, KEYS = 3 };

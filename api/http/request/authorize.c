@@ -1,0 +1,444 @@
+/* A secret that nobody has may be that of a token which another server has just made, and one that
+ * somebody has may have been deleted there: before the one is refused, or the other changes
+ * anything, the store catches up with the leader's, once.
+ *
+ * Denials name the token by its accessor, what was missing, and the rule that would grant it. Where
+ * the name comes from the store and not from the request, only those are told who may see it. */
+#include "api/http/request/authorize.h"
+
+#include <stdio.h>
+
+#include <openssl/crypto.h>
+
+#include "registry/acl/acl_denial.h"
+#include "registry/acl/acl_replica.h"
+
+struct slice authorize_token(const struct http_field *fields, unsigned n)
+{
+    struct slice token = http_field_find(fields, n, "X-Consul-Token");
+    if (token.len > 0) {
+        return token;
+    }
+    struct slice bearer = http_field_find(fields, n, "Authorization");
+    if (!slice_ieq(slice_of(bearer.p, bearer.len < 7 ? bearer.len : 7), SLICE_LIT("bearer "))) {
+        return slice_of(NULL, 0);
+    }
+    size_t from = 7;
+    while (from < bearer.len && bearer.p[from] == ' ') {
+        from++;
+    }
+    size_t to = from;
+    while (to < bearer.len && bearer.p[to] != ' ') {
+        to++;
+    }
+    return slice_of(bearer.p + from, to - from);
+}
+
+int64_t authorize_now_ns(struct api_loop *a)
+{
+    return loop_moment(a)->wall_s * INT64_C(1000000000);
+}
+
+void authorize_view(const struct acl_who *w, char out[AUTHORIZE_VIEW])
+{
+    /* Whoever brings no token is not told that something was left out. */
+    uint64_t v = w->view << 1 | w->anonymous;
+    memcpy(out, &v, AUTHORIZE_VIEW);
+}
+
+/* ---- denials ---- */
+
+/* The rule of that @kind which would grant what was denied: whoever is refused for it finds it in
+ * the answer's head (request_finish()), as the text is Consul's, which clients compare. */
+static void note_rule(struct api_req *r,
+                      enum acl_resource resource,
+                      const char *kind,
+                      struct slice name,
+                      const char *access)
+{
+    struct buf *b = api_buf(r);
+    buf_printf(b, "%s ", kind);
+    if (resource >= ACL_NAMED) {
+        acl_denial_quote(b, name);
+        buf_printf(b, " { policy = \"%s\" }", access);
+    } else {
+        buf_printf(b, "= \"%s\"", access);
+    }
+    request_of(r)->missing_rule = buf_ok(b) ? buf_slice(b) : slice_of(NULL, 0);
+}
+
+/* The text of a denial, NUL-terminated. @kind: of the rule that would grant it. @told: the caller
+ * may know of @name. */
+static const char *denial(struct api_req *r,
+                          enum acl_resource resource,
+                          const char *kind,
+                          struct slice name,
+                          enum acl_access need,
+                          bool told)
+{
+    struct buf *b = api_buf(r);
+    acl_denial_format(b, r->who, resource, told ? &name : NULL, need);
+    request_of(r)->missing_rule = slice_of(NULL, 0);
+    if (told) {
+        note_rule(r, resource, kind, name, acl_access_name(need));
+    }
+    buf_add_char(b, '\0');
+    return buf_ok(b) ? b->p : "Permission denied";
+}
+
+const char *api_denial(struct api_req *r,
+                       enum acl_resource resource,
+                       struct slice name,
+                       enum acl_access need)
+{
+    return acl_may(r->acl, resource, name, need)
+               ? NULL
+               : denial(r, resource, acl_resource_name(resource), name, need, true);
+}
+
+const char *api_denial_tree(struct api_req *r, struct slice prefix)
+{
+    return denial(r, ACL_KEY, "key_prefix", prefix, ACL_WRITE, true);
+}
+
+/* "service_prefix" */
+static const char *prefix_kind(struct api_req *r, enum acl_resource resource)
+{
+    struct buf *b = api_buf(r);
+    buf_printf(b, "%s_prefix", acl_resource_name(resource));
+    buf_add_char(b, '\0');
+    return buf_ok(b) ? b->p : "";
+}
+
+static bool reads_none(const struct api_req *r, enum acl_resource resource)
+{
+    return r->acl != NULL && !acl_check_any(r->acl, resource, ACL_READ);
+}
+
+const char *api_denial_any(struct api_req *r, enum acl_resource resource)
+{
+    return reads_none(r, resource)
+               ? denial(r, resource, prefix_kind(r, resource), slice_of(NULL, 0), ACL_READ, true)
+               : NULL;
+}
+
+void authorize_tell_missing(struct api_req *r, struct answer *a)
+{
+    for (unsigned i = ACL_NAMED; r->acl != NULL && i < ACL_RESOURCES; i++) {
+        if ((r->endpoint->lists & API_OF(i)) == 0 || !reads_none(r, i)) {
+            continue;
+        }
+        /* acl:write shows every prepared query, without a query rule. */
+        if (i != ACL_QUERY || !acl_may(r->acl, ACL_ACL, slice_of(NULL, 0), ACL_WRITE)) {
+            buf_printf(&a->head, "X-Acl-Missing-Rule: %s \"\" { policy = \"read\" }\r\n",
+                       prefix_kind(r, i));
+        }
+    }
+}
+
+const char *api_denial_stored(struct api_req *r,
+                              enum acl_resource resource,
+                              struct slice name,
+                              enum acl_access need)
+{
+    if (acl_may(r->acl, resource, name, need)) {
+        return NULL;
+    }
+    return denial(r, resource, acl_resource_name(resource), name, need,
+                  acl_may(r->acl, resource, name, ACL_READ));
+}
+
+void api_reply_denied(struct api_req *pub, const char *text)
+{
+    struct request *r = request_of(pub);
+    if (pub->error_prefix != NULL) {
+        api_reply_error(pub, 403, "%s", text);
+        return;
+    }
+    request_finish(r, request_answer_failure(r, 403, text), false);
+}
+
+bool api_allowed(struct api_req *r,
+                 enum acl_resource resource,
+                 struct slice name,
+                 enum acl_access need)
+{
+    const char *text = api_denial(r, resource, name, need);
+    if (text != NULL) {
+        api_reply_denied(r, text);
+    }
+    return text == NULL;
+}
+
+bool api_find_allowed(struct api_resource *res, const char *denial)
+{
+    if (denial != NULL) {
+        *res = (struct api_resource){.status = 403, .error = denial};
+    }
+    return denial == NULL;
+}
+
+bool api_rights_are_unchanged(struct api_req *r)
+{
+    loop_sync(request_of(r)->loop);
+    return authorize_holds(request_of(r));
+}
+
+/* ---- at the door ---- */
+
+bool authorize_endpoint(struct request *own)
+{
+    struct api_req *r = &own->pub;
+    const struct slice none = {NULL, 0};
+    const char *denial_text;
+    enum acl_access need = r->method == API_GET ? ACL_READ : ACL_WRITE;
+    switch (r->endpoint->authorize) {
+        case AUTHORIZE_OPEN:
+        case AUTHORIZE_OWN:
+            return true;
+        case AUTHORIZE_SERVICES:
+            denial_text = api_denial_any(r, ACL_SERVICE);
+            if (denial_text != NULL) {
+                api_reply_denied(r, denial_text);
+            }
+            return denial_text == NULL;
+        case AUTHORIZE_AGENT:
+            return api_allowed(r, ACL_AGENT, slice_str(r->server->node), need);
+        case AUTHORIZE_OPERATOR:
+            return api_allowed(r, ACL_OPERATOR, none, need);
+        case AUTHORIZE_KEYRING:
+            return api_allowed(r, ACL_KEYRING, none, need);
+        case AUTHORIZE_ACL:
+            return api_allowed(r, ACL_ACL, none, need);
+        case AUTHORIZE_MANAGE:
+        case AUTHORIZE_UNSET:
+            break;
+    }
+    return api_allowed(r, ACL_ACL, none, ACL_WRITE);
+}
+
+/* The text for a token that nobody has. */
+static const char *unknown_text(struct request *r)
+{
+    struct reg_acl system;
+    reg_read_begin(r->pub.reader);
+    const bool begun = !reg_acl_find(r->pub.reader, REG_ACL_SYSTEM, SLICE_LIT("system"), &system) ||
+                       system.create_index != 0;
+    reg_read_end(r->pub.reader);
+    if (!begun && r->pub.server->primary_datacenter != NULL) {
+        return "ACL not found: this datacenter has not replicated the ACLs of the primary "
+               "datacenter yet; see /v1/acl/replication. To restore a snapshot "
+               "while primary_datacenter is unreachable, set acl.tokens.initial_management on "
+               "the servers and use that token";
+    }
+    return begun ? "ACL not found"
+                 : "ACL system must be bootstrapped before making any requests that require "
+                   "authorization: ACL not found";
+}
+
+/* Returns true if @r sets up a secondary datacenter with the configured management secret. Such a
+ * datacenter has no tokens before its first replication. */
+static bool authorize_is_setup(const struct request *r)
+{
+    const char *secret = r->pub.server->acl->setup_secret;
+    const bool is_migration =
+        slice_starts(slice_str(r->pub.endpoint->pattern), SLICE_LIT("/v1/operator/migration"));
+    const bool is_restore =
+        r->pub.method == API_PUT && strcmp(r->pub.endpoint->pattern, "/v1/snapshot") == 0;
+    if (secret == NULL || (!is_migration && !is_restore) || r->pub.token.len != strlen(secret) ||
+        CRYPTO_memcmp(secret, r->pub.token.p, r->pub.token.len) != 0) {
+        return false;
+    }
+    reg_read_begin(r->pub.reader);
+    const bool is_setup = acl_origin(r->pub.reader) == ACL_ORIGIN_NONE;
+    reg_read_end(r->pub.reader);
+    return is_setup;
+}
+
+/* False: nobody has this token. */
+static bool find_who(struct request *r, int *rc)
+{
+    struct api_loop *a = r->loop;
+    loop_sync(a);
+    *rc = acl_book_find(a->book, r->pub.token, authorize_now_ns(a), &r->pub.who);
+    r->pub.acl = *rc == 0 ? r->pub.who->acl : a->nobody;
+    if (*rc == E_NOTFOUND && authorize_is_setup(r)) {
+        r->pub.acl = NULL;
+        *rc = 0;
+    }
+    return *rc != E_NOTFOUND;
+}
+
+/* @rc: what came of looking for who asks. False: the request was answered. */
+static bool may_enter(struct request *r, int rc)
+{
+    if (rc == 0 || r->pub.endpoint->authorize == AUTHORIZE_OPEN) {
+        return authorize_endpoint(r);
+    }
+    if (rc == E_NOTFOUND) {
+        api_reply_denied(&r->pub, unknown_text(r));
+    } else {
+        api_reply_error(&r->pub, 500, "The rules of this token cannot be used: %s", err_text(rc));
+    }
+    return false;
+}
+
+bool authorize_upload(struct request *r)
+{
+    int rc;
+    if (!loop_has_acls(r->loop)) {
+        return true;
+    }
+    bool known = find_who(r, &rc);
+    const char *text =
+        known ? api_denial(&r->pub, ACL_ACL, slice_of(NULL, 0), ACL_WRITE) : unknown_text(r);
+    if (text != NULL) {
+        request_abort(r, 403, text);
+        return false;
+    }
+    acl_who_unref(r->pub.who); /* looked for again when all is there */
+    r->pub.who = NULL;
+    r->pub.acl = NULL;
+    return true;
+}
+
+static void enter(struct request *r, int rc)
+{
+    if (may_enter(r, rc)) {
+        r->authorized(r);
+    }
+}
+
+bool authorize_holds(const struct request *r)
+{
+    struct api_loop *a = r->loop;
+    return r->pub.who == NULL ? !loop_has_acls(a)
+                              : acl_book_holds(a->book, r->pub.who, authorize_now_ns(a));
+}
+
+bool authorize_again(struct request *r)
+{
+    int rc;
+    struct acl_who *was = r->pub.who;
+    loop_sync(r->loop);
+    if (authorize_holds(r)) {
+        return true;
+    }
+    (void)find_who(r, &rc);
+    acl_who_unref(was);
+    return may_enter(r, rc);
+}
+
+/* Must the state be that of now, to decide what @r may do? Else a server that was away, and does
+ * not know yet which tokens were deleted meanwhile, would let them change what all others have, or
+ * tell them the join secret. */
+static bool is_weighty(const struct request *r)
+{
+    const struct api_endpoint *endpoint = r->pub.endpoint;
+    bool changes = r->pub.method != API_GET && (endpoint->flags & API_HARMLESS) == 0;
+    return (changes && endpoint->authorize != AUTHORIZE_OPEN) ||
+           endpoint->authorize == AUTHORIZE_KEYRING;
+}
+
+/* Servers must be managed also when nobody leads: then this store is all that can be asked. */
+static bool manages_servers(const struct request *r)
+{
+    enum api_authorize authorize = r->pub.endpoint->authorize;
+    return authorize == AUTHORIZE_AGENT || authorize == AUTHORIZE_OPERATOR ||
+           authorize == AUTHORIZE_KEYRING;
+}
+
+/* Does @r ask for the join secret of a server that has never seen its cluster? */
+static bool tells_secret_early(const struct request *r)
+{
+    return r->pub.endpoint->authorize == AUTHORIZE_KEYRING && !read_barrier_filled(r->loop);
+}
+
+/* Where the cluster decides whether there are ACLs, a store that is behind may not know it yet. */
+static void on_settled(struct request *r, int status)
+{
+    struct api_loop *a = r->loop;
+    a->settled = status == 0;
+    loop_sync(a);
+    if (loop_has_acls(a)) {
+        authorize_request(r, r->authorized);
+    } else if (status == 0 || (manages_servers(r) && !tells_secret_early(r))) {
+        r->authorized(r);
+    } else {
+        read_barrier_refuse(r, status);
+    }
+}
+
+/* ACLs are off, as far as the store knows. True: that is as good as certain. */
+static bool is_settled(struct request *r)
+{
+    struct api_loop *a = r->loop;
+    if (a->book == NULL || !is_weighty(r) || r->pub.endpoint->authorize == AUTHORIZE_AGENT) {
+        return true; /* `join` is what makes a server that is alone learn of the others */
+    }
+    a->settled = (a->settled && loop_moment(a)->known_leader) || read_barrier_open(a, false);
+    return a->settled;
+}
+
+static void enter_open(struct request *r)
+{
+    if (is_settled(r)) {
+        r->authorized(r);
+        return;
+    }
+    int rc = read_barrier_wait(r, false, on_settled);
+    if (rc != 0) {
+        on_settled(r, rc);
+    }
+}
+
+static void on_read_barrier(struct request *r, int status)
+{
+    int rc;
+    const bool is_known = r->pub.who != NULL || r->pub.acl == NULL; /* see authorize_is_setup() */
+    if (status != 0 && is_known && !manages_servers(r)) {
+        read_barrier_refuse(r, status);
+        return;
+    }
+    acl_who_unref(r->pub.who);
+    if (!find_who(r, &rc) && status != 0 && r->pub.endpoint->authorize != AUTHORIZE_OPEN) {
+        read_barrier_refuse(
+            r, status); /* the token may be newer than this store, which may be empty */
+    } else {
+        enter(r, rc);
+    }
+}
+
+/* Who asks makes no difference: scripts that wait for a leader must not wait here. */
+static bool is_for_everybody(const struct request *r)
+{
+    return r->pub.endpoint->authorize == AUTHORIZE_OPEN && (r->pub.endpoint->flags & API_ACL) == 0;
+}
+
+/* Returns true for a stale read on a server that has lost the leader. Such a read does not wait for
+ * a leader, even if its token is unknown. */
+static bool is_stale_read_without_leader(struct request *r)
+{
+    return r->pub.method == API_GET && !is_weighty(r) && api_takes_stale(&r->pub) &&
+           reg_proposer_status(r->loop->server->proposer).contact.state == REG_CONTACT_LOST;
+}
+
+void authorize_request(struct request *r, void (*go_on)(struct request *r))
+{
+    int rc;
+    r->authorized = go_on;
+    if (!r->loop->acl_mode.on) {
+        enter_open(r);
+        return;
+    }
+    bool known = find_who(r, &rc) || is_for_everybody(r);
+    if ((known && !is_weighty(r)) || read_barrier_open(r->loop, false)) {
+        enter(r, rc);
+        return;
+    }
+    rc = is_stale_read_without_leader(r) ? E_NOTLEADER
+                                         : read_barrier_wait(r, false, on_read_barrier);
+    if (rc != 0) {
+        on_read_barrier(r, rc);
+    }
+}

@@ -1,0 +1,159 @@
+/* What endpoints may know of their request and of the loop it is on. A read that is done on a
+ * thread must not touch the loop: what it may ask for was noted in struct long_read when it began.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "api/http/read/long_read.h"
+#include "api/http/request/authorize.h"
+#include "api/http/request/request.h"
+#include "api/json/filter/filter.h"
+
+struct rng *api_rng(struct api_req *pub)
+{
+    struct request *r = request_of(pub);
+    return r->long_read != NULL ? &r->long_read->rng : &r->loop->rng;
+}
+
+bool api_peer(const struct api_req *pub, unsigned char address[ACCESS_ADDRESS])
+{
+    const struct request *r = request_of(pub);
+    memcpy(address, r->client, ACCESS_ADDRESS);
+    return r->has_client;
+}
+
+/* Some proxies add the client's port: 10.0.0.7:51234, [fd00::7]:51234. */
+static struct slice without_port(struct slice address)
+{
+    const bool bracket = address.len > 0 && address.p[0] == '[';
+    const char *end = address.len == 0 ? NULL : memchr(address.p, bracket ? ']' : ':', address.len);
+    const size_t n = end == NULL ? address.len : (size_t)(end - address.p);
+    if (bracket && end != NULL) {
+        return slice_of(address.p + 1, n - 1);
+    }
+    return end != NULL && memchr(end + 1, ':', address.len - n - 1) == NULL ? slice_of(address.p, n)
+                                                                            : address;
+}
+
+bool api_forwarded_for(const struct api_req *pub, unsigned char address[ACCESS_ADDRESS])
+{
+    char first[ACCESS_TEXT];
+    struct slice from = api_header(pub, "X-Forwarded-For");
+    const char *comma = from.len == 0 ? NULL : memchr(from.p, ',', from.len);
+    from.len = comma == NULL ? from.len : (size_t)(comma - from.p);
+    while (from.len > 0 && from.p[from.len - 1] == ' ') {
+        from.len--;
+    }
+    from = without_port(from);
+    (void)snprintf(first, sizeof first, "%.*s", (int)(from.len < sizeof first ? from.len : 0),
+                   from.len == 0 ? "" : from.p);
+    return access_address_parse(first, address);
+}
+
+struct slice api_client(struct api_req *pub)
+{
+    unsigned char host[ACCESS_ADDRESS];
+    if (!api_forwarded_for(pub, host) && !api_peer(pub, host)) {
+        return slice_of(NULL, 0);
+    }
+    char *text = api_alloc(pub, ACCESS_TEXT);
+    access_text(host, text);
+    return slice_str(text);
+}
+
+void api_contact(const struct api_req *pub, bool *known_leader, uint64_t *last_contact_ms)
+{
+    const struct request *r = request_of(pub);
+    if (r->long_read != NULL) {
+        *known_leader = r->long_read->known_leader;
+        *last_contact_ms = r->long_read->last_contact_ms;
+        return;
+    }
+    const struct loop_moment *now = loop_moment(r->loop);
+    *known_leader = now->known_leader;
+    *last_contact_ms = now->last_contact_ms;
+}
+
+enum api_consistency api_consistency(const struct api_req *r)
+{
+    const struct read_options *o = &request_of(r)->read;
+    return o->consistent ? API_CONSISTENT : o->stale ? API_STALE : API_DEFAULT;
+}
+
+bool api_is_long_read(const struct api_req *r)
+{
+    return request_of(r)->long_read != NULL;
+}
+
+void api_set_filter(struct api_req *r, const struct filter *f)
+{
+    request_of(r)->filter = f;
+    if (f != NULL) {
+        filter_allow(f, api_is_long_read(r) ? FILTER_STEPS_MANY : FILTER_STEPS_SOME);
+    }
+}
+
+/* ---- tokens ---- */
+
+const struct acl *api_no_rights(const struct api_req *r)
+{
+    return request_of(r)->loop->nobody;
+}
+
+int api_find_token(const struct api_req *r, struct slice secret, struct acl_who **who)
+{
+    struct api_loop *a = request_of(r)->loop;
+    return acl_book_find(a->book, secret, authorize_now_ns(a), who);
+}
+
+bool api_hash_secret(const struct api_req *r, struct slice secret, unsigned char hash[REG_ACL_HASH])
+{
+    return acl_book_hash(request_of(r)->loop->book, secret, hash);
+}
+
+/* ---- the value that reads share ---- */
+
+static struct api_kept **home_of_kept(const struct api_req *pub)
+{
+    struct request *r = request_of(pub);
+    return r->long_read == NULL ? &r->loop->kept : &r->kept;
+}
+
+struct api_kept *api_kept(const struct api_req *r)
+{
+    return *home_of_kept(r);
+}
+
+void api_keep(struct api_req *r, struct api_kept *k)
+{
+    struct api_kept **home = home_of_kept(r);
+    api_kept_unref(*home);
+    *home = k;
+}
+
+struct api_kept *api_kept_ref(struct api_kept *k)
+{
+    if (k != NULL) {
+        (void)atomic_fetch_add(&k->refs, 1); /* what it was does not matter */
+    }
+    return k;
+}
+
+void api_kept_unref(struct api_kept *k)
+{
+    if (k != NULL && atomic_fetch_sub(&k->refs, 1) == 1) {
+        k->free(k);
+    }
+}
+
+void request_hand_back_kept(struct request *r)
+{
+    struct api_kept **of_loop = &r->loop->kept;
+    struct api_kept *older = r->kept;
+    if (*of_loop == NULL || r->kept->version > (*of_loop)->version) {
+        older = *of_loop;
+        *of_loop = r->kept;
+    }
+    api_kept_unref(older);
+    r->kept = NULL;
+}

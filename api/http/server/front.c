@@ -1,0 +1,99 @@
+/* How: escapes paths as Go's net/http does, which Consul leaves its redirects to. */
+#include "api/http/server/front.h"
+
+#include "api/http/request/tunnel_origin.h"
+#include "api/http/server/page.h"
+#include "base/encoding.h"
+
+/* ---- redirects ---- */
+
+/* What Go's net/url leaves as it is in a path. */
+static bool stays_in_path(char c)
+{
+    char lower = slice_lower(c);
+    return (lower >= 'a' && lower <= 'z') || (c >= '0' && c <= '9') ||
+           (c != '\0' && strchr("-_.~$&+,/:;=@%!'()*", c) != NULL);
+}
+
+static void front_escape(struct buf *out, struct slice path)
+{
+    for (size_t i = 0; i < path.len; i++) {
+        if (stays_in_path(path.p[i])) {
+            buf_add_char(out, path.p[i]);
+        } else {
+            percent_add(out, path.p[i]);
+        }
+    }
+}
+
+static void add_html(struct buf *out, struct slice text)
+{
+    static const struct {
+        char c;
+        const char *entity;
+    } rows[] = {{'&', "&amp;"}, {'<', "&lt;"}, {'>', "&gt;"}, {'"', "&#34;"}, {'\'', "&#39;"}};
+    for (size_t i = 0; i < text.len; i++) {
+        size_t k = 0;
+        while (k < sizeof rows / sizeof rows[0] && rows[k].c != text.p[i]) {
+            k++;
+        }
+        if (k < sizeof rows / sizeof rows[0]) {
+            buf_add_str(out, rows[k].entity);
+        } else {
+            buf_add_char(out, text.p[i]);
+        }
+    }
+}
+
+void front_redirect(struct request *r, int status, struct slice path)
+{
+    struct buf *to = api_buf(&r->pub);
+    front_escape(to, path);
+    if (status == 307 && r->raw_query.len > 0) {
+        buf_add_char(to, '?');
+        buf_add_slice(to, r->raw_query);
+    }
+    struct answer *a = answer_plain(status, NULL);
+    a->bare = status == 307; /* net/http sends it before Consul sees the request */
+    answer_header(&a->head, "Location", buf_slice(to));
+    if (r->pub.method == API_GET || r->pub.method == API_HEAD) {
+        answer_header(&a->head, "Content-Type", SLICE_LIT("text/html; charset=utf-8"));
+    }
+    if (r->pub.method == API_GET) {
+        buf_add_str(&a->body, "<a href=\"");
+        add_html(&a->body, buf_slice(to));
+        buf_add_str(&a->body, "\">");
+        buf_add_str(&a->body, http_reason(status));
+        buf_add_str(&a->body, "</a>.\n\n");
+    }
+    request_finish(r, a, false);
+}
+
+bool front_answered(struct request *r)
+{
+    const char *ui = tunnel_origin_ui_path(r);
+    struct slice path = r->pub.path;
+    if (slice_is(path, "/") && ui == NULL) {
+        request_finish(
+            r,
+            answer_plain(200,
+                         "Consul Agent: UI disabled. To enable, set ui_config.enabled=true in "
+                         "the agent configuration and restart."),
+            false);
+    } else if (ui == NULL && (slice_is(path, "/ui") || slice_starts(path, SLICE_LIT("/ui/")))) {
+        request_finish(r,
+                       answer_plain(404,
+                                    "The web console is disabled. To enable it, set "
+                                    "ui_config.enabled to true and restart the server.\n"),
+                       false);
+    } else if (slice_is(path, "/")) {
+        front_redirect(r, 301, slice_str(ui));
+    } else if (ui != NULL && slice_eq(path, slice_of(ui, strlen(ui) - 1))) {
+        front_redirect(r, 307, slice_str(ui));
+    } else if (ui != NULL && slice_starts(path, slice_str(ui))) {
+        page_answer(r, slice_of(path.p + strlen(ui), path.len - strlen(ui)));
+    } else {
+        return false;
+    }
+    return true;
+}

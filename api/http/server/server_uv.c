@@ -1,0 +1,652 @@
+/* How: the listener is a polled descriptor, so that the number of connections accepted in one turn
+ * is bounded. Woken queries are served in the check phase, right after the sockets; while some
+ * remain, an idle handle keeps the loop from sleeping. */
+#include "api/http/server.h"
+
+#include <arpa/inet.h>
+#include <assert.h>
+#include <errno.h>
+#include <malloc.h>
+#include <netinet/tcp.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/socket.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "api/http/conn/conn_h2.h"
+#include "api/http/conn/conn_uv.h"
+#include "api/http/forward/consul_gate.h"
+#include "api/http/forward/datacenter_pool.h"
+#include "api/http/forward/forward.h"
+#include "api/http/read/channel.h"
+#include "api/http/read/read.h"
+#include "api/http/request/request.h"
+#include "base/clock.h"
+#include "base/log/log.h"
+#include "base/log/metrics.h"
+#include "base/net/keepalive.h"
+#include "registry/client_agent.h"
+#include "registry/machine/commands.h"
+
+enum { BACKLOG = 4096, HANDLES = 5, GIVE_BACK_MIN = 1024 /* connections */ };
+
+/* ---- the moment ---- */
+
+static void set_date(struct loop_moment *m, int64_t wall_s)
+{
+    static const char days[7][4] = {"Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"};
+    static const char months[12][4] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
+                                       "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
+    time_t t = (time_t)wall_s;
+    struct tm tm;
+    if (m->wall_s == wall_s || gmtime_r(&t, &tm) == NULL) {
+        return;
+    }
+    int n = snprintf(m->date, sizeof m->date, "Date: %s, %02d %s %04d %02d:%02d:%02d GMT\r\n",
+                     days[tm.tm_wday], tm.tm_mday, months[tm.tm_mon], tm.tm_year + 1900, tm.tm_hour,
+                     tm.tm_min, tm.tm_sec);
+    m->date_len = n > 0 && (size_t)n < sizeof m->date ? (size_t)n : 0;
+    m->wall_s = wall_s;
+}
+
+/* Returns how long the lines are. */
+static size_t set_meta(char lines[128], bool known, uint64_t contact_ms)
+{
+    int n = snprintf(lines, 128, "X-Consul-Knownleader: %s\r\nX-Consul-Lastcontact: %llu\r\n",
+                     known ? "true" : "false", (unsigned long long)contact_ms);
+    assert(n > 0 && n < 128);
+    return (size_t)n;
+}
+
+/* A disconnected client agent reports no leader, and the age of its cache as the last contact. */
+static void loop_ask_leadership(const struct api_server *server, bool *known, uint64_t *contact_ms)
+{
+    char address[128];
+    if (server->leadership != NULL) {
+        server->leadership(server->arg, known, address, contact_ms);
+    }
+    if (server->client != NULL) {
+        const struct reg_client_status status = server->client->status(server->client);
+        *known = status.connected;
+        *contact_ms = status.connected ? *contact_ms : status.age_ms;
+    }
+}
+
+const struct loop_moment *loop_moment(struct api_loop *a)
+{
+    assert(owner_is_here(&a->owner));
+    struct loop_moment *m = &a->moment;
+    if (m->at_ms == uv_now(a->uv)) {
+        return m;
+    }
+    m->at_ms = uv_now(a->uv);
+    set_date(m, clock_wall_ns() / 1000000000);
+    bool known = true;
+    uint64_t contact = 0;
+    loop_ask_leadership(a->server, &known, &contact);
+    if (m->meta_len == 0 || known != m->known_leader || contact != m->last_contact_ms) {
+        m->known_leader = known;
+        m->last_contact_ms = contact;
+        m->meta_len = set_meta(m->meta, known, 0);
+        m->meta_stale_len = set_meta(m->meta_stale, known, contact);
+    }
+    return m;
+}
+
+/* ---- waking ---- */
+
+struct slice loop_policy_line(const struct api_loop *a)
+{
+    return a->acl_mode.on && !a->acl_mode.allow
+               ? SLICE_LIT("X-Consul-Default-Acl-Policy: deny\r\n")
+               : SLICE_LIT("X-Consul-Default-Acl-Policy: allow\r\n");
+}
+
+bool loop_has_acls(struct api_loop *a)
+{
+    if (a->book != NULL) {
+        a->acl_mode = acl_book_mode(a->book);
+    }
+    return a->acl_mode.on;
+}
+
+uint64_t loop_turn_ms(const struct api_loop *a)
+{
+    const uint64_t began_ms = uv_now(a->uv); /* that of its last waking */
+    const uint64_t now_ms = clock_mono_ms();
+    return now_ms > began_ms ? now_ms - began_ms : 0;
+}
+
+void loop_sync(struct api_loop *a)
+{
+    assert(owner_is_here(&a->owner));
+    if (reg_reader_seen(a->reader) != reg_published_index(a->server->store)) {
+        reg_reader_sync(a->reader);
+    }
+}
+
+static void on_deadline(uv_timer_t *timer)
+{
+    struct api_loop *a = container_of(timer, struct api_loop, deadline);
+    a->deadline_ms = UINT64_MAX;
+    read_wake_turn(a);
+}
+
+static void on_check(uv_check_t *check)
+{
+    struct api_loop *a = container_of(check, struct api_loop, check);
+    if (!a->owned) { /* it was made by another thread than the one that runs it */
+        owner_take(&a->owner);
+        a->owned = true;
+    }
+    conn_relieve(a);
+    read_barrier_turn(a);
+    read_recheck_rights(a);
+    if (blocking_has_work(a->blocking, uv_now(a->uv))) {
+        read_wake_turn(a);
+    }
+    channels_turn(a);
+    h2_turn(a);
+    /* The loop's time is that of its last waking, in milliseconds. */
+    uint64_t began_ns = uv_now(a->uv) * 1000000;
+    uint64_t now_ns = clock_mono_ns();
+    measure_turn(a->measure, now_ns > began_ns ? now_ns - began_ns : 0);
+}
+
+/* Only there to keep the loop from sleeping; the check handle does the work. */
+static void on_idle(uv_idle_t *idle)
+{
+    (void)idle;
+}
+
+static unsigned loop_handle_count(const struct api_loop *a)
+{
+    return a->opts.tunnels ? HANDLES - 1 : HANDLES;
+}
+
+void loop_schedule(struct api_loop *a)
+{
+    assert(owner_is_here(&a->owner));
+    if (a->n_handles < loop_handle_count(a) || uv_is_closing((uv_handle_t *)&a->idle)) {
+        return; /* starting, or at the end of stopping: nobody waits */
+    }
+    /* These fail only for a handle that is closing. */
+    if (blocking_has_work(a->blocking, uv_now(a->uv)) || read_barrier_has_work(&a->read_barrier) ||
+        !list_empty(&a->unsent) || channels_have_work(a)) {
+        (void)uv_idle_start(&a->idle, on_idle);
+    } else {
+        (void)uv_idle_stop(&a->idle);
+    }
+    uint64_t deadline_ms = blocking_deadline(a->blocking);
+    const uint64_t look_ms = channels_deadline(a);
+    deadline_ms = look_ms < deadline_ms ? look_ms : deadline_ms;
+    if (deadline_ms == a->deadline_ms) {
+        return;
+    }
+    a->deadline_ms = deadline_ms;
+    if (deadline_ms == UINT64_MAX) {
+        (void)uv_timer_stop(&a->deadline);
+        return;
+    }
+    uint64_t now_ms = uv_now(a->uv);
+    (void)uv_timer_start(&a->deadline, on_deadline, deadline_ms > now_ms ? deadline_ms - now_ms : 0,
+                         0);
+}
+
+/* ---- listening ---- */
+
+/* In the clear with a word; one that speaks TLS would not understand it. */
+static void refuse_connection(const struct api_loop *a, int fd)
+{
+    static const char text[] =
+        "HTTP/1.1 429 Too Many Requests\r\nContent-Length: 0\r\nConnection: close\r\n\r\n";
+    if (a->opts.tls == NULL) {
+        (void)send(fd, text, sizeof text - 1, MSG_NOSIGNAL | MSG_DONTWAIT); /* as far as it goes */
+    }
+    (void)close(fd);
+}
+
+static void on_listener(uv_poll_t *poll, int status, int events)
+{
+    struct api_loop *a = container_of(poll, struct api_loop, listener);
+    (void)events;
+    for (int i = 0; status == 0 && i < LOOP_ACCEPTS_PER_TURN; i++) {
+        int fd = accept4(a->listen_fd, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC);
+        if (fd < 0) {
+            if (errno != EAGAIN && errno != ECONNABORTED && errno != EINTR) {
+                /* Out of descriptors or memory: the listener stays readable, so polling on would
+                 * spin. The next tick tries again. */
+                log_warn("agent.http", "Cannot accept a connection: error=%s", strerror(errno));
+                (void)uv_poll_stop(poll); /* always succeeds */
+                a->accept_paused = true;
+            }
+            return;
+        }
+        /* Descriptors are given out from the lowest: few are left above a high one. */
+        bool full =
+            a->stats.connections >= a->opts.connections_max || (unsigned)fd >= a->opts.files_max;
+        if (full && a->n_guests >= CONN_GUESTS_MAX) {
+            refuse_connection(a, fd);
+        } else {
+            (void)conn_new(a, fd,
+                           full); /* on an error the connection is closed; nothing else is lost */
+        }
+    }
+}
+
+/* The allocator keeps what many connections have left behind, for the next. When most of them are
+ * gone it is to go back to the system. */
+static void give_back(struct api_loop *a)
+{
+    uint64_t now = a->stats.connections;
+    a->most_connections = now > a->most_connections ? now : a->most_connections;
+    if (a->most_connections > GIVE_BACK_MIN && now < a->most_connections / 2) {
+        a->most_connections = now;
+        (void)malloc_trim(0); /* tells whether there was anything */
+    }
+}
+
+static void on_tick(uv_timer_t *timer)
+{
+    struct api_loop *a = container_of(timer, struct api_loop, tick);
+    give_back(a);
+    list_cache_expire(a->lists);
+    capacity_look(a);
+    read_recheck_ahead(a);
+    conn_tick(a, uv_now(a->uv) / 1000);
+    measure_levels(a->measure, blocking_count(a->blocking), a->stats.connections);
+    metrics_roll(clock_mono_ms(), clock_wall_ns());
+    request_tick(a);
+    channels_tick(a);
+    consul_gate_tick(a->consul_gate);
+    forwarder_tick(a->forwarder);
+    datacenter_pools_tick(a);
+    if (a->accept_paused && !a->stopping) {
+        a->accept_paused = uv_poll_start(&a->listener, UV_READABLE, on_listener) != 0;
+    }
+}
+
+static int socket_address(const struct api_listen *l, struct sockaddr_storage *ss, socklen_t *len)
+{
+    memset(ss, 0, sizeof *ss);
+    struct sockaddr_in *in4 = (struct sockaddr_in *)(void *)ss;
+    struct sockaddr_in6 *in6 = (struct sockaddr_in6 *)(void *)ss;
+    if (inet_pton(AF_INET, l->address, &in4->sin_addr) == 1) {
+        in4->sin_family = AF_INET;
+        in4->sin_port = htons(l->port);
+        *len = sizeof *in4;
+        return 0;
+    }
+    if (inet_pton(AF_INET6, l->address, &in6->sin6_addr) == 1) {
+        in6->sin6_family = AF_INET6;
+        in6->sin6_port = htons(l->port);
+        *len = sizeof *in6;
+        return 0;
+    }
+    return E_INVAL;
+}
+
+/* The port the kernel picked, or the one asked for. */
+static uint16_t port_of(int fd)
+{
+    struct sockaddr_storage ss;
+    socklen_t len = sizeof ss;
+    if (getsockname(fd, (struct sockaddr *)&ss, &len) != 0) {
+        return 0;
+    }
+    return ntohs(ss.ss_family == AF_INET ? ((struct sockaddr_in *)(void *)&ss)->sin_port
+                                         : ((struct sockaddr_in6 *)(void *)&ss)->sin6_port);
+}
+
+static int open_listener(struct api_loop *a, struct errmsg *e)
+{
+    const struct api_listen *l = &a->opts;
+    struct sockaddr_storage ss;
+    socklen_t len;
+    if (l->tunnels) {
+        return 0;
+    }
+    if (l->unix_fd > 0) { /* the loops share it */
+        a->listen_fd = fcntl(l->unix_fd, F_DUPFD_CLOEXEC, 0);
+        return a->listen_fd >= 0 ? 0 : err_set(e, E_FULL, "HTTP socket: %s", strerror(errno));
+    }
+    if (socket_address(l, &ss, &len) != 0) {
+        return err_set(e, E_INVAL, "HTTP address %s is not an IP address", l->address);
+    }
+    int fd = socket(ss.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return err_set(e, err_from_errno(errno), "HTTP socket: %s", strerror(errno));
+    }
+    int on = 1;
+    /* TCP_NODELAY passes on to what is accepted. A kernel that refuses these is merely slower, but
+     * for SO_REUSEPORT, without which the second loop's bind fails and says so. */
+    (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+    (void)setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    keepalive_set(fd);
+    if (bind(fd, (struct sockaddr *)&ss, len) != 0 || listen(fd, BACKLOG) != 0) {
+        int rv = err_from_errno(errno);
+        err_set(e, rv, "HTTP address %s:%u: %s", l->address, l->port, strerror(errno));
+        (void)close(fd);
+        return rv;
+    }
+    a->listen_fd = fd;
+    a->port = port_of(fd);
+    return 0;
+}
+
+/* ---- tunnels ---- */
+
+/* The control connection detects a dead peer. Its short TCP_USER_TIMEOUT would also end a tunnel
+ * whose reader pauses for flow control. The limit on unsent bytes lets a short response overtake
+ * a long one on a slow link. */
+void loop_tune_tunnel(int fd)
+{
+    const int off = 0;
+    const int on = 1;
+    const int unsent_max = 64 * 1024;
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent_max, sizeof unsent_max);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &off, sizeof off);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    keepalive_set(fd);
+}
+
+void api_loop_adopt(struct api_loop *a, struct reg_tunnel *tunnel)
+{
+    assert(a->opts.tunnels && !a->stopping);
+    if (a->stats.connections >= a->opts.connections_max) {
+        tls_conn_free(tunnel->tls);
+        (void)close(tunnel->fd);
+    } else {
+        loop_tune_tunnel(tunnel->fd);
+        conn_adopt(a, tunnel->fd, tunnel->tls, tunnel->node);
+    }
+    explicit_bzero(tunnel->dns_token, sizeof tunnel->dns_token);
+    free(tunnel);
+}
+
+/* ---- start and stop ---- */
+
+static void fill_in(struct api_listen *to, const struct api_listen *from)
+{
+    *to = *from;
+    to->connections_max = from->connections_max != 0 ? from->connections_max : 65536;
+    to->header_max = from->header_max != 0 ? from->header_max : 1024 * 1024;
+    to->idle_ms = from->idle_ms != 0 ? from->idle_ms : 120 * 1000;
+    to->header_ms = from->header_ms != 0 ? from->header_ms : 10 * 1000;
+    to->body_ms = from->body_ms != 0 ? from->body_ms : 60 * 1000;
+    to->send_ms = from->send_ms != 0 ? from->send_ms : 60 * 1000;
+    to->cache_bytes = from->cache_bytes != 0 ? from->cache_bytes : 16 * 1024 * 1024;
+    to->files_max = from->files_max != 0 ? from->files_max : UINT32_MAX;
+    to->held_max = from->held_max != 0 ? from->held_max : 128 * 1024 * 1024;
+    to->names_max = from->names_max != 0 ? from->names_max : 64 * 1024 * 1024;
+    to->handshake_ms = from->handshake_ms != 0 ? from->handshake_ms : 5 * 1000;
+}
+
+/* Everything but handles and connections. */
+static void free_parts(struct api_loop *a)
+{
+    struct list *l;
+    while ((l = list_pop(&a->requests_free)) != NULL) {
+        free(container_of(l, struct request, link));
+    }
+    channels_free(a->channels);
+    cache_free(a->cache);
+    cache_free(a->last_responses);
+    list_cache_free(a->lists);
+    blocking_free(a->blocking);
+    forwarder_free(a->forwarder);
+    datacenter_pools_free(a);
+    consul_gate_free(a->consul_gate);
+    acl_book_free(a->book);
+    if (a->tunnel_acl != NULL) {
+        a->tunnel_acl->used = NULL; /* it belongs to the server's settings */
+        acl_config_fini(a->tunnel_acl);
+        free(a->tunnel_acl);
+    }
+    acl_free(a->nobody);
+    reg_decoded_free(a->decoded);
+    router_free(a->router);
+    measure_free(a->measure);
+    gzipper_free(a->gzip);
+    api_kept_unref(a->kept);
+    buf_fini(&a->out);
+    buf_fini(&a->sealed);
+    buf_fini(&a->lines);
+    buf_fini(&a->fields);
+    free(a->read_buf);
+    free(a->plain);
+    if (a->listen_fd >= 0) {
+        (void)close(a->listen_fd);
+    }
+    free(a);
+}
+
+static int start_handles(struct api_loop *a)
+{
+    uv_loop_t *uv = a->uv;
+    int rv = a->opts.tunnels ? 0 : uv_poll_init(uv, &a->listener, a->listen_fd);
+    if (rv != 0) {
+        return rv;
+    }
+    a->n_handles = loop_handle_count(a);
+    /* These cannot fail: they only fill in the handle. */
+    (void)uv_timer_init(uv, &a->tick);
+    (void)uv_timer_init(uv, &a->deadline);
+    (void)uv_check_init(uv, &a->check);
+    (void)uv_idle_init(uv, &a->idle);
+    (void)uv_timer_start(&a->tick, on_tick, 1000, 1000);
+    (void)uv_check_start(&a->check, on_check);
+    return a->opts.tunnels ? 0 : uv_poll_start(&a->listener, UV_READABLE, on_listener);
+}
+
+/* Returns a copy of @from without the default and recovery tokens, or NULL without memory. */
+static struct acl_config *loop_copy_acl_settings(const struct acl_config *from)
+{
+    struct acl_config *copy = malloc(sizeof *copy);
+    if (copy == NULL) {
+        return NULL;
+    }
+    *copy = (struct acl_config){.default_allow = from->default_allow,
+                                .cluster_policy = from->cluster_policy,
+                                .cluster_enables = from->cluster_enables,
+                                .key_list = from->key_list,
+                                .datacenter = from->datacenter,
+                                .node = from->node};
+    acl_config_init(copy);
+    acl_used_free(copy->used);
+    copy->used = from->used;
+    return copy;
+}
+
+/* False: without memory. */
+static bool open_book(struct api_loop *a)
+{
+    static const struct acl_rules none = ACL_RULES_INIT;
+    if (a->server->acl == NULL) {
+        return true;
+    }
+    if (a->opts.tunnels && (a->tunnel_acl = loop_copy_acl_settings(a->server->acl)) == NULL) {
+        return false;
+    }
+    a->book = acl_book_new(a->reader, a->opts.tunnels ? a->tunnel_acl : a->server->acl);
+    a->nobody = acl_new(&none, false);
+    a->decoded = reg_decoded_new();
+    return a->book != NULL && a->nobody != NULL && a->decoded != NULL;
+}
+
+int api_loop_start(struct api_loop **out,
+                   uv_loop_t *loop,
+                   const struct api_server *server,
+                   struct reg_reader *reader,
+                   struct queue *replies,
+                   const struct api_listen *listen,
+                   struct errmsg *e)
+{
+    struct api_loop *a = calloc(1, sizeof *a);
+    if (a == NULL) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    a->uv = loop;
+    a->server = server;
+    a->reader = reader;
+    a->replies = replies;
+    a->listen_fd = -1;
+    a->deadline_ms = UINT64_MAX;
+    a->moment.at_ms = UINT64_MAX;
+    uv_update_time(loop);
+    a->tick_s = uv_now(loop) / 1000;
+    fill_in(&a->opts, listen);
+    list_init(&a->conns);
+    list_init(&a->unsent);
+    client_memory_init(&a->client_memory, a->opts.held_max);
+    list_init(&a->requests);
+    list_init(&a->requests_free);
+    list_init(&a->long_reads);
+    read_barrier_init(&a->read_barrier, a);
+    for (unsigned i = 0; i < LOOP_WHEEL_SIZE; i++) {
+        list_init(&a->wheel[i]);
+    }
+    rng_seed(&a->rng, clock_mono_ns());
+    a->router = router_new(server->endpoints, server->n_endpoints);
+    a->measure = measure_new(server->endpoints, server->n_endpoints);
+    a->blocking = blocking_new(reg_reader_watch(reader), a->opts.names_max);
+    a->cache = cache_new(reg_reader_watch(reader), a->opts.cache_bytes);
+    a->lists = list_cache_new(a->opts.cache_bytes);
+    a->read_buf = malloc(LOOP_READ_SIZE);
+    a->plain = malloc(LOOP_PLAIN_SIZE);
+    a->forwarder = server->client != NULL ? forwarder_new(a, NULL) : NULL;
+    a->consul_gate = server->client == NULL ? consul_gate_new(a) : NULL;
+    int rv = E_NOMEM;
+    if (open_book(a) && a->router != NULL && a->measure != NULL && a->blocking != NULL &&
+        a->cache != NULL && a->lists != NULL &&
+        a->read_buf != NULL && a->plain != NULL && a->forwarder != NULL &&
+        (server->client != NULL || a->consul_gate != NULL)) {
+        rv = open_listener(a, e);
+    } else {
+        err_set(e, rv, "%s", err_text(rv));
+    }
+    if (rv == 0 && start_handles(a) != 0) {
+        rv = err_set(e, E_IO, "HTTP address %s: cannot be polled", a->opts.address);
+    }
+    if (rv != 0) {
+        assert(a->n_handles == 0); /* polling a fresh listening socket fails at once or never */
+        free_parts(a);
+        return rv;
+    }
+    if (a->consul_gate != NULL) {
+        consul_gate_start(a->consul_gate);
+    } else {
+        forwarder_start(a->forwarder);
+    }
+    *out = a;
+    return 0;
+}
+
+uint16_t api_loop_port(const struct api_loop *a)
+{
+    return a->port;
+}
+
+static void on_handle_closed(uv_handle_t *handle)
+{
+    struct api_loop *a = handle->data;
+    if (--a->n_handles > 0) {
+        return;
+    }
+    void (*stopped)(void *arg) = a->stopped;
+    void *arg = a->stopped_arg;
+    free_parts(a);
+    stopped(arg);
+}
+
+static void close_handle(struct api_loop *a, uv_handle_t *handle)
+{
+    if (!uv_is_closing(handle)) {
+        handle->data = a;
+        uv_close(handle, on_handle_closed);
+    }
+}
+
+void loop_check_stopped(struct api_loop *a)
+{
+    if (!a->stopping || !list_empty(&a->conns) || !list_empty(&a->requests) ||
+        read_barrier_asks(&a->read_barrier) || a->n_retained > 0) {
+        return;
+    }
+    close_handle(a, (uv_handle_t *)&a->tick);
+    close_handle(a, (uv_handle_t *)&a->deadline);
+    close_handle(a, (uv_handle_t *)&a->check);
+    close_handle(a, (uv_handle_t *)&a->idle);
+}
+
+void loop_retain(struct api_loop *a)
+{
+    a->n_retained++;
+}
+
+void loop_release(struct api_loop *a)
+{
+    assert(a->n_retained > 0);
+    a->n_retained--;
+    loop_check_stopped(a);
+}
+
+/* Whoever has connected by now is served: else the system would reset those connections, though
+ * their clients may have sent a request. */
+static void take_callers(struct api_loop *a)
+{
+    for (int i = 0; i < BACKLOG / LOOP_ACCEPTS_PER_TURN && !a->accept_paused; i++) {
+        uint64_t before = a->stats.connections;
+        on_listener(&a->listener, 0, UV_READABLE);
+        if (a->stats.connections == before) {
+            break;
+        }
+    }
+}
+
+/* Who comes from here on is refused by the system, and goes elsewhere. */
+static void stop_listening(struct api_loop *a)
+{
+    close_handle(a, (uv_handle_t *)&a->listener);
+    (void)close(a->listen_fd); /* it was only listening */
+    a->listen_fd = -1;
+}
+
+void api_loop_stop(struct api_loop *a, void (*cb)(void *arg), void *arg)
+{
+    assert(!a->stopping);
+    if (!a->opts.tunnels) {
+        take_callers(a);
+        stop_listening(a);
+    }
+    a->stopping = true;
+    a->stopped = cb;
+    a->stopped_arg = arg;
+    if (a->consul_gate != NULL) {
+        consul_gate_stop(a->consul_gate);
+    }
+    forwarder_stop(a->forwarder);
+    datacenter_pools_stop(a);
+    read_wake_all(a);
+    struct list *next;
+    for (struct list *l = a->conns.next; l != &a->conns; l = next) {
+        next = l->next;
+        conn_stop(container_of(l, struct conn, link));
+    }
+    loop_check_stopped(a);
+}
+
+void api_loop_forget(struct api_loop *a)
+{
+    cache_clear(a->cache);
+}
+
+void api_loop_stats(const struct api_loop *a, struct api_stats *out)
+{
+    *out = a->stats;
+    out->parked = blocking_count(a->blocking);
+    out->cache_hits = cache_hits(a->cache);
+    out->cache_bytes = cache_bytes(a->cache);
+}
