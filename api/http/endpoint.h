@@ -207,6 +207,8 @@ struct api_server {
 struct api_loop; /* one serving loop; private to the machinery */
 
 struct api_req {
+    struct api_param params[API_PARAMS_MAX]; /* first, because it is not cleared for reuse */
+    unsigned n_params;
     const struct api_server *server;
     struct reg_reader *reader;
     const struct api_endpoint *endpoint;
@@ -214,8 +216,6 @@ struct api_req {
     struct slice method_text;
     struct slice path; /* decoded */
     struct slice tail; /* what follows the endpoint's prefix, decoded: key, name or id; may be "" */
-    struct api_param params[API_PARAMS_MAX];
-    unsigned n_params;
     struct slice body;
     int body_fd;        /* API_SPOOL: the body, in a file from its start; -1 when it is empty */
     uint64_t body_len;  /* API_SPOOL: its bytes */

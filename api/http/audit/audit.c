@@ -8,23 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/http/request/authorize.h"
-#include "api/http/request/request.h"
 #include "base/clock.h"
-#include "base/date.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
-#include "base/text/json.h"
 #include "base/thread.h"
 
-/* Bytes that wait; bytes of a path and of a header, as they are spelled: the log takes lines of 4
- * KiB. */
-enum {
-    WAITING_MAX = 4 * 1024 * 1024,
-    PATH_MAX_SHOWN = 1024,
-    REASON_MAX_SHOWN = 512,
-    ID_MAX_SHOWN = 128
-};
+enum { WAITING_MAX = 4 * 1024 * 1024 }; /* bytes */
 
 struct audit {
     unsigned metric_lost;
@@ -43,131 +32,13 @@ struct audit {
     uint64_t told; /* of those that were lost */
 };
 
-/* ---- lines ---- */
-
-/* @s, cut where it would take more than @max bytes. */
-static void put(struct json *j, const char *key, struct slice s, size_t max)
+void audit_append(struct audit *a, const struct buf *line)
 {
-    enum { ESCAPE = 6 }; /* bytes that one may take */
-    if (s.len == 0) {
-        return;
-    }
-    json_key(j, key);
-    struct json again = *j;
-    size_t before = j->b->len;
-    json_str(j, slice_of(s.p, s.len > max ? max : s.len));
-    if (audit_spelled(slice_of(j->b->p + before, j->b->len - before)) > max + 2) {
-        j->b->len = before;
-        json_str(&again, slice_of(s.p, s.len > max / ESCAPE ? max / ESCAPE : s.len));
-    }
-}
-
-static void put_address(struct json *j, const struct api_req *r)
-{
-    unsigned char peer[ACCESS_ADDRESS];
-    char text[ACCESS_TEXT];
-    if (api_peer(r, peer)) { /* else it was gone before it was let in */
-        access_text(peer, text);
-        json_put_cstr(j, "address", text);
-    }
-}
-
-/* Somebody may ask for a token by its secret, where its accessor belongs: that is not told. */
-static struct slice path_of(const struct api_req *r)
-{
-    struct api_loop *loop = request_of(r)->loop;
-    struct acl_who *who = NULL;
-    const char *slash = r->tail.len == 0 ? NULL : memchr(r->tail.p, '/', r->tail.len);
-    struct slice id =
-        slice_of(r->tail.p, slash == NULL ? r->tail.len : (size_t)(slash - r->tail.p));
-    if (loop->book == NULL || id.len == 0 || strcmp(r->endpoint->pattern, "/v1/acl/token/") != 0 ||
-        acl_book_find(loop->book, id, authorize_now_ns(loop), &who) == E_NOTFOUND) {
-        return r->path;
-    }
-    acl_who_unref(who);
-    return slice_str(r->endpoint->pattern);
-}
-
-static void put_changes(struct json *j, const struct audit_changes *c)
-{
-    if (c->json != NULL && c->json->len > 0) {
-        json_key(j, "changed");
-        json_arr(j);
-        json_raw(j, buf_slice(c->json));
-        json_arr_end(j);
-    }
-    if (c->unnamed > 0) {
-        json_put_u64(j, "changed_more", c->unnamed);
-    }
-}
-
-/* All but the number. */
-static void add_line(struct buf *b, const struct api_req *r, int status, struct slice text)
-{
-    const struct trace *t = &request_of(r)->trace;
-    struct json j = json_to(b);
-    char protocol[16];
-    (void)snprintf(protocol, sizeof protocol, "HTTP/%u.%u", request_of(r)->major,
-                   request_of(r)->minor);
-    struct buf when = BUF_INIT;
-    date_format(&when, clock_wall_ns());
-    j.comma = true;
-    put(&j, "time", buf_slice(&when), ID_MAX_SHOWN);
-    json_put_cstr(&j, "node", r->server->node);
-    put(&j, "agent", r->agent_node, ID_MAX_SHOWN);
-    json_put_cstr(&j, "accessor", r->who != NULL ? r->who->accessor : "");
-    put_address(&j, r);
-    json_put_cstr(&j, "protocol", protocol);
-    put(&j, "method", r->method_text, ID_MAX_SHOWN);
-    put(&j, "path", path_of(r), PATH_MAX_SHOWN);
-    if (t->key != NULL) {
-        put(&j, t->key, t->id, ID_MAX_SHOWN);
-    }
-    put_changes(&j, &request_of(r)->changes);
-    if (status != 0) {
-        json_put_i64(&j, "status", status);
-    } else {
-        json_put_bool(&j, "waits", true);
-    }
-    put(&j, "reason", text, REASON_MAX_SHOWN);
-    put(&j, "request_id", api_header(r, "X-Request-Id"), ID_MAX_SHOWN);
-    put(&j, "traceparent", api_header(r, "Traceparent"), ID_MAX_SHOWN);
-    json_obj_end(&j);
-    buf_add_char(b, '\n');
-    buf_fini(&when);
-}
-
-/* Nothing is changed or revealed but what everybody may know. */
-static bool is_of_no_interest(const struct api_req *r)
-{
-    return r->endpoint == NULL || (r->endpoint->authorize == AUTHORIZE_OPEN &&
-                                   r->method == API_GET && (r->endpoint->flags & API_ACL) == 0);
-}
-
-void audit_change(struct audit *a, struct api_req *pub, struct slice command)
-{
-    struct request *r = request_of(pub);
-    if (a == NULL || r->trace.key != NULL || pub->tail.len > 0) {
-        return; /* the line names it as it is */
-    }
-    if (r->changes.json == NULL) {
-        r->changes.json = api_buf(pub);
-    }
-    audit_changes_add(&r->changes, command);
-}
-
-void audit_request(struct audit *a, const struct api_req *r, int status, struct slice text)
-{
-    if (a == NULL || is_of_no_interest(r)) {
-        return;
-    }
-    struct buf line = BUF_INIT;
-    add_line(&line, r, status, text);
     pthread_mutex_lock(&a->lock);
     size_t before = a->filling.len;
     buf_printf(&a->filling, "{\"seq\":%llu", (unsigned long long)++a->seq);
-    buf_add_slice(&a->filling, buf_slice(&line));
-    if (!buf_ok(&a->filling) || !buf_ok(&line)) { /* full: this one is lost, the others stay */
+    buf_add_slice(&a->filling, buf_slice(line));
+    if (!buf_ok(&a->filling) || !buf_ok(line)) { /* full: this one is lost, the others stay */
         a->filling.failed = false;
         a->filling.len = before;
         a->lost++;
@@ -177,7 +48,6 @@ void audit_request(struct audit *a, const struct api_req *r, int status, struct 
         pthread_cond_signal(&a->more);
     }
     pthread_mutex_unlock(&a->lock);
-    buf_fini(&line);
 }
 
 /* ---- the thread ---- */

@@ -19,9 +19,7 @@ int audit_open(struct audit **out, const struct audit_options *o, struct errmsg 
 /* Write what waits, once, and end the thread. NULL is fine. */
 void audit_close(struct audit *a);
 
-/* @command of @r changed something, or may have. On its loop, as the next; @a NULL: no trail. */
-void audit_change(struct audit *a, struct api_req *r, struct slice command);
-/* The request was answered with @status, or waits (0). @text: of the answer, if it is a refusal. */
-void audit_request(struct audit *a, const struct api_req *r, int status, struct slice text);
+/* Queues @line, a JSON object without its start, under the next sequence number. Any thread. */
+void audit_append(struct audit *a, const struct buf *line);
 
 #endif

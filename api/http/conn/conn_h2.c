@@ -48,7 +48,6 @@ void h2_touch(struct h2 *h)
     struct api_loop *a = h->conn->loop;
     if (!h->inside && list_empty(&h->unsent)) {
         list_push(&a->unsent, &h->unsent);
-        loop_schedule(a);
     }
 }
 
@@ -313,7 +312,7 @@ static bool feed(struct h2 *h)
     bool any = false;
     while ((l = list_pop(&h->fed)) != NULL) {
         any = true;
-        exchange_stream_sent(&container_of(l, struct h2_stream, fed)->x);
+        h->conn->loop->handler->drained(&container_of(l, struct h2_stream, fed)->x);
     }
     return any;
 }
@@ -405,18 +404,11 @@ void h2_turn(struct api_loop *a)
 {
     struct list all;
     struct list *l;
-    if (list_empty(&a->unsent)) {
-        if (uv_is_active((uv_handle_t *)&a->idle) != 0) {
-            loop_schedule(a); /* what kept the loop awake has left already */
-        }
-        return;
-    }
     list_init(&all);
     list_splice(&all, &a->unsent); /* one that has more comes again in the next turn */
     while ((l = list_pop(&all)) != NULL) {
         flush(container_of(l, struct h2, unsent));
     }
-    loop_schedule(a);
 }
 
 void h2_sent(struct h2 *h)

@@ -4,6 +4,7 @@
 #include "api/http/conn/conn_uv.h"
 
 #include <assert.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -11,12 +12,12 @@
 #include "api/http/conn/conn_h2.h"
 #include "api/http/conn/conn_send_uv.h"
 #include "api/http/conn/conn_tls.h"
-#include "api/http/read/read.h"
 #include "api/http/request/request.h"
 #include "base/clock.h"
 #include "base/err.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/net/keepalive.h"
 
 enum {
     OUT_MAX = 256 * 1024,    /* answers to pipelined requests gathered before they are sent */
@@ -113,7 +114,6 @@ static void on_closed(uv_handle_t *handle)
     tls_conn_free(c->tls);
     free(c->x.agent_node);
     free(c);
-    loop_check_stopped(a);
 }
 
 void conn_close(struct conn *c)
@@ -126,9 +126,9 @@ void conn_close(struct conn *c)
     list_remove(&c->wheel_link);
     h2_free(c->h2);
     c->h2 = NULL;
-    exchange_cancel_wait(&c->x);
+    c->loop->handler->cancel(&c->x);
     if (c->x.request != NULL) {
-        request_detach(c->x.request);
+        request_close(c->x.request);
         c->x.request = NULL;
     }
     forget_unused(c);
@@ -216,7 +216,7 @@ void conn_sent(struct conn *c)
     if (c->streaming) {
         conn_wait(c, FOREVER_S);
         weigh(c);
-        exchange_stream_sent(&c->x);
+        c->loop->handler->drained(&c->x);
         return;
     }
     conn_move(c, CONN_HEAD);
@@ -373,23 +373,22 @@ static void conn_exchange_pause_body(struct exchange *x, bool pause)
     conn_pause_body(conn_of(x), pause);
 }
 
-static const struct exchange_ways http1 = {.protocol = "HTTP/1.1",
-                                           .answer = conn_answer,
-                                           .waits = conn_waits,
-                                           .stream = conn_stream,
-                                           .stream_send = conn_stream_send,
-                                           .stream_share = conn_stream_share,
-                                           .stream_end = conn_stream_end,
-                                           .stream_ready = conn_stream_ready,
-                                           .pause_body = conn_exchange_pause_body,
-                                           .abort = conn_abort,
-                                           .expire = conn_expire,
-                                           .socket = conn_socket};
+static const struct exchange_ops http1 = {.answer = conn_answer,
+                                          .waits = conn_waits,
+                                          .stream = conn_stream,
+                                          .stream_send = conn_stream_send,
+                                          .stream_share = conn_stream_share,
+                                          .stream_end = conn_stream_end,
+                                          .stream_ready = conn_stream_ready,
+                                          .pause_body = conn_exchange_pause_body,
+                                          .abort = conn_abort,
+                                          .expire = conn_expire,
+                                          .socket = conn_socket};
 
 /* The bytes are no request: say so as Go's net/http does, and end. */
 static void refuse(struct conn *c, int status, const char *text)
 {
-    struct answer *a = answer_plain(status, text);
+    struct answer *a = response_plain(status, text);
     c->x.no_body = c->x.accepts_gzip = false;
     c->minor = 1;
     exchange_answer(&c->x, a, true);
@@ -410,7 +409,7 @@ static void run(struct conn *c)
 {
     conn_move(c, CONN_BUSY);
     conn_wait(c, FOREVER_S);
-    exchange_run(&c->x);
+    c->loop->handler->run(&c->x);
 }
 
 /* A head has been parsed. */
@@ -438,7 +437,7 @@ static void begin(struct conn *c, const struct http_head *head)
     }
     conn_move(c, CONN_BODY);
     conn_wait(c, loop_seconds(c->loop->opts.body_ms));
-    if (!request_too_long(c->x.request, head->length) && head->expect_continue) {
+    if (!request_reject_oversized(c->x.request, head->length) && head->expect_continue) {
         buf_add_str(&c->loop->out, "HTTP/1.1 100 Continue\r\n\r\n");
     }
 }
@@ -472,14 +471,14 @@ static size_t step_body(struct conn *c, struct slice in)
     struct request *r = c->x.request;
     size_t used = 0;
     int rv = http1_body(&c->parser, in, &used, &r->body);
-    if ((rv == 0 || rv == E_AGAIN) && request_spools(r) && !request_spool(r)) {
+    if ((rv == 0 || rv == E_AGAIN) && request_is_upload(r) && !c->loop->handler->upload(&c->x)) {
         return used;
     }
     if (rv == 0) {
         run(c);
     } else if (rv == E_TOOBIG) {
         /* More than was announced as a length: a chunked body. */
-        (void)request_too_long(r, r->body_max + 1);
+        (void)request_reject_oversized(r, r->body_max + 1);
     } else if (rv == E_AGAIN) {
         conn_wait(c, exchange_patience_s(&c->x));
     } else {
@@ -793,6 +792,20 @@ static int conn_open(struct conn **out, struct api_loop *a, int fd, struct tls *
     return 0;
 }
 
+/* The control connection detects a dead peer. Its short TCP_USER_TIMEOUT would also end a tunnel
+ * whose reader pauses for flow control. The limit on unsent bytes lets a short response overtake
+ * a long one on a slow link. */
+void conn_tune_tunnel(int fd)
+{
+    const int off = 0;
+    const int on = 1;
+    const int unsent_max = 64 * 1024;
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent_max, sizeof unsent_max);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &off, sizeof off);
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
+    keepalive_set(fd);
+}
+
 void conn_adopt(struct api_loop *a, int fd, struct tls *tls, const char *node)
 {
     struct conn *c;
@@ -859,7 +872,7 @@ void conn_relieve(struct api_loop *a)
     for (int i = 0; i < LOOP_WAKES_PER_TURN && (d = client_memory_evict(&a->client_memory)) != NULL;
          i++) {
         struct exchange *x = container_of(d, struct exchange, client_held);
-        x->ways->expire(x);
+        x->ops->expire(x);
     }
 }
 

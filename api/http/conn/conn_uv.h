@@ -7,12 +7,12 @@
  * KiB, a body by its endpoint's limit, one unsent answer; and what all of them may, by
  * api/http/request/client_memory.h.
  *
- * A connection frees itself; whoever holds one across a callback is told by request_detach() or
- * waiter_unpark(). */
+ * A connection frees itself; whoever holds one across a callback is told by request_close() or by
+ * the `cancel` of the exchange handler. */
 #ifndef API_HTTP_CONN_UV_H_
 #define API_HTTP_CONN_UV_H_
 
-#include "api/http/request/exchange.h"
+#include "api/http/conn/message.h"
 
 /*    ┌─────────────────────────── answered ──────────────────────────┐
  *    ▼                                                               │
@@ -72,6 +72,8 @@ enum { CONN_GUESTS_MAX = 16 };
 /* A freshly accepted socket; owns @fd also on failure (E_NOMEM, E_CONN: it is closed). @full: it
  * can only be a guest, of which there are less than CONN_GUESTS_MAX. */
 int conn_new(struct api_loop *a, int fd, bool full);
+/* Sets the socket options for either end of an HTTP tunnel. */
+void conn_tune_tunnel(int fd);
 /* Serves a tunnel of the client agent @node. Takes ownership of @fd and @tls, which may be NULL. */
 void conn_adopt(struct api_loop *a, int fd, struct tls *tls, const char *node);
 /* Nothing was said yet, and both sides know that it will be in HTTP/2. May close the connection. */

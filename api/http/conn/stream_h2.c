@@ -9,7 +9,6 @@
 #include "api/http/conn/clients.h"
 #include "api/http/conn/conn_uv.h"
 #include "api/http/conn/head_h2.h"
-#include "api/http/read/channel.h"
 #include "api/http/request/request.h"
 #include "base/err.h"
 
@@ -222,13 +221,13 @@ static void stream_give_up(struct h2_stream *s, uint32_t why)
     s->x.request = NULL;
     s->streaming = s->coming = false;
     s->lost = true;
-    exchange_cancel_wait(&s->x);
+    s->x.loop->handler->cancel(&s->x);
     exchange_pause_body(&s->x, false);
     stream_waits(&s->x, false);
     stream_drop(s);
     stream_reset(s, why);
     if (r != NULL) {
-        request_detach(r);
+        request_close(r);
     }
 }
 
@@ -258,17 +257,17 @@ static void stream_pause_body(struct exchange *x, bool pause)
     conn_pause_body(stream_of(x)->h2->conn, pause);
 }
 
-static const struct exchange_ways http2 = {.answer = stream_answer,
-                                           .waits = stream_waits,
-                                           .stream = stream_stream,
-                                           .stream_send = stream_send,
-                                           .stream_share = stream_share_part,
-                                           .stream_end = stream_end,
-                                           .stream_ready = stream_ready,
-                                           .pause_body = stream_pause_body,
-                                           .abort = stream_abort,
-                                           .expire = stream_expire,
-                                           .socket = stream_socket};
+static const struct exchange_ops http2 = {.answer = stream_answer,
+                                          .waits = stream_waits,
+                                          .stream = stream_stream,
+                                          .stream_send = stream_send,
+                                          .stream_share = stream_share_part,
+                                          .stream_end = stream_end,
+                                          .stream_ready = stream_ready,
+                                          .pause_body = stream_pause_body,
+                                          .abort = stream_abort,
+                                          .expire = stream_expire,
+                                          .socket = stream_socket};
 
 /* ---- from its head to its end ---- */
 
@@ -305,7 +304,7 @@ void h2_stream_free(struct h2_stream *s)
 {
     struct conn *c = s->h2->conn;
     struct request *r = s->x.request;
-    exchange_cancel_wait(&s->x);
+    s->x.loop->handler->cancel(&s->x);
     exchange_pause_body(&s->x, false);
     stream_waits(&s->x, false);
     stream_drop(s);
@@ -316,7 +315,7 @@ void h2_stream_free(struct h2_stream *s)
         client_stream_ends(c->counted);
     }
     if (r != NULL) {
-        request_detach(r);
+        request_close(r);
     }
     free(s);
 }
@@ -333,7 +332,7 @@ void h2_stream_field(struct h2 *h, struct slice name, struct slice value)
 
 static void stream_refuse(struct h2_stream *s, int status, const char *text)
 {
-    struct answer *a = answer_plain(status, text);
+    struct answer *a = response_plain(status, text);
     exchange_answer(&s->x, a, true);
     answer_unref(a);
 }
@@ -368,13 +367,13 @@ void h2_stream_begin(struct h2_stream *s, bool whole)
         return; /* answered */
     }
     if (whole) {
-        exchange_run(&s->x);
+        s->x.loop->handler->run(&s->x);
         return;
     }
     s->coming = true;
     stream_hold(s, 0, request_is_large(s->x.request));
     stream_wait(s, exchange_patience_s(&s->x));
-    if (!request_too_long(s->x.request, head->length) && head->expect_continue) {
+    if (!request_reject_oversized(s->x.request, head->length) && head->expect_continue) {
         static const char name[] = ":status", value[] = "100";
         const nghttp2_nv nv = {(uint8_t *)(uintptr_t)name, (uint8_t *)(uintptr_t)value,
                                sizeof name - 1, sizeof value - 1, NGHTTP2_NV_FLAG_NONE};
@@ -391,8 +390,8 @@ void h2_stream_body(struct h2_stream *s, struct slice bytes)
     }
     buf_add_slice(&r->body, bytes);
     if (!buf_ok(&r->body)) {
-        (void)request_too_long(r, r->body_max + 1);
-    } else if (!request_spools(r) || request_spool(r)) {
+        (void)request_reject_oversized(r, r->body_max + 1);
+    } else if (!request_is_upload(r) || r->loop->handler->upload(&s->x)) {
         stream_hold(s, r->body.cap, request_is_large(r));
         s->deadline_s = stream_now_s(s) + exchange_patience_s(&s->x);
     }
@@ -404,7 +403,7 @@ void h2_stream_whole(struct h2_stream *s)
         s->coming = false;
         list_remove(&s->turn);
         stream_hold(s, s->x.request->body.cap, false);
-        exchange_run(&s->x);
+        s->x.loop->handler->run(&s->x);
     }
 }
 
@@ -453,10 +452,10 @@ void h2_stream_stop(struct h2_stream *s)
     if (s->streaming && s->ends) {
         exchange_abort(&s->x);
     } else if (s->streaming) {
-        follower_leave(&s->x);
+        s->x.loop->handler->cancel(&s->x);
         exchange_stream_end(&s->x);
         if (r != NULL) {
-            request_detach(r);
+            request_close(r);
         }
     }
 }

@@ -11,12 +11,6 @@
 #include "registry/cache/cache.h"
 #include "registry/client_agent.h"
 
-struct client_fetch {
-    struct reg_fetch_req fetch;
-    struct request *request;
-    void (*then)(struct request *r, int status);
-};
-
 /* The cache has no history, coordinates, peers or other datacenters. */
 static bool client_route_exceeds_cache(const struct api_req *r)
 {
@@ -31,7 +25,7 @@ static bool client_route_may_be_newer(const struct request *r)
 {
     return slice_starts(r->pub.path, SLICE_LIT("/v1/")) &&
            !slice_starts(r->pub.path, SLICE_LIT("/v1/agent/")) && r->pub.method != API_HEAD &&
-           !read_client_is_disconnected(r->loop);
+           !loop_is_disconnected(r->loop);
 }
 
 /* As in Consul, the list of members works without a server. Health checks of agents use it. */
@@ -67,44 +61,37 @@ static void client_route_forward(struct request *r)
 
 /* ---- fetching ---- */
 
-static void on_client_fetched(struct reg_reply *reply)
+static void client_route_on_service(struct request *r, int status);
+static void client_route_on_token(struct request *r, int status);
+
+static void client_route_on_fetch(struct request *r, int status)
 {
-    const struct client_fetch *fetch = container_of(reply, struct client_fetch, fetch.reply);
-    struct request *r = fetch->request;
-    r->pending = 0;
-    if (r->exchange == NULL) {
-        request_free(r);
-        return;
+    if (r->op.fetch.kind == REG_CACHE_TOKEN) {
+        client_route_on_token(r, status);
+    } else {
+        client_route_on_service(r, status);
     }
-    loop_sync(r->loop);
-    (void)loop_has_acls(r->loop); /* refreshes the ACL mode */
-    fetch->then(r, fetch->fetch.status);
 }
 
-/* Calls @then, now or later, with the result of the fetch. @name must live as long as @r. */
-static void client_route_fetch(struct request *r,
-                               enum reg_cache_kind kind,
-                               struct slice name,
-                               void (*then)(struct request *r, int status))
+static void on_client_fetched(struct request *r, int status)
 {
+    (void)status;
+    loop_refresh(r->loop);
+    client_route_on_fetch(r, r->op.fetch.status);
+}
+
+/* Fetches a token or a service into the cache, and continues @r. @name must live as long as @r. */
+static void client_route_fetch(struct request *r, enum reg_cache_kind kind, struct slice name)
+{
+    static const struct wait_type type = {.resume = on_client_fetched, .needs_client = true};
     struct reg_cache_port *cache = r->pub.server->client->cache;
-    if (read_client_is_disconnected(r->loop)) {
-        then(r, E_CONN);
-        return;
-    }
-    struct client_fetch *fetch = api_alloc(&r->pub, sizeof *fetch);
-    *fetch = (struct client_fetch){
-        .fetch = {.reply = {.to = r->loop->replies, .done = on_client_fetched},
-                  .kind = kind,
-                  .name = name},
-        .request = r,
-        .then = then};
-    list_init(&fetch->fetch.reply.link);
-    const int rc = cache->fetch(cache, &fetch->fetch);
+    r->op.fetch = (struct reg_fetch_req){.kind = kind, .name = name};
+    (void)request_prepare_reply(r);
+    const int rc = loop_is_disconnected(r->loop) ? E_CONN : cache->fetch(cache, &r->op.fetch);
     if (rc == 0) {
-        r->pending = 1;
+        request_wait(r, &type);
     } else {
-        then(r, rc);
+        client_route_on_fetch(r, rc);
     }
 }
 
@@ -119,7 +106,7 @@ static void client_route_on_service(struct request *r, int status)
     struct reg_cache_port *cache = r->pub.server->client->cache;
     cache->used(cache, reg_watch_key(REG_W_SERVICE, r->pub.tail));
     r->on_evicted = client_route_forward;
-    r->authorized(r);
+    r->next(r);
 }
 
 /* Returns true if this agent's ACL settings would show records that the servers deny. Call it
@@ -144,7 +131,7 @@ static void client_route_find_service(struct request *r, bool may_fetch)
     } else if (cached) {
         client_route_on_service(r, 0);
     } else {
-        client_route_fetch(r, REG_CACHE_SERVICE, r->pub.tail, client_route_on_service);
+        client_route_fetch(r, REG_CACHE_SERVICE, r->pub.tail);
     }
 }
 
@@ -168,7 +155,7 @@ static void client_route_continue(struct request *r, struct acl_who *who)
     if (client_route_is_lookup(r)) {
         client_route_find_service(r, may_read);
     } else {
-        r->authorized(r);
+        r->next(r);
     }
 }
 
@@ -184,11 +171,11 @@ static void client_route_on_token(struct request *r, int status)
                         "This agent cannot cache the token, because its cache is full or the "
                         "server did not respond; try again later");
     } else if (status == E_FULL) {
-        request_busy(&r->pub);
+        request_reject_busy(r);
     } else {
         api_reply_error(&r->pub, 500,
                         "%s (this agent has not cached the token; use the agent recovery token)",
-                        read_client_explain(r));
+                        request_explain_outage(r));
     }
 }
 
@@ -204,7 +191,7 @@ static bool client_route_has_recovery_token(const struct request *r)
 
 static void client_route_find_token(struct request *r)
 {
-    if (r->pub.server->acl_down_deny && read_client_is_disconnected(r->loop) &&
+    if (r->pub.server->acl_down_deny && loop_is_disconnected(r->loop) &&
         !client_route_has_recovery_token(r)) {
         api_reply_denied(&r->pub, read_client_explain_denial(r));
         return;
@@ -213,16 +200,16 @@ static void client_route_find_token(struct request *r)
     if (who != NULL) {
         client_route_continue(r, who);
     } else {
-        client_route_fetch(r, REG_CACHE_TOKEN, request_secret(r), client_route_on_token);
+        client_route_fetch(r, REG_CACHE_TOKEN, request_secret(r));
     }
 }
 
 void client_route_prepare(struct request *r, void (*serve)(struct request *r))
 {
-    r->authorized = serve;
+    r->next = serve;
     if (slice_is(api_header(&r->pub, "X-Require-Leader"), "true") &&
-        read_client_is_disconnected(r->loop)) {
-        api_reply_error(&r->pub, 503, "%s", read_client_explain(r));
+        loop_is_disconnected(r->loop)) {
+        api_reply_error(&r->pub, 503, "%s", request_explain_outage(r));
     } else if (r->loop->acl_mode.on && r->pub.endpoint->authorize != AUTHORIZE_OPEN) {
         client_route_find_token(r);
     } else if (client_route_is_lookup(r)) {

@@ -53,7 +53,6 @@ struct gated {
     struct list link;
     struct consul_gate *gate;
     struct request *request;
-    void (*serve)(struct request *r);
     enum consul_route route;
     enum gated_state state;
     uint64_t arrived_ms;
@@ -200,11 +199,11 @@ static uint64_t gated_age_ms(const struct gated *g)
 
 static void gated_reject(struct gated *g, int status, const char *text)
 {
-    struct answer *answer = request_answer_failure(g->request, status, text);
+    struct answer *answer = response_failure(g->request, status, text);
     if (status == 503) {
         buf_add_str(&answer->head, "Retry-After: 1\r\n");
     }
-    request_finish(g->request, answer, false);
+    request_respond(g->request, answer);
 }
 
 static bool gated_is_blocking(const struct gated *g)
@@ -229,17 +228,33 @@ static void gated_stop_blocking(struct gated *g)
     }
 }
 
+static void gated_decide(struct gated *g);
+
+static void on_gated_hold_ended(struct request *r, int status)
+{
+    (void)status;
+    gated_decide(r->op.gated);
+}
+
+static void on_gated_hold_canceled(struct request *r)
+{
+    gated_enter(r->op.gated, GATED_DECIDING);
+}
+
 /* A lock holder gives up after a failed renewal or a failed read of its key. A renewal therefore
  * waits longer than other writes, and a blocking query returns the unchanged data. */
 static void gated_hold(struct gated *g)
 {
+    static const struct wait_type type = {.resume = on_gated_hold_ended,
+                                          .cancel = on_gated_hold_canceled};
     const struct consul_gate *gate = g->gate;
     const uint64_t limit_ms = gated_is_renewal(g) ? CONSUL_RENEWAL_HOLD_MS : CONSUL_HOLD_MS;
     if (!gate->loop->stopping && gated_age_ms(g) < limit_ms && gate->n_held < CONSUL_HELD_MAX) {
         gated_enter(g, GATED_HELD);
+        request_wait(g->request, &type);
     } else if (g->route == CONSUL_ROUTE_READ) {
         gated_stop_blocking(g);
-        g->serve(g->request);
+        g->request->next(g->request);
     } else {
         gated_reject(g, 503,
                      "Writes are paused while the data moves between Consul and Rollcall, so "
@@ -332,7 +347,7 @@ static void gated_decide(struct gated *g)
                (!is_read || (gated_is_blocking(g) && !rules->reads_from_consul))) {
         gated_hold(g);
     } else if (!rules->reads_from_consul || g->route == CONSUL_ROUTE_MEMBER_WRITE) {
-        g->serve(g->request);
+        g->request->next(g->request);
     } else if (g->route == CONSUL_ROUTE_MIXED_TXN) {
         gated_reject(g, 409,
                      "While Rollcall follows Consul, a transaction cannot combine the node of a "
@@ -359,7 +374,7 @@ static void gated_examine(struct gated *g)
     struct consul_gate *gate = g->gate;
     struct request *r = g->request;
     if (g->state == GATED_HELD) {
-        gated_decide(g);
+        request_resume(r, 0);
     } else if (g->state == GATED_AWAITING_TOKEN) {
         if (gate->loop->stopping || gate_now_ms(gate) >= g->awaits_until_ms || gated_has_token(g)) {
             forward_finish(r);
@@ -410,8 +425,7 @@ static void gate_wake_blocking_queries(struct consul_gate *gate)
 static void on_gate_timer(uv_timer_t *timer)
 {
     struct consul_gate *gate = container_of(timer, struct consul_gate, timer);
-    loop_sync(gate->loop);
-    (void)loop_has_acls(gate->loop); /* refreshes the ACL mode for the requests that are served */
+    loop_refresh(gate->loop);
     gate_refresh(gate);
     gate_wake_blocking_queries(gate);
     gate_examine_all(gate);
@@ -421,12 +435,8 @@ static void on_gate_timer(uv_timer_t *timer)
 
 static void on_gate_barrier(struct request *r, int status)
 {
-    struct gated *g = r->pub.user;
-    r->pub.user = NULL;
-    if (status != 0) {
-        read_barrier_refuse(r, status);
-        return;
-    }
+    struct gated *g = r->op.gated;
+    (void)status;
     loop_sync(r->loop);
     gate_refresh(g->gate);
     gated_decide(g);
@@ -436,6 +446,8 @@ static void on_gate_barrier(struct request *r, int status)
  * current phase. A write needs no such step: the write fence or the state machine rejects it. */
 void consul_gate_admit(struct request *r, void (*serve)(struct request *r))
 {
+    static const struct wait_type type = {
+        .resume = on_gate_barrier, .fail = read_barrier_refuse, .cancel = request_dequeue};
     struct consul_gate *gate = r->loop->consul_gate;
     gate_refresh(gate);
     const enum consul_route route =
@@ -445,22 +457,18 @@ void consul_gate_admit(struct request *r, void (*serve)(struct request *r))
         return;
     }
     struct gated *g = api_alloc(&r->pub, sizeof *g);
-    *g = (struct gated){.gate = gate,
-                        .request = r,
-                        .serve = serve,
-                        .route = route,
-                        .arrived_ms = gate_now_ms(gate)};
+    *g = (struct gated){
+        .gate = gate, .request = r, .route = route, .arrived_ms = gate_now_ms(gate)};
+    r->next = serve;
+    r->op.gated = g;
     list_init(&g->link);
     api_at_end(&r->pub, on_gated_request_freed, g);
     if (route != CONSUL_ROUTE_READ || api_flag(&r->pub, "stale")) {
         gated_decide(g);
-        return;
-    }
-    r->pub.user = g;
-    const bool is_open = read_barrier_open(r->loop, false);
-    const int rc = is_open ? 0 : read_barrier_wait(r, false, on_gate_barrier);
-    if (is_open || rc != 0) {
-        on_gate_barrier(r, rc);
+    } else if (read_barrier_open(r->loop, false)) {
+        on_gate_barrier(r, 0);
+    } else {
+        read_barrier_wait(r, false, &type);
     }
 }
 

@@ -36,15 +36,10 @@ static struct slice datacenter_route_of_body(struct request *r)
     return datacenter_route_other(r, buf_slice(text));
 }
 
-static void datacenter_route_reject(struct request *r, int status, const char *text)
-{
-    request_finish(r, request_answer_failure(r, status, text), false);
-}
-
 bool datacenter_route_upload(struct request *r)
 {
     if (r->pub.is_from_wan) {
-        datacenter_route_reject(r, 500, DATACENTER_UNKNOWN);
+        request_fail(r, 500, DATACENTER_UNKNOWN);
         return false;
     }
     return datacenter_forward(r, datacenter_route_named(r), NULL);
@@ -55,7 +50,7 @@ bool datacenter_route_take(struct request *r)
     const bool has_definition =
         api_flag(&r->pub, QUERY_DEFINITION_PARAM) && query_failover_applies(r);
     if (has_definition && !r->pub.is_from_wan) {
-        datacenter_route_reject(r, 403, "Only another datacenter can send a query definition");
+        request_fail(r, 403, "Only another datacenter can send a query definition");
         return true;
     }
     /* These requests still have the ?dc= with which they reached the forwarding datacenter. */
@@ -70,7 +65,7 @@ bool datacenter_route_take(struct request *r)
         name = datacenter_route_of_body(r);
     }
     if (name.len > 0 && r->pub.is_from_wan) {
-        datacenter_route_reject(r, 500, DATACENTER_UNKNOWN);
+        request_fail(r, 500, DATACENTER_UNKNOWN);
     } else if (name.len > 0) {
         (void)datacenter_forward(r, name, NULL); /* it responds in either case */
     } else if (query_failover_applies(r)) {

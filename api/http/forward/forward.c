@@ -13,12 +13,12 @@
 
 #include <stdlib.h>
 
-#include "api/http/audit/audit.h"
+#include "api/http/conn/message.h"
 #include "api/http/forward/forward_request.h"
 #include "api/http/forward/last_response.h"
 #include "api/http/forward/parked_request.h"
 #include "api/http/read/read_client.h"
-#include "api/http/request/exchange.h"
+#include "api/http/read/read_options.h"
 #include "registry/federation.h"
 
 enum {
@@ -142,7 +142,7 @@ static void on_forward_request_freed(void *request)
 void forward_cancel(struct request *r)
 {
     if (forward_is_watch(r->forward)) {
-        exchange_set_waiting(r->exchange, false);
+        r->exchange->ops->waits(r->exchange, false);
     }
     on_forward_request_freed(r);
 }
@@ -156,11 +156,13 @@ static void forward_bind(struct forward *f, struct request *r)
     api_at_end(&r->pub, on_forward_request_freed, r);
 }
 
-static void on_forward_caller_gone(struct exchange_holder *holder)
+void forward_cancel_parked(struct exchange *x)
 {
-    struct forward *f = container_of(holder, struct forward, parked.holder);
-    parked_request_drop(&f->parked);
-    forward_free(f);
+    if (x->parked != NULL) {
+        struct forward *f = container_of(x->parked, struct forward, parked);
+        parked_request_drop(&f->parked);
+        forward_free(f);
+    }
 }
 
 static void forward_park(struct forward *f)
@@ -171,7 +173,7 @@ static void forward_park(struct forward *f)
     if (r != NULL && saves_memory && f->external == NULL && parked_request_store(&f->parked, r)) {
         f->request = NULL;
         r->forward = NULL;
-        request_free(r);
+        request_close(r);
     }
 }
 
@@ -200,12 +202,12 @@ void forward_reject(struct request *r,
         external->on_failure(external);
         return;
     }
-    struct answer *answer = r->pub.endpoint == NULL ? answer_plain(status, text)
-                                                    : request_answer_failure(r, status, text);
+    struct answer *answer = r->pub.endpoint == NULL ? response_plain(status, text)
+                                                    : response_failure(r, status, text);
     if (status == 429) {
         buf_add_str(&answer->head, "Retry-After: 1\r\n");
     }
-    request_finish(r, answer, false);
+    request_respond(r, answer);
 }
 
 /* Returns false if no earlier response can replace an error. */
@@ -213,7 +215,7 @@ static bool forward_respond_with_last(struct forward *f)
 {
     struct answer *last = f->keeps_last ? last_response_find(forward_unpark(f), f->index) : NULL;
     if (last != NULL) {
-        request_finish(f->request, last, false);
+        request_respond(f->request, last);
     }
     return last != NULL;
 }
@@ -234,7 +236,7 @@ static void forward_fail_queued(struct forward *f)
     const struct reg_datacenter *datacenter = forwarder_datacenter(f->forwarder);
     const char *failure = pool->failure.text[0] != '\0' ? pool->failure.text : "the server is busy";
     if (pool->generation == 0 && datacenter == NULL) {
-        forward_fail(f, read_client_explain(forward_unpark(f)));
+        forward_fail(f, request_explain_outage(forward_unpark(f)));
         return;
     }
     struct buf *text = api_buf(&forward_unpark(f)->pub);
@@ -311,7 +313,7 @@ static void forward_respond(struct forward *f)
     struct answer *answer = forward_answer_new(f);
     answer->body = f->call.response.body;
     f->call.response.body = (struct buf)BUF_INIT;
-    request_finish(f->request, answer, false);
+    request_respond(f->request, answer);
 }
 
 void forward_finish(struct request *r)
@@ -364,6 +366,8 @@ static void on_forward_cache_updated(struct request *r, int status)
  * responds, so that the caller finds its change in this agent's cache. */
 static void forward_complete(struct forward *f)
 {
+    static const struct wait_type type = {.resume = on_forward_cache_updated,
+                                          .cancel = request_dequeue};
     struct request *r = f->request;
     if (f->external != NULL) {
         f->external->on_response(f->external, &f->call.response);
@@ -378,7 +382,9 @@ static void forward_complete(struct forward *f)
     const bool changed_catalog = r->pub.server->client != NULL && r->pub.method == API_PUT &&
                                  f->call.response.status == 200 && r->pub.endpoint != NULL &&
                                  slice_starts(r->pub.path, SLICE_LIT("/v1/catalog/"));
-    if (!changed_catalog || read_barrier_wait(r, false, on_forward_cache_updated) != 0) {
+    if (changed_catalog) {
+        read_barrier_wait(r, false, &type);
+    } else {
         forward_respond(f);
     }
 }
@@ -388,25 +394,21 @@ static void forward_pump_response(struct api_req *pub)
 {
     struct request *r = request_of(pub);
     struct forward *f = r->forward;
-    struct exchange *x = r->exchange;
     f->progress_ms = forward_now_ms(f);
-    if (f->call.response.body.len > 0 && exchange_stream_ready(x)) {
-        r->in_call = true; /* keeps @r if the caller has disconnected */
-        exchange_stream_send(x, buf_slice(&f->call.response.body));
-        r->in_call = false;
+    request_hold(r); /* sending can reveal that the caller has disconnected */
+    if (f->call.response.body.len > 0 && api_stream_ready(pub)) {
+        api_stream_send(pub, buf_slice(&f->call.response.body));
         buf_fini(&f->call.response.body);
         f->call.response.body.max = FORWARD_BODY_MAX;
         forward_count_memory(f);
     }
-    if (r->exchange == NULL) {
-        request_free(r);
-    } else if (!f->call.response.complete) {
-        tunnel_pause(&f->call, !exchange_stream_ready(x));
-    } else if (exchange_stream_ready(x)) {
-        r->exchange = NULL;
-        exchange_stream_end(x);
-        request_free(r);
+    if (r->exchange != NULL && !f->call.response.complete) {
+        tunnel_pause(&f->call, !api_stream_ready(pub));
+    } else if (api_stream_ready(pub)) {
+        exchange_stream_end(r->exchange);
+        request_close(r);
     }
+    request_release(r);
 }
 
 static void forward_begin_stream(struct forward *f)
@@ -414,25 +416,18 @@ static void forward_begin_stream(struct forward *f)
     struct request *r = f->request;
     struct answer *answer = forward_answer_new(f);
     exchange_add_policy(r->loop, &answer->head, answer);
-    audit_request(r->pub.server->audit, &r->pub, answer->status, SLICE_LIT(""));
     if (forward_is_watch(f)) {
-        exchange_set_waiting(r->exchange, false);
+        r->exchange->ops->waits(r->exchange, false);
     }
     if (f->keeps_last) {
         last_response_store(r, &f->call.response);
     }
     f->state = FORWARD_STREAMING;
-    r->answered = true;
     r->stream_sent = forward_pump_response;
-    r->in_call = true; /* keeps @r if the caller has disconnected */
-    exchange_stream(r->exchange, buf_slice(&answer->head), f->call.response.keep_alive);
-    r->in_call = false;
-    answer_unref(answer);
-    if (r->exchange == NULL) {
-        request_free(r);
-    } else {
-        forward_pump_response(&r->pub);
-    }
+    request_hold(r);
+    request_begin_stream(r, answer, f->call.response.keep_alive);
+    forward_pump_response(&r->pub);
+    request_release(r);
 }
 
 static bool forward_should_stream(const struct forward *f)
@@ -476,7 +471,7 @@ static void forward_send(struct forward *f, struct buf *out)
         &f->call, out,
         (struct tunnel_body){
             .bytes = buf_slice(&r->body), .is_chunked = f->chunked, .has_more = r->spooling});
-    if (request_spools(r)) {
+    if (request_is_upload(r)) {
         r->pub.body_len += r->body.len;
         buf_reset(&r->body);
     }
@@ -592,7 +587,6 @@ bool forward_start_with(struct forwarder *forwarder,
     }
     struct forward *f = must(malloc(sizeof *f));
     *f = (struct forward){.forwarder = forwarder,
-                          .parked.holder.on_closed = on_forward_caller_gone,
                           .external = external,
                           .call = {.events = &events, .kind = kind},
                           .index = r->read.index,
@@ -604,7 +598,7 @@ bool forward_start_with(struct forwarder *forwarder,
     list_push(&forwarder->forwards, &f->link);
     forwarder->n_forwards++;
     forward_bind(f, r);
-    if (read_client_is_disconnected(r->loop) && forward_respond_with_last(f)) {
+    if (loop_is_disconnected(r->loop) && forward_respond_with_last(f)) {
         return false;
     }
     if (forward_has_waited_enough(f)) {
@@ -615,7 +609,7 @@ bool forward_start_with(struct forwarder *forwarder,
         r->exchange->metric = measure_request(r->loop->measure, r->pub.endpoint, r->pub.method);
     }
     if (kind == TUNNEL_WATCH) {
-        exchange_set_waiting(r->exchange, true);
+        r->exchange->ops->waits(r->exchange, true);
     }
     if (external != NULL && external->timeout_ms > 0) {
         forward_poll(f, external->timeout_ms);
@@ -638,7 +632,7 @@ static bool forward_has_lost_server(const struct forward *f)
     if (f->call.tunnel == NULL || f->call.tunnel->generation == f->forwarder->pool.generation) {
         return false;
     }
-    if (f->state == FORWARD_STREAMING && !exchange_stream_ready(f->request->exchange)) {
+    if (f->state == FORWARD_STREAMING && !api_stream_ready(&f->request->pub)) {
         return false; /* it waits for its caller */
     }
     const bool can_move = f->state == FORWARD_SENT && f->is_read && !f->forwarder->loop->stopping;

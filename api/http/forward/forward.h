@@ -35,6 +35,8 @@ void forwarder_free(struct forwarder *forwarder);
 bool forward_start(struct request *r);
 /* Sends the part of the body in r->body. It is the last part unless r->spooling is set. */
 void forward_upload(struct request *r);
+/* Abandons the forwarded read that is parked on @x, if there is one. */
+void forward_cancel_parked(struct exchange *x);
 
 /* How a server forwards a request whose response it examines. */
 struct forward_external {

@@ -8,6 +8,7 @@
 #include <openssl/sha.h>
 
 #include "api/http/request/exchange.h"
+#include "api/http/read/cache.h"
 #include "api/http/target.h"
 
 enum {
@@ -120,7 +121,7 @@ struct answer *last_response_find(struct request *r, uint64_t index)
     if (last_response_is_too_old(r, age_ms / 1000)) {
         return NULL;
     }
-    struct answer *answer = answer_plain(200, NULL);
+    struct answer *answer = response_plain(200, NULL);
     answer->routed = answer->gzip_tried = true;
     buf_add_slice(&answer->head, slice_from(buf_slice(&entry->head), sizeof age_ms));
     buf_printf(&answer->head,

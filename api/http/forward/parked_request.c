@@ -4,12 +4,11 @@
 #include <assert.h>
 
 #include "api/http/conn/head_h2.h"
-#include "api/http/request/tunnel_origin.h"
 
 bool parked_request_store(struct parked_request *parked, struct request *r)
 {
     if (r->pub.method != API_GET || r->body.len > 0 || r->head_bytes > 0 || r->pub.who != NULL ||
-        r->extra.len > 0 || r->pending > 0 || r->in_call) {
+        r->extra.len > 0 || r->wait.type != NULL) {
         return false;
     }
     struct buf *target = api_buf(&r->pub);
@@ -27,9 +26,8 @@ bool parked_request_store(struct parked_request *parked, struct request *r)
     parked->major = r->major;
     parked->minor = r->minor;
     parked->exchange = r->exchange;
-    parked->exchange->holder = &parked->holder;
+    parked->exchange->parked = parked;
     parked->exchange->request = NULL;
-    r->exchange = NULL;
     return true;
 }
 
@@ -45,17 +43,13 @@ struct request *parked_request_restore(struct parked_request *parked)
     head.minor = parked->minor;
     const int rc = request_open(r, &head);
     assert(rc == 0);
-    if (x->agent_node != NULL) {
-        tunnel_origin_read(r, x->agent_node);
-    }
-    x->request = r;
     parked_request_drop(parked);
     return r;
 }
 
 void parked_request_drop(struct parked_request *parked)
 {
-    parked->exchange->holder = NULL;
+    parked->exchange->parked = NULL;
     parked->exchange = NULL;
     buf_fini(&parked->head);
 }

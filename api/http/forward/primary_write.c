@@ -135,10 +135,8 @@ bool primary_write_reject_loop(struct request *r)
     if (r->pub.method != API_GET && !primary_write_applies(r, &write)) {
         return false;
     }
-    request_finish(r,
-                   request_answer_failure(r, 500,
-                                          "The datacenters disagree about the primary datacenter; "
-                                          "set the same primary_datacenter on all servers"),
-                   false);
+    request_fail(r, 500,
+                 "The datacenters disagree about the primary datacenter; "
+                 "set the same primary_datacenter on all servers");
     return true;
 }

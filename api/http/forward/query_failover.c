@@ -56,7 +56,7 @@ static void failover_respond(struct query_failover *failover)
     } else {
         buf_add_slice(&answer->body, body);
     }
-    request_finish(failover->request, answer, false);
+    request_respond(failover->request, answer);
 }
 
 /* The depth of the recursion is limited by the number of datacenters. */
@@ -106,7 +106,7 @@ static void failover_on_local_answer(struct request *r, struct answer *local)
 {
     if (local->status != 200 || r->exchange == NULL ||
         !failover_is_empty(buf_slice(&local->body))) {
-        request_finish(r, local, false);
+        request_respond(r, local);
         return;
     }
     struct query_failover *failover = api_alloc(&r->pub, sizeof *failover);
@@ -117,7 +117,7 @@ static void failover_on_local_answer(struct request *r, struct answer *local)
                            r->pub.server->federation,
                            slice_of(r->pub.tail.p, r->pub.tail.len - EXECUTE_SUFFIX.len));
     if (failover->plan.definition.len == 0) {
-        request_finish(r, answer_ref(local), false);
+        request_respond(r, answer_ref(local));
         return;
     }
     buf_add_slice(failover->body, buf_slice(&local->body));

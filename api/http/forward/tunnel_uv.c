@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "api/http/conn/conn_uv.h"
 #include "api/http/forward/tunnel_h2.h"
 
 enum { TUNNEL_BACKLOG_MAX = 64 * 1024 * 1024 }; /* bytes; a shared tunnel with more has failed */
@@ -137,7 +138,7 @@ struct tunnel *tunnel_new(struct api_loop *a, int fd, struct tls *tls, enum tunn
     list_init(&t->link);
     list_init(&t->calls);
     loop_retain(a);
-    loop_tune_tunnel(fd);
+    conn_tune_tunnel(fd);
     (void)uv_idle_init(a->uv, &t->flush); /* it cannot fail */
     t->h2 = role == TUNNEL_EXCLUSIVE ? NULL : tunnel_h2_new();
     if (stream_open(&t->stream, a->uv, fd, tls, &events) != 0 ||

@@ -19,27 +19,12 @@
 #ifndef API_HTTP_BLOCKING_H_
 #define API_HTTP_BLOCKING_H_
 
-#include "api/http/answer.h"
-#include "api/http/endpoint.h"
+#include "api/http/request/exchange.h"
 
 struct blocking;
 struct group;
 
 enum { BLOCKING_SIGNALS = 1000 }; /* a second: some 3 % of the thread */
-
-/* Embedded by whoever waits; zeroed before its first use. */
-struct waiter {
-    /* Private but for reading. */
-    struct list link;
-    struct group *group; /* NULL: not parked */
-    uint64_t index;
-    uint64_t deadline_ms;
-    struct acl_who *who; /* for whom; NULL: nobody known. Unreferenced when it is unparked */
-    uint32_t place;      /* in the heap */
-    bool open;           /* ACLs were off when it came */
-    bool needs_servers;  /* it returns when its client agent is disconnected: read_client.h */
-    uint8_t ahead;       /* its index is above the store's: checks left in read_recheck_ahead() */
-};
 
 /* @watch outlives it; @names_max: bytes of all names. NULL without memory. */
 struct blocking *blocking_new(struct reg_watch *watch, uint64_t names_max);

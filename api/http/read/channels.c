@@ -224,7 +224,6 @@ void channels_turn(struct api_loop *a)
         sent += follower_go_on(container_of(l, struct follower, link));
     }
     all->unsent = list_empty(&all->ready) || sent >= all->unsent ? 0 : all->unsent - sent;
-    loop_schedule(a);
 }
 
 static bool follower_holds(struct api_loop *a, const struct follower *f)
@@ -326,7 +325,6 @@ void channels_tick(struct api_loop *a)
             channel_tick(c);
         }
     }
-    loop_schedule(a);
 }
 
 void channels_free(struct api_channels *all)

@@ -9,11 +9,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "api/http/audit/audit.h"
 #include "api/http/read/channel.h"
 #include "api/http/read/long_read.h"
 #include "api/http/request/authorize.h"
-#include "api/http/request/exchange.h"
 #include "base/err.h"
 
 enum {
@@ -94,18 +92,15 @@ static void start_leave(struct channel_start *s)
     start_unref(s);
 }
 
-static void on_start(struct request *r,
-                     struct group *g,
-                     struct answer *answer,
-                     const struct api_resource *res,
-                     bool touched)
+static void on_start(struct request *r, int status)
 {
+    struct answer *answer = r->op.read->answer;
     struct channel_start *s =
         container_of((struct api_start *)r->pub.user, struct channel_start, job);
     struct api_channels *all = s->channel->all;
     const bool good = answer != NULL && answer->status == 200;
     struct list *l;
-    (void)g, (void)res, (void)touched;
+    (void)status;
     s->answer = good ? start_text(s, answer) : NULL;
     s->made_ms = uv_now(all->loop->uv);
     while (good && (l = list_pop(&s->waiting)) != NULL) {
@@ -120,8 +115,6 @@ static void on_start(struct request *r,
     }
     s->channel->making--;
     start_unref(s); /* the request's */
-    request_free(r);
-    loop_schedule(all->loop);
 }
 
 /* Make what a client gets that was told all up to @from. The caller gets a reference. */
@@ -129,6 +122,7 @@ static struct channel_start *start_new(struct api_channel *c,
                                        uint64_t from,
                                        const struct exchange *x)
 {
+    static const struct wait_type type = {.resume = on_start};
     struct api_loop *a = c->all->loop;
     struct channel_start *s = must(calloc(1, sizeof *s));
     struct request *r = must(request_new(a, NULL));
@@ -144,7 +138,7 @@ static struct channel_start *start_new(struct api_channel *c,
     r->pub.acl = api_channel_acl(c);
     r->pub.type = "";
     r->pub.user = &s->job;
-    long_read_render(r, c->all->source->start, on_start);
+    long_read_render(r, c->all->source->start, &type);
     return s;
 }
 
@@ -323,7 +317,7 @@ static size_t follower_send(struct follower *f)
     struct list *ready = &f->channel->all->ready;
     const bool first = f->text != NULL && f->text->body.home == NULL && f->inserts == NULL;
     list_push(first ? ready->next : ready, &f->link); /* there may be more */
-    exchange_stream_share(f->x, text, part);
+    f->x->ops->stream_share(f->x, text, part);
     answer_unref(text);
     return part.len;
 }
@@ -341,7 +335,7 @@ uint64_t follower_known(const struct follower *f)
 
 size_t follower_go_on(struct follower *f)
 {
-    if (!exchange_stream_ready(f->x)) {
+    if (!f->x->ops->stream_ready(f->x)) {
         return 0; /* follower_sent() */
     }
     if (f->text != NULL) {
@@ -372,7 +366,6 @@ void follower_sent(struct exchange *x)
     if (f != NULL) {
         list_remove(&f->link);
         list_push(&f->channel->all->ready, &f->link);
-        loop_schedule(x->loop);
     }
 }
 
@@ -396,13 +389,10 @@ void follower_leave(struct exchange *x)
 /* Begin the answer. False: the client has gone. */
 static bool follow_answer(struct request *r, const char *content_type)
 {
-    struct answer *head = request_answer_new(200, content_type);
+    struct answer *head = response_new(200, content_type);
     buf_add_str(&head->head, "Cache-Control: no-store\r\nX-Accel-Buffering: no\r\n");
     buf_add_slice(&head->head, loop_policy_line(r->loop));
-    audit_request(r->loop->server->audit, &r->pub, 200, SLICE_LIT(""));
-    r->answered = true;
-    exchange_stream(r->exchange, buf_slice(&head->head), false);
-    answer_unref(head);
+    request_begin_stream(r, head, false);
     return r->exchange != NULL;
 }
 
@@ -431,11 +421,10 @@ void api_follow(struct api_req *pub,
     r->exchange = NULL;
     x->request = NULL;
     x->follower = f;
-    x->ways->waits(x, true);
+    x->ops->waits(x, true);
     struct channel_text next;
     /* Its start is rendered in channels_turn(), which limits the work and memory of one turn. */
     f->anew = from == 0;
     f->missed = from != 0 && channel_seek(c, from, &next) == CHANNEL_GONE;
     list_push(&all->ready, &f->link);
-    loop_schedule(r->loop);
 }

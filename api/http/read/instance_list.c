@@ -2,7 +2,6 @@
  * large service is then cached in blocks. A later request renders only the blocks with a changed
  * instance again. */
 #include "api/http/read/list_cache.h"
-#include "api/http/read/long_read.h"
 #include "api/http/request/request.h"
 #include "api/json/filter/filter.h"
 #include "registry/query/instance_changes.h"

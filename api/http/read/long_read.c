@@ -5,21 +5,22 @@
  * answer is kept for the next clients that ask. */
 #include "api/http/read/long_read.h"
 
-#include <assert.h>
 #include <string.h>
 
-#include "api/http/request/request.h"
+#include "api/http/read/blocking.h"
 
 enum { WAITING_MAX = 1024 }; /* reads; the last of them would wait for minutes */
+
+static const char too_many[] = "Too many large reads are in progress; try again";
 
 static void long_read_start_next(struct api_loop *a);
 static void long_read_finish(struct api_loop *a, struct long_read *s);
 
 static void long_read_refuse(struct api_loop *a, struct long_read *s)
 {
-    s->answer = request_answer_text(503, "Too many large reads are in progress; try again");
-    buf_add_str(&s->answer->head, "Retry-After: 1\r\n");
-    s->res = (struct api_resource){.status = 503};
+    s->result.answer = response_text(503, too_many);
+    buf_add_str(&s->result.answer->head, "Retry-After: 1\r\n");
+    s->result.res = (struct api_resource){.status = 503};
     long_read_finish(a, s);
 }
 
@@ -61,24 +62,22 @@ static void long_read_enter(struct api_loop *a, struct long_read *s)
 static struct long_read *long_read_new(struct request *r,
                                        struct slice key,
                                        const struct read_aim *aim,
-                                       long_read_done done)
+                                       const struct wait_type *type)
 {
     struct api_loop *a = r->loop;
     const struct loop_moment *now = loop_moment(a);
     struct long_read *s = api_alloc(&r->pub, sizeof *s);
-    assert(r->pending == 0);
-    *s = (struct long_read){.known_leader = now->known_leader,
-                            .last_contact_ms = now->last_contact_ms,
-                            .packs = a->packs,
+    *s = (struct long_read){.context = {.known_leader = now->known_leader,
+                                        .last_contact_ms = now->last_contact_ms,
+                                        .packs = a->packs,
+                                        .key = key},
                             .request = r,
-                            .key = key,
-                            .aim = *aim,
-                            .done = done};
-    rng_seed(&s->rng, rng_next(&a->rng));
+                            .aim = *aim};
+    rng_seed(&s->context.rng, rng_next(&a->rng));
     list_init(&s->link);
     list_init(&s->same);
-    r->pending = 1;
-    r->long_read = s;
+    request_wait(r, type);
+    r->long_read = &s->context;
     r->kept = api_kept_ref(a->kept);
     return s;
 }
@@ -87,58 +86,61 @@ void long_read_begin(struct request *r,
                      struct slice key,
                      struct group *g,
                      const struct read_aim *aim,
-                     long_read_done done)
+                     const struct wait_type *type)
 {
-    struct long_read *s = long_read_new(r, key, aim, done);
+    struct long_read *s = long_read_new(r, key, aim, type);
     group_pin(g);
-    s->group = g;
+    s->result.group = g;
     s->touches = group_touches(g);
     long_read_enter(r->loop, s);
 }
 
-static void on_rendered(struct request *r,
-                        struct group *g,
-                        struct answer *answer,
-                        const struct api_resource *res,
-                        bool touched)
+static void long_read_resume(struct request *r, const struct long_read_result *result)
 {
-    (void)g;
-    (void)res;
-    (void)touched;
-    request_finish(r, answer_ref(answer), false);
+    r->long_read = NULL;
+    r->op.read = result;
+    request_resume(r, 0);
 }
 
-void long_read_render(struct request *r, api_render_fn render, long_read_done done)
+static void on_rendered(struct request *r, int status)
+{
+    (void)status;
+    request_respond(r, answer_ref(r->op.read->answer));
+}
+
+void long_read_render(struct request *r, api_render_fn render, const struct wait_type *type)
 {
     const struct read_aim aim = {.above = 0};
-    const struct api_resource res = {.status = 200};
     struct answer *answer = read_render(r, render);
     if (answer != NULL) {
-        done(r, NULL, answer, &res, false);
+        request_wait(r, type);
+        long_read_resume(r, &(struct long_read_result){.answer = answer});
         answer_unref(answer);
         return;
     }
-    struct long_read *s = long_read_new(r, slice_of(NULL, 0), &aim, done);
-    s->packs = s->packs && r->exchange != NULL;
+    struct long_read *s = long_read_new(r, slice_of(NULL, 0), &aim, type);
+    s->context.packs = s->context.packs && r->exchange != NULL;
     s->render = render;
     long_read_enter(r->loop, s);
 }
 
 void api_reply_render(struct api_req *r, api_render_fn render)
 {
-    long_read_render(request_of(r), render, on_rendered);
+    static const struct wait_type type = {.resume = on_rendered};
+    long_read_render(request_of(r), render, &type);
 }
 
 bool long_read_join(struct request *r,
                     struct slice key,
                     const struct read_aim *aim,
-                    long_read_done done)
+                    const struct wait_type *type)
 {
     struct api_loop *a = r->loop;
     for (struct list *l = a->long_reads.next; l != &a->long_reads; l = l->next) {
         struct long_read *s = container_of(l, struct long_read, link);
-        if (s->done == done && s->aim.above == aim->above && slice_eq(s->key, key)) {
-            list_push(&s->same, &long_read_new(r, key, aim, done)->link);
+        if (s->request->wait.type == type && s->aim.above == aim->above &&
+            slice_eq(s->context.key, key)) {
+            list_push(&s->same, &long_read_new(r, key, aim, type)->link);
             return true;
         }
     }
@@ -152,48 +154,33 @@ static void long_read_evaluate(void *arg)
     struct request *r = s->request;
     struct reg_reader *reader;
     if (reg_reader_open(r->loop->server->store, NULL, NULL, &reader) != 0) {
-        s->answer = request_answer_text(503, "Too many large reads are in progress; try again");
-        s->res = (struct api_resource){.status = 503};
+        s->result.answer = response_text(503, too_many);
+        s->result.res = (struct api_resource){.status = 503};
         return;
     }
     r->pub.reader = reader;
-    s->answer = s->render != NULL ? read_render(r, s->render)
-                                  : read_evaluate_on_thread(r, &s->aim, &s->res);
+    s->result.answer = s->render != NULL ? read_render(r, s->render)
+                                         : read_evaluate_on_thread(r, &s->aim, &s->result.res);
     reg_reader_close(reader);
-}
-
-static void long_read_tell(struct long_read *s,
-                           struct group *g,
-                           struct answer *answer,
-                           const struct api_resource *res,
-                           bool touched)
-{
-    struct request *r = s->request;
-    r->long_read = NULL;
-    r->pending = 0;
-    s->done(r, g, answer, res, touched);
 }
 
 static void long_read_finish(struct api_loop *a, struct long_read *s)
 {
-    struct answer *answer = s->answer;
-    struct api_resource res = s->res; /* its names may live in the request, which goes last */
-    struct group *g = s->group;
+    struct long_read_result result = s->result; /* @s is freed with its request, which goes last */
     loop_sync(a);
-    bool touched = g == NULL || group_touches(g) != s->touches;
-    if (answer != NULL && !touched) {
-        read_keep(s->request, s->key, answer, &res);
+    result.touched = result.group == NULL || group_touches(result.group) != s->touches;
+    if (result.answer != NULL && !result.touched) {
+        read_keep(s->request, s->context.key, result.answer, &result.res);
     }
     struct list *l;
     while ((l = list_pop(&s->same)) != NULL) {
-        long_read_tell(container_of(l, struct long_read, link), g, answer, &res, touched);
+        long_read_resume(container_of(l, struct long_read, link)->request, &result);
     }
-    long_read_tell(s, g, answer, &res, touched);
-    answer_unref(answer);
-    if (g != NULL) {
-        group_unpin(g);
+    long_read_resume(s->request, &result);
+    answer_unref(result.answer);
+    if (result.group != NULL) {
+        group_unpin(result.group);
     }
-    loop_schedule(a);
 }
 
 static void on_looked(struct reg_reply *reply)
@@ -203,7 +190,7 @@ static void on_looked(struct reg_reply *reply)
     work_end(&s->work);
     s->request->pub.reader = a->reader;
     a->long_read_at_work = false;
-    long_read_start_next(a); /* before the loop may find out that it has stopped */
+    long_read_start_next(a);
     long_read_finish(a, s);
 }
 

@@ -13,14 +13,14 @@
 #include <assert.h>
 #include <stdio.h>
 
-#include "api/http/audit/audit.h"
+#include "api/http/read/cache.h"
 #include "api/http/read/long_read.h"
 #include "api/http/read/read_client.h"
 #include "api/http/read/read_demand.h"
 #include "api/http/read/read_lookups.h"
+#include "api/http/read/read_options.h"
 #include "api/http/read/read_zone.h"
 #include "api/http/request/authorize.h"
-#include "api/http/request/exchange.h"
 #include "api/http/target.h"
 #include "base/err.h"
 #include "base/hash.h"
@@ -134,7 +134,7 @@ static struct answer *read_find_kept(struct request *r,
 void read_settle_level(struct api_loop *a, struct read_options *o)
 {
     o->stale = o->stale && !read_is_too_stale(a, o->max_stale_ns);
-    if (read_client_is_disconnected(a)) {
+    if (loop_is_disconnected(a)) {
         (void)read_client_downgrade(a, o); /* otherwise the read barrier rejects it */
     }
 }
@@ -213,21 +213,22 @@ static void read_park(struct request *r, struct group *g, const struct read_opti
         deadline_ms = soon_ms < deadline_ms ? soon_ms : deadline_ms;
         index = group_index(g);
     }
-    if (exchange_park(x, g, index, deadline_ms) != 0) {
-        request_finish(r, request_answer_text(503, "Too many blocking queries"), false);
+    if (waiter_park(g, &x->waiter, index, deadline_ms) != 0) {
+        request_reject(r, 503, "Too many blocking queries");
         return;
     }
+    x->request = NULL;
+    x->ops->waits(x, true);
     log_debug("agent.http", "Blocking query started waiting: index=%llu",
               (unsigned long long)o->index);
-    audit_request(r->loop->server->audit, &r->pub, 0, SLICE_LIT(""));
+    request_audit(r, 0, SLICE_LIT(""));
     x->waiter.who = r->pub.who;
     x->waiter.needs_servers = read_client_needs_servers(r);
     x->waiter.open = r->pub.acl == NULL;
     x->waiter.ahead = origin == READ_INDEX_AHEAD ? READ_AHEAD_CHECKS : 0;
     r->loop->has_waiters_ahead = r->loop->has_waiters_ahead || origin == READ_INDEX_AHEAD;
     r->pub.who = NULL;
-    r->exchange = NULL;
-    request_free(r);
+    request_close(r);
 }
 
 /* The store has no news: park in @g, which is pinned. @touched: by now there may be some. */
@@ -254,26 +255,23 @@ static void read_park_after_evaluation(struct request *r,
     loop_sync(a);
 }
 
-static void on_long_read(struct request *r,
-                         struct group *g,
-                         struct answer *answer,
-                         const struct api_resource *res,
-                         bool touched)
+static void on_long_read(struct request *r, int status)
 {
-    if (read_client_forward(r, res)) {
+    const struct long_read_result *result = r->op.read;
+    (void)status;
+    if (read_client_forward(r, &result->res)) {
         return;
     }
-    if (answer != NULL) {
-        request_finish(r, answer_ref(answer), false);
-    } else if (r->exchange == NULL) {
-        request_free(r);
-    } else {
-        read_park_after_evaluation(r, g, res, touched);
+    if (result->answer != NULL) {
+        request_respond(r, answer_ref(result->answer));
+    } else if (r->exchange != NULL) {
+        read_park_after_evaluation(r, result->group, &result->res, result->touched);
     }
 }
 
 void read_answer_or_park(struct request *r)
 {
+    static const struct wait_type long_read = {.resume = on_long_read};
     struct api_loop *a = r->loop;
     struct read_options *o = &r->read;
     struct slice key = read_shared_name(r);
@@ -284,19 +282,18 @@ void read_answer_or_park(struct request *r)
     struct answer *kept = read_find_kept(r, key, o);
     if (kept != NULL && (o->index == 0 || read_has_news(r, kept->index, o->index)) &&
         read_may_tell(r, kept, o->index)) {
-        request_finish(r, answer_ref(kept), false);
+        request_respond(r, answer_ref(kept));
         return;
     }
     struct group *g = o->index > 0 ? group_find(a->blocking, key) : NULL;
     if (g != NULL && !group_dirty(g) && group_index(g) == o->index) {
         read_park(r, g, o);
-        loop_schedule(a);
         return;
     }
     struct read_aim aim = {.above = o->index,
                            .moved = read_is_unordered(r),
                            .quiet = !blocking_has_room(a->blocking, uv_now(a->uv))};
-    if (long_read_join(r, key, &aim, on_long_read)) {
+    if (long_read_join(r, key, &aim, &long_read)) {
         return;
     }
     struct api_resource res;
@@ -308,12 +305,12 @@ void read_answer_or_park(struct request *r)
     }
     if (answer != NULL) {
         (void)read_may_tell(r, answer, o->index); /* there was room */
-        request_finish(r, answer, false);
+        request_respond(r, answer);
         return;
     }
     g = group_get(a->blocking, key);
     if (g == NULL) {
-        request_finish(r, request_answer_text(503, "Too many blocking queries"), false);
+        request_reject(r, 503, "Too many blocking queries");
         return;
     }
     group_set_who(g, r->pub.who);
@@ -321,21 +318,27 @@ void read_answer_or_park(struct request *r)
         if (group_index(g) == 0) {
             group_subscribe(g, &res);
         }
-        long_read_begin(r, res.private_body ? slice_of(NULL, 0) : key, g, &aim, on_long_read);
+        long_read_begin(r, res.private_body ? slice_of(NULL, 0) : key, g, &aim, &long_read);
     } else {
         read_park_after_evaluation(r, g, &res, false);
     }
     group_unpin(g);
-    loop_schedule(a);
 }
 
 static void on_read_barrier(struct request *r, int status)
 {
-    const bool lost_servers = status != 0 && status != E_FULL;
-    if (lost_servers || read_client_is_disconnected(r->loop)) {
-        status = read_client_downgrade(r->loop, &r->read) ? 0 : status;
+    (void)status;
+    if (loop_is_disconnected(r->loop)) {
+        (void)read_client_downgrade(r->loop, &r->read); /* otherwise the evaluation rejects it */
     }
-    if (status != 0) {
+    read_answer_or_park(r);
+}
+
+/* A client agent that has lost its servers may serve the read as a stale one. */
+static void on_read_barrier_failed(struct request *r, int status)
+{
+    const bool lost_servers = status != E_FULL || loop_is_disconnected(r->loop);
+    if (!lost_servers || !read_client_downgrade(r->loop, &r->read)) {
         read_barrier_refuse(r, status);
     } else if (authorize_again(r)) {
         read_answer_or_park(r);
@@ -345,14 +348,14 @@ static void on_read_barrier(struct request *r, int status)
 static void on_read_barrier_tried(struct request *r, int status)
 {
     r->read.caught_up = status == 0; /* otherwise the store is as fresh as it can be */
-    if (authorize_again(r)) {
-        read_answer_or_park(r);
-    }
+    read_answer_or_park(r);
 }
 
 /* A read that needs no leader: true, it waits for one who is there. */
 static bool read_tries_barrier(struct request *r)
 {
+    static const struct wait_type type = {
+        .resume = on_read_barrier_tried, .cancel = request_dequeue, .reauthorize = true};
     struct api_loop *a = r->loop;
     const bool owned = read_has(r, API_CLUSTER_OWNED) && a->server->cluster_owned;
     /* The leader settles whether an index above the store's is from this cluster. */
@@ -360,12 +363,15 @@ static bool read_tries_barrier(struct request *r)
                        read_index_origin(r, r->read.index) == READ_INDEX_AHEAD;
     const bool events = read_has(r, API_UNORDERED) && !r->read.consistent;
     return (owned || ahead || events) && loop_moment(a)->known_leader &&
-           !read_barrier_open(a, false) &&
-           read_barrier_wait(r, false, on_read_barrier_tried) == 0;
+           !read_barrier_open(a, false) && read_barrier_try(r, false, &type) == 0;
 }
 
 static void read_pass_barrier(struct request *r)
 {
+    static const struct wait_type type = {.resume = on_read_barrier,
+                                          .fail = on_read_barrier_failed,
+                                          .cancel = request_dequeue,
+                                          .reauthorize = true};
     const struct read_options *o = &r->read;
     if (read_tries_barrier(r)) {
         return;
@@ -373,11 +379,8 @@ static void read_pass_barrier(struct request *r)
     if (((r->pub.endpoint->flags & API_META) == 0 && !o->consistent) || o->stale ||
         read_barrier_open(r->loop, o->consistent)) {
         read_answer_or_park(r);
-        return;
-    }
-    int rv = read_barrier_wait(r, o->consistent, on_read_barrier);
-    if (rv != 0) {
-        on_read_barrier(r, rv);
+    } else {
+        read_barrier_wait(r, o->consistent, &type);
     }
 }
 
@@ -386,12 +389,48 @@ void read_run(struct request *r)
     struct read_options *o = &r->read;
     const char *error = read_options_parse(r, o);
     if (error != NULL) {
-        request_finish(r, request_answer_text(400, error), false);
+        request_reject(r, 400, error);
         return;
     }
     read_settle_level(r->loop, o);
     read_count(r);
     if (!read_lookups_wait(r, read_pass_barrier)) {
         read_pass_barrier(r);
+    }
+}
+
+/* ---- calls that read ---- */
+
+/* Parses the consistency mode into @o. A call does not block, but Consul validates ?index and ?wait
+ * too. Returns false if it has rejected @r. */
+static bool read_parse_mode(struct request *r, struct read_options *o)
+{
+    struct read_options unused = {.index = 0};
+    *o = unused;
+    const char *error = read_options_level(r, o);
+    error = error != NULL ? error : read_options_wait(r, &unused);
+    if (error != NULL) {
+        request_reject(r, 400, error);
+    }
+    return error == NULL;
+}
+
+bool api_read_options_good(struct api_req *r)
+{
+    struct read_options unused;
+    return read_parse_mode(request_of(r), &unused);
+}
+
+void api_await_read(struct api_req *pub, api_call_fn then)
+{
+    struct request *r = request_of(pub);
+    if (!read_parse_mode(r, &r->read)) {
+        return;
+    }
+    read_settle_level(r->loop, &r->read);
+    if (r->read.stale) {
+        then(pub);
+    } else {
+        api_await_fresh(pub, r->read.consistent, then);
     }
 }

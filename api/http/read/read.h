@@ -3,6 +3,7 @@
 #ifndef API_HTTP_READ_H_
 #define API_HTTP_READ_H_
 
+#include "api/http/read/blocking.h"
 #include "api/http/read/read_evaluate.h"
 
 /* Answer the read @r now or later, or park its connection; @r is not the caller's any more. */

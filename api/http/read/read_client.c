@@ -1,21 +1,12 @@
 /* On a client agent, loop_moment() reports a known leader exactly while the agent is connected. */
 #include "api/http/read/read_client.h"
 
-#include <stdio.h>
-
+#include "api/http/read/blocking.h"
 #include "registry/cache/cache.h"
-#include "registry/client_agent.h"
-
-enum { READ_CLIENT_TEXT_SIZE = ERRMSG_SIZE + 128 };
 
 static bool read_client_uses_cache(const struct request *r)
 {
     return r->pub.server->client != NULL && r->pub.endpoint->on_client == ON_CLIENT_CACHED;
-}
-
-bool read_client_is_disconnected(struct api_loop *a)
-{
-    return a->server->client != NULL && !loop_moment(a)->known_leader;
 }
 
 bool read_client_downgrade(const struct api_loop *a, struct read_options *o)
@@ -48,31 +39,11 @@ static bool read_client_keeps_waiting(void *arg, struct waiter *w)
 void read_client_wake_strict(struct api_loop *a)
 {
     blocking_hurry(a->blocking, read_client_keeps_waiting, NULL);
-    loop_schedule(a);
-}
-
-static const char *read_client_describe(struct request *r, const char *summary)
-{
-    struct reg_client *client = r->pub.server->client;
-    struct errmsg why = {""};
-    char *text = api_alloc(&r->pub, READ_CLIENT_TEXT_SIZE);
-    client->explain(client, &why);
-    (void)snprintf(text, READ_CLIENT_TEXT_SIZE, "%s%s%s", summary, why.text[0] != '\0' ? ": " : "",
-                   why.text);
-    return text;
-}
-
-const char *read_client_explain(struct request *r)
-{
-    struct reg_client *client = r->pub.server->client;
-    /* Consul's clients look for these two texts. */
-    const bool has_server = client->status(client).generation != 0;
-    return read_client_describe(r, has_server ? "No cluster leader" : "No known Consul servers");
 }
 
 const char *read_client_explain_denial(struct request *r)
 {
-    return read_client_describe(
+    return request_describe_outage(
         r, "Permission denied: acl.down_policy is \"deny\", and the servers are unavailable");
 }
 
@@ -94,7 +65,7 @@ bool read_client_admits(struct request *r, struct api_resource *res)
         return read_client_refuse(res, 403, read_client_explain_denial(r));
     }
     if (!connected && !r->read.stale) {
-        return read_client_refuse(res, 500, read_client_explain(r));
+        return read_client_refuse(res, 500, request_explain_outage(r));
     }
     if (!reg_cache_contains(r->pub.reader, REG_CACHE_SERVICE, r->pub.tail)) {
         *res = (struct api_resource){

@@ -8,8 +8,6 @@
 
 #include "api/http/request/request.h"
 
-/* Returns true if the loop belongs to a client agent whose cache is not current. */
-bool read_client_is_disconnected(struct api_loop *a);
 /* Turns a default read into a stale one. Returns false if the request or the configuration does not
  * allow that. */
 bool read_client_downgrade(const struct api_loop *a, struct read_options *o);
@@ -27,8 +25,6 @@ bool read_client_forward(struct request *r, const struct api_resource *res);
 /* Returns true if a response from the loop's response cache may serve @r. */
 bool read_client_admits_cached(struct request *r);
 
-/* Returns why a request cannot be served without the servers. The text lives as long as @r. */
-const char *read_client_explain(struct request *r);
 /* Returns the error of acl.down_policy "deny", which lives as long as @r. */
 const char *read_client_explain_denial(struct request *r);
 

@@ -6,7 +6,7 @@
 
 #include <assert.h>
 
-#include "api/http/read/long_read.h"
+#include "api/http/read/cache.h"
 #include "api/http/read/read_client.h"
 #include "api/http/read/read_demand.h"
 #include "api/http/read/read_past.h"
@@ -86,7 +86,7 @@ static bool evaluate_render_body(struct request *r,
         evaluate_open_body(r, compact);
         render(&r->pub, compact);
         if (r->pub.type == NULL) {
-            request_add_json(r, a, buf_slice(compact));
+            response_add_json(r, a, buf_slice(compact));
         } else {
             buf_add_slice(&a->body, buf_slice(compact));
         }
@@ -112,9 +112,9 @@ static bool evaluate_filter_spent(const struct request *r)
 static struct answer *evaluate_refuse_long(const struct request *r)
 {
     return evaluate_filter_spent(r)
-               ? request_answer_text(
+               ? response_text(
                      400, "The filter is too expensive to evaluate: use fewer or simpler patterns")
-               : request_answer_text(500, "The response is too large, or took too long to build");
+               : response_text(500, "The response is too large, or took too long to build");
 }
 
 /* The answer to a resource found by @res; the body is rendered inside the caller's bracket. */
@@ -124,10 +124,10 @@ static struct answer *evaluate_make_answer(struct request *r,
 {
     if ((res->status == 500 && !res->bare) || (res->status == 403 && res->index == 0) ||
         res->failed) {
-        return request_answer_failure(r, res->status, res->error);
+        return response_failure(r, res->status, res->error);
     }
     if (res->status != 200) {
-        struct answer *a = request_answer_text(res->status, res->error);
+        struct answer *a = response_text(res->status, res->error);
         a->index = res->index;
         a->own = res->own > 0 ? res->own : res->index;
         if (res->index > 0 && !res->bare) {
@@ -140,7 +140,7 @@ static struct answer *evaluate_make_answer(struct request *r,
     const char *type = res->content_type != NULL ? res->content_type
                        : res->raw                ? "text/plain"
                                                  : "application/json";
-    struct answer *a = request_answer_new(200, type);
+    struct answer *a = response_new(200, type);
     a->index = res->index;
     a->own = res->own > 0 ? res->own : res->index;
     a->tells_cache =
@@ -299,7 +299,7 @@ struct answer *read_render(struct request *r, api_render_fn render)
     reg_read_end(pub->reader);
     struct answer *a = NULL;
     if (whole) {
-        a = request_answer_new(pub->status != 0 ? pub->status : 200,
+        a = response_new(pub->status != 0 ? pub->status : 200,
                                pub->type != NULL ? pub->type : "application/json");
         buf_add_slice(&a->head, buf_slice(&body.head));
         a->body = body.body;

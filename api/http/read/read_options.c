@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "api/http/read/read_past.h"
-#include "api/http/request/request.h"
 #include "base/duration.h"
 #include "base/encoding.h"
 

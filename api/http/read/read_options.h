@@ -2,22 +2,7 @@
 #ifndef API_HTTP_READ_OPTIONS_H_
 #define API_HTTP_READ_OPTIONS_H_
 
-#include <stdbool.h>
-#include <stdint.h>
-
-struct request;
-
-/* Neither stale nor consistent: as fresh as what the leader believes, Consul's default. */
-struct read_options {
-    uint64_t index;
-    int64_t wait_ns;
-    int64_t max_stale_ns; /* of a stale read: without contact for longer it is a default one; 0: any
-                           * contact will do */
-    bool stale;
-    bool consistent;
-    bool leader;    /* ?leader: a default read that must not become a stale one */
-    bool caught_up; /* a stale read has passed the read barrier, because of its index */
-};
+#include "api/http/request/request.h"
 
 /* Returns NULL, or the text of a 400, which lives as long as @r or is static. */
 const char *read_options_parse(struct request *r, struct read_options *o);

@@ -6,9 +6,9 @@
 #include "api/http/read/channel.h"
 #include "api/http/read/long_read.h"
 #include "api/http/read/read.h"
+#include "api/http/read/read_options.h"
 #include "api/http/read/read_zone.h"
 #include "api/http/request/authorize.h"
-#include "api/http/request/exchange.h"
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "registry/history/history.h"
@@ -76,23 +76,21 @@ static void on_parked_evaluated(struct request *r,
         group_set(g, res->index, answer, error || back || read_is_unordered(r));
     }
     group_set_missing(g, res->missing);
-    request_free(r);
+    request_close(r);
 }
 
-static void on_parked_long_read(struct request *r,
-                                struct group *g,
-                                struct answer *answer,
-                                const struct api_resource *res,
-                                bool touched)
+static void on_parked_long_read(struct request *r, int status)
 {
-    (void)touched; /* group_back() looks itself */
-    on_parked_evaluated(r, g, answer, res);
-    group_back(g);
+    const struct long_read_result *result = r->op.read;
+    (void)status;
+    on_parked_evaluated(r, result->group, result->answer, &result->res);
+    group_back(result->group); /* it finds out itself whether the group was touched */
 }
 
 /* Something that @g depends on has changed: evaluate its read again. */
 static void parked_evaluate(struct api_loop *a, struct group *g)
 {
+    static const struct wait_type long_read = {.resume = on_parked_long_read};
     struct request *r = parked_reopen(a, g, group_who(g));
     if (r == NULL) {
         return; /* its waiters run out of time at worst */
@@ -104,7 +102,7 @@ static void parked_evaluate(struct api_loop *a, struct group *g)
     if (cut) {
         group_subscribe(g, &res);
         group_away(g);
-        long_read_begin(r, api_copy(&r->pub, group_key(g)), g, &aim, on_parked_long_read);
+        long_read_begin(r, api_copy(&r->pub, group_key(g)), g, &aim, &long_read);
         return;
     }
     on_parked_evaluated(r, g, answer, &res);
@@ -132,10 +130,12 @@ static bool parked_recheck_rights(struct api_loop *a,
 
 static void parked_resume(struct api_loop *a, struct exchange *x, struct request *r)
 {
-    exchange_resume(x, r);
+    x->request = r;
+    r->exchange = x;
+    x->ops->waits(x, false);
     /* On a client agent, the evaluation decides: read_client.h. */
     if (a->server->client == NULL && !r->read.stale && !loop_moment(a)->known_leader) {
-        request_finish(r, request_answer_failure(r, 500, "No cluster leader"), false);
+        request_fail(r, 500, "No cluster leader");
     } else if (r->pub.who == NULL || authorize_endpoint(r)) {
         read_answer_or_park(r);
     }
@@ -174,8 +174,8 @@ static void parked_answer_overdue(struct api_loop *a, struct waiter *w)
     } else if (r != NULL) {
         parked_resume(a, x, r);
     } else {
-        answer = still ? request_answer_text(503, "Out of memory")
-                       : request_answer_text(403, "ACL not found");
+        answer = still ? response_text(503, "Out of memory")
+                       : response_text(403, "ACL not found");
         exchange_answer(x, answer, false);
         answer_unref(answer);
     }
@@ -195,7 +195,6 @@ void read_recheck_rights(struct api_loop *a)
     if (a->book != NULL && acl_book_moved(a->book)) {
         blocking_hurry(a->blocking, parked_may_the_same, a);
         channels_recheck_rights(a);
-        loop_schedule(a);
     }
 }
 
@@ -222,7 +221,6 @@ void read_recheck_ahead(struct api_loop *a)
     }
     a->has_waiters_ahead = false;
     blocking_hurry(a->blocking, parked_index_may_be_valid, a);
-    loop_schedule(a);
 }
 
 /* False while so many answers wait to be sent that no further group may be evaluated. */
@@ -267,7 +265,6 @@ void read_wake_turn(struct api_loop *a)
             break;
         }
     }
-    loop_schedule(a);
 }
 
 void read_wake_all(struct api_loop *a)

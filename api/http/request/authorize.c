@@ -49,7 +49,7 @@ void authorize_view(const struct acl_who *w, char out[AUTHORIZE_VIEW])
 /* ---- denials ---- */
 
 /* The rule of that @kind which would grant what was denied: whoever is refused for it finds it in
- * the answer's head (request_finish()), as the text is Consul's, which clients compare. */
+ * the answer's head (request_respond()), as the text is Consul's, which clients compare. */
 static void note_rule(struct api_req *r,
                       enum acl_resource resource,
                       const char *kind,
@@ -155,7 +155,7 @@ void api_reply_denied(struct api_req *pub, const char *text)
         api_reply_error(pub, 403, "%s", text);
         return;
     }
-    request_finish(r, request_answer_failure(r, 403, text), false);
+    request_fail(r, 403, text);
 }
 
 bool api_allowed(struct api_req *r,
@@ -305,7 +305,7 @@ bool authorize_upload(struct request *r)
 static void enter(struct request *r, int rc)
 {
     if (may_enter(r, rc)) {
-        r->authorized(r);
+        r->next(r);
     }
 }
 
@@ -361,9 +361,9 @@ static void on_settled(struct request *r, int status)
     a->settled = status == 0;
     loop_sync(a);
     if (loop_has_acls(a)) {
-        authorize_request(r, r->authorized);
+        authorize_request(r, r->next);
     } else if (status == 0 || (manages_servers(r) && !tells_secret_early(r))) {
-        r->authorized(r);
+        r->next(r);
     } else {
         read_barrier_refuse(r, status);
     }
@@ -382,14 +382,12 @@ static bool is_settled(struct request *r)
 
 static void enter_open(struct request *r)
 {
+    static const struct wait_type type = {.resume = on_settled, .cancel = request_dequeue};
     if (is_settled(r)) {
-        r->authorized(r);
+        r->next(r);
         return;
     }
-    int rc = read_barrier_wait(r, false, on_settled);
-    if (rc != 0) {
-        on_settled(r, rc);
-    }
+    read_barrier_wait(r, false, &type);
 }
 
 static void on_read_barrier(struct request *r, int status)
@@ -425,8 +423,9 @@ static bool is_stale_read_without_leader(struct request *r)
 
 void authorize_request(struct request *r, void (*go_on)(struct request *r))
 {
+    static const struct wait_type type = {.resume = on_read_barrier, .cancel = request_dequeue};
     int rc;
-    r->authorized = go_on;
+    r->next = go_on;
     if (!r->loop->acl_mode.on) {
         enter_open(r);
         return;
@@ -434,11 +433,9 @@ void authorize_request(struct request *r, void (*go_on)(struct request *r))
     bool known = find_who(r, &rc) || is_for_everybody(r);
     if ((known && !is_weighty(r)) || read_barrier_open(r->loop, false)) {
         enter(r, rc);
-        return;
-    }
-    rc = is_stale_read_without_leader(r) ? E_NOTLEADER
-                                         : read_barrier_wait(r, false, on_read_barrier);
-    if (rc != 0) {
-        on_read_barrier(r, rc);
+    } else if (is_stale_read_without_leader(r)) {
+        on_read_barrier(r, E_NOTLEADER);
+    } else {
+        read_barrier_wait(r, false, &type);
     }
 }

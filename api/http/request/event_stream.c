@@ -36,7 +36,7 @@ struct answer *event_stream_convert_error(struct request *r, struct answer *resp
     if (response->status == 503 && api_header(&r->pub, "X-Require-Leader").len > 0) {
         return response; /* a load balancer needs the status to try the next server */
     }
-    struct answer *stream = request_answer_new(200, media_type);
+    struct answer *stream = response_new(200, media_type);
     const struct slice text = buf_slice(&response->body);
     buf_add_str(&stream->head, "Cache-Control: no-store\r\n");
     buf_printf(&stream->body, ": %d ", response->status);

@@ -1,19 +1,14 @@
-/* For api/ only: what the parts of one serving loop share.
- *
- * The parts, from the wire inwards: conn_uv.c (connections) → request.c (one request, its memory
- * and its fate) → read.c (find, render, park, wake) with router, target, cache, blocking and answer
- * below them. server_uv.c makes and ends it all. One loop, one thread: nothing here is locked. */
+/* The state that all layers of one serving loop share. server/server_uv.c creates and frees it.
+ * Only the thread of the loop uses it, so nothing here is locked. */
 #ifndef API_HTTP_LOOP_H_
 #define API_HTTP_LOOP_H_
 
+#include <assert.h>
 #include <uv.h>
 
 #include "api/http/answer.h"
 #include "api/http/http1.h"
 #include "api/http/http_metrics.h"
-#include "api/http/read/blocking.h"
-#include "api/http/read/cache.h"
-#include "api/http/read/list_cache.h"
 #include "api/http/request/capacity.h"
 #include "api/http/request/client_memory.h"
 #include "api/http/request/read_barrier.h"
@@ -57,6 +52,7 @@ struct api_loop {
         owner; /* the thread that runs @uv; what is done on others is listed in long_read.h */
     bool owned;
     uv_loop_t *uv;
+    const struct exchange_handler *handler;
     const struct api_server *server;
     struct reg_reader *reader;
     struct queue *replies;
@@ -67,7 +63,7 @@ struct api_loop {
     struct cache *cache;
     struct cache *last_responses; /* api/http/forward/last_response.h; NULL until first needed */
     struct list_cache *lists;
-    struct read_barrier read_barrier;
+    struct read_barrier read_barriers[2]; /* default, consistent */
     struct measure *measure;
     struct acl_book *book;         /* NULL: ACLs are off, whatever the cluster has */
     struct acl_config *tunnel_acl; /* for the book of a tunnel loop: it has none of our tokens */
@@ -97,6 +93,8 @@ struct api_loop {
     struct client_memory client_memory;
     struct capacity capacity;
     struct list requests;     /* alive: being answered, or waiting for a reply */
+    struct list ready;        /* queued requests that can resume: wait.h */
+    unsigned n_queued;        /* requests in all queues */
     struct list long_reads;   /* reads that wait for the thread, by round: api/http/read/long_read.h */
     uint64_t long_read_round; /* of the last that it had */
     unsigned n_long_reads;
@@ -115,13 +113,14 @@ struct api_loop {
     bool stopping;
     void (*stopped)(void *arg);
     void *stopped_arg;
-    /* Handles; five of them, so that the last one closed ends the loop's life. */
+    /* Handles; the last one that is closed ends the loop's life. */
     unsigned n_handles;
     int listen_fd;
     uv_poll_t listener;
     uv_timer_t tick;
     uv_timer_t deadline; /* of the parked query that is due next */
     uint64_t deadline_ms;
+    uv_prepare_t prepare;
     uv_check_t check;
     uv_idle_t idle; /* keeps the loop turning while woken queries remain */
 };
@@ -146,10 +145,16 @@ static inline const struct api_access *loop_access(const struct api_loop *a)
 }
 
 /* Keeps a stopping loop alive until loop_release(). */
-void loop_retain(struct api_loop *a);
-void loop_release(struct api_loop *a);
-/* Sets the socket options for either end of an HTTP tunnel. */
-void loop_tune_tunnel(int fd);
+static inline void loop_retain(struct api_loop *a)
+{
+    a->n_retained++;
+}
+
+static inline void loop_release(struct api_loop *a)
+{
+    assert(a->n_retained > 0);
+    a->n_retained--;
+}
 
 /* The line that tells what is allowed without a rule, on every answer of an endpoint. */
 struct slice loop_policy_line(const struct api_loop *a);
@@ -161,9 +166,11 @@ const struct loop_moment *loop_moment(struct api_loop *a);
 uint64_t loop_turn_ms(const struct api_loop *a);
 /* Bring the subscriptions up to what is published, so that caches and groups are current. */
 void loop_sync(struct api_loop *a);
-/* After parking or touching: see to it that woken queries and the next deadline are served. */
-void loop_schedule(struct api_loop *a);
-/* A connection or request is gone: if the loop is stopping and empty, end it. */
-void loop_check_stopped(struct api_loop *a);
+/* Calls loop_sync() and updates a->acl_mode. */
+void loop_refresh(struct api_loop *a);
+/* Returns the header lines X-Consul-Knownleader and X-Consul-Lastcontact. */
+struct slice loop_leader_lines(struct api_loop *a, bool stale);
+/* Returns true if the loop belongs to a client agent whose cache is not current. */
+bool loop_is_disconnected(struct api_loop *a);
 
 #endif

@@ -7,7 +7,6 @@
 #include <netinet/tcp.h>
 #include <sys/socket.h>
 
-#include "api/http/request/exchange.h"
 #include "api/http/request/request.h"
 #include "base/clock.h"
 
@@ -17,7 +16,7 @@ static uint64_t socket_idle_ms(const struct exchange *x)
     uv_os_fd_t fd = -1;
     struct tcp_info info = {0};
     socklen_t size = sizeof info;
-    if (x->ways->socket == NULL || uv_fileno((const uv_handle_t *)x->ways->socket(x), &fd) != 0 ||
+    if (x->ops->socket == NULL || uv_fileno((const uv_handle_t *)x->ops->socket(x), &fd) != 0 ||
         getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) != 0) {
         return 0;
     }

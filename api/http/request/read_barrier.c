@@ -1,44 +1,31 @@
-/* How a request passes: waiting ─ the question is asked ─► covered ─ its answer ─► released ─ turn
- * by turn ─► after(). Requests that came after the question was asked wait for the next one. */
+/* A request moves from `waiting` to `covered` when the barrier request is submitted, and from there
+ * to the loop's ready queue when the reply arrives. */
 #include "api/http/request/read_barrier.h"
 
 #include <assert.h>
 
-#include "api/http/read/read.h"
-#include "api/http/read/read_client.h"
-#include "api/http/request/authorize.h"
-#include "api/http/server/heartbeat.h"
-#include "base/err.h"
+#include "api/http/request/request.h"
 
-void read_barrier_init(struct read_barrier *g, struct api_loop *a)
+void read_barrier_init(struct api_loop *a)
 {
-    *g = (struct read_barrier){.n = 0};
-    list_init(&g->released);
     for (int i = 0; i < 2; i++) {
-        g->levels[i].loop = a;
-        list_init(&g->levels[i].covered);
-        list_init(&g->levels[i].waiting);
+        a->read_barriers[i].loop = a;
+        list_init(&a->read_barriers[i].covered);
+        list_init(&a->read_barriers[i].waiting);
     }
 }
 
 bool read_barrier_open(struct api_loop *a, bool consistent)
 {
-    struct reg_read_barrier *read_barrier = a->server->read_barrier;
-    return read_barrier == NULL ? loop_moment(a)->known_leader
-                                : read_barrier->open(read_barrier, consistent);
+    struct reg_read_barrier *port = a->server->read_barrier; /* NULL in some tests */
+    return port == NULL ? loop_moment(a)->known_leader : port->open(port, consistent);
 }
 
 bool read_barrier_filled(struct api_loop *a)
 {
-    struct reg_read_barrier *read_barrier = a->server->read_barrier;
+    struct reg_read_barrier *port = a->server->read_barrier;
     /* A client agent checks each name instead. */
-    return read_barrier == NULL || a->server->client != NULL || read_barrier->filled(read_barrier);
-}
-
-static struct request *read_barrier_request(struct list *l)
-{
-    struct read_barrier_wait *w = container_of(l, struct read_barrier_wait, link);
-    return container_of(w, struct request, wait);
+    return port == NULL || a->server->client != NULL || port->filled(port);
 }
 
 /* A client agent's own endpoints work without the servers, with the tokens that it has cached. */
@@ -47,257 +34,134 @@ static bool read_barrier_is_optional(const struct request *r)
     return r->pub.server->client != NULL && r->pub.endpoint->on_client != ON_CLIENT_CACHED;
 }
 
-/* The question of the requests in @from is answered. */
-static void read_barrier_release(struct read_barrier *g, struct list *from, int status)
+static void read_barrier_wake_all(struct list *queue, int status)
 {
-    for (struct list *l = from->next; l != from; l = l->next) {
-        struct request *r = read_barrier_request(l);
-        r->wait.status = read_barrier_is_optional(r) ? 0 : status;
+    while (!list_empty(queue)) {
+        struct request *r = container_of(queue->next, struct request, wait.link);
+        request_wake(r, read_barrier_is_optional(r) ? 0 : status);
     }
-    list_splice(&g->released, from);
 }
 
-static void on_answered(struct reg_reply *reply);
+static void on_barrier_reply(struct reg_reply *reply);
 
-/* Ask for all waiting requests. On an error they go on waiting, and no question is under way. */
-static int read_barrier_ask(struct read_barrier_level *lv, bool consistent)
+static int read_barrier_submit(struct read_barrier *barrier, bool consistent)
 {
-    struct api_loop *a = lv->loop;
-    struct reg_read_barrier *read_barrier = a->server->read_barrier;
-    assert(!lv->asked && list_empty(&lv->covered));
-    lv->question = (struct reg_read_barrier_req){
-        .reply = {.to = a->replies, .done = on_answered},
-        .consistent = consistent,
-    };
-    list_init(&lv->question.reply.link);
-    int rv = read_barrier->submit(read_barrier, &lv->question);
-    if (rv == 0) {
-        lv->asked = true;
-        list_splice(&lv->covered, &lv->waiting);
+    struct reg_read_barrier *port = barrier->loop->server->read_barrier;
+    assert(!barrier->in_flight && list_empty(&barrier->covered));
+    barrier->request = (struct reg_read_barrier_req){
+        .reply = {.to = barrier->loop->replies, .done = on_barrier_reply},
+        .consistent = consistent};
+    list_init(&barrier->request.reply.link);
+    const int rc = port->submit(port, &barrier->request);
+    if (rc == 0) {
+        barrier->in_flight = true;
+        loop_retain(barrier->loop);
+        list_splice(&barrier->covered, &barrier->waiting);
     }
-    return rv;
+    return rc;
 }
 
-static void on_answered(struct reg_reply *reply)
+static void on_barrier_reply(struct reg_reply *reply)
 {
-    struct reg_read_barrier_req *q = container_of(reply, struct reg_read_barrier_req, reply);
-    struct read_barrier_level *lv = container_of(q, struct read_barrier_level, question);
-    struct api_loop *a = lv->loop;
-    assert(lv->asked);
-    lv->asked = false;
-    a->moment.at_ms = UINT64_MAX; /* whether there is a leader was found out a moment ago */
-    read_barrier_release(&a->read_barrier, &lv->covered, q->status);
-    if (!list_empty(&lv->waiting)) {
-        int rv = read_barrier_ask(lv, q->consistent); /* also for who waits while we stop */
-        read_barrier_release(&a->read_barrier, &lv->waiting, rv);
+    struct read_barrier *barrier = container_of(reply, struct read_barrier, request.reply);
+    struct api_loop *a = barrier->loop;
+    barrier->in_flight = false;
+    loop_release(a);
+    a->moment.at_ms = UINT64_MAX; /* the reply has newer information about the leader */
+    read_barrier_wake_all(&barrier->covered, barrier->request.status);
+    if (!list_empty(&barrier->waiting)) {
+        const int rc = read_barrier_submit(barrier, barrier->request.consistent);
+        read_barrier_wake_all(&barrier->waiting, rc);
     }
-    read_barrier_turn(a);
-    loop_check_stopped(a); /* everybody who waited may have hung up */
+    request_run_ready(a);
 }
 
-int read_barrier_wait(struct request *r,
-                      bool consistent,
-                      void (*after)(struct request *r, int status))
+int read_barrier_try(struct request *r, bool consistent, const struct wait_type *type)
 {
-    struct read_barrier *g = &r->loop->read_barrier;
-    struct read_barrier_level *lv = &g->levels[consistent ? 1 : 0];
-    assert(r->pending == 0 && r->wait.after == NULL && list_empty(&r->wait.link));
-    if (r->loop->server->read_barrier == NULL) {
+    struct read_barrier *barrier = &r->loop->read_barriers[consistent ? 1 : 0];
+    struct list *queue = barrier->in_flight ? &barrier->waiting : &barrier->covered;
+    if (r->pub.server->read_barrier == NULL) {
         return E_NOTLEADER;
     }
-    if (g->n >= READ_BARRIER_WAITING_MAX) {
+    if (request_queues_are_full(r->loop)) {
         return E_FULL;
     }
-    list_push(&lv->waiting, &r->wait.link);
-    int rv = E_NOTLEADER;
-    if (!read_client_is_disconnected(r->loop)) {
-        rv = lv->asked ? 0 : read_barrier_ask(lv, consistent);
+    int rc = E_NOTLEADER;
+    if (!loop_is_disconnected(r->loop)) {
+        rc = barrier->in_flight ? 0 : read_barrier_submit(barrier, consistent);
     }
-    if (rv != 0 && read_barrier_is_optional(r)) {
-        r->wait.status = 0;
-        read_barrier_resume(r);
-    } else if (rv != 0) {
-        list_remove(&r->wait.link);
-        return rv;
+    if (rc != 0 && !read_barrier_is_optional(r)) {
+        return rc;
     }
-    r->wait.after = after;
-    r->pending = 1;
-    g->n++;
+    request_enqueue(r, queue, type);
+    if (rc != 0) {
+        request_wake(r, 0);
+    }
     return 0;
 }
 
-void read_barrier_leave(struct request *r)
+void read_barrier_wait(struct request *r, bool consistent, const struct wait_type *type)
 {
-    if (r->wait.after == NULL) {
-        return;
+    const int rc = read_barrier_try(r, consistent, type);
+    if (rc != 0) {
+        request_wait(r, type);
+        request_resume(r, rc);
     }
-    assert(r->pending == 1 && r->loop->read_barrier.n > 0);
-    list_remove(&r->wait.link);
-    r->wait.after = NULL;
-    r->pending = 0;
-    r->loop->read_barrier.n--;
-}
-
-void read_barrier_turn(struct api_loop *a)
-{
-    struct read_barrier *g = &a->read_barrier;
-    if (list_empty(&g->released)) {
-        return;
-    }
-    const uint64_t held_max = a->client_memory.bytes + client_memory_burst(&a->client_memory);
-    for (int i = 0;
-         i < LOOP_WAKES_PER_TURN && !list_empty(&g->released) && a->client_memory.bytes <= held_max;
-         i++) {
-        struct request *r = read_barrier_request(g->released.next);
-        void (*after)(struct request * r, int status) = r->wait.after;
-        int status = r->wait.status;
-        read_barrier_leave(r);
-        after(r, status); /* the last touch */
-    }
-    loop_schedule(a);
-}
-
-bool read_barrier_has_work(const struct read_barrier *g)
-{
-    return !list_empty(&g->released);
-}
-
-bool read_barrier_asks(const struct read_barrier *g)
-{
-    return g->levels[0].asked || g->levels[1].asked;
 }
 
 void read_barrier_refuse(struct request *r, int status)
 {
-    assert(status != 0);
+    const struct api_server *server = r->pub.server;
+    struct reg_contact contact = {.state = REG_CONTACT_OK};
+    if ((r->pub.endpoint->flags & API_HEARTBEAT) != 0) {
+        contact = reg_proposer_status(server->proposer).contact;
+    }
     if (status == E_FULL) {
-        request_busy(&r->pub);
-    } else if (r->pub.server->client != NULL) {
-        request_finish(r, request_answer_failure(r, 500, read_client_explain(r)), false);
-    } else if (!heartbeat_refuse(r)) {
-        request_finish(r, request_answer_failure(r, 500, "No cluster leader"), false);
+        request_reject_busy(r);
+    } else if (server->client != NULL) {
+        request_fail(r, 500, request_explain_outage(r));
+    } else if (contact.state == REG_CONTACT_OK) {
+        request_fail(r, 500, "No cluster leader");
+    } else { /* A heartbeat reports the cause. Consul reports a missing leader with 500. */
+        request_reject(r, contact.cause == REG_CAUSE_NO_LEADER ? 500 : 503,
+                       reg_contact_text(contact.cause));
     }
 }
 
-/* ---- calls ---- */
-
-static void read_barrier_go_on(struct request *r)
-{
-    if (r->wait.status != 0) {
-        read_barrier_refuse(r, r->wait.status);
-    } else if (authorize_again(r)) {
-        r->passed(&r->pub);
-    }
-}
-
-static void on_call(struct request *r, int status)
-{
-    assert(status == r->wait.status);
-    r->pending = 1; /* as any reply that a call waited for */
-    request_go_on(r, read_barrier_go_on);
-}
-
-int read_barrier_suspend(struct request *r, struct list *queue, void (*then)(struct api_req *r))
-{
-    struct read_barrier *g = &r->loop->read_barrier;
-    assert(r->pending == 0 && r->in_call);
-    if (g->n >= READ_BARRIER_WAITING_MAX) {
-        return E_FULL;
-    }
-    list_push(queue, &r->wait.link);
-    r->wait.after = on_call;
-    r->wait.status = 0;
-    r->passed = then;
-    r->pending = 1;
-    g->n++;
-    return 0;
-}
-
-void read_barrier_resume(struct request *r)
-{
-    list_remove(&r->wait.link);
-    list_push(&r->loop->read_barrier.released, &r->wait.link);
-    loop_schedule(r->loop);
-}
-
-static void read_barrier_go_on_anyway(struct request *r)
-{
-    if (authorize_again(r)) {
-        r->passed(&r->pub);
-    }
-}
-
-static void on_try(struct request *r, int status)
-{
-    (void)status; /* the store is as fresh as it can be */
-    r->pending = 1;
-    request_go_on(r, read_barrier_go_on_anyway);
-}
+/* ---- The interface of endpoint.h ---- */
 
 bool api_takes_stale(struct api_req *r)
 {
     return api_flag(r, "stale") && read_barrier_filled(request_of(r)->loop);
 }
 
-void api_await_fresh(struct api_req *pub, bool consistent, api_call_fn then)
+bool api_is_fresh(const struct api_req *r)
 {
-    struct request *r = request_of(pub);
-    assert(r->pending == 0 && r->in_call);
-    if (read_barrier_open(r->loop, consistent)) {
-        then(pub);
-        return;
-    }
-    r->passed = then;
-    int rv = read_barrier_wait(r, consistent, on_call);
-    if (rv != 0) {
-        read_barrier_refuse(r, rv);
-    }
+    return read_barrier_open(request_of(r)->loop, false);
 }
 
-bool api_is_fresh(const struct api_req *pub)
+void api_await_fresh(struct api_req *r, bool consistent, api_call_fn then)
 {
-    return read_barrier_open(request_of(pub)->loop, false);
-}
-
-void api_try_fresh(struct api_req *pub, api_call_fn then)
-{
-    struct request *r = request_of(pub);
-    assert(r->pending == 0 && r->in_call);
-    r->passed = then;
-    if (!loop_moment(r->loop)->known_leader || read_barrier_wait(r, false, on_try) != 0) {
-        then(pub);
-    }
-}
-
-/* Level and wait, of which only the first is kept. False: the request was answered. */
-static bool take_level(struct request *r, struct read_options *level)
-{
-    struct read_options unused = {.index = 0}; /* it does not wait, but Consul reads them */
-    *level = (struct read_options){.index = 0};
-    const char *error = read_options_level(r, level);
-    error = error != NULL ? error : read_options_wait(r, &unused);
-    if (error != NULL) {
-        request_finish(r, request_answer_text(400, error), false);
-    }
-    return error == NULL;
-}
-
-bool api_read_options_good(struct api_req *pub)
-{
-    struct read_options unused;
-    return take_level(request_of(pub), &unused);
-}
-
-void api_await_read(struct api_req *pub, api_call_fn then)
-{
-    struct request *r = request_of(pub);
-    if (!take_level(r, &r->read)) {
-        return;
-    }
-    read_settle_level(r->loop, &r->read);
-    if (r->read.stale) {
-        then(pub);
+    static const struct wait_type type = {.resume = request_continue_call,
+                                          .fail = read_barrier_refuse,
+                                          .cancel = request_dequeue,
+                                          .reauthorize = true};
+    struct request *request = request_of(r);
+    if (read_barrier_open(request->loop, consistent)) {
+        then(r);
     } else {
-        api_await_fresh(pub, r->read.consistent, then);
+        request->then.call = then;
+        read_barrier_wait(request, consistent, &type);
+    }
+}
+
+void api_try_fresh(struct api_req *r, api_call_fn then)
+{
+    static const struct wait_type type = {
+        .resume = request_continue_call, .cancel = request_dequeue, .reauthorize = true};
+    struct request *request = request_of(r);
+    request->then.call = then;
+    if (!loop_moment(request->loop)->known_leader || read_barrier_try(request, false, &type) != 0) {
+        then(r);
     }
 }

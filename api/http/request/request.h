@@ -1,29 +1,16 @@
-/* For api/ only: one request from its head to its answer: memory, routing, refusals, calls.
- *
- * Lives from the head to the answer, longer if the client hangs up while a proposal, a probe or a
- * cluster request is outstanding: those are embedded here and come back through the loop's reply
- * queue. */
-#ifndef API_HTTP_REQUEST_H_
-#define API_HTTP_REQUEST_H_
+/* One HTTP request, from its head to its response. wait.h describes its waits and its lifetime. */
+#ifndef API_HTTP_REQUEST_REQUEST_H_
+#define API_HTTP_REQUEST_REQUEST_H_
 
 #include "api/http/audit/audit_change.h"
-#include "api/http/read/read_options.h"
 #include "api/http/request/change_log.h"
-#include "api/http/request/loop.h"
+#include "api/http/request/exchange.h"
+#include "api/http/request/response.h"
+#include "api/http/request/wait.h"
 #include "api/http/request/work.h"
+#include "registry/client_agent.h"
 
-struct long_read;
-struct exchange;
-struct filter;
-struct forward;
-
-enum { REQUEST_BLOCK = 2048 };
-
-/* Memory for the result of a write: api_await_memory(). */
-struct request_reservation {
-    size_t bytes;
-    bool granted;
-};
+enum { REQUEST_BLOCK = 2048 }; /* bytes of the arena that are part of the request */
 
 /* The caller's zone when the request has no ?zone=: api/http/read/read_zone.h. */
 struct request_zone {
@@ -33,142 +20,162 @@ struct request_zone {
     struct slice forwarded; /* on a tunnel, the zone that the client agent has sent */
 };
 
+/* The query parameters that apply to all reads: api/http/read/read_options.h. */
+struct read_options {
+    uint64_t index;
+    int64_t wait_ns;
+    int64_t max_stale_ns; /* a stale read on an older store becomes a default read; 0: no limit */
+    bool stale;
+    bool consistent;
+    bool leader;    /* ?leader: a default read that must not become a stale one */
+    bool caught_up; /* a stale read has passed the read barrier, because of its index */
+};
+
+/* A read on a worker thread uses this in place of the loop: api/http/read/long_read.h. */
+struct long_read_context {
+    struct rng rng;
+    bool known_leader;
+    uint64_t last_contact_ms;
+    bool packs;       /* some client of the loop accepts gzip */
+    struct slice key; /* of the response in the cache */
+};
+
 struct request {
     struct api_req pub;
-    struct list link; /* loop->requests */
+    struct list link; /* in loop->requests */
     struct api_loop *loop;
-    struct exchange *exchange; /* NULL: the client is gone, or a parked query is looked at */
-    bool has_client;           /* its address is known, also when it is gone */
-    unsigned char client[ACCESS_ADDRESS];
-    struct request_zone zone;
-    uint8_t major, minor; /* of the version of HTTP */
+    struct exchange *exchange; /* NULL after the response or a disconnect, or without a client */
+    struct {
+        const struct wait_type *type; /* NULL: the request does not wait */
+        struct list link;             /* in a queue, or in no list */
+        int status;                   /* set by request_wake() */
+    } wait;
+    unsigned holds;
+    bool answered;
+    void (*next)(struct request *r); /* the step of the engine that follows a wait */
+
+    /* The head and the body. */
+    uint8_t major, minor; /* the version of HTTP */
+    bool has_client;      /* @client is valid, also after a disconnect */
+    bool add_slash;       /* the path names an endpoint but for its final slash */
+    bool options_star;    /* OPTIONS * */
+    bool spooling;        /* more of an upload follows */
+    int params_error;     /* of target_params() */
+    unsigned n_fields;
+    const struct http_field *fields;
     struct slice raw_path;
     struct slice raw_query;
-    const struct http_field *fields;
-    unsigned n_fields;
-    int params_error; /* target_params() */
-    bool add_slash;
-    bool options_star;
+    struct request_zone zone;
     uint64_t body_max;
-    uint64_t body_announced; /* by Content-Length; 0: not known */
-    bool spooling;           /* API_SPOOL: not all of the body is in its file yet */
+    uint64_t body_announced; /* by Content-Length; 0: unknown */
     struct buf body;
-    struct buf extra;          /* header lines set by the handler */
-    struct slice missing_rule; /* would have granted what was denied last; may be empty */
-    struct block *blocks;      /* the arena beyond `first` */
+
+    /* Memory. */
+    struct request_block *blocks; /* the arena beyond @first */
     size_t first_used;
     size_t head_bytes; /* of @blocks, for the copy of the head; counted as client memory */
-    struct request_reservation reservation;
     struct list bufs;
-    struct request_end *ends;              /* api_at_end(), in the arena */
-    void (*authorized)(struct request *r); /* what follows authorize_request() */
-    void (*on_evicted)(struct request *r); /* forwards a lookup; NULL for a reopened query */
-    unsigned pending;                      /* replies outstanding: 0 or 1 */
-    bool in_call;                          /* the handler is on the stack */
-    bool answered;
-    struct reg_proposal proposal;
-    uint64_t proposed_ns; /* when it was handed over */
-    unsigned scope_retries; /* of the current command */
-    void (*proposed)(struct api_req *r, int status, const struct reg_result *result);
-    struct request_job {
-        struct work work;
-        void (*done)(struct api_req *r, void *arg);
-    } job;
-    struct reg_probe_req probe;
-    void (*probed)(struct api_req *r, struct reg_probe_req *q);
-    struct reg_cluster_req cluster;
-    void (*clustered)(struct api_req *r, const struct reg_cluster_req *q);
-    void (*merged)(struct request *r); /* continues a read after read_lookups_wait() */
-    struct trace trace;            /* what the log says of a change */
-    struct audit_changes changes;  /* what the audit trail says of it */
-    struct read_options read;      /* of a read */
-    struct slice shared_name;      /* of a read, while the loop evaluates it */
-    struct answer *rendering;      /* whose body is being rendered as it will be sent; or NULL */
-    const struct filter *filter;   /* ?filter= of a read; NULL: none so far */
-    struct api_kept *kept;         /* of a read that is done on a thread */
-    struct long_read *long_read;   /* a read that is done on a thread, or waits for that */
-    /* If set, it receives the first response in place of the client, and must finish @r. */
+    struct request_cleanup *cleanups;
+    size_t reservation; /* bytes requested by api_await_memory() */
+    bool is_reserved;
+
+    /* The response and the logs. */
+    struct buf extra;             /* header lines that the handler has set */
+    struct slice missing_rule;    /* the rule that would have prevented the latest denial */
+    struct trace trace;           /* the log's description of the change */
+    struct audit_changes changes; /* the audit log's description of the change */
+    /* If set, it receives the first response in place of the client, and must respond itself. */
     void (*intercept)(struct request *r, struct answer *answer);
-    struct forward *forward;       /* of a request that is forwarded; else NULL */
-    struct read_barrier_wait wait; /* at the read barrier */
-    api_call_fn passed;            /* a call that waits there */
-    api_call_fn stream_sent;       /* streams only: api/http/endpoint.h */
-    api_call_fn stream_closed;
-    api_call_fn stream_tick; /* may be NULL */
-    max_align_t align;
-    char first[REQUEST_BLOCK];
+    api_call_fn stream_sent; /* NULL unless the response is a stream */
+    api_call_fn stream_tick; /* optional */
+
+    /* Writes. */
+    uint64_t proposed_ns;
+    unsigned scope_retries; /* of the current command */
+
+    /* Reads and forwarding. */
+    struct read_options read;
+    struct slice shared_name;              /* the cache key, while the loop evaluates the read */
+    struct answer *rendering;              /* the response whose final body is being rendered */
+    const struct filter *filter;           /* ?filter=, or NULL */
+    struct api_kept *kept;                 /* the shared value of a long read */
+    struct long_read_context *long_read;   /* NULL unless it runs or will run on a thread */
+    void (*on_evicted)(struct request *r); /* forwards a lookup; NULL for a reopened query */
+    struct forward *forward;               /* NULL unless the request is forwarded */
+
+    /* request_new() does not clear the members from here on. */
+    unsigned char client[ACCESS_ADDRESS];
+    /* The data of the current wait. The next wait overwrites it. */
+    union {
+        struct reg_reply reply; /* the first member of the next five */
+        struct reg_proposal proposal;
+        struct reg_probe_req probe;
+        struct reg_cluster_req cluster;
+        struct reg_fetch_req fetch;
+        struct work work;
+        const struct long_read_result *read;
+        struct gated *gated;
+    } op;
+    /* The handler's function that follows the current wait. */
+    union {
+        api_call_fn call;
+        void (*proposed)(struct api_req *r, int status, const struct reg_result *result);
+        void (*probed)(struct api_req *r, struct reg_probe_req *q);
+        void (*clustered)(struct api_req *r, const struct reg_cluster_req *q);
+        void (*worked)(struct api_req *r, void *arg);
+    } then;
+    _Alignas(max_align_t) char first[REQUEST_BLOCK];
 };
 
 static inline struct request *request_of(const struct api_req *r)
 {
+    /* NOLINTNEXTLINE(performance-no-int-to-ptr): it removes the const. */
     return container_of((struct api_req *)(uintptr_t)r, struct request, pub);
 }
 
-/* NULL without memory. @x may be NULL. */
-struct request *request_new(struct api_loop *a, struct exchange *x);
-/* Once a second: for streams that send as time goes by. */
-void request_tick(struct api_loop *a);
-/* The client is gone: nobody will see the answer. Frees @r unless a reply is outstanding. */
-void request_detach(struct request *r);
-
-/* False if @head is large and client memory is far over its limit. A request that waits for the
- * server cannot be closed to free memory, so it is refused beforehand. */
-bool request_is_admitted(const struct api_loop *a, const struct http_head *head);
-/* Take in the head: method, target, parameters, endpoint, limit of the body; what is kept is
- * copied. E_PROTO: the target is malformed: 400. */
-int request_open(struct request *r, const struct http_head *head);
-/* True when @r holds enough of an unfinished request to be closed for it if memory is short. */
+/* Returns true if @r holds so much memory that it may be closed when memory is short. */
 static inline bool request_is_large(const struct request *r)
 {
     return r->head_bytes + r->body.cap > CLIENT_MEMORY_OWED;
 }
-/* As request_open() for a query that was parked under @target. */
+
+/* Returns true if the body of @r is processed while it arrives (API_SPOOL). */
+static inline bool request_is_upload(const struct request *r)
+{
+    const struct api_endpoint *endpoint = r->pub.endpoint;
+    return endpoint != NULL && (endpoint->flags & API_SPOOL) != 0 && r->pub.method == API_PUT;
+}
+
+/* Returns false if @head is large and client memory is far over its limit. A request that waits
+ * for the server cannot be closed to free memory, so it is refused beforehand. */
+bool request_is_admitted(const struct api_loop *a, const struct http_head *head);
+/* Returns a new request for @x, which may be NULL, or returns NULL without memory. */
+struct request *request_new(struct api_loop *a, struct exchange *x);
+/* Copies @head, finds the endpoint, and makes @r the request of its exchange. Returns E_PROTO if
+ * the target is malformed. */
+int request_open(struct request *r, const struct http_head *head);
+/* Opens @r as the blocking query that was parked with @target. */
 void request_reopen(struct request *r, struct slice target);
-/* The body is complete: answer, now or later. May free @r. */
-void request_run(struct request *r);
-/* Forwards @r while its body still arrives. Returns false if @r was rejected and
- * is gone. */
-bool request_run_upload(struct request *r);
+/* Frees @r. Only wait.c calls it; all other code uses request_close(). */
+void request_free(struct request *r);
+/* Frees the buffers that api_buf() has returned. */
+void request_free_buffers(struct request *r);
 /* Returns the secret that authorizes @r: its token, else the default token, else "anonymous". It
  * lives as long as @r. */
 struct slice request_secret(struct request *r);
-/* The body cannot be read: answer @status with @text and end the connection. Frees @r. */
-void request_abort(struct request *r, int status, const char *text);
-/* For a read that begins on a thread. NULL is fine. */
-struct api_kept *api_kept_ref(struct api_kept *k);
-/* What a read on a thread has kept goes to the loop, if it is newer. */
-void request_hand_back_kept(struct request *r);
-/* The body goes to a file (API_SPOOL). */
-bool request_spools(const struct request *r);
-/* Move what has come of the body to its file. False: it is too long or cannot be written; it is
- * answered then, and @r is gone. */
+
+/* Moves the received part of an upload to its file. Returns false if it has rejected @r. */
 bool request_spool(struct request *r);
-/* A reply has come: run @after, which answers or asks again; free @r if it did not ask. */
-void request_go_on(struct request *r, void (*after)(struct request *r));
-/* 503 and the time after which to try again. */
-void request_busy(struct api_req *r);
-/* True when @length bytes of body are too many; it is answered then, and @r is gone. */
-bool request_too_long(struct request *r, uint64_t length);
+/* Ends the stream of @r if its permissions have changed, or else runs its timer function. Call it
+ * once a second. It may free @r. */
+void request_tick_stream(struct request *r);
 
-/* An answer with the headers of a wrapped endpoint; never NULL (the process ends without memory for
- * some 300 bytes). */
-struct answer *request_answer_new(int status, const char *content_type);
-/* Text of an error. */
-struct answer *request_answer_text(int status, const char *text);
-/* Text of what @r's endpoint refuses without having seen the state, with the index headers that
- * Consul sends along on some endpoints. */
-struct answer *request_answer_failure(const struct request *r, int status, const char *text);
-/* Append @json to the answer's body, indented as the request and the server want it. */
-void request_add_json(const struct request *r, struct answer *a, struct slice json);
-/* Send @answer (this reference is taken over) and free @r if nothing is outstanding. */
-void request_finish(struct request *r, struct answer *answer, bool linger);
-/* 200 application/json and the like without an endpoint's headers, as net/http itself answers. */
-struct answer *answer_plain(int status, const char *text);
+/* Adds a reference to @k, which may be NULL, and returns it. */
+struct api_kept *api_kept_ref(struct api_kept *k);
+/* Passes the shared value of a long read to the loop if it is newer, or else releases it. */
+void request_hand_back_kept(struct request *r);
 
-/* The tail of an answer that went out: none outstanding any more. */
-void request_free(struct request *r);
-
-/* The process cannot go on without a few hundred bytes. */
+/* Returns @p, or ends the process if it is NULL. Use it only for small allocations. */
 void *must(void *p);
 
 #endif

@@ -5,49 +5,48 @@
  * of a loop total at most half of its client memory, and further requests wait in order. */
 #include "api/http/request/request.h"
 
-static bool reservation_fits(const struct client_memory *memory, size_t bytes)
+/* Reserves the memory that @r has requested. Returns false if it is not available. */
+static bool reservation_grant(struct request *r)
 {
-    return memory->reserved == 0 || memory->reserved + bytes <= memory->max / 2;
-}
-
-static void reservation_grant(struct request *r)
-{
-    r->loop->client_memory.reserved += r->reservation.bytes;
-    r->reservation.granted = true;
-}
-
-/* Release the reservation of a finished or abandoned request, and admit waiting requests. */
-static void reservation_end(void *arg)
-{
-    struct request *r = arg;
     struct client_memory *memory = &r->loop->client_memory;
-    memory->reserved -= r->reservation.granted ? r->reservation.bytes : 0;
-    r->reservation = (struct request_reservation){.bytes = 0};
+    r->is_reserved = memory->reserved == 0 || memory->reserved + r->reservation <= memory->max / 2;
+    memory->reserved += r->is_reserved ? r->reservation : 0;
+    return r->is_reserved;
+}
+
+/* Releases the reservation of a finished or abandoned request, and admits waiting requests. */
+static void reservation_end(void *request)
+{
+    const struct request *r = request;
+    struct client_memory *memory = &r->loop->client_memory;
+    memory->reserved -= r->is_reserved ? r->reservation : 0;
     while (!list_empty(&memory->reserving)) {
-        /* NOLINTNEXTLINE(bugprone-casting-through-void): container_of() */
         struct request *next = container_of(memory->reserving.next, struct request, wait.link);
-        if (!reservation_fits(memory, next->reservation.bytes)) {
+        if (!reservation_grant(next)) {
             return;
         }
-        reservation_grant(next);
-        read_barrier_resume(next);
+        request_wake(next, 0);
     }
 }
 
 void api_await_memory(struct api_req *r, size_t bytes, api_call_fn then)
 {
+    static const struct wait_type type = {
+        .resume = request_continue_call, .cancel = request_dequeue, .reauthorize = true};
     struct request *request = request_of(r);
-    struct client_memory *memory = &request->loop->client_memory;
-    if (bytes == 0 || request->reservation.granted) {
+    struct list *queue = &request->loop->client_memory.reserving;
+    if (bytes == 0 || request->is_reserved) {
         then(r);
         return;
     }
-    request->reservation.bytes = bytes;
+    request->reservation = bytes;
     api_at_end(r, reservation_end, request);
-    if (list_empty(&memory->reserving) && reservation_fits(memory, bytes)) {
-        reservation_grant(request);
+    if (list_empty(queue) && reservation_grant(request)) {
         then(r);
-    } else if (read_barrier_suspend(request, &memory->reserving, then) != 0) {
-        request_busy(r);
+    } else if (request_queues_are_full(request->loop)) {
+        request_reject_busy(request);
+    } else {
+        request->then.call = then;
+        request_enqueue(request, queue, &type);
     }
 }

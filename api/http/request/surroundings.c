@@ -1,10 +1,8 @@
 /* What endpoints may know of their request and of the loop it is on. A read that is done on a
- * thread must not touch the loop: what it may ask for was noted in struct long_read when it began.
- */
+ * thread must not touch the loop: what it may ask for was noted in its long_read_context. */
 #include <stdio.h>
 #include <string.h>
 
-#include "api/http/read/long_read.h"
 #include "api/http/request/authorize.h"
 #include "api/http/request/request.h"
 #include "api/json/filter/filter.h"

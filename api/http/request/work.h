@@ -1,21 +1,21 @@
-/* For api/ only: a piece of work on a thread of its own, whose end comes back through a queue. */
-#ifndef API_HTTP_WORK_H_
-#define API_HTTP_WORK_H_
+/* Runs a function on a new thread, which reports its end through a reply queue. */
+#ifndef API_HTTP_REQUEST_WORK_H_
+#define API_HTTP_REQUEST_WORK_H_
 
 #include <pthread.h>
 
 #include "registry/port.h"
 
 struct work {
-    struct reg_reply reply; /* set before work_begin(); its done() begins with work_end() */
-    void (*run)(void *arg); /* on the thread */
+    struct reg_reply reply; /* its `done` must call work_end() */
+    void (*run)(void *arg);
     void *arg;
     pthread_t thread;
 };
 
-/* False: no thread is to be had; nothing happened. */
+/* Starts the thread. Returns false if the system cannot create it. */
 bool work_begin(struct work *w);
-/* The thread's last act was to reply: wait for its end. */
+/* Joins the thread, whose last action was to send the reply. */
 void work_end(struct work *w);
 
 #endif

@@ -53,7 +53,7 @@ void front_redirect(struct request *r, int status, struct slice path)
         buf_add_char(to, '?');
         buf_add_slice(to, r->raw_query);
     }
-    struct answer *a = answer_plain(status, NULL);
+    struct answer *a = response_plain(status, NULL);
     a->bare = status == 307; /* net/http sends it before Consul sees the request */
     answer_header(&a->head, "Location", buf_slice(to));
     if (r->pub.method == API_GET || r->pub.method == API_HEAD) {
@@ -66,7 +66,7 @@ void front_redirect(struct request *r, int status, struct slice path)
         buf_add_str(&a->body, http_reason(status));
         buf_add_str(&a->body, "</a>.\n\n");
     }
-    request_finish(r, a, false);
+    request_respond(r, a);
 }
 
 bool front_answered(struct request *r)
@@ -74,18 +74,16 @@ bool front_answered(struct request *r)
     const char *ui = tunnel_origin_ui_path(r);
     struct slice path = r->pub.path;
     if (slice_is(path, "/") && ui == NULL) {
-        request_finish(
+        request_respond(
             r,
-            answer_plain(200,
+            response_plain(200,
                          "Consul Agent: UI disabled. To enable, set ui_config.enabled=true in "
-                         "the agent configuration and restart."),
-            false);
+                         "the agent configuration and restart."));
     } else if (ui == NULL && (slice_is(path, "/ui") || slice_starts(path, SLICE_LIT("/ui/")))) {
-        request_finish(r,
-                       answer_plain(404,
+        request_respond(r,
+                       response_plain(404,
                                     "The web console is disabled. To enable it, set "
-                                    "ui_config.enabled to true and restart the server.\n"),
-                       false);
+                                    "ui_config.enabled to true and restart the server.\n"));
     } else if (slice_is(path, "/")) {
         front_redirect(r, 301, slice_str(ui));
     } else if (ui != NULL && slice_eq(path, slice_of(ui, strlen(ui) - 1))) {

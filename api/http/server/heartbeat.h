@@ -5,18 +5,13 @@
  *
  * A request with the header X-Require-Leader never waits: it fails with 503 without contact. A
  * proxy without health checks uses this to find a server that has a leader. */
-#ifndef API_HTTP_HEARTBEAT_H_
-#define API_HTTP_HEARTBEAT_H_
+#ifndef API_HTTP_SERVER_HEARTBEAT_H_
+#define API_HTTP_SERVER_HEARTBEAT_H_
 
-#include <stdbool.h>
-
-struct request;
+#include "api/http/request/request.h"
 
 /* Calls @next, now or later, unless it fails @r. Other requests than those above pass at once. */
 void heartbeat_admit(struct request *r, void (*next)(struct request *r));
-
-/* Fails @r with the real cause if it is a heartbeat and contact is missing. Returns true if so. */
-bool heartbeat_refuse(struct request *r);
 
 /* Ends the wait of @r in the read barrier if it is a heartbeat and contact is lost. The serving
  * thread calls this every second, so it also works while the Raft core is stalled. */

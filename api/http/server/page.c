@@ -75,9 +75,9 @@ static void page_lead(struct request *r)
         buf_add_str(to, "#/");
         buf_add(to, r->raw_path.p + strlen(ui), r->raw_path.len - strlen(ui));
     }
-    struct answer *a = answer_plain(307, NULL);
+    struct answer *a = response_plain(307, NULL);
     answer_header(&a->head, "Location", buf_slice(to));
-    request_finish(r, a, false);
+    request_respond(r, a);
 }
 
 void page_answer(struct request *r, struct slice name)
@@ -87,7 +87,7 @@ void page_answer(struct request *r, struct slice name)
         page_lead(r);
         return;
     }
-    struct answer *a = answer_plain(200, NULL);
+    struct answer *a = response_plain(200, NULL);
     answer_header(&a->head, "Content-Type", slice_str(page_type(f->name)));
     answer_header(&a->head, "Cache-Control", SLICE_LIT("no-cache"));
     answer_header(&a->head, "Content-Security-Policy", SLICE_LIT(PAGE_POLICY));
@@ -99,5 +99,5 @@ void page_answer(struct request *r, struct slice name)
     buf_add(&a->gzip, f->gzip, f->gzip_len);
     a->gzip_tried = true;
     etag_add(a);
-    request_finish(r, a, false);
+    request_respond(r, a);
 }

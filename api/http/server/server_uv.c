@@ -1,6 +1,7 @@
 /* How: the listener is a polled descriptor, so that the number of connections accepted in one turn
  * is bounded. Woken queries are served in the check phase, right after the sockets; while some
- * remain, an idle handle keeps the loop from sleeping. */
+ * remain, an idle handle keeps the loop from sleeping. The prepare phase decides that, so no other
+ * code has to announce new work. */
 #include "api/http/server.h"
 
 #include <arpa/inet.h>
@@ -8,10 +9,8 @@
 #include <errno.h>
 #include <malloc.h>
 #include <netinet/tcp.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "api/http/conn/conn_h2.h"
@@ -19,112 +18,21 @@
 #include "api/http/forward/consul_gate.h"
 #include "api/http/forward/datacenter_pool.h"
 #include "api/http/forward/forward.h"
+#include "api/http/read/cache.h"
 #include "api/http/read/channel.h"
+#include "api/http/read/list_cache.h"
 #include "api/http/read/read.h"
-#include "api/http/request/request.h"
+#include "api/http/server/dispatch.h"
+#include "api/http/server/heartbeat.h"
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "base/net/keepalive.h"
-#include "registry/client_agent.h"
 #include "registry/machine/commands.h"
 
-enum { BACKLOG = 4096, HANDLES = 5, GIVE_BACK_MIN = 1024 /* connections */ };
+enum { BACKLOG = 4096, HANDLES = 6, GIVE_BACK_MIN = 1024 /* connections */ };
 
-/* ---- the moment ---- */
-
-static void set_date(struct loop_moment *m, int64_t wall_s)
-{
-    static const char days[7][4] = {"Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"};
-    static const char months[12][4] = {"Jan", "Feb", "Mar", "Apr", "May", "Jun",
-                                       "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"};
-    time_t t = (time_t)wall_s;
-    struct tm tm;
-    if (m->wall_s == wall_s || gmtime_r(&t, &tm) == NULL) {
-        return;
-    }
-    int n = snprintf(m->date, sizeof m->date, "Date: %s, %02d %s %04d %02d:%02d:%02d GMT\r\n",
-                     days[tm.tm_wday], tm.tm_mday, months[tm.tm_mon], tm.tm_year + 1900, tm.tm_hour,
-                     tm.tm_min, tm.tm_sec);
-    m->date_len = n > 0 && (size_t)n < sizeof m->date ? (size_t)n : 0;
-    m->wall_s = wall_s;
-}
-
-/* Returns how long the lines are. */
-static size_t set_meta(char lines[128], bool known, uint64_t contact_ms)
-{
-    int n = snprintf(lines, 128, "X-Consul-Knownleader: %s\r\nX-Consul-Lastcontact: %llu\r\n",
-                     known ? "true" : "false", (unsigned long long)contact_ms);
-    assert(n > 0 && n < 128);
-    return (size_t)n;
-}
-
-/* A disconnected client agent reports no leader, and the age of its cache as the last contact. */
-static void loop_ask_leadership(const struct api_server *server, bool *known, uint64_t *contact_ms)
-{
-    char address[128];
-    if (server->leadership != NULL) {
-        server->leadership(server->arg, known, address, contact_ms);
-    }
-    if (server->client != NULL) {
-        const struct reg_client_status status = server->client->status(server->client);
-        *known = status.connected;
-        *contact_ms = status.connected ? *contact_ms : status.age_ms;
-    }
-}
-
-const struct loop_moment *loop_moment(struct api_loop *a)
-{
-    assert(owner_is_here(&a->owner));
-    struct loop_moment *m = &a->moment;
-    if (m->at_ms == uv_now(a->uv)) {
-        return m;
-    }
-    m->at_ms = uv_now(a->uv);
-    set_date(m, clock_wall_ns() / 1000000000);
-    bool known = true;
-    uint64_t contact = 0;
-    loop_ask_leadership(a->server, &known, &contact);
-    if (m->meta_len == 0 || known != m->known_leader || contact != m->last_contact_ms) {
-        m->known_leader = known;
-        m->last_contact_ms = contact;
-        m->meta_len = set_meta(m->meta, known, 0);
-        m->meta_stale_len = set_meta(m->meta_stale, known, contact);
-    }
-    return m;
-}
-
-/* ---- waking ---- */
-
-struct slice loop_policy_line(const struct api_loop *a)
-{
-    return a->acl_mode.on && !a->acl_mode.allow
-               ? SLICE_LIT("X-Consul-Default-Acl-Policy: deny\r\n")
-               : SLICE_LIT("X-Consul-Default-Acl-Policy: allow\r\n");
-}
-
-bool loop_has_acls(struct api_loop *a)
-{
-    if (a->book != NULL) {
-        a->acl_mode = acl_book_mode(a->book);
-    }
-    return a->acl_mode.on;
-}
-
-uint64_t loop_turn_ms(const struct api_loop *a)
-{
-    const uint64_t began_ms = uv_now(a->uv); /* that of its last waking */
-    const uint64_t now_ms = clock_mono_ms();
-    return now_ms > began_ms ? now_ms - began_ms : 0;
-}
-
-void loop_sync(struct api_loop *a)
-{
-    assert(owner_is_here(&a->owner));
-    if (reg_reader_seen(a->reader) != reg_published_index(a->server->store)) {
-        reg_reader_sync(a->reader);
-    }
-}
+/* ---- one iteration ---- */
 
 static void on_deadline(uv_timer_t *timer)
 {
@@ -141,7 +49,7 @@ static void on_check(uv_check_t *check)
         a->owned = true;
     }
     conn_relieve(a);
-    read_barrier_turn(a);
+    request_run_ready(a);
     read_recheck_rights(a);
     if (blocking_has_work(a->blocking, uv_now(a->uv))) {
         read_wake_turn(a);
@@ -160,19 +68,28 @@ static void on_idle(uv_idle_t *idle)
     (void)idle;
 }
 
-static unsigned loop_handle_count(const struct api_loop *a)
+static void on_handle_closed(uv_handle_t *handle);
+
+static void close_handle(struct api_loop *a, uv_handle_t *handle)
 {
-    return a->opts.tunnels ? HANDLES - 1 : HANDLES;
+    handle->data = a;
+    uv_close(handle, on_handle_closed);
 }
 
-void loop_schedule(struct api_loop *a)
+/* Runs before the loop sleeps. It ends a loop that has stopped, or else limits the sleep. */
+static void on_prepare(uv_prepare_t *prepare)
 {
-    assert(owner_is_here(&a->owner));
-    if (a->n_handles < loop_handle_count(a) || uv_is_closing((uv_handle_t *)&a->idle)) {
-        return; /* starting, or at the end of stopping: nobody waits */
+    struct api_loop *a = container_of(prepare, struct api_loop, prepare);
+    if (a->stopping && list_empty(&a->conns) && list_empty(&a->requests) && a->n_retained == 0) {
+        close_handle(a, (uv_handle_t *)&a->tick);
+        close_handle(a, (uv_handle_t *)&a->deadline);
+        close_handle(a, (uv_handle_t *)&a->prepare);
+        close_handle(a, (uv_handle_t *)&a->check);
+        close_handle(a, (uv_handle_t *)&a->idle);
+        return;
     }
     /* These fail only for a handle that is closing. */
-    if (blocking_has_work(a->blocking, uv_now(a->uv)) || read_barrier_has_work(&a->read_barrier) ||
+    if (blocking_has_work(a->blocking, uv_now(a->uv)) || !list_empty(&a->ready) ||
         !list_empty(&a->unsent) || channels_have_work(a)) {
         (void)uv_idle_start(&a->idle, on_idle);
     } else {
@@ -247,6 +164,19 @@ static void give_back(struct api_loop *a)
     }
 }
 
+static void loop_tick_requests(struct api_loop *a)
+{
+    struct list *next;
+    for (struct list *l = a->requests.next; l != &a->requests; l = next) {
+        struct request *r = container_of(l, struct request, link);
+        next = l->next;           /* a tick can end only its own request */
+        if (r->forward == NULL) { /* otherwise the server checks its token */
+            heartbeat_tick(r);
+            request_tick_stream(r);
+        }
+    }
+}
+
 static void on_tick(uv_timer_t *timer)
 {
     struct api_loop *a = container_of(timer, struct api_loop, tick);
@@ -257,7 +187,7 @@ static void on_tick(uv_timer_t *timer)
     conn_tick(a, uv_now(a->uv) / 1000);
     measure_levels(a->measure, blocking_count(a->blocking), a->stats.connections);
     metrics_roll(clock_mono_ms(), clock_wall_ns());
-    request_tick(a);
+    loop_tick_requests(a);
     channels_tick(a);
     consul_gate_tick(a->consul_gate);
     forwarder_tick(a->forwarder);
@@ -338,20 +268,6 @@ static int open_listener(struct api_loop *a, struct errmsg *e)
 
 /* ---- tunnels ---- */
 
-/* The control connection detects a dead peer. Its short TCP_USER_TIMEOUT would also end a tunnel
- * whose reader pauses for flow control. The limit on unsent bytes lets a short response overtake
- * a long one on a slow link. */
-void loop_tune_tunnel(int fd)
-{
-    const int off = 0;
-    const int on = 1;
-    const int unsent_max = 64 * 1024;
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent_max, sizeof unsent_max);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &off, sizeof off);
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    keepalive_set(fd);
-}
-
 void api_loop_adopt(struct api_loop *a, struct reg_tunnel *tunnel)
 {
     assert(a->opts.tunnels && !a->stopping);
@@ -359,7 +275,7 @@ void api_loop_adopt(struct api_loop *a, struct reg_tunnel *tunnel)
         tls_conn_free(tunnel->tls);
         (void)close(tunnel->fd);
     } else {
-        loop_tune_tunnel(tunnel->fd);
+        conn_tune_tunnel(tunnel->fd);
         conn_adopt(a, tunnel->fd, tunnel->tls, tunnel->node);
     }
     explicit_bzero(tunnel->dns_token, sizeof tunnel->dns_token);
@@ -430,13 +346,15 @@ static int start_handles(struct api_loop *a)
     if (rv != 0) {
         return rv;
     }
-    a->n_handles = loop_handle_count(a);
+    a->n_handles = a->opts.tunnels ? HANDLES - 1 : HANDLES;
     /* These cannot fail: they only fill in the handle. */
     (void)uv_timer_init(uv, &a->tick);
     (void)uv_timer_init(uv, &a->deadline);
+    (void)uv_prepare_init(uv, &a->prepare);
     (void)uv_check_init(uv, &a->check);
     (void)uv_idle_init(uv, &a->idle);
     (void)uv_timer_start(&a->tick, on_tick, 1000, 1000);
+    (void)uv_prepare_start(&a->prepare, on_prepare);
     (void)uv_check_start(&a->check, on_check);
     return a->opts.tunnels ? 0 : uv_poll_start(&a->listener, UV_READABLE, on_listener);
 }
@@ -489,6 +407,7 @@ int api_loop_start(struct api_loop **out,
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     a->uv = loop;
+    a->handler = &dispatch_handler;
     a->server = server;
     a->reader = reader;
     a->replies = replies;
@@ -504,7 +423,8 @@ int api_loop_start(struct api_loop **out,
     list_init(&a->requests);
     list_init(&a->requests_free);
     list_init(&a->long_reads);
-    read_barrier_init(&a->read_barrier, a);
+    list_init(&a->ready);
+    read_barrier_init(a);
     for (unsigned i = 0; i < LOOP_WHEEL_SIZE; i++) {
         list_init(&a->wheel[i]);
     }
@@ -561,38 +481,6 @@ static void on_handle_closed(uv_handle_t *handle)
     stopped(arg);
 }
 
-static void close_handle(struct api_loop *a, uv_handle_t *handle)
-{
-    if (!uv_is_closing(handle)) {
-        handle->data = a;
-        uv_close(handle, on_handle_closed);
-    }
-}
-
-void loop_check_stopped(struct api_loop *a)
-{
-    if (!a->stopping || !list_empty(&a->conns) || !list_empty(&a->requests) ||
-        read_barrier_asks(&a->read_barrier) || a->n_retained > 0) {
-        return;
-    }
-    close_handle(a, (uv_handle_t *)&a->tick);
-    close_handle(a, (uv_handle_t *)&a->deadline);
-    close_handle(a, (uv_handle_t *)&a->check);
-    close_handle(a, (uv_handle_t *)&a->idle);
-}
-
-void loop_retain(struct api_loop *a)
-{
-    a->n_retained++;
-}
-
-void loop_release(struct api_loop *a)
-{
-    assert(a->n_retained > 0);
-    a->n_retained--;
-    loop_check_stopped(a);
-}
-
 /* Whoever has connected by now is served: else the system would reset those connections, though
  * their clients may have sent a request. */
 static void take_callers(struct api_loop *a)
@@ -635,7 +523,6 @@ void api_loop_stop(struct api_loop *a, void (*cb)(void *arg), void *arg)
         next = l->next;
         conn_stop(container_of(l, struct conn, link));
     }
-    loop_check_stopped(a);
 }
 
 void api_loop_forget(struct api_loop *a)

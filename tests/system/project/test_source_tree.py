@@ -41,7 +41,13 @@ LAYERS = [
     ["dns"],
     ["api/json"],
     ["api/json/filter"],
-    ["api/http", "api/http/audit", "api/http/conn", "api/http/forward", "api/http/read"],
+    ["api/http"],
+    ["api/http/audit"],
+    ["api/http/request"],
+    ["api/http/conn"],
+    ["api/http/read"],
+    ["api/http/forward"],
+    ["api/http/server"],
     ["api/endpoints"],
     ["api/operator", "api/steps"],
     ["api/acl"],
@@ -123,9 +129,8 @@ def test_independent_folders_do_not_include_each_other():
 
 def test_endpoints_include_one_header_of_the_http_engine():
     def is_forbidden(path, header):
-        engine = LAYER_OF["api/http"]
-        is_endpoint = engine < LAYER_OF[folder(path)] < LAYER_OF["api"]
-        return is_endpoint and LAYER_OF[folder(header)] == engine and header.name != "endpoint.h"
+        is_endpoint = LAYER_OF["api/http/server"] < LAYER_OF[folder(path)] < LAYER_OF["api"]
+        return is_endpoint and header.is_relative_to("api/http") and header.name != "endpoint.h"
 
     assert not violations(is_forbidden)
 

@@ -10,6 +10,7 @@
 #include <cmocka.h>
 
 #include "api/http/conn/conn_h2.h"
+#include "api/http/read/blocking.h"
 #include "tests/support/h2_client.h"
 
 static struct test_api t;

@@ -40,7 +40,7 @@ bool __wrap_reg_cache_contains(struct reg_reader *rd, enum reg_cache_kind kind, 
 
 bool __wrap_forward_start(struct request *request)
 {
-    request_finish(request, request_answer_text(200, FORWARDED), false);
+    request_respond(request, response_text(200, FORWARDED));
     return false;
 }
 

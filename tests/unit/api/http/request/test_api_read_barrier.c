@@ -39,7 +39,7 @@ static int stop(void **state)
 static void wait_at_gate(unsigned n)
 {
     unsigned turns = 0;
-    while (t.loop->read_barrier.n != n) {
+    while (t.loop->n_queued != n) {
         test_api_turn(&t, &turns);
     }
 }
@@ -77,7 +77,7 @@ static void who_comes_while_a_question_is_under_way_shares_the_next(void **state
     test_api_answer(&t, 0);
     test_client_wait(&t, &c[0]);
     assert_string_equal(c[0].body.p, "2"); /* it sees what came while it waited */
-    assert_int_equal(t.loop->read_barrier.n, 3);
+    assert_int_equal(t.loop->n_queued, 3);
     assert_int_equal(t.n_asked, 2);
     test_api_answer(&t, 0);
     for (int i = 1; i < 4; i++) {
@@ -108,7 +108,7 @@ static void the_levels_have_questions_of_their_own(void **state)
     test_api_answer(&t, 0);
     test_client_wait(&t, &c[0]);
     assert_header(&c[0], "X-Consul-Effective-Consistency", "leader");
-    assert_int_equal(t.loop->read_barrier.n, 1);
+    assert_int_equal(t.loop->n_queued, 1);
     test_api_answer(&t, 0);
     test_client_wait(&t, &c[1]);
     assert_header(&c[1], "X-Consul-Effective-Consistency", "consistent");
@@ -195,7 +195,7 @@ static void without_a_leader_they_are_told_so(void **state)
         if (rows[i].want == 500) {
             assert_string_equal(c.body.p, "No cluster leader");
         }
-        assert_int_equal(t.loop->read_barrier.n, 0);
+        assert_int_equal(t.loop->n_queued, 0);
     }
     test_client_close(&c, false);
 }
@@ -205,16 +205,16 @@ static void beyond_the_bound_nobody_waits(void **state)
     struct test_client c;
     (void)state;
     test_client_open(&t, &c);
-    t.loop->read_barrier.n = READ_BARRIER_WAITING_MAX;
+    t.loop->n_queued = REQUEST_QUEUED_MAX;
     (void)test_client_ask(&t, &c, "GET /v1/kv/a");
     assert_int_equal(c.status, 503);
-    t.loop->read_barrier.n = READ_BARRIER_WAITING_MAX - 1;
+    t.loop->n_queued = REQUEST_QUEUED_MAX - 1;
     test_client_send(&c, "GET /v1/kv/a");
-    wait_at_gate(READ_BARRIER_WAITING_MAX);
+    wait_at_gate(REQUEST_QUEUED_MAX);
     test_api_answer(&t, 0);
     test_client_wait(&t, &c);
     assert_int_equal(c.status, 200);
-    t.loop->read_barrier.n = 0;
+    t.loop->n_queued = 0;
     test_client_close(&c, false);
 }
 
@@ -451,7 +451,7 @@ static void more_than_one_turn_lets_go_are_all_answered(void **state)
     wait_at_gate(MANY);
     test_api_answer(&t, 0);
     test_api_answer(&t, 0);
-    assert_int_equal(t.loop->read_barrier.n, MANY - 1 - LOOP_WAKES_PER_TURN);
+    assert_int_equal(t.loop->n_queued, MANY - 1 - LOOP_WAKES_PER_TURN);
     for (int i = 0; i < MANY; i++) {
         test_client_wait(&t, &c[i]);
         assert_string_equal(c[i].body.p, "1");
