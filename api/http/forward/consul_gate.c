@@ -3,7 +3,7 @@
  *     decide ──► served here
  *       │  ▲──── HELD ◄── the phase holds writes, or Consul has rejected the write for now
  *       ▼
- *     FORWARDED ──► AWAITING_TOKEN ──► response
+ *     FORWARDED ──► response
  *
  * A change of the state only starts the timer, because it is announced in the middle of other
  * work. The timer examines all lists, and repeats while a request waits. */
@@ -46,7 +46,7 @@ struct consul_gate {
     unsigned n_held;
 };
 
-enum gated_state { GATED_DECIDING, GATED_HELD, GATED_FORWARDED, GATED_AWAITING_TOKEN };
+enum gated_state { GATED_DECIDING, GATED_HELD, GATED_FORWARDED };
 
 /* It lives in the arena of its request. */
 struct gated {
@@ -60,7 +60,6 @@ struct gated {
     uint64_t sent_generation;
     bool is_exported_session;
     struct slice accessor; /* of the token that it awaits */
-    uint64_t awaits_until_ms;
     struct forward_external external;
 };
 
@@ -182,7 +181,7 @@ static void gated_enter(struct gated *g, enum gated_state state)
     if (state != GATED_DECIDING) {
         list_push(&g->gate->requests, &g->link);
     }
-    if (state == GATED_HELD || state == GATED_AWAITING_TOKEN) {
+    if (state == GATED_HELD) {
         gate_schedule(g->gate, GATE_POLL_MS);
     }
 }
@@ -287,6 +286,18 @@ static bool gated_can_repeat(const struct gated *g, const struct forward_respons
             gate_response_contains(response, "Missing check"));
 }
 
+/* The caller must be able to use a new token at once, so its response waits for the mirror. */
+static bool gated_has_token(struct forward_external *external)
+{
+    const struct gated *g = container_of(external, struct gated, external);
+    struct api_loop *a = g->gate->loop;
+    struct reg_acl token;
+    reg_read_begin(a->reader);
+    const bool found = reg_acl_find(a->reader, REG_ACL_TOKEN, g->accessor, &token);
+    reg_read_end(a->reader);
+    return found || a->stopping;
+}
+
 static void on_gated_response(struct forward_external *external, struct forward_response *response)
 {
     struct gated *g = container_of(external, struct gated, external);
@@ -301,8 +312,7 @@ static void on_gated_response(struct forward_external *external, struct forward_
         struct buf *text = api_buf(&r->pub);
         rj_text(&accessor, text);
         g->accessor = buf_slice(text);
-        g->awaits_until_ms = gate_now_ms(g->gate) + GATE_MIRROR_WAIT_MS;
-        gated_enter(g, GATED_AWAITING_TOKEN);
+        forward_finish_when(r, gated_has_token, GATE_MIRROR_WAIT_MS);
     } else {
         if (response->status == 200 && consul_session_is_listed(r)) {
             consul_session_translate_response(r, &response->body);
@@ -359,28 +369,12 @@ static void gated_decide(struct gated *g)
 
 /* ---- the timer ---- */
 
-static bool gated_has_token(const struct gated *g)
-{
-    struct reg_reader *reader = g->gate->loop->reader;
-    struct reg_acl token;
-    reg_read_begin(reader);
-    const bool found = reg_acl_find(reader, REG_ACL_TOKEN, g->accessor, &token);
-    reg_read_end(reader);
-    return found;
-}
-
 static void gated_examine(struct gated *g)
 {
     struct consul_gate *gate = g->gate;
     struct request *r = g->request;
     if (g->state == GATED_HELD) {
         request_resume(r, 0);
-    } else if (g->state == GATED_AWAITING_TOKEN) {
-        if (gate->loop->stopping || gate_now_ms(gate) >= g->awaits_until_ms || gated_has_token(g)) {
-            forward_finish(r);
-        } else {
-            gate_schedule(gate, GATE_POLL_MS);
-        }
     } else if (g->route == CONSUL_ROUTE_READ && !gate_rules(gate)->reads_from_consul &&
                !r->answered) {
         forward_cancel(r);

@@ -5,8 +5,8 @@
  *        └── a read whose ────┘
  *            tunnel failed
  *
- * A short response is collected and then sent like a local one. The state is freed with the
- * request. Any call that responds to the caller may therefore free it, so such calls come last.
+ * A short response is collected and then sent like a local one. The state is freed when the
+ * wait of the request ends. Any call that responds to the caller does that, so such calls come last.
  *
  * A read that waits is parked (parked_request.h). Each event first restores its request. */
 #include "api/http/forward/forward.h"
@@ -130,10 +130,9 @@ static void forward_free(struct forward *f)
     free(f);
 }
 
-static void on_forward_request_freed(void *request)
+static void forward_end(struct request *r)
 {
-    struct request *r = request;
-    if (r->forward != NULL) {
+    if (r->forward != NULL) { /* otherwise it has been parked */
         forward_free(r->forward);
         r->forward = NULL;
     }
@@ -144,16 +143,19 @@ void forward_cancel(struct request *r)
     if (forward_is_watch(r->forward)) {
         r->exchange->ops->waits(r->exchange, false);
     }
-    on_forward_request_freed(r);
+    request_cancel_wait(r);
 }
 
 /* ---- parking ---- */
 
+static void on_forward_finished(struct request *r, int status);
+
 static void forward_bind(struct forward *f, struct request *r)
 {
+    static const struct wait_type type = {.resume = on_forward_finished, .cancel = forward_end};
     f->request = r;
     r->forward = f;
-    api_at_end(&r->pub, on_forward_request_freed, r);
+    request_wait(r, &type);
 }
 
 void forward_cancel_parked(struct exchange *x)
@@ -308,17 +310,41 @@ static struct answer *forward_answer_new(const struct forward *f)
     return answer;
 }
 
-static void forward_respond(struct forward *f)
+static void on_forward_cache_updated(struct request *r, int status)
 {
-    struct answer *answer = forward_answer_new(f);
-    answer->body = f->call.response.body;
-    f->call.response.body = (struct buf)BUF_INIT;
-    request_respond(f->request, answer);
+    (void)status; /* the write has succeeded in any case */
+    request_respond(r, answer_ref(r->op.answer));
+}
+
+static void forward_unref_answer(void *answer)
+{
+    answer_unref(answer);
+}
+
+/* DNS queries and stale reads skip the read barrier. A catalog write therefore passes it before it
+ * responds, so that the caller finds its change in this agent's cache. */
+static void on_forward_finished(struct request *r, int status)
+{
+    static const struct wait_type barrier = {.resume = on_forward_cache_updated,
+                                             .cancel = request_dequeue};
+    struct answer *answer = forward_answer_new(r->forward);
+    (void)status;
+    answer->body = r->forward->call.response.body;
+    r->forward->call.response.body = (struct buf)BUF_INIT;
+    forward_end(r);
+    if (r->pub.server->client != NULL && r->pub.method == API_PUT && answer->status == 200 &&
+        r->pub.endpoint != NULL && slice_starts(r->pub.path, SLICE_LIT("/v1/catalog/"))) {
+        r->op.answer = answer;
+        api_at_end(&r->pub, forward_unref_answer, answer);
+        read_barrier_wait(r, false, &barrier);
+    } else {
+        request_respond(r, answer);
+    }
 }
 
 void forward_finish(struct request *r)
 {
-    forward_respond(r->forward);
+    request_resume(r, 0);
 }
 
 static void on_forward_timer(uv_timer_t *timer);
@@ -340,7 +366,7 @@ static void on_forward_timer(uv_timer_t *timer)
     if (f->is_ready == NULL) {
         forward_fail(f, "The other datacenter did not respond in time");
     } else if (forward_now_ms(f) >= f->deadline_ms || f->is_ready(f->external)) {
-        forward_respond(f);
+        forward_finish(f->request);
     } else {
         forward_poll(f, FORWARD_POLL_MS);
     }
@@ -356,18 +382,8 @@ void forward_finish_when(struct request *r,
     forward_poll(f, 0);
 }
 
-static void on_forward_cache_updated(struct request *r, int status)
-{
-    (void)status; /* the write has succeeded in any case */
-    forward_respond(r->forward);
-}
-
-/* DNS queries and stale reads skip the read barrier. A catalog write therefore passes it before it
- * responds, so that the caller finds its change in this agent's cache. */
 static void forward_complete(struct forward *f)
 {
-    static const struct wait_type type = {.resume = on_forward_cache_updated,
-                                          .cancel = request_dequeue};
     struct request *r = f->request;
     if (f->external != NULL) {
         f->external->on_response(f->external, &f->call.response);
@@ -379,14 +395,7 @@ static void forward_complete(struct forward *f)
     if (f->keeps_last && f->call.response.status < 429) {
         last_response_store(r, &f->call.response);
     }
-    const bool changed_catalog = r->pub.server->client != NULL && r->pub.method == API_PUT &&
-                                 f->call.response.status == 200 && r->pub.endpoint != NULL &&
-                                 slice_starts(r->pub.path, SLICE_LIT("/v1/catalog/"));
-    if (changed_catalog) {
-        read_barrier_wait(r, false, &type);
-    } else {
-        forward_respond(f);
-    }
+    forward_finish(r);
 }
 
 /* Passes the collected bytes on, and reads from the server only while the caller keeps up. */
@@ -395,12 +404,13 @@ static void forward_pump_response(struct api_req *pub)
     struct request *r = request_of(pub);
     struct forward *f = r->forward;
     f->progress_ms = forward_now_ms(f);
-    request_hold(r); /* sending can reveal that the caller has disconnected */
+    request_hold(r); /* sending can reveal a disconnect, which frees @f */
     if (f->call.response.body.len > 0 && api_stream_ready(pub)) {
-        api_stream_send(pub, buf_slice(&f->call.response.body));
-        buf_fini(&f->call.response.body);
-        f->call.response.body.max = FORWARD_BODY_MAX;
+        struct buf body = f->call.response.body;
+        f->call.response.body = (struct buf){.max = FORWARD_BODY_MAX};
         forward_count_memory(f);
+        api_stream_send(pub, buf_slice(&body));
+        buf_fini(&body);
     }
     if (r->exchange != NULL && !f->call.response.complete) {
         tunnel_pause(&f->call, !api_stream_ready(pub));
@@ -426,7 +436,9 @@ static void forward_begin_stream(struct forward *f)
     r->stream_sent = forward_pump_response;
     request_hold(r);
     request_begin_stream(r, answer, f->call.response.keep_alive);
-    forward_pump_response(&r->pub);
+    if (r->exchange != NULL) {
+        forward_pump_response(&r->pub);
+    }
     request_release(r);
 }
 
@@ -644,7 +656,7 @@ static void forward_check(struct forward *f)
 {
     const struct forwarder *forwarder = f->forwarder;
     if (f->state == FORWARD_SENT && f->call.response.complete) {
-        return; /* it waits at the read barrier, or for forward_finish() */
+        return; /* it waits for forward_finish() */
     }
     if (forwarder->loop->stopping &&
         (forward_is_watch(f) || f->state == FORWARD_QUEUED ||

@@ -4,7 +4,7 @@
  *
  * Large bodies are streamed in both directions, at the speed of the slower side. A read is repeated
  * on another tunnel if its caller has received nothing yet. A write is repeated only if the server
- * has refused it unprocessed. Freeing a request cancels its forwarding. */
+ * has refused it unprocessed. Closing a request cancels its forwarding. */
 #ifndef API_HTTP_FORWARD_FORWARD_H_
 #define API_HTTP_FORWARD_FORWARD_H_
 

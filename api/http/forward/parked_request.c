@@ -8,7 +8,7 @@
 bool parked_request_store(struct parked_request *parked, struct request *r)
 {
     if (r->pub.method != API_GET || r->body.len > 0 || r->head_bytes > 0 || r->pub.who != NULL ||
-        r->extra.len > 0 || r->wait.type != NULL) {
+        r->extra.len > 0) {
         return false;
     }
     struct buf *target = api_buf(&r->pub);

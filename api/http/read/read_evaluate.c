@@ -300,7 +300,7 @@ struct answer *read_render(struct request *r, api_render_fn render)
     struct answer *a = NULL;
     if (whole) {
         a = response_new(pub->status != 0 ? pub->status : 200,
-                               pub->type != NULL ? pub->type : "application/json");
+                         pub->type != NULL ? pub->type : "application/json");
         buf_add_slice(&a->head, buf_slice(&body.head));
         a->body = body.body;
         body.body = (struct buf)BUF_INIT;

@@ -115,6 +115,7 @@ struct request {
         struct work work;
         const struct long_read_result *read;
         struct gated *gated;
+        struct answer *answer;
     } op;
     /* The handler's function that follows the current wait. */
     union {

@@ -21,13 +21,9 @@ void request_release(struct request *r)
 
 void request_close(struct request *r)
 {
-    const struct wait_type *type = r->wait.type;
     request_hold(r);
     r->exchange = NULL;
-    if (type != NULL && type->cancel != NULL) {
-        r->wait.type = NULL;
-        type->cancel(r);
-    }
+    request_cancel_wait(r);
     request_release(r);
 }
 
@@ -49,8 +45,17 @@ void request_resume(struct request *r, int status)
                (!type->reauthorize || authorize_again(r))) {
         type->resume(r, status);
     }
-    assert(r->exchange == NULL || r->wait.type != NULL || r->forward != NULL);
+    assert(r->exchange == NULL || r->wait.type != NULL); /* otherwise the client would hang */
     request_release(r);
+}
+
+void request_cancel_wait(struct request *r)
+{
+    const struct wait_type *type = r->wait.type;
+    if (type != NULL && type->cancel != NULL) {
+        r->wait.type = NULL;
+        type->cancel(r);
+    }
 }
 
 void request_continue(struct request *r, int status)

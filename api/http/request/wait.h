@@ -1,8 +1,8 @@
 /* The waits and the lifetime of a request. Only the thread of its loop calls these functions.
  *
- * A request has at most one wait. request_wait() begins it, and request_resume() or the client's
- * disconnect ends it. A request is freed as soon as it has no exchange, no wait and no hold. Any
- * function that responds can therefore free it, unless the caller holds it. */
+ * A request has at most one wait. request_wait() begins it, and request_resume() ends it. A response
+ * or a disconnect cancels it. A request is freed as soon as it has no exchange, no wait and no hold.
+ * Any function that responds can therefore free it, unless the caller holds it. */
 #ifndef API_HTTP_REQUEST_WAIT_H_
 #define API_HTTP_REQUEST_WAIT_H_
 
@@ -14,11 +14,11 @@ struct reg_reply;
 struct request;
 
 struct wait_type {
-    /* Continues the request, which is held meanwhile. It must respond, forward or wait again. */
+    /* Continues the request, which is held meanwhile. It must respond or wait again. */
     void (*resume)(struct request *r, int status);
     /* Optional: runs in place of `resume` and the authorization if the status is an error. */
     void (*fail)(struct request *r, int status);
-    /* Ends the wait when the client disconnects. With NULL, the wait outlives the client. */
+    /* Cleans up when the wait is canceled. With NULL, the wait outlives the client. */
     void (*cancel)(struct request *r);
     bool reauthorize;  /* The token is checked again before `resume`. */
     bool needs_client; /* `resume` is skipped if the client has disconnected. */
@@ -27,6 +27,8 @@ struct wait_type {
 void request_wait(struct request *r, const struct wait_type *type);
 /* Ends the wait of @r with @status, which is 0 or an error, and continues @r. */
 void request_resume(struct request *r, int status);
+/* Ends the wait of @r without resuming it, if it has one that can be canceled. */
+void request_cancel_wait(struct request *r);
 
 /* Two common values of `resume`, which call r->next and r->then.call. */
 void request_continue(struct request *r, int status);

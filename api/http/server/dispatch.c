@@ -1,10 +1,11 @@
 /* The steps of a request are:
  *
- *     open ─► check the path ─► check the rules ─► select the cluster ─► heartbeat ─► authorize
- *      │            │                                     │                               │
- *    cache       forward                               forward                         handler
+ *     open ──► path ──► rules ──► cluster ──► heartbeat ──► authorization ──► handler
+ *      │        │                    │
+ *    cache   forward              forward
  *
- * Each step may respond. The last three may wait, so each of them receives the next step. */
+ * Each step may respond. The selection of the cluster and the two steps after it may also wait, so
+ * each of them receives the next step as a function. */
 #include "api/http/server/dispatch.h"
 
 #include <assert.h>
@@ -89,9 +90,8 @@ static bool dispatch_begin(struct request *r)
     if (r->pub.endpoint != NULL || dispatch_needs_server(r)) {
         return true;
     }
-    if (!front_answered(r)) {
-        rules_reject_unknown_path(r);
-    }
+    struct answer *page = front_response(r);
+    request_respond(r, page != NULL ? page : rules_unknown_path(r));
     return false;
 }
 
@@ -106,7 +106,7 @@ static void dispatch_to_handler(struct request *r)
     }
     request_hold(r);
     endpoint_call(r->pub.endpoint, r->pub.method)(&r->pub);
-    assert(r->answered || r->wait.type != NULL); /* otherwise the client would wait forever */
+    assert(r->answered || r->wait.type != NULL); /* otherwise the client would hang */
     request_release(r);
 }
 

@@ -45,7 +45,7 @@ static void add_html(struct buf *out, struct slice text)
     }
 }
 
-void front_redirect(struct request *r, int status, struct slice path)
+struct answer *front_redirect(struct request *r, int status, struct slice path)
 {
     struct buf *to = api_buf(&r->pub);
     front_escape(to, path);
@@ -66,32 +66,29 @@ void front_redirect(struct request *r, int status, struct slice path)
         buf_add_str(&a->body, http_reason(status));
         buf_add_str(&a->body, "</a>.\n\n");
     }
-    request_respond(r, a);
+    return a;
 }
 
-bool front_answered(struct request *r)
+struct answer *front_response(struct request *r)
 {
     const char *ui = tunnel_origin_ui_path(r);
     struct slice path = r->pub.path;
-    if (slice_is(path, "/") && ui == NULL) {
-        request_respond(
-            r,
-            response_plain(200,
-                         "Consul Agent: UI disabled. To enable, set ui_config.enabled=true in "
-                         "the agent configuration and restart."));
-    } else if (ui == NULL && (slice_is(path, "/ui") || slice_starts(path, SLICE_LIT("/ui/")))) {
-        request_respond(r,
-                       response_plain(404,
-                                    "The web console is disabled. To enable it, set "
-                                    "ui_config.enabled to true and restart the server.\n"));
-    } else if (slice_is(path, "/")) {
-        front_redirect(r, 301, slice_str(ui));
-    } else if (ui != NULL && slice_eq(path, slice_of(ui, strlen(ui) - 1))) {
-        front_redirect(r, 307, slice_str(ui));
-    } else if (ui != NULL && slice_starts(path, slice_str(ui))) {
-        page_answer(r, slice_of(path.p + strlen(ui), path.len - strlen(ui)));
-    } else {
-        return false;
+    if (slice_is(path, "/")) {
+        return ui != NULL ? front_redirect(r, 301, slice_str(ui))
+                          : response_plain(200,
+                                           "Consul Agent: UI disabled. To enable, set "
+                                           "ui_config.enabled=true in the agent configuration and "
+                                           "restart.");
     }
-    return true;
+    if (ui == NULL) {
+        return slice_is(path, "/ui") || slice_starts(path, SLICE_LIT("/ui/"))
+                   ? response_plain(404,
+                                    "The web console is disabled. To enable it, set "
+                                    "ui_config.enabled to true and restart the server.\n")
+                   : NULL;
+    }
+    if (slice_eq(path, slice_of(ui, strlen(ui) - 1))) {
+        return front_redirect(r, 307, slice_str(ui));
+    }
+    return slice_starts(path, slice_str(ui)) ? page_answer(r, slice_from(path, strlen(ui))) : NULL;
 }

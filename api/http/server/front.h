@@ -6,10 +6,10 @@
 
 #include "api/http/request/request.h"
 
-/* Answer @r, whose path no endpoint has, if it is "/" or the page. */
-bool front_answered(struct request *r);
-/* Answer @r with a redirect to @path (raw), as http.Redirect: a text only for GET. 307 keeps the
- * query, and clients keep method and body; after a 301 many turn a PUT into a GET. */
-void front_redirect(struct request *r, int status, struct slice path);
+/* Returns the response for "/" or the web console, or NULL if @r has another path. */
+struct answer *front_response(struct request *r);
+/* Returns a redirect to the raw @path, as Go's http.Redirect writes it. 307 keeps the query, and
+ * clients keep the method and the body. After a 301, many clients turn a PUT into a GET. */
+struct answer *front_redirect(struct request *r, int status, struct slice path);
 
 #endif

@@ -66,7 +66,7 @@ static void page_unpack(const struct page_file *f, struct buf *out)
 
 /* Paths of Consul's console stand in notes and alerts: the page finds what they mean behind the #.
  */
-static void page_lead(struct request *r)
+static struct answer *page_lead(struct request *r)
 {
     const char *ui = tunnel_origin_ui_path(r);
     struct buf *to = api_buf(&r->pub);
@@ -77,15 +77,14 @@ static void page_lead(struct request *r)
     }
     struct answer *a = response_plain(307, NULL);
     answer_header(&a->head, "Location", buf_slice(to));
-    request_respond(r, a);
+    return a;
 }
 
-void page_answer(struct request *r, struct slice name)
+struct answer *page_answer(struct request *r, struct slice name)
 {
     const struct page_file *f = page_find(name.len == 0 ? SLICE_LIT("index.html") : name);
     if (f == NULL) {
-        page_lead(r);
-        return;
+        return page_lead(r);
     }
     struct answer *a = response_plain(200, NULL);
     answer_header(&a->head, "Content-Type", slice_str(page_type(f->name)));
@@ -99,5 +98,5 @@ void page_answer(struct request *r, struct slice name)
     buf_add(&a->gzip, f->gzip, f->gzip_len);
     a->gzip_tried = true;
     etag_add(a);
-    request_respond(r, a);
+    return a;
 }

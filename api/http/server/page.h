@@ -7,8 +7,8 @@
 
 #include "api/http/request/request.h"
 
-/* Answer @r with the file @name; "" is the page itself. What is none of them is taken for a path of
+/* Returns the file @name; "" is the page itself. What is none of them is taken for a path of
  * Consul's console, and leads to the page, which knows what is meant. */
-void page_answer(struct request *r, struct slice name);
+struct answer *page_answer(struct request *r, struct slice name);
 
 #endif

@@ -42,7 +42,7 @@ void rules_reject_host(struct request *r, struct slice host)
     request_abort(r, 403, text);
 }
 
-void rules_reject_unknown_path(struct request *r)
+struct answer *rules_unknown_path(struct request *r)
 {
     struct buf *text = api_buf(&r->pub);
     if (memmem(r->pub.path.p, r->pub.path.len, "/v1/", 4) != NULL) {
@@ -54,7 +54,7 @@ void rules_reject_unknown_path(struct request *r)
                     "with '/v1/'");
     }
     buf_add_char(text, '\n');
-    request_respond(r, response_plain(404, rules_text(text)));
+    return response_plain(404, rules_text(text));
 }
 
 /* Applies limits.request_limits. */
@@ -74,36 +74,26 @@ static struct answer *rule_rate(struct request *r)
     return a;
 }
 
-static void rules_redirect_to_canonical_path(struct request *r)
+/* Rejects or redirects a path that is not canonical. */
+static struct answer *rule_path(struct request *r)
 {
-    struct buf *path = api_buf(&r->pub);
-    bool add_slash = false;
-    target_clean(r->raw_path, path);
-    (void)router_find(r->loop->router, buf_slice(path), &add_slash); /* any path is redirected */
-    buf_add_str(path, add_slash ? "/" : "");
-    front_redirect(r, 307, buf_slice(path));
-}
-
-bool rules_admit_path(struct request *r)
-{
-    struct answer *rejection = rule_rate(r);
-    if (rejection != NULL) {
-        request_respond(r, rejection);
-    } else if (r->options_star) {
-        request_respond(r, response_plain(200, NULL));
-    } else if (!target_printable(r->pub.path)) {
-        request_respond(r, response_plain(400, NULL));
-    } else if (!target_is_clean(r->raw_path)) {
-        rules_redirect_to_canonical_path(r);
-    } else if (r->add_slash) {
-        struct buf *path = api_buf(&r->pub);
-        buf_add_slice(path, r->raw_path);
-        buf_add_char(path, '/');
-        front_redirect(r, 307, buf_slice(path));
-    } else {
-        return true;
+    if (r->options_star || !target_printable(r->pub.path)) {
+        return response_plain(r->options_star ? 200 : 400, NULL);
     }
-    return false;
+    const bool is_clean = target_is_clean(r->raw_path);
+    bool add_slash = is_clean && r->add_slash;
+    if (is_clean && !add_slash) {
+        return NULL;
+    }
+    struct buf *path = api_buf(&r->pub);
+    if (is_clean) {
+        buf_add_slice(path, r->raw_path);
+    } else {
+        target_clean(r->raw_path, path);
+        (void)router_find(r->loop->router, buf_slice(path), &add_slash); /* only for the flag */
+    }
+    buf_add_str(path, add_slash ? "/" : "");
+    return front_redirect(r, 307, buf_slice(path));
 }
 
 /* ---- The endpoint ---- */
@@ -260,6 +250,12 @@ static bool rules_apply(struct request *r, const rule_fn *rules)
         }
     }
     return true;
+}
+
+bool rules_admit_path(struct request *r)
+{
+    static const rule_fn rules[] = {rule_rate, rule_path, NULL};
+    return rules_apply(r, rules);
 }
 
 bool rules_admit_local(struct request *r)

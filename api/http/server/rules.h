@@ -14,7 +14,8 @@ bool rules_admit_forwarded(struct request *r);
 
 /* Returns true if the endpoint of @r has its method. */
 bool rules_allow_method(const struct request *r);
-void rules_reject_unknown_path(struct request *r);
+/* Returns the 404 response for a path without an endpoint. */
+struct answer *rules_unknown_path(struct request *r);
 /* Rejects a request from a browser whose @host indicates DNS rebinding. */
 void rules_reject_host(struct request *r, struct slice host);
 
