@@ -1,15 +1,13 @@
-/* What a handler sees: the contract between the HTTP machinery and the handlers.
+/* The interface between the HTTP engine and the handlers of endpoints.
  *
- * An endpoint is one row of a table (api/endpoint_table.c). Its handlers are of two shapes:
+ * An endpoint is one row of api/endpoint_table.c. It has two kinds of handlers:
  *
- * - A *read* is two pure functions over the loop's reader. `find` tells which resource is asked
- *   for: its index and the watch keys that announce its change. `render` writes the body. The
- *   machinery parks blocking queries on those keys, shares one evaluation among equal queries,
- *   keeps rendered bodies while the keys are untouched, and writes the headers.
- * - A *call* does anything else: it parses, proposes a command or asks the prober, and answers now
- *   or later, exactly once, by api_reply_*().
+ * - A *read* is two pure functions. `find` returns the resource's index and its watch keys, and
+ *   `render` writes the body. The engine implements blocking queries, caching and the headers.
+ * - A *call* does anything else. It responds exactly once with api_reply_*(), now or after a wait.
  *
- * A request, its arena and its slices live until its answer. All on one serving loop. */
+ * A request, its arena and its slices live until the response. Handlers run on the request's
+ * serving loop, except in a long read (api_is_long_read()). */
 #ifndef API_HTTP_ENDPOINT_H_
 #define API_HTTP_ENDPOINT_H_
 
@@ -25,46 +23,25 @@
 #include "registry/federation.h"
 #include "registry/lookups/demand.h"
 #include "registry/port.h"
+#include "registry/query/members.h"
 #include "registry/query/query.h"
 #include "registry/zones/zone_map.h"
 
-enum api_method {
-    API_GET = 1,
-    API_PUT = 2,
-    API_POST = 4,
-    API_DELETE = 8,
-    API_OPTIONS = 16,
-    API_HEAD = 32,
-    API_OTHER = 64
-};
+struct api_endpoint;
+struct api_loop;
+struct filter;
+struct rng;
 
-struct api_param {
-    struct slice name; /* decoded */
-    struct slice value;
-};
+/* ---- The server ---- */
 
-enum { API_PARAMS_MAX = 64, API_HEADERS_MAX = 128 };
-
-/* Where this server stands in its cluster. */
 struct api_raft {
     bool leader;
     uint64_t term;
     uint64_t last_index;
-    int64_t stable_since_ns; /* wall clock: when it began to lead, or ceased to */
+    int64_t stable_since_ns; /* the wall time at which it gained or lost the leadership */
 };
 
-struct api_endpoint;
-struct clients;
-struct reg_client;
-struct reg_members;
-struct request_limits;
-struct audit;
-struct filter;
-struct health_cache;
-struct rng;
-
-/* Identity and settings of this server, immutable; shared by all loops. */
-/* The roots of the service mesh's authority. */
+/* The root certificates of the service mesh's CA. */
 #define API_AUTHORITY_NAME "Rollcall CA Primary Cert"
 enum { API_ROOTS_MAX = 4, API_TRUST_DOMAIN = 128 };
 struct api_root {
@@ -75,19 +52,17 @@ struct api_root {
     char pem[2048];
 };
 struct api_authority {
-    void *arg; /* NULL: there is none */
-    /* The one in use first. Returns how many, at most API_ROOTS_MAX. Any thread. */
+    void *arg; /* NULL: there is no CA */
+    /* Stores up to API_ROOTS_MAX roots, the active one first. Returns their number. Any thread. */
     unsigned (*roots)(void *arg, char domain[API_TRUST_DOMAIN], struct api_root *out);
 };
 
-/* Where a program on the server's machine reaches it. */
+/* The addresses at which a program on the same machine reaches this server. */
 struct api_here {
-    bool https; /* there is nothing else */
+    bool https; /* plain HTTP is disabled */
     uint16_t port;
-    const char *host, *dns; /* NULL: by none */
+    const char *host, *dns; /* NULL: there is no such listener */
 };
-
-struct json;
 
 /* A DNS query that the HTTP API resolves. */
 struct api_dns_query {
@@ -103,108 +78,123 @@ struct api_dns_query {
 
 enum { API_CLIENT_ADDRS_MAX = 24 };
 
+/* The identity and the settings of this server. The loops only read them. */
 struct api_server {
     struct api_here here;
-    const struct api_endpoint *endpoints; /* all there are: api/endpoint_table.h */
+    const struct api_endpoint *endpoints; /* api/endpoint_table.h */
     unsigned n_endpoints;
-    const char *node; /* node name */
+    const char *node;
     const char *node_id;
-    const char *host; /* the machine's name, which gauges have in theirs; NULL: they have not */
+    const char *host; /* the host name in the names of gauges; NULL: they have none */
     const char *datacenter;
-    const char *address;  /* advertised IP */
-    const char *bind;     /* where it listens for other servers */
-    uint16_t server_port; /* 8300 */
+    const char *address; /* the advertised IP address */
+    const char *bind;    /* the IP address of the server port */
+    uint16_t server_port;
     uint16_t serf_lan_port;
     uint16_t serf_wan_port;
     uint16_t dns_port;
     uint16_t http_port;
     /* The IP addresses of the HTTP, HTTPS and DNS listeners, each once. Unused slots are NULL. */
     const char *client_addrs[API_CLIENT_ADDRS_MAX];
-    const char *version; /* Consul version we speak for: "2.1.0" */
+    const char *version; /* the Consul version that it reports */
     const char *revision;
-    const char *release; /* ROLLCALL_VERSION */
+    const char *release;    /* ROLLCALL_VERSION */
     const char *build_date; /* RFC 3339 */
     const char *domain;
     const char *alt_domain; /* may be NULL */
-    const char *ui_path;    /* where the page for browsers is: "/ui/"; NULL: there is none */
+    const char *ui_path;    /* of the web console, such as "/ui/"; NULL: it is disabled */
     bool pretty_always;     /* -dev */
-    bool retires;           /* it is about to stop: clients are to connect to another server */
+    bool retires;           /* it is about to stop, so clients should use another server */
     bool scripts_local, scripts_remote;
-    int64_t reap_min_ns;             /* floor of DeregisterCriticalServiceAfter; 0: a minute */
-    bool route_imports;              /* routes of tags for Fabio and Traefik count */
-    bool cluster_owned;              /* registration_scope is not "node": registry/catalog/owned.h */
-    bool lists_by_host;              /* it is "host": own_lists.c */
+    int64_t reap_min_ns;             /* the least DeregisterCriticalServiceAfter; 0: a minute */
+    bool route_imports;              /* the tags for Fabio and Traefik define routes */
+    bool cluster_owned;              /* registration_scope is not "node" */
+    bool lists_by_host;              /* registration_scope is "host": own_lists.c */
     bool unique_service_ids;         /* a registration replaces its ID at other addresses */
     bool use_client_address;         /* api/endpoints/client_address.h */
     struct zone_map zones;           /* for api_caller_zone() */
-    uint64_t kv_value_max;           /* 524288 */
-    uint64_t body_max;               /* other bodies: 1 MiB and more */
-    uint64_t backlog_max;            /* bytes of log that a restore may leave; 0 = 256 MiB */
-    uint64_t snapshot_max;           /* bytes of an archive to restore */
-    uint64_t txn_body_max;           /* 524288 */
-    int64_t wait_default_ns;         /* 300 s */
-    int64_t wait_max_ns;             /* 600 s */
-    int32_t output_max;              /* 4096 */
-    int64_t session_ttl_min_ns;      /* 10 s */
-    int64_t discovery_max_stale_ns;  /* 0: catalog and health are read as everything else */
-    const struct api_access *access; /* NULL: everybody may ask everything */
+    uint64_t kv_value_max;           /* bytes of a KV value */
+    uint64_t body_max;               /* bytes of other bodies; at least 1 MiB */
+    uint64_t backlog_max;            /* bytes of log that a restore may leave; 0: 256 MiB */
+    uint64_t snapshot_max;           /* bytes of a snapshot to restore */
+    uint64_t txn_body_max;           /* bytes of a transaction */
+    int64_t wait_default_ns;         /* of a blocking query without ?wait */
+    int64_t wait_max_ns;             /* of any blocking query */
+    int32_t output_max;              /* bytes of a check's output */
+    int64_t session_ttl_min_ns;      /* session_ttl_min */
+    int64_t discovery_max_stale_ns;  /* 0: catalog and health reads are not stale by default */
+    const struct api_access *access; /* http_config; NULL: nothing is restricted */
     struct acl_config *acl;          /* NULL: ACLs are off */
-    struct audit *audit;             /* NULL: no audit trail is kept */
-    struct clients *clients;         /* connections for each address; NULL: not limited */
-    struct request_limits *limits;   /* how often they may ask; NULL: as often as they like */
-    uint64_t state_max;        /* bytes of the state; see api/http/request/capacity.h. 0: not limited */
-    uint64_t live_max;         /* checks and sessions; the same */
-    bool dns_only_passing;     /* dns_config.only_passing: what DNS leaves out */
-    unsigned dns_udp_answers;  /* dns_config.udp_answer_limit; 0: as many as fit */
-    unsigned dns_addresses;    /* dns_config.a_record_limit; 0: none */
-    struct health_cache
-        *pictures; /* api/console/health/health_cache.h. NULL in tests: none is kept */
+    struct audit *audit;             /* NULL: there is no audit log */
+    struct clients *clients;         /* connections for each address; NULL: no limit */
+    struct request_limits *limits;   /* rate limits; NULL: none */
+    uint64_t state_max;              /* bytes of the state (request/capacity.h); 0: no limit */
+    uint64_t live_max;               /* checks and sessions; 0: no limit */
+    bool dns_only_passing;           /* dns_config.only_passing */
+    unsigned dns_udp_answers;        /* dns_config.udp_answer_limit; 0: as many as fit */
+    unsigned dns_addresses;          /* dns_config.a_record_limit; 0: no limit */
+    struct health_cache *pictures;   /* health snapshots for the console; may be NULL in tests */
     struct reg *store;
     struct reg_proposer *proposer;
-    struct reg_prober *prober; /* may be NULL in tests */
-    /* When this server's store may answer. NULL in tests: whenever there is a leader. */
-    struct reg_read_barrier *read_barrier;
-    struct reg_cluster *cluster; /* NULL in tests: this server is all there is */
-    struct reg_client *client;   /* of a client agent (registry/client_agent.h); NULL on a server */
-    struct reg_members *members; /* of a server (registry/query/members.h); may be NULL */
-    struct reg_federation *federation; /* of a server (registry/federation.h); may be NULL */
-    const char *primary_datacenter;    /* NULL: this one */
-    const char *wan_address;           /* the IP address for other datacenters; NULL: @address */
+    struct reg_prober *prober;             /* may be NULL in tests */
+    struct reg_read_barrier *read_barrier; /* NULL in tests: open while there is a leader */
+    struct reg_cluster *cluster;           /* NULL in tests: there is no other server */
+    struct reg_client *client;             /* of a client agent; NULL on a server */
+    struct reg_members *members;           /* of a server; may be NULL */
+    struct reg_federation *federation;     /* of a server; may be NULL */
+    const char *primary_datacenter;        /* NULL: this one */
+    const char *wan_address;               /* for other datacenters; NULL: @address */
     bool translate_wan_addrs;
     bool has_route_fallback; /* registry/routes/route_fallback.h */
-    uint64_t hold_ms;            /* rpc_hold_timeout */
-    bool never_stale;            /* discovery_max_stale is set to 0 explicitly */
-    bool acl_down_deny;          /* acl.down_policy is "deny" */
+    uint64_t hold_ms;        /* rpc_hold_timeout */
+    bool never_stale;        /* discovery_max_stale is set to 0 explicitly */
+    bool acl_down_deny;      /* acl.down_policy is "deny" */
     struct api_authority authority;
     struct acl_sealer migration_sealer; /* of a server: seals the token for Consul */
     /* Modulo the number of Consul's addresses, the position of the one that requests use. After a
      * change, the requests in flight are repeated. */
     atomic_uint consul_server;
-    /* Where replication stands; any thread. */
+
+    /* Any thread may call the next five functions. */
     void (*leadership)(void *arg, bool *known, char address[128], uint64_t *last_contact_ms);
-    void (*raft)(void *arg, struct api_raft *out); /* any thread */
-    /* Statistics as "section.key" = "value" pairs for agent/self and info; any thread. */
+    void (*raft)(void *arg, struct api_raft *out);
+    /* Reports the statistics of /v1/agent/self and `rollcall info`. */
     void (*stats)(void *arg,
                   void (*each)(void *to, const char *section, const char *key, const char *value),
                   void *to);
-    /* Set the gauges that are only worked out when somebody reads them; @reader is not in a
-     * bracket. Any thread; may be NULL. */
+    /* Optional: sets the gauges that are computed on demand. @reader has no open transaction. */
     void (*gauges)(void *arg, struct reg_reader *reader);
-    /* Resolves @query, and writes the members Answer, Additional and Status to the open object in
-     * @j. Any thread; may be NULL. Returns 0, or an error that @e explains. */
+    /* Optional: resolves @query, and writes the members Answer, Additional and Status to the open
+     * object in @j. Returns 0, or an error that @e explains. */
     int (*dns)(void *arg, struct api_dns_query *query, struct json *j, struct errmsg *e);
-    /* Leave the cluster for good, and end the process when @left was called, which says that the
-     * client has its answer. @leave waits until that is due: not from a serving loop. */
+    /* @leave removes this server from the cluster. It blocks, so a serving loop must not call it.
+     * @left reports that the client has its response, and the process then exits. */
     void (*leave)(void *arg);
     void (*left)(void *arg);
-    /* Read the configuration again, with the services of the files; waits until that is done. 0:
-     * @e lists the changed keys that wait for a restart, if any; or an error with its text. Not
-     * from a serving loop. */
+    /* Reloads the configuration and its services. It blocks too. Returns an error, or 0 with the
+     * changed settings that need a restart in @e. */
     int (*reload)(void *arg, struct errmsg *e);
     void *arg;
 };
 
-struct api_loop; /* one serving loop; private to the machinery */
+/* ---- The request ---- */
+
+enum api_method {
+    API_GET = 1,
+    API_PUT = 2,
+    API_POST = 4,
+    API_DELETE = 8,
+    API_OPTIONS = 16,
+    API_HEAD = 32,
+    API_OTHER = 64
+};
+
+struct api_param {
+    struct slice name; /* decoded, like @value */
+    struct slice value;
+};
+
+enum { API_PARAMS_MAX = 64 };
 
 struct api_req {
     struct api_param params[API_PARAMS_MAX]; /* first, because it is not cleared for reuse */
@@ -215,10 +205,10 @@ struct api_req {
     enum api_method method;
     struct slice method_text;
     struct slice path; /* decoded */
-    struct slice tail; /* what follows the endpoint's prefix, decoded: key, name or id; may be "" */
+    struct slice tail; /* the part of @path after the endpoint's pattern; may be empty */
     struct slice body;
-    int body_fd;        /* API_SPOOL: the body, in a file from its start; -1 when it is empty */
-    uint64_t body_len;  /* API_SPOOL: its bytes */
+    int body_fd;        /* API_SPOOL: the file with the body; -1 if the body is empty */
+    uint64_t body_len;  /* API_SPOOL: its size */
     bool has_length;    /* Content-Length was given and above 0 */
     struct slice token; /* by Consul's order of precedence; may be empty */
     /* Of a forwarded request: @token is the client agent's default token, which the caller did not
@@ -226,183 +216,143 @@ struct api_req {
     bool has_default_token;
     struct slice agent_node; /* the client agent that forwarded the request; empty: none did */
     bool is_from_wan;        /* a server of another datacenter forwarded it */
-    struct acl_who
-        *who; /* whose it is; NULL: ACLs are off, or nobody's on an endpoint for everybody */
-    const struct acl *acl; /* what they may do; NULL: everything, ACLs are off */
-    void *user;            /* the handler's own, from the arena */
-    int status;            /* api_reply_render(): what @render makes of it; 0 = 200 */
-    const char *type; /* ... and the content type; NULL = application/json, indented if asked */
-    unsigned looks;   /* cluster_owned.c: how often an id was looked for once more */
-    struct demand_view *lookups; /* api/console/consumers.c: the statistics that this request shows */
-    bool of_another;  /* cluster_owned.c: the latest lookup found no record of the caller's host */
+    struct acl_who *who;     /* NULL without ACLs, or for an unknown token with AUTHORIZE_OPEN */
+    const struct acl *acl;   /* the caller's permissions; NULL: everything is allowed */
+
+    /* Handlers set the remaining members, which start as zero. */
+    void *user;                  /* the handler's state, in the arena */
+    int status;                  /* the status for api_reply_render(); 0: 200 */
+    const char *type;            /* its content type; NULL: application/json, indented on request */
+    unsigned looks;              /* how often the handler has repeated a lookup or a renewal */
+    struct demand_view *lookups; /* api/console/consumers.c: the statistics that it shows */
+    bool of_another;   /* cluster_owned.c: the latest lookup found no record of the caller's host */
     struct slice note; /* if not empty, history records it in place of ?note= */
     const char *error_prefix; /* if not NULL, the text of api_reply_error() starts with it */
 };
 
-/* ---- for every handler ---- */
+typedef void (*api_call_fn)(struct api_req *r);
+typedef void (*api_render_fn)(struct api_req *r, struct buf *out);
 
-/* Zeroed memory that lives as long as the request; never NULL (the process ends without memory for
- * it: at most a few KiB are asked for beyond the body's size). */
+/* Returns zeroed memory that lives as long as @r. The process ends if there is none, so request at
+ * most a few KiB more than the size of the body. */
 void *api_alloc(struct api_req *r, size_t n);
 struct slice api_copy(struct api_req *r, struct slice s);
-/* A buffer freed with the request. */
+/* Returns a buffer that is freed with @r. */
 struct buf *api_buf(struct api_req *r);
-/* Call @end(@arg) when the request goes, before its memory does. */
+/* Calls @end(@arg) just before @r is freed. Such functions run in reverse order. */
 void api_at_end(struct api_req *r, void (*end)(void *arg), void *arg);
-/* First value of a parameter; false when absent. A bare flag has the empty value. */
+
+/* Finds the first value of a query parameter. A parameter without "=" has an empty value. */
 bool api_param(const struct api_req *r, const char *name, struct slice *value);
-bool api_flag(const struct api_req *r, const char *name); /* by presence */
-/* Return the first value of a parameter, or an empty slice if it is absent. */
+/* Returns true if the parameter is present. */
+bool api_flag(const struct api_req *r, const char *name);
+/* Returns the first value of a parameter, or an empty slice if it is absent. */
 struct slice api_value(const struct api_req *r, const char *name);
-/* Unix ms of a moment as people write it (base/text/moment.h; without a zone it is UTC), or of the
- * change with that index. In the reader's bracket. False: it is neither, or is not remembered. */
-bool api_moment(const struct api_req *r, struct slice s, int64_t *ms);
-/* For a read that tells of the past: say by X-Rollcall-Since when that begins, if it does not go
- * back to the first start. In the bracket. */
-void api_tell_since(struct api_req *r);
-/* Why the past cannot be shown as of @index, 0 for a time before it begins; as long as @r. In the
- * bracket, before it went back. */
-const char *api_forgotten(struct api_req *r, uint64_t index);
-/* The request header @name (any case); empty slice when absent. */
+/* Returns the value of a header, whose name may have any case, or an empty slice. */
 struct slice api_header(const struct api_req *r, const char *name);
 
-/* ---- the request and its surroundings ---- */
-
-/* Random numbers, on whatever thread the handler runs. */
-struct rng *api_rng(struct api_req *r);
-/* Where the request came from, also when the client has gone. False: that is not known. */
+/* Reads the address of the connection, also after a disconnect. Returns false if it is unknown. */
 bool api_peer(const struct api_req *r, unsigned char address[ACCESS_ADDRESS]);
 /* Reads the first address of X-Forwarded-For. Returns false if that is missing or invalid. */
 bool api_forwarded_for(const struct api_req *r, unsigned char address[ACCESS_ADDRESS]);
-/* Returns true if the client of @r has closed its connection. */
-bool api_is_abandoned(const struct api_req *r);
-/* Returns the token, client address, server and ?note of @r, for a handler that proposes commands
- * without api_propose(). The slices live as long as @r. */
-struct reg_author api_author(struct api_req *r);
-/* The host that the request comes from, as text: as in Consul the first address of X-Forwarded-For,
- * without one the connection's. Empty: that is not known. What it decides must not matter for
- * security, as clients write that header. */
+/* Returns api_forwarded_for(), else api_peer(), as text, or an empty slice. Clients can choose the
+ * result, so do not use it for a security decision. */
 struct slice api_client(struct api_req *r);
 /* Returns the caller's zone: ?zone=, else the zone of api_client() in zone_subnets, else the zone
  * of this agent. It is empty if no zone is to be preferred. A cached read that calls this needs
  * API_BY_ZONE, and is then cached for each zone, so call it only for a zone-aware service. */
 struct slice api_caller_zone(struct api_req *r);
-/* Is there a leader, and how long ago did this server hear of it? */
+/* Returns true if the client of @r has closed its connection. */
+bool api_is_abandoned(const struct api_req *r);
+/* Returns the token, client address, server and ?note of @r, for a handler that proposes commands
+ * without api_propose(). The slices live as long as @r. */
+struct reg_author api_author(struct api_req *r);
+/* Returns the random number generator of the thread that runs the handler. */
+struct rng *api_rng(struct api_req *r);
+/* Reports whether there is a leader, and the time since the last contact with it. */
 void api_contact(const struct api_req *r, bool *known_leader, uint64_t *last_contact_ms);
-/* How fresh an answer the caller of a read asks for. */
-enum api_consistency { API_DEFAULT, API_CONSISTENT, API_STALE };
-enum api_consistency api_consistency(const struct api_req *r);
-/* A read that would keep the loop too long is begun anew on a thread: is this that second time? It
- * may then take its time. */
-bool api_is_long_read(const struct api_req *r);
-/* The ?filter= of a read, NULL for none, counts its steps from now on. */
-void api_set_filter(struct api_req *r, const struct filter *f);
 
-/* ---- a value that the reads of a loop share ---- */
+/* ---- Permissions ---- */
 
-/* Embedded in what is costly to make and serves many reads, such as the table of all routes. It is
- * immutable once it is kept; references may be held by any thread. */
-struct api_kept {
-    atomic_uint refs; /* 1 when it is made */
-    uint64_t version; /* the higher one is the newer */
-    void (*free)(struct api_kept *k);
-};
-/* The newest that this read can have, borrowed; NULL: none. */
-struct api_kept *api_kept(const struct api_req *r);
-/* Keep @k in the place of the one before. The reference is taken over. */
-void api_keep(struct api_req *r, struct api_kept *k);
-void api_kept_unref(struct api_kept *k); /* NULL is fine */
-
-/* ---- what the log says of a change ---- */
-
-/* If the command that is proposed next changes anything: @sentence and @key are literals ("Synced
- * service", "service"); @id lives as long as @r. */
-void api_log_as(struct api_req *r, const char *sentence, const char *key, struct slice id);
-/* Likewise a line of level warn with @text, which lives as long as @r. */
-void api_log_warning(struct api_req *r, const char *text);
-/* For changes that are no command of @r. */
-void api_log_change(const struct api_req *r);
-/* Did the request bring an id by which somebody wants to find it again? Then all that it changes is
- * logged. */
-bool api_has_trace_id(const struct api_req *r);
-
-/* ---- what the caller may do ---- */
-
-/* May the caller do this? False: the request was answered 403. */
+/* Returns true if the caller has this permission. Otherwise responds with 403. */
 bool api_allowed(struct api_req *r,
                  enum acl_resource resource,
                  struct slice name,
                  enum acl_access need);
-/* NULL if they may; else the text of the denial, with the name and the rule that would grant it. It
- * lives as long as @r. The second is for a @name that is not of the request but of the store: it is
- * told only to who may read it. */
+/* Returns NULL if the caller has this permission, and otherwise a text that lives as long as @r. */
 const char *api_denial(struct api_req *r,
                        enum acl_resource resource,
                        struct slice name,
                        enum acl_access need);
+/* Works like api_denial() for a @name from the store, which only callers with read access see. */
 const char *api_denial_stored(struct api_req *r,
                               enum acl_resource resource,
                               struct slice name,
                               enum acl_access need);
-/* NULL if there is anything of @resource that they may read; else the text of the denial. */
+/* Returns NULL if the caller may read any object of @resource, and otherwise the denial. */
 const char *api_denial_any(struct api_req *r, enum acl_resource resource);
-/* The text of a denial to write all keys that begin with @prefix. */
+/* Returns the denial of a write to all keys that begin with @prefix. */
 const char *api_denial_tree(struct api_req *r, struct slice prefix);
-/* Answer 403 with such a text. */
+/* Responds with 403 and the denial @text. */
 void api_reply_denied(struct api_req *r, const char *text);
 /* Returns true if the token still has the permissions in @r->acl. */
 bool api_rights_are_unchanged(struct api_req *r);
-/* With ACLs on: the rights of a caller without any. */
+/* Returns the empty set of permissions. ACLs must be on. */
 const struct acl *api_no_rights(const struct api_req *r);
-/* Whose is the token @secret? Returns 0, *@who to be unreferenced; or an error of acl_book_find().
- */
+/* Finds the token with @secret. Returns 0 and a reference, or an error of acl_book_find(). */
 int api_find_token(const struct api_req *r, struct slice secret, struct acl_who **who);
-/* How the store keeps @secret. False: that is not known yet. */
+/* Computes the hash under which @secret is stored. Returns false if that is not yet possible. */
 bool api_hash_secret(const struct api_req *r,
                      struct slice secret,
                      unsigned char hash[REG_ACL_HASH]);
 
-/* ---- reads ---- */
+/* ---- Reads ---- */
 
 enum { API_WATCH_MAX = 4 };
 
-/* What `find` fills in. */
+/* The result of `find`. It starts as zero, with status 200. */
 struct api_resource {
-    int status;        /* 200 unless set; 404 with an empty body for an absent key ... */
-    const char *error; /* text/plain body for a status that is not 200; NULL = empty */
+    int status;
+    const char *error; /* the plain text body for a status other than 200; NULL: empty */
     uint64_t index;    /* X-Consul-Index */
-    uint64_t told;     /* ... if it shows a later one, that of the table, as Consul does; or 0 */
-    uint64_t own;      /* the index without mere signals; 0: there are none */
+    uint64_t told;     /* a higher index to report instead, as Consul does for a table; or 0 */
+    uint64_t own;      /* the index without signals; 0: there are none */
     unsigned n_watch;
     struct {
         enum reg_watch_kind kind;
         struct slice name;
-        bool signal;        /* no change of this answer, but clients take its waking for the news of
-                               another */
-    } watch[API_WATCH_MAX]; /* any of these touched: look again */
-    bool is_long; /* the body will be: it is rendered on a thread at once (api/http/read/long_read.h) */
-    bool bare;    /* what is not 200 goes without index headers */
-    bool failed;  /* ... or with those of a read that has seen no state */
-    bool at_once; /* ?index= does not block */
-    bool missing; /* what the path names is not there: who waits is told when it is */
-    bool cached;  /* ?cached tells of a cache, though the row has no API_CACHED */
-    bool evicted; /* the service has left the cache of this client agent */
-    bool private_body;        /* not to be kept (depends on more than the watch keys) */
-    unsigned keep_ms;         /* it is kept no longer, as time changes it, too; 0: for ever */
-    const char *content_type; /* NULL = application/json */
-    bool raw;                 /* KV ?raw: body as is, nosniff and CSP headers, no pretty printing */
+        bool signal;        /* the key does not affect the body, but clients rely on the wake-up */
+    } watch[API_WATCH_MAX]; /* the read is evaluated again if a write touches one of these */
+    bool is_long;           /* the body is large, so it is rendered on a thread at once */
+    bool bare;              /* a status other than 200 is sent without the index headers */
+    bool failed;            /* it is sent with the index headers of a read that has seen no state */
+    bool at_once;           /* ?index= does not block */
+    bool missing;      /* the resource does not exist, and a blocking query waits until it does */
+    bool cached;       /* ?cached adds the cache headers, although the row has no API_CACHED */
+    bool evicted;      /* the service has left the cache of this client agent */
+    bool private_body; /* the body depends on more than the watch keys, and is not cached */
+    unsigned keep_ms;  /* the body depends on the time, and is cached this long; 0: no limit */
+    const char *content_type; /* NULL: application/json */
+    bool raw;                 /* KV ?raw: no indentation, and the nosniff and CSP headers */
 };
 
-/* Both run inside reg_read_begin/end. @res is zeroed but for status 200. Must not block; a body is
- * rendered in one go. `find` may answer an error by status and text. */
+/* `find` and `render` run in one read transaction, and must not block. */
 typedef void (*api_find_fn)(struct api_req *r, struct api_resource *res);
-typedef void (*api_render_fn)(struct api_req *r, struct buf *out);
-typedef void (*api_call_fn)(struct api_req *r);
+
+/* Returns true if @denial is NULL. Otherwise makes @res a 403 with that text. */
+bool api_find_allowed(struct api_resource *res, const char *denial);
+/* Returns the consistency mode that applies to the read. */
+enum api_consistency { API_DEFAULT, API_CONSISTENT, API_STALE };
+enum api_consistency api_consistency(const struct api_req *r);
+/* Returns true if the read was too large for the loop, and is being repeated on a thread. */
+bool api_is_long_read(const struct api_req *r);
+/* Applies the read's work limit to its ?filter=, which may be NULL. */
+void api_set_filter(struct api_req *r, const struct filter *f);
 
 struct api_instance_list {
     struct slice service;
     /* Writes the element for @instance to @j, or nothing. The element may depend only on the URL,
-     * the caller's rights, and the records of the instance, its node and their checks. */
+     * the caller's permissions, and the records of the instance, its node and their checks. */
     void (*render)(void *arg, struct json *j, const struct reg_service *instance);
     void *arg;
 };
@@ -413,276 +363,291 @@ void api_render_instances(struct api_req *pub,
                           const struct api_instance_list *source,
                           struct buf *out);
 
+/* The header of an expensive value that the reads of a loop share, such as the table of all routes.
+ * The value is immutable once it is shared, and any thread may hold a reference. */
+struct api_kept {
+    atomic_uint refs; /* 1 for a new value */
+    uint64_t version; /* higher is newer */
+    void (*free)(struct api_kept *k);
+};
+/* Returns the newest value that this read can use, without a new reference, or NULL. */
+struct api_kept *api_kept(const struct api_req *r);
+/* Replaces the shared value with @k, and takes over the caller's reference. */
+void api_keep(struct api_req *r, struct api_kept *k);
+void api_kept_unref(struct api_kept *k); /* NULL is allowed */
+
+/* ---- History: these functions need an open read transaction ---- */
+
 /* Moves the reader to ?at, and sets its @index and Unix time @ms. Otherwise sets the error in @res
- * and returns false. Inside a read transaction. A read with API_META needs no such call. */
+ * and returns false. A read with API_META needs no such call. */
 bool api_read_at(struct api_req *r, struct api_resource *res, uint64_t *index, int64_t *ms);
-/* For find: with a @denial, which may be NULL, @res becomes that; false then. */
-bool api_find_allowed(struct api_resource *res, const char *denial);
+/* Converts a time (base/text/moment.h, UTC by default) or an index to Unix milliseconds. Returns
+ * false if @s is neither, or if the index is not retained. */
+bool api_moment(const struct api_req *r, struct slice s, int64_t *ms);
+/* Sets X-Rollcall-Since to the start of the history, if earlier changes were discarded. */
+void api_tell_since(struct api_req *r);
+/* Returns why there is no history for @index, which is 0 for a time before its start. The text
+ * lives as long as @r. The reader must still be at the present. */
+const char *api_forgotten(struct api_req *r, uint64_t index);
 
-/* ---- calls ---- */
+/* ---- Responses of calls ---- */
 
-/* 200 with a JSON body (compact; the machinery indents when asked). Copies nothing: @body is the
- * request's own buffer or static. */
-void api_reply_json(struct api_req *r, struct slice body);
-/* 200 with the JSON that @render writes inside a read bracket. If that takes too long for the loop
- * it is begun anew on a thread, and the answer comes later: @render must touch nothing but @r, its
- * reader and what lives as long as @r. */
-void api_reply_render(struct api_req *r, api_render_fn render);
-/* 200, zero-length body. */
-void api_reply_empty(struct api_req *r);
-/* text/plain error. */
-void api_reply_error(struct api_req *r, int status, const char *fmt, ...)
-    __attribute__((format(printf, 3, 4)));
-/* Any status, type (NULL = none) and body. */
+/* Adds a copy of a header to the response that follows. */
+void api_set_header(struct api_req *r, const char *name, struct slice value);
+/* Responds with a copy of @body. @content_type may be NULL. */
 void api_reply(struct api_req *r, int status, const char *content_type, struct slice body);
-/* The same with the headers of a read at @index. */
+/* Works like api_reply(), and adds the headers of a read at @index. */
 void api_reply_at(struct api_req *r,
                   int status,
                   const char *content_type,
                   struct slice body,
                   uint64_t index);
-/* Add a header to the answer to come; both are copied. Before api_reply*(). */
-void api_set_header(struct api_req *r, const char *name, struct slice value);
+/* Responds with 200 and compact JSON, which the engine indents on request. */
+void api_reply_json(struct api_req *r, struct slice body);
+/* Responds with the JSON that @render writes in a read transaction. A large body is rendered again
+ * on a thread, so @render may use only @r, its reader and data that lives as long as @r. */
+void api_reply_render(struct api_req *r, api_render_fn render);
+/* Responds with 200 and no body. */
+void api_reply_empty(struct api_req *r);
+/* Responds with a plain text error. */
+void api_reply_error(struct api_req *r, int status, const char *fmt, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Responds with the usual error for a failed proposal: 403 if the command was denied, else 500. */
+void api_reply_proposal_error(struct api_req *r, int status, const struct reg_result *result);
 
-/* Propose the one command in @cmd (a buffer of the request). @done runs on this loop, even if the
- * client has hung up meanwhile; the result's payload lives as long as the request; with @status not
- * 0 it may hand on to api_reply_proposal_error(). If the queue is full the request is answered 503
- * with Retry-After and @done never runs. */
+/* ---- Waits that outlive the client ---- */
+
+/* In this section, @done runs on the request's loop, even after a disconnect. If the operation is
+ * refused, for example with 503 because a queue is full, the engine responds and @done never runs.
+ * Results live as long as the request. */
+
+/* Proposes the single command in @cmd, which is from api_buf(). */
 void api_propose(struct api_req *r,
                  struct buf *cmd,
                  void (*done)(struct api_req *r, int status, const struct reg_result *result));
 /* Returns false if api_propose() would reject @cmd with 507. For writes that a request can skip. */
 bool api_has_capacity(struct api_req *r, const struct buf *cmd);
-/* The usual answer for a failed proposal: 500 "No cluster leader", 500 outcome unknown, or
- * result->text with 500; with 403 if the command denied it. */
-void api_reply_proposal_error(struct api_req *r, int status, const struct reg_result *result);
-
-/* Ask the prober. @q is zeroed but for op and its arguments; what it brings lives as long as the
- * request. */
+/* Sends a request to the prober. @q is zero except for `op` and its arguments. */
 void api_probe(struct api_req *r,
                const struct reg_probe_req *q,
                void (*done)(struct api_req *r, struct reg_probe_req *q));
-
-/* Ask the cluster. @q is zeroed but for op and its arguments, which live as long as @r; @done runs
- * on this loop, even if the client has hung up meanwhile. Only where there is a cluster
- * (r->server->cluster). If too many ask the request is answered 503 with Retry-After and @done
- * never runs. */
+/* Likewise for r->server->cluster, which must exist. The arguments must live as long as @r. */
 void api_cluster(struct api_req *r,
                  const struct reg_cluster_req *q,
                  void (*done)(struct api_req *r, const struct reg_cluster_req *q));
 
-/* Run @then when this server's store may answer a read: at once, or when it has caught up with what
- * the leader had when this was called. Without a leader the request is answered 500, if too many
- * wait 503, and @then never runs; nor does it if the client hangs up first. @consistent: for
- * ?consistent. */
+/* Runs @work on a new thread, in one of the process's API_WORKERS_MAX slots. @work may block, but
+ * must use only @arg, which is from api_alloc(). */
+enum { API_WORKERS_MAX = 4 };
+void api_work(struct api_req *r,
+              void (*work)(void *arg),
+              void *arg,
+              void (*done)(struct api_req *r, void *arg));
+/* Occupies a slot for a thread of the handler's own. Otherwise responds with 503 and returns false.
+ * The second function frees the slot. */
+bool api_worker_take(struct api_req *r);
+void api_worker_leave(void);
+
+/* The next three functions use no slot, so unauthenticated requests cannot occupy the slots that
+ * operators need. The caller must limit the number of requests and threads. */
+
+/* Suspends @r without a thread until api_resume(). The loop cannot stop before that. */
+void api_suspend(struct api_req *r, api_call_fn done);
+/* Resumes @r. Any thread may call it, exactly once for each api_suspend(). @r may be freed before
+ * this function returns. */
+void api_resume(struct api_req *r);
+/* Runs @work on a new thread, then @done on the loop of @r. @work must not use @r. Returns false
+ * if the thread cannot be started: neither function runs, and the caller must still respond. */
+bool api_suspend_for_thread(struct api_req *r,
+                            void (*work)(void *arg),
+                            void *arg,
+                            api_call_fn done);
+
+/* ---- Waits that end with the client ---- */
+
+/* In this section, @then runs immediately or after a wait. It does not run if the client
+ * disconnects or loses its permission meanwhile, or if too many requests wait (503). */
+
+/* Waits until the store has all writes that were committed before this call. Without a leader, it
+ * responds with 500. @consistent selects the mode of ?consistent. */
 void api_await_fresh(struct api_req *r, bool consistent, api_call_fn then);
-/* This store has all that was answered to anybody before. */
-bool api_is_fresh(const struct api_req *r);
-/* As api_await_fresh(), for what needs no leader: without one @then runs on the store as it is. */
+/* Works like api_await_fresh(), but uses the store as it is if it cannot wait for a leader. */
 void api_try_fresh(struct api_req *r, api_call_fn then);
-/* The same for a call that only reads, as fresh as its parameters ask for (?stale, ?consistent,
- * ?max_stale); what they say wrong is answered 400. api_consistency() tells what came of it. */
+/* Works like api_await_fresh() in the mode of ?stale, ?consistent and ?max_stale, and responds with
+ * 400 if they are invalid. api_consistency() then returns the mode. */
 void api_await_read(struct api_req *r, api_call_fn then);
-/* Runs @then after the lookup statistics of all reachable servers are merged. It does not run if
- * the client disconnects, or if too many requests wait (503). */
+/* Waits until the lookup statistics of all reachable servers are merged. */
 void api_await_lookups(struct api_req *r, api_call_fn then);
-/* Run @then, now or later, when @bytes are reserved for the result of a write. The reservation
- * lasts until the request ends. If too many requests wait, the server returns 503. */
+/* Waits until @bytes are reserved for the result of a write. They stay reserved until @r ends. */
 void api_await_memory(struct api_req *r, size_t bytes, api_call_fn then);
-/* Consul reads these parameters for some writes, too, and has no use for them there. False: they
- * are wrong, and the request was answered 400. */
-bool api_read_options_good(struct api_req *r);
-/* Does the caller take an old state (?stale), and is there one? */
+
+/* Returns true if api_await_fresh() would not wait in the default mode. */
+bool api_is_fresh(const struct api_req *r);
+/* Returns true if the request has ?stale and the server has a state. */
 bool api_takes_stale(struct api_req *r);
+/* Validates the read parameters, as Consul does for some writes. Returns false after a 400. */
+bool api_read_options_good(struct api_req *r);
 
-/* ---- streams: a call whose answer has no end of its own ---- */
+/* ---- Log lines about changes ---- */
 
-/* Answer 200 with a body that goes on until the client hangs up or the server stops. @sent runs
- * when what was sent has left; @closed, once, when nobody listens any more: the handler then calls
- * api_stream_end(), at once or, if it still waits for something, later. */
+/* Logs @sentence with @key=@id if the next command changes anything. The first two are literals,
+ * such as "Synced service" and "service", and @id lives as long as @r. */
+void api_log_as(struct api_req *r, const char *sentence, const char *key, struct slice id);
+/* Likewise logs the warning @text, which lives as long as @r. */
+void api_log_warning(struct api_req *r, const char *text);
+/* Writes these lines for a change that is not a command of @r. */
+void api_log_change(const struct api_req *r);
+/* Returns true if the request has a trace ID. All its changes are then logged. */
+bool api_has_trace_id(const struct api_req *r);
+
+/* ---- Streams ---- */
+
+/* Responds with 200 and a body that continues until the client disconnects or the server stops.
+ * @sent runs when all data has been sent. @closed runs once when the client is gone, and the
+ * handler must then call api_stream_end(), immediately or later. */
 void api_stream_begin(struct api_req *r,
                       const char *content_type,
                       api_call_fn sent,
                       api_call_fn closed);
-/* The same for a body that has an end, of a read at @index. */
+/* Works like api_stream_begin() for a finite body, with the headers of a read at @index. */
 void api_stream_begin_at(struct api_req *r,
                          const char *content_type,
                          uint64_t index,
                          api_call_fn sent,
                          api_call_fn closed);
-/* All was sent: end the body. The request goes, and its memory with it; @closed does not run. */
-void api_stream_finish(struct api_req *r);
-/* What was sent is not all that there was to be: break off, so that the client sees it. Calls
- * @closed. */
-void api_stream_abort(struct api_req *r);
-/* False while bytes wait to be sent. */
+/* Returns true if the stream is open and has no unsent data. */
 bool api_stream_ready(const struct api_req *r);
-/* Send @bytes; only when it is ready. May call @closed. */
+/* Sends a copy of @bytes. The stream must be ready. It may call @closed. */
 void api_stream_send(struct api_req *r, struct slice bytes);
-/* After @closed: the request goes, and its memory with it. */
+/* Completes a finite body and frees @r. @closed does not run. */
+void api_stream_finish(struct api_req *r);
+/* Cuts the body off so that the client notices, and calls @closed. */
+void api_stream_abort(struct api_req *r);
+/* Frees @r after @closed. */
 void api_stream_end(struct api_req *r);
-/* Call @tick about once a second while the stream lasts; what api_buf() gave lives until the next.
- */
+/* Calls @tick about once a second. The buffers of api_buf() are freed before each call. */
 void api_stream_each_second(struct api_req *r, api_call_fn tick);
-/* The loop's queue, for a reply of the handler's own (registry/port.h). */
+/* Returns the loop's queue, for a reply of the handler's own (registry/port.h). */
 struct queue *api_reply_queue(const struct api_req *r);
 
-/* ---- channels: streams that many clients get alike ---- */
+/* ---- Channels: streams that many subscribers share ---- */
 
-/* All clients of a loop that ask for the same, and may see the same, follow one *channel*. What is
- * new there is written once, and goes to each of them from where it was written; a client costs no
- * request, and holds its place only. *Marks* are indexes: who has read up to one knows all up to
- * that index, and goes on behind it, here or at another server. */
+/* The subscribers of a loop that have the same query and permissions share one *channel*. New text
+ * is written once and sent to all of them, and a subscriber needs no request object. A *mark* is an
+ * index: a subscriber that has read up to it knows all changes up to that index, and can resume
+ * from there on any server. */
 struct api_channel;
-struct api_channels; /* all of a loop; they have the same source */
+struct api_channels; /* all channels of a loop, which have the same source */
 
-/* What clients get first, for api_source.start: r->user points to it. */
+/* The initial text of new subscribers. r->user points to it in api_source.start. */
 struct api_start {
     struct slice name; /* of the channel */
-    uint64_t from;     /* tell what came behind that index, or else everything; 0: everything */
-    uint64_t upto;     /* to be set: the index up to which that is all */
-    /* Private. Where clients begin that know more; none: all get the whole text. */
+    uint64_t from;     /* write the changes after this index if possible; 0: the whole state */
+    uint64_t upto;     /* the source sets the index up to which the text is complete */
+    /* Private: the offsets for subscribers with a later index. Without any, all get the text. */
     struct channel_mark *marks;
     unsigned n_marks, marks_max;
 };
 
-/* What fills channels. */
+/* The producer of the text in channels. */
 struct api_source {
-    /* A channel begins. Returns its own memory, until close(); NULL: there is none. Subscribes, in
-     * the reader of @r, to what the channel tells; `touched` calls api_channel_touch(). */
+    /* Opens a channel, and returns its state or NULL without memory. It subscribes to watch keys
+     * in the reader of @r, and their `touched` calls api_channel_touch(). */
     void *(*open)(struct api_channel *c, struct api_req *r, struct slice name);
     void (*close)(void *own);
-    /* Write to each channel what came behind the index @from, and mark it. *@upto: up to where that
-     * was. In a bracket of @rd. E_AGAIN: the clients of channels that were touched must
-     * catch up through a start, and the logs are discarded. After other errors these clients get
+    /* Writes and marks the changes after the index @from in each channel, and sets *@upto to the
+     * last index covered. @rd has an open transaction. After E_AGAIN, the buffers are discarded,
+     * and the subscribers of touched channels catch up through `start`. After other errors they get
      * the whole state. */
     int (*look)(struct api_channels *all, struct reg_reader *rd, uint64_t from, uint64_t *upto);
-    /* Write a sign of life, and mark it: all up to @index was told. */
+    /* Writes and marks a heartbeat, which states that all changes up to @index were sent. */
     void (*sign)(void *own, uint64_t index);
-    /* Write what clients get first; perhaps on a thread, and perhaps again if it was too long. What
-     * came behind an index is marked, for those who know a part of it. */
+    /* Writes the initial text, and marks its changes with api_start_mark(). It may be repeated on a
+     * thread. */
     api_render_fn start;
 };
 
-/* Answer @r with the channel @name of @source, from behind the mark @from on; 0: with everything.
- */
+/* Subscribes the client of @r to the channel @name, after the mark @from; 0: the whole state. */
 void api_follow(struct api_req *r,
                 const struct api_source *source,
                 struct slice name,
                 const char *content_type,
                 uint64_t from);
 void api_channels_each(struct api_channels *all, void (*each)(void *own, void *arg), void *arg);
-/* What its clients may see; NULL: everything. */
+/* Returns the permissions of the subscribers, or NULL if they may see everything. */
 const struct acl *api_channel_acl(const struct api_channel *c);
-/* Who follows @c reads @name, which lives as long as the source's memory (registry/lookups/demand.h). */
+/* Counts the subscribers as consumers of @name, which lives as long as the source's state. */
 void api_channel_reads(struct api_channel *c, enum demand_kind kind, struct slice name);
-/* Who knows all up to @index needs only what is behind the first @end bytes. */
+/* Records that a subscriber with @index needs only the text after the first @end bytes. */
 void api_start_mark(struct api_start *s, uint64_t index, size_t end);
-/* Forget these marks. */
+/* Removes all these marks. */
 void api_start_unmark(struct api_start *s);
-/* What is written there goes out when it is marked. */
+/* Returns the buffer for new text, which is sent after the next mark. */
 struct buf *api_channel_out(struct api_channel *c);
-/* Append @text to that buffer. Long text that several channels append in a row is stored once. If
- * the memory of the loop's channels is exhausted, the buffer fails and the clients of @c are sent
- * everything anew. More text must follow before the next mark. */
+/* Appends @text to that buffer. Long text that several channels append in a row is stored once. If
+ * the memory of the loop's channels is exhausted, the buffer fails and the subscribers of @c get
+ * the whole state. More text must follow before the next mark. */
 void api_channel_add(struct api_channel *c, struct slice text);
 void api_channel_mark(struct api_channel *c, uint64_t index);
-/* True when the channels of the loop hold so much new text that the look must end at this mark. */
+/* Returns true if the loop's channels hold so much new text that `look` must end at this mark. */
 bool api_channel_is_full(const struct api_channel *c);
-/* There is something new, or may be. */
+/* Reports that @c may have new changes. */
 void api_channel_touch(struct api_channel *c);
 
-/* Run @work on a thread of its own, then @done on this loop, even if the client has hung up
- * meanwhile. @work may wait; it must not touch @r: what it needs is behind @arg, which lives until
- * @done (api_alloc). If too many are at it (API_WORKERS_MAX in the process) the request is answered
- * 503 with Retry-After and neither runs. */
-enum { API_WORKERS_MAX = 4 };
-void api_work(struct api_req *r,
-              void (*work)(void *arg),
-              void *arg,
-              void (*done)(struct api_req *r, void *arg));
-
-/* For a call that has a thread of its own otherwise: take one of the API_WORKERS_MAX places, which
- * api_worker_leave() gives back. False: the request was answered 503. */
-bool api_worker_take(struct api_req *r);
-void api_worker_leave(void);
-
-/* ---- suspended calls ---- */
-
-/* These functions use none of the API_WORKERS_MAX slots, so unauthenticated requests cannot occupy
- * the slots that operators need. The caller must limit the number of requests and threads. */
-
-/* Suspends @r without a thread. After api_resume(), @done runs on the loop of @r, even if the
- * client has disconnected. The loop cannot stop before that. */
-void api_suspend(struct api_req *r, void (*done)(struct api_req *r));
-
-/* Resumes @r. Any thread may call it, exactly once for each api_suspend(). @r may be freed before
- * this function returns. */
-void api_resume(struct api_req *r);
-
-/* Runs @work on a new thread, then @done on the loop of @r. @work must not use @r. Returns false
- * if the thread cannot be started: neither function runs, and the caller must still respond. */
-bool api_suspend_for_thread(struct api_req *r,
-                            void (*work)(void *arg),
-                            void *arg,
-                            void (*done)(struct api_req *r));
+/* ---- The endpoint table ---- */
 
 /* Query parameters that agents add to the requests that they forward. */
-#define TRANSLATE_PARAM "translate-for"      /* a datacenter with translate_wan_addrs */
+#define TRANSLATE_PARAM "translate-for"     /* a datacenter with translate_wan_addrs */
 #define QUERY_DEFINITION_PARAM "definition" /* a prepared query that fails over, in base64 */
 
-/* ---- the table ---- */
-
 enum api_endpoint_flags {
-    API_META = 1,        /* X-Consul-Index, -Knownleader, -Lastcontact, -Query-Backend; blocking */
-    API_CONSISTENCY = 2, /* also X-Consul-Effective-Consistency */
-    API_TAIL = 4,        /* the pattern ends with "/" and takes the rest of the path */
-    API_NO_BODY_LIMIT = 8, /* KV: its own limit applies */
+    API_META = 1,          /* blocking queries, the read barrier and the index headers */
+    API_CONSISTENCY = 2,   /* also X-Consul-Effective-Consistency */
+    API_TAIL = 4,          /* the pattern ends with "/" and matches any rest of the path */
+    API_NO_BODY_LIMIT = 8, /* kv_value_max applies in place of body_max */
     API_DC = 16,           /* ?dc= forwards the request to another datacenter */
-    /* X-Consul-Index alone, of a resource whose indexes have no order: blocks while it is equal to
-     * ?index=, and is answered by any server. */
+    /* The indexes have no order, so a query blocks while ?index= is equal to the index. Any server
+     * responds, and X-Consul-Index is the only index header. */
     API_UNORDERED = 32,
-    /* The same without any such header: the index is a hash of the content, and what is waited for
-     * is another one than ?hash=. */
+    /* Likewise, but without that header. The index is a hash of the content, and ?hash= blocks. */
     API_HASH = 64,
-    API_CACHED = 128,    /* ?cached is told X-Cache and Age, as where Consul's agent has a cache */
-    API_ETAG = 256,      /* ETag: a hash of the body; If-None-Match is answered 304 */
-    API_ACL = 512,       /* answers 401 while ACLs are off */
-    API_HARMLESS = 1024, /* not a GET, and yet a read or a sign of life: an old state may decide */
-    /* Errors go without the headers of API_META, as Consul 1.21's of KV and health/service do. */
+    API_CACHED = 128,    /* ?cached adds X-Cache and Age, as where Consul's agent has a cache */
+    API_ETAG = 256,      /* the response has an ETag, and If-None-Match can return 304 */
+    API_ACL = 512,       /* it returns 401 while ACLs are off */
+    API_HARMLESS = 1024, /* a read or heartbeat that is no GET: a stale store may authorize it */
+    /* Errors lack the headers of API_META, as in Consul 1.21 for KV and health/service. */
     API_BARE_ERRORS = 2048,
     API_SPOOL = 4096,     /* the body of a PUT goes to a file (body_fd), up to snapshot_max */
-    API_BY_CLIENT = 8192, /* a read whose answer depends on api_client() */
-    /* Consul Enterprise has no namespaces or partitions here, or only partitions: what names one is
-     * no fault, since clients that are set to one send it along always. */
+    API_BY_CLIENT = 8192, /* a read that depends on api_client() */
+    /* The first ignores namespaces and partitions, and the second only namespaces. Consul does the
+     * same, because clients that are configured with one send it in every request. */
     API_NO_SPACES = 16384,
     API_PARTITION_ONLY = 32768,
-    API_PRESENT = 131072, /* a read with API_META whose past is not kept: refuses ?at= */
-    /* A read without API_META of what another server may have written for the cluster: it waits for
-     * that if there is a leader. */
+    API_SHORT_BODY = 65536, /* the body has at most 512 KiB, as for Consul's registrations */
+    API_PRESENT = 131072,   /* a read with API_META that has no history, and rejects ?at= */
+    /* A read without API_META of data that another server may have written. It passes the read
+     * barrier if there is a leader. */
     API_CLUSTER_OWNED = 262144,
-    /* A list of what an agent has: as both API_CLUSTER_OWNED and API_BY_CLIENT where each host has
-     * its own (lists_by_host). */
+    /* An agent's list. With lists_by_host, it acts as API_CLUSTER_OWNED and API_BY_CLIENT. */
     API_BY_HOST = 524288,
-    API_HEARTBEAT = 1048576, /* needs contact with a leader: heartbeat.h */
+    API_HEARTBEAT = 1048576, /* it needs contact with a leader: api/http/server/heartbeat.h */
     API_LOOKUPS = 2097152,   /* a read that shows consumers: api/http/read/read_lookups.h */
     API_BY_ZONE = 4194304,   /* a read that may call api_caller_zone() */
-    API_BY_AGENT = 8388608,  /* a read that depends on handler_node() even without ?near=_agent */
-    API_SHORT_BODY = 65536 /* at most 512 KiB, as Consul's agents take for what is registered */
+    API_BY_AGENT = 8388608   /* a read that depends on handler_node() even without ?near=_agent */
 };
 
-/* Whom an endpoint is for, once ACLs are on. GET needs to read, any other method to write. */
+/* The permission that an endpoint requires. GET needs read access, and other methods write. */
 enum api_authorize {
-    AUTHORIZE_UNSET, /* nobody said: as MANAGE */
-    AUTHORIZE_OPEN,  /* everybody, even with a token that is not known */
-    AUTHORIZE_OWN, /* the handler asks api_allowed(), or the reader leaves out what is not theirs */
-    AUTHORIZE_SERVICES, /* who may read any service: others get no empty list but 403, which a
-                         * gateway takes for no configuration */
+    AUTHORIZE_UNSET, /* it is treated as AUTHORIZE_MANAGE */
+    AUTHORIZE_OPEN,  /* none, and the token may be unknown */
+    AUTHORIZE_OWN,   /* the handler calls api_allowed(), or the reader omits records */
+    /* Read access to any service. A gateway would mistake an empty list for its configuration. */
+    AUTHORIZE_SERVICES,
     AUTHORIZE_AGENT,    /* agent, for this server's node */
     AUTHORIZE_OPERATOR, /* operator */
     AUTHORIZE_KEYRING,  /* keyring */
     AUTHORIZE_ACL,      /* acl */
-    AUTHORIZE_MANAGE    /* acl:write, whatever the method */
+    AUTHORIZE_MANAGE    /* acl:write, for every method */
 };
 
 /* How a client agent serves an endpoint (api/http/forward/README.md). */
@@ -696,23 +661,22 @@ enum api_client_path {
 #define API_OF(resource) (1u << (resource))
 
 struct api_endpoint {
-    const char *pattern; /* "/v1/kv/" */
+    const char *pattern; /* such as "/v1/kv/" */
     enum api_client_path on_client;
     enum api_authorize authorize;
     unsigned flags;
-    unsigned lists; /* API_OF(): who may read none of one of them sees nothing here */
-    const char
-        *missing; /* 400 text when API_TAIL and the tail is empty; NULL = the handler decides */
-    enum demand_kind demand; /* who reads it is counted for that; of a service and keys the tail */
-    api_find_fn find;        /* GET as a read, with render ... */
+    unsigned lists; /* API_OF() of each listed kind, for the header that names a missing rule */
+    const char *missing;     /* the 400 text for an empty tail; NULL: the handler decides */
+    enum demand_kind demand; /* the kind under which the lookup statistics count a read */
+    api_find_fn find;        /* GET as a read, with @render */
     api_render_fn render;
-    api_call_fn get; /* ... or as a call */
+    api_call_fn get; /* GET as a call */
     api_call_fn put, post, del;
     /* The query parameters of these three, such as "dry-run to=" (write_params.h). NULL: unknown
      * parameters are ignored, as in Consul. */
     const char *write_params;
-    /* The methods at this tail, where that matters; such an endpoint answers OPTIONS with {}, and
-     * its 405 does not offer OPTIONS. */
+    /* Optional: returns the methods for the tail of @r. Such an endpoint responds to OPTIONS with
+     * {}, and its 405 does not offer OPTIONS. */
     unsigned (*methods)(const struct api_req *r);
 };
 

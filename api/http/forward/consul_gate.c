@@ -451,8 +451,8 @@ void consul_gate_admit(struct request *r, void (*serve)(struct request *r))
         return;
     }
     struct gated *g = api_alloc(&r->pub, sizeof *g);
-    *g = (struct gated){
-        .gate = gate, .request = r, .route = route, .arrived_ms = gate_now_ms(gate)};
+    *g =
+        (struct gated){.gate = gate, .request = r, .route = route, .arrived_ms = gate_now_ms(gate)};
     r->next = serve;
     r->op.gated = g;
     list_init(&g->link);

@@ -6,7 +6,8 @@
  *            tunnel failed
  *
  * A short response is collected and then sent like a local one. The state is freed when the
- * wait of the request ends. Any call that responds to the caller does that, so such calls come last.
+ * wait of the request ends. Any call that responds to the caller does that, so such calls come
+ * last.
  *
  * A read that waits is parked (parked_request.h). Each event first restores its request. */
 #include "api/http/forward/forward.h"
@@ -204,8 +205,8 @@ void forward_reject(struct request *r,
         external->on_failure(external);
         return;
     }
-    struct answer *answer = r->pub.endpoint == NULL ? response_plain(status, text)
-                                                    : response_failure(r, status, text);
+    struct answer *answer =
+        r->pub.endpoint == NULL ? response_plain(status, text) : response_failure(r, status, text);
     if (status == 429) {
         buf_add_str(&answer->head, "Retry-After: 1\r\n");
     }
@@ -414,7 +415,7 @@ static void forward_pump_response(struct api_req *pub)
     }
     if (r->exchange != NULL && !f->call.response.complete) {
         tunnel_pause(&f->call, !api_stream_ready(pub));
-    } else if (api_stream_ready(pub)) {
+    } else if (r->exchange != NULL && api_stream_ready(pub)) {
         exchange_stream_end(r->exchange);
         request_close(r);
     }

@@ -7,8 +7,8 @@
 
 #include <openssl/sha.h>
 
-#include "api/http/request/exchange.h"
 #include "api/http/read/cache.h"
+#include "api/http/request/exchange.h"
 #include "api/http/target.h"
 
 enum {

@@ -27,7 +27,7 @@ struct request_block {
 };
 
 struct request_buffer {
-    struct list link;
+    struct request_buffer *next;
     struct buf buf;
 };
 
@@ -73,7 +73,6 @@ struct request *request_new(struct api_loop *a, struct exchange *x)
         memcpy(r->client, x->client, ACCESS_ADDRESS);
     }
     list_init(&r->link);
-    list_init(&r->bufs);
     list_init(&r->wait.link);
     list_push(&a->requests, &r->link);
     return r;
@@ -81,9 +80,9 @@ struct request *request_new(struct api_loop *a, struct exchange *x)
 
 void request_free_buffers(struct request *r)
 {
-    struct list *link;
-    while ((link = list_pop(&r->bufs)) != NULL) {
-        struct request_buffer *buffer = container_of(link, struct request_buffer, link);
+    while (r->buffers != NULL) {
+        struct request_buffer *buffer = r->buffers;
+        r->buffers = buffer->next;
         buf_fini(&buffer->buf);
         free(buffer);
     }
@@ -262,7 +261,8 @@ struct buf *api_buf(struct api_req *r)
 {
     struct request_buffer *buffer = must(calloc(1, sizeof *buffer));
     buffer->buf.max = BUFFER_SIZE_MAX;
-    list_push(&request_of(r)->bufs, &buffer->link);
+    buffer->next = request_of(r)->buffers;
+    request_of(r)->buffers = buffer;
     return &buffer->buf;
 }
 

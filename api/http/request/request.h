@@ -74,7 +74,7 @@ struct request {
     struct request_block *blocks; /* the arena beyond @first */
     size_t first_used;
     size_t head_bytes; /* of @blocks, for the copy of the head; counted as client memory */
-    struct list bufs;
+    struct request_buffer *buffers;
     struct request_cleanup *cleanups;
     size_t reservation; /* bytes requested by api_await_memory() */
     bool is_reserved;

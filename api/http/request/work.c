@@ -93,10 +93,7 @@ static void on_thread_done(struct request *r, int status)
     request_continue_call(r, status);
 }
 
-bool api_suspend_for_thread(struct api_req *r,
-                            void (*work)(void *arg),
-                            void *arg,
-                            api_call_fn done)
+bool api_suspend_for_thread(struct api_req *r, void (*work)(void *arg), void *arg, api_call_fn done)
 {
     static const struct wait_type type = {.resume = on_thread_done};
     request_of(r)->then.call = done;

@@ -261,8 +261,9 @@ bool rules_admit_path(struct request *r)
 bool rules_admit_local(struct request *r)
 {
     static const rule_fn rules[] = {
-        rule_blocked,      rule_tunnel,     rule_query,        rule_method, rule_writer, rule_origin,
-        rule_acls_enabled, rule_enterprise, rule_write_params, rule_tail,   NULL};
+        rule_blocked, rule_tunnel,       rule_query,      rule_method,       rule_writer,
+        rule_origin,  rule_acls_enabled, rule_enterprise, rule_write_params, rule_tail,
+        NULL};
     return rules_apply(r, rules);
 }
 
