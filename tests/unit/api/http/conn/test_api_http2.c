@@ -160,7 +160,7 @@ static void the_loop_sleeps_when_all_has_left(void **state)
     (void)ask("GET", "/v1/kv/a", NULL);
     test_h2_frame(&ping, NGHTTP2_PING, 0, 0, SLICE_LIT("12345678"));
     h2_touch(c.conn->h2);
-    assert_true(uv_is_active((uv_handle_t *)&t.loop->idle));
+    assert_false(list_empty(&t.loop->unsent));
     h2_receive(c.conn->h2, buf_slice(&ping)); /* sends it all before the turn ends */
     test_h2_turn(&c, &turns);
     assert_false(uv_is_active((uv_handle_t *)&t.loop->idle));
