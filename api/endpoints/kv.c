@@ -261,7 +261,7 @@ void kv_put(struct api_req *r)
     struct reg_kv_op op = {.verb = REG_KV_SET, .key = r->tail, .value = r->body};
     bool has_flags;
     bool has_cas;
-    if (!api_read_options_good(r) || no_key(r) || conflicting(r, exclusive, 3) ||
+    if (!api_check_read_options(r) || no_key(r) || conflicting(r, exclusive, 3) ||
         !u64_param(r, "flags", &op.flags, &has_flags) ||
         !u64_param(r, "cas", &op.index, &has_cas) || !api_allowed(r, ACL_KEY, r->tail, ACL_WRITE)) {
         return;
@@ -288,7 +288,7 @@ void kv_delete(struct api_req *r)
     static const char *const exclusive[] = {"recurse", "cas"};
     struct reg_kv_op op = {.verb = REG_KV_DELETE, .key = r->tail};
     bool has_cas;
-    if (!api_read_options_good(r) || conflicting(r, exclusive, 2) ||
+    if (!api_check_read_options(r) || conflicting(r, exclusive, 2) ||
         !u64_param(r, "cas", &op.index, &has_cas)) {
         return;
     }

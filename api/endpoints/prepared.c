@@ -258,7 +258,7 @@ static void read_as_query(struct api_req *r, const struct reg_prepared *q)
         const struct acl *a = acl_of_accessor(
             r->reader, prepared_token_accessor(r->reader, r->server->acl, q), handler_datacenter(r),
             acl_mode(r->reader, r->server->acl).allow, clock_wall_ns());
-        (void)reg_read_as(r->reader, a != NULL ? a : api_no_rights(r));
+        (void)reg_read_as(r->reader, a != NULL ? a : api_empty_acl(r));
     }
 }
 

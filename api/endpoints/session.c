@@ -369,7 +369,7 @@ static void renew(struct api_req *r)
 /* It may have been created through another server just now. */
 void session_renew(struct api_req *r)
 {
-    if (api_read_options_good(r)) {
+    if (api_check_read_options(r)) {
         api_await_fresh(r, false, renew);
     }
 }

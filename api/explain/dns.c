@@ -28,7 +28,7 @@ const struct acl *explain_authorizer(struct api_req *r, const struct reg_acl *to
     struct acl *acl = acl_of_token(r->reader, token, handler_datacenter(r),
                                    acl_mode(r->reader, r->server->acl).allow, clock_wall_ns());
     api_at_end(r, free_authorizer, acl);
-    return acl != NULL ? acl : api_no_rights(r);
+    return acl != NULL ? acl : api_empty_acl(r);
 }
 
 /* As in acl_book_find(), DNS falls back to the default token, and then to the anonymous token. */

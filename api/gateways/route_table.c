@@ -24,7 +24,7 @@ struct entry {
 
 struct table {
     struct route_table pub;
-    struct api_kept kept; /* its version is the index the table was made at */
+    struct api_memo kept; /* its version is the index the table was made at */
     uint64_t restored;    /* reg_restored_index(): a restore gives past indexes other contents */
     uint64_t purged;      /* reg_purged_index(): so does a purge */
     struct reg_route *routes;
@@ -43,7 +43,7 @@ static const struct table *table_of(const struct route_table *t)
     return container_of((struct route_table *)(uintptr_t)t, struct table, pub);
 }
 
-static void free_table(struct api_kept *k)
+static void free_table(struct api_memo *k)
 {
     struct table *own = container_of(k, struct table, kept);
     buf_fini(&own->records);
@@ -357,7 +357,7 @@ const struct route_table *route_table(struct api_req *r)
     uint64_t use = reg_index(r->reader, REG_W_ROUTE_USE, slice_of(NULL, 0));
     const uint64_t restored = reg_restored_index(r->reader);
     const uint64_t purged = reg_purged_index(r->reader);
-    struct api_kept *kept = api_kept(r);
+    struct api_memo *kept = api_memo(r);
     if (kept != NULL && kept->version == use &&
         container_of(kept, struct table, kept)->purged == purged &&
         container_of(kept, struct table, kept)->restored == restored) {
@@ -365,12 +365,12 @@ const struct route_table *route_table(struct api_req *r)
     }
     struct table *t = make(r, use, NULL);
     if (t == NULL || reg_read_cut(r->reader)) {
-        api_kept_unref(t == NULL ? NULL : &t->kept);
+        api_memo_unref(t == NULL ? NULL : &t->kept);
         return NULL;
     }
     t->restored = restored;
     t->purged = purged;
-    api_keep(r, &t->kept);
+    api_memo_set(r, &t->kept);
     return &t->pub;
 }
 
@@ -378,7 +378,7 @@ const struct route_table *route_table_new(struct api_req *r, const struct route_
 {
     struct table *t = make(r, 0, swap);
     if (t == NULL || reg_read_cut(r->reader)) {
-        api_kept_unref(t == NULL ? NULL : &t->kept);
+        api_memo_unref(t == NULL ? NULL : &t->kept);
         return NULL;
     }
     return &t->pub;
@@ -386,7 +386,7 @@ const struct route_table *route_table_new(struct api_req *r, const struct route_
 
 void route_table_free(const struct route_table *t)
 {
-    api_kept_unref(t == NULL ? NULL : &((struct table *)(uintptr_t)table_of(t))->kept);
+    api_memo_unref(t == NULL ? NULL : &((struct table *)(uintptr_t)table_of(t))->kept);
 }
 
 /* ---- matching ---- */

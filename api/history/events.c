@@ -56,8 +56,8 @@ static const char *events_parse_query(struct api_req *r, struct event_query *que
                                   .node = api_value(r, "node"),
                                   .key = api_value(r, "key"),
                                   .by = api_value(r, "by")};
-    if ((api_param(r, "from", &value) && !api_moment(r, value, &query->from_ms)) ||
-        (api_param(r, "to", &value) && !api_moment(r, value, &query->to_ms))) {
+    if ((api_param(r, "from", &value) && !api_time_ms(r, value, &query->from_ms)) ||
+        (api_param(r, "to", &value) && !api_time_ms(r, value, &query->to_ms))) {
         return "Invalid value for ?from or ?to: must be " MOMENT_FORMS ", or an index";
     }
     return handler_limit(r, LIMIT_DEFAULT, LIMIT_MAX, &query->limit);
@@ -240,7 +240,7 @@ static void scan_events(struct event_scan *scan)
                            (query->service.len + query->node.len == 0 ? KEY_KINDS : 0);
     const uint64_t start = query->to_ms != 0 ? reg_index_at(r->reader, query->to_ms) : UINT64_MAX;
     if (kinds != 0 && scan_changes(scan, start, kinds)) {
-        api_tell_since(r);
+        api_set_history_start(r);
     }
     if (scan->resume_index == 0) {
         return;

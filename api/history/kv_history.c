@@ -56,6 +56,6 @@ void kv_history_render(struct api_req *r, struct buf *out)
     json_arr_end(&j);
     reg_changelog_end(log);
     if (limit > 0 && out->len < RESPONSE_BYTES_MAX && !reached_creation) {
-        api_tell_since(r); /* older versions may have expired */
+        api_set_history_start(r); /* older versions may have expired */
     }
 }

@@ -296,9 +296,9 @@ const char *api_denial_tree(struct api_req *r, struct slice prefix);
 /* Responds with 403 and the denial @text. */
 void api_reply_denied(struct api_req *r, const char *text);
 /* Returns true if the token still has the permissions in @r->acl. */
-bool api_rights_are_unchanged(struct api_req *r);
+bool api_acl_is_unchanged(struct api_req *r);
 /* Returns the empty set of permissions. ACLs must be on. */
-const struct acl *api_no_rights(const struct api_req *r);
+const struct acl *api_empty_acl(const struct api_req *r);
 /* Finds the token with @secret. Returns 0 and a reference, or an error of acl_book_find(). */
 int api_find_token(const struct api_req *r, struct slice secret, struct acl_who **who);
 /* Computes the hash under which @secret is stored. Returns false if that is not yet possible. */
@@ -365,16 +365,16 @@ void api_render_instances(struct api_req *pub,
 
 /* The header of an expensive value that the reads of a loop share, such as the table of all routes.
  * The value is immutable once it is shared, and any thread may hold a reference. */
-struct api_kept {
+struct api_memo {
     atomic_uint refs; /* 1 for a new value */
     uint64_t version; /* higher is newer */
-    void (*free)(struct api_kept *k);
+    void (*free)(struct api_memo *k);
 };
 /* Returns the newest value that this read can use, without a new reference, or NULL. */
-struct api_kept *api_kept(const struct api_req *r);
+struct api_memo *api_memo(const struct api_req *r);
 /* Replaces the shared value with @k, and takes over the caller's reference. */
-void api_keep(struct api_req *r, struct api_kept *k);
-void api_kept_unref(struct api_kept *k); /* NULL is allowed */
+void api_memo_set(struct api_req *r, struct api_memo *k);
+void api_memo_unref(struct api_memo *k); /* NULL is allowed */
 
 /* ---- History: these functions need an open read transaction ---- */
 
@@ -383,12 +383,12 @@ void api_kept_unref(struct api_kept *k); /* NULL is allowed */
 bool api_read_at(struct api_req *r, struct api_resource *res, uint64_t *index, int64_t *ms);
 /* Converts a time (base/text/moment.h, UTC by default) or an index to Unix milliseconds. Returns
  * false if @s is neither, or if the index is not retained. */
-bool api_moment(const struct api_req *r, struct slice s, int64_t *ms);
+bool api_time_ms(const struct api_req *r, struct slice s, int64_t *ms);
 /* Sets X-Rollcall-Since to the start of the history, if earlier changes were discarded. */
-void api_tell_since(struct api_req *r);
+void api_set_history_start(struct api_req *r);
 /* Returns why there is no history for @index, which is 0 for a time before its start. The text
  * lives as long as @r. The reader must still be at the present. */
-const char *api_forgotten(struct api_req *r, uint64_t index);
+const char *api_history_error(struct api_req *r, uint64_t index);
 
 /* ---- Responses of calls ---- */
 
@@ -445,8 +445,8 @@ void api_work(struct api_req *r,
               void (*done)(struct api_req *r, void *arg));
 /* Occupies a slot for a thread of the handler's own. Otherwise responds with 503 and returns false.
  * The second function frees the slot. */
-bool api_worker_take(struct api_req *r);
-void api_worker_leave(void);
+bool api_worker_acquire(struct api_req *r);
+void api_worker_release(void);
 
 /* The next three functions use no slot, so unauthenticated requests cannot occupy the slots that
  * operators need. The caller must limit the number of requests and threads. */
@@ -484,9 +484,9 @@ void api_await_memory(struct api_req *r, size_t bytes, api_call_fn then);
 /* Returns true if api_await_fresh() would not wait in the default mode. */
 bool api_is_fresh(const struct api_req *r);
 /* Returns true if the request has ?stale and the server has a state. */
-bool api_takes_stale(struct api_req *r);
+bool api_allows_stale(struct api_req *r);
 /* Validates the read parameters, as Consul does for some writes. Returns false after a 400. */
-bool api_read_options_good(struct api_req *r);
+bool api_check_read_options(struct api_req *r);
 
 /* ---- Log lines about changes ---- */
 

@@ -50,7 +50,7 @@ static void reply_config(struct api_req *r)
 
 void operator_autopilot_get(struct api_req *r)
 {
-    if (api_takes_stale(r)) {
+    if (api_allows_stale(r)) {
         reply_config(r);
     } else {
         api_await_fresh(r, api_flag(r, "consistent"), reply_config);

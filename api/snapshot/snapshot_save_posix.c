@@ -213,7 +213,7 @@ static void saving_release(struct saving *w)
     free(w->piece);
     pthread_mutex_destroy(&w->lock);
     pthread_cond_destroy(&w->taken);
-    api_worker_leave();
+    api_worker_release();
 }
 
 /* The thread's last act. @news came before it. */
@@ -257,7 +257,7 @@ static void begin_saving(struct api_req *r)
     bool known;
     uint64_t last_contact_ms;
     struct errmsg e;
-    if (!api_worker_take(r)) {
+    if (!api_worker_acquire(r)) {
         return;
     }
     if (r->server->leadership != NULL) {
@@ -297,7 +297,7 @@ static void begin_saving(struct api_req *r)
 /* With ?stale any state will do; with ?history the past is in it, too. */
 void snapshot_get(struct api_req *r)
 {
-    if (api_takes_stale(r)) {
+    if (api_allows_stale(r)) {
         begin_saving(r);
     } else {
         api_await_fresh(r, false, begin_saving);

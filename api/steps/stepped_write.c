@@ -70,7 +70,7 @@ uint64_t stepped_write_parse_moment(struct api_req *r, const char *name, struct 
     uint64_t index = 0;
     int64_t ms;
     if (!handler_uint(text, &index)) {
-        if (!api_moment(r, text, &ms)) {
+        if (!api_time_ms(r, text, &ms)) {
             stepped_write_refuse(
                 r->user, 400, "Missing or invalid %s: must be " MOMENT_FORMS ", or an index", name);
             return 0;
@@ -78,7 +78,7 @@ uint64_t stepped_write_parse_moment(struct api_req *r, const char *name, struct 
         index = reg_index_at(r->reader, ms);
     }
     if (index == 0 || index > reg_read_index(r->reader) || reg_time_of(r->reader, index) == 0) {
-        stepped_write_refuse(r->user, 410, "%s", api_forgotten(r, index));
+        stepped_write_refuse(r->user, 410, "%s", api_history_error(r, index));
     }
     return index;
 }
@@ -200,7 +200,7 @@ static void propose_next_step(struct api_req *r)
         w->done(r);
         return;
     }
-    if (!api_rights_are_unchanged(r)) {
+    if (!api_acl_is_unchanged(r)) {
         api_reply_denied(r, "Permission denied: the token was changed during the request");
         return;
     }

@@ -89,7 +89,7 @@ int64_t request_time_ms(struct api_req *r)
     const int64_t now_ms = clock_wall_ns() / 1000000;
     struct slice at;
     int64_t ms;
-    if (reg_read_is_historical(r->reader) && api_param(r, "at", &at) && api_moment(r, at, &ms)) {
+    if (reg_read_is_historical(r->reader) && api_param(r, "at", &at) && api_time_ms(r, at, &ms)) {
         return MIN(ms, now_ms);
     }
     return now_ms;
@@ -98,5 +98,5 @@ int64_t request_time_ms(struct api_req *r)
 bool request_time_param(const struct api_req *r, const char *name, int64_t *ms)
 {
     struct slice value;
-    return !api_param(r, name, &value) || value.len == 0 || api_moment(r, value, ms);
+    return !api_param(r, name, &value) || value.len == 0 || api_time_ms(r, value, ms);
 }

@@ -78,7 +78,7 @@ static struct long_read *long_read_new(struct request *r,
     list_init(&s->same);
     request_wait(r, type);
     r->long_read = &s->context;
-    r->kept = api_kept_ref(a->kept);
+    r->kept = api_memo_ref(a->kept);
     return s;
 }
 

@@ -415,7 +415,7 @@ static bool read_parse_mode(struct request *r, struct read_options *o)
     return error == NULL;
 }
 
-bool api_read_options_good(struct api_req *r)
+bool api_check_read_options(struct api_req *r)
 {
     struct read_options unused;
     return read_parse_mode(request_of(r), &unused);

@@ -40,7 +40,7 @@ static bool parse_at(struct reg_reader *rd, struct slice s, uint64_t *index)
     return true;
 }
 
-bool api_moment(const struct api_req *r, struct slice s, int64_t *ms)
+bool api_time_ms(const struct api_req *r, struct slice s, int64_t *ms)
 {
     uint64_t index;
     int64_t ns;
@@ -56,7 +56,7 @@ bool api_moment(const struct api_req *r, struct slice s, int64_t *ms)
     return true;
 }
 
-void api_tell_since(struct api_req *r)
+void api_set_history_start(struct api_req *r)
 {
     struct reg_history h;
     struct buf *text = api_buf(r);
@@ -67,7 +67,7 @@ void api_tell_since(struct api_req *r)
     }
 }
 
-const char *api_forgotten(struct api_req *r, uint64_t index)
+const char *api_history_error(struct api_req *r, uint64_t index)
 {
     struct reg_history h;
     struct buf *text = api_buf(r);
@@ -99,7 +99,7 @@ bool api_read_at(struct api_req *r, struct api_resource *res, uint64_t *index, i
     *ms = reg_time_of(r->reader, *index);
     if (reg_read_at(r->reader, *index) != 0) {
         res->status = 410;
-        res->error = api_forgotten(r, *index);
+        res->error = api_history_error(r, *index);
         return false;
     }
     return true;

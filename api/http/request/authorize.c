@@ -178,7 +178,7 @@ bool api_find_allowed(struct api_resource *res, const char *denial)
     return denial == NULL;
 }
 
-bool api_rights_are_unchanged(struct api_req *r)
+bool api_acl_is_unchanged(struct api_req *r)
 {
     loop_sync(request_of(r)->loop);
     return authorize_holds(request_of(r));
@@ -417,7 +417,7 @@ static bool is_for_everybody(const struct request *r)
  * a leader, even if its token is unknown. */
 static bool is_stale_read_without_leader(struct request *r)
 {
-    return r->pub.method == API_GET && !is_weighty(r) && api_takes_stale(&r->pub) &&
+    return r->pub.method == API_GET && !is_weighty(r) && api_allows_stale(&r->pub) &&
            reg_proposer_status(r->loop->server->proposer).contact.state == REG_CONTACT_LOST;
 }
 

@@ -68,7 +68,7 @@ static bool proposal_retry_with_new_scope(struct request *r)
 {
     struct reg_proposal *p = &r->op.proposal;
     if (p->status != 0 || !write_scope_was_exceeded(&p->result) ||
-        r->scope_retries++ == SCOPE_RETRIES_MAX || !api_rights_are_unchanged(&r->pub) ||
+        r->scope_retries++ == SCOPE_RETRIES_MAX || !api_acl_is_unchanged(&r->pub) ||
         !write_scope_attach(r->pub.reader, r->pub.acl, r->loop->decoded, &p->cmd)) {
         r->scope_retries = 0;
         return false;

@@ -76,7 +76,7 @@ struct api_loop {
     struct acl *nobody;            /* the rights of who has none; the same */
     struct reg_decoded *decoded;   /* for write_scope_attach(); NULL without a book */
     struct gzipper *gzip;          /* NULL until first needed */
-    struct api_kept *kept;         /* the same */
+    struct api_memo *kept;         /* the same */
     struct api_channels *channels; /* the same: channel.h */
     struct rng rng;
     struct loop_moment moment;

@@ -130,7 +130,7 @@ void read_barrier_refuse(struct request *r, int status)
 
 /* ---- The interface of endpoint.h ---- */
 
-bool api_takes_stale(struct api_req *r)
+bool api_allows_stale(struct api_req *r)
 {
     return api_flag(r, "stale") && read_barrier_filled(request_of(r)->loop);
 }

@@ -98,7 +98,7 @@ struct request {
     struct slice shared_name;              /* the cache key, while the loop evaluates the read */
     struct answer *rendering;              /* the response whose final body is being rendered */
     const struct filter *filter;           /* ?filter=, or NULL */
-    struct api_kept *kept;                 /* the shared value of a long read */
+    struct api_memo *kept;                 /* the shared value of a long read */
     struct long_read_context *long_read;   /* NULL unless it runs or will run on a thread */
     void (*on_evicted)(struct request *r); /* forwards a lookup; NULL for a reopened query */
     struct forward *forward;               /* NULL unless the request is forwarded */
@@ -172,7 +172,7 @@ bool request_spool(struct request *r);
 void request_tick_stream(struct request *r);
 
 /* Adds a reference to @k, which may be NULL, and returns it. */
-struct api_kept *api_kept_ref(struct api_kept *k);
+struct api_memo *api_memo_ref(struct api_memo *k);
 /* Passes the shared value of a long read to the loop if it is newer, or else releases it. */
 void request_hand_back_kept(struct request *r);
 

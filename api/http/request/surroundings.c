@@ -93,7 +93,7 @@ void api_set_filter(struct api_req *r, const struct filter *f)
 
 /* ---- tokens ---- */
 
-const struct acl *api_no_rights(const struct api_req *r)
+const struct acl *api_empty_acl(const struct api_req *r)
 {
     return request_of(r)->loop->nobody;
 }
@@ -111,25 +111,25 @@ bool api_hash_secret(const struct api_req *r, struct slice secret, unsigned char
 
 /* ---- the value that reads share ---- */
 
-static struct api_kept **home_of_kept(const struct api_req *pub)
+static struct api_memo **home_of_kept(const struct api_req *pub)
 {
     struct request *r = request_of(pub);
     return r->long_read == NULL ? &r->loop->kept : &r->kept;
 }
 
-struct api_kept *api_kept(const struct api_req *r)
+struct api_memo *api_memo(const struct api_req *r)
 {
     return *home_of_kept(r);
 }
 
-void api_keep(struct api_req *r, struct api_kept *k)
+void api_memo_set(struct api_req *r, struct api_memo *k)
 {
-    struct api_kept **home = home_of_kept(r);
-    api_kept_unref(*home);
+    struct api_memo **home = home_of_kept(r);
+    api_memo_unref(*home);
     *home = k;
 }
 
-struct api_kept *api_kept_ref(struct api_kept *k)
+struct api_memo *api_memo_ref(struct api_memo *k)
 {
     if (k != NULL) {
         (void)atomic_fetch_add(&k->refs, 1); /* what it was does not matter */
@@ -137,7 +137,7 @@ struct api_kept *api_kept_ref(struct api_kept *k)
     return k;
 }
 
-void api_kept_unref(struct api_kept *k)
+void api_memo_unref(struct api_memo *k)
 {
     if (k != NULL && atomic_fetch_sub(&k->refs, 1) == 1) {
         k->free(k);
@@ -146,12 +146,12 @@ void api_kept_unref(struct api_kept *k)
 
 void request_hand_back_kept(struct request *r)
 {
-    struct api_kept **of_loop = &r->loop->kept;
-    struct api_kept *older = r->kept;
+    struct api_memo **of_loop = &r->loop->kept;
+    struct api_memo *older = r->kept;
     if (*of_loop == NULL || r->kept->version > (*of_loop)->version) {
         older = *of_loop;
         *of_loop = r->kept;
     }
-    api_kept_unref(older);
+    api_memo_unref(older);
     r->kept = NULL;
 }

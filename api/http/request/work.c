@@ -49,17 +49,17 @@ static bool work_await(struct request *r,
 
 /* ---- Work that uses a slot ---- */
 
-bool api_worker_take(struct api_req *r)
+bool api_worker_acquire(struct api_req *r)
 {
     if (atomic_fetch_add(&used_slots, 1) < API_WORKERS_MAX) {
         return true;
     }
-    api_worker_leave();
+    api_worker_release();
     request_reject_busy(request_of(r));
     return false;
 }
 
-void api_worker_leave(void)
+void api_worker_release(void)
 {
     atomic_fetch_sub(&used_slots, 1);
 }
@@ -68,7 +68,7 @@ static void on_work_done(struct request *r, int status)
 {
     (void)status;
     work_end(&r->op.work);
-    api_worker_leave();
+    api_worker_release();
     r->then.worked(&r->pub, r->op.work.arg);
 }
 
@@ -79,8 +79,8 @@ void api_work(struct api_req *r,
 {
     static const struct wait_type type = {.resume = on_work_done};
     request_of(r)->then.worked = done;
-    if (api_worker_take(r) && !work_await(request_of(r), &type, work, arg)) {
-        api_worker_leave();
+    if (api_worker_acquire(r) && !work_await(request_of(r), &type, work, arg)) {
+        api_worker_release();
         request_reject_busy(request_of(r));
     }
 }
