@@ -89,7 +89,7 @@ static int accept_on_preamble(struct cluster_conn *conn, struct slice bytes, str
 static int accept_on_link_open(struct cluster_conn *conn, struct errmsg *e)
 {
     (void)e;
-    tls_binding(conn->link.tls, conn->talk.binding);
+    tls_binding(conn->link.stream.tls, conn->talk.binding);
     return accept_authenticate(conn);
 }
 
@@ -102,7 +102,7 @@ static int accept_on_proof(struct cluster_conn *conn, struct slice proof, struct
         return accept_refuse(conn, e);
     }
     conn->state = CLUSTER_CONN_GREETING;
-    return conn->link.tls != NULL ? 0 : link_encrypt(&conn->link, conn->talk.secret);
+    return conn->link.stream.tls != NULL ? 0 : link_encrypt(&conn->link, conn->talk.secret);
 }
 
 /* Returns 0 if the agent has presented a valid automatic or manual certificate. */
@@ -111,13 +111,13 @@ static int accept_verify_certificate(struct cluster_conn *conn, struct errmsg *e
     if ((conn->flags & HANDSHAKE_TLS) == 0) {
         return err_set(e, E_DENIED, "the connection does not use TLS");
     }
-    struct x509_st *certificate = tls_peer_certificate(conn->link.tls);
+    struct x509_st *certificate = tls_peer_certificate(conn->link.stream.tls);
     if (certificate != NULL && conn->trust->signer != NULL &&
         certificate_signer_verify(conn->trust->signer, certificate, clock_wall_ns(),
                                   conn->certified_node)) {
         return 0;
     }
-    return tls_peer_verify(conn->link.tls, e);
+    return tls_peer_verify(conn->link.stream.tls, e);
 }
 
 /* Appends a grant for @request to @out. Returns 0, or the error that the grant contains. */

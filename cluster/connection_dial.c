@@ -71,7 +71,7 @@ static int dial_on_link_open(struct cluster_conn *conn, struct errmsg *e)
         return dial_send_preamble(conn);
     }
     if (conn->state == CLUSTER_CONN_TLS) {
-        tls_binding(conn->link.tls, conn->talk.binding);
+        tls_binding(conn->link.stream.tls, conn->talk.binding);
         return dial_authenticate(conn);
     }
     return conn->state == CLUSTER_CONN_ENCRYPTING ? dial_send_hello(conn) : E_PROTO;
@@ -142,7 +142,7 @@ static int dial_on_challenge(struct cluster_conn *conn, struct slice challenge, 
     if (rc != 0 || sent != 0) {
         return rc != 0 ? rc : sent;
     }
-    if (conn->link.tls != NULL) {
+    if (conn->link.stream.tls != NULL) {
         return dial_send_hello(conn);
     }
     conn->state = CLUSTER_CONN_ENCRYPTING;
@@ -230,7 +230,7 @@ static void dial_explain(const struct cluster_conn *conn, struct cluster_conn_er
                           "the server closed the connection: it may be starting or stopping, or "
                           "its version has no WAN federation");
         }
-    } else if (conn->link.sys == ECONNREFUSED) {
+    } else if (conn->link.stream.sys == ECONNREFUSED) {
         (void)err_set(&error->why, 0,
                       "%s: the server is down, or this address is not a server (client agents do "
                       "not accept joins)",

@@ -20,7 +20,7 @@ enum {
 static void silence_fail(struct cluster_conn *conn)
 {
     const struct linger reset = {.l_onoff = 1}; /* without it, closing only takes longer */
-    (void)setsockopt(link_socket(&conn->link), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    (void)setsockopt(stream_fd(&conn->link.stream), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
     cluster_conn_link_failed(conn, E_TIMEOUT);
 }
 
@@ -33,7 +33,7 @@ static void silence_check_write(uv_timer_t *timer)
 {
     struct cluster_conn *conn = container_of(timer, struct cluster_conn, timer);
     struct tcp_activity activity;
-    if (!tcp_activity_read(link_socket(&conn->link), &activity) || !activity.unacknowledged) {
+    if (!tcp_activity_read(stream_fd(&conn->link.stream), &activity) || !activity.unacknowledged) {
         return; /* keepalive watches the link */
     }
     if (activity.silent_ms >= SILENCE_MS && activity.unanswered) {
@@ -64,7 +64,7 @@ static void silence_poll(uv_timer_t *timer)
 {
     struct cluster_conn *conn = container_of(timer, struct cluster_conn, timer);
     struct tcp_activity activity;
-    if (!tcp_activity_read(link_socket(&conn->link), &activity)) {
+    if (!tcp_activity_read(stream_fd(&conn->link.stream), &activity)) {
         return;
     }
     const bool heard = activity.segments != conn->segments || activity.silent_ms < POLL_MS;
@@ -84,7 +84,7 @@ static void silence_poll(uv_timer_t *timer)
 /* Without one of the socket options, heartbeats still detect a dead link, only later. */
 static void silence_set_option(const struct cluster_conn *conn, int level, int name, int value)
 {
-    (void)setsockopt(link_socket(&conn->link), level, name, &value, sizeof value);
+    (void)setsockopt(stream_fd(&conn->link.stream), level, name, &value, sizeof value);
 }
 
 static void silence_send_probes(const struct cluster_conn *conn,

@@ -42,7 +42,7 @@ static void cluster_conn_check(struct cluster_conn *conn, int status, const stru
 
 void cluster_conn_link_failed(struct cluster_conn *conn, int status)
 {
-    const int sys = conn->link.sys;
+    const int sys = conn->link.stream.sys;
     const bool silent = status == E_TIMEOUT || sys == ETIMEDOUT || sys == EHOSTUNREACH ||
                         sys == ENETUNREACH || sys == EHOSTDOWN;
     struct cluster_conn_error error = {.status = status, .silent = silent};
@@ -82,7 +82,7 @@ void cluster_conn_close(struct cluster_conn *conn)
 {
     assert(conn->state < CLUSTER_CONN_LINGERING);
     list_remove(&conn->node);
-    if (conn->link.state != LINK_OPEN || cluster_conn_backlog(conn) == 0) {
+    if (conn->link.stream.state != STREAM_OPEN || cluster_conn_backlog(conn) == 0) {
         cluster_conn_close_now(conn);
         return;
     }
@@ -100,7 +100,7 @@ static void cluster_conn_on_deadline(uv_timer_t *timer)
         return;
     }
     /* A link that could not start has ended without an event. */
-    cluster_conn_link_failed(conn, conn->link.state == LINK_ENDED ? E_CONN : E_TIMEOUT);
+    cluster_conn_link_failed(conn, conn->link.stream.state == STREAM_ENDED ? E_CONN : E_TIMEOUT);
 }
 
 static void cluster_conn_on_open(struct link *link)
@@ -286,7 +286,7 @@ int cluster_conn_send(struct cluster_conn *conn, enum agent_frame type, struct s
     }
     const bool is_tunnel = conn->purpose != CLUSTER_CONTROL && conn->purpose != CLUSTER_WAN;
     if (conn->accepted && is_tunnel && type == AGENT_WELCOME) {
-        link_pause(&conn->link); /* the next bytes are for the tunnel's new owner */
+        stream_pause(&conn->link.stream, true); /* the next bytes are for the tunnel's new owner */
     }
     conn->owner_sent = true;
     return cluster_conn_queue(conn, type, payload);
@@ -294,13 +294,13 @@ int cluster_conn_send(struct cluster_conn *conn, enum agent_frame type, struct s
 
 size_t cluster_conn_backlog(const struct cluster_conn *conn)
 {
-    return (size_t)(conn->link.queued - conn->link.written);
+    return (size_t)(conn->link.queued - conn->link.stream.written);
 }
 
 bool cluster_conn_has_input(const struct cluster_conn *conn)
 {
     int bytes = 0;
-    return ioctl(link_socket(&conn->link), FIONREAD, &bytes) == 0 && bytes > 0;
+    return ioctl(stream_fd(&conn->link.stream), FIONREAD, &bytes) == 0 && bytes > 0;
 }
 
 void cluster_conn_maintain(struct cluster_conn *conn)
@@ -327,7 +327,7 @@ int cluster_conn_verify_datacenter(const struct cluster_conn *conn,
     /* The domain ends with a dot. A truncated name matches no certificate. */
     (void)snprintf(name, sizeof name, "server.%s.%.*s", datacenter, (int)strlen(domain) - 1,
                    domain);
-    if ((conn->flags & HANDSHAKE_TLS) == 0 || !tls_peer_has_name(conn->link.tls, name)) {
+    if ((conn->flags & HANDSHAKE_TLS) == 0 || !tls_peer_has_name(conn->link.stream.tls, name)) {
         return err_set(e, E_DENIED,
                        "a server of the datacenter %s needs a certificate for the name %.150s",
                        datacenter, name);
@@ -350,7 +350,7 @@ int cluster_conn_detach(struct cluster_conn *conn, int *fd, struct tls **tls)
         /* Unread bytes are a protocol error, and no `drained` would follow. */
         return cluster_conn_backlog(conn) > 0 ? rc : E_IO;
     }
-    link_pause(&conn->link);
+    stream_pause(&conn->link.stream, true);
     conn->state = CLUSTER_CONN_FINISHED;
     if (fcntl(*fd, F_SETFL, O_NONBLOCK) != 0) {
         close(*fd);

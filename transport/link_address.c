@@ -31,7 +31,7 @@ void link_remote_text(const struct link *l, char *out, size_t size)
     struct sockaddr_storage a = {.ss_family = AF_UNSPEC};
     int n = (int)sizeof a;
     out[0] = '\0';
-    if (uv_tcp_getpeername(&l->tcp, (struct sockaddr *)&a, &n) == 0) {
+    if (uv_tcp_getpeername(&l->stream.tcp, (struct sockaddr *)&a, &n) == 0) {
         link_sockaddr_text((struct sockaddr *)&a, out, size);
     }
 }
@@ -51,8 +51,8 @@ void link_end_text(const struct link *l, int status, char *out, size_t size)
         (void)snprintf(out, size, "%s", l->why.text);
     } else if (status == E_EOF) {
         (void)snprintf(out, size, "EOF");
-    } else if (l->sys != 0) {
-        errno_text(out, size, l->sys);
+    } else if (l->stream.sys != 0) {
+        errno_text(out, size, l->stream.sys);
     } else {
         (void)snprintf(out, size, "%s", err_text(status));
     }

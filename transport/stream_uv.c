@@ -1,139 +1,275 @@
-/* Every failure reaches the owner through the read side, because the peer may have sent a response
- * before it stopped reading. An idle stream has no read buffer. */
+/*     CONNECTING ──► OPEN ──► ENDED ──► CLOSING ──► CLOSED
+ *
+ * A TLS handshake can return an open stream to CONNECTING, and the owner can close it in any state.
+ *
+ *     socket ──► raw ─ TLS ─► in          out ─ TLS ─► sealed ──► sending ──► socket
+ *
+ * Without TLS, the bytes skip `raw` and `sealed`. One write is in progress at a time, and all bytes
+ * that are added meanwhile leave in the next one. A failed write ends the stream through the read
+ * side, because the peer may have sent a response before it stopped reading. */
 #include "transport/stream_uv.h"
 
+#include <assert.h>
 #include <errno.h>
-#include <stdlib.h>
+#include <fcntl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/list.h"
 
-enum { STREAM_READ_SIZE = 32 * 1024, STREAM_RECORD_SIZE = 16 * 1024 };
-
-struct pending_write {
-    uv_write_t request;
-    struct buf bytes;
-};
-
-static int stream_fd(const struct stream *stream)
+int stream_fd(const struct stream *stream)
 {
     uv_os_fd_t fd = -1;
-    (void)uv_fileno((const uv_handle_t *)&stream->tcp, &fd); /* calls on -1 fail harmlessly */
+    (void)uv_fileno((const uv_handle_t *)&stream->tcp, &fd); /* a failure leaves -1 */
     return fd;
 }
 
-bool stream_is_closing(const struct stream *stream)
+static void stream_empty_buffer(const struct stream *stream, struct buf *buffer)
 {
-    return uv_is_closing((const uv_handle_t *)&stream->tcp) != 0;
+    buf_reset(buffer);
+    if (buffer->cap > stream->type->keep_max) {
+        buf_fini(buffer);
+    }
 }
 
-/* Makes the next read report the end of the connection. */
-static void stream_break(struct stream *stream)
+static void stream_report_end(struct stream *stream, int status, int uv_error)
 {
+    assert(stream->state == STREAM_CONNECTING || stream->state == STREAM_OPEN);
+    (void)uv_read_stop((uv_stream_t *)&stream->tcp); /* it cannot fail */
+    stream->state = STREAM_ENDED;
+    if (status != E_EOF) { /* otherwise a failed write may have stored the cause */
+        stream->sys = -uv_error;
+    }
+    stream->type->ended(stream, status);
+}
+
+void stream_fail(struct stream *stream, int status)
+{
+    stream_report_end(stream, status, 0);
+}
+
+/* ---- writing ---- */
+
+/* Stops all writing, and makes a later read report the end of the connection. */
+static void stream_break(struct stream *stream, int uv_error)
+{
+    stream->failure = E_CONN;
+    stream->sys = -uv_error;
     (void)shutdown(stream_fd(stream), SHUT_RDWR); /* fails if the connection has ended already */
 }
 
 static void stream_on_written(uv_write_t *request, int status)
 {
-    struct pending_write *write = container_of(request, struct pending_write, request);
-    struct stream *stream = request->handle->data;
-    stream->backlog -= write->bytes.len;
-    buf_fini(&write->bytes);
-    free(write);
-    if (stream_is_closing(stream)) {
+    struct stream *stream = container_of(request, struct stream, write);
+    stream->writing = false;
+    if (stream->state == STREAM_CLOSING) {
         return;
     }
-    if (status < 0) {
-        stream_break(stream);
-    } else if (stream->backlog == 0 && stream->events->drained != NULL) {
-        stream->events->drained(stream);
+    if (status != 0) {
+        stream_break(stream, status);
+    } else {
+        stream->written = stream->handed;
+        stream_empty_buffer(stream, &stream->sending);
+        stream_flush(stream, STREAM_NOTIFY_ALWAYS);
+    }
+    if (stream->type->written != NULL) {
+        stream->type->written(stream, status != 0 ? E_CONN : 0);
     }
 }
 
-/* Works like stream_write(), but does not encrypt. */
-static void stream_write_raw(struct stream *stream, struct buf *bytes)
+/* Returns the buffer with the bytes for the socket, or NULL after an error. */
+static struct buf *stream_prepare_output(struct stream *stream)
 {
-    struct pending_write *write = buf_ok(bytes) ? malloc(sizeof *write) : NULL;
-    const uv_buf_t part = uv_buf_init(bytes->p, (unsigned)bytes->len);
-    if (write == NULL ||
-        uv_write(&write->request, (uv_stream_t *)&stream->tcp, &part, 1, stream_on_written) != 0) {
-        free(write);
-        buf_fini(bytes);
-        stream_break(stream);
-        return;
+    if (!buf_ok(&stream->out)) {
+        return NULL;
     }
-    write->bytes = *bytes;
-    stream->backlog += bytes->len;
-    *bytes = (struct buf)BUF_INIT;
-}
-
-void stream_write(struct stream *stream, struct buf *bytes)
-{
     if (stream->tls == NULL) {
-        stream_write_raw(stream, bytes);
-        return;
+        return &stream->out;
     }
-    struct buf sealed = BUF_INIT;
-    if (!buf_ok(bytes) || tls_write(stream->tls, buf_slice(bytes), &sealed) != 0) {
-        sealed.failed = true;
-    }
-    buf_fini(bytes);
-    stream_write_raw(stream, &sealed);
+    const int rc = tls_write(stream->tls, buf_slice(&stream->out), &stream->sealed);
+    stream_empty_buffer(stream, &stream->out);
+    return rc == 0 ? &stream->sealed : NULL;
 }
 
-/* Delivers the plain text of @bytes. Returns false if the TLS session has ended. */
-static bool stream_deliver(struct stream *stream, struct slice bytes)
+/* Writes @output, or leaves its rest to libuv. Returns 0 or an error of libuv. */
+static int stream_write_output(struct stream *stream, struct buf *output, enum stream_notice notice)
 {
-    if (stream->tls == NULL) {
-        stream->events->data(stream, bytes);
-        return true;
+    uv_stream_t *handle = (uv_stream_t *)&stream->tcp;
+    uv_buf_t rest = {.base = output->p, .len = output->len};
+    const int sent = notice == STREAM_NOTIFY_IF_DELAYED ? uv_try_write(handle, &rest, 1) : 0;
+    if (sent < 0 && sent != UV_EAGAIN) {
+        return sent;
     }
-    char plain[STREAM_RECORD_SIZE];
+    if (sent > 0) {
+        rest = (uv_buf_t){.base = rest.base + sent, .len = rest.len - (size_t)sent};
+    }
+    if (rest.len == 0) {
+        stream_empty_buffer(stream, output);
+        return 0;
+    }
+    const struct buf spare = stream->sending;
+    stream->sending = *output;
+    *output = spare;
+    const int rc = uv_write(&stream->write, handle, &rest, 1, stream_on_written);
+    stream->writing = rc == 0;
+    return rc;
+}
+
+void stream_flush(struct stream *stream, enum stream_notice notice)
+{
+    if (stream->writing || stream->failure != 0) {
+        return;
+    }
+    const size_t plain_size = stream->out.len;
+    struct buf *output = stream_prepare_output(stream);
+    const int rc =
+        output != NULL && output->len > 0 ? stream_write_output(stream, output, notice) : 0;
+    if (output == NULL || rc != 0) {
+        stream_break(stream, rc);
+        return;
+    }
+    stream->handed += plain_size;
+    if (!stream->writing) {
+        stream->written = stream->handed;
+    }
+}
+
+size_t stream_backlog(const struct stream *stream)
+{
+    return stream->out.len + stream->sealed.len + stream->sending.len;
+}
+
+/* ---- TLS ---- */
+
+/* Decrypts all of `raw`. Returns 0, or the reason why the session has ended. */
+static int stream_decrypt(struct stream *stream)
+{
+    struct slice raw = buf_slice(&stream->raw);
+    struct buf *in = &stream->in;
     int size = 1;
-    while (size > 0 && !stream_is_closing(stream)) {
-        struct buf reply = BUF_INIT;
-        size = tls_read(stream->tls, &bytes, plain, sizeof plain, &reply, NULL);
-        if (reply.len > 0) {
-            stream_write_raw(stream, &reply);
-        }
-        buf_fini(&reply);
-        if (size > 0) {
-            stream->events->data(stream, slice_of(plain, (size_t)size));
-        }
+    for (size_t room = raw.len + 1; size > 0; room = 1) { /* the bytes of one read limit it */
+        char *to = buf_reserve(in, room);
+        size = to == NULL ? E_NOMEM
+                          : tls_read(stream->tls, &raw, to, in->cap - in->len, &stream->sealed,
+                                     stream->why);
+        in->len += size > 0 ? (size_t)size : 0;
     }
-    return size == E_AGAIN;
+    stream_flush(stream, STREAM_NOTIFY_IF_DELAYED); /* the handshake, or an alert */
+    return size == E_AGAIN ? 0 : size;
 }
 
-/* Without memory, libuv reports a failed read. */
-static void stream_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
+static void stream_receive_tls(struct stream *stream)
 {
-    (void)handle, (void)suggested;
-    *out = (uv_buf_t){.base = malloc(STREAM_READ_SIZE), .len = STREAM_READ_SIZE};
+    const int rc = stream_decrypt(stream);
+    if (stream->state == STREAM_CONNECTING && tls_ready(stream->tls)) {
+        stream->state = STREAM_OPEN;
+        stream->type->opened(stream);
+    }
+    if (stream->state == STREAM_OPEN && (rc == 0 || stream_input(stream).len > 0)) {
+        stream->type->data(stream);
+    }
+    if (rc != 0 && (stream->state == STREAM_OPEN || stream->state == STREAM_CONNECTING)) {
+        if (rc != E_EOF) {
+            stream->failure = E_CONN;
+        }
+        stream_fail(stream, rc);
+    }
 }
 
-static void stream_on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *buffer)
+static void stream_set_tls(struct stream *stream, struct tls *tls, bool reopens)
 {
-    struct stream *stream = handle->data;
-    const bool is_open =
-        size == 0 || (size > 0 && stream_deliver(stream, slice_of(buffer->base, (size_t)size)));
-    free(buffer->base);
-    if (!is_open && !stream_is_closing(stream)) {
-        stream->events->ended(stream);
+    assert(stream->tls == NULL);
+    stream->tls = tls;
+    if (reopens) {
+        stream->state = STREAM_CONNECTING;
     }
+}
+
+int stream_start_tls(struct stream *stream, struct tls *tls, bool reopens)
+{
+    struct slice none = slice_of(NULL, 0);
+    stream_set_tls(stream, tls, reopens);
+    const int rc = tls_read(tls, &none, NULL, 0, &stream->sealed, stream->why);
+    stream_flush(stream, STREAM_NOTIFY_IF_DELAYED);
+    return rc == E_AGAIN ? 0 : rc;
+}
+
+void stream_continue_as_tls(struct stream *stream, struct tls *tls, bool reopens)
+{
+    const struct slice input = stream_input(stream);
+    stream_set_tls(stream, tls, reopens);
+    buf_add_slice(&stream->raw, input); /* without memory, the handshake stalls */
+    stream_consume(stream, input.len);
+    stream_receive_tls(stream);
+}
+
+/* ---- reading ---- */
+
+static struct buf *stream_read_buffer(struct stream *stream)
+{
+    return stream->tls != NULL ? &stream->raw : &stream->in;
+}
+
+/* If there is no space, libuv reads nothing and reports UV_ENOBUFS. */
+static void stream_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *space)
+{
+    struct stream *stream = container_of((uv_tcp_t *)handle, struct stream, tcp);
+    struct buf *buffer = stream_read_buffer(stream);
+    const bool is_limited = stream->input_max > 0;
+    const size_t size = is_limited ? stream->input_max - buffer->len : stream->type->read_size;
+    (void)suggested;
+    space->base = stream->peeking ? NULL : buf_room(buffer, size);
+    space->len = is_limited ? size : buffer->cap - buffer->len;
+}
+
+static void stream_discard_consumed(struct stream *stream)
+{
+    const struct slice rest = stream_input(stream);
+    if (rest.len == 0) {
+        stream_empty_buffer(stream, &stream->in);
+    } else if (stream->consumed > 0) {
+        memmove(stream->in.p, rest.p, rest.len);
+        stream->in.len = rest.len;
+    }
+    stream->consumed = 0;
+}
+
+static void stream_on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *space)
+{
+    struct stream *stream = container_of((uv_tcp_t *)handle, struct stream, tcp);
+    (void)space;
+    if (stream->peeking) {
+        stream->peeking = false;
+        stream->type->readable(stream);
+    } else if (size == UV_ENOBUFS || size == UV_EOF) {
+        stream_fail(stream, size == UV_EOF ? E_EOF : E_NOMEM);
+    } else if (size < 0) {
+        stream_report_end(stream, E_CONN, (int)size);
+    } else if (size > 0 && stream->tls != NULL) {
+        stream->raw.len += (size_t)size;
+        stream_receive_tls(stream);
+    } else if (size > 0) {
+        stream->in.len += (size_t)size;
+        stream->type->data(stream);
+    }
+    /* If an event has closed the stream, its memory is still valid. */
+    stream_empty_buffer(stream, &stream->raw);
+    stream_discard_consumed(stream);
+}
+
+static int stream_start_reading(struct stream *stream)
+{
+    return uv_read_start((uv_stream_t *)&stream->tcp, stream_on_alloc, stream_on_read);
 }
 
 void stream_pause(struct stream *stream, bool pause)
 {
-    if (pause == stream->paused) {
-        return;
-    }
+    const bool changes = pause != stream->paused && stream->state == STREAM_OPEN;
     stream->paused = pause;
-    /* These fail only for a handle that is closing or has reported its end. */
-    if (pause) {
-        (void)uv_read_stop((uv_stream_t *)&stream->tcp);
-    } else {
-        (void)uv_read_start((uv_stream_t *)&stream->tcp, stream_on_alloc, stream_on_read);
+    if (changes && pause) {
+        (void)uv_read_stop((uv_stream_t *)&stream->tcp); /* it cannot fail */
+    } else if (changes && stream_start_reading(stream) != 0) {
+        stream->failure = E_CONN;
     }
 }
 
@@ -143,31 +279,97 @@ bool stream_is_quiet(const struct stream *stream)
     return recv(stream_fd(stream), &byte, 1, MSG_PEEK | MSG_DONTWAIT) < 0 && errno == EAGAIN;
 }
 
+/* ---- opening and closing ---- */
+
+void stream_init(struct stream *stream,
+                 uv_loop_t *loop,
+                 struct tls *tls,
+                 const struct stream_type *type)
+{
+    *stream = (struct stream){.state = STREAM_CONNECTING, .tls = tls, .type = type};
+    (void)uv_tcp_init(loop, &stream->tcp); /* it creates no socket, so it cannot fail */
+}
+
+/* Enters @state, unless libuv has reported @uv_error. */
+static int stream_enter(struct stream *stream, enum stream_state state, int uv_error)
+{
+    if (uv_error == 0 && state == STREAM_OPEN) {
+        uv_error = stream_start_reading(stream);
+    }
+    stream->state = uv_error == 0 ? state : STREAM_ENDED;
+    stream->sys = -uv_error;
+    return uv_error == 0 ? 0 : E_CONN;
+}
+
+int stream_open(struct stream *stream, int fd)
+{
+    const int rc = uv_tcp_open(&stream->tcp, fd);
+    if (rc != 0) {
+        (void)close(fd); /* nothing was written to it */
+    }
+    return stream_enter(stream, STREAM_OPEN, rc);
+}
+
+int stream_accept(struct stream *stream, uv_stream_t *listener)
+{
+    return stream_enter(stream, STREAM_OPEN, uv_accept(listener, (uv_stream_t *)&stream->tcp));
+}
+
+static void stream_on_connected(uv_connect_t *request, int status)
+{
+    struct stream *stream = container_of(request, struct stream, connect);
+    if (stream->state == STREAM_CLOSING) {
+        return;
+    }
+    if (stream_enter(stream, STREAM_OPEN, status) == 0) {
+        stream->type->opened(stream);
+    } else {
+        stream->type->ended(stream, E_CONN);
+    }
+}
+
+int stream_connect(struct stream *stream, const struct sockaddr *address)
+{
+    const int rc = uv_tcp_connect(&stream->connect, &stream->tcp, address, stream_on_connected);
+    return stream_enter(stream, STREAM_CONNECTING, rc);
+}
+
 static void stream_on_closed(uv_handle_t *handle)
 {
-    struct stream *stream = handle->data;
+    struct stream *stream = container_of((uv_tcp_t *)handle, struct stream, tcp);
+    buf_fini(&stream->in);
+    buf_fini(&stream->raw);
+    buf_fini(&stream->out);
+    buf_fini(&stream->sealed);
+    buf_fini(&stream->sending);
     tls_conn_free(stream->tls);
-    stream->events->closed(stream);
+    stream->state = STREAM_CLOSED;
+    stream->type->closed(stream);
 }
 
 void stream_close(struct stream *stream)
 {
+    assert(stream->state != STREAM_CLOSING && stream->state != STREAM_CLOSED);
+    stream->state = STREAM_CLOSING;
     uv_close((uv_handle_t *)&stream->tcp, stream_on_closed);
 }
 
-int stream_open(struct stream *stream,
-                uv_loop_t *loop,
-                int fd,
-                struct tls *tls,
-                const struct stream_events *events)
+int stream_detach(struct stream *stream, int *fd, struct tls **tls)
 {
-    *stream = (struct stream){.tls = tls, .events = events, .paused = true};
-    (void)uv_tcp_init(loop, &stream->tcp); /* it creates no socket, so it cannot fail */
-    stream->tcp.data = stream;
-    if (uv_tcp_open(&stream->tcp, fd) != 0) {
-        (void)close(fd); /* nothing was written to it */
-        return E_CONN;
+    if (stream_backlog(stream) > 0 || stream_input(stream).len > 0) {
+        return E_BUSY;
     }
-    stream_pause(stream, false);
+    const int copy = fcntl(stream_fd(stream), F_DUPFD_CLOEXEC, 0);
+    if (copy < 0) {
+        return E_IO;
+    }
+    const int flags = fcntl(copy, F_GETFL);
+    if (flags < 0 || fcntl(copy, F_SETFL, flags & ~O_NONBLOCK) != 0) {
+        (void)close(copy); /* the stream still has the socket */
+        return E_IO;
+    }
+    *fd = copy;
+    *tls = stream->tls;
+    stream->tls = NULL;
     return 0;
 }

@@ -11,11 +11,19 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/mailbox.h"
-#include "dns/forward/tunnel_uv.h"
+#include "dns/forward/dns_frame.h"
 
 enum { ID_SIZE = 2, HEADER_SIZE = 12, ATTEMPTS_MAX = 2, REOPEN_DELAY_MS = 50 };
+enum { BACKLOG_MAX = 1024 * 1024 }; /* bytes that wait to be sent */
+
+/* It is freed when its stream is closed, which can be after its replacement has opened. */
+struct dns_tunnel {
+    struct stream stream;
+    struct dns_forwarder *forwarder;
+};
 
 struct dns_fetch {
     struct reg_fetch_req request;
@@ -113,6 +121,17 @@ static unsigned forwarder_token_version(const struct dns_forwarder *forwarder)
     return forwarder->acl == NULL ? 0 : atomic_load(&forwarder->acl->version);
 }
 
+/* Sends @head and @rest as one message. Returns 0, or E_FULL if the server does not read. */
+static int dns_tunnel_send(struct dns_tunnel *tunnel, struct slice head, struct slice rest)
+{
+    if (stream_backlog(&tunnel->stream) > BACKLOG_MAX) {
+        return E_FULL;
+    }
+    dns_frame_add(&tunnel->stream, head, rest);
+    stream_flush(&tunnel->stream, STREAM_NOTIFY_IF_DELAYED);
+    return 0;
+}
+
 static int forwarder_send_token(struct dns_forwarder *forwarder)
 {
     char room[ACL_SECRET_MAX + 1];
@@ -165,7 +184,7 @@ static void forwarder_fail_all(struct dns_forwarder *forwarder)
 static void forwarder_drop_tunnel(struct dns_forwarder *forwarder)
 {
     if (forwarder->tunnel != NULL) {
-        dns_tunnel_close(forwarder->tunnel);
+        stream_close(&forwarder->tunnel->stream);
         forwarder->tunnel = NULL;
     }
 }
@@ -188,9 +207,8 @@ static int forwarder_request_tunnel(struct dns_forwarder *forwarder)
     return rc;
 }
 
-static void forwarder_on_message(void *owner, struct slice message)
+static void forwarder_on_message(struct dns_forwarder *forwarder, struct slice message)
 {
-    struct dns_forwarder *forwarder = owner;
     if (message.len < HEADER_SIZE) {
         return;
     }
@@ -201,10 +219,19 @@ static void forwarder_on_message(void *owner, struct slice message)
     }
 }
 
-static void forwarder_on_ended(void *owner)
+static void forwarder_on_data(struct stream *stream)
 {
-    struct dns_forwarder *forwarder = owner;
+    struct slice message;
+    while (stream->state == STREAM_OPEN && dns_frame_take(stream, UINT16_MAX, &message) == 0) {
+        forwarder_on_message(container_of(stream, struct dns_tunnel, stream)->forwarder, message);
+    }
+}
+
+static void forwarder_on_ended(struct stream *stream, int status)
+{
+    struct dns_forwarder *forwarder = container_of(stream, struct dns_tunnel, stream)->forwarder;
     const struct dns_forward_wait *oldest = forwarder_oldest(forwarder);
+    (void)status;
     forwarder_drop_tunnel(forwarder);
     if (oldest != NULL &&
         (oldest->attempts >= ATTEMPTS_MAX || forwarder_request_tunnel(forwarder) != 0)) {
@@ -212,18 +239,38 @@ static void forwarder_on_ended(void *owner)
     }
 }
 
+static void forwarder_on_tunnel_closed(struct stream *stream)
+{
+    free(container_of(stream, struct dns_tunnel, stream));
+}
+
+/* Takes ownership of the connection in forwarder->request, and sends the token. After an error, the
+ * caller must drop the tunnel. */
+static int forwarder_start_tunnel(struct dns_forwarder *forwarder)
+{
+    static const struct stream_type type = {.read_size = 32 * 1024,
+                                            .data = forwarder_on_data,
+                                            .ended = forwarder_on_ended,
+                                            .closed = forwarder_on_tunnel_closed};
+    const struct reg_tunnel_req *request = &forwarder->request;
+    forwarder->generation = request->generation;
+    forwarder->tunnel = malloc(sizeof *forwarder->tunnel);
+    if (forwarder->tunnel == NULL) {
+        (void)close(request->fd); /* nothing was written to it */
+        tls_conn_free(request->tls);
+        return E_NOMEM;
+    }
+    forwarder->tunnel->forwarder = forwarder;
+    stream_init(&forwarder->tunnel->stream, forwarder->timer.loop, request->tls, &type);
+    const int rc = stream_open(&forwarder->tunnel->stream, request->fd);
+    return rc == 0 ? forwarder_send_token(forwarder) : rc;
+}
+
 static void forwarder_on_opened(struct reg_reply *reply)
 {
-    static const struct dns_tunnel_events events = {forwarder_on_message, forwarder_on_ended};
     struct dns_forwarder *forwarder = container_of(reply, struct dns_forwarder, request.reply);
-    const struct reg_tunnel_req *request = &forwarder->request;
     forwarder->opening = false;
-    if (request->status == 0) {
-        forwarder->generation = request->generation;
-        forwarder->tunnel = dns_tunnel_open(forwarder->mailbox.handle.loop, request->fd,
-                                            request->tls, &events, forwarder);
-    }
-    if (forwarder->tunnel == NULL || forwarder_send_token(forwarder) != 0) {
+    if (forwarder->request.status != 0 || forwarder_start_tunnel(forwarder) != 0) {
         forwarder_drop_tunnel(forwarder);
         if (forwarder->client->status(forwarder->client).generation == 0) {
             forwarder_fail_all(forwarder);

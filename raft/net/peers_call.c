@@ -59,7 +59,7 @@ void calls_written(struct conn *c)
 {
     while (!list_empty(&c->sends)) {
         struct send *s = container_of(c->sends.next, struct send, later.node);
-        if (s->end > c->link.written) {
+        if (s->end > c->link.stream.written) {
             return;
         }
         list_remove(&s->later.node);
@@ -152,7 +152,7 @@ void peers_call(struct peers *p,
 /* Whether it was delivered is in doubt as soon as a byte of it may be on its way. */
 static int lost(const struct conn *c, const struct call *call)
 {
-    return c->link.handed > call->begin ? E_UNKNOWN : E_CONN;
+    return c->link.stream.handed > call->begin ? E_UNKNOWN : E_CONN;
 }
 
 void calls_check(struct conn *c, uint64_t now_ms)
@@ -225,7 +225,7 @@ int calls_on_call(struct conn *c, struct slice payload)
     call->id = id;
     list_push(&c->calls, &call->node);
     if (++c->n_calls == PEERS_CALLS_MAX) {
-        link_pause(&c->link);
+        stream_pause(&c->link.stream, true);
     }
     p->on.call(p->arg, call, c->row->pub.raft_id, kind, rd_raw(&rd, rd_left(&rd)));
     return 0;
@@ -258,7 +258,7 @@ void peers_answer(struct peer_call *call, int status, struct slice body)
             rc = answer_send(call, rc == E_FULL ? E_UNKNOWN : rc, slice_of(NULL, 0));
         }
         /* Read again when some room is made, so as not to stop at every call. */
-        if (c->n_calls-- <= PEERS_CALLS_MAX * 3 / 4 + 1 && c->link.paused && !c->reopen) {
+        if (c->n_calls-- <= PEERS_CALLS_MAX * 3 / 4 + 1 && c->link.stream.paused && !c->reopen) {
             c->reopen = true;
             peers_later(c->p, &c->resume, resume);
         }

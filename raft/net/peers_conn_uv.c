@@ -66,7 +66,7 @@ void peers_conn_failed(struct conn *c, int status, const char *text)
     struct peers *p = c->p;
     struct row *r = c->row;
     bool was_open = c->state == CONN_OPEN;
-    int sys = c->state == CONN_DIALING ? c->link.sys : 0;
+    int sys = c->state == CONN_DIALING ? c->link.stream.sys : 0;
     uint64_t now_ms = clock_mono_ms();
     uint64_t opened_ms = c->opened_ms;
     bool outgoing = c->outgoing;
@@ -94,7 +94,7 @@ static void failed_by_link(struct conn *c, int status)
     bool dialing = c->state == CONN_DIALING && c->row != NULL;
     if (dialing) {
         (void)err_set(&e, status, "dial tcp %s: %s%s", c->row->pub.address,
-                      status == E_TIMEOUT || c->link.tls != NULL ? "" : "connect: ", why);
+                      status == E_TIMEOUT || c->link.stream.tls != NULL ? "" : "connect: ", why);
     } else {
         (void)err_set(&e, status, "%s", why);
     }
@@ -147,7 +147,7 @@ int peers_conn_dial(struct peers *p,
     if (rc != 0) {
         char why[128];
         link_end_text(&c->link, rc, why, sizeof why);
-        *sys = c->link.sys;
+        *sys = c->link.stream.sys;
         peers_conn_close(c);
         return err_set(e, rc, "dial tcp %s: %s", r->pub.address, why);
     }
@@ -275,7 +275,7 @@ static void hand_over(struct conn *c)
     int fd;
     struct tls *tls;
     int rc = link_take(&c->link, &fd, &tls);
-    if (rc == E_BUSY && c->link.queued != c->link.written) {
+    if (rc == E_BUSY && c->link.queued != c->link.stream.written) {
         return; /* not yet */
     }
     peers_conn_close(c);
@@ -351,7 +351,7 @@ static struct conn *peers_conn_to_evict(const struct peers *p)
     unsigned silent = 0;
     for (struct list *l = p->conns.next; l != &p->conns; l = l->next) {
         struct conn *c = container_of(l, struct conn, node);
-        if (c->state == CONN_GREETING && c->link.peeking && silent++ == 0) {
+        if (c->state == CONN_GREETING && c->link.stream.peeking && silent++ == 0) {
             oldest = c;
         }
     }

@@ -220,7 +220,7 @@ void greet_stranger(struct conn *c, int status)
     (void)snprintf(key, sizeof key, "%s %.60s", from,
                    c->link.why.text + strlen(c->link.why.text) / 2);
     log_refusal(c->p, key, from, "", c->link.why.text);
-    if (status == E_DENIED && c->link.tls == NULL) {
+    if (status == E_DENIED && c->link.stream.tls == NULL) {
         greet_refuse(c, WIRE_NO_TLS, "this server accepts only TLS connections (verify_incoming)");
     } else {
         peers_conn_close(c);
@@ -280,7 +280,7 @@ static int accept_peer(struct conn *c, const struct wire_hello *h)
 /* Nothing of the stream may be read here, so reading ends. */
 static int accept_stream(struct conn *c, const struct wire_hello *h)
 {
-    link_pause(&c->link);
+    stream_pause(&c->link.stream, true);
     c->hello = *h;
     c->state = CONN_HANDING;
     c->deadline_ms = clock_mono_ms() + c->p->stall_ms;
@@ -322,8 +322,8 @@ static int accept_hello(struct conn *c, const struct wire_hello *h)
 /* Proofs in a session with certificates hold for that one only. */
 static void bind_proofs(struct conn *c)
 {
-    if (c->link.tls != NULL) {
-        tls_binding(c->link.tls, c->talk.binding);
+    if (c->link.stream.tls != NULL) {
+        tls_binding(c->link.stream.tls, c->talk.binding);
     }
 }
 
@@ -364,7 +364,7 @@ int greet_on_proof(struct conn *c, struct slice payload)
         refuse_logged(c, &h, WIRE_NO_SECRET, trust_mismatch(&c->p->trust, &c->talk, false));
         return 0;
     }
-    if (c->link.tls != NULL) {
+    if (c->link.stream.tls != NULL) {
         return accept_hello(c, &h);
     }
     c->proven = true;
@@ -441,7 +441,7 @@ int greet_on_challenge(struct conn *c, struct slice payload)
     /* Who has another secret gets an empty proof, and so learns why this ends. */
     int sent = link_frame_end(&c->link, at);
     c->proven = rc == 0;
-    if (rc == 0 && c->link.tls == NULL) {
+    if (rc == 0 && c->link.stream.tls == NULL) {
         c->state = CONN_PROVING;
         link_expect(&c->link, c->talk.secret);
     }

@@ -166,7 +166,7 @@ int link_listen(int *fd, const char *ip, uint16_t port, struct errmsg *e)
 int link_accept(struct link *l, const struct link_options *o, uv_stream_t *server)
 {
     (void)server;
-    *l = (struct link){.on = o->on, .state = LINK_OPEN};
+    *l = (struct link){.options = *o, .stream.state = STREAM_OPEN};
     the_link = l;
     return 0;
 }
@@ -181,8 +181,8 @@ int link_connect(struct link *l, const struct link_options *o, const struct sock
 
 void link_close(struct link *l, void (*closed)(struct link *l))
 {
-    assert(l == the_link && l->state != LINK_CLOSING);
-    l->state = LINK_CLOSING;
+    assert(l == the_link && l->stream.state != STREAM_CLOSING);
+    l->stream.state = STREAM_CLOSING;
     l->closed = closed;
 }
 
@@ -191,35 +191,35 @@ void link_limit(struct link *l, size_t max)
     l->frame_max = max;
 }
 
-void link_pause(struct link *l)
+void stream_pause(struct stream *stream, bool pause)
 {
-    l->paused = true;
+    stream->paused = pause;
 }
 
 void link_resume(struct link *l)
 {
-    l->paused = false;
+    l->stream.paused = false;
 }
 
 struct buf *link_frame_begin(struct link *l, enum frame_type type, size_t *at)
 {
-    *at = frame_begin(&l->out, type);
-    return &l->out;
+    *at = frame_begin(&l->stream.out, type);
+    return &l->stream.out;
 }
 
 int link_frame_end(struct link *l, size_t at)
 {
-    frame_end(&l->out, at);
-    const bool good = buf_ok(&l->out) && l->state == LINK_OPEN;
+    frame_end(&l->stream.out, at);
+    const bool good = buf_ok(&l->stream.out) && l->stream.state == STREAM_OPEN;
     if (!good) {
-        buf_reset(&l->out);
+        buf_reset(&l->stream.out);
     }
     return good ? 0 : E_CONN;
 }
 
 int link_send(struct link *l, struct slice frames)
 {
-    buf_add_slice(&l->out, frames);
+    buf_add_slice(&l->stream.out, frames);
     return 0;
 }
 
@@ -247,7 +247,7 @@ void link_expect(struct link *l, const uint8_t secret[TLS_SECRET])
 
 int link_take(struct link *l, int *fd, struct tls **tls)
 {
-    assert(l->out.len == 0);
+    assert(l->stream.out.len == 0);
     *fd = -1;
     *tls = NULL;
     return 0;
@@ -274,19 +274,19 @@ void link_sockaddr_text(const struct sockaddr *a, char *out, size_t size)
 /* What we said has gone out: it must be frames. */
 static void written(struct link *l)
 {
-    for (size_t at = 0; at < l->out.len;) {
+    for (size_t at = 0; at < l->stream.out.len;) {
         uint8_t type;
         struct slice payload;
         size_t used;
-        int rc = frame_decode(slice_of(l->out.p + at, l->out.len - at), FRAME_MAX, &type, &payload,
+        int rc = frame_decode(slice_from(buf_slice(&l->stream.out), at), FRAME_MAX, &type, &payload,
                               &used);
         assert(rc == 0);
         at += used;
     }
-    const bool any = l->out.len > 0;
-    buf_reset(&l->out);
-    if (any && l->state == LINK_OPEN) {
-        l->on->written(l);
+    const bool any = l->stream.out.len > 0;
+    buf_reset(&l->stream.out);
+    if (any && l->stream.state == STREAM_OPEN) {
+        l->options.on->written(l);
     }
 }
 
@@ -301,9 +301,9 @@ static void turn(void)
         p->idle.idle_cb(&p->idle);
     }
     struct link *l = the_link;
-    if (l != NULL && l->state == LINK_CLOSING) {
+    if (l != NULL && l->stream.state == STREAM_CLOSING) {
         the_link = NULL;
-        buf_fini(&l->out);
+        buf_fini(&l->stream.out);
         l->closed(l); /* frees it */
     }
 }
@@ -316,11 +316,11 @@ static void receive(struct slice in)
         uint8_t type = rd_u8(&rd);
         size_t n = rd_u16(&rd);
         struct slice payload = rd_raw(&rd, n < rd_left(&rd) ? n : rd_left(&rd));
-        if (the_link != NULL && the_link->state == LINK_OPEN && !the_link->paused) {
+        if (the_link != NULL && the_link->stream.state == STREAM_OPEN && !the_link->stream.paused) {
             char *copy = malloc(payload.len + 1);
             assert(copy != NULL);
             memcpy(copy + 1, payload.p, payload.len);
-            the_link->on->frame(the_link, type, slice_of(copy + 1, payload.len));
+            the_link->options.on->frame(the_link, type, slice_of(copy + 1, payload.len));
             free(copy);
         }
         if (type % 2 == 0) {
@@ -417,7 +417,7 @@ static void disconnect(void)
     while (p->n_rows > 0) {
         row_remove(p, p->rows[0]);
     }
-    if (the_link != NULL && the_link->state != LINK_CLOSING) {
+    if (the_link != NULL && the_link->stream.state != STREAM_CLOSING) {
         peers_conn_close(container_of(the_link, struct conn, link));
     }
     turn();

@@ -19,7 +19,7 @@ static struct tunnel_call *tunnel_first_call(const struct tunnel *t)
 
 static void tunnel_notify_pool(struct tunnel *t)
 {
-    if (!stream_is_closing(&t->stream)) {
+    if (t->stream.state != STREAM_CLOSING) {
         t->changed(t);
     }
 }
@@ -31,6 +31,14 @@ static void tunnel_fail(struct tunnel *t, int status)
         call->events->failed(call, status);
     }
     tunnel_notify_pool(t);
+}
+
+/* Moves @bytes to the output of the stream. */
+static void tunnel_queue(struct tunnel *t, struct buf *bytes)
+{
+    buf_add_slice(&t->stream.out, buf_slice(bytes));
+    t->stream.out.failed |= !buf_ok(bytes);
+    buf_fini(bytes);
 }
 
 /* ---- HTTP/2 ---- */
@@ -45,7 +53,7 @@ static void tunnel_run_events(struct tunnel *t)
             call->events->received(call);
         }
     }
-    if (t->h2->is_broken || t->stream.backlog > TUNNEL_BACKLOG_MAX) {
+    if (t->h2->is_broken || stream_backlog(&t->stream) > TUNNEL_BACKLOG_MAX) {
         tunnel_fail(t, E_CONN);
     }
 }
@@ -54,9 +62,8 @@ static void on_tunnel_flush(uv_idle_t *flush)
 {
     struct tunnel *t = container_of(flush, struct tunnel, flush);
     (void)uv_idle_stop(flush); /* it cannot fail */
-    if (t->h2->out.len > 0 || !buf_ok(&t->h2->out)) {
-        stream_write(&t->stream, &t->h2->out);
-    }
+    tunnel_queue(t, &t->h2->out);
+    stream_flush(&t->stream, STREAM_NOTIFY_IF_DELAYED);
     tunnel_run_events(t);
 }
 
@@ -67,10 +74,15 @@ static void tunnel_schedule_flush(struct tunnel *t)
 
 /* ---- the stream ---- */
 
-static void on_tunnel_data(struct stream *stream, struct slice bytes)
+static void on_tunnel_data(struct stream *stream)
 {
     struct tunnel *t = container_of(stream, struct tunnel, stream);
     struct tunnel_call *call = tunnel_first_call(t);
+    const struct slice bytes = stream_input(stream);
+    if (bytes.len == 0) {
+        return;
+    }
+    stream_consume(stream, bytes.len);
     t->active_ms = uv_now(t->loop->uv);
     if (t->h2 != NULL) {
         tunnel_h2_receive(t->h2, bytes, t->active_ms);
@@ -84,17 +96,18 @@ static void on_tunnel_data(struct stream *stream, struct slice bytes)
     }
 }
 
-static void on_tunnel_drained(struct stream *stream)
+static void on_tunnel_written(struct stream *stream, int status)
 {
     const struct tunnel *t = container_of(stream, struct tunnel, stream);
     struct tunnel_call *call = tunnel_first_call(t);
-    if (call != NULL && call->kind == TUNNEL_TRANSFER) {
+    if (status == 0 && call != NULL && call->kind == TUNNEL_TRANSFER && tunnel_is_drained(t)) {
         call->events->drained(call);
     }
 }
 
-static void on_tunnel_ended(struct stream *stream)
+static void on_tunnel_ended(struct stream *stream, int status)
 {
+    (void)status;
     tunnel_fail(container_of(stream, struct tunnel, stream), E_CONN);
 }
 
@@ -122,10 +135,11 @@ void tunnel_close(struct tunnel *t)
 
 struct tunnel *tunnel_new(struct api_loop *a, int fd, struct tls *tls, enum tunnel_role role)
 {
-    static const struct stream_events events = {.data = on_tunnel_data,
-                                                .drained = on_tunnel_drained,
-                                                .ended = on_tunnel_ended,
-                                                .closed = on_tunnel_closed};
+    static const struct stream_type type = {.read_size = 32 * 1024,
+                                            .data = on_tunnel_data,
+                                            .written = on_tunnel_written,
+                                            .ended = on_tunnel_ended,
+                                            .closed = on_tunnel_closed};
     struct tunnel *t = calloc(1, sizeof *t);
     if (t == NULL) {
         tls_conn_free(tls);
@@ -141,8 +155,8 @@ struct tunnel *tunnel_new(struct api_loop *a, int fd, struct tls *tls, enum tunn
     conn_tune_tunnel(fd);
     (void)uv_idle_init(a->uv, &t->flush); /* it cannot fail */
     t->h2 = role == TUNNEL_EXCLUSIVE ? NULL : tunnel_h2_new();
-    if (stream_open(&t->stream, a->uv, fd, tls, &events) != 0 ||
-        (role != TUNNEL_EXCLUSIVE && t->h2 == NULL)) {
+    stream_init(&t->stream, a->uv, tls, &type);
+    if (stream_open(&t->stream, fd) != 0 || (role != TUNNEL_EXCLUSIVE && t->h2 == NULL)) {
         tunnel_close(t);
         return NULL;
     }
@@ -220,19 +234,18 @@ void tunnel_send(struct tunnel_call *call, struct buf *head, struct tunnel_body 
         assert(!body.has_more);
         tunnel_h2_submit(t->h2, call, head, body.bytes);
         tunnel_schedule_flush(t);
+        buf_fini(head);
     } else {
         t->is_uploading = body.has_more;
-        tunnel_encode_body(head, body);
-        if (head->len > 0 || !buf_ok(head)) {
-            stream_write(&t->stream, head);
-        }
+        tunnel_queue(t, head);
+        tunnel_encode_body(&t->stream.out, body);
+        stream_flush(&t->stream, STREAM_NOTIFY_ALWAYS);
     }
-    buf_fini(head);
 }
 
 bool tunnel_is_drained(const struct tunnel *t)
 {
-    return t->stream.backlog == 0;
+    return stream_backlog(&t->stream) == 0;
 }
 
 void tunnel_pause(struct tunnel_call *call, bool pause)

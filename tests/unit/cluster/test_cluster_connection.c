@@ -233,7 +233,8 @@ static void assert_contains(const char *text, const char *part)
 
 static size_t buffered(const struct link *link)
 {
-    return link->in.cap + link->out.cap + link->sending.cap + link->raw.cap + link->sealed.cap;
+    const struct stream *s = &link->stream;
+    return s->in.cap + s->out.cap + s->sending.cap + s->raw.cap + s->sealed.cap;
 }
 
 static void exchange_frames(void)
@@ -284,7 +285,7 @@ static void credentials_decide_whether_an_agent_connects(void **state)
         begin(&rows[i].server, &rows[i].agent);
         assert_contains(dial(CLUSTER_CONTROL), rows[i].error);
         if (agent.open) {
-            assert_true((agent.conn->link.tls != NULL) == (i > 0));
+            assert_true((agent.conn->link.stream.tls != NULL) == (i > 0));
             assert_string_equal(cluster_conn_certified_node(server.conn),
                                 rows[i].agent.automatic ? "host1" : "");
             exchange_frames();
@@ -333,8 +334,8 @@ static void the_kernel_does_not_time_out_a_slow_reader(void **state)
     struct tls *tls;
     begin(&(struct credentials){.key = KEY_A}, &(struct credentials){.key = KEY_A});
     assert_contains(dial(CLUSTER_CONTROL), "");
-    assert_int_equal(user_timeout_ms(link_socket(&agent.conn->link)), 0);
-    assert_int_equal(user_timeout_ms(link_socket(&server.conn->link)), 0);
+    assert_int_equal(user_timeout_ms(stream_fd(&agent.conn->link.stream)), 0);
+    assert_int_equal(user_timeout_ms(stream_fd(&server.conn->link.stream)), 0);
     assert_contains(dial(CLUSTER_HTTP_TUNNEL), "");
     assert_int_equal(cluster_conn_send(server.conn, AGENT_WELCOME, SLICE_LIT("")), 0);
     assert_int_equal(cluster_conn_detach(server.conn, &fd, &tls), E_BUSY);
@@ -350,7 +351,7 @@ static void the_kernel_does_not_time_out_a_slow_reader(void **state)
 /* Makes a socket receive nothing, and turns the kernel's own timeouts off. */
 static void drop_incoming_packets(const struct side *side)
 {
-    const int fd = link_socket(&side->conn->link);
+    const int fd = stream_fd(&side->conn->link.stream);
     assert_int_equal(setsockopt(fd, IPPROTO_IP, IP_MINTTL, &(int){255}, sizeof(int)), 0);
     assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){0}, sizeof(int)), 0);
     assert_int_equal(setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &(int){0}, sizeof(int)), 0);
@@ -379,7 +380,7 @@ static void an_agent_tells_missing_probes_from_a_dead_link(void **state)
     begin(&(struct credentials){.key = NULL}, &(struct credentials){.key = NULL});
     assert_contains(dial(CLUSTER_CONTROL), "");
     /* Behind a proxy, the agent receives no probes. */
-    const int fd = link_socket(&server.conn->link);
+    const int fd = stream_fd(&server.conn->link.stream);
     assert_int_equal(setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &(int){0}, sizeof(int)), 0);
     for (unsigned heartbeats = 0; heartbeats < 2; heartbeats++) {
         server.received = SIZE_MAX;
@@ -446,7 +447,7 @@ static void a_certificate_is_due_after_36_hours_and_valid_for_72(void **state)
 
     agent_token = "deleted";
     assert_contains(dial(CLUSTER_CONTROL), "");
-    X509 *presented = tls_peer_certificate(server.conn->link.tls);
+    X509 *presented = tls_peer_certificate(server.conn->link.stream.tls);
     struct certificate_signer *signer = server.trust.signer;
     assert_true(certificate_signer_verify(signer, presented, now_ns + 71 * HOUR_NS, node));
     assert_false(certificate_signer_verify(signer, presented, now_ns + 73 * HOUR_NS, node));

@@ -219,10 +219,10 @@ static void what_a_header_promises_takes_no_memory(void **state)
     }
     raw_bytes(&raws[0], buf_slice(&b));
     const struct conn *c = row_find(nodes[1].p, 2)->in;
-    while (c->link.in.len < b.len) {
+    while (c->link.stream.in.len < b.len) {
         (void)uv_run(&loop, UV_RUN_ONCE);
     }
-    assert_true(c->link.in.cap <= 1024 * 1024);
+    assert_true(c->link.stream.in.cap <= 1024 * 1024);
     buf_fini(&b);
     raw_end(&raws[0]);
 }

@@ -174,7 +174,7 @@ static void a_queue_that_is_full_refuses_and_a_stall_ends_the_connection(void **
     const struct conn *c = row_find(nodes[1].p, 2)->out;
     for (unsigned i = 0; i < expected; i++) {
         send_message(1, 2, &m);
-        assert_true(c->link.queued - c->link.written <= PEERS_QUEUE_MAX);
+        assert_true(c->link.queued - c->link.stream.written <= PEERS_QUEUE_MAX);
     }
     WAIT_FOR(second_gone); /* nothing was taken for stall_ms */
     WAIT_FOR(all_told);
@@ -198,7 +198,7 @@ static void connections_send_at_once(void **state)
         if (both[i] == NULL) {
             continue;
         }
-        assert_int_equal(uv_fileno((const uv_handle_t *)&both[i]->link.tcp, &fd), 0);
+        assert_int_equal(uv_fileno((const uv_handle_t *)&both[i]->link.stream.tcp, &fd), 0);
         assert_int_equal(getsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, &len), 0);
         assert_int_not_equal(on, 0);
     }
@@ -305,7 +305,7 @@ static void a_call_that_never_left_was_surely_not_delivered(void **state)
     struct raft_message m = {.type = RAFT_IO_APPEND_ENTRIES,
                              .append_entries = {.entries = &e, .n_entries = 1}};
     const struct conn *c = row_find(nodes[1].p, 2)->out;
-    while (!c->link.writing || c->link.out.len == 0) {
+    while (!c->link.stream.writing || c->link.stream.out.len == 0) {
         send_message(1, 2, &m);
     }
     memset(&answer, 0, sizeof answer);
