@@ -7,38 +7,30 @@
 #include <stdlib.h>
 
 #include "base/list.h"
+#include "dns/forward/dns_frame.h"
 #include "dns/recursors.h"
-
-enum { FRAME_HEADER = 2 };
 
 struct dns_attempt {
     struct dns_attempts *owner;
     uv_timer_t timer;
     union {
-        uv_handle_t handle;
         uv_udp_t udp;
-        uv_tcp_t tcp;
+        struct stream stream;
     } u;
-    uv_connect_t connecting;
-    uv_write_t writing;
+    bool is_tcp;
     unsigned n_handles;
-    bool done;
     void (*cb)(void *arg, const uint8_t *reply, size_t n);
     void *arg;
-    uint8_t *in; /* TCP: room for one frame */
-    size_t fill;
     size_t n_msg;
-    uint8_t msg[FRAME_HEADER + DNS_UPSTREAM_QUERY_MAX]; /* the length, then the message */
+    uint8_t msg[DNS_UPSTREAM_QUERY_MAX];
 };
 
-static void on_closed(uv_handle_t *handle)
+static void attempt_release(struct dns_attempt *attempt)
 {
-    struct dns_attempt *attempt = handle->data;
     if (--attempt->n_handles > 0) {
         return;
     }
     struct dns_attempts *as = attempt->owner;
-    free(attempt->in);
     free(attempt);
     assert(as->n_open > 0);
     if (--as->n_open == 0) {
@@ -46,12 +38,19 @@ static void on_closed(uv_handle_t *handle)
     }
 }
 
+static void on_closed(uv_handle_t *handle)
+{
+    attempt_release(handle->data);
+}
+
 void dns_attempt_drop(struct dns_attempt *attempt)
 {
-    assert(!attempt->done);
-    attempt->done = true;
     uv_close((uv_handle_t *)&attempt->timer, on_closed);
-    uv_close(&attempt->u.handle, on_closed);
+    if (attempt->is_tcp) {
+        stream_close(&attempt->u.stream);
+    } else {
+        uv_close((uv_handle_t *)&attempt->u.udp, on_closed);
+    }
 }
 
 /* Give @reply to the owner, or NULL when there is none. */
@@ -70,7 +69,7 @@ static void on_timer(uv_timer_t *timer)
 
 static bool attempt_reply_matches(const struct dns_attempt *attempt, const uint8_t *p, size_t n)
 {
-    return dns_reply_matches(attempt->msg + FRAME_HEADER, attempt->n_msg, p, n);
+    return dns_reply_matches(attempt->msg, attempt->n_msg, p, n);
 }
 
 /* ---- UDP ---- */
@@ -105,7 +104,8 @@ static void on_udp(uv_udp_t *udp,
 /* Returns libuv's error, below 0. */
 static int attempt_udp_begin(struct dns_attempt *attempt, const struct sockaddr_storage *to)
 {
-    uv_buf_t buf = uv_buf_init((char *)attempt->msg + FRAME_HEADER, (unsigned)attempt->n_msg);
+    uv_buf_t buf = uv_buf_init((char *)attempt->msg, (unsigned)attempt->n_msg);
+    attempt->u.udp.data = attempt;
     int rc = uv_udp_connect(&attempt->u.udp, (const struct sockaddr *)to);
     if (rc != 0) {
         return rc;
@@ -119,64 +119,44 @@ static int attempt_udp_begin(struct dns_attempt *attempt, const struct sockaddr_
 
 /* ---- TCP ---- */
 
-static void on_tcp_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static void attempt_on_connected(struct stream *stream)
 {
-    struct dns_attempt *attempt = handle->data;
-    (void)suggested; /* one frame, not more */
-    *buf = uv_buf_init((char *)attempt->in + attempt->fill,
-                       (unsigned)(FRAME_HEADER + DNS_MESSAGE_MAX - attempt->fill));
+    const struct dns_attempt *attempt = container_of(stream, struct dns_attempt, u.stream);
+    dns_frame_add(stream, slice_of((const char *)attempt->msg, attempt->n_msg), slice_of(NULL, 0));
+    stream_flush(stream, STREAM_NOTIFY_IF_DELAYED);
 }
 
-static void on_tcp(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
+static void attempt_on_data(struct stream *stream)
 {
-    struct dns_attempt *attempt = stream->data;
-    (void)buf; /* it is attempt->in */
-    if (n < 0) {
-        attempt_finish(attempt, NULL, 0);
-        return;
-    }
-    attempt->fill += (size_t)n;
-    size_t len = attempt->fill < FRAME_HEADER ? DNS_MESSAGE_MAX
-                                              : (size_t)attempt->in[0] << 8 | attempt->in[1];
-    if (attempt->fill < FRAME_HEADER + len) {
-        return;
-    }
-    bool ours = attempt_reply_matches(attempt, attempt->in + FRAME_HEADER, len);
-    /* The buffer is freed when the handles are closed, which is after the callback. */
-    attempt_finish(attempt, ours ? attempt->in + FRAME_HEADER : NULL, ours ? len : 0);
-}
-
-static void on_written(uv_write_t *req, int status)
-{
-    struct dns_attempt *attempt = container_of(req, struct dns_attempt, writing);
-    if (status < 0 && !attempt->done) {
-        attempt_finish(attempt, NULL, 0);
+    struct dns_attempt *attempt = container_of(stream, struct dns_attempt, u.stream);
+    struct slice message;
+    if (dns_frame_take(stream, DNS_MESSAGE_MAX, &message) == 0) {
+        const uint8_t *reply = (const uint8_t *)message.p;
+        const bool matches = attempt_reply_matches(attempt, reply, message.len);
+        attempt_finish(attempt, matches ? reply : NULL, matches ? message.len : 0);
     }
 }
 
-static void on_connected(uv_connect_t *req, int status)
+static void attempt_on_ended(struct stream *stream, int status)
 {
-    struct dns_attempt *attempt = container_of(req, struct dns_attempt, connecting);
-    if (attempt->done) {
-        return;
-    }
-    uv_stream_t *stream = (uv_stream_t *)&attempt->u.tcp;
-    uv_buf_t buf = uv_buf_init((char *)attempt->msg, (unsigned)(FRAME_HEADER + attempt->n_msg));
-    if (status < 0 || uv_read_start(stream, on_tcp_alloc, on_tcp) != 0 ||
-        uv_write(&attempt->writing, stream, &buf, 1, on_written) != 0) {
-        attempt_finish(attempt, NULL, 0);
-    }
+    (void)status;
+    attempt_finish(container_of(stream, struct dns_attempt, u.stream), NULL, 0);
 }
 
-/* Likewise. */
+static void attempt_on_closed(struct stream *stream)
+{
+    attempt_release(container_of(stream, struct dns_attempt, u.stream));
+}
+
 static int attempt_tcp_begin(struct dns_attempt *attempt, const struct sockaddr_storage *to)
 {
-    attempt->in = malloc(FRAME_HEADER + DNS_MESSAGE_MAX);
-    if (attempt->in == NULL) {
-        return UV_ENOMEM;
-    }
-    return uv_tcp_connect(&attempt->connecting, &attempt->u.tcp, (const struct sockaddr *)to,
-                          on_connected);
+    static const struct stream_type type = {.read_size = 4096,
+                                            .opened = attempt_on_connected,
+                                            .data = attempt_on_data,
+                                            .ended = attempt_on_ended,
+                                            .closed = attempt_on_closed};
+    stream_init(&attempt->u.stream, attempt->owner->loop, NULL, &type);
+    return stream_connect(&attempt->u.stream, (const struct sockaddr *)to);
 }
 
 /* ---- begin ---- */
@@ -198,19 +178,18 @@ int dns_attempt_start(struct dns_attempt **out,
     attempt->cb = cb;
     attempt->arg = arg;
     attempt->n_msg = n;
-    dns_poke_u16(attempt->msg, (uint16_t)n);
-    memcpy(attempt->msg + FRAME_HEADER, options->msg, n);
-    int rc = tcp ? uv_tcp_init(as->loop, &attempt->u.tcp) : uv_udp_init(as->loop, &attempt->u.udp);
-    if (rc != 0) {
+    attempt->is_tcp = tcp;
+    memcpy(attempt->msg, options->msg, n);
+    if (!tcp && uv_udp_init(as->loop, &attempt->u.udp) != 0) {
         free(attempt);
         return E_NOMEM;
     }
     (void)uv_timer_init(as->loop, &attempt->timer); /* never fails */
     attempt->timer.data = attempt;
-    attempt->u.handle.data = attempt;
     attempt->n_handles = 2;
     as->n_open++;
-    rc = tcp ? attempt_tcp_begin(attempt, options->to) : attempt_udp_begin(attempt, options->to);
+    const int rc =
+        tcp ? attempt_tcp_begin(attempt, options->to) : attempt_udp_begin(attempt, options->to);
     if (rc < 0) {
         dns_attempt_drop(attempt);
         return E_CONN;

@@ -1,16 +1,9 @@
-/* on_read() ─► connection_answer_queries() ─► connection_answer_frame() for each ─► arena_flush()
+/* Each event of a connection ends in connection_advance(), which answers the complete queries in
+ * its stream and sends the responses in one write. While the kernel has not accepted all of them,
+ * the connection is *choked*: nothing is read from it, and further queries wait in the stream.
  *
- * A frame is a query with its length in front. Each connection has one buffer for frames. Complete
- * frames are answered one by one into an arena, which all connections share and which is written
- * out at once. What the kernel does not take is copied and queued in libuv. Until that is written,
- * the connection is *choked*: we read nothing from it, and frames wait in its buffer.
- *
- *     open ── EOF, nothing queued; error; idle; replaced; malformed ──► closing ──► freed
- *       │                                                                   ▲
- *       └── EOF with answers queued or awaited ──► ended ── all written ────┘
- *
- * With TLS, the socket is read into `raw`, and the session decrypts from there into the buffer as
- * far as that has room. Nothing more is read before `raw` is used up.
+ * A connection is closed after an error or a malformed query, or when it is idle or replaced. After
+ * the end of its input, it is closed when all responses have been sent.
  *
  * Connections are listed by their last activity, the longest idle first. Once a second a timer
  * closes those at the head of the list that have been idle too long. */
@@ -23,13 +16,11 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/log/log.h"
+#include "dns/forward/dns_frame.h"
 #include "dns/forward/wan_query.h"
 
 enum {
-    FRAME_HEADER = 2,
     QUERY_MAX = 4096, /* bytes; a longer one ends the connection */
-    ANSWER_MAX = FRAME_HEADER + DNS_MESSAGE_MAX,
-    ARENA_SIZE = 2 * ANSWER_MAX,
     BACKLOG = 1024,
     ACCEPTS_MAX = 64, /* connections in a millisecond */
     SWEEP_MS = 1000
@@ -44,38 +35,26 @@ struct dns_tcp {
     struct dns_responder *responder;
     struct dns_relay *relay;
     struct tls_identity *tls; /* NULL: in the clear */
-    struct buf sealed;        /* answers, encrypted; empty between turns */
     struct list connections;  /* longest idle first */
     unsigned n_connections;   /* in the list */
     unsigned n_handles;       /* not yet closed, the listener and the timers included */
     void (*on_stopped)(void *arg);
     void *arg;
-    size_t arena_len;
-    uint8_t arena[ARENA_SIZE];
+    uint8_t response[DNS_MESSAGE_MAX]; /* of the query that is being answered */
 };
 
 struct connection {
-    uv_tcp_t tcp;
+    struct stream stream;
     struct dns_tcp *owner;
     struct list link;
     uint64_t active_ms;
     struct sockaddr_storage from;
-    enum { CONNECTION_OPEN, CONNECTION_ENDED, CONNECTION_CLOSING } state;
     struct list waiting;
     unsigned n_waiting;
-    bool paused;     /* not read until one of its deferred queries has a response */
-    struct tls *tls; /* NULL: in the clear */
+    bool paused;               /* not read until one of its deferred queries has a response */
+    bool is_established;       /* it has no TLS handshake to complete */
     struct reg_tunnel *tunnel; /* NULL unless the client is a client agent */
     bool has_token;            /* the first message of the tunnel has arrived */
-    struct buf raw;
-    size_t raw_at; /* so much of it is used */
-    size_t fill;
-    uint8_t in[FRAME_HEADER + QUERY_MAX];
-};
-
-struct writing {
-    uv_write_t req;
-    uint8_t bytes[];
 };
 
 /* A query that waits for a recursor. */
@@ -101,7 +80,6 @@ static void tcp_handle_closed(struct dns_tcp *tcp)
     if (--tcp->n_handles == 0) {
         void (*cb)(void *) = tcp->on_stopped;
         void *arg = tcp->arg;
-        buf_fini(&tcp->sealed);
         free(tcp);
         if (cb != NULL) {
             cb(arg);
@@ -109,12 +87,10 @@ static void tcp_handle_closed(struct dns_tcp *tcp)
     }
 }
 
-static void on_connection_closed(uv_handle_t *handle)
+static void on_connection_closed(struct stream *stream)
 {
-    struct connection *c = container_of((uv_tcp_t *)handle, struct connection, tcp);
+    struct connection *c = container_of(stream, struct connection, stream);
     struct dns_tcp *tcp = c->owner;
-    tls_conn_free(c->tls);
-    buf_fini(&c->raw);
     if (c->tunnel != NULL) {
         explicit_bzero(c->tunnel->dns_token, sizeof c->tunnel->dns_token);
         free(c->tunnel);
@@ -125,10 +101,9 @@ static void on_connection_closed(uv_handle_t *handle)
 
 static void connection_close(struct connection *c)
 {
-    if (c->state == CONNECTION_CLOSING) {
+    if (c->stream.state == STREAM_CLOSING) {
         return;
     }
-    c->state = CONNECTION_CLOSING;
     list_remove(&c->link);
     c->owner->n_connections--;
     if (c->owner->n_connections == 0) {
@@ -139,12 +114,12 @@ static void connection_close(struct connection *c)
         dns_asker_cancel(&waiting->asker);
         tcp_waiting_free(waiting);
     }
-    uv_close((uv_handle_t *)&c->tcp, on_connection_closed);
+    stream_close(&c->stream);
 }
 
 static void connection_touch(struct connection *c)
 {
-    c->active_ms = uv_now(c->tcp.loop);
+    c->active_ms = uv_now(c->owner->listener.loop);
     list_remove(&c->link);
     list_push(&c->owner->connections, &c->link);
 }
@@ -164,114 +139,18 @@ static void on_sweep(uv_timer_t *timer)
 
 /* ---- answers ---- */
 
-static void connection_answer_queries(struct connection *c);
-static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf);
-static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf);
+static void connection_advance(struct connection *c);
 
 static bool connection_is_choked(const struct connection *c)
 {
-    return c->paused || uv_stream_get_write_queue_size((const uv_stream_t *)&c->tcp) != 0;
+    return c->paused || c->stream.writing;
 }
 
-/* The client sends no more: close when it has all its answers. */
-static void connection_end(struct connection *c)
+static void connection_add_response(struct connection *c, const uint8_t *response, size_t n)
 {
-    c->state = CONNECTION_ENDED;
-    if (!connection_is_choked(c) && c->n_waiting == 0) {
-        connection_close(c);
+    if (n != 0) {
+        dns_frame_add(&c->stream, slice_of((const char *)response, n), slice_of(NULL, 0));
     }
-}
-
-/* Answer the frames that waited while @c was choked, and read on. */
-static void connection_resume(struct connection *c)
-{
-    connection_answer_queries(c);
-    if (c->state == CONNECTION_CLOSING) {
-        return;
-    }
-    if (connection_is_choked(c)) {
-        (void)uv_read_stop((uv_stream_t *)&c->tcp); /* never fails */
-        return;
-    }
-    if (c->state == CONNECTION_ENDED) {
-        connection_end(c);
-        return;
-    }
-    const int rc = uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read);
-    if (rc != 0 && rc != UV_EALREADY) {
-        connection_close(c);
-    }
-}
-
-static void on_written(uv_write_t *req, int status)
-{
-    struct connection *c = container_of((uv_tcp_t *)req->handle, struct connection, tcp);
-    free(container_of(req, struct writing, req));
-    if (c->state == CONNECTION_CLOSING) {
-        return;
-    }
-    if (status < 0) {
-        connection_close(c);
-        return;
-    }
-    connection_touch(c);
-    connection_resume(c);
-}
-
-/* Queue a copy of what the kernel did not take at once. */
-static void connection_write_later(struct connection *c, const uint8_t *msg, size_t n)
-{
-    struct writing *writing = malloc(sizeof(*writing) + n);
-    if (writing == NULL) {
-        connection_close(c);
-        return;
-    }
-    memcpy(writing->bytes, msg, n);
-    uv_buf_t buf = uv_buf_init((char *)writing->bytes, (unsigned)n);
-    if (uv_write(&writing->req, (uv_stream_t *)&c->tcp, &buf, 1, on_written) != 0) {
-        free(writing);
-        connection_close(c);
-    }
-}
-
-static void connection_write(struct connection *c, struct slice s)
-{
-    if (s.len == 0) {
-        return;
-    }
-    uv_buf_t buf = uv_buf_init((char *)(uintptr_t)s.p, (unsigned)s.len); /* it is not written to */
-    int sent = uv_try_write((uv_stream_t *)&c->tcp, &buf, 1);
-    if (sent < 0 && sent != UV_EAGAIN) {
-        connection_close(c);
-        return;
-    }
-    size_t done = sent < 0 ? 0 : (size_t)sent;
-    if (done < s.len) {
-        connection_write_later(c, (const uint8_t *)s.p + done, s.len - done);
-    }
-}
-
-static void arena_flush(struct connection *c)
-{
-    struct dns_tcp *tcp = c->owner;
-    struct slice out = slice_of((const char *)tcp->arena, tcp->arena_len);
-    tcp->arena_len = 0;
-    if (c->tls == NULL) {
-        connection_write(c, out);
-    } else if (tls_write(c->tls, out, &tcp->sealed) != 0) {
-        connection_close(c);
-    } else {
-        connection_write(c, buf_slice(&tcp->sealed));
-    }
-    buf_reset(&tcp->sealed);
-}
-
-/* An answer of @n bytes was written behind the end of the arena, with room for its length: add
- * it. */
-static void arena_take(struct dns_tcp *tcp, size_t n)
-{
-    dns_poke_u16(tcp->arena + tcp->arena_len, (uint16_t)n);
-    tcp->arena_len += FRAME_HEADER + n;
 }
 
 static void on_relayed(struct dns_asker *asker, const uint8_t *answer, size_t n)
@@ -280,18 +159,9 @@ static void on_relayed(struct dns_asker *asker, const uint8_t *answer, size_t n)
     struct connection *c = waiting->owner;
     tcp_waiting_free(waiting);
     connection_touch(c);
-    assert(c->owner->arena_len == 0);
-    if (n != 0) {
-        memcpy(c->owner->arena + FRAME_HEADER, answer, n);
-        arena_take(c->owner, n);
-        arena_flush(c);
-    }
-    if (c->paused && c->state != CONNECTION_CLOSING) {
-        c->paused = false;
-        connection_resume(c);
-    } else if (c->state == CONNECTION_ENDED) {
-        connection_end(c);
-    }
+    connection_add_response(c, answer, n);
+    c->paused = false;
+    connection_advance(c);
 }
 
 /* A tunnel carries the queries of many clients. */
@@ -381,7 +251,7 @@ static bool connection_read_sender(const struct connection *c, struct dns_reques
     return true;
 }
 
-/* Answer one message into the arena, or let it wait for a recursor. False: it is not a query, and
+/* Answer one message into the stream, or let it wait for a recursor. False: it is not a query, and
  * the connection is to be closed. */
 static bool connection_answer_frame(struct connection *c,
                                     const uint8_t *msg,
@@ -395,7 +265,6 @@ static bool connection_answer_frame(struct connection *c,
         return true; /* a heartbeat */
     }
     struct dns_tcp *tcp = c->owner;
-    uint8_t *at = tcp->arena + tcp->arena_len + FRAME_HEADER;
     const bool was_udp = c->tunnel != NULL && n > 0 && (msg[0] << 8 & DNS_FORWARD_ID_UDP) != 0;
     struct dns_request request = {.msg = msg,
                                   .n = n,
@@ -407,134 +276,85 @@ static bool connection_answer_frame(struct connection *c,
         return false;
     }
     size_t len = 0;
-    switch (dns_respond(tcp->responder, &request, at, &len)) {
+    switch (dns_respond(tcp->responder, &request, tcp->response, &len)) {
         case DNS_SILENT:
             return false;
         case DNS_ANSWERED:
             break;
         case DNS_RELAYED:
-            len = connection_relay_frame(c, &request, at);
+            len = connection_relay_frame(c, &request, tcp->response);
             break;
     }
-    if (len != 0) {
-        arena_take(tcp, len);
+    connection_add_response(c, tcp->response, len);
+    return true;
+}
+
+/* Answers the complete queries until @c is choked. Returns false if one is malformed. */
+static bool connection_answer_queries(struct connection *c)
+{
+    const uint32_t now = (uint32_t)(clock_wall_ns() / 1000000000);
+    dns_responder_sync(c->owner->responder);
+    while (!connection_is_choked(c) && c->stream.failure == 0) {
+        struct slice query;
+        const int rc = dns_frame_take(&c->stream, QUERY_MAX, &query);
+        if (rc != 0) {
+            c->owner->responder->stats.malformed += rc == E_TOOBIG;
+            return rc == E_AGAIN;
+        }
+        if (!connection_answer_frame(c, (const uint8_t *)query.p, query.len, now)) {
+            return false;
+        }
+        if (c->stream.out.len > DNS_MESSAGE_MAX) {
+            stream_flush(&c->stream, STREAM_NOTIFY_IF_DELAYED);
+        }
     }
     return true;
 }
 
-/* Answer all complete frames in the buffer, unless choked on the way; keep the rest. */
-static void connection_answer_frames(struct connection *c)
+/* Answers the queries that wait, sends the responses, and then reads, pauses or closes. */
+static void connection_advance(struct connection *c)
 {
-    struct dns_tcp *tcp = c->owner;
-    size_t at = 0;
-    bool sane = true;
-    uint32_t now = (uint32_t)(clock_wall_ns() / 1000000000);
-    assert(tcp->arena_len == 0);
-    dns_responder_sync(tcp->responder);
-    while (sane && !connection_is_choked(c) && c->state != CONNECTION_CLOSING &&
-           c->fill - at >= FRAME_HEADER) {
-        size_t n = (size_t)c->in[at] << 8 | c->in[at + 1];
-        if (n > QUERY_MAX) {
-            tcp->responder->stats.malformed++;
-            sane = false;
-            break;
-        }
-        if (c->fill - at - FRAME_HEADER < n) {
-            break;
-        }
-        sane = connection_answer_frame(c, c->in + at + FRAME_HEADER, n, now);
-        at += FRAME_HEADER + n;
-        if (ARENA_SIZE - tcp->arena_len < ANSWER_MAX) {
-            arena_flush(c);
-        }
-    }
-    memmove(c->in, c->in + at, c->fill - at);
-    c->fill -= at;
-    if (c->state == CONNECTION_CLOSING) {
-        tcp->arena_len = 0;
-        return;
-    }
-    arena_flush(c);
-    if (!sane) {
+    struct stream *stream = &c->stream;
+    const bool is_valid = stream_input(stream).len == 0 || connection_answer_queries(c);
+    stream_flush(stream, STREAM_NOTIFY_IF_DELAYED);
+    const bool is_finished =
+        stream->state == STREAM_ENDED && !connection_is_choked(c) && c->n_waiting == 0;
+    if (!is_valid || is_finished || stream->failure != 0) {
         connection_close(c);
-    }
-}
-
-/* Decrypt from `raw` into the buffer as much as it has room for. False: there is nothing more, or
- * the session has ended. */
-static bool connection_decrypt(struct connection *c)
-{
-    struct slice raw = slice_of(c->raw.p + c->raw_at, c->raw.len - c->raw_at);
-    int n = tls_read(c->tls, &raw, (char *)c->in + c->fill, sizeof(c->in) - c->fill,
-                     &c->owner->sealed, NULL);
-    c->raw_at = c->raw.len - raw.len;
-    if (c->owner->sealed.len > 0) { /* of the handshake, or why there is none */
-        connection_write(c, buf_slice(&c->owner->sealed));
-        buf_reset(&c->owner->sealed);
-    }
-    c->fill += n > 0 ? (size_t)n : 0;
-    if (n == E_EOF && c->state != CONNECTION_CLOSING) {
-        connection_end(c);
-    } else if (n <= 0 && n != E_AGAIN && c->state != CONNECTION_CLOSING) {
-        connection_close(c);
-    }
-    return n > 0 && c->state != CONNECTION_CLOSING;
-}
-
-/* Answer all queries that have come, or as many as go out before the connection is choked. */
-static void connection_answer_queries(struct connection *c)
-{
-    connection_answer_frames(c);
-    while (c->tls != NULL && c->state != CONNECTION_CLOSING && !connection_is_choked(c) &&
-           connection_decrypt(c)) {
-        connection_answer_frames(c);
+    } else {
+        stream_pause(stream, connection_is_choked(c));
     }
 }
 
 /* ---- connections ---- */
 
-static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
+static void connection_on_data(struct stream *stream)
 {
-    struct connection *c = container_of((uv_tcp_t *)handle, struct connection, tcp);
-    (void)suggested; /* the buffer is our own */
-    if (c->tls != NULL) {
-        c->raw_at = 0;
-        buf_reset(&c->raw);
-        char *room = buf_reserve(&c->raw, sizeof(c->in));
-        *buf = uv_buf_init(room, room == NULL ? 0 : sizeof(c->in));
-        return;
+    struct connection *c = container_of(stream, struct connection, stream);
+    /* The bytes of a handshake do not count as activity: it has DNS_TCP_IDLE_MS in all. */
+    if (c->is_established) {
+        connection_touch(c);
+    } else {
+        c->is_established = tls_ready(stream->tls);
     }
-    *buf = uv_buf_init((char *)c->in + c->fill, (unsigned)(sizeof(c->in) - c->fill));
+    connection_advance(c);
 }
 
-static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
+static void connection_on_written(struct stream *stream, int status)
 {
-    struct connection *c = container_of((uv_tcp_t *)stream, struct connection, tcp);
-    (void)buf; /* it is c->in */
-    if (n == 0) {
-        return; /* EAGAIN */
-    }
-    if (n == UV_EOF) {
-        (void)uv_read_stop(stream); /* never fails */
-        connection_end(c);
-        return;
-    }
-    if (n < 0) {
-        connection_close(c);
-        return;
-    }
-    if (c->tls != NULL) {
-        c->raw.len = (size_t)n;
+    struct connection *c = container_of(stream, struct connection, stream);
+    (void)status; /* stream->failure has it */
+    connection_touch(c);
+    connection_advance(c);
+}
+
+static void connection_on_ended(struct stream *stream, int status)
+{
+    struct connection *c = container_of(stream, struct connection, stream);
+    if (status == E_EOF) {
+        connection_advance(c);
     } else {
-        c->fill += (size_t)n;
-    }
-    /* The bytes of a handshake do not count as activity: it has DNS_TCP_IDLE_MS in all. */
-    if (c->tls == NULL || tls_ready(c->tls)) {
-        connection_touch(c);
-    }
-    connection_answer_queries(c);
-    if (c->state == CONNECTION_OPEN && connection_is_choked(c)) {
-        (void)uv_read_stop(stream); /* never fails; on_written() starts again */
+        connection_close(c);
     }
 }
 
@@ -542,25 +362,20 @@ static void on_read(uv_stream_t *stream, ssize_t n, const uv_buf_t *buf)
 static bool connection_is_one_too_many(const struct connection *c)
 {
     const unsigned max = c->owner->responder->zone.options.files_max;
-    uv_os_fd_t fd;
-    return max != 0 && uv_fileno((const uv_handle_t *)&c->tcp, &fd) == 0 && (unsigned)fd >= max;
+    return max != 0 && (unsigned)stream_fd(&c->stream) >= max;
 }
 
-/* NULL: there is no memory. */
-static struct connection *connection_new(struct dns_tcp *tcp)
+/* Initializes the zeroed @c, and takes ownership of @tls, which may be NULL. */
+static void connection_enlist(struct dns_tcp *tcp, struct connection *c, struct tls *tls)
 {
-    struct connection *c = calloc(1, sizeof(*c));
-    if (c == NULL || (tcp->tls != NULL && tls_new(&c->tls, tcp->tls, TLS_SERVER, NULL) != 0) ||
-        uv_tcp_init(tcp->listener.loop, &c->tcp) != 0) {
-        tls_conn_free(c == NULL ? NULL : c->tls);
-        free(c);
-        return NULL;
-    }
-    return c;
-}
-
-static void connection_enlist(struct dns_tcp *tcp, struct connection *c)
-{
+    static const struct stream_type type = {.read_size = QUERY_MAX,
+                                            .keep_max = QUERY_MAX,
+                                            .data = connection_on_data,
+                                            .written = connection_on_written,
+                                            .ended = connection_on_ended,
+                                            .closed = on_connection_closed};
+    stream_init(&c->stream, tcp->listener.loop, tls, &type);
+    c->is_established = tls == NULL || tls_ready(tls);
     c->owner = tcp;
     list_init(&c->waiting);
     tcp->n_handles++;
@@ -577,7 +392,7 @@ static void connection_enlist(struct dns_tcp *tcp, struct connection *c)
 static void connection_find_peer(struct connection *c)
 {
     int size = sizeof(c->from);
-    if (uv_tcp_getpeername(&c->tcp, (struct sockaddr *)&c->from, &size) != 0) {
+    if (uv_tcp_getpeername(&c->stream.tcp, (struct sockaddr *)&c->from, &size) != 0) {
         c->from.ss_family = AF_INET; /* it has closed already: any address will do */
     }
 }
@@ -587,19 +402,15 @@ int dns_tcp_adopt(struct dns_tcp *tcp, struct reg_tunnel *tunnel)
     if (tcp->n_connections == DNS_TCP_TUNNELS_MAX) {
         return E_FULL;
     }
-    struct connection *c = connection_new(tcp);
+    struct connection *c = calloc(1, sizeof(*c));
     if (c == NULL) {
         return E_NOMEM;
     }
-    connection_enlist(tcp, c);
-    if (uv_tcp_open(&c->tcp, tunnel->fd) != 0) {
-        connection_close(c);
-        return E_IO;
-    }
+    connection_enlist(tcp, c, tunnel->tls);
     c->tunnel = tunnel;
-    c->tls = tunnel->tls;
-    connection_find_peer(c);
-    if (uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read) != 0) {
+    if (stream_open(&c->stream, tunnel->fd) == 0) {
+        connection_find_peer(c);
+    } else {
         connection_close(c);
     }
     return 0;
@@ -607,9 +418,10 @@ int dns_tcp_adopt(struct dns_tcp *tcp, struct reg_tunnel *tunnel)
 
 static void connection_accept(struct dns_tcp *tcp)
 {
-    uv_stream_t *listener = (uv_stream_t *)&tcp->listener;
-    struct connection *c = connection_new(tcp);
-    if (c == NULL) {
+    struct connection *c = calloc(1, sizeof(*c));
+    struct tls *tls = NULL;
+    if (c == NULL || (tcp->tls != NULL && tls_new(&tls, tcp->tls, TLS_SERVER, NULL) != 0)) {
+        free(c);
         log_warn("dns", "Cannot accept a TCP connection: error=out of memory");
         tcp->one_waits = true;
         return;
@@ -617,19 +429,18 @@ static void connection_accept(struct dns_tcp *tcp)
     if (tcp->n_connections == DNS_TCP_CONNECTIONS_MAX) {
         connection_close(container_of(tcp->connections.next, struct connection, link));
     }
-    connection_enlist(tcp, c);
-    if (uv_accept(listener, (uv_stream_t *)&c->tcp) != 0 ||
-        uv_read_start((uv_stream_t *)&c->tcp, on_alloc, on_read) != 0) {
+    connection_enlist(tcp, c, tls);
+    if (stream_accept(&c->stream, (uv_stream_t *)&tcp->listener) != 0) {
         connection_close(c);
         return;
     }
     if (connection_is_one_too_many(c)) {
         connection_close(container_of(tcp->connections.next, struct connection, link));
-        if (c->state == CONNECTION_CLOSING) {
+        if (c->stream.state == STREAM_CLOSING) {
             return;
         }
     }
-    (void)uv_tcp_nodelay(&c->tcp, 1); /* only slower without */
+    (void)uv_tcp_nodelay(&c->stream.tcp, 1); /* only slower without */
     connection_find_peer(c);
 }
 

@@ -36,8 +36,7 @@ int dns_tcp_start_for_tunnels(struct dns_tcp **out,
                               uv_loop_t *loop,
                               struct dns_responder *responder,
                               struct dns_relay *relay);
-/* Serves @tunnel as a connection. Takes ownership of it after 0, but not after E_FULL, E_NOMEM or
- * E_IO. */
+/* Serves @tunnel as a connection. Owns it after 0, but not after E_FULL or E_NOMEM. */
 int dns_tcp_adopt(struct dns_tcp *tcp, struct reg_tunnel *tunnel);
 /* @cb(@arg) runs in a later turn of the loop, when all is closed and freed. */
 void dns_tcp_stop(struct dns_tcp *tcp, void (*cb)(void *arg), void *arg);
