@@ -269,6 +269,7 @@ static int on_complete(http_parser *p)
     }
     a->complete = true;
     a->status = (int)p->status_code;
+    http_parser_pause(p, 1); /* further bytes are not a part of this response */
     return 0;
 }
 
