@@ -297,7 +297,7 @@ static int receive(struct http_socket *from,
         if (a->refused != 0) {
             return err_set(e, a->refused, "%s", err_text(a->refused));
         }
-        if (n > 0 && used != (size_t)n && !a->complete) {
+        if (n > 0 && (used != (size_t)n || !buf_ok(&a->body)) && !a->complete) {
             return buf_ok(&a->body) ? err_set(e, E_PROTO, "malformed HTTP response: %s",
                                               http_errno_description(HTTP_PARSER_ERRNO(&parser)))
                                     : err_set(e, E_TOOBIG, "the response is larger than %zu bytes",

@@ -50,8 +50,27 @@ static void a_second_response_is_ignored(void **state)
     assert_true(wait(NULL) > 0);
 }
 
+static void a_body_that_exceeds_the_limit_in_its_last_read_is_too_big(void **state)
+{
+    (void)state;
+    char url[64];
+    (void)snprintf(url, sizeof url, "http://127.0.0.1:%u",
+                   serve_once(SLICE_LIT("HTTP/1.1 200 OK\r\n\r\nabc")));
+    struct http_client client;
+    struct http_answer answer;
+    struct errmsg e;
+    assert_int_equal(http_client_init_url(&client, slice_str(url), NULL, &e), 0);
+    client.response_max = 2;
+    assert_int_equal(http_call(&client, "GET", "/", slice_of(NULL, 0), &answer, &e), E_TOOBIG);
+    http_client_fini(&client);
+    assert_true(wait(NULL) > 0);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_second_response_is_ignored)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_second_response_is_ignored),
+        cmocka_unit_test(a_body_that_exceeds_the_limit_in_its_last_read_is_too_big),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
