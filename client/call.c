@@ -39,7 +39,8 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
 {
     struct call *c = call_of(t);
     (void)now_ms;
-    if (answer_is_trouble(a) && (!c->request->once || a->status == 429 || a->status == 503)) {
+    if (answer_is_trouble(a) &&
+        (!c->request->once || a->http.status == 429 || a->http.status == 503)) {
         return false;
     }
     t->closing = true;
@@ -50,10 +51,10 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     }
     c->code = 0;
     *c->answer = *a;
-    c->answer->body = (struct buf)BUF_INIT;
-    buf_add_slice(&c->answer->body, buf_slice(&a->body));
-    if (!buf_ok(&c->answer->body)) {
-        buf_fini(&c->answer->body);
+    c->answer->http.body = (struct buf)BUF_INIT;
+    buf_add_slice(&c->answer->http.body, buf_slice(&a->http.body));
+    if (!buf_ok(&c->answer->http.body)) {
+        buf_fini(&c->answer->http.body);
         c->code = fail(c->e, ROLLCALL_ENOMEM, "out of memory");
     }
     return true;
@@ -102,15 +103,15 @@ int call(struct loop *l,
 
 bool answer_is_trouble(const struct answer *a)
 {
-    return a->status == 429 || a->status >= 500;
+    return a->http.status == 429 || a->http.status >= 500;
 }
 
 int refused(const struct answer *a, struct rollcall_error *e)
 {
-    const struct buf *b = &a->body;
+    const struct buf *b = &a->http.body;
     size_t n = b->len < sizeof e->text ? b->len : sizeof e->text;
     while (n > 0 && (b->p[n - 1] == '\n' || b->p[n - 1] == '\r')) {
         n--;
     }
-    return fail(e, ROLLCALL_EREFUSED, "status %d: %.*s", a->status, (int)n, n > 0 ? b->p : "");
+    return fail(e, ROLLCALL_EREFUSED, "status %d: %.*s", a->http.status, (int)n, n > 0 ? b->p : "");
 }

@@ -81,13 +81,13 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     if (answer_is_trouble(a)) {
         return false;
     }
-    if (a->status != 200) {
+    if (a->http.status != 200) {
         (void)refused(a, &d->trouble);
         loop_log(t->loop, "the server rejected the lookup of %s: %s", d->name, d->trouble.text);
         t->due_ms = now_ms + REFUSED_MS;
         return true;
     }
-    struct instances *new = instances_decode(buf_slice(&a->body));
+    struct instances *new = instances_decode(buf_slice(&a->http.body));
     if (new == NULL) {
         return false;
     }

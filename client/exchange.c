@@ -155,19 +155,15 @@ static void send_some(struct exchange *x)
 /* The next @n bytes of the answer; 0: the connection has ended. */
 static enum exchange_state read_answer(struct exchange *x, const char *p, size_t n)
 {
-    switch (answer_read(&x->answer, p, n)) {
-        case ANSWER_MORE:
-            break;
-        case ANSWER_DONE:
-            return EXCHANGE_DONE;
-        case ANSWER_TOO_BIG:
-            (void)failed(x, "read", "the response is larger than 16 MiB");
-            return EXCHANGE_TOO_BIG;
-        case ANSWER_BROKEN:
-            return failed(x, "read",
-                          n == 0 ? "the connection was closed" : "invalid HTTP response");
+    const int rc = answer_read(&x->answer, slice_of(p, n));
+    if (rc == E_TOOBIG) {
+        (void)failed(x, "read", "the response is larger than 16 MiB");
+        return EXCHANGE_TOO_BIG;
     }
-    return EXCHANGE_GOING;
+    if (rc != 0) {
+        return failed(x, "read", n == 0 ? "the connection was closed" : "invalid HTTP response");
+    }
+    return x->answer.http.complete ? EXCHANGE_DONE : EXCHANGE_GOING;
 }
 
 /* tls_read(), unless the program ends. */
@@ -281,7 +277,7 @@ enum exchange_state exchange_step(struct exchange *x, short found, uint64_t now_
 struct connection exchange_take_connection(struct exchange *x)
 {
     struct connection c = NO_CONNECTION;
-    if (x->sent == x->out.len && !x->more && answer_keeps_connection(&x->answer)) {
+    if (x->sent == x->out.len && !x->more && x->answer.http.keep_alive) {
         c = x->connection;
         x->connection = NO_CONNECTION;
     }

@@ -29,11 +29,11 @@ int rollcall_get(struct rollcall *c,
         return rc;
     }
     struct values v = {.count = 0};
-    if (a.status == 404) {
+    if (a.http.status == 404) {
         rc = fail(e, ROLLCALL_ENOTFOUND, "key %s does not exist", key);
-    } else if (a.status != 200) {
+    } else if (a.http.status != 200) {
         rc = refused(&a, e);
-    } else if (!values_decode(buf_slice(&a.body), &v) || v.count != 1) {
+    } else if (!values_decode(buf_slice(&a.http.body), &v) || v.count != 1) {
         rc = fail(e, ROLLCALL_EREFUSED, "the server's response is not a valid KV entry");
     } else {
         *out = v.all[0];
@@ -57,9 +57,9 @@ static int change(struct rollcall *c, struct request *r, const char *key, struct
     if (rc != 0) {
         return rc;
     }
-    if (a.status != 200) {
+    if (a.http.status != 200) {
         rc = refused(&a, e);
-    } else if (!slice_starts(buf_slice(&a.body), SLICE_LIT("true"))) {
+    } else if (!slice_starts(buf_slice(&a.http.body), SLICE_LIT("true"))) {
         rc = fail(e, ROLLCALL_ECONFLICT, "key %s was changed by another client", key);
     }
     answer_fini(&a);

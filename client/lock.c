@@ -78,15 +78,15 @@ static int send_blocking(struct key_lock *protocol,
         return err_set(e, E_CONN, "%s", lock->error.text);
     }
     lock->error_code = refused(&answer, &lock->error);
-    if (answer.status != 200 && !(answer.status == 404 && from->allow_404)) {
+    if (answer.http.status != 200 && !(answer.http.status == 404 && from->allow_404)) {
         answer_fini(&answer);
         return err_set(e, E_INVAL, "%s", lock->error.text);
     }
     if (strcmp(from->method, "GET") == 0) {
         (void)follow_answered(&lock->follow, answer.index, clock_mono_ms()); /* no pacing here */
     }
-    *response = (struct key_lock_response){.status = answer.status, .body = answer.body};
-    answer.body = (struct buf)BUF_INIT;
+    *response = (struct key_lock_response){.status = answer.http.status, .body = answer.http.body};
+    answer.http.body = (struct buf)BUF_INIT;
     answer_fini(&answer);
     return 0;
 }
@@ -151,8 +151,8 @@ static bool on_response(struct task *task, const struct answer *answer, uint64_t
         return true;
     }
     struct errmsg ignored;
-    const int rc = key_lock_monitor_response(&lock->protocol, answer->status,
-                                             buf_slice(&answer->body), &ignored);
+    const int rc = key_lock_monitor_response(&lock->protocol, answer->http.status,
+                                             buf_slice(&answer->http.body), &ignored);
     if (!lock->protocol.renewing && rc == 0) {
         task->due_ms = follow_answered(&lock->follow, answer->index, now_ms);
     } else if (!lock->protocol.renewing) {

@@ -242,8 +242,8 @@ static void answered(struct loop *l, struct task *t, uint64_t now_ms)
         return;
     }
     char why[EXCHANGE_WHY_SIZE];
-    const struct buf *body = &t->x.answer.body;
-    (void)snprintf(why, sizeof why, "status %d: %.*s", t->x.answer.status, /* cut when too long */
+    const struct buf *body = &t->x.answer.http.body;
+    (void)snprintf(why, sizeof why, "status %d: %.*s", t->x.answer.http.status, /* it may be cut */
                    (int)(body->len < sizeof why ? body->len : sizeof why),
                    body->len > 0 ? body->p : "");
     server_failed(l, server, why);
@@ -350,7 +350,7 @@ static void probe_step(struct loop *l, short found, uint64_t now_ms)
     /* A closed connection shows that the server runs. So does the 404 of Consul. */
     const bool silent =
         state == EXCHANGE_FAILED && (x->connecting || now_ms >= exchange_deadline(x));
-    const bool not_ready = state == EXCHANGE_DONE && x->answer.status >= 500;
+    const bool not_ready = state == EXCHANGE_DONE && x->answer.http.status >= 500;
     const bool has_others = servers_count(&l->servers) > 1;
     const struct connection c =
         state == EXCHANGE_DONE ? exchange_take_connection(x) : NO_CONNECTION;
@@ -367,7 +367,7 @@ static void probe_step(struct loop *l, short found, uint64_t now_ms)
     l->probe_logged = silent || not_ready;
     /* Several addresses name the servers themselves, whose queries need no repetition. */
     const uint64_t repeat_ms = state == EXCHANGE_DONE && !has_others
-                                   ? readiness_repeat_ms(buf_slice(&x->answer.body))
+                                   ? readiness_repeat_ms(buf_slice(&x->answer.http.body))
                                    : READINESS_NEVER;
     probe_end(l, x->server, silent || (not_ready && has_others), repeat_ms, now_ms);
 }

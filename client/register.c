@@ -134,8 +134,8 @@ static bool ask(struct task *t, const struct server *to, struct request *out, ui
  * versions of Consul, with 500 and these words only. */
 static bool is_unknown(const struct answer *a)
 {
-    struct slice text = buf_slice(&a->body);
-    return a->status == 404 || (a->status == 500 && text.len > 0 &&
+    struct slice text = buf_slice(&a->http.body);
+    return a->http.status == 404 || (a->http.status == 500 && text.len > 0 &&
                                 (memmem(text.p, text.len, "nknown ", 7) != NULL ||
                                  memmem(text.p, text.len, "associated TTL", 14) != NULL));
 }
@@ -178,14 +178,14 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
         t->due_ms = now_ms;
     } else if (r->state == LEAVING) {
         t->closing = true;
-        if (a->status != 200 && !unknown) {
+        if (a->http.status != 200 && !unknown) {
             set_refused(r, a);
         }
     } else if (unknown && r->state == PRESENT) {
         r->state = ABSENT;
         t->due_ms = now_ms;
         loop_log(t->loop, "%s is missing from the registry, registering it again", r->service.id);
-    } else if (a->status != 200) {
+    } else if (a->http.status != 200) {
         t->due_ms = now_ms + REFUSED_MS;
         set_refused(r, a);
     } else {

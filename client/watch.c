@@ -44,10 +44,11 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
 {
     struct rollcall_watch *w = watch_of(t);
     struct values v = {.count = 0};
-    if (answer_is_trouble(a) || (a->status == 200 && !values_decode(buf_slice(&a->body), &v))) {
+    if (answer_is_trouble(a) ||
+        (a->http.status == 200 && !values_decode(buf_slice(&a->http.body), &v))) {
         return false;
     }
-    if (a->status != 200 && a->status != 404) {
+    if (a->http.status != 200 && a->http.status != 404) {
         struct rollcall_error e;
         (void)refused(a, &e);
         loop_log(t->loop, "the server rejected the watch of key %s: %s", w->key, e.text);

@@ -1,19 +1,19 @@
-/* libhttp_parser reads the answer as it comes. The request
- * asks for "Connection: close", so the end of the stream also ends an answer without length. */
+/* The request asks for "Connection: close", so the end of the stream also ends an answer without
+ * length. */
 #include "base/net/http_client.h"
 
-#include <http_parser.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 
 #include "base/clock.h"
 #include "base/encoding.h"
 #include "base/escape.h"
+#include "base/list.h"
 #include "base/net/http_environment.h"
 #include "base/net/http_failover.h"
+#include "base/net/http_response.h"
 #include "base/net/readiness.h"
 
 enum { PROGRESS_S = 120, PROBE_BODY_MAX = 65536, PIECE_SIZE = 256 * 1024 };
@@ -188,89 +188,84 @@ void http_escape_query(struct buf *b, struct slice s)
     escape(b, s, "");
 }
 
-static int on_field(http_parser *p, const char *at, size_t n)
+struct http_reading {
+    struct http_response response;
+    struct http_answer *answer;
+    int refused; /* the result of the transfer's take() */
+};
+
+static int http_reading_on_header(struct http_response *r, struct slice name, struct slice value)
 {
-    struct http_answer *a = p->data;
-    a->field_len = a->in_value ? 0 : a->field_len; /* names come in pieces, too */
-    a->in_value = false;
-    for (size_t i = 0; i < n; i++, a->field_len++) {
-        if (a->field_len < sizeof a->field) {
-            a->field[a->field_len] = at[i];
+    struct http_answer *a = container_of(r, struct http_reading, response)->answer;
+    const struct {
+        const char *name;
+        char *text;
+        size_t size;
+    } kept[] = {
+        {"X-Consul-Contenthash", a->hash, sizeof a->hash},
+        {"X-Acl-Missing-Rule", a->rights.missing, sizeof a->rights.missing},
+        {"X-Consul-Results-Filtered-By-ACLs", a->rights.filtered, sizeof a->rights.filtered},
+        {"X-Rollcall-Since", a->rights.since, sizeof a->rights.since},
+        {"X-Rollcall-Cut", a->rights.cut, sizeof a->rights.cut},
+        {"X-Definition-Warnings", a->warnings, sizeof a->warnings},
+        {"X-Route-Errors", a->route_errors, sizeof a->route_errors},
+        {"Retry-After", a->retry_after, sizeof a->retry_after},
+    };
+    for (size_t i = 0; i < sizeof kept / sizeof kept[0]; i++) {
+        if (slice_ieq(name, slice_str(kept[i].name))) { /* repeated headers form one list */
+            const size_t len = strlen(kept[i].text);
+            (void)snprintf(kept[i].text + len, kept[i].size - len, "%s%.*s", len > 0 ? " and " : "",
+                           SLICE_ARGS(value));
         }
     }
-    return 0;
-}
-
-static bool is_field(const struct http_answer *a, const char *name)
-{
-    return a->field_len == strlen(name) && strncasecmp(a->field, name, a->field_len) == 0;
-}
-
-/* Append a piece of a value to @to, as far as it fits; a field that comes again is one list. */
-static void keep(const struct http_answer *a, char *to, size_t size, const char *at, size_t n)
-{
-    size_t len = strlen(to);
-    (void)snprintf(to + len, size - len, "%s%.*s", !a->in_value && len > 0 ? " and " : "", (int)n,
-                   at);
-}
-
-static int on_value(http_parser *p, const char *at, size_t n)
-{
-    struct http_answer *a = p->data;
-    if (is_field(a, "X-Consul-Index")) {
-        for (size_t i = 0; i < n && at[i] >= '0' && at[i] <= '9'; i++) {
-            a->index = a->index * 10 + (uint64_t)(at[i] - '0');
+    if (slice_ieq(name, SLICE_LIT("X-Consul-Index"))) {
+        for (size_t i = 0; i < value.len && value.p[i] >= '0' && value.p[i] <= '9'; i++) {
+            a->index = a->index * 10 + (uint64_t)(value.p[i] - '0');
         }
-    } else if (is_field(a, "X-Consul-Contenthash")) {
-        keep(a, a->hash, sizeof a->hash, at, n);
-    } else if (is_field(a, "X-Acl-Missing-Rule")) {
-        keep(a, a->rights.missing, sizeof a->rights.missing, at, n);
-    } else if (is_field(a, "X-Consul-Results-Filtered-By-ACLs")) {
-        keep(a, a->rights.filtered, sizeof a->rights.filtered, at, n);
-    } else if (is_field(a, "X-Rollcall-Since")) {
-        keep(a, a->rights.since, sizeof a->rights.since, at, n);
-    } else if (is_field(a, "X-Rollcall-At")) {
+    } else if (slice_ieq(name, SLICE_LIT("X-Rollcall-At"))) {
         a->is_historical = true;
-    } else if (is_field(a, "X-Rollcall-Cut")) {
-        keep(a, a->rights.cut, sizeof a->rights.cut, at, n);
-    } else if (is_field(a, "X-Definition-Warnings")) {
-        keep(a, a->warnings, sizeof a->warnings, at, n);
-    } else if (is_field(a, "X-Route-Errors")) {
-        keep(a, a->route_errors, sizeof a->route_errors, at, n);
-    } else if (is_field(a, "Retry-After")) {
-        keep(a, a->retry_after, sizeof a->retry_after, at, n);
-    } else if (is_field(a, "Location") && a->transfer != NULL && a->transfer->location != NULL) {
-        if (!a->in_value) {
-            buf_reset(a->transfer->location);
-        }
-        buf_add(a->transfer->location, at, n); /* the parser limits the size of the headers */
+    } else if (slice_ieq(name, SLICE_LIT("Location")) && a->transfer != NULL &&
+               a->transfer->location != NULL) {
+        buf_reset(a->transfer->location);
+        buf_add_slice(a->transfer->location, value);
     }
-    a->in_value = true;
     return 0;
 }
 
-static int on_body(http_parser *p, const char *at, size_t n)
+static int http_reading_on_body(struct http_response *r, struct slice piece)
 {
-    struct http_answer *a = p->data;
-    if (a->transfer != NULL && a->transfer->take != NULL && p->status_code == 200) {
+    struct http_reading *reading = container_of(r, struct http_reading, response);
+    struct http_answer *a = reading->answer;
+    if (a->transfer != NULL && a->transfer->take != NULL && r->status == 200) {
         a->streamed = true;
-        a->refused = a->transfer->take(a->transfer->arg, slice_of(at, n));
-        return a->refused != 0;
+        reading->refused = a->transfer->take(a->transfer->arg, piece);
+        return reading->refused;
     }
-    buf_add(&a->body, at, n);
-    return buf_ok(&a->body) ? 0 : 1;
+    buf_add_slice(&a->body, piece);
+    return buf_ok(&a->body) ? 0 : E_TOOBIG;
 }
 
-static int on_complete(http_parser *p)
+/* Passes the next bytes of the socket to the reader. */
+static int receive_piece(struct http_socket *from, struct http_reading *reading, struct errmsg *e)
 {
-    struct http_answer *a = p->data;
-    if (p->status_code < 200 && p->status_code != 101) {
-        return 0; /* the answer follows: RFC 9110 15.2 */
+    char chunk[65536];
+    const int n = tls_pipe_receive(&from->pipe, chunk, sizeof chunk, e);
+    if (n < 0) {
+        return n;
     }
-    a->complete = true;
-    a->status = (int)p->status_code;
-    http_parser_pause(p, 1); /* further bytes are not a part of this response */
-    return 0;
+    struct slice bytes = slice_of(chunk, (size_t)n);
+    const int rc = http_response_feed(&reading->response, &bytes);
+    if (reading->refused != 0) {
+        return err_set(e, rc, "%s", err_text(rc));
+    }
+    if (rc == E_PROTO) {
+        return err_set(e, rc, "malformed HTTP response: %s",
+                       http_response_error(&reading->response));
+    }
+    if (rc == E_TOOBIG) {
+        return err_set(e, rc, "the response is larger than %zu bytes", reading->answer->body.max);
+    }
+    return rc == E_EOF ? err_set(e, rc, "EOF") : 0;
 }
 
 static int receive(struct http_socket *from,
@@ -278,39 +273,20 @@ static int receive(struct http_socket *from,
                    struct http_answer *a,
                    struct errmsg *e)
 {
-    http_parser parser;
-    http_parser_settings settings;
-    http_parser_init(&parser, HTTP_RESPONSE);
-    http_parser_settings_init(&settings);
-    settings.on_header_field = on_field;
-    settings.on_header_value = on_value;
-    settings.on_body = on_body;
-    settings.on_message_complete = on_complete;
-    parser.data = a;
-    while (!a->complete) {
-        char chunk[65536];
-        int n = tls_pipe_receive(&from->pipe, chunk, sizeof chunk, e);
-        if (n < 0) {
-            return n;
-        }
-        size_t used = http_parser_execute(&parser, &settings, chunk, (size_t)n);
-        if (a->refused != 0) {
-            return err_set(e, a->refused, "%s", err_text(a->refused));
-        }
-        if (n > 0 && (used != (size_t)n || !buf_ok(&a->body)) && !a->complete) {
-            return buf_ok(&a->body) ? err_set(e, E_PROTO, "malformed HTTP response: %s",
-                                              http_errno_description(HTTP_PARSER_ERRNO(&parser)))
-                                    : err_set(e, E_TOOBIG, "the response is larger than %zu bytes",
-                                              a->body.max);
-        }
-        if (n == 0 && !a->complete) {
-            return err_set(e, E_EOF, "EOF");
-        }
-        if (!a->complete && deadline_ms != 0 && clock_mono_ms() > deadline_ms) {
-            return err_set(e, E_TIMEOUT, "%s", err_text(E_TIMEOUT));
+    static const struct http_response_type type = {.header = http_reading_on_header,
+                                                   .body = http_reading_on_body};
+    struct http_reading reading = {.answer = a};
+    int rc;
+    http_response_init(&reading.response, &type);
+    while ((rc = receive_piece(from, &reading, e)) == 0 && !reading.response.complete) {
+        if (deadline_ms != 0 && clock_mono_ms() > deadline_ms) {
+            rc = err_set(e, E_TIMEOUT, "%s", err_text(E_TIMEOUT));
+            break;
         }
     }
-    return 0;
+    a->status = rc == 0 ? reading.response.status : 0;
+    http_response_fini(&reading.response);
+    return rc;
 }
 
 static struct http_target target_of(const struct http_client *c,

@@ -92,13 +92,9 @@ struct http_answer {
     char route_errors[300]; /* X-Route-Errors */
     char retry_after[16];   /* Retry-After */
     char cure[300];      /* http_cure() */
-    bool complete;       /* private, as all below */
-    char field[40];      /* the name of the header field that comes, as far as it fits */
-    size_t field_len;
-    bool in_value;
+    /* Private. */
     bool streamed; /* the transfer has received a part of the body */
     const struct http_transfer *transfer;
-    int refused; /* what its take() returned */
 };
 
 /* Flags go before the environment (ROLLCALL_HTTP_ADDR, CONSUL_HTTP_ADDR, .._TOKEN, .._TOKEN_FILE,

@@ -8,9 +8,9 @@
 #ifndef HEALTHCHECK_PROBE_H_
 #define HEALTHCHECK_PROBE_H_
 
-#include <http_parser.h>
 #include <nghttp2/nghttp2.h>
 
+#include "base/net/http_response.h"
 #include "base/net/url.h"
 #include "healthcheck/probes/conn_uv.h"
 #include "healthcheck/probes/result.h"
@@ -46,7 +46,7 @@ struct hc_probe_kind {
 };
 
 struct hc_http {
-    http_parser parser;
+    struct http_response reader; /* of an HTTP/1 body; it owns no memory */
     unsigned status;
     struct url url; /* points into text_url */
     struct slice method;

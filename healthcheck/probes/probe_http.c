@@ -12,9 +12,9 @@
  * connection. So only requests that may be repeated go out on a used one: GET and HEAD without a
  * body.
  *
- * http_head.c parses the headers, and http_parser only finds the end of the body.
- * The parser's callbacks only note what they see. Connections are closed and opened after
- * http_parser_execute() has returned, never inside it. Once the headers are complete, the status
+ * http_head.c parses the headers, and http_response.h only finds the end of the body.
+ * The reader's callback only notes what it sees. Connections are closed and opened after
+ * http_response_feed() has returned, never inside it. Once the headers are complete, the status
  * code decides, however the body ends. Before that, every end of the connection is an error.
  *
  * Behind TLS the target chooses the protocol; http2.c speaks the other one. */
@@ -63,42 +63,19 @@ static void http_finish(struct hc_probe *probe)
                                                       : REG_CRITICAL);
 }
 
-/* ---- what the parser sees ---- */
+/* ---- the response ---- */
 
-static struct hc_probe *http_probe_of(http_parser *parser)
+static int http_on_body(struct http_response *reader, struct slice piece)
 {
-    return container_of(parser, struct hc_probe, http.parser);
+    struct hc_probe *probe = container_of(reader, struct hc_probe, http.reader);
+    return hc_http_body_add(probe, piece) ? 0 : E_TOOBIG;
 }
 
-static int on_body(http_parser *parser, const char *at, size_t n)
-{
-    struct hc_probe *probe = http_probe_of(parser);
-    if (!hc_http_body_add(probe, slice_of(at, n))) {
-        probe->http.complete = true;
-        probe->http.reusable = false;
-        http_parser_pause(parser, 1);
-    }
-    return 0;
-}
-
-static int on_message_complete(http_parser *parser)
-{
-    struct hc_http *http = &http_probe_of(parser)->http;
-    http->complete = true;
-    http->kept = http->reusable;
-    http_parser_pause(parser, 1);
-    return 0;
-}
-
-static const http_parser_settings settings = {
-    .on_body = on_body,
-    .on_message_complete = on_message_complete,
-};
-
-/* Prepares http_parser for the body. The library has no call for that, so it receives a minimal
- * response with the same framing. */
+/* Prepares the reader for the body. It would reject some heads that a probe accepts, so it receives
+ * a minimal one with the same framing. */
 static void http_begin_body(struct hc_http *http, const struct hc_http_head *head)
 {
+    static const struct http_response_type type = {.body = http_on_body};
     const bool empty = head->status < 200 || head->status == 204 || head->status == 304 ||
                        slice_is(http->method, "HEAD"); /* RFC 9110 6.4.1 */
     char text[80];
@@ -111,8 +88,9 @@ static void http_begin_body(struct hc_http *http, const struct hc_http_head *hea
                      head->framing == HC_HTTP_CHUNKED ? "Transfer-Encoding: chunked\r\n" : "");
     }
     http->reusable = http->keep && head->keep_alive && head->status >= 200;
-    http_parser_init(&http->parser, HTTP_RESPONSE);
-    (void)http_parser_execute(&http->parser, &settings, text, (size_t)n); /* it is valid */
+    struct slice bytes = slice_of(text, (size_t)n);
+    http_response_init(&http->reader, &type);
+    (void)http_response_feed(&http->reader, &bytes); /* it is valid */
 }
 
 /* Consumes *@data up to the body of the final response, skipping informational responses.
@@ -264,14 +242,12 @@ static void on_data(struct hc_conn *c, struct slice data)
     if (rc != 0) {
         return;
     }
-    size_t n = 0;
-    if (!http->complete && data.len > 0) {
-        n = http_parser_execute(&http->parser, &settings, data.p, data.len);
-        /* The output of a malformed body is its valid part. */
-        http->complete = http->complete || HTTP_PARSER_ERRNO(&http->parser) != HPE_OK;
-    }
+    /* The output of a malformed or oversized body is its valid part. */
+    const bool failed =
+        !http->reader.complete && data.len > 0 && http_response_feed(&http->reader, &data) != 0;
+    http->complete = failed || http->reader.complete;
     /* Bytes behind the response would pass for the next one. */
-    http->kept = http->kept && n == data.len;
+    http->kept = http->reusable && http->reader.complete && data.len == 0;
     http_decide(probe);
 }
 

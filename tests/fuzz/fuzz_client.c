@@ -94,15 +94,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct answer parts;
     answer_init(&whole);
     answer_init(&parts);
-    enum answer_state a = answer_read(&whole, bytes.p, bytes.len);
-    enum answer_state b = cut > 0 ? answer_read(&parts, bytes.p, cut) : ANSWER_MORE;
-    b = b == ANSWER_MORE ? answer_read(&parts, bytes.p + cut, bytes.len - cut) : b;
-    assert(a == b);
-    if (a == ANSWER_DONE) {
-        assert(whole.status == parts.status && whole.index == parts.index);
-        assert(slice_eq(buf_slice(&whole.body), buf_slice(&parts.body)));
-        read_instances(buf_slice(&whole.body));
-        read_values(buf_slice(&whole.body));
+    int a = answer_read(&whole, bytes);
+    int b = cut > 0 ? answer_read(&parts, slice_of(bytes.p, cut)) : 0;
+    b = b == 0 && !parts.http.complete ? answer_read(&parts, slice_from(bytes, cut)) : b;
+    assert(a == b && whole.http.complete == parts.http.complete);
+    if (whole.http.complete) {
+        assert(whole.http.status == parts.http.status && whole.index == parts.index);
+        assert(slice_eq(buf_slice(&whole.http.body), buf_slice(&parts.http.body)));
+        read_instances(buf_slice(&whole.http.body));
+        read_values(buf_slice(&whole.http.body));
     }
     answer_fini(&whole);
     answer_fini(&parts);

@@ -30,9 +30,10 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     check_lines(buf_slice(&whole.headers));
     check_lines(buf_slice(&split.headers));
-    if (accepted && whole.complete && split.complete) {
-        assert(whole.status >= 200 && whole.status <= 999 && whole.status == split.status);
-        assert(slice_eq(buf_slice(&whole.body), buf_slice(&split.body)));
+    if (accepted && whole.http.complete && split.http.complete) {
+        assert(whole.http.status >= 200 && whole.http.status <= 999 &&
+               whole.http.status == split.http.status);
+        assert(slice_eq(buf_slice(&whole.http.body), buf_slice(&split.http.body)));
     }
     forward_response_fini(&whole);
     forward_response_fini(&split);

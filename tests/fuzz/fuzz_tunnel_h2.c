@@ -13,8 +13,9 @@ static void finish_calls(struct tunnel_h2 *h2)
 {
     for (struct list *link; (link = list_pop(&h2->ready)) != NULL;) {
         struct tunnel_call *call = container_of(link, struct tunnel_call, ready_link);
-        assert(call->failure != 0 || (call->response.status >= 200 && call->response.has_head));
-        if (call->failure != 0 || call->response.complete) {
+        assert(call->failure != 0 ||
+               (call->response.http.status >= 200 && call->response.http.has_head));
+        if (call->failure != 0 || call->response.http.complete) {
             tunnel_h2_remove(h2, call);
         } else {
             tunnel_h2_pause(h2, call, !call->paused);

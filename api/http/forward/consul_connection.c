@@ -122,7 +122,7 @@ static int connection_settle_tls(struct http_socket *socket, struct errmsg *e)
     forward_response_init(&response);
     int rc = tls_pipe_send(
         &socket->pipe, SLICE_LIT("GET /v1/status/leader HTTP/1.1\r\nHost: localhost\r\n\r\n"), e);
-    while (rc == 0 && !response.complete) {
+    while (rc == 0 && !response.http.complete) {
         const int size = tls_pipe_receive(&socket->pipe, bytes, sizeof bytes, e);
         if (size < 0) {
             rc = size;

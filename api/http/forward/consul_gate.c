@@ -263,24 +263,24 @@ static void gated_hold(struct gated *g)
 
 static bool gate_response_contains(const struct forward_response *response, const char *text)
 {
-    return response->body.len > 0 &&
-           memmem(response->body.p, response->body.len, text, strlen(text)) != NULL;
+    return response->http.body.len > 0 &&
+           memmem(response->http.body.p, response->http.body.len, text, strlen(text)) != NULL;
 }
 
 /* Returns true if Consul has not applied the request, and a later attempt can succeed. */
 static bool gated_can_repeat(const struct gated *g, const struct forward_response *response)
 {
     const struct reg_migration *state = &g->gate->state;
-    if (response->status == 429 || response->status == 503) {
+    if (response->http.status == 429 || response->http.status == 503) {
         return g->route == CONSUL_ROUTE_WRITE &&
                gate_response_contains(response, MIGRATION_FENCE_TEXT) &&
                (state->phase != MIGRATION_FOLLOWING || state->version != g->sent_version);
     }
-    if (response->status == 500 && g->sent_generation != g->gate->generation &&
+    if (response->http.status == 500 && g->sent_generation != g->gate->generation &&
         gated_age_ms(g) < CONSUL_HOLD_MS && gate_response_contains(response, "No cluster leader")) {
         return true;
     }
-    return response->status == 500 && g->is_exported_session &&
+    return response->http.status == 500 && g->is_exported_session &&
            gated_age_ms(g) < GATE_MIRROR_WAIT_MS &&
            (gate_response_contains(response, "Missing node registration") ||
             gate_response_contains(response, "Missing check"));
@@ -307,15 +307,15 @@ static void on_gated_response(struct forward_external *external, struct forward_
     if (gated_can_repeat(g, response)) {
         forward_cancel(r);
         gated_hold(g);
-    } else if (response->status == 200 && consul_route_creates_token(r) &&
-               rj_member(buf_slice(&response->body), "AccessorID", &accessor)) {
+    } else if (response->http.status == 200 && consul_route_creates_token(r) &&
+               rj_member(buf_slice(&response->http.body), "AccessorID", &accessor)) {
         struct buf *text = api_buf(&r->pub);
         rj_text(&accessor, text);
         g->accessor = buf_slice(text);
         forward_finish_when(r, gated_has_token, GATE_MIRROR_WAIT_MS);
     } else {
-        if (response->status == 200 && consul_session_is_listed(r)) {
-            consul_session_translate_response(r, &response->body);
+        if (response->http.status == 200 && consul_session_is_listed(r)) {
+            consul_session_translate_response(r, &response->http.body);
         }
         forward_finish(r);
     }

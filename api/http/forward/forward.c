@@ -100,7 +100,7 @@ static void forward_count_memory(struct forward *f)
 {
     struct client_memory *memory = &f->forwarder->loop->client_memory;
     memory->bytes -= f->counted;
-    f->counted = f->call.response.body.cap;
+    f->counted = f->call.response.http.body.cap;
     memory->bytes += f->counted;
 }
 
@@ -303,7 +303,7 @@ static void on_forward_call_failed(struct tunnel_call *call, int status)
 static struct answer *forward_answer_new(const struct forward *f)
 {
     struct answer *answer = must(answer_new());
-    answer->status = f->call.response.status;
+    answer->status = f->call.response.http.status;
     answer->routed = f->call.response.routed;
     answer->gzip_tried = true; /* the server has compressed the body if the caller accepts that */
     answer_status_line(&answer->head, 1, answer->status);
@@ -330,8 +330,8 @@ static void on_forward_finished(struct request *r, int status)
                                              .cancel = request_dequeue};
     struct answer *answer = forward_answer_new(r->forward);
     (void)status;
-    answer->body = r->forward->call.response.body;
-    r->forward->call.response.body = (struct buf)BUF_INIT;
+    answer->body = r->forward->call.response.http.body;
+    r->forward->call.response.http.body = (struct buf)BUF_INIT;
     forward_end(r);
     if (r->pub.server->client != NULL && r->pub.method == API_PUT && answer->status == 200 &&
         r->pub.endpoint != NULL && slice_starts(r->pub.path, SLICE_LIT("/v1/catalog/"))) {
@@ -390,10 +390,10 @@ static void forward_complete(struct forward *f)
         f->external->on_response(f->external, &f->call.response);
         return;
     }
-    if (f->call.response.status >= 500 && forward_respond_with_last(f)) {
+    if (f->call.response.http.status >= 500 && forward_respond_with_last(f)) {
         return;
     }
-    if (f->keeps_last && f->call.response.status < 429) {
+    if (f->keeps_last && f->call.response.http.status < 429) {
         last_response_store(r, &f->call.response);
     }
     forward_finish(r);
@@ -406,14 +406,14 @@ static void forward_pump_response(struct api_req *pub)
     struct forward *f = r->forward;
     f->progress_ms = forward_now_ms(f);
     request_hold(r); /* sending can reveal a disconnect, which frees @f */
-    if (f->call.response.body.len > 0 && api_stream_ready(pub)) {
-        struct buf body = f->call.response.body;
-        f->call.response.body = (struct buf){.max = FORWARD_BODY_MAX};
+    if (f->call.response.http.body.len > 0 && api_stream_ready(pub)) {
+        struct buf body = f->call.response.http.body;
+        f->call.response.http.body = (struct buf){.max = FORWARD_BODY_MAX};
         forward_count_memory(f);
         api_stream_send(pub, buf_slice(&body));
         buf_fini(&body);
     }
-    if (r->exchange != NULL && !f->call.response.complete) {
+    if (r->exchange != NULL && !f->call.response.http.complete) {
         tunnel_pause(&f->call, !api_stream_ready(pub));
     } else if (r->exchange != NULL && api_stream_ready(pub)) {
         exchange_stream_end(r->exchange);
@@ -436,7 +436,7 @@ static void forward_begin_stream(struct forward *f)
     f->state = FORWARD_STREAMING;
     r->stream_sent = forward_pump_response;
     request_hold(r);
-    request_begin_stream(r, answer, f->call.response.keep_alive);
+    request_begin_stream(r, answer, f->call.response.http.keep_alive);
     if (r->exchange != NULL) {
         forward_pump_response(&r->pub);
     }
@@ -446,12 +446,12 @@ static void forward_begin_stream(struct forward *f)
 static bool forward_should_stream(const struct forward *f)
 {
     const struct forward_response *response = &f->call.response;
-    if (f->external != NULL && (f->external->collects || response->status != 200)) {
+    if (f->external != NULL && (f->external->collects || response->http.status != 200)) {
         return false;
     }
     const size_t collected_max = f->keeps_last ? LAST_RESPONSE_SIZE_MAX : FORWARD_BUFFER_SIZE;
-    return response->has_head && !f->request->spooling && f->request->pub.method != API_HEAD &&
-           (response->body.len >= collected_max || !response->keep_alive);
+    return response->http.has_head && !f->request->spooling && f->request->pub.method != API_HEAD &&
+           (response->http.body.len >= collected_max || !response->http.keep_alive);
 }
 
 static void on_forward_call_received(struct tunnel_call *call)
@@ -460,12 +460,12 @@ static void on_forward_call_received(struct tunnel_call *call)
     struct request *r = forward_unpark(f);
     f->progress_ms = forward_now_ms(f);
     forward_count_memory(f);
-    if (call->response.complete) {
+    if (call->response.http.complete) {
         tunnel_pool_release(&f->forwarder->pool, call);
     }
     if (f->state == FORWARD_STREAMING) {
         forward_pump_response(&r->pub);
-    } else if (f->call.response.complete) {
+    } else if (f->call.response.http.complete) {
         forward_complete(f);
     } else if (forward_should_stream(f)) {
         forward_begin_stream(f);
@@ -656,7 +656,7 @@ static bool forward_has_lost_server(const struct forward *f)
 static void forward_check(struct forward *f)
 {
     const struct forwarder *forwarder = f->forwarder;
-    if (f->state == FORWARD_SENT && f->call.response.complete) {
+    if (f->state == FORWARD_SENT && f->call.response.http.complete) {
         return; /* it waits for forward_finish() */
     }
     if (forwarder->loop->stopping &&

@@ -4,25 +4,14 @@
 #ifndef API_HTTP_FORWARD_FORWARD_RESPONSE_H_
 #define API_HTTP_FORWARD_FORWARD_RESPONSE_H_
 
-#include <http_parser.h>
-
-#include "base/buf.h"
+#include "base/net/http_response.h"
 
 enum { FORWARD_HEADERS_MAX = 128 * 1024, FORWARD_BODY_MAX = 16 * 1024 * 1024 };
 
 struct forward_response {
-    bool has_head; /* the next four fields are set */
-    int status;
-    struct buf headers; /* complete lines */
-    bool routed;        /* an endpoint has responded, so the agent adds its default ACL policy */
-    bool keep_alive;    /* false for an endless response */
-    struct buf body;    /* without chunk framing; the owner may empty it at any time */
-    bool complete;
-    /* Private. */
-    http_parser parser;
-    struct buf name;
-    struct buf value;
-    bool in_value;
+    struct http_response http; /* `keep_alive` is false for an endless response */
+    struct buf headers;        /* complete lines */
+    bool routed;               /* an endpoint has responded, so the agent adds its ACL policy */
 };
 
 void forward_response_init(struct forward_response *response);

@@ -77,11 +77,11 @@ void last_response_store(struct request *r, const struct forward_response *respo
         a->last_responses = must(cache_new(reg_reader_watch(a->reader), LAST_RESPONSES_SIZE));
     }
     struct answer *entry = must(answer_new());
-    entry->status = response->complete ? response->status : 0;
+    entry->status = response->http.complete ? response->http.status : 0;
     if (entry->status == 200) {
         buf_put_u64(&entry->head, uv_now(a->uv));
         last_response_copy_headers(entry, buf_slice(&response->headers));
-        buf_add_slice(&entry->body, buf_slice(&response->body));
+        buf_add_slice(&entry->body, buf_slice(&response->http.body));
     }
     cache_put(a->last_responses, last_response_key(r), entry,
               &(struct api_resource){.keep_ms = LAST_RESPONSE_AGE_MS});

@@ -87,13 +87,13 @@ static void primary_write_on_response(struct forward_external *external,
     struct primary_write *write = container_of(external, struct primary_write, external);
     struct request *r = write->request;
     struct rj_value id;
-    if (rj_member(buf_slice(&response->body), write->kind == REG_ACL_TOKEN ? "AccessorID" : "ID",
-                  &id)) {
+    if (rj_member(buf_slice(&response->http.body),
+                  write->kind == REG_ACL_TOKEN ? "AccessorID" : "ID", &id)) {
         struct buf *text = api_buf(&r->pub);
         rj_text(&id, text);
         write->id = buf_slice(text);
     }
-    if (response->status != 200 || write->id.len == 0) {
+    if (response->http.status != 200 || write->id.len == 0) {
         forward_finish(r);
     } else {
         forward_finish_when(r, primary_write_is_ready, REPLICATION_WAIT_MS);

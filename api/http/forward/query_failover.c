@@ -81,11 +81,11 @@ static void failover_on_response(struct forward_external *external,
                                  struct forward_response *response)
 {
     struct query_failover *failover = container_of(external, struct query_failover, external);
-    const bool succeeded = response->status == 200 && buf_ok(&response->body);
+    const bool succeeded = response->http.status == 200 && buf_ok(&response->http.body);
     if (succeeded) {
         const struct buf previous = *failover->body;
-        *failover->body = response->body;
-        response->body = previous;
+        *failover->body = response->http.body;
+        response->http.body = previous;
     }
     forward_cancel(failover->request);
     if (succeeded && !failover_is_empty(buf_slice(failover->body))) {

@@ -48,10 +48,10 @@ static int tunnel_h2_on_header(nghttp2_session *session,
     }
     struct forward_response *response = &call->response;
     if (slice_is(name, ":status")) { /* nghttp2 has verified its three digits */
-        response->status = (value[0] - '0') * 100 + (value[1] - '0') * 10 + (value[2] - '0');
-        response->keep_alive = true;
+        response->http.status = (value[0] - '0') * 100 + (value[1] - '0') * 10 + (value[2] - '0');
+        response->http.keep_alive = true;
     } else if (slice_is(name, H2_TUNNEL_ENDLESS)) {
-        response->keep_alive = false;
+        response->http.keep_alive = false;
     } else if (forward_response_add_h2_header(response, name,
                                               slice_of((const char *)value, value_size)) != 0) {
         tunnel_h2_report(h2, call, E_PROTO);
@@ -69,8 +69,8 @@ static int tunnel_h2_on_data(nghttp2_session *session,
     struct tunnel_call *call = nghttp2_session_get_stream_user_data(session, id);
     (void)flags;
     if (call != NULL) {
-        buf_add(&call->response.body, bytes, size);
-        tunnel_h2_report(h2, call, buf_ok(&call->response.body) ? 0 : E_PROTO);
+        buf_add(&call->response.http.body, bytes, size);
+        tunnel_h2_report(h2, call, buf_ok(&call->response.http.body) ? 0 : E_PROTO);
     }
     if (call == NULL || !call->paused) {
         return nghttp2_session_consume(session, id, size);
@@ -83,9 +83,9 @@ static int tunnel_h2_on_frame(nghttp2_session *session, const nghttp2_frame *fra
 {
     struct tunnel_call *call = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
     if (call != NULL && (frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA)) {
-        call->response.has_head = true;
-        call->response.complete = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
-        tunnel_h2_report(h2, call, call->response.status < 200 ? E_PROTO : 0);
+        call->response.http.has_head = true;
+        call->response.http.complete = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
+        tunnel_h2_report(h2, call, call->response.http.status < 200 ? E_PROTO : 0);
     }
     return 0;
 }
@@ -100,8 +100,8 @@ static int tunnel_h2_on_close(nghttp2_session *session, int32_t id, uint32_t cod
         return 0;
     }
     call->stream_id = 0;
-    if (!call->response.complete) {
-        const bool is_refused = code == NGHTTP2_REFUSED_STREAM && !call->response.has_head;
+    if (!call->response.http.complete) {
+        const bool is_refused = code == NGHTTP2_REFUSED_STREAM && !call->response.http.has_head;
         tunnel_h2_report(h2, call, is_refused ? E_BUSY : E_CONN);
     }
     return 0;
@@ -237,7 +237,7 @@ void tunnel_h2_remove(struct tunnel_h2 *h2, struct tunnel_call *call)
 {
     const int32_t id = call->stream_id;
     const bool resets =
-        call->kind == TUNNEL_READ || call->kind == TUNNEL_WATCH || call->response.has_head;
+        call->kind == TUNNEL_READ || call->kind == TUNNEL_WATCH || call->response.http.has_head;
     list_remove(&call->ready_link);
     call->stream_id = 0;
     if (id == 0) {

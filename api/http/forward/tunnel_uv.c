@@ -203,7 +203,7 @@ void tunnel_detach(struct tunnel_call *call)
     if (t->h2 != NULL) {
         tunnel_h2_remove(t->h2, call);
         tunnel_schedule_flush(t);
-    } else if (call->response.complete && call->response.keep_alive && !t->is_uploading &&
+    } else if (call->response.http.complete && call->response.http.keep_alive && !t->is_uploading &&
                tunnel_is_drained(t)) {
         stream_pause(&t->stream, false);
     } else {

@@ -11,13 +11,16 @@
 
 #include "client/answer.h"
 
+/* The other results are errors of answer_read(). */
+enum { ANSWER_MORE, ANSWER_DONE };
+
 #define OK "HTTP/1.1 200 OK\r\n"
 
 static const struct {
     const char *name;
     const char *bytes;
     bool closed; /* the connection ends behind them */
-    enum answer_state state;
+    int state;
     int status;
     uint64_t index;
     bool keep;
@@ -46,25 +49,31 @@ static const struct {
      ANSWER_DONE, 200, 0, true, ""},
     {"a field like the index", OK "X-Consul-Index-2: 5\r\nContent-Length: 0\r\n\r\n", false,
      ANSWER_DONE, 200, 0, true, ""},
-    {"cut in the head", "HTTP/1.1 200 OK\r\nConte", true, ANSWER_BROKEN, 0, 0, false, NULL},
-    {"cut in the body", OK "Content-Length: 9\r\n\r\nhi", true, ANSWER_BROKEN, 0, 0, false, NULL},
-    {"cut between chunks", OK "Transfer-Encoding: chunked\r\n\r\n1\r\nh\r\n", true, ANSWER_BROKEN,
+    {"cut in the head", "HTTP/1.1 200 OK\r\nConte", true, E_EOF, 0, 0, false, NULL},
+    {"cut in the body", OK "Content-Length: 9\r\n\r\nhi", true, E_EOF, 0, 0, false, NULL},
+    {"cut between chunks", OK "Transfer-Encoding: chunked\r\n\r\n1\r\nh\r\n", true, E_EOF,
      0, 0, false, NULL},
-    {"nothing at all", "", true, ANSWER_BROKEN, 0, 0, false, NULL},
-    {"another protocol", "SSH-2.0-OpenSSH_9.2\r\n", false, ANSWER_BROKEN, 0, 0, false, NULL},
+    {"nothing at all", "", true, E_EOF, 0, 0, false, NULL},
+    {"another protocol", "SSH-2.0-OpenSSH_9.2\r\n", false, E_PROTO, 0, 0, false, NULL},
     {"not there yet", OK "Content-Length: 9\r\n\r\nhi", false, ANSWER_MORE, 0, 0, false, NULL},
 };
 
+static int read_piece(struct answer *a, const char *p, size_t n)
+{
+    const int rc = answer_read(a, slice_of(p, n));
+    return a->http.complete ? ANSWER_DONE : rc;
+}
+
 /* Give @bytes in pieces of @step. What stands behind a complete answer only counts when it comes
  * with it. */
-static enum answer_state feed(struct answer *a, const char *bytes, size_t step, bool closed)
+static int feed(struct answer *a, const char *bytes, size_t step, bool closed)
 {
     size_t n = strlen(bytes);
-    enum answer_state state = ANSWER_MORE;
+    int state = ANSWER_MORE;
     for (size_t at = 0; state == ANSWER_MORE && at < n; at += step) {
-        state = answer_read(a, bytes + at, n - at < step ? n - at : step);
+        state = read_piece(a, bytes + at, n - at < step ? n - at : step);
     }
-    return state == ANSWER_MORE && closed ? answer_read(a, NULL, 0) : state;
+    return state == ANSWER_MORE && closed ? read_piece(a, NULL, 0) : state;
 }
 
 static void an_answer_reads_the_same_however_it_is_cut(void **state)
@@ -75,17 +84,17 @@ static void an_answer_reads_the_same_however_it_is_cut(void **state)
         for (size_t step = n + 1; step > 0; step--) {
             struct answer a;
             answer_init(&a);
-            enum answer_state got = feed(&a, rows[i].bytes, step, rows[i].closed);
+            int got = feed(&a, rows[i].bytes, step, rows[i].closed);
             if (got != rows[i].state) {
                 fail_msg("%s, in pieces of %zu: %d", rows[i].name, step, got);
             }
             if (got == ANSWER_DONE) {
-                assert_int_equal(a.status, rows[i].status);
+                assert_int_equal(a.http.status, rows[i].status);
                 assert_int_equal(a.index, rows[i].index);
-                assert_int_equal(a.body.len, strlen(rows[i].body));
-                assert_memory_equal(a.body.len > 0 ? a.body.p : "", rows[i].body, a.body.len);
+                assert_int_equal(a.http.body.len, strlen(rows[i].body));
+                assert_true(slice_is(buf_slice(&a.http.body), rows[i].body));
                 if (step > n) {
-                    assert_int_equal(answer_keeps_connection(&a), rows[i].keep);
+                    assert_int_equal(a.http.keep_alive, rows[i].keep);
                 }
             }
             answer_fini(&a);
@@ -99,11 +108,11 @@ static void a_body_beyond_its_bound_is_refused(void **state)
     static char chunk[65536];
     struct answer a;
     answer_init(&a);
-    assert_int_equal(answer_read(&a, OK "\r\n", sizeof OK "\r\n" - 1), ANSWER_MORE);
+    assert_int_equal(read_piece(&a, OK "\r\n", sizeof OK "\r\n" - 1), ANSWER_MORE);
     for (size_t sent = 0; sent < ANSWER_MAX; sent += sizeof chunk) {
-        assert_int_equal(answer_read(&a, chunk, sizeof chunk), ANSWER_MORE);
+        assert_int_equal(read_piece(&a, chunk, sizeof chunk), ANSWER_MORE);
     }
-    assert_int_equal(answer_read(&a, chunk, 1), ANSWER_TOO_BIG);
+    assert_int_equal(read_piece(&a, chunk, 1), E_TOOBIG);
     answer_fini(&a);
 }
 

@@ -290,12 +290,12 @@ static void a_response_may_arrive_byte_by_byte(void **state)
     (void)state;
     forward_response_init(&response);
     for (size_t i = 0; i < strlen(text); i++) {
-        assert_false(response.complete);
+        assert_false(response.http.complete);
         assert_int_equal(forward_response_feed(&response, slice_of(text + i, 1)), 0);
     }
-    assert_true(response.complete && response.routed && !response.keep_alive);
+    assert_true(response.http.complete && response.routed && !response.http.keep_alive);
     assert_true(slice_is(buf_slice(&response.headers), "Empty: \r\nETag: \"1\"\r\n"));
-    assert_true(slice_is(buf_slice(&response.body), "[]"));
+    assert_true(slice_is(buf_slice(&response.http.body), "[]"));
     forward_response_fini(&response);
 }
 
