@@ -230,7 +230,8 @@ int dns_start(struct dns **out,
         dns->responder.confirm = dns_confirm_new(loop, options->read_barrier);
     }
     if (options->client != NULL) {
-        dns->responder.forwarder = dns_forwarder_new(loop, options->client, options->acl);
+        const struct tunnel_source server = {.client = options->client};
+        dns->responder.forwarder = dns_forwarder_new(loop, &server, options->acl);
     }
     dns->loop = loop;
     dns->datacenters = (struct dns_datacenters){.loop = loop, .federation = options->federation};

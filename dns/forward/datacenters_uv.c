@@ -1,5 +1,3 @@
-/* A forwarder expects the interface of a client agent, so each datacenter implements its two
- * functions for tunnels. */
 #include "dns/forward/datacenters_uv.h"
 
 #include <stdlib.h>
@@ -10,27 +8,9 @@ enum { FORWARDERS_MAX = 4 * REG_DATACENTERS_MAX };
 
 struct dns_datacenter {
     struct dns_datacenter *next;
-    struct reg_client port;
-    struct reg_federation *federation;
     struct dns_forwarder *forwarder;
     char name[REG_DATACENTER_SIZE];
 };
-
-static struct reg_client_status datacenter_status(struct reg_client *port)
-{
-    const struct dns_datacenter *datacenter = container_of(port, struct dns_datacenter, port);
-    struct reg_datacenter state = {.generation = 0};
-    /* An unknown datacenter is unreachable. */
-    (void)datacenter->federation->find(datacenter->federation, slice_str(datacenter->name), &state);
-    return (struct reg_client_status){.generation = state.generation};
-}
-
-static int datacenter_open_tunnel(struct reg_client *port, struct reg_tunnel_req *req)
-{
-    const struct dns_datacenter *datacenter = container_of(port, struct dns_datacenter, port);
-    memcpy(req->datacenter, datacenter->name, sizeof req->datacenter);
-    return datacenter->federation->open_tunnel(datacenter->federation, req);
-}
 
 struct dns_forwarder *dns_datacenters_get(struct dns_datacenters *all, struct slice name)
 {
@@ -47,17 +27,15 @@ struct dns_forwarder *dns_datacenters_get(struct dns_datacenters *all, struct sl
     if (datacenter == NULL) {
         return NULL;
     }
-    *datacenter = (struct dns_datacenter){
-        .next = all->first,
-        .port = {.status = datacenter_status, .open_tunnel = datacenter_open_tunnel},
-        .federation = all->federation};
+    struct tunnel_source source = {.federation = all->federation};
+    *datacenter = (struct dns_datacenter){.next = all->first};
     memcpy(datacenter->name, name.p, name.len);
-    datacenter->forwarder = dns_forwarder_new(all->loop, &datacenter->port, NULL);
+    memcpy(source.datacenter.name, name.p, name.len);
+    datacenter->forwarder = dns_forwarder_new(all->loop, &source, NULL);
     if (datacenter->forwarder == NULL) {
         free(datacenter);
         return NULL;
     }
-    dns_forwarder_keep_open(datacenter->forwarder);
     all->first = datacenter;
     all->count++;
     return datacenter->forwarder;

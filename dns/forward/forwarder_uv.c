@@ -6,7 +6,10 @@
  * that ends are therefore sent once more, which is safe because they only read.
  *
  * A handshake fails if its server stops or is replaced. The queries then wait for another
- * handshake, until they time out or no server is reachable. */
+ * handshake, until they time out or no server is reachable.
+ *
+ * A tunnel to another datacenter is kept open from the first query on, because a handshake takes
+ * several round trips. */
 #include "dns/forward/forwarder_uv.h"
 
 #include <assert.h>
@@ -33,7 +36,7 @@ struct dns_fetch {
 };
 
 struct dns_forwarder {
-    struct reg_client *client;
+    struct tunnel_source source;
     struct acl_config *acl;
     struct queue replies;
     struct mailbox mailbox;
@@ -44,7 +47,6 @@ struct dns_forwarder {
     struct dns_tunnel *tunnel; /* may be NULL */
     uint64_t generation;       /* of @tunnel */
     unsigned token_version;    /* of the token that @tunnel has sent */
-    bool keeps_open;
     struct list queries;
     unsigned n_queries;
     uint16_t next_id;
@@ -94,7 +96,7 @@ int dns_forwarder_fetch(struct dns_forwarder *forwarder,
     list_init(&fetch->request.reply.link);
     fetch->forwarder = forwarder;
     fetch->wait = wait;
-    struct reg_cache_port *cache = forwarder->client->cache;
+    struct reg_cache_port *cache = forwarder->source.client->cache;
     const int rc = cache->fetch(cache, &fetch->request);
     if (rc != 0) {
         forwarder_free_fetch(fetch);
@@ -197,12 +199,9 @@ static int forwarder_request_tunnel(struct dns_forwarder *forwarder)
     if (forwarder->opening) {
         return 0;
     }
-    forwarder->request = (struct reg_tunnel_req){
-        .reply = {.to = &forwarder->replies, .done = forwarder_on_opened},
-        .kind = REG_TUNNEL_DNS,
-    };
-    list_init(&forwarder->request.reply.link);
-    const int rc = forwarder->client->open_tunnel(forwarder->client, &forwarder->request);
+    const struct reg_reply reply = {.to = &forwarder->replies, .done = forwarder_on_opened};
+    const int rc =
+        tunnel_source_open(&forwarder->source, &forwarder->request, REG_TUNNEL_DNS, reply);
     forwarder->opening = rc == 0;
     return rc;
 }
@@ -272,7 +271,7 @@ static void forwarder_on_opened(struct reg_reply *reply)
     forwarder->opening = false;
     if (forwarder->request.status != 0 || forwarder_start_tunnel(forwarder) != 0) {
         forwarder_drop_tunnel(forwarder);
-        if (forwarder->client->status(forwarder->client).generation == 0) {
+        if (tunnel_source_generation(&forwarder->source) == 0) {
             forwarder_fail_all(forwarder);
         } else if (forwarder->n_queries > 0) {
             (void)uv_timer_start(&forwarder->timer, forwarder_on_timer, REOPEN_DELAY_MS, 0);
@@ -289,7 +288,7 @@ static void forwarder_on_opened(struct reg_reply *reply)
  * next query tries again. */
 static void forwarder_keep_tunnel(struct dns_forwarder *forwarder)
 {
-    const uint64_t generation = forwarder->client->status(forwarder->client).generation;
+    const uint64_t generation = tunnel_source_generation(&forwarder->source);
     if (generation != forwarder->generation) {
         forwarder_drop_tunnel(forwarder);
     }
@@ -314,7 +313,7 @@ static void forwarder_on_timer(uv_timer_t *timer)
     }
     if (wait != NULL) {
         (void)uv_timer_start(timer, forwarder_on_timer, wait->deadline_ms - now_ms, 0);
-    } else if (forwarder->keeps_open && forwarder->closed == NULL) {
+    } else if (forwarder->source.federation != NULL && forwarder->closed == NULL) {
         forwarder_keep_tunnel(forwarder);
         /* It is no longer than the timeout of a query that is sent meanwhile. */
         (void)uv_timer_start(timer, forwarder_on_timer, DNS_FORWARD_TIMEOUT_MS, 0);
@@ -336,7 +335,7 @@ int dns_forwarder_send(struct dns_forwarder *forwarder,
                        unsigned id_bits)
 {
     assert(query.len >= HEADER_SIZE);
-    const uint64_t generation = forwarder->client->status(forwarder->client).generation;
+    const uint64_t generation = tunnel_source_generation(&forwarder->source);
     if (generation == 0) {
         return E_CONN;
     }
@@ -412,7 +411,7 @@ static void forwarder_on_wake(uv_async_t *wake)
 }
 
 struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop,
-                                        struct reg_client *client,
+                                        const struct tunnel_source *source,
                                         struct acl_config *acl)
 {
     struct dns_forwarder *forwarder = calloc(1, sizeof *forwarder);
@@ -421,16 +420,11 @@ struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop,
     }
     mailbox_open(&forwarder->mailbox, loop, forwarder_on_wake);
     (void)uv_timer_init(loop, &forwarder->timer); /* cannot fail */
-    forwarder->client = client;
+    forwarder->source = *source;
     forwarder->acl = acl;
     queue_init(&forwarder->replies, DNS_FORWARD_PENDING_MAX + 1, mailbox_wake, &forwarder->mailbox);
     list_init(&forwarder->queries);
     return forwarder;
-}
-
-void dns_forwarder_keep_open(struct dns_forwarder *forwarder)
-{
-    forwarder->keeps_open = true;
 }
 
 void dns_forwarder_close(struct dns_forwarder *forwarder, void (*closed)(void *arg), void *arg)

@@ -10,7 +10,7 @@
 #include <uv.h>
 
 #include "registry/acl/acl_config.h"
-#include "registry/client_agent.h"
+#include "transport/tunnel_source.h"
 
 enum {
     DNS_FORWARD_PENDING_MAX = 1024, /* forwarded queries, and as many fetches */
@@ -41,13 +41,11 @@ struct dns_forward_wait {
  * @acl may be NULL. */
 struct slice dns_forwarder_token(struct acl_config *acl, char room[ACL_SECRET_MAX + 1]);
 
-/* Returns NULL without memory or descriptors. @client and @acl, which may be NULL, must outlive the
- * result. */
+/* Returns NULL without memory or descriptors. @source is copied. @acl, which may be NULL, must
+ * outlive the result. */
 struct dns_forwarder *dns_forwarder_new(uv_loop_t *loop,
-                                        struct reg_client *client,
+                                        const struct tunnel_source *source,
                                         struct acl_config *acl);
-/* Keeps a tunnel open from the first query on, because a handshake takes several round trips. */
-void dns_forwarder_keep_open(struct dns_forwarder *forwarder);
 /* Frees @forwarder, and then calls @closed from the loop. No query may be waiting. */
 void dns_forwarder_close(struct dns_forwarder *forwarder, void (*closed)(void *arg), void *arg);
 

@@ -475,7 +475,7 @@ struct consul_gate *consul_gate_new(struct api_loop *a)
         return NULL;
     }
     *gate = (struct consul_gate){.loop = a,
-                                 .source.open = gate_open_tunnel,
+                                 .source.dial = gate_open_tunnel,
                                  .sub.touched = on_gate_touched,
                                  .outdated = true,
                                  .blocks_locally = true};

@@ -4,14 +4,10 @@
 
 #include <stdlib.h>
 
-#include "registry/federation.h"
-
 struct datacenter_pool {
     struct datacenter_pool *next;
-    struct api_loop *loop;
     struct tunnel_source source;
     struct forwarder *forwarder;
-    struct reg_datacenter datacenter;
 };
 
 bool datacenter_is_federated(const struct request *r)
@@ -22,46 +18,25 @@ bool datacenter_is_federated(const struct request *r)
 /* Returns false if the datacenter is no longer known. */
 static bool datacenter_pool_refresh(struct datacenter_pool *pool)
 {
-    struct reg_federation *federation = pool->loop->server->federation;
-    struct reg_datacenter now = {.why = "it was removed"};
-    const bool is_known = federation->find(federation, slice_str(pool->datacenter.name), &now);
-    pool->datacenter.generation = now.generation;
-    memcpy(pool->datacenter.why, now.why, sizeof now.why);
-    forwarder_reset(pool->forwarder, now.generation);
-    return is_known;
-}
-
-static int datacenter_pool_open(struct tunnel_source *source, struct reg_tunnel_req *request)
-{
-    const struct datacenter_pool *pool = container_of(source, struct datacenter_pool, source);
-    struct reg_federation *federation = pool->loop->server->federation;
-    memcpy(request->datacenter, pool->datacenter.name, sizeof request->datacenter);
-    return federation->open_tunnel(federation, request);
-}
-
-static void datacenter_pool_on_opened(struct tunnel_source *source)
-{
-    (void)datacenter_pool_refresh(container_of(source, struct datacenter_pool, source));
+    forwarder_reset(pool->forwarder, tunnel_source_generation(&pool->source));
+    return !pool->source.is_removed;
 }
 
 static struct datacenter_pool *datacenter_pool_get(struct api_loop *a,
                                                    const struct reg_datacenter *datacenter)
 {
     struct datacenter_pool *pool = a->datacenter_pools;
-    while (pool != NULL && strcmp(pool->datacenter.name, datacenter->name) != 0) {
+    while (pool != NULL && strcmp(pool->source.datacenter.name, datacenter->name) != 0) {
         pool = pool->next;
     }
     if (pool == NULL) {
         pool = must(calloc(1, sizeof *pool));
-        *pool = (struct datacenter_pool){.next = a->datacenter_pools,
-                                         .loop = a,
-                                         .source = {.open = datacenter_pool_open,
-                                                    .on_opened = datacenter_pool_on_opened,
-                                                    .datacenter = &pool->datacenter}};
+        pool->next = a->datacenter_pools;
+        pool->source.federation = a->server->federation;
         pool->forwarder = must(forwarder_new(a, &pool->source));
         a->datacenter_pools = pool;
     }
-    pool->datacenter = *datacenter;
+    pool->source.datacenter = *datacenter;
     forwarder_reset(pool->forwarder, datacenter->generation);
     return pool;
 }

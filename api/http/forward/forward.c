@@ -20,7 +20,6 @@
 #include "api/http/forward/parked_request.h"
 #include "api/http/read/read_client.h"
 #include "api/http/read/read_options.h"
-#include "registry/federation.h"
 
 enum {
     FORWARD_BUFFER_SIZE = 64 * 1024, /* a longer response is streamed */
@@ -38,6 +37,7 @@ enum forward_state { FORWARD_QUEUED, FORWARD_SENT, FORWARD_STREAMING };
 struct forwarder {
     struct api_loop *loop;
     struct tunnel_pool pool;
+    struct tunnel_source own_server; /* of a client agent */
     struct list forwards;
     unsigned n_forwards;
     struct reg_reply notice; /* of a change of the connection */
@@ -81,7 +81,8 @@ static uint64_t forward_hold_ms(const struct forward *f)
 /* Returns NULL unless the requests go to another datacenter. */
 static const struct reg_datacenter *forwarder_datacenter(const struct forwarder *forwarder)
 {
-    return forwarder->pool.source == NULL ? NULL : forwarder->pool.source->datacenter;
+    const struct tunnel_source *source = forwarder->pool.source;
+    return source->federation != NULL ? &source->datacenter : NULL;
 }
 
 static bool forwarder_is_cut_off(const struct forwarder *forwarder)
@@ -722,7 +723,8 @@ struct forwarder *forwarder_new(struct api_loop *a, struct tunnel_source *source
     forwarder->notice = (struct reg_reply){.to = a->replies, .done = on_forwarder_notice};
     list_init(&forwarder->notice.link);
     list_init(&forwarder->forwards);
-    tunnel_pool_init(&forwarder->pool, a, source);
+    forwarder->own_server.client = a->server->client;
+    tunnel_pool_init(&forwarder->pool, a, source != NULL ? source : &forwarder->own_server);
     return forwarder;
 }
 
@@ -733,9 +735,7 @@ void forwarder_start(struct forwarder *forwarder)
 
 void forwarder_reset(struct forwarder *forwarder, uint64_t generation)
 {
-    if (!forwarder->loop->stopping && generation != forwarder->pool.generation) {
-        tunnel_pool_reset(&forwarder->pool, generation);
-    }
+    tunnel_pool_follow(&forwarder->pool, generation);
 }
 
 void forwarder_tick(struct forwarder *forwarder)

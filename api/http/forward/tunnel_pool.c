@@ -4,13 +4,11 @@
 
 #include <stdlib.h>
 
-#include "registry/client_agent.h"
-
 enum {
     POOL_READS_MAX = 65536,  /* and as many watches */
     POOL_WRITES_MAX = 16384, /* and as many large writes and transfers */
     POOL_EXCLUSIVE_WATCHES_MAX = 256,
-    POOL_EXTERNAL_WATCHES_MAX = 8192, /* the same with a tunnel_source */
+    POOL_EXTERNAL_WATCHES_MAX = 8192, /* the same on a server */
     POOL_OTHER_TUNNELS_MAX = 64,      /* beyond those of the watches */
     POOL_OPENING_MAX = 8,
     POOL_WAN_OPENING_MAX = 128, /* the same to another datacenter, where it takes longer */
@@ -47,7 +45,7 @@ void tunnel_pool_init(struct tunnel_pool *pool, struct api_loop *a, struct tunne
 
 static bool tunnel_pool_is_wan(const struct tunnel_pool *pool)
 {
-    return pool->source != NULL && pool->source->datacenter != NULL;
+    return pool->source->federation != NULL;
 }
 
 static uint64_t tunnel_pool_age_ms(const struct tunnel_pool *pool, uint64_t since_ms)
@@ -57,7 +55,7 @@ static uint64_t tunnel_pool_age_ms(const struct tunnel_pool *pool, uint64_t sinc
 
 static unsigned tunnel_pool_exclusive_watches_max(const struct tunnel_pool *pool)
 {
-    return pool->source != NULL ? POOL_EXTERNAL_WATCHES_MAX : POOL_EXCLUSIVE_WATCHES_MAX;
+    return pool->source->client == NULL ? POOL_EXTERNAL_WATCHES_MAX : POOL_EXCLUSIVE_WATCHES_MAX;
 }
 
 static unsigned tunnel_pool_limit(const struct tunnel_pool *pool, enum tunnel_call_kind kind)
@@ -249,8 +247,8 @@ static void on_tunnel_opened(struct reg_reply *reply)
 {
     struct tunnel_opening *opening = container_of(reply, struct tunnel_opening, request.reply);
     struct tunnel_pool *pool = opening->pool;
-    if (pool->source != NULL && pool->source->on_opened != NULL) {
-        pool->source->on_opened(pool->source);
+    if (tunnel_pool_is_wan(pool)) { /* the tunnel may lead to a newer server */
+        tunnel_pool_follow(pool, tunnel_source_generation(pool->source));
     }
     pool->n_opening--;
     if (opening->request.status == 0) {
@@ -266,19 +264,14 @@ static void on_tunnel_opened(struct reg_reply *reply)
 
 static int tunnel_pool_open(struct tunnel_pool *pool)
 {
-    struct reg_client *client = pool->loop->server->client;
     struct tunnel_opening *opening = calloc(1, sizeof *opening);
     if (opening == NULL) {
         return err_set(&pool->failure, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     opening->pool = pool;
     opening->generation = pool->generation;
-    opening->request.kind = REG_TUNNEL_HTTP;
-    opening->request.reply =
-        (struct reg_reply){.to = pool->loop->replies, .done = on_tunnel_opened};
-    list_init(&opening->request.reply.link);
-    const int rc = pool->source != NULL ? pool->source->open(pool->source, &opening->request)
-                                        : client->open_tunnel(client, &opening->request);
+    const struct reg_reply reply = {.to = pool->loop->replies, .done = on_tunnel_opened};
+    const int rc = tunnel_source_open(pool->source, &opening->request, REG_TUNNEL_HTTP, reply);
     if (rc != 0) {
         const char *why = opening->request.why.text;
         (void)err_set(&pool->failure, rc, "%s", why[0] != '\0' ? why : err_text(rc));
@@ -350,6 +343,13 @@ void tunnel_pool_reset(struct tunnel_pool *pool, uint64_t generation)
     pool->can_share = true;
     pool->failure.text[0] = '\0';
     tunnel_pool_tick(pool);
+}
+
+void tunnel_pool_follow(struct tunnel_pool *pool, uint64_t generation)
+{
+    if (!pool->loop->stopping && generation != pool->generation) {
+        tunnel_pool_reset(pool, generation);
+    }
 }
 
 void tunnel_pool_tick(struct tunnel_pool *pool)

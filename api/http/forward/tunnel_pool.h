@@ -8,18 +8,7 @@
 #define API_HTTP_FORWARD_TUNNEL_POOL_H_
 
 #include "api/http/forward/tunnel_uv.h"
-
-struct reg_datacenter;
-struct reg_tunnel_req;
-
-/* Opens the connections of a pool that does not belong to a client agent. */
-struct tunnel_source {
-    /* Works like reg_client.open_tunnel. After an error, request->why may give the reason. */
-    int (*open)(struct tunnel_source *source, struct reg_tunnel_req *request);
-    /* Optional: runs before the pool examines the result of `open`. It may reset the pool. */
-    void (*on_opened)(struct tunnel_source *source);
-    const struct reg_datacenter *datacenter; /* to which the tunnels lead; NULL: to Consul */
-};
+#include "transport/tunnel_source.h"
 
 struct tunnel_pool {
     uint64_t generation;   /* of the agent's control connection; 0: there is none */
@@ -40,11 +29,13 @@ struct tunnel_pool {
     bool backing_off; /* no tunnel is opened until the next tick or generation */
 };
 
-/* Without a @source, the tunnels lead to the server of this client agent. */
+/* @source is borrowed. */
 void tunnel_pool_init(struct tunnel_pool *pool, struct api_loop *a, struct tunnel_source *source);
 /* Closes the idle tunnels, because their server may be gone, and uses @generation from now on. With
  * 0, no tunnel is opened or kept. */
 void tunnel_pool_reset(struct tunnel_pool *pool, uint64_t generation);
+/* Resets the pool if @generation is new, unless the loop is stopping. */
+void tunnel_pool_follow(struct tunnel_pool *pool, uint64_t generation);
 /* Closes surplus idle tunnels and retries failed attempts. Call it once a second. */
 void tunnel_pool_tick(struct tunnel_pool *pool);
 

@@ -1,0 +1,29 @@
+/* The provider of the tunnels over which HTTP requests and DNS queries are forwarded. Only the
+ * thread that forwards them uses it. */
+#ifndef TRANSPORT_TUNNEL_SOURCE_H_
+#define TRANSPORT_TUNNEL_SOURCE_H_
+
+#include "registry/client_agent.h"
+#include "registry/federation.h"
+
+/* Exactly one of the three pointers is set. */
+struct tunnel_source {
+    struct reg_client *client;         /* the tunnels lead to the server of this client agent */
+    struct reg_federation *federation; /* they lead to `datacenter` */
+    /* They lead to Consul. It works like tunnel_source_open(). */
+    int (*dial)(struct tunnel_source *source, struct reg_tunnel_req *request);
+    struct reg_datacenter datacenter; /* as of the last tunnel_source_generation() */
+    bool is_removed;                  /* the federation did not know `datacenter` then */
+};
+
+/* Initializes @request and submits it. Returns 0 if @reply will run. After an error, request->why
+ * may give the reason. */
+int tunnel_source_open(struct tunnel_source *source,
+                       struct reg_tunnel_req *request,
+                       enum reg_tunnel_kind kind,
+                       struct reg_reply reply);
+/* Returns the generation of new tunnels, or 0 if no server is reachable. @source must not lead to
+ * Consul. */
+uint64_t tunnel_source_generation(struct tunnel_source *source);
+
+#endif
