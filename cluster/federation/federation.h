@@ -6,10 +6,10 @@
 #define CLUSTER_FEDERATION_FEDERATION_H_
 
 #include "cluster/connection.h"
-#include "cluster/shared_barrier.h"
 #include "registry/acl/acl_book.h"
 #include "registry/core/store.h"
 #include "registry/federation.h"
+#include "registry/shared_barrier.h"
 
 struct federation;
 

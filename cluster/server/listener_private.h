@@ -16,8 +16,8 @@
 #include "cluster/server/publisher.h"
 #include "cluster/server/server_coordinates.h"
 #include "cluster/server/vetting.h"
-#include "cluster/shared_barrier.h"
 #include "registry/machine/admission.h"
+#include "registry/shared_barrier.h"
 
 /*     NEW ─► SYNCING ─► JOINING ─► ADMITTED     a control connection
  *      └───► DETACHING                          a tunnel

@@ -2,8 +2,8 @@
  *
  * At most one request to the leader is in flight. A waiter that arrives meanwhile waits for the
  * next request, because the current one may not cover its writes. One thread uses the barrier. */
-#ifndef CLUSTER_SERVER_SHARED_BARRIER_H_
-#define CLUSTER_SERVER_SHARED_BARRIER_H_
+#ifndef REGISTRY_SHARED_BARRIER_H_
+#define REGISTRY_SHARED_BARRIER_H_
 
 #include "registry/port.h"
 

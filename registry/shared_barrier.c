@@ -1,6 +1,6 @@
 /* A result that is known at once also passes through the reply queue, so that every waiter is
  * released in the same way. */
-#include "cluster/shared_barrier.h"
+#include "registry/shared_barrier.h"
 
 static void shared_barrier_submit(struct shared_barrier *shared)
 {
