@@ -1,7 +1,6 @@
 /* Defers DNS queries until a leader confirms that the store is current. For dns/ only.
  *
- * One read barrier request (registry/port.h) is in flight at a time. Queries that arrive meanwhile
- * share the next request, because the reply to the first does not cover their time of arrival.
+ * The queries share barrier requests (registry/shared_barrier.h), and each has a deadline.
  * The sockets limit the number of deferred queries. Loop thread only. */
 #ifndef DNS_CONFIRM_UV_H_
 #define DNS_CONFIRM_UV_H_
@@ -21,7 +20,6 @@ struct dns_confirm_wait {
     void (*done)(struct dns_confirm_wait *wait, bool confirmed);
     /* Private. */
     struct list link;
-    uint64_t request; /* number of the request that covers it */
     uint64_t deadline_ms;
 };
 

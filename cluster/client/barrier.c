@@ -1,20 +1,15 @@
-/*     submitted ─► waiting ─ call ─► covered ─ response ─► replied
- *                     ▲                 │
- *                     └─────────────────┘ the connection ended */
+/* Requests wait for the next call if their call cannot be sent, or if its connection ends. */
 #include "cluster/client/barrier.h"
 
 #include "base/clock.h"
 
 enum { BARRIER_REQUESTS_MAX = 4096 };
 
-static void barrier_reply(struct list *requests, int status)
+static void barrier_reply(struct list *read, int status)
 {
-    for (struct list *link; (link = list_pop(requests)) != NULL;) {
-        struct reg_read_barrier_req *req =
-            container_of(link, struct reg_read_barrier_req, reply.link);
-        req->status = status;
-        (void)queue_push_reply(req->reply.to, link); /* the requester waits for its replies */
-    }
+    struct reg_read_barrier_req *req = container_of(read, struct reg_read_barrier_req, reply.link);
+    req->status = status;
+    (void)queue_push_reply(req->reply.to, read); /* the requester waits for its replies */
 }
 
 static void barrier_on_response(void *arg, int status, struct slice body)
@@ -22,29 +17,23 @@ static void barrier_on_response(void *arg, int status, struct slice body)
     struct barrier_mode *mode = arg;
     (void)body;
     if (status == 0) {
-        client_state_confirm(mode->barrier->state, clock_mono_ms() - mode->called_ms);
+        client_state_confirm(mode->state, clock_mono_ms() - mode->called_ms);
+    } else if (status == E_UNKNOWN) {
+        list_splice(&mode->shared.waiting, &mode->shared.covered);
     }
     mode->called_ms = 0;
-    if (status == E_UNKNOWN) {
-        list_splice(&mode->waiting, &mode->covered);
-    } else {
-        barrier_reply(&mode->covered, status == 0 ? 0 : E_NOTLEADER);
-    }
+    shared_barrier_complete(&mode->shared, status == 0 ? 0 : E_NOTLEADER);
 }
 
-static void barrier_call(struct barrier_mode *mode, bool consistent)
+static int barrier_call(struct reg_read_barrier *self, struct reg_read_barrier_req *req)
 {
-    struct server_link *link = mode->barrier->link;
-    const char body = consistent ? 1 : 0;
-    if (mode->called_ms != 0 || list_empty(&mode->waiting)) {
-        return;
-    }
-    /* After an error, the requests wait for a free slot or for the end of the connection. */
-    if (link->call(link, AGENT_CALL_READ_BARRIER, slice_of(&body, 1), barrier_on_response, mode) ==
-        0) {
-        mode->called_ms = clock_mono_ms();
-        list_splice(&mode->covered, &mode->waiting);
-    }
+    struct server_link *link = container_of(self, struct client_barrier, server)->link;
+    struct barrier_mode *mode = container_of(req, struct barrier_mode, shared.request);
+    const char body = req->consistent ? 1 : 0;
+    const int rc =
+        link->call(link, AGENT_CALL_READ_BARRIER, slice_of(&body, 1), barrier_on_response, mode);
+    mode->called_ms = rc == 0 ? clock_mono_ms() : 0;
+    return rc;
 }
 
 static void barrier_take_requests(struct client_barrier *barrier)
@@ -55,15 +44,16 @@ static void barrier_take_requests(struct client_barrier *barrier)
     for (struct list *link; (link = list_pop(&taken)) != NULL;) {
         const struct reg_read_barrier_req *req =
             container_of(link, struct reg_read_barrier_req, reply.link);
-        list_push(&barrier->modes[req->consistent].waiting, link);
+        list_push(&barrier->modes[req->consistent].shared.waiting, link);
     }
 }
 
 static void barrier_fail_all(struct client_barrier *barrier, int status)
 {
     for (size_t i = 0; i < 2; i++) {
-        barrier_reply(&barrier->modes[i].covered, status);
-        barrier_reply(&barrier->modes[i].waiting, status);
+        struct shared_barrier *shared = &barrier->modes[i].shared;
+        shared_barrier_release(shared, &shared->covered, status);
+        shared_barrier_release(shared, &shared->waiting, status);
     }
 }
 
@@ -72,8 +62,9 @@ void client_barrier_update(struct client_barrier *barrier, enum barrier_action a
     barrier_take_requests(barrier);
     switch (action) {
         case BARRIER_CALL:
-            barrier_call(&barrier->modes[false], false);
-            barrier_call(&barrier->modes[true], true);
+            /* After an error, the requests wait for a free slot or the end of the connection. */
+            (void)shared_barrier_send(&barrier->modes[false].shared);
+            (void)shared_barrier_send(&barrier->modes[true].shared);
             return;
         case BARRIER_HOLD:
             return;
@@ -125,13 +116,13 @@ void client_barrier_init(struct client_barrier *barrier,
                                                 .filled = barrier_is_filled,
                                                 .submit = barrier_submit,
                                                 .freshness = barrier_freshness},
+                                       .server = {.submit = barrier_call},
                                        .state = state,
                                        .link = link};
     queue_init(&barrier->requests, BARRIER_REQUESTS_MAX, wake, wake_arg);
     for (size_t i = 0; i < 2; i++) {
-        barrier->modes[i].barrier = barrier;
-        list_init(&barrier->modes[i].waiting);
-        list_init(&barrier->modes[i].covered);
+        barrier->modes[i].state = state;
+        shared_barrier_init(&barrier->modes[i].shared, &barrier->server, NULL, i, barrier_reply);
     }
 }
 

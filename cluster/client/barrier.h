@@ -1,21 +1,22 @@
-/* The read barrier of a client agent. Requests of one consistency mode share a call to the server.
- * Requests that arrive during a call wait for the next one, which covers them. */
+/* The read barrier of a client agent. Requests of one consistency mode share a call to the server
+ * (registry/shared_barrier.h). */
 #ifndef CLUSTER_CLIENT_BARRIER_H_
 #define CLUSTER_CLIENT_BARRIER_H_
 
 #include "cluster/client/client_state.h"
 #include "cluster/client/server_link.h"
+#include "registry/shared_barrier.h"
 
 struct barrier_mode {
-    struct client_barrier *barrier;
-    struct list waiting; /* for the next call */
-    struct list covered; /* by the call in flight */
-    uint64_t called_ms;  /* when that call began; 0: none is in flight */
+    struct client_state *state;
+    struct shared_barrier shared;
+    uint64_t called_ms; /* when the call in flight began; 0: there is none */
 };
 
 struct client_barrier {
     struct reg_read_barrier port; /* for any thread */
     /* Private. */
+    struct reg_read_barrier server; /* the port of both modes, which calls the server */
     struct client_state *state;
     struct server_link *link;
     struct queue requests;

@@ -205,8 +205,8 @@ static void listener_init_state(struct agent_listener *listener)
     queue_init(&listener->sockets, SOCKETS_WAITING_MAX, mailbox_wake, &listener->thread.mailbox);
     /* The requests limit the number of replies. */
     queue_init(&listener->replies, SIZE_MAX, mailbox_wake, &listener->thread.mailbox);
-    shared_barrier_init(&listener->default_barrier, barrier, &listener->replies, false);
-    shared_barrier_init(&listener->consistent_barrier, barrier, &listener->replies, true);
+    shared_barrier_init(&listener->default_barrier, barrier, &listener->replies, false, NULL);
+    shared_barrier_init(&listener->consistent_barrier, barrier, &listener->replies, true, NULL);
     list_init(&listener->pending);
     list_init(&listener->by_heartbeat);
     list_init(&listener->by_last_heard);

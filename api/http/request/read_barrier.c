@@ -1,19 +1,8 @@
-/* A request moves from `waiting` to `covered` when the barrier request is submitted, and from there
- * to the loop's ready queue when the reply arrives. */
+/* The shared barrier releases a request into the loop's ready queue. A barrier request in flight
+ * keeps the loop alive. */
 #include "api/http/request/read_barrier.h"
 
-#include <assert.h>
-
 #include "api/http/request/request.h"
-
-void read_barrier_init(struct api_loop *a)
-{
-    for (int i = 0; i < 2; i++) {
-        a->read_barriers[i].loop = a;
-        list_init(&a->read_barriers[i].covered);
-        list_init(&a->read_barriers[i].waiting);
-    }
-}
 
 bool read_barrier_open(struct api_loop *a, bool consistent)
 {
@@ -34,70 +23,60 @@ static bool read_barrier_is_optional(const struct request *r)
     return r->pub.server->client != NULL && r->pub.endpoint->on_client != ON_CLIENT_CACHED;
 }
 
-static void read_barrier_wake_all(struct list *queue, int status)
+static void read_barrier_release(struct list *read, int status)
 {
-    while (!list_empty(queue)) {
-        struct request *r = container_of(queue->next, struct request, wait.link);
-        request_wake(r, read_barrier_is_optional(r) ? 0 : status);
-    }
-}
-
-static void on_barrier_reply(struct reg_reply *reply);
-
-static int read_barrier_submit(struct read_barrier *barrier, bool consistent)
-{
-    struct reg_read_barrier *port = barrier->loop->server->read_barrier;
-    assert(!barrier->in_flight && list_empty(&barrier->covered));
-    barrier->request = (struct reg_read_barrier_req){
-        .reply = {.to = barrier->loop->replies, .done = on_barrier_reply},
-        .consistent = consistent};
-    list_init(&barrier->request.reply.link);
-    const int rc = port->submit(port, &barrier->request);
-    if (rc == 0) {
-        barrier->in_flight = true;
-        loop_retain(barrier->loop);
-        list_splice(&barrier->covered, &barrier->waiting);
-    }
-    return rc;
+    struct request *r = container_of(read, struct request, wait.link);
+    request_wake(r, status != 0 && read_barrier_is_optional(r) ? 0 : status);
 }
 
 static void on_barrier_reply(struct reg_reply *reply)
 {
-    struct read_barrier *barrier = container_of(reply, struct read_barrier, request.reply);
+    struct read_barrier *barrier = container_of(reply, struct read_barrier, shared.request.reply);
     struct api_loop *a = barrier->loop;
-    barrier->in_flight = false;
-    loop_release(a);
     a->moment.at_ms = UINT64_MAX; /* the reply has newer information about the leader */
-    read_barrier_wake_all(&barrier->covered, barrier->request.status);
-    if (!list_empty(&barrier->waiting)) {
-        const int rc = read_barrier_submit(barrier, barrier->request.consistent);
-        read_barrier_wake_all(&barrier->waiting, rc);
+    shared_barrier_on_reply(reply);
+    if (shared_barrier_is_idle(&barrier->shared)) {
+        loop_release(a);
     }
     request_run_ready(a);
 }
 
+void read_barrier_init(struct api_loop *a)
+{
+    for (int consistent = 0; consistent < 2; consistent++) {
+        struct read_barrier *barrier = &a->read_barriers[consistent];
+        shared_barrier_init(&barrier->shared, a->server->read_barrier, a->replies, consistent,
+                            read_barrier_release);
+        barrier->shared.request.reply.done = on_barrier_reply;
+        barrier->loop = a;
+    }
+}
+
 int read_barrier_try(struct request *r, bool consistent, const struct wait_type *type)
 {
-    struct read_barrier *barrier = &r->loop->read_barriers[consistent ? 1 : 0];
-    struct list *queue = barrier->in_flight ? &barrier->waiting : &barrier->covered;
+    struct shared_barrier *shared = &r->loop->read_barriers[consistent].shared;
     if (r->pub.server->read_barrier == NULL) {
         return E_NOTLEADER;
     }
     if (request_queues_are_full(r->loop)) {
         return E_FULL;
     }
-    int rc = E_NOTLEADER;
-    if (!loop_is_disconnected(r->loop)) {
-        rc = barrier->in_flight ? 0 : read_barrier_submit(barrier, consistent);
+    int rc = loop_is_disconnected(r->loop) ? E_NOTLEADER : 0;
+    request_enqueue(r, &shared->waiting, type);
+    if (rc == 0 && shared_barrier_is_idle(shared)) {
+        rc = shared_barrier_send(shared);
+        if (rc == 0) {
+            loop_retain(r->loop);
+        }
     }
-    if (rc != 0 && !read_barrier_is_optional(r)) {
-        return rc;
-    }
-    request_enqueue(r, queue, type);
-    if (rc != 0) {
+    if (rc != 0 && read_barrier_is_optional(r)) {
         request_wake(r, 0);
+        return 0;
     }
-    return 0;
+    if (rc != 0) {
+        request_cancel_wait(r);
+    }
+    return rc;
 }
 
 void read_barrier_wait(struct request *r, bool consistent, const struct wait_type *type)

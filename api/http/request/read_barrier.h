@@ -1,20 +1,16 @@
 /* Delays requests until the local store has reached the leader's commit index.
  *
- * Each loop has at most one barrier request (registry/port.h) in flight for each consistency mode.
- * Its reply describes a time before later requests arrived, so these share the next one. */
+ * Each loop has one shared barrier for each consistency mode. */
 #ifndef API_HTTP_REQUEST_READ_BARRIER_H_
 #define API_HTTP_REQUEST_READ_BARRIER_H_
 
 #include "api/http/request/wait.h"
-#include "registry/port.h"
+#include "registry/shared_barrier.h"
 
 /* The state of one consistency mode. Its members are private. */
 struct read_barrier {
-    struct reg_read_barrier_req request;
+    struct shared_barrier shared;
     struct api_loop *loop;
-    bool in_flight;
-    struct list covered; /* requests that arrived before @request was submitted */
-    struct list waiting; /* requests that arrived afterwards */
 };
 
 void read_barrier_init(struct api_loop *a);
