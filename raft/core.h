@@ -7,6 +7,7 @@
  *     propose.c    commands: entries in flight, waiting for a leader, forwarding, remote ones
  *     vetting.c    what other servers want to have in the log
  *     reads.c      the read barrier: lease, read-index rounds, questions to the leader
+ *     calls.c      the table of calls between servers
  *     renew.c      renewals of sessions and reports of TTL checks that another server keeps
  *     ping.c       contact with the leader, without which heartbeats are refused
  *     relay.c      calls between followers through the leader
@@ -32,13 +33,12 @@
 
 #include "base/owner.h"
 #include "base/rand.h"
+#include "raft/calls.h"
 #include "raft/contact.h"
 #include "raft/election_watch.h"
 #include "raft/erasure.h"
 #include "raft/guard/guard.h"
-#include "raft/leader_calls.h"
 #include "raft/log/io_uv.h"
-#include "raft/lookup_merge.h"
 #include "raft/machine.h"
 #include "raft/membership/forming.h"
 #include "raft/membership/upgrade.h"
@@ -47,7 +47,6 @@
 #include "raft/passing.h"
 #include "raft/proposer.h"
 #include "raft/readindex.h"
-#include "raft/remote_probe.h"
 #include "raft/repl.h"
 #include "raft/stall.h"
 
@@ -60,26 +59,6 @@ enum {
     CORE_STEWARD_MS = 500,          /* the leader looks after the servers this often */
     CORE_DISMISSED_MAX = 16,        /* servers; beyond it the oldest may come back earlier */
     CORE_DISMISSED_MS = 60000       /* as with Consul, whose leader looks once a minute */
-};
-
-/* Kinds of calls between servers (peers_call). All numbers little endian. */
-enum core_call {
-    CALL_PROPOSE = 1, /* u32 n, n x bytes command => u64 raft index, n x result */
-    CALL_READ,        /* u8 consistent => u64 raft index: wait for it, then read */
-    CALL_TERM,        /* => u64 term: does the caller still lead? (readindex.h) */
-    CALL_RENEW,       /* session id => i32 code */
-    CALL_FORM,        /* cluster id, configuration: begin with it */
-    CALL_ADMIN,       /* u8 op, u8 prune, target => text why */
-    CALL_FORGET,      /* u64 raft id, u8 prune: this server has left */
-    CALL_TTL,         /* check id, status, output, as buf_put_bytes() => i32 code */
-    CALL_KEYS,        /* sealed: u8 op, key => sealed: keys; or a text why not */
-    CALL_OWN_KEYS,    /* keys => the leader's keys (own_keys.c) */
-    CALL_REPORT,      /* as CALL_TTL, then accessor, address and server of who reports it */
-    CALL_PROBE = 16,  /* query => result, both as in healthcheck/remote.h */
-    CALL_RELAY = 20,  /* u64 raft id, u8 kind, u32 timeout in ms, body => that server's response */
-    CALL_PEER,        /* u64 raft id => u32 ms since it was heard, bytes hello, status */
-    CALL_LOOKUPS = 24, /* => report, as in registry/lookups/lookup_report.h */
-    CALL_MEMBERSHIP = 28 /* request => response, as in cluster/server/membership_protocol.h */
 };
 
 /* The entry in flight, which is proposed and not applied yet: at most one (L1, C1). */
@@ -182,14 +161,29 @@ struct ping {
     bool logged;      /* the log says that heartbeats are refused */
 };
 
-struct relay {
-    unsigned calls;      /* outstanding CALL_RELAY */
-    uint64_t inquiry_ms; /* when the leader is next asked about silent servers */
+struct remote_probes {
+    struct reg_remote_prober prober;         /* any thread */
+    struct reg_remote_prober *_Atomic local; /* runs the queries of other servers; may be NULL */
+    atomic_bool closed;                      /* any thread */
+    struct list calls;                       /* struct outgoing_call whose sender still waits */
+    struct remote_load {
+        uint64_t raft_id;
+        unsigned n_calls; /* 0: this entry is free */
+    } loads[PEERS_MAX];
 };
 
-struct renews {
-    struct queue in;     /* from any thread: struct reg_probe_req */
-    struct list waiting; /* for a leader: struct renew_wait */
+struct lookup_merge {
+    struct queue in;                /* struct reg_reply, from any thread */
+    struct lookup_round *round;     /* the merge in progress, or NULL */
+    struct lookup_export *outgoing; /* the report that is being encoded, or NULL */
+};
+
+struct leader_calls {
+    struct reg_leader_calls port;
+    /* The lock protects the following fields. Only the core writes @leadership. */
+    pthread_mutex_t lock;
+    const struct reg_leader_handler *handler;
+    struct reg_leadership leadership;
 };
 
 /* What the last status said, as far as it cannot wait for the next beat. */
@@ -205,20 +199,17 @@ struct told {
 };
 
 struct members {
-    struct queue in;   /* from any thread: struct reg_cluster_req */
     uint64_t proposal; /* forming.h; 0: none */
     struct raft_change change;
     bool changing; /* a change of the configuration is under way */
     struct told told;
-    struct reg_cluster_req *asked; /* the request or the ... */
-    struct peer_call *caller;      /* ... call that wants to know how it ends; else NULL */
+    struct reg_cluster_req *change_request; /* waits for the end of the change; may be NULL */
     struct raft_transfer transfer;
     bool transferring;
     bool draining;     /* a transfer waits until its target has our whole log */
     uint64_t drain_id; /* 0: any */
     uint64_t drain_until_ms;
-    struct reg_cluster_req *transfer_asked;
-    struct peer_call *transfer_caller;
+    struct reg_cluster_req *transfer_request;
     struct reg_reader *reader; /* of autopilot's rules; NULL without a free slot */
     struct steward_rules rules;
     unsigned last_contact_ms; /* autopilot's threshold */
@@ -304,12 +295,13 @@ struct repl {
     struct erasure erasure;
     struct certificates certificates;
     struct reads reads;
-    struct renews renews;
+    struct calls calls;
+    struct list renewals; /* renew.c: heartbeats that wait for their next call */
     struct remote_probes remote_probes;
     struct lookup_merge lookups;
     struct leader_calls leader_calls;
     struct ping ping;
-    struct relay relay;
+    uint64_t relay_inquiry_ms; /* when the leader is next asked about silent servers */
     struct members members;
     struct install install;
     struct own_keys own_keys;
@@ -352,11 +344,6 @@ void core_on_refused(void *arg, uint64_t from, const char *why);
 void core_close_handles(void *arg);
 /* struct peers_events. */
 void core_on_message(void *arg, struct raft_message *message);
-void core_on_call(void *arg,
-                  struct peer_call *call,
-                  uint64_t from,
-                  uint8_t kind,
-                  struct slice body);
 void core_on_peers_changed(void *arg);
 void core_on_peer_died(void *arg, uint64_t id);
 void core_on_stream(void *arg, int fd, struct tls *tls, const struct wire_hello *from);
@@ -368,7 +355,7 @@ void server_key_step(struct repl *repl);
 /* ---- own_keys.c ---- */
 
 void own_keys_step(struct repl *repl);
-void own_keys_call(struct repl *repl, struct peer_call *call, struct slice body);
+int own_keys_serve(struct repl *repl, struct incoming_call *call);
 
 /* ---- propose.c ---- */
 
@@ -437,17 +424,44 @@ int reads_submit(struct reg_read_barrier *self, struct reg_read_barrier_req *req
 void reads_init(struct repl *repl);
 void reads_fini(struct repl *repl);
 void reads_step(struct repl *repl);
-void reads_call(struct repl *repl, struct peer_call *call, struct slice body);
-void reads_call_term(struct repl *repl, struct peer_call *call);
+int reads_serve(struct repl *repl, struct incoming_call *call);
+int reads_serve_term(struct repl *repl, struct incoming_call *call);
 void reads_refuse(struct repl *repl, int status);
 
-/* ---- renew.c: leases of sessions are the leader's, those of TTL checks their host's ---- */
+/* ---- renew.c ---- */
+
+enum { REPORT_TIMEOUT_MS = 1000 }; /* of a call and of all retries; the check may move */
 
 int renew_submit(struct reg_prober *self, struct reg_probe_req *req); /* any thread */
-void renew_init(struct repl *repl);
-void renew_fini(struct repl *repl);
+void renew_start(struct repl *repl, struct reg_reply *reply);
 void renew_step(struct repl *repl);
-void renew_call(struct repl *repl, struct peer_call *call, uint8_t kind, struct slice body);
+int renew_serve(struct repl *repl, struct incoming_call *call);
+
+/* ---- remote_probe.c ---- */
+
+void remote_probe_init(struct repl *repl);
+void remote_probe_start(struct repl *repl, struct reg_reply *reply);
+/* Cancels the queries in flight after close(), or if the server is stopping. */
+void remote_probe_step(struct repl *repl);
+int remote_probe_serve(struct repl *repl, struct incoming_call *call);
+
+/* ---- lookup_merge.c ---- */
+
+enum { LOOKUPS_TIMEOUT_MS = 1000 };
+
+void lookup_merge_init(struct repl *repl);
+int lookup_merge_submit(struct reg_cluster *self, struct reg_reply *reply); /* any thread */
+/* Starts a merge if requests wait for one. Releases them at once if the server is stopping. */
+void lookup_merge_step(struct repl *repl);
+int lookup_merge_serve(struct repl *repl, struct incoming_call *call);
+
+/* ---- leader_calls.c ---- */
+
+void leader_calls_init(struct repl *repl);
+/* Publishes the leadership. Call it before calls_step(), which delivers calls to the handler. */
+void leader_calls_publish(struct repl *repl);
+void leader_calls_start(struct repl *repl, struct reg_reply *reply);
+int leader_calls_serve(struct repl *repl, struct incoming_call *call);
 
 /* ---- ping.c ---- */
 
@@ -457,24 +471,20 @@ void ping_step(struct repl *repl);
 /* ---- relay.c ---- */
 
 enum { RELAY_TIMEOUT_MAX_MS = 60000 }; /* the leader waits no longer for the target */
+enum { RELAY_SILENT_MS = 750 };        /* a connection that is silent for this long is cut */
 
-/* Returns true if relay_send() has a route to @peer. */
+/* Returns true if call_send() has a route to @peer. */
 bool relay_reaches(const struct repl *repl, const struct peer *peer);
 /* Returns the id of the server with this node name if there is a route to it, and otherwise 0. */
 uint64_t relay_find(const struct repl *repl, struct slice name);
-/* Works like peers_call(), but goes through the leader if the link to server @id is cut. The target
- * then sees the leader as the caller. Use it for every call that may go to a follower. */
-void relay_send(struct repl *repl,
-                uint64_t id,
-                uint8_t kind,
+/* Sends @call through the leader if the link to its target is cut. Returns false if it did not. */
+bool relay_send(struct outgoing_call *call,
                 struct slice body,
-                unsigned timeout_ms,
-                void (*done)(void *arg, int status, struct slice body),
-                void *arg);
+                void (*done)(void *call, int status, struct slice body));
 /* Asks the leader about servers that have become silent. */
 void relay_step(struct repl *repl);
-void relay_call(struct repl *repl, struct peer_call *call, struct slice body);
-void relay_call_peer(struct repl *repl, struct peer_call *call, struct slice body);
+int relay_serve(struct repl *repl, struct incoming_call *call);
+int relay_serve_peer(struct repl *repl, struct incoming_call *call);
 
 /* ---- replay.c ---- */
 
@@ -497,7 +507,7 @@ void begin_offer_configuration(struct repl *repl);
 void begin_identify_cluster(struct repl *repl);
 /* A leader's message has come. If this server is in no cluster, it is now in that of @from. */
 void begin_adopt_cluster(struct repl *repl, uint64_t from);
-void begin_call_form(struct repl *repl, struct peer_call *call, struct slice body);
+int begin_serve_form(struct repl *repl, struct incoming_call *call);
 
 /* ---- members.c ---- */
 
@@ -507,19 +517,14 @@ void members_step(struct repl *repl);
 /* The servers as forming.h sees them, configured ones first. Returns how many. */
 unsigned members_list(struct repl *repl, struct steward_server out[FORMING_SERVERS_MAX]);
 struct steward_state members_state(const struct repl *repl);
-/* Begin a change of the configuration. 0: members.asked and .caller, which may be set then, get an
- * answer when it is over. The library's errors; RAFT_BUSY. */
+/* Begin a change of the configuration. 0: members.change_request, which may be set then, gets a
+ * reply when it is over. The library's errors; RAFT_BUSY. */
 int members_change(struct repl *repl, enum steward_act act, uint64_t id, const char *address);
 /* An operator takes @id out: it stays out for a while, or until it begins anew. */
 void members_dismiss(struct repl *repl, uint64_t id);
-/* Begin to give leadership to @id, or to any for 0. 0: members.transfer_asked and .transfer_caller,
- * which may be set then, get an answer when it is over. RAFT_BUSY. */
+/* Begin to give leadership to @id, or to any for 0. 0: members.transfer_request, which may be set
+ * then, gets a reply when it is over. RAFT_BUSY. */
 int members_transfer(struct repl *repl, uint64_t id);
-/* Answer a request and a call; both may be NULL. */
-void members_reply(struct reg_cluster_req *request,
-                   struct peer_call *call,
-                   int code,
-                   const char *why);
 int members_code(int raft_error); /* one of ours for one of the library's */
 
 /* ---- retire.c ---- */
@@ -533,18 +538,19 @@ void retire_forget_gone(struct repl *repl);
 
 /* ---- keys.c ---- */
 
-/* Do it here and on all servers that are alive, then answer @request. */
-void keys_serve(struct repl *repl, struct reg_cluster_req *request);
-void keys_call(struct repl *repl, struct peer_call *call, struct slice body);
+/* Carries out @request on this server and on all live servers, and then replies. */
+void keys_start(struct repl *repl, struct reg_cluster_req *request);
+int keys_serve(struct repl *repl, struct incoming_call *call);
 
 /* ---- admin.c ---- */
 
-int admin_submit(struct reg_cluster *self, struct reg_cluster_req *req); /* any thread */
-void admin_serve(struct repl *repl, struct reg_cluster_req *request);
-void admin_call(struct repl *repl, struct peer_call *call, struct slice body);
-void admin_call_forget(struct repl *repl, struct peer_call *call, struct slice body);
-void admin_refuse(struct repl *repl, int status);
-/* The server @id, which is dead, has left for good: here, and on all that can be told. */
+int admin_submit(struct reg_cluster *self, struct reg_cluster_req *request); /* any thread */
+void admin_start(struct repl *repl, struct reg_reply *reply);
+/* Replies to @request, which may be NULL. */
+void admin_reply(struct reg_cluster_req *request, int code, const char *why);
+int admin_serve(struct repl *repl, struct incoming_call *call);
+int admin_serve_forget(struct repl *repl, struct incoming_call *call);
+/* Marks the failed server @id as left, on this server and on all reachable servers. */
 void admin_forget(struct repl *repl, uint64_t id, bool prune);
 
 /* ---- install.c ---- */

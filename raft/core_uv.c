@@ -157,11 +157,10 @@ static void core_step_stopping(struct repl *repl)
     (void)reg_replies_run(&repl->propose.remote); /* how many does not matter */
     propose_refuse(repl, E_CANCELED);
     reads_refuse(repl, E_CANCELED);
-    admin_refuse(repl, E_CANCELED);
-    renew_step(repl);
-    remote_probes_step(repl);
-    lookup_merge_step(repl);
-    leader_calls_step(repl);
+    erasure_release_waiters(repl);
+    upgrade_release_waiter(repl);
+    leader_calls_publish(repl);
+    calls_step(repl);
     install_step(repl);
     core_stop_when_quiet(repl);
 }
@@ -187,10 +186,8 @@ void core_step(struct repl *repl)
         reads_step(repl);
         ping_step(repl);
         relay_step(repl);
-        renew_step(repl);
-        remote_probes_step(repl);
-        lookup_merge_step(repl);
-        leader_calls_step(repl);
+        leader_calls_publish(repl);
+        calls_step(repl);
         members_step(repl);
         erasure_step(repl);
         if (core_leads(repl) && repl->peers != NULL && !repl->propose.flight.busy) {
@@ -274,72 +271,6 @@ void core_on_message(void *arg, struct raft_message *message)
     } else {
         io_deliver(&repl->io, message);
     }
-}
-
-/* Returns true for a call that must not take effect after its sender has given up. After a stall
- * such calls are refused, because their age is unknown. A sender that still waits tries again. */
-static bool core_call_may_be_late(const struct repl *repl, uint8_t kind)
-{
-    const bool writes = kind == CALL_PROPOSE || kind == CALL_ADMIN || kind == CALL_KEYS ||
-                        kind == CALL_TTL || kind == CALL_REPORT || kind == CALL_RELAY;
-    return writes && status_is_draining(repl);
-}
-
-void core_on_call(void *arg, struct peer_call *call, uint64_t from, uint8_t kind, struct slice body)
-{
-    struct repl *repl = arg;
-    assert(owner_is_here(&repl->owner));
-    if (repl->closed || atomic_load(&repl->stopping) || core_call_may_be_late(repl, kind)) {
-        peers_answer(call, E_NOTLEADER, slice_of(NULL, 0));
-        return;
-    }
-    switch ((enum core_call)kind) {
-        case CALL_PROPOSE:
-            propose_call(repl, call, from, body);
-            return;
-        case CALL_READ:
-            reads_call(repl, call, body);
-            return;
-        case CALL_TERM:
-            reads_call_term(repl, call);
-            return;
-        case CALL_RENEW:
-        case CALL_TTL:
-        case CALL_REPORT:
-            renew_call(repl, call, kind, body);
-            return;
-        case CALL_PROBE:
-            remote_probes_call(repl, call, body);
-            return;
-        case CALL_LOOKUPS:
-            lookup_merge_call(repl, call);
-            return;
-        case CALL_MEMBERSHIP:
-            leader_calls_receive(repl, call, from, body);
-            return;
-        case CALL_RELAY:
-            relay_call(repl, call, body);
-            return;
-        case CALL_PEER:
-            relay_call_peer(repl, call, body);
-            return;
-        case CALL_FORM:
-            begin_call_form(repl, call, body);
-            return;
-        case CALL_ADMIN:
-            admin_call(repl, call, body);
-            return;
-        case CALL_FORGET:
-            admin_call_forget(repl, call, body);
-            return;
-        case CALL_KEYS:
-            keys_call(repl, call, body);
-            return;
-        case CALL_OWN_KEYS:
-            own_keys_call(repl, call, body);
-            return;
-    }
-    peers_answer(call, E_UNSUPPORTED, slice_of(NULL, 0));
 }
 
 void core_on_peers_changed(void *arg)

@@ -170,7 +170,7 @@ static void release_oldest_waiter(struct erasure *erasure)
     struct reg_cluster_req *request = oldest_waiter(erasure);
     list_remove(&request->reply.link);
     erasure->n_waiters--;
-    members_reply(request, NULL, 0, "");
+    admin_reply(request, 0, "");
 }
 
 void erasure_release_waiters(struct repl *repl)

@@ -1,23 +1,19 @@
-/* A round sends CALL_LOOKUPS to every other member, merges the reports and then releases the
+/* Collects the lookup statistics of all servers (registry/lookups/demand.h). A merge runs only
+ * while a request waits for one, and needs no leader.
+ *
+ * A round sends CALL_LOOKUPS to every other member, merges the reports and then releases the
  * requests. One round runs at a time. Requests that arrive during a round wait for the next one, so
  * that each request sees the lookups that preceded it.
  *
  * Sorting a large table takes milliseconds, so reports are encoded and merged on libuv's thread
  * pool. The core's loop does not end before that work has completed. */
-#include "raft/lookup_merge.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "raft/core.h"
 #include "registry/lookups/lookup_report.h"
 
-enum {
-    WAITING_MAX = 4096, /* requests that wait for the next round */
-    /* Limits a call. A server that has been silent for this long is not called, so that a server
-     * that hangs delays only the requests of the first second. */
-    TIMEOUT_MS = 1000
-};
+enum { WAITING_MAX = 4096 }; /* requests that wait for the next round */
 
 struct lookup_round {
     uv_work_t work;
@@ -26,10 +22,6 @@ struct lookup_round {
     unsigned n_pending;  /* calls without a response */
     unsigned n_servers;
     struct demand_server servers[PEERS_MAX];
-    struct lookup_call {
-        struct lookup_round *round;
-        struct demand_server *server;
-    } calls[PEERS_MAX];
 };
 
 /* One report, for all servers that request it while it is being encoded. */
@@ -38,17 +30,16 @@ struct lookup_export {
     struct repl *repl;
     struct buf report;
     unsigned n_calls;
-    struct peer_call *calls[PEERS_MAX];
+    struct incoming_call *calls[PEERS_MAX];
 };
 
-/* ---- merging ---- */
+/* ---- Merging ---- */
 
 static void release_round(struct list *waiting)
 {
     struct list *link;
     while ((link = list_pop(waiting)) != NULL) {
-        /* A reply queue stays open while a reply is outstanding. */
-        (void)queue_push_reply(container_of(link, struct reg_reply, link)->to, link);
+        calls_reply(container_of(link, struct reg_reply, link));
     }
 }
 
@@ -78,14 +69,14 @@ static void merge_when_complete(struct lookup_round *round)
     }
 }
 
-static void on_report(void *arg, int status, struct slice body)
+static void on_report(const struct outgoing_call *call, int status, struct slice body)
 {
-    const struct lookup_call *call = arg;
+    struct lookup_round *round = call->arg;
     if (status == 0 && body.len <= LOOKUP_REPORT_MAX) {
-        buf_add_slice(&call->server->report, body);
+        buf_add_slice(&round->servers[call->tag].report, body);
     }
-    call->round->n_pending--;
-    merge_when_complete(call->round);
+    round->n_pending--;
+    merge_when_complete(round);
 }
 
 /* Adds @member to the round, and requests its report if it can respond. */
@@ -93,14 +84,19 @@ static void request_report(struct lookup_round *round, const struct raft_server 
 {
     struct repl *repl = round->repl;
     const struct peer *peer = repl->peers != NULL ? peers_find(repl->peers, member->id) : NULL;
-    struct lookup_call *call = &round->calls[round->n_servers];
-    *call = (struct lookup_call){round, &round->servers[round->n_servers++]};
-    (void)snprintf(call->server->name, sizeof call->server->name, "%s",
+    const struct outgoing_call call = {.kind = CALL_LOOKUPS,
+                                       .to = member->id,
+                                       .done = on_report,
+                                       .arg = round,
+                                       .tag = round->n_servers++};
+    struct demand_server *server = &round->servers[call.tag];
+    (void)snprintf(server->name, sizeof server->name, "%s",
                    peer != NULL && peer->has_hello ? peer->hello.name : member->address);
-    if (peer != NULL && core_now_ms(repl) < peer->heard_ms + TIMEOUT_MS &&
+    /* A silent server is not called, so that it delays only the requests of the first second. */
+    if (peer != NULL && core_now_ms(repl) < peer->heard_ms + LOOKUPS_TIMEOUT_MS &&
         reg_feature_version(repl->options.store) >= FEATURE_MERGED_LOOKUPS) {
         round->n_pending++;
-        relay_send(repl, member->id, CALL_LOOKUPS, slice_of(NULL, 0), TIMEOUT_MS, on_report, call);
+        call_send(repl, call, slice_of(NULL, 0));
     }
 }
 
@@ -131,7 +127,7 @@ void lookup_merge_step(struct repl *repl)
     merge_when_complete(round);
 }
 
-/* ---- reports for other servers ---- */
+/* ---- Reports for other servers ---- */
 
 /* Runs on the thread pool. */
 static void encode_lookup_report(uv_work_t *work)
@@ -146,14 +142,15 @@ static void on_encoded(uv_work_t *work, int status)
     const bool ok = status == 0 && buf_ok(&outgoing->report);
     outgoing->repl->lookups.outgoing = NULL;
     for (unsigned i = 0; i < outgoing->n_calls; i++) {
-        peers_answer(outgoing->calls[i], ok ? 0 : E_NOMEM,
-                     ok ? buf_slice(&outgoing->report) : slice_of(NULL, 0));
+        buf_add_slice(&outgoing->calls[i]->response,
+                      ok ? buf_slice(&outgoing->report) : slice_of(NULL, 0));
+        call_respond(outgoing->calls[i], ok ? 0 : E_NOMEM);
     }
     buf_fini(&outgoing->report);
     free(outgoing);
 }
 
-void lookup_merge_call(struct repl *repl, struct peer_call *call)
+int lookup_merge_serve(struct repl *repl, struct incoming_call *call)
 {
     const bool idle = repl->lookups.outgoing == NULL;
     struct lookup_export *outgoing = idle ? calloc(1, sizeof *outgoing) : repl->lookups.outgoing;
@@ -164,13 +161,13 @@ void lookup_merge_call(struct repl *repl, struct peer_call *call)
         (void)uv_queue_work(&repl->loop, &outgoing->work, encode_lookup_report, on_encoded);
     }
     if (outgoing == NULL || outgoing->n_calls == PEERS_MAX) {
-        peers_answer(call, E_FULL, slice_of(NULL, 0));
-    } else {
-        outgoing->calls[outgoing->n_calls++] = call;
+        return E_FULL;
     }
+    outgoing->calls[outgoing->n_calls++] = call;
+    return CALL_DEFERRED;
 }
 
-/* ---- setup ---- */
+/* ---- Setup ---- */
 
 int lookup_merge_submit(struct reg_cluster *self, struct reg_reply *reply)
 {
@@ -180,13 +177,4 @@ int lookup_merge_submit(struct reg_cluster *self, struct reg_reply *reply)
 void lookup_merge_init(struct repl *repl)
 {
     queue_init(&repl->lookups.in, WAITING_MAX, core_wake, repl);
-}
-
-void lookup_merge_fini(struct repl *repl)
-{
-    struct list waiting;
-    list_init(&waiting);
-    (void)queue_take(&repl->lookups.in, &waiting); /* the count is not needed */
-    release_round(&waiting);
-    queue_fini(&repl->lookups.in);
 }

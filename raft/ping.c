@@ -3,31 +3,22 @@
  * A follower sends the leader a read-index request every PING_MS. The response proves that the
  * connection works in both directions and that the leader has a quorum. Servers of all versions
  * answer this request. The leader is confirmed by its own read lease. */
-#include <stdlib.h>
-
 #include "base/log/log.h"
 #include "raft/core.h"
 
 enum { PING_MS = 250 };
 
-struct ping_call {
-    struct repl *repl;
-    uint64_t sent_ms;
-};
-
-static void on_ping(void *arg, int status, struct slice body)
+/* The tag of @call is the time at which it was sent. */
+static void on_ping(const struct outgoing_call *call, int status, struct slice body)
 {
-    struct ping_call *call = arg;
     struct repl *repl = call->repl;
     struct rd in = rd_of(body);
     const uint64_t index = rd_u64(&in);
-    const uint64_t sent_ms = call->sent_ms;
-    free(call);
     if (status != 0 || !rd_done(&in)) {
         return;
     }
     pthread_mutex_lock(&repl->status.lock);
-    contact_confirm(&repl->status.contact, sent_ms, index, core_now_ms(repl));
+    contact_confirm(&repl->status.contact, call->tag, index, core_now_ms(repl));
     pthread_mutex_unlock(&repl->status.lock);
     core_step(repl);
 }
@@ -41,15 +32,14 @@ static void ping_send(struct repl *repl, uint64_t now_ms)
     if (leader == 0 || now_ms < repl->ping.sent_ms + (has_lease ? PING_MS : CORE_BEAT_MS)) {
         return;
     }
-    struct ping_call *call = malloc(sizeof *call);
-    if (call == NULL) {
-        return; /* the next step tries again */
-    }
-    *call = (struct ping_call){.repl = repl, .sent_ms = now_ms};
+    const struct outgoing_call call = {.kind = CALL_READ,
+                                       .to = leader,
+                                       .timeout_ms = (unsigned)repl->status.contact.lease_ms,
+                                       .done = on_ping,
+                                       .tag = now_ms};
     repl->ping.sent_ms = now_ms;
     const char consistent = 0;
-    peers_call(repl->peers, leader, CALL_READ, slice_of(&consistent, 1),
-               (unsigned)repl->status.contact.lease_ms, on_ping, call);
+    call_send(repl, call, slice_of(&consistent, 1));
 }
 
 /* Returns the reason that applies if the state is not REG_CONTACT_OK. */

@@ -23,7 +23,7 @@ struct read_wait {
     struct readindex_wait round;
     struct repl *repl;
     struct reg_read_barrier_req *request; /* one of these two: ours ... */
-    struct peer_call *call;               /* ... or another server's */
+    struct incoming_call *call;           /* ... or another server's */
     bool consistent;
     uint64_t index;
     uint64_t until_ms;
@@ -31,7 +31,6 @@ struct read_wait {
 
 /* One question to the leader, for all these. */
 struct read_ask {
-    struct repl *repl;
     struct list waits;
     bool consistent;
 };
@@ -63,14 +62,10 @@ static void reads_finish(struct read_wait *wait, int status)
     wait->repl->reads.count--;
     if (wait->request != NULL) {
         wait->request->status = status;
-        /* The sender drains its queue before closing it. */
-        (void)queue_push_reply(wait->request->reply.to, &wait->request->reply.link);
+        calls_reply(&wait->request->reply);
     } else {
-        struct buf body = BUF_INIT;
-        buf_put_u64(&body, wait->index);
-        bool good = status == 0 && buf_ok(&body);
-        peers_answer(wait->call, good ? 0 : status == 0 ? E_FULL : status, buf_slice(&body));
-        buf_fini(&body);
+        buf_put_u64(&wait->call->response, wait->index);
+        call_respond(wait->call, status);
     }
     free(wait);
 }
@@ -132,25 +127,16 @@ static void on_round(struct readindex_wait *round, int status, uint64_t index)
     }
 }
 
-struct term_asked {
-    struct repl *repl;
-    uint64_t id;
-    uint64_t seq;
-};
-
-static void on_term(void *arg, int status, struct slice body)
+static void on_term(const struct outgoing_call *call, int status, struct slice body)
 {
-    struct term_asked *asked = arg;
-    struct repl *repl = asked->repl;
+    struct repl *repl = call->repl;
     struct rd in = rd_of(body);
     uint64_t term = rd_u64(&in);
-    uint64_t id = asked->id;
-    uint64_t seq = asked->seq;
-    free(asked);
+    uint64_t seq = call->tag;
     if (status == 0 && rd_done(&in) && !repl->closed) {
         uint64_t voters[FOLLOWERS_MAX];
         struct readindex_state state = reads_round_state(repl, voters);
-        if (readindex_answer(&repl->reads.rounds, &state, id, seq, term)) {
+        if (readindex_answer(&repl->reads.rounds, &state, call->to, seq, term)) {
             log_debug("raft", "A quorum confirmed the read barrier: round=%" PRIu64, seq);
         }
     }
@@ -165,22 +151,18 @@ static void reads_ask_terms(void *arg, uint64_t seq, uint64_t term)
     unsigned n = core_voters(repl, voters);
     log_debug("raft", "Sending a read barrier to the voters: round=%" PRIu64 " voters=%u", seq, n);
     for (unsigned i = 0; repl->peers != NULL && i < n; i++) {
-        struct term_asked *asked = voters[i] == repl->raft.id ? NULL : malloc(sizeof *asked);
-        if (asked != NULL) { /* without memory the round is asked again */
-            *asked = (struct term_asked){repl, voters[i], seq};
-            peers_call(repl->peers, voters[i], CALL_TERM, slice_of(NULL, 0), CORE_ASK_MS, on_term,
-                       asked);
+        if (voters[i] != repl->raft.id) {
+            const struct outgoing_call call = {
+                .kind = CALL_TERM, .to = voters[i], .done = on_term, .tag = seq};
+            call_send(repl, call, slice_of(NULL, 0));
         }
     }
 }
 
-void reads_call_term(struct repl *repl, struct peer_call *call)
+int reads_serve_term(struct repl *repl, struct incoming_call *call)
 {
-    struct buf body = BUF_INIT;
-    buf_put_u64(&body, repl->raft.current_term);
-    bool good = repl->running && buf_ok(&body);
-    peers_answer(call, good ? 0 : E_NOTLEADER, buf_slice(&body));
-    buf_fini(&body);
+    buf_put_u64(&call->response, repl->raft.current_term);
+    return repl->running ? 0 : E_NOTLEADER;
 }
 
 static void reads_renew_lease(struct repl *repl)
@@ -236,10 +218,10 @@ static void reads_serve_as_leader(struct repl *repl, struct read_wait *wait)
 
 /* ---- following ---- */
 
-static void on_leader_answered(void *arg, int status, struct slice body)
+static void on_leader_answered(const struct outgoing_call *call, int status, struct slice body)
 {
-    struct read_ask *ask = arg;
-    struct repl *repl = ask->repl;
+    struct read_ask *ask = call->arg;
+    struct repl *repl = call->repl;
     struct rd in = rd_of(body);
     uint64_t index = rd_u64(&in);
     repl->reads.asking[ask->consistent] = false;
@@ -267,7 +249,7 @@ static void reads_ask_leader(struct repl *repl, uint64_t leader, bool consistent
     if (ask == NULL) {
         return; /* they wait */
     }
-    *ask = (struct read_ask){.repl = repl, .consistent = consistent};
+    *ask = (struct read_ask){.consistent = consistent};
     list_init(&ask->waits);
     struct list *at = repl->reads.waiting.next;
     while (at != &repl->reads.waiting) {
@@ -286,8 +268,9 @@ static void reads_ask_leader(struct repl *repl, uint64_t leader, bool consistent
     log_debug("raft", "Requesting a read barrier from the leader: id=%" PRIu64 " consistent=%d",
               leader, consistent);
     char level = consistent ? 1 : 0;
-    peers_call(repl->peers, leader, CALL_READ, slice_of(&level, 1), CORE_ASK_MS, on_leader_answered,
-               ask);
+    const struct outgoing_call call = {
+        .kind = CALL_READ, .to = leader, .done = on_leader_answered, .arg = ask};
+    call_send(repl, call, slice_of(&level, 1));
 }
 
 /* ---- both ---- */
@@ -295,18 +278,18 @@ static void reads_ask_leader(struct repl *repl, uint64_t leader, bool consistent
 /* A read has come: of this server (@request) or of another one (@call). */
 static void reads_add(struct repl *repl,
                       struct reg_read_barrier_req *request,
-                      struct peer_call *call,
+                      struct incoming_call *call,
                       bool consistent)
 {
     struct read_wait *wait =
         repl->reads.count < CORE_READ_BARRIERS_MAX ? calloc(1, sizeof *wait) : NULL;
     if (wait == NULL && request != NULL) {
         request->status = E_NOTLEADER;
-        (void)queue_push_reply(request->reply.to, &request->reply.link);
+        calls_reply(&request->reply);
         return;
     }
     if (wait == NULL) {
-        peers_answer(call, E_FULL, slice_of(NULL, 0));
+        call_respond(call, E_FULL);
         return;
     }
     repl->reads.count++;
@@ -320,14 +303,14 @@ static void reads_add(struct repl *repl,
     list_push(&repl->reads.waiting, &wait->link);
 }
 
-void reads_call(struct repl *repl, struct peer_call *call, struct slice body)
+int reads_serve(struct repl *repl, struct incoming_call *call)
 {
-    if (body.len != 1 || !core_leads(repl)) {
-        peers_answer(call, body.len != 1 ? E_PROTO : E_NOTLEADER, slice_of(NULL, 0));
-        return;
+    if (call->request.len != 1 || !core_leads(repl)) {
+        return call->request.len != 1 ? E_PROTO : E_NOTLEADER;
     }
-    reads_add(repl, NULL, call, body.p[0] != 0);
+    reads_add(repl, NULL, call, call->request.p[0] != 0);
     core_step(repl);
+    return CALL_DEFERRED;
 }
 
 static void reads_dequeue(struct repl *repl)

@@ -4,22 +4,19 @@
  *     CALL_PEER   the leader reports on a server that the caller no longer hears
  *
  * Servers send their status on every connection four times a second. A connection that has been
- * silent for SILENT_MS is therefore treated as cut, even if it still looks open. Both calls need
- * the cluster feature version FEATURE_RELAYED_CALLS. */
-#include <stdlib.h>
+ * silent for RELAY_SILENT_MS is therefore treated as cut, even if it still looks open. Both calls
+ * need the cluster feature version FEATURE_RELAYED_CALLS. */
 #include <string.h>
 
+#include "base/codec.h"
 #include "raft/core.h"
 
-enum {
-    SILENT_MS = 750,
-    INQUIRY_MS = 250,                /* between two CALL_PEER about one server */
-    RELAYS_MAX = PEERS_CALLS_MAX / 4 /* leaves room for writes and reads to the leader */
-};
+enum { INQUIRY_MS = 250 }; /* between two CALL_PEER about one server */
 
 static bool relay_is_direct(const struct repl *repl, const struct peer *peer)
 {
-    return peer != NULL && peer->connected && core_now_ms(repl) < peer->answered_ms + SILENT_MS;
+    return peer != NULL && peer->connected &&
+           core_now_ms(repl) < peer->answered_ms + RELAY_SILENT_MS;
 }
 
 /* Returns the leader if it is another server that can relay calls to @id, and otherwise 0. */
@@ -52,104 +49,80 @@ uint64_t relay_find(const struct repl *repl, struct slice name)
 
 /* ---- the caller ---- */
 
-struct relay_wait {
-    struct repl *repl;
-    void (*done)(void *arg, int status, struct slice body);
-    void *arg;
-};
-
-static void on_relay_answered(void *arg, int status, struct slice body)
-{
-    const struct relay_wait wait = *(struct relay_wait *)arg;
-    free(arg);
-    wait.repl->relay.calls--;
-    wait.done(wait.arg, status, body);
-}
-
-void relay_send(struct repl *repl,
-                uint64_t id,
-                uint8_t kind,
+bool relay_send(struct outgoing_call *call,
                 struct slice body,
-                unsigned timeout_ms,
-                void (*done)(void *arg, int status, struct slice body),
-                void *arg)
+                void (*done)(void *call, int status, struct slice body))
 {
-    /* Probe calls last long, and must leave room for heartbeats. */
-    const unsigned limit = kind == CALL_PROBE ? RELAYS_MAX / 2 : RELAYS_MAX;
-    const bool direct =
-        relay_is_direct(repl, peers_find(repl->peers, id)) || repl->relay.calls >= limit;
-    const uint64_t leader = direct ? 0 : relay_leader(repl, id);
-    struct relay_wait *wait = leader == 0 ? NULL : malloc(sizeof *wait);
-    struct buf envelope = BUF_INIT;
-    if (wait != NULL) {
-        buf_put_u64(&envelope, id);
-        buf_put_u8(&envelope, kind);
-        buf_put_u32(&envelope, timeout_ms);
-        buf_add_slice(&envelope, body);
+    struct repl *repl = call->repl;
+    const bool direct = relay_is_direct(repl, peers_find(repl->peers, call->to));
+    const uint64_t leader = direct ? 0 : relay_leader(repl, call->to);
+    if (leader == 0) {
+        return false;
     }
-    if (wait != NULL && buf_ok(&envelope)) {
-        *wait = (struct relay_wait){.repl = repl, .done = done, .arg = arg};
-        repl->relay.calls++;
-        peers_call(repl->peers, leader, CALL_RELAY, buf_slice(&envelope), timeout_ms,
-                   on_relay_answered, wait);
-    } else {
-        free(wait);
-        peers_call(repl->peers, id, kind, body, timeout_ms, done, arg);
+    struct buf envelope = BUF_INIT;
+    buf_put_u64(&envelope, call->to);
+    buf_put_u8(&envelope, (uint8_t)call->kind);
+    buf_put_u32(&envelope, call->timeout_ms);
+    buf_add_slice(&envelope, body);
+    const bool ok = buf_ok(&envelope);
+    if (ok) {
+        peers_call(repl->peers, leader, CALL_RELAY, buf_slice(&envelope), call->timeout_ms, done,
+                   call);
     }
     buf_fini(&envelope);
+    return ok;
 }
 
 /* ---- the leader ---- */
 
 static void on_target_answered(void *arg, int status, struct slice body)
 {
+    struct incoming_call *call = arg;
+    buf_add_slice(&call->response, body);
     /* For the caller, E_CANCELED would mean that it is stopping itself. */
-    peers_answer(arg, status == E_CANCELED ? E_UNKNOWN : status, body);
+    call_respond(call, status == E_CANCELED ? E_UNKNOWN : status);
 }
 
-void relay_call(struct repl *repl, struct peer_call *call, struct slice body)
+int relay_serve(struct repl *repl, struct incoming_call *call)
 {
-    struct rd in = rd_of(body);
+    struct rd in = rd_of(call->request);
     const uint64_t id = rd_u64(&in);
-    const uint8_t kind = rd_u8(&in);
+    const uint8_t kind = rd_u8(&in); /* this server need not know it */
     const uint32_t timeout_ms = rd_u32(&in);
     if (!rd_ok(&in) || kind == CALL_RELAY) {
-        peers_answer(call, E_PROTO, slice_of(NULL, 0));
-    } else if (!relay_is_direct(repl, peers_find(repl->peers, id))) {
-        peers_answer(call, E_CONN, slice_of(NULL, 0));
-    } else {
-        peers_call(repl->peers, id, kind, rd_raw(&in, rd_left(&in)),
-                   timeout_ms < RELAY_TIMEOUT_MAX_MS ? timeout_ms : RELAY_TIMEOUT_MAX_MS,
-                   on_target_answered, call);
+        return E_PROTO;
     }
+    if (!relay_is_direct(repl, peers_find(repl->peers, id))) {
+        return E_CONN;
+    }
+    peers_call(repl->peers, id, kind, rd_raw(&in, rd_left(&in)),
+               timeout_ms < RELAY_TIMEOUT_MAX_MS ? timeout_ms : RELAY_TIMEOUT_MAX_MS,
+               on_target_answered, call);
+    return CALL_DEFERRED;
 }
 
-void relay_call_peer(struct repl *repl, struct peer_call *call, struct slice body)
+int relay_serve_peer(struct repl *repl, struct incoming_call *call)
 {
-    struct rd in = rd_of(body);
+    struct rd in = rd_of(call->request);
     const struct peer *peer = peers_find(repl->peers, rd_u64(&in));
     if (!rd_done(&in) || !relay_is_direct(repl, peer) || !peer->has_hello || !peer->has_status) {
-        peers_answer(call, rd_done(&in) ? E_CONN : E_PROTO, slice_of(NULL, 0));
-        return;
+        return rd_done(&in) ? E_CONN : E_PROTO;
     }
     struct wire_hello hello = peer->hello;
-    struct buf encoded = BUF_INIT;
-    struct buf reply = BUF_INIT;
     memset(hello.nonce, 0, sizeof hello.nonce); /* it belongs to one handshake */
-    wire_hello_encode(&encoded, &hello);
-    buf_put_u32(&reply, (uint32_t)(core_now_ms(repl) - peer->answered_ms));
-    buf_put_bytes(&reply, buf_slice(&encoded));
-    wire_status_encode(&reply, &peer->status);
-    peers_answer(call, buf_ok(&encoded) && buf_ok(&reply) ? 0 : E_FULL, buf_slice(&reply));
-    buf_fini(&encoded);
-    buf_fini(&reply);
+    buf_put_u32(&call->response, (uint32_t)(core_now_ms(repl) - peer->answered_ms));
+    const size_t at = codec_length_begin(&call->response);
+    wire_hello_encode(&call->response, &hello);
+    codec_length_end(&call->response, at);
+    wire_status_encode(&call->response, &peer->status);
+    return 0;
 }
 
 /* ---- servers that only the leader hears ---- */
 
-static void on_peer_reported(void *arg, int status, struct slice body)
+static void on_peer_reported(const struct outgoing_call *call, int status, struct slice body)
 {
-    struct repl *repl = arg;
+    struct repl *repl = call->repl;
     if (status != 0 || repl->closed) {
         return;
     }
@@ -169,8 +142,9 @@ static void relay_inquire(struct repl *repl, uint64_t leader, uint64_t id)
     struct buf body = BUF_INIT;
     buf_put_u64(&body, id);
     if (buf_ok(&body)) {
-        peers_call(repl->peers, leader, CALL_PEER, buf_slice(&body), SILENT_MS, on_peer_reported,
-                   repl);
+        const struct outgoing_call call = {
+            .kind = CALL_PEER, .to = leader, .done = on_peer_reported};
+        call_send(repl, call, buf_slice(&body));
     }
     buf_fini(&body);
 }
@@ -178,17 +152,17 @@ static void relay_inquire(struct repl *repl, uint64_t leader, uint64_t id)
 void relay_step(struct repl *repl)
 {
     const uint64_t now_ms = core_now_ms(repl);
-    if (repl->peers == NULL || !repl->running || now_ms < repl->relay.inquiry_ms) {
+    if (repl->peers == NULL || !repl->running || now_ms < repl->relay_inquiry_ms) {
         return;
     }
-    repl->relay.inquiry_ms = now_ms + INQUIRY_MS;
+    repl->relay_inquiry_ms = now_ms + INQUIRY_MS;
     const struct raft_configuration *conf = &repl->raft.configuration;
     for (unsigned i = 0; i < conf->n; i++) {
         const uint64_t id = conf->servers[i].id;
         const struct peer *peer = peers_find(repl->peers, id);
         const bool silent =
-            peer == NULL ||
-            (peer->state != PEER_LEFT && (peer->indirect || now_ms >= peer->heard_ms + SILENT_MS));
+            peer == NULL || (peer->state != PEER_LEFT &&
+                             (peer->indirect || now_ms >= peer->heard_ms + RELAY_SILENT_MS));
         const uint64_t leader = silent && id != repl->options.id ? relay_leader(repl, id) : 0;
         if (leader != 0) {
             relay_inquire(repl, leader, id);

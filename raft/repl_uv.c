@@ -89,7 +89,7 @@ static int repl_start_peers(struct repl *repl, struct errmsg *e)
         .seed = seed,
         .trust = options->trust,
         .on = {.message = core_on_message,
-               .call = core_on_call,
+               .call = calls_receive,
                .changed = core_on_peers_changed,
                .died = core_on_peer_died,
                .stream = core_on_stream,
@@ -319,9 +319,7 @@ static struct repl *repl_new(const struct repl_options *options)
     repl->prober.submit = renew_submit;
     propose_init(repl);
     reads_init(repl);
-    renew_init(repl);
-    remote_probes_init(repl);
-    lookup_merge_init(repl);
+    calls_init(repl);
     members_init(repl);
     install_init(repl);
     atomic_init(&repl->stopping, false);
@@ -343,9 +341,7 @@ static void repl_free(struct repl *repl)
     propose_fini(repl);
     reg_decoded_free(repl->vetting.room);
     reads_fini(repl);
-    renew_fini(repl);
-    remote_probes_fini(repl);
-    lookup_merge_fini(repl);
+    calls_fini(repl);
     members_fini(repl);
     pthread_mutex_destroy(&repl->lock);
     pthread_cond_destroy(&repl->changed);
@@ -610,10 +606,7 @@ void repl_stop(struct repl *repl)
     assert(!owner_is_here(&repl->owner));
     queue_close(&repl->propose.in);
     queue_close(&repl->reads.in);
-    queue_close(&repl->renews.in);
-    queue_close(&repl->remote_probes.in);
-    queue_close(&repl->lookups.in);
-    queue_close(&repl->members.in);
+    calls_close(repl);
     atomic_store(&repl->stopping, true);
     core_wake(repl);
     repl_join(repl);

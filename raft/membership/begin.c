@@ -135,9 +135,9 @@ static int begin_make_configuration(struct repl *repl,
     return rc;
 }
 
-static void on_form_answer(void *arg, int status, struct slice body)
+static void on_form_answer(const struct outgoing_call *call, int status, struct slice body)
 {
-    (void)arg;
+    (void)call;
     (void)body;
     if (status != 0 && status != E_CANCELED && status != E_CONN) {
         log_warn("raft", "A server rejected the initial Raft configuration: error=\"%s\"",
@@ -162,8 +162,9 @@ void begin_offer_configuration(struct repl *repl)
         const struct peer *peer = peers_find(repl->peers, conf->servers[i].id);
         if (peer != NULL && peer->connected && peer->has_status && peer->status.pristine &&
             !begin_is_member(peer)) {
-            peers_call(repl->peers, peer->raft_id, CALL_FORM, buf_slice(&body), CORE_ASK_MS,
-                       on_form_answer, NULL);
+            const struct outgoing_call call = {
+                .kind = CALL_FORM, .to = peer->raft_id, .done = on_form_answer};
+            call_send(repl, call, buf_slice(&body));
         }
     }
     buf_fini(&body);
@@ -246,9 +247,9 @@ void begin_form_cluster(struct repl *repl)
     begin_offer_configuration(repl);
 }
 
-void begin_call_form(struct repl *repl, struct peer_call *call, struct slice body)
+int begin_serve_form(struct repl *repl, struct incoming_call *call)
 {
-    struct rd in = rd_of(body);
+    struct rd in = rd_of(call->request);
     struct slice cluster = rd_raw(&in, WIRE_CLUSTER_ID);
     struct raft_configuration conf;
     int rc = rd_ok(&in) ? wire_configuration_decode(&in, &conf) : E_PROTO;
@@ -257,8 +258,7 @@ void begin_call_form(struct repl *repl, struct peer_call *call, struct slice bod
         rc = E_PROTO;
     }
     if (rc != 0) {
-        peers_answer(call, rc, slice_of(NULL, 0));
-        return;
+        return rc;
     }
     uint8_t id[WIRE_CLUSTER_ID];
     bool among = false;
@@ -275,6 +275,7 @@ void begin_call_form(struct repl *repl, struct peer_call *call, struct slice bod
         rc = begin_with_configuration(repl, id, &conf) == 0 ? 0 : E_IO;
     }
     raft_configuration_close(&conf);
-    peers_answer(call, rc, slice_of(NULL, 0));
+    call_respond(call, rc);
     core_step(repl);
+    return CALL_DEFERRED;
 }

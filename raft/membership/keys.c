@@ -1,50 +1,53 @@
-/* Each server has a keyring of its own; a change is made here, and every server that is alive is
- * asked to do the same. Nobody is told twice: who fails is named, and the operator tries again, as
- * with Consul.
+/* Changes and lists the cluster encryption keys of all servers.
  *
- * Keys travel sealed by the primary key, so that a new one does not become known to who listens. */
-#include "raft/core.h"
-
+ * Each server has its own keyring. The server that receives the request changes its keyring, and
+ * calls every live server once. As in Consul, the response names a server that failed, and the
+ * operator repeats the request. Keys are sealed with the primary key, so that an eavesdropper does
+ * not learn a new one. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/codec.h"
 #include "base/log/log.h"
+#include "raft/core.h"
 
-/* One question to all. */
+enum { ERROR_TEXT_MAX = 256 };
+
+/* One request to all servers. */
 struct keys_round {
-    struct reg_cluster_req *q;
-    struct keyring *keys;
-    unsigned left; /* answers that are still to come, and one until all were asked */
+    struct reg_cluster_req *request;
+    unsigned n_pending;               /* calls without a response */
+    char names[PEERS_MAX][WIRE_NAME]; /* by the tag of a call */
 };
 
-/* What one server was asked. */
-struct keys_question {
-    struct keys_round *round;
-    char name[WIRE_NAME];
+struct key_change {
+    enum reg_keyring_op op;
+    struct slice key;
 };
 
-/* ---- one server's part ---- */
+FIELDS(key_change, ENUM8(op), BYTES(key), CHECK(m->op <= REG_KEYRING_REMOVE));
 
-/* Change the ring, and append all its keys, the primary first. */
-static int keys_change(struct keyring *k,
-                       enum reg_keyring_op op,
-                       struct slice key,
+/* ---- The keyring of this server ---- */
+
+/* Changes the keyring, and appends all its keys to @list, with the primary key first. */
+static int keys_change(struct keyring *ring,
+                       struct key_change change,
                        struct buf *list,
                        struct errmsg *e)
 {
+    static const char *const names[] = {[REG_KEYRING_INSTALL] = "install",
+                                        [REG_KEYRING_USE] = "use",
+                                        [REG_KEYRING_REMOVE] = "remove"};
     char texts[KEYRING_MAX][KEYRING_TEXT];
-    int rc = keyring_change(k, op, key, e);
+    const int rc = keyring_change(ring, change.op, change.key, e);
     if (rc != 0) {
         return rc;
     }
-    if (op != REG_KEYRING_LIST) {
-        log_info("raft", "The keyring was changed: operation=%s",
-                 op == REG_KEYRING_INSTALL ? "install"
-                 : op == REG_KEYRING_USE   ? "use"
-                                           : "remove");
+    if (change.op != REG_KEYRING_LIST) {
+        log_info("raft", "The keyring was changed: operation=%s", names[change.op]);
     }
-    unsigned n = keyring_list(k, texts);
+    const unsigned n = keyring_list(ring, texts);
     for (unsigned i = 0; i < n; i++) {
         buf_put_bytes(list, slice_str(texts[i]));
     }
@@ -52,155 +55,140 @@ static int keys_change(struct keyring *k,
     return 0;
 }
 
-void keys_call(struct repl *repl, struct peer_call *call, struct slice body)
+int keys_serve(struct repl *repl, struct incoming_call *call)
 {
-    struct buf question = BUF_INIT;
+    struct keyring *ring = repl->options.trust.keys;
+    struct buf request = BUF_INIT;
     struct buf list = BUF_INIT;
-    struct buf answer = BUF_INIT;
+    struct key_change change;
     struct errmsg e = {""};
     int rc = E_DENIED;
-    if (keyring_unseal(repl->options.trust.keys, body, &question)) {
-        struct rd rd = rd_of(buf_slice(&question));
-        uint8_t op = rd_u8(&rd);
-        struct slice key = rd_bytes(&rd);
-        rc = !rd_done(&rd) || op > REG_KEYRING_REMOVE
-                 ? E_PROTO
-                 : keys_change(repl->options.trust.keys, (enum reg_keyring_op)op, key, &list, &e);
+    if (keyring_unseal(ring, call->request, &request)) {
+        const bool is_valid = key_change_unpack_row(buf_slice(&request), &change) == 0;
+        rc = is_valid ? keys_change(ring, change, &list, &e) : E_PROTO;
     }
     if (rc == 0) {
-        keyring_seal(repl->options.trust.keys, buf_slice(&list), &answer);
+        keyring_seal(ring, buf_slice(&list), &call->response);
     } else {
-        buf_add_str(&answer, e.text[0] != '\0' ? e.text : err_text(rc));
+        buf_add_str(&call->response, e.text[0] != '\0' ? e.text : err_text(rc));
     }
-    peers_answer(call, buf_ok(&answer) ? rc : E_NOMEM, buf_slice(&answer));
-    buf_fini(&question);
+    buf_fini(&request);
     buf_fini(&list);
-    buf_fini(&answer);
+    return rc;
 }
 
-/* ---- all of them ---- */
+/* ---- The keyrings of all servers ---- */
 
-static void keys_note_failure(struct reg_keyring *to, const char *name, struct slice why)
+static void keys_add_failure(struct reg_keyring *result, const char *name, struct slice why)
 {
-    if (to->n_failed++ == 0) {
-        (void)snprintf(to->failed, sizeof to->failed, "%s", name);
-        (void)snprintf(to->why.text, sizeof to->why.text, "%.*s",
-                       (int)(why.len < 256 ? why.len : 256), why.p == NULL ? "" : why.p);
+    if (result->n_failed++ == 0) {
+        (void)snprintf(result->failed, sizeof result->failed, "%s", name);
+        (void)err_set(&result->why, 0, "%.*s", (int)MIN(why.len, ERROR_TEXT_MAX),
+                      why.p == NULL ? "" : why.p);
     }
 }
 
-static void keys_note_key(struct reg_keyring *to, struct slice text, bool primary)
+static void keys_add_key(struct reg_keyring *result, struct slice text, bool is_primary)
 {
     unsigned i = 0;
-    while (i < to->n_keys && !slice_is(text, to->keys[i].text)) {
+    while (i < result->n_keys && !slice_is(text, result->keys[i].text)) {
         i++;
     }
     if (i == REG_KEYS_MAX || text.len >= REG_KEY_TEXT) {
-        return; /* more than fit are not listed */
+        return; /* a key that does not fit is not listed */
     }
-    if (i == to->n_keys) {
-        to->keys[to->n_keys++] = (struct reg_key){.servers = 0};
-        memcpy(to->keys[i].text, text.p, text.len);
+    if (i == result->n_keys) {
+        result->keys[result->n_keys++] = (struct reg_key){.servers = 0};
+        memcpy(result->keys[i].text, text.p, text.len);
     }
-    to->keys[i].servers++;
-    to->keys[i].primaries += primary ? 1 : 0;
+    result->keys[i].servers++;
+    result->keys[i].primaries += is_primary ? 1 : 0;
 }
 
-static void keys_note_list(struct reg_keyring *to, struct slice list)
+static void keys_add_list(struct reg_keyring *result, struct slice list)
 {
-    struct rd rd = rd_of(list);
-    for (unsigned i = 0; i < KEYRING_MAX && rd_left(&rd) > 0 && rd_ok(&rd); i++) {
-        struct slice text = rd_bytes(&rd);
-        if (rd_ok(&rd) && text.len > 0) {
-            keys_note_key(to, text, i == 0);
+    struct rd in = rd_of(list);
+    for (unsigned i = 0; i < KEYRING_MAX && rd_left(&in) > 0 && rd_ok(&in); i++) {
+        const struct slice text = rd_bytes(&in);
+        if (rd_ok(&in) && text.len > 0) {
+            keys_add_key(result, text, i == 0);
         }
     }
 }
 
-static void keys_one_less(struct keys_round *round)
+static void keys_reply_when_complete(struct keys_round *round)
 {
-    if (--round->left == 0) {
-        members_reply(round->q, NULL, 0, "");
+    if (round->n_pending == 0) {
+        admin_reply(round->request, 0, "");
         free(round);
     }
 }
 
-static void on_answer(void *arg, int status, struct slice body)
+static void on_keys_response(const struct outgoing_call *call, int status, struct slice body)
 {
-    struct keys_question *a = arg;
-    struct keys_round *round = a->round;
+    struct keys_round *round = call->arg;
     struct buf list = BUF_INIT;
-    if (status == 0 && keyring_unseal(round->keys, body, &list)) {
-        keys_note_list(round->q->keyring, buf_slice(&list));
+    if (status == 0 && keyring_unseal(call->repl->options.trust.keys, body, &list)) {
+        keys_add_list(round->request->keyring, buf_slice(&list));
     } else {
-        keys_note_failure(round->q->keyring, a->name,
-                          body.len > 0 ? body : slice_str(err_text(status)));
+        keys_add_failure(round->request->keyring, round->names[call->tag],
+                         body.len > 0 ? body : slice_str(err_text(status)));
     }
     buf_fini(&list);
-    free(a);
-    keys_one_less(round);
+    round->n_pending--;
+    keys_reply_when_complete(round);
 }
 
-static void keys_ask(struct repl *repl,
-                     struct keys_round *round,
-                     const struct peer *p,
-                     struct slice question)
+static void keys_send_to_all(struct repl *repl, struct keys_round *round, struct key_change change)
 {
-    struct reg_keyring *to = round->q->keyring;
-    struct keys_question *a = relay_reaches(repl, p) ? calloc(1, sizeof *a) : NULL;
-    to->n_servers++;
-    if (a == NULL) {
-        keys_note_failure(to, p->hello.name, slice_str("the server is unreachable"));
-        return;
-    }
-    a->round = round;
-    memcpy(a->name, p->hello.name, sizeof a->name);
-    round->left++;
-    relay_send(repl, p->raft_id, CALL_KEYS, question, CORE_ASK_MS, on_answer, a);
-}
-
-static void keys_ask_all(struct repl *repl, struct keys_round *round)
-{
-    const struct reg_keyring *k = round->q->keyring;
+    struct reg_keyring *result = round->request->keyring;
+    struct outgoing_call call = {.kind = CALL_KEYS, .done = on_keys_response, .arg = round};
     struct buf plain = BUF_INIT;
-    struct buf question = BUF_INIT;
-    const struct peer *p;
-    buf_put_u8(&plain, (uint8_t)k->op);
-    buf_put_bytes(&plain, k->key);
-    keyring_seal(round->keys, buf_slice(&plain), &question);
-    for (unsigned i = 0; buf_ok(&question) && (p = peers_at(repl->peers, i)) != NULL; i++) {
-        if (p->has_hello && (p->state == PEER_ALIVE || p->state == PEER_LEAVING)) {
-            keys_ask(repl, round, p, buf_slice(&question));
+    struct buf sealed = BUF_INIT;
+    const struct peer *peer;
+    key_change_pack(&plain, &change);
+    keyring_seal(repl->options.trust.keys, buf_slice(&plain), &sealed);
+    for (unsigned i = 0; buf_ok(&sealed) && (peer = peers_at(repl->peers, i)) != NULL; i++) {
+        if (!peer->has_hello || (peer->state != PEER_ALIVE && peer->state != PEER_LEAVING)) {
+            continue;
+        }
+        result->n_servers++;
+        if (relay_reaches(repl, peer)) {
+            call.to = peer->raft_id;
+            call.tag = round->n_pending++;
+            memcpy(round->names[call.tag], peer->hello.name, WIRE_NAME);
+            call_send(repl, call, buf_slice(&sealed));
+        } else {
+            keys_add_failure(result, peer->hello.name, slice_str("the server is unreachable"));
         }
     }
     buf_fini(&plain);
-    buf_fini(&question);
+    buf_fini(&sealed);
 }
 
-void keys_serve(struct repl *repl, struct reg_cluster_req *q)
+void keys_start(struct repl *repl, struct reg_cluster_req *request)
 {
-    struct reg_keyring *k = q->keyring;
-    struct buf list = BUF_INIT;
-    char none[KEYRING_MAX][KEYRING_TEXT];
-    struct errmsg e = {""};
-    struct keys_round *round = calloc(1, sizeof *round);
-    if (round == NULL || keyring_list(repl->options.trust.keys, none) == 0) {
-        free(round);
-        members_reply(q, NULL, E_UNSUPPORTED, "no cluster encryption key is configured (encrypt)");
+    struct reg_keyring *result = request->keyring;
+    const struct key_change change = {result->op, result->key};
+    struct keyring *ring = repl->options.trust.keys;
+    struct keys_round *round = keyring_is_empty(ring) ? NULL : calloc(1, sizeof *round);
+    if (round == NULL) {
+        admin_reply(request, E_UNSUPPORTED, "no cluster encryption key is configured (encrypt)");
         return;
     }
-    explicit_bzero(none, sizeof none);
-    *round = (struct keys_round){.q = q, .keys = repl->options.trust.keys, .left = 1};
-    /* The others first, whom the question reaches sealed by a key that they have. */
-    if (repl->peers != NULL && !k->local) {
-        keys_ask_all(repl, round);
+    round->request = request;
+    /* The calls are sent first, so that they are sealed with a key that the other servers have. */
+    if (repl->peers != NULL && !result->local) {
+        keys_send_to_all(repl, round, change);
     }
-    k->n_servers++;
-    if (keys_change(repl->options.trust.keys, k->op, k->key, &list, &e) == 0) {
-        keys_note_list(k, buf_slice(&list));
+    struct buf list = BUF_INIT;
+    struct errmsg e = {""};
+    result->n_servers++;
+    if (keys_change(ring, change, &list, &e) == 0) {
+        keys_add_list(result, buf_slice(&list));
     } else {
-        keys_note_failure(k, repl->options.node_name, slice_str(e.text));
+        keys_add_failure(result, repl->options.node_name, slice_str(e.text));
     }
     buf_fini(&list);
-    keys_one_less(round);
+    keys_reply_when_complete(round);
 }

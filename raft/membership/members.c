@@ -15,22 +15,6 @@ enum { RULES_MS = 250, DRAIN_MS = 1000, MS_NS = 1000000 };
 
 /* ---- changes of the configuration ---- */
 
-void members_reply(struct reg_cluster_req *request,
-                   struct peer_call *call,
-                   int code,
-                   const char *why)
-{
-    if (request != NULL) {
-        request->code = code;
-        (void)err_set(&request->why, code, "%s", why);
-        /* The sender drains its queue before closing it. */
-        (void)queue_push_reply(request->reply.to, &request->reply.link);
-    }
-    if (call != NULL) {
-        peers_answer(call, code, slice_str(why));
-    }
-}
-
 int members_code(int raft_error)
 {
     switch (raft_error) {
@@ -62,12 +46,10 @@ static void on_changed(struct raft_change *req, int status)
     if (status != 0) {
         log_warn("raft", "Raft configuration change failed: error=\"%s\"", raft_strerror(status));
     }
-    struct reg_cluster_req *request = members->asked;
-    struct peer_call *call = members->caller;
-    members->asked = NULL;
-    members->caller = NULL;
+    struct reg_cluster_req *request = members->change_request;
+    members->change_request = NULL;
     view_rebuild(repl); /* who asked looks at the servers next */
-    members_reply(request, call, members_code(status), status == 0 ? "" : raft_strerror(status));
+    admin_reply(request, members_code(status), status == 0 ? "" : raft_strerror(status));
 }
 
 void members_dismiss(struct repl *repl, uint64_t id)
@@ -312,12 +294,9 @@ static uint64_t transfer_target(struct repl *repl, uint64_t id)
 
 static void transfer_answer(struct repl *repl, int code, const char *why)
 {
-    struct members *members = &repl->members;
-    struct reg_cluster_req *request = members->transfer_asked;
-    struct peer_call *call = members->transfer_caller;
-    members->transfer_asked = NULL;
-    members->transfer_caller = NULL;
-    members_reply(request, call, code, why);
+    struct reg_cluster_req *request = repl->members.transfer_request;
+    repl->members.transfer_request = NULL;
+    admin_reply(request, code, why);
 }
 
 static void on_transferred(struct raft_transfer *req)
@@ -462,21 +441,6 @@ static void members_tell_status(struct repl *repl)
 
 void members_step(struct repl *repl)
 {
-    struct members *members = &repl->members;
-    struct list taken;
-    struct list *link;
-    list_init(&taken);
-    (void)queue_take(&members->in, &taken); /* how many does not matter */
-    while ((link = list_pop(&taken)) != NULL) {
-        struct reg_reply *rep = container_of(link, struct reg_reply, link);
-        struct reg_cluster_req *request = container_of(rep, struct reg_cluster_req, reply);
-        if (status_is_overdue(repl, request->submitted_ms)) {
-            members_reply(request, NULL, E_TIMEOUT,
-                          "the request timed out because the server is stalled; try again");
-        } else {
-            admin_serve(repl, request);
-        }
-    }
     disk_step(repl);
     certificates_step(repl);
     members_hand_over(repl);
@@ -499,8 +463,6 @@ void members_step(struct repl *repl)
 void members_init(struct repl *repl)
 {
     struct members *members = &repl->members;
-    queue_init(&members->in, CORE_READ_BARRIERS_MAX, core_wake, repl);
-    leader_calls_init(repl);
     members->rules = (struct steward_rules){.cleanup_dead = true,
                                             .dead_ms = repl->options.dead_ms,
                                             .stabilization_ms = 10000,
@@ -515,10 +477,9 @@ void members_init(struct repl *repl)
 
 void members_fini(struct repl *repl)
 {
-    admin_refuse(repl, E_CANCELED);
+    erasure_release_waiters(repl);
+    upgrade_release_waiter(repl);
     if (repl->members.reader != NULL) {
         reg_reader_close(repl->members.reader);
     }
-    queue_fini(&repl->members.in);
-    leader_calls_fini(repl);
 }

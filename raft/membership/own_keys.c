@@ -28,9 +28,9 @@ static void make(struct repl *repl)
     }
 }
 
-static void on_answer(void *arg, int status, struct slice body)
+static void on_answer(const struct outgoing_call *call, int status, struct slice body)
 {
-    struct repl *repl = arg;
+    struct repl *repl = call->repl;
     struct errmsg e = {""};
     repl->own_keys.asking = false;
     if (status == 0 && keyring_merge(repl->options.own_keys, body, true, &e) != 0) {
@@ -49,7 +49,8 @@ static void ask(struct repl *repl, uint64_t leader)
     keyring_export(repl->options.own_keys, &body);
     repl->own_keys.asking = true;
     repl->own_keys.asked = leader;
-    peers_call(repl->peers, leader, CALL_OWN_KEYS, buf_slice(&body), CORE_ASK_MS, on_answer, repl);
+    const struct outgoing_call call = {.kind = CALL_OWN_KEYS, .to = leader, .done = on_answer};
+    call_send(repl, call, buf_slice(&body));
     buf_fini(&body);
 }
 
@@ -75,20 +76,15 @@ void own_keys_step(struct repl *repl)
     }
 }
 
-void own_keys_call(struct repl *repl, struct peer_call *call, struct slice body)
+int own_keys_serve(struct repl *repl, struct incoming_call *call)
 {
-    struct buf answer = BUF_INIT;
     struct errmsg e = {""};
     int rc = repl->options.own_keys == NULL           ? E_UNSUPPORTED
              : raft_state(&repl->raft) != RAFT_LEADER ? E_NOTLEADER
                                                       : 0;
-    rc = rc == 0 ? keyring_merge(repl->options.own_keys, body, false, &e) : rc;
+    rc = rc == 0 ? keyring_merge(repl->options.own_keys, call->request, false, &e) : rc;
     if (rc == 0) {
-        keyring_export(repl->options.own_keys, &answer);
+        keyring_export(repl->options.own_keys, &call->response);
     }
-    peers_answer(call, buf_ok(&answer) ? rc : E_NOMEM, buf_slice(&answer));
-    if (answer.p != NULL) {
-        explicit_bzero(answer.p, answer.cap);
-    }
-    buf_fini(&answer);
+    return rc;
 }

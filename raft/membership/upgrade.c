@@ -179,26 +179,24 @@ static int upgrade_begin(struct repl *repl, const char *cause, struct errmsg *e)
 
 static void upgrade_respond(struct upgrade *upgrade, int code, const char *why)
 {
-    members_reply(upgrade->request, upgrade->call, code, why);
+    admin_reply(upgrade->request, code, why);
     upgrade->request = NULL;
-    upgrade->call = NULL;
     upgrade->applied_index = 0;
 }
 
-void upgrade_finalize(struct repl *repl, struct reg_cluster_req *request, struct peer_call *call)
+void upgrade_finalize(struct repl *repl, struct reg_cluster_req *request)
 {
     struct upgrade *upgrade = &repl->upgrade;
     struct errmsg why = {"another request is finalizing the upgrade; check the status"};
-    int rc = upgrade->request != NULL || upgrade->call != NULL ? E_BUSY : 0;
+    int rc = upgrade->request != NULL ? E_BUSY : 0;
     if (rc == 0 && upgrade->recorded < FEATURE_VERSION) {
         rc = upgrade_begin(repl, "operator", &why);
     }
     if (rc != 0) {
-        members_reply(request, call, rc, why.text);
+        admin_reply(request, rc, why.text);
         return;
     }
     upgrade->request = request;
-    upgrade->call = call;
 }
 
 void upgrade_release_waiter(struct repl *repl)
@@ -298,7 +296,7 @@ void upgrade_step(struct repl *repl)
     if (feature_upgrade_is_pending(active)) {
         upgrade_step_delay(repl);
     }
-    if (upgrade->request != NULL || upgrade->call != NULL) {
+    if (upgrade->request != NULL) {
         upgrade_step_waiter(repl, active);
     }
 }

@@ -27,10 +27,8 @@ struct upgrade {
     uint64_t retry_ms;               /* the earliest attempt to record, after a failure */
     uint32_t delay_s;                /* the setting that @since_ms belongs to */
     atomic_uint_least32_t setting_s; /* shared: repl_options.auto_finalize_s */
-    /* The request of an operator, from this server or from another. At most one is not NULL. */
-    struct reg_cluster_req *request;
-    struct peer_call *call;
-    uint64_t applied_index; /* of the leader when it had the new version; 0: not yet */
+    struct reg_cluster_req *request; /* of an operator; NULL: none is waiting */
+    uint64_t applied_index;          /* of the leader when it had the new version; 0: not yet */
     uint64_t applied_ms;
 };
 
@@ -51,9 +49,8 @@ uint32_t upgrade_wait_s(const struct repl *repl);
 /* Sets not_finalizable, finalize_wait_s and feature_version from the servers of @view. Pure. */
 void upgrade_judge(struct reg_cluster_view *view);
 
-/* Finalizes on the leader. It responds to one of @request and @call when the servers have applied
- * the version. */
-void upgrade_finalize(struct repl *repl, struct reg_cluster_req *request, struct peer_call *call);
+/* Finalizes on the leader. It replies to @request when the servers have applied the version. */
+void upgrade_finalize(struct repl *repl, struct reg_cluster_req *request);
 /* Responds to a waiting request that its outcome is unknown. */
 void upgrade_release_waiter(struct repl *repl);
 

@@ -48,7 +48,7 @@ static void on_call(void *arg, struct peer_call *call, uint64_t from, uint8_t ki
         keyring_seal(r.options.trust.keys, in, &sealed);
         in = buf_slice(&sealed);
     }
-    core_on_call(arg, call, from, kind, in);
+    calls_receive(arg, call, from, kind, in);
     buf_fini(&sealed);
 }
 
@@ -146,7 +146,7 @@ static void begin(void)
     queue_init(&replies, ASKED, NULL, NULL);
     propose_init(&r);
     reads_init(&r);
-    renew_init(&r);
+    calls_init(&r);
     members_init(&r);
 }
 
@@ -382,10 +382,11 @@ static void ask(void)
         .reply = reply_to_us(), .op = REG_PROBE_REQ_TTL, .node = SLICE_LIT("n2")};
     list_init(&probe_req.reply.link);
     assert(renew_submit(&r.prober, &probe_req) == 0);
-    renew_step(&r);
+    calls_step(&r);
     cluster_req = (struct reg_cluster_req){.reply = reply_to_us(), .op = REG_CLUSTER_REMOVE_ID};
     list_init(&cluster_req.reply.link);
-    admin_serve(&r, &cluster_req);
+    assert(admin_submit(&r.cluster, &cluster_req) == 0);
+    calls_step(&r);
     assert(r.peers->next_call == 4);
 }
 
@@ -401,10 +402,10 @@ static void answer_all(void)
     propose_step(&r); /* what their leader has applied is here */
     propose_refuse(&r, E_CANCELED);
     reads_refuse(&r, E_CANCELED);
-    renew_step(&r);
+    calls_step(&r);
     (void)reg_replies_run(&r.propose.remote); /* only the number */
-    members_reply(NULL, m->transfer_caller, E_CANCELED, "");
-    m->transfer_caller = NULL;
+    admin_reply(m->transfer_request, E_CANCELED, "");
+    m->transfer_request = NULL;
     m->draining = false;
     r.machine.fsm.committed = 0;
     r.propose.retry_ms = r.reads.retry_ms = 0;

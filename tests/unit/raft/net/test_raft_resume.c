@@ -55,9 +55,10 @@ static int leader_setup(void **state)
     owner_take(&repl.machine.fsm.core);
     status_init(&repl);
     reads_init(&repl);
-    renew_init(&repl);
-    repl.renews.in.wake = NULL; /* There is no loop to wake. */
-    queue_init(&repl.members.in, 1, NULL, NULL);
+    calls_init(&repl);
+    for (size_t i = 0; i < N_CALL_QUEUES; i++) {
+        repl.calls.queues[i].wake = NULL; /* There is no loop to wake. */
+    }
     queue_init(&repl.propose.remote, SIZE_MAX, NULL, NULL);
     queue_init(&replies, SIZE_MAX, NULL, NULL);
     probed = 0;
@@ -68,8 +69,7 @@ static int leader_setup(void **state)
 
 static int leader_teardown(void **state)
 {
-    atomic_store(&repl.stopping, true);
-    renew_fini(&repl);
+    calls_fini(&repl);
     reads_fini(&repl);
     status_fini(&repl);
     return teardown(state);
@@ -115,13 +115,13 @@ static bool call_answered(void)
 }
 
 /* Sends a call from server 2 to the core, and returns the status of the response. */
-static int call_core(enum core_call kind, struct slice body)
+static int call_core(uint8_t kind, struct slice body)
 {
     call_status = 1;
     nodes[1].hold = true;
-    peers_call(nodes[2].p, 1, (uint8_t)kind, body, FOREVER_MS, on_call_answered, NULL);
+    peers_call(nodes[2].p, 1, kind, body, FOREVER_MS, on_call_answered, NULL);
     assert_true(run_until(call_arrived, FOREVER_MS));
-    core_on_call(&repl, nodes[1].held[--nodes[1].n_held], 2, (uint8_t)kind, body);
+    calls_receive(&repl, nodes[1].held[--nodes[1].n_held], 2, kind, body);
     (void)reg_replies_run(&repl.propose.remote);
     assert_true(run_until(call_answered, FOREVER_MS));
     return call_status;
@@ -132,11 +132,11 @@ static void on_reply(struct reg_reply *reply)
     (void)reply;
 }
 
-static void enqueue(struct queue *queue, struct reg_reply *reply)
+static void enqueue(enum call_queue queue, struct reg_reply *reply)
 {
     *reply = (struct reg_reply){.to = &replies, .done = on_reply};
     list_init(&reply->link);
-    assert_int_equal(queue_push(queue, &reply->link), 0);
+    assert_int_equal(calls_submit(&repl, queue, reply), 0);
 }
 
 static void responses_that_waited_in_a_stall_grant_no_lease(void **state)
@@ -171,11 +171,11 @@ static void a_new_leader_holds_its_own_renewals_until_its_store_has_caught_up(vo
     (void)state;
     static struct reg_probe_req renewal = {.op = REG_PROBE_REQ_RENEW};
     set_store_lag(true);
-    enqueue(&repl.renews.in, &renewal.reply);
-    renew_step(&repl);
+    enqueue(QUEUE_RENEWALS, &renewal.reply);
+    calls_step(&repl);
     assert_int_equal(reg_replies_run(&replies), 0);
     set_store_lag(false);
-    renew_step(&repl);
+    calls_step(&repl);
     assert_int_equal(reg_replies_run(&replies), 1);
     assert_int_equal(probed, 1);
 }
@@ -223,8 +223,8 @@ static int operator_request(uint64_t submitted_ms)
     static struct reg_cluster_req request;
     request = (struct reg_cluster_req){
         .op = REG_CLUSTER_FORCE_LEAVE, .target = SLICE_LIT("other"), .submitted_ms = submitted_ms};
-    enqueue(&repl.members.in, &request.reply);
-    members_step(&repl);
+    enqueue(QUEUE_ADMIN, &request.reply);
+    calls_step(&repl);
     assert_int_equal(reg_replies_run(&replies), 1);
     return request.code;
 }
@@ -232,9 +232,6 @@ static int operator_request(uint64_t submitted_ms)
 static void an_overdue_operator_request_is_not_carried_out(void **state)
 {
     (void)state;
-    repl.running = false; /* With these settings, members_step() only serves requests. */
-    repl.members.rules_ms = UINT64_MAX / 2;
-    repl.disk.check_ms = UINT64_MAX / 2;
     assert_int_equal(operator_request(now_ms), E_NOTFOUND);
     repl.options.hold_ms = PAUSE_MS;
     assert_int_equal(operator_request(now_ms - PAUSE_MS), E_TIMEOUT);
@@ -248,8 +245,8 @@ static int forward_report(uint64_t submitted_ms)
                                     .node = slice_str(seen(1, 2)->hello.name),
                                     .code = 1,
                                     .submitted_ms = submitted_ms};
-    enqueue(&repl.renews.in, &report.reply);
-    renew_step(&repl);
+    enqueue(QUEUE_RENEWALS, &report.reply);
+    calls_step(&repl);
     (void)reg_replies_run(&replies);
     return report.code;
 }
@@ -262,7 +259,7 @@ static bool report_arrived(void)
 static bool report_answered(void)
 {
     atomic_store(&repl.stopping, true); /* The core does not send it again. */
-    renew_step(&repl);
+    calls_step(&repl);
     return reg_replies_run(&replies) > 0;
 }
 
@@ -301,6 +298,23 @@ static void reports_and_operator_requests_of_peers_are_refused_after_a_stall(voi
     assert_int_equal(probed, 3);
 }
 
+static void unknown_calls_are_unsupported(void **state)
+{
+    (void)state;
+    const uint8_t kinds[] = {0, CALL_REPORT + 1, CALL_MEMBERSHIP + 1, UINT8_MAX};
+    for (size_t i = 0; i < sizeof kinds / sizeof *kinds; i++) {
+        assert_int_equal(call_core(kinds[i], SLICE_LIT("")), E_UNSUPPORTED);
+    }
+}
+
+static void a_forwarded_operator_request_gets_the_result_of_the_leader(void **state)
+{
+    (void)state;
+    const char removal[] = {REG_CLUSTER_REMOVE_ID, 0, 1, 0, 0, 0, 'x'};
+    repl.stepping = true; /* This core cannot run a whole step. */
+    assert_int_equal(call_core(CALL_ADMIN, slice_of(removal, sizeof removal)), E_NOTFOUND);
+}
+
 #define LEADER_TEST(name) cmocka_unit_test_setup_teardown(name, leader_setup, leader_teardown)
 
 int main(void)
@@ -315,6 +329,8 @@ int main(void)
         LEADER_TEST(an_overdue_operator_request_is_not_carried_out),
         LEADER_TEST(an_overdue_ttl_report_is_not_forwarded),
         LEADER_TEST(reports_and_operator_requests_of_peers_are_refused_after_a_stall),
+        LEADER_TEST(unknown_calls_are_unsupported),
+        LEADER_TEST(a_forwarded_operator_request_gets_the_result_of_the_leader),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
