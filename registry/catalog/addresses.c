@@ -8,7 +8,7 @@
 #include "registry/core/state.h"
 #include "registry/storage/record_keys.h"
 
-size_t ip_parse(struct slice text, uint8_t ip[IP_MAX])
+size_t reg_ip_parse(struct slice text, uint8_t ip[IP_MAX])
 {
     static const uint8_t mapped[12] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
     char literal[INET6_ADDRSTRLEN];
@@ -54,7 +54,7 @@ void addresses_nodes_using(struct tx *tx, struct slice address, unsigned max, st
 {
     uint8_t ip[IP_MAX];
     struct key prefix;
-    const size_t n = ip_parse(address, ip);
+    const size_t n = reg_ip_parse(address, ip);
     if (n == 0) {
         return;
     }
@@ -70,7 +70,7 @@ void addresses_nodes_using(struct tx *tx, struct slice address, unsigned max, st
 static bool row_key(struct key *k, struct slice address, struct slice node, const struct slice *id)
 {
     uint8_t ip[IP_MAX];
-    size_t n = ip_parse(address, ip);
+    size_t n = reg_ip_parse(address, ip);
     if (n == 0) {
         return false;
     }

@@ -34,7 +34,7 @@ static bool tombstone_key(struct key *k, struct slice id, struct slice address)
 {
     uint8_t ip[IP_MAX];
     struct key canonical;
-    const size_t n = ip_parse(address, ip);
+    const size_t n = reg_ip_parse(address, ip);
     if (n == 0) {
         return false;
     }

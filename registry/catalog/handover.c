@@ -287,7 +287,7 @@ bool reg_handover_find(struct reg_reader *rd, const struct reg_service *s, struc
                out->create_index == s->create_index;
     }
     uint8_t ip[IP_MAX];
-    const size_t size = ip_parse(s->address, ip);
+    const size_t size = reg_ip_parse(s->address, ip);
     if (size == 0) {
         return false;
     }

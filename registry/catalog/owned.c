@@ -22,8 +22,8 @@ bool reg_same_ip(struct slice a, struct slice b)
 {
     uint8_t one[IP_MAX];
     uint8_t other[IP_MAX];
-    size_t n = ip_parse(a, one);
-    return n > 0 && n == ip_parse(b, other) && memcmp(one, other, n) == 0;
+    size_t n = reg_ip_parse(a, one);
+    return n > 0 && n == reg_ip_parse(b, other) && memcmp(one, other, n) == 0;
 }
 
 bool reg_owned_same(const struct reg_service *a, const struct reg_service *b)
@@ -384,14 +384,14 @@ bool reg_owned_find_other(struct reg_reader *rd,
 void reg_owned_at(struct reg_reader *rd, struct reg_iter *it, struct slice address)
 {
     uint8_t ip[IP_MAX];
-    const size_t n = ip_parse(address, ip);
+    const size_t n = reg_ip_parse(address, ip);
     reg_instances_at(rd, it, ip, n);
 }
 
 bool reg_owned_ids_at(struct reg_reader *rd, struct slice address, unsigned max, struct buf *ids)
 {
     uint8_t ip[IP_MAX];
-    size_t n = ip_parse(address, ip);
+    size_t n = reg_ip_parse(address, ip);
     struct reg_iter it;
     struct reg_service s;
     bool more = false;

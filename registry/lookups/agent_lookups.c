@@ -98,7 +98,7 @@ void agent_lookups_count(struct reg_reader *rd,
 {
     uint8_t ip[IP_MAX];
     unsigned char host[DEMAND_ADDRESS] = {[10] = 0xff, [11] = 0xff};
-    const size_t ip_size = ip_parse(node_address, ip);
+    const size_t ip_size = reg_ip_parse(node_address, ip);
     memcpy(host + sizeof host - ip_size, ip, ip_size);
     struct rd in = rd_of(report);
     const bool has_dropped = rd_u8(&in) != 0;
