@@ -1,4 +1,4 @@
-/* A table of DNS_CACHE_ENTRIES_MAX chains, and a list of all entries by age. An entry subscribes to
+/* A hash table of the entries, and a list of all entries by age. An entry subscribes to
  * its plan's watch keys lazily: nobody is woken for it, it is told at the next sync. A plan that no
  * watch key can guard carries the index that the reader had seen, and counts for that one only. */
 #include "dns/cache.h"
@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/intrusive/hash_table.h"
 #include "base/list.h"
 #include "base/rand.h"
 
@@ -20,9 +21,8 @@ struct entry_sub {
 
 struct entry {
     struct dns_cache *cache;
-    struct entry *next; /* in its chain */
+    struct hash_node node;
     struct list age;
-    uint64_t hash;
     uint64_t touched_ns; /* 0: it holds */
     uint64_t index;      /* the only state that the plan is good for; UINT64_MAX: until touched */
     struct dns_plan *plan;
@@ -41,20 +41,12 @@ struct dns_cache {
     struct reg_reader *rd;
     uint64_t seed;      /* of the hashes: clients choose the names */
     struct list by_age; /* oldest first */
-    size_t entries;
+    struct hash_table entries;
     size_t bytes;
     size_t bytes_max;
     unsigned refused;       /* cache_admits() */
     struct dns_plan *loose; /* the plan put last, when it could not be kept */
-    struct entry *chain[DNS_CACHE_ENTRIES_MAX];
 };
-
-static_assert((DNS_CACHE_ENTRIES_MAX & (DNS_CACHE_ENTRIES_MAX - 1)) == 0, "masked by hash");
-
-static struct entry **chain_of(struct dns_cache *cache, uint64_t hash)
-{
-    return &cache->chain[hash & (DNS_CACHE_ENTRIES_MAX - 1)];
-}
 
 static uint64_t ask_hash(const struct dns_cache *cache, const struct dns_ask *ask)
 {
@@ -73,15 +65,9 @@ static void entry_unsubscribe(struct entry *entry)
 static void entry_drop(struct entry *entry)
 {
     struct dns_cache *cache = entry->cache;
-    struct entry **at = chain_of(cache, entry->hash);
-    while (*at != entry) {
-        assert(*at != NULL);
-        at = &(*at)->next;
-    }
-    *at = entry->next;
+    hash_table_remove(&cache->entries, &entry->node);
     list_remove(&entry->age);
-    assert(cache->entries > 0 && cache->bytes >= entry->size);
-    cache->entries--;
+    assert(cache->bytes >= entry->size);
     cache->bytes -= entry->size;
     entry_unsubscribe(entry);
     dns_plan_free(entry->plan);
@@ -124,7 +110,7 @@ static void oldest_drop(struct dns_cache *cache)
 
 void dns_cache_clear(struct dns_cache *cache)
 {
-    while (cache->entries > 0) {
+    while (cache->entries.len > 0) {
         oldest_drop(cache);
     }
 }
@@ -135,25 +121,23 @@ void dns_cache_free(struct dns_cache *cache)
         return;
     }
     dns_cache_clear(cache);
+    hash_table_fini(&cache->entries);
     dns_plan_free(cache->loose);
     free(cache);
 }
 
-static bool entry_is(const struct entry *entry, uint64_t hash, const struct dns_ask *ask)
-{
-    return entry->hash == hash && entry->type == ask->type && entry->plain == ask->plain &&
-           entry->zone_key == ask->zone_key && entry->wire_len == ask->wire_len &&
-           memcmp(entry->wire, ask->wire, ask->wire_len) == 0;
-}
-
 static struct entry *entry_find(struct dns_cache *cache, const struct dns_ask *ask)
 {
-    uint64_t hash = ask_hash(cache, ask);
-    struct entry *entry = *chain_of(cache, hash);
-    while (entry != NULL && !entry_is(entry, hash, ask)) {
-        entry = entry->next;
+    const uint64_t hash = ask_hash(cache, ask);
+    HASH_TABLE_MATCHES(node, &cache->entries, hash) {
+        struct entry *entry = container_of(node, struct entry, node);
+        if (entry->type == ask->type && entry->plain == ask->plain &&
+            entry->zone_key == ask->zone_key && entry->wire_len == ask->wire_len &&
+            memcmp(entry->wire, ask->wire, ask->wire_len) == 0) {
+            return entry;
+        }
     }
-    return entry;
+    return NULL;
 }
 
 struct dns_plan *dns_cache_find_late(struct dns_cache *cache,
@@ -206,7 +190,6 @@ static struct entry *cache_entry_new(struct dns_cache *cache,
     }
     struct entry *entry = (struct entry *)(void *)p;
     entry->cache = cache;
-    entry->hash = ask_hash(cache, ask);
     entry->index = deps->any_change ? reg_reader_seen(cache->rd) : UINT64_MAX;
     entry->plan = plan;
     entry->size = size + plan->size;
@@ -252,7 +235,7 @@ struct dns_plan *dns_cache_lend(struct dns_cache *cache, struct dns_plan *plan)
  * entries, and a name that is queried often is soon admitted. */
 static bool cache_admits(struct dns_cache *cache, const struct dns_plan *plan)
 {
-    if (cache->entries == DNS_CACHE_ENTRIES_MAX && plan->rcode == DNS_RCODE_NXDOMAIN) {
+    if (cache->entries.len == DNS_CACHE_ENTRIES_MAX && plan->rcode == DNS_RCODE_NXDOMAIN) {
         return ++cache->refused % 16 == 0;
     }
     return plan->size <= dns_cache_plan_size_max(cache);
@@ -279,22 +262,19 @@ struct dns_plan *dns_cache_put(struct dns_cache *cache,
         cache->loose = plan;
         return plan;
     }
-    while (cache->entries >= DNS_CACHE_ENTRIES_MAX ||
-           (cache->entries > 0 && cache->bytes + entry->size > cache->bytes_max)) {
+    while (cache->entries.len >= DNS_CACHE_ENTRIES_MAX ||
+           (cache->entries.len > 0 && cache->bytes + entry->size > cache->bytes_max)) {
         oldest_drop(cache);
     }
-    struct entry **at = chain_of(cache, entry->hash);
-    entry->next = *at;
-    *at = entry;
+    hash_table_insert(&cache->entries, &entry->node, ask_hash(cache, ask));
     list_push(&cache->by_age, &entry->age);
-    cache->entries++;
     cache->bytes += entry->size;
     return plan;
 }
 
 size_t dns_cache_entries(const struct dns_cache *cache)
 {
-    return cache->entries;
+    return cache->entries.len;
 }
 
 size_t dns_cache_bytes(const struct dns_cache *cache)

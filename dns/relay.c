@@ -11,17 +11,17 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "base/intrusive/hash_table.h"
 #include "base/log/log.h"
 #include "dns/text.h"
 
-enum { CHAINS = 256, ID_SIZE = 2 };
+enum { ID_SIZE = 2 };
 
 struct exchange {
     struct dns_relay *relay;
-    struct list link; /* in its chain */
+    struct hash_node node;
     struct list reqs;
     unsigned n_reqs;
-    uint64_t hash;
     enum dns_transport transport;
     struct dns_attempt *attempt;
     unsigned tried;    /* of the order; the last of them is being asked ... */
@@ -36,17 +36,17 @@ struct dns_relay {
     struct dns_attempts attempts;
     struct dns_recursors recursors;
     struct rng rng;
-    unsigned n_exchanges;
+    struct hash_table exchanges;
     bool closing;
     void (*on_closed)(void *arg);
     void *arg;
-    struct list chain[CHAINS];
 };
 
 static void relay_free(struct dns_relay *relay)
 {
     void (*cb)(void *) = relay->on_closed;
     void *arg = relay->arg;
+    hash_table_fini(&relay->exchanges);
     free(relay);
     if (cb != NULL) {
         cb(arg);
@@ -71,19 +71,15 @@ struct dns_relay *dns_relay_new(uv_loop_t *loop, const struct dns_recursors *rs,
     relay->attempts.on_last = on_last_attempt;
     relay->recursors = *rs;
     rng_seed(&relay->rng, seed);
-    for (unsigned i = 0; i < CHAINS; i++) {
-        list_init(&relay->chain[i]);
-    }
     return relay;
 }
 
 void dns_relay_change(struct dns_relay *relay, const struct dns_recursors *rs)
 {
-    for (unsigned i = 0; i < CHAINS; i++) {
-        for (struct list *l = relay->chain[i].next; l != &relay->chain[i]; l = l->next) {
-            struct exchange *exchange = container_of(l, struct exchange, link);
-            exchange->n_order = exchange->tried; /* its order is that of the recursors before */
-        }
+    struct hash_cursor cursor = {0};
+    for (struct hash_node *node; (node = hash_table_next(&relay->exchanges, &cursor)) != NULL;) {
+        struct exchange *exchange = container_of(node, struct exchange, node);
+        exchange->n_order = exchange->tried; /* its order is that of the recursors before */
     }
     relay->recursors = *rs;
 }
@@ -91,9 +87,7 @@ void dns_relay_change(struct dns_relay *relay, const struct dns_recursors *rs)
 /* Take it out of the table and free it. Its requests must have been taken from it. */
 static void exchange_free(struct exchange *exchange)
 {
-    assert(exchange->relay->n_exchanges > 0);
-    exchange->relay->n_exchanges--;
-    list_remove(&exchange->link);
+    hash_table_remove(&exchange->relay->exchanges, &exchange->node);
     if (exchange->attempt != NULL) {
         dns_attempt_drop(exchange->attempt);
     }
@@ -104,15 +98,14 @@ void dns_relay_close(struct dns_relay *relay, void (*cb)(void *arg), void *arg)
 {
     relay->on_closed = cb;
     relay->arg = arg;
-    for (unsigned i = 0; i < CHAINS; i++) {
-        while (!list_empty(&relay->chain[i])) {
-            struct exchange *exchange = container_of(relay->chain[i].next, struct exchange, link);
-            struct list *link;
-            while ((link = list_pop(&exchange->reqs)) != NULL) {
-                container_of(link, struct dns_relay_req, link)->exchange = NULL;
-            }
-            exchange_free(exchange);
+    struct hash_cursor cursor = {0};
+    for (struct hash_node *node; (node = hash_table_next(&relay->exchanges, &cursor)) != NULL;) {
+        struct exchange *exchange = container_of(node, struct exchange, node);
+        struct list *link;
+        while ((link = list_pop(&exchange->reqs)) != NULL) {
+            container_of(link, struct dns_relay_req, link)->exchange = NULL;
         }
+        exchange_free(exchange);
     }
     relay->closing = true;
     if (relay->attempts.n_open == 0) {
@@ -215,10 +208,9 @@ static struct exchange *exchange_find(struct dns_relay *relay,
                                       const uint8_t *msg,
                                       size_t n)
 {
-    struct list *chain = &relay->chain[hash % CHAINS];
-    for (struct list *link = chain->next; link != chain; link = link->next) {
-        struct exchange *exchange = container_of(link, struct exchange, link);
-        if (exchange->hash == hash && exchange->transport == transport && exchange->n == n &&
+    HASH_TABLE_MATCHES(node, &relay->exchanges, hash) {
+        struct exchange *exchange = container_of(node, struct exchange, node);
+        if (exchange->transport == transport && exchange->n == n &&
             memcmp(exchange->msg + ID_SIZE, msg + ID_SIZE, n - ID_SIZE) == 0) {
             return exchange;
         }
@@ -237,13 +229,11 @@ static struct exchange *exchange_new(struct dns_relay *relay,
         return NULL;
     }
     exchange->relay = relay;
-    exchange->hash = hash;
     exchange->transport = transport;
     exchange->n = n;
     memcpy(exchange->msg, msg, n);
     list_init(&exchange->reqs);
-    list_push(&relay->chain[hash % CHAINS], &exchange->link);
-    relay->n_exchanges++;
+    hash_table_insert(&relay->exchanges, &exchange->node, hash);
     exchange->n_order = relay->recursors.n;
     dns_recursors_order(&relay->recursors, &relay->rng, exchange->order);
     return exchange;
@@ -289,7 +279,7 @@ int dns_relay_ask(struct dns_relay *relay,
         exchange_add_req(exchange, req);
         return 0;
     }
-    if (relay->n_exchanges == DNS_RELAY_MAX) {
+    if (relay->exchanges.len == DNS_RELAY_MAX) {
         return E_BUSY;
     }
     exchange = exchange_new(relay, hash, transport, msg, n);

@@ -1,6 +1,5 @@
-/* A hash table with chains, which doubles when there are more checks than chains. A definition
- * is kept encoded, in about 200 bytes, and decoded for each run. Equal definitions have equal
- * bytes. */
+/* The checks are in a hash table. A definition is kept encoded, in about 200 bytes, and decoded for
+ * each run. Equal definitions have equal bytes. */
 #include "base/hash.h"
 #include "base/log/log.h"
 #include "healthcheck/core.h"
@@ -8,57 +7,26 @@
 #include <assert.h>
 #include <stdlib.h>
 
-enum { HEADS_FIRST = 64 };
-
-/* The chain of a check. Names of nodes are compared without regard to case. */
-static size_t checks_head_of(const struct hc *hc, struct slice node, struct slice id)
+/* Names of nodes are compared without regard to case. */
+static uint64_t checks_hash(struct slice node, struct slice id)
 {
     uint64_t h = HASH64_INIT;
     for (size_t i = 0; i < node.len; i++) {
         h = hash64_step(h, (unsigned char)slice_lower(node.p[i]));
     }
-    return hash64_mix(hash64(h, id)) & (hc->n_heads - 1);
+    return hash64_mix(hash64(h, id));
 }
 
 struct hc_check *hc_check_find(struct hc *hc, struct slice node, struct slice id)
 {
-    if (hc->n_heads == 0) {
-        return NULL;
-    }
-    struct hc_check *check = hc->heads[checks_head_of(hc, node, id)];
-    while (check != NULL && !(slice_eq(check->id, id) && slice_ieq(check->node, node))) {
-        check = check->next;
-    }
-    return check;
-}
-
-/* Make the table larger if it is time. False: there is no memory for a first table. Without memory
- * for a larger one the chains just grow longer. */
-static bool checks_grow(struct hc *hc)
-{
-    if (hc->n_checks < hc->n_heads) {
-        return true;
-    }
-    size_t n = hc->n_heads == 0 ? HEADS_FIRST : hc->n_heads * 2;
-    struct hc_check **old = hc->heads;
-    size_t n_old = hc->n_heads;
-    struct hc_check **heads = calloc(n, sizeof(struct hc_check *));
-    if (heads == NULL) {
-        return n_old > 0;
-    }
-    hc->heads = heads;
-    hc->n_heads = n;
-    for (size_t i = 0; i < n_old; i++) {
-        while (old[i] != NULL) {
-            struct hc_check *check = old[i];
-            old[i] = check->next;
-            size_t at = checks_head_of(hc, check->node, check->id);
-            check->next = heads[at];
-            heads[at] = check;
+    const uint64_t hash = checks_hash(node, id);
+    HASH_TABLE_MATCHES(match, &hc->checks, hash) {
+        struct hc_check *check = container_of(match, struct hc_check, by_id);
+        if (slice_eq(check->id, id) && slice_ieq(check->node, node)) {
+            return check;
         }
     }
-    free(old);
-    return true;
+    return NULL;
 }
 
 void hc_definition_encode(struct buf *b, const struct reg_check *rec)
@@ -98,7 +66,7 @@ static void check_read_definition(struct hc_check *check)
 
 struct hc_check *hc_check_new(struct hc *hc, const struct reg_check *rec)
 {
-    struct hc_check *check = checks_grow(hc) ? calloc(1, sizeof *check) : NULL;
+    struct hc_check *check = calloc(1, sizeof *check);
     if (check == NULL) {
         return NULL;
     }
@@ -117,10 +85,7 @@ struct hc_check *hc_check_new(struct hc *hc, const struct reg_check *rec)
     list_init(&check->alias_node.link);
     check->create_index = rec->create_index;
     check->external = rec->origin == REG_ORIGIN_CATALOG;
-    size_t at = checks_head_of(hc, check->node, check->id);
-    check->next = hc->heads[at];
-    hc->heads[at] = check;
-    hc->n_checks++;
+    hash_table_insert(&hc->checks, &check->by_id, checks_hash(check->node, check->id));
     hc->n_aliases += check->kind == REG_PROBE_ALIAS;
     hc->n_ttls += check->kind == REG_PROBE_TTL;
     return check;
@@ -145,13 +110,7 @@ static void check_leave_run(struct hc_check *check)
 void hc_check_free(struct hc_check *check, int code)
 {
     struct hc *hc = check->hc;
-    struct hc_check **at = &hc->heads[checks_head_of(hc, check->node, check->id)];
-    while (*at != check) {
-        assert(*at != NULL);
-        at = &(*at)->next;
-    }
-    *at = check->next;
-    hc->n_checks--;
+    hash_table_remove(&hc->checks, &check->by_id);
     hc->n_aliases -= check->kind == REG_PROBE_ALIAS;
     hc->n_ttls -= check->kind == REG_PROBE_TTL;
     hc_check_stop(check);
@@ -190,12 +149,8 @@ void hc_check_redefine(struct hc_check *check, struct buf *def, const struct reg
 
 void hc_checks_each(struct hc *hc, void (*each)(struct hc_check *check))
 {
-    for (size_t i = 0; i < hc->n_heads; i++) {
-        struct hc_check *check = hc->heads[i];
-        while (check != NULL) {
-            struct hc_check *next = check->next;
-            each(check);
-            check = next;
-        }
+    struct hash_cursor cursor = {0};
+    for (struct hash_node *node; (node = hash_table_next(&hc->checks, &cursor)) != NULL;) {
+        each(container_of(node, struct hc_check, by_id));
     }
 }

@@ -21,6 +21,7 @@
 #include <semaphore.h>
 #include <stdatomic.h>
 
+#include "base/intrusive/hash_table.h"
 #include "base/list.h"
 #include "base/mailbox.h"
 #include "base/queue.h"
@@ -69,7 +70,7 @@ struct hc_proposal;
 
 /* One check that this server runs: of its own node, or external (external.c). */
 struct hc_check {
-    struct hc_check *next; /* in its hash chain */
+    struct hash_node by_id; /* in hc->checks */
     struct hc *hc;
     struct buf def;    /* a reg_check with nothing but the definition, encoded */
     struct slice node; /* these three point into def */
@@ -186,10 +187,7 @@ struct hc {
     struct hc_timer follow;
     uint64_t follow_after_ns; /* not before this */
     uint64_t generation;
-    /* Checks by node and id: chained, 2^n heads. */
-    struct hc_check **heads;
-    size_t n_heads;
-    size_t n_checks;
+    struct hash_table checks; /* by node and id */
     size_t n_aliases;
     size_t n_alias_fetches; /* that wait for a reply */
     size_t n_ttls;

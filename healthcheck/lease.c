@@ -8,11 +8,11 @@
 #include "base/hash.h"
 #include "base/list.h"
 
-enum { HEADS_FIRST = 64, ID_SIZE = 36 };
+enum { ID_SIZE = 36 };
 #define AGAIN_NS ((uint64_t)1000000000) /* until an end that did not come is asked for again */
 
 struct hc_lease {
-    struct hc_lease *next; /* in its hash chain */
+    struct hash_node node;
     struct hc_leases *set;
     uint64_t ttl_ns;
     uint64_t generation; /* of the list that had it last */
@@ -28,11 +28,6 @@ void hc_leases_init(struct hc_leases *set,
                     void (*expired)(struct hc_leases *set, struct slice id))
 {
     *set = (struct hc_leases){.schedule = schedule, .expired = expired, .generation = 1};
-}
-
-static size_t leases_head_of(const struct hc_leases *set, struct slice id)
-{
-    return (size_t)hash64(HASH64_INIT, id) & (set->n_heads - 1);
 }
 
 static struct slice id_of(const struct hc_lease *lease)
@@ -54,43 +49,14 @@ static struct slice fold(struct slice id, char out[ID_SIZE])
 
 static struct hc_lease *lease_find(const struct hc_leases *set, struct slice id)
 {
-    if (set->n_heads == 0) {
-        return NULL;
-    }
-    struct hc_lease *lease = set->heads[leases_head_of(set, id)];
-    while (lease != NULL && !slice_eq(id_of(lease), id)) {
-        lease = lease->next;
-    }
-    return lease;
-}
-
-/* False without memory for a first table; without memory for a larger one the chains grow
- * longer. */
-static bool leases_grow(struct hc_leases *set)
-{
-    if (set->count < set->n_heads) {
-        return true;
-    }
-    struct hc_lease **old = set->heads;
-    size_t n_old = set->n_heads;
-    size_t n = n_old == 0 ? HEADS_FIRST : n_old * 2;
-    struct hc_lease **heads = calloc(n, sizeof(struct hc_lease *));
-    if (heads == NULL) {
-        return n_old > 0;
-    }
-    set->heads = heads;
-    set->n_heads = n;
-    for (size_t i = 0; i < n_old; i++) {
-        while (old[i] != NULL) {
-            struct hc_lease *lease = old[i];
-            old[i] = lease->next;
-            size_t at = leases_head_of(set, id_of(lease));
-            lease->next = heads[at];
-            heads[at] = lease;
+    const uint64_t hash = hash64(HASH64_INIT, id);
+    HASH_TABLE_MATCHES(node, &set->by_id, hash) {
+        struct hc_lease *lease = container_of(node, struct hc_lease, node);
+        if (slice_eq(id_of(lease), id)) {
+            return lease;
         }
     }
-    free(old);
-    return true;
+    return NULL;
 }
 
 static uint64_t leases_stalled_ns(struct hc_leases *set)
@@ -121,18 +87,13 @@ static void restart(struct hc_lease *lease, uint64_t now_ns)
 /* Drop the leases that are not of @generation; 0: all. */
 static void drop_others(struct hc_leases *set, uint64_t generation)
 {
-    for (size_t i = 0; i < set->n_heads; i++) {
-        struct hc_lease **at = &set->heads[i];
-        while (*at != NULL) {
-            struct hc_lease *lease = *at;
-            if (lease->generation == generation) {
-                at = &lease->next;
-                continue;
-            }
-            *at = lease->next;
+    struct hash_cursor cursor = {0};
+    for (struct hash_node *node; (node = hash_table_next(&set->by_id, &cursor)) != NULL;) {
+        struct hc_lease *lease = container_of(node, struct hc_lease, node);
+        if (lease->generation != generation) {
+            hash_table_remove(&set->by_id, node);
             hc_schedule_clear(set->schedule, &lease->timer);
             free(lease);
-            set->count--;
         }
     }
 }
@@ -140,9 +101,7 @@ static void drop_others(struct hc_leases *set, uint64_t generation)
 void hc_leases_fini(struct hc_leases *set)
 {
     drop_others(set, 0);
-    free(set->heads);
-    set->heads = NULL;
-    set->n_heads = 0;
+    hash_table_fini(&set->by_id);
 }
 
 void hc_leases_begin(struct hc_leases *set)
@@ -159,7 +118,7 @@ int hc_leases_keep(struct hc_leases *set, struct slice id, int64_t ttl_ns, uint6
     }
     struct hc_lease *lease = lease_find(set, folded);
     if (lease == NULL) {
-        lease = leases_grow(set) ? calloc(1, sizeof *lease) : NULL;
+        lease = calloc(1, sizeof *lease);
         if (lease == NULL) {
             return E_NOMEM;
         }
@@ -168,10 +127,7 @@ int hc_leases_keep(struct hc_leases *set, struct slice id, int64_t ttl_ns, uint6
         lease->id_len = folded.len;
         memcpy(lease->id, folded.p, folded.len);
         hc_timer_init(&lease->timer, on_due);
-        size_t at = leases_head_of(set, folded);
-        lease->next = set->heads[at];
-        set->heads[at] = lease;
-        set->count++;
+        hash_table_insert(&set->by_id, &lease->node, hash64(HASH64_INIT, folded));
         restart(lease, now_ns);
     }
     lease->generation = set->generation;

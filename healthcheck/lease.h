@@ -14,10 +14,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/intrusive/hash_table.h"
 #include "base/slice.h"
 #include "healthcheck/probes/schedule.h"
-
-struct hc_lease;
 
 struct hc_leases {
     struct hc_schedule *schedule;
@@ -26,10 +25,8 @@ struct hc_leases {
     /* Returns the total time for which this server was stalled and could not accept renewals. A
      * lease is extended by the stalls since its last renewal. NULL after hc_leases_init(). */
     uint64_t (*stalled_ns)(struct hc_leases *set);
-    /* Private: by id, chained, 2^n heads. */
-    struct hc_lease **heads;
-    size_t n_heads;
-    size_t count;
+    /* Private. */
+    struct hash_table by_id;
     uint64_t generation;
 };
 

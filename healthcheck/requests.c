@@ -106,10 +106,9 @@ static void live_one(struct live *live, const struct hc_check *check)
 static void live_all(struct hc *hc, struct live *live)
 {
     live->req->n_live = 0;
-    for (size_t i = 0; i < hc->n_heads; i++) {
-        for (const struct hc_check *check = hc->heads[i]; check != NULL; check = check->next) {
-            live_one(live, check);
-        }
+    struct hash_cursor cursor = {0};
+    for (struct hash_node *node; (node = hash_table_next(&hc->checks, &cursor)) != NULL;) {
+        live_one(live, container_of(node, struct hc_check, by_id));
     }
 }
 

@@ -216,7 +216,7 @@ void hc_state_close(struct hc *hc)
     hc_external_unwatch(hc);
     state_unsubscribe(hc);
     reg_reader_close(hc->reader);
-    free(hc->heads);
+    hash_table_fini(&hc->checks);
     buf_fini(&hc->scratch);
     buf_fini(&hc->text);
 }

@@ -19,12 +19,11 @@
 #include "registry/acl/acl_replica.h"
 #include "registry/acl/acl_salts.h"
 
-enum { BUCKETS = 1024, VIEW_BUCKETS = 256 };
+enum { BUCKETS_MAX = 1024 };
 
 struct acl_view {
-    struct acl_view *next;
+    struct hash_node node;
     struct acl *acl;
-    uint64_t hash;
     uint64_t serial;
     unsigned refs;
 };
@@ -44,9 +43,8 @@ struct acl_book {
     unsigned own_version;
     char *own; /* this server's default token, in ACL_SECRET_MAX + 1 bytes */
     uint64_t serials;
-    unsigned n;
-    struct acl_who *who[BUCKETS];
-    struct acl_view *views[VIEW_BUCKETS];
+    struct hash_table who;
+    struct hash_table views;
 };
 
 /* Whom we know may have other rights by now. */
@@ -145,9 +143,9 @@ bool acl_book_hash(struct acl_book *b, struct slice secret, unsigned char hash[R
 static struct acl_view *view_get(struct acl_book *b, struct acl *acl)
 {
     uint64_t hash = acl_hash(acl);
-    struct acl_view **bucket = &b->views[hash % VIEW_BUCKETS];
-    for (struct acl_view *v = *bucket; v != NULL; v = v->next) {
-        if (v->hash == hash && acl_same(v->acl, acl)) {
+    HASH_TABLE_MATCHES(node, &b->views, hash) {
+        struct acl_view *v = container_of(node, struct acl_view, node);
+        if (acl_same(v->acl, acl)) {
             acl_free(acl);
             v->refs++;
             return v;
@@ -158,9 +156,8 @@ static struct acl_view *view_get(struct acl_book *b, struct acl *acl)
         acl_free(acl);
         return NULL;
     }
-    *v = (struct acl_view){
-        .next = *bucket, .acl = acl, .hash = hash, .serial = ++b->serials, .refs = 1};
-    *bucket = v;
+    *v = (struct acl_view){.acl = acl, .serial = ++b->serials, .refs = 1};
+    hash_table_insert(&b->views, &v->node, hash);
     return v;
 }
 
@@ -169,29 +166,28 @@ static void view_put(struct acl_book *b, struct acl_view *v)
     if (--v->refs > 0) {
         return;
     }
-    struct acl_view **at = &b->views[v->hash % VIEW_BUCKETS];
-    while (*at != v) {
-        at = &(*at)->next;
-    }
-    *at = v->next;
+    hash_table_remove(&b->views, &v->node);
     acl_free(v->acl);
     free(v);
 }
 
 /* ---- those who were seen ---- */
 
-static struct acl_who **bucket_of(struct acl_book *b, const unsigned char hash[REG_ACL_HASH])
+/* The table sees only two bytes of @hash, because it does not compare in constant time. */
+static uint64_t table_hash(const unsigned char hash[REG_ACL_HASH])
 {
-    return &b->who[(hash[0] | (unsigned)hash[1] << 8) % BUCKETS];
+    return hash[0] | (unsigned)hash[1] << 8;
 }
 
 static struct acl_who *look_up(struct acl_book *b, const unsigned char hash[REG_ACL_HASH])
 {
-    struct acl_who *w = *bucket_of(b, hash);
-    while (w != NULL && CRYPTO_memcmp(w->hash, hash, REG_ACL_HASH) != 0) {
-        w = w->next;
+    HASH_TABLE_MATCHES(node, &b->who, table_hash(hash)) {
+        struct acl_who *w = container_of(node, struct acl_who, node);
+        if (CRYPTO_memcmp(w->hash, hash, REG_ACL_HASH) == 0) {
+            return w;
+        }
     }
-    return w;
+    return NULL;
 }
 
 struct acl_who *acl_who_ref(struct acl_who *w)
@@ -213,43 +209,33 @@ void acl_who_unref(struct acl_who *w)
 
 static void forget(struct acl_book *b, struct acl_who *w)
 {
-    struct acl_who **at = bucket_of(b, w->hash);
-    while (*at != w) {
-        at = &(*at)->next;
-    }
-    *at = w->next;
+    hash_table_remove(&b->who, &w->node);
     w->kept = false;
-    b->n--;
     acl_who_unref(w);
 }
 
 /* Forget whom nobody refers to. */
 static void purge(struct acl_book *b)
 {
-    for (unsigned i = 0; i < BUCKETS; i++) {
-        struct acl_who *next;
-        for (struct acl_who *w = b->who[i]; w != NULL; w = next) {
-            next = w->next;
-            if (w->refs == 1) {
-                forget(b, w);
-            }
+    struct hash_cursor cursor = {0};
+    for (struct hash_node *node; (node = hash_table_next(&b->who, &cursor)) != NULL;) {
+        struct acl_who *w = container_of(node, struct acl_who, node);
+        if (w->refs == 1) {
+            forget(b, w);
         }
     }
 }
 
 static void keep(struct acl_book *b, struct acl_who *w)
 {
-    if (b->n >= ACL_BOOK_MAX) {
+    if (b->who.len >= ACL_BOOK_MAX) {
         purge(b);
     }
-    if (b->n >= ACL_BOOK_MAX) {
+    if (b->who.len >= ACL_BOOK_MAX) {
         return;
     }
-    struct acl_who **bucket = bucket_of(b, w->hash);
-    w->next = *bucket;
-    *bucket = acl_who_ref(w);
+    hash_table_insert(&b->who, &acl_who_ref(w)->node, table_hash(w->hash));
     w->kept = true;
-    b->n++;
 }
 
 static void on_token(struct reg_sub *sub)
@@ -494,6 +480,7 @@ struct acl_book *acl_book_new(struct reg_reader *rd, struct acl_config *c)
     b->rd = rd;
     b->config = c;
     b->generation = 1;
+    b->who.buckets_max = BUCKETS_MAX;
     b->policies = (struct reg_sub){.touched = on_policies};
     b->roles = (struct reg_sub){.touched = on_roles};
     list_init(&b->policies.link);
@@ -515,7 +502,9 @@ void acl_book_free(struct acl_book *b)
         return;
     }
     purge(b);
-    assert(b->n == 0);
+    assert(b->who.len == 0);
+    hash_table_fini(&b->who);
+    hash_table_fini(&b->views);
     reg_watch_remove(reg_reader_watch(b->rd), &b->policies);
     reg_watch_remove(reg_reader_watch(b->rd), &b->roles);
     EVP_MD_CTX_free(b->md);

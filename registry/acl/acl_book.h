@@ -9,6 +9,7 @@
 #ifndef REGISTRY_ACL_BOOK_H_
 #define REGISTRY_ACL_BOOK_H_
 
+#include "base/intrusive/hash_table.h"
 #include "base/rand.h"
 #include "registry/acl/acl_mode.h"
 
@@ -27,7 +28,7 @@ struct acl_who {
     /* Private. */
     struct acl_book *book;
     struct acl_view *shared;
-    struct acl_who *next; /* in its bucket */
+    struct hash_node node;
     unsigned refs;
     unsigned generation;
     int64_t used_s; /* when it was last noted in acl_config.used */

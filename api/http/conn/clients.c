@@ -1,5 +1,5 @@
-/* A hash table with chains, doubled when there are as many addresses as chains. Networks are in it
- * as addresses for multicast, from which nobody can call (RFC 4291, 2.7). */
+/* A hash table of addresses. Networks are in it as addresses for multicast, from which nobody can
+ * call (RFC 4291, 2.7). */
 #include "api/http/conn/clients.h"
 
 #include <assert.h>
@@ -10,12 +10,14 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/intrusive/hash_table.h"
+#include "base/list.h"
 #include "base/rand.h"
 
-enum { CHAINS_MIN = 64, NETWORK = 8 /* bytes */ };
+enum { NETWORK = 8 /* bytes */ };
 
 struct client {
-    struct client *next;    /* in its chain */
+    struct hash_node node;
     struct client *network; /* itself, if it has IPv4 */
     unsigned n;             /* connections, above 0 */
     atomic_uint n_waiting;  /* of them */
@@ -28,25 +30,19 @@ struct clients {
     uint64_t seed; /* of the hashes: clients choose their addresses */
     unsigned max;
     unsigned busy_max; /* 0: none */
-    size_t n;          /* addresses */
-    size_t n_chains;   /* a power of two */
-    struct client **chains;
+    struct hash_table by_address;
 };
 
 struct clients *clients_new(unsigned max)
 {
     assert(max > 0);
     struct clients *c = calloc(1, sizeof *c);
-    struct client **chains = calloc(CHAINS_MIN, sizeof(struct client *));
-    if (c == NULL || chains == NULL || pthread_mutex_init(&c->lock, NULL) != 0) {
-        free(chains);
+    if (c == NULL || pthread_mutex_init(&c->lock, NULL) != 0) {
         free(c);
         return NULL;
     }
     rand_bytes(&c->seed, sizeof c->seed);
     c->max = max;
-    c->n_chains = CHAINS_MIN;
-    c->chains = chains;
     return c;
 }
 
@@ -55,9 +51,9 @@ void clients_free(struct clients *c)
     if (c == NULL) {
         return;
     }
-    assert(c->n == 0);
+    assert(c->by_address.len == 0);
     (void)pthread_mutex_destroy(&c->lock); /* nobody is left to hold it */
-    free(c->chains);
+    hash_table_fini(&c->by_address);
     free(c);
 }
 
@@ -68,49 +64,22 @@ void clients_allow(struct clients *c, unsigned busy_max)
     (void)pthread_mutex_unlock(&c->lock);
 }
 
-/* Where the entry of @address is, or would be. */
-static struct client **place_of(struct clients *c, const unsigned char *address)
-{
-    uint64_t hash = hash64(c->seed, slice_of((const char *)address, ACCESS_ADDRESS));
-    struct client **at = &c->chains[hash & (c->n_chains - 1)];
-    while (*at != NULL && memcmp((*at)->address, address, ACCESS_ADDRESS) != 0) {
-        at = &(*at)->next;
-    }
-    return at;
-}
-
-/* Without memory the chains grow longer. */
-static void grow(struct clients *c)
-{
-    struct client **old = c->chains;
-    const size_t n_old = c->n_chains;
-    struct client **chains = c->n < n_old ? NULL : calloc(2 * n_old, sizeof(struct client *));
-    if (chains == NULL) {
-        return;
-    }
-    c->chains = chains;
-    c->n_chains = 2 * n_old;
-    for (size_t i = 0; i < n_old; i++) {
-        while (old[i] != NULL) {
-            struct client *one = old[i];
-            old[i] = one->next;
-            one->next = NULL;
-            *place_of(c, one->address) = one;
-        }
-    }
-    free(old);
-}
-
 /* One more for @address. NULL without memory. */
 static struct client *take(struct clients *c, const unsigned char *address)
 {
-    struct client **at = place_of(c, address);
-    struct client *one = *at != NULL ? *at : calloc(1, sizeof *one);
-    if (one != NULL && one->n++ == 0) {
+    const uint64_t hash = hash64(c->seed, slice_of((const char *)address, ACCESS_ADDRESS));
+    HASH_TABLE_MATCHES(node, &c->by_address, hash) {
+        struct client *known = container_of(node, struct client, node);
+        if (memcmp(known->address, address, ACCESS_ADDRESS) == 0) {
+            known->n++;
+            return known;
+        }
+    }
+    struct client *one = calloc(1, sizeof *one);
+    if (one != NULL) {
+        one->n = 1;
         memcpy(one->address, address, ACCESS_ADDRESS);
-        *at = one;
-        c->n++;
-        grow(c);
+        hash_table_insert(&c->by_address, &one->node, hash);
     }
     return one;
 }
@@ -119,9 +88,8 @@ static void release(struct clients *c, struct client *one)
 {
     assert(one->n > 0);
     if (--one->n == 0) {
-        *place_of(c, one->address) = one->next;
+        hash_table_remove(&c->by_address, &one->node);
         free(one);
-        c->n--;
     }
 }
 

@@ -10,14 +10,14 @@
 
 #include "base/err.h"
 #include "base/hash.h"
+#include "base/intrusive/hash_table.h"
 #include "base/rand.h"
 
-enum { BUCKETS_MIN = 256, HEAP_MIN = 64 };
+enum { HEAP_MIN = 64 };
 
 struct group {
     struct blocking *blocking;
-    struct group *next; /* in its bucket */
-    uint64_t hash;
+    struct hash_node node;
     uint64_t index;
     struct list waiters;
     struct list waking;
@@ -43,9 +43,7 @@ struct group {
 
 struct blocking {
     struct reg_watch *watch;
-    struct group **buckets;
-    size_t n_buckets; /* a power of two */
-    size_t n_groups;
+    struct hash_table groups;
     size_t names; /* their bytes */
     uint64_t names_max;
     uint64_t seed; /* of the hashes: clients choose the names */
@@ -68,12 +66,6 @@ struct blocking *blocking_new(struct reg_watch *watch, uint64_t names_max)
     b->watch = watch;
     b->names_max = names_max;
     rand_bytes(&b->seed, sizeof b->seed);
-    b->n_buckets = BUCKETS_MIN;
-    b->buckets = calloc(b->n_buckets, sizeof(struct group *));
-    if (b->buckets == NULL) {
-        free(b);
-        return NULL;
-    }
     list_init(&b->dirty);
     list_init(&b->signalled);
     list_init(&b->waking);
@@ -86,8 +78,8 @@ void blocking_free(struct blocking *b)
         return;
     }
     assert(b->n == 0);
-    assert(b->n_groups == 0);
-    free(b->buckets);
+    assert(b->groups.len == 0);
+    hash_table_fini(&b->groups);
     free(b->heap);
     free(b);
 }
@@ -210,47 +202,19 @@ static void (*const on_touched_at[])(struct reg_sub *sub) = {on_touched_0, on_to
 static_assert(sizeof on_touched_at / sizeof on_touched_at[0] == API_WATCH_MAX,
               "one callback per place");
 
-/* Double the table when it is full. Failing to is no error: chains grow longer. */
-static void grow(struct blocking *b)
-{
-    if (b->n_groups < b->n_buckets) {
-        return;
-    }
-    size_t n = 2 * b->n_buckets;
-    struct group **buckets = calloc(n, sizeof(struct group *));
-    if (buckets == NULL) {
-        return;
-    }
-    for (size_t i = 0; i < b->n_buckets; i++) {
-        struct group *next;
-        for (struct group *g = b->buckets[i]; g != NULL; g = next) {
-            next = g->next;
-            g->next = buckets[g->hash & (n - 1)];
-            buckets[g->hash & (n - 1)] = g;
-        }
-    }
-    free(b->buckets);
-    b->buckets = buckets;
-    b->n_buckets = n;
-}
-
 static struct group *group_new(struct blocking *b, uint64_t hash, struct slice key)
 {
     struct group *g = b->names + key.len > b->names_max ? NULL : malloc(sizeof *g + key.len);
     if (g == NULL) {
         return NULL;
     }
-    grow(b);
-    *g = (struct group){.blocking = b, .hash = hash, .key_len = key.len};
+    *g = (struct group){.blocking = b, .key_len = key.len};
     memcpy(g->key, key.p, key.len);
     list_init(&g->waiters);
     list_init(&g->waking);
     list_init(&g->dirty_link);
     list_init(&g->waking_link);
-    struct group **bucket = &b->buckets[hash & (b->n_buckets - 1)];
-    g->next = *bucket;
-    *bucket = g;
-    b->n_groups++;
+    hash_table_insert(&b->groups, &g->node, hash);
     b->names += key.len;
     return g;
 }
@@ -280,13 +244,7 @@ static void free_if_unused(struct group *g)
         return;
     }
     struct blocking *b = g->blocking;
-    struct group **at = &b->buckets[g->hash & (b->n_buckets - 1)];
-    while (*at != g) {
-        assert(*at != NULL);
-        at = &(*at)->next;
-    }
-    *at = g->next;
-    b->n_groups--;
+    hash_table_remove(&b->groups, &g->node);
     b->names -= g->key_len;
     list_remove(&g->dirty_link);
     list_remove(&g->waking_link);
@@ -304,8 +262,9 @@ static uint64_t hash_of(const struct blocking *b, struct slice key)
 struct group *group_find(struct blocking *b, struct slice key)
 {
     uint64_t hash = hash_of(b, key);
-    for (struct group *g = b->buckets[hash & (b->n_buckets - 1)]; g != NULL; g = g->next) {
-        if (g->hash == hash && slice_eq(group_key(g), key)) {
+    HASH_TABLE_MATCHES(node, &b->groups, hash) {
+        struct group *g = container_of(node, struct group, node);
+        if (slice_eq(group_key(g), key)) {
             return g;
         }
     }

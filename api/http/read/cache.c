@@ -1,4 +1,4 @@
-/* How: chained hash table with a fixed number of buckets, entries also in one list by last use
+/* How: a hash table with a limited number of buckets, entries also in one list by last use
  * (newest last). A touched entry frees itself inside the callback. */
 #include "api/http/read/cache.h"
 
@@ -7,15 +7,15 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/intrusive/hash_table.h"
 #include "base/rand.h"
 
-enum { BUCKETS = 4096 }; /* 32 KiB; with 16 MiB of small answers a chain is some 8 long */
+enum { BUCKETS_MAX = 4096 }; /* 32 KiB; with 16 MiB of small answers a chain is some 8 long */
 
 struct entry {
-    struct entry *next; /* in its bucket */
+    struct hash_node node;
     struct list used;
     struct cache *cache;
-    uint64_t hash;
     struct answer *answer;
     uint64_t until_ms; /* 0: as long as nothing is touched */
     struct reg_sub subs[API_WATCH_MAX];
@@ -31,7 +31,7 @@ struct cache {
     uint64_t bytes_max;
     uint64_t hits;
     struct list used;
-    struct entry *buckets[BUCKETS];
+    struct hash_table entries;
 };
 
 struct cache *cache_new(struct reg_watch *watch, uint64_t bytes_max)
@@ -40,6 +40,7 @@ struct cache *cache_new(struct reg_watch *watch, uint64_t bytes_max)
     if (c != NULL) {
         c->watch = watch;
         c->bytes_max = bytes_max;
+        c->entries.buckets_max = BUCKETS_MAX;
         rand_bytes(&c->seed, sizeof c->seed);
         list_init(&c->used);
     }
@@ -55,12 +56,7 @@ static size_t entry_size(const struct entry *e)
 static void drop(struct entry *e)
 {
     struct cache *c = e->cache;
-    struct entry **at = &c->buckets[e->hash % BUCKETS];
-    while (*at != e) {
-        assert(*at != NULL);
-        at = &(*at)->next;
-    }
-    *at = e->next;
+    hash_table_remove(&c->entries, &e->node);
     list_remove(&e->used);
     for (unsigned i = 0; i < e->n_subs; i++) {
         reg_watch_remove(c->watch, &e->subs[i]);
@@ -76,6 +72,7 @@ void cache_free(struct cache *c)
 {
     if (c != NULL) {
         cache_clear(c);
+        hash_table_fini(&c->entries);
         free(c);
     }
 }
@@ -89,8 +86,9 @@ void cache_clear(struct cache *c)
 
 static struct entry *find(struct cache *c, uint64_t hash, struct slice key)
 {
-    for (struct entry *e = c->buckets[hash % BUCKETS]; e != NULL; e = e->next) {
-        if (e->hash == hash && slice_eq(slice_of(e->key, e->key_len), key)) {
+    HASH_TABLE_MATCHES(node, &c->entries, hash) {
+        struct entry *e = container_of(node, struct entry, node);
+        if (slice_eq(slice_of(e->key, e->key_len), key)) {
             return e;
         }
     }
@@ -151,13 +149,10 @@ static struct entry *entry_new(struct cache *c, struct slice key, struct answer 
     if (e == NULL) {
         return NULL;
     }
-    *e = (struct entry){
-        .cache = c, .hash = hash64(c->seed, key), .answer = answer_ref(a), .key_len = key.len};
+    *e = (struct entry){.cache = c, .answer = answer_ref(a), .key_len = key.len};
     a->cached_total = &c->bytes;
     memcpy(e->key, key.p, key.len);
-    struct entry **bucket = &c->buckets[e->hash % BUCKETS];
-    e->next = *bucket;
-    *bucket = e;
+    hash_table_insert(&c->entries, &e->node, hash64(c->seed, key));
     list_push(&c->used, &e->used);
     c->bytes += entry_size(e);
     return e;

@@ -16,6 +16,7 @@ REGISTRY = (
 # The layers from the bottom up. A folder may include its own layer and the layers before it.
 LAYERS = [
     ["base", "base/log"],
+    ["base/intrusive"],
     ["base/text"],
     ["base/tls"],
     ["base/process"],
