@@ -113,7 +113,7 @@ enum hc_alias_source hc_alias_fetch(struct hc_check *check, struct slice node)
         fetch->source = HC_ALIAS_PENDING;
         hc_schedule_clear(&hc->loop.schedule, &fetch->timer);
     }
-    if (!fetch->in_flight && !fetch->timer.set) {
+    if (!fetch->in_flight && !heap_is_set(&fetch->timer.node)) {
         alias_fetch_submit(fetch);
     }
     return fetch->source;

@@ -60,7 +60,7 @@ static void follow_take_written(struct hc_check *check, const struct reg_check *
     hc_output_drop(check);
     check->has_result = false;
     hc_reap_reset(check);
-    if (check->kind == REG_PROBE_TTL && !check->timer.set) {
+    if (check->kind == REG_PROBE_TTL && !heap_is_set(&check->timer.node)) {
         hc_check_start(check);
     }
 }
@@ -202,7 +202,7 @@ void hc_on_follow(struct hc_timer *timer, uint64_t now_ns)
 /* Have hc_follow() called when it is time. */
 static void follow_soon(struct hc *hc)
 {
-    if (!hc->follow.set && !hc->stopping) {
+    if (!heap_is_set(&hc->follow.node) && !hc->stopping) {
         hc_schedule_set(&hc->loop.schedule, &hc->follow, hc->follow_after_ns);
     }
 }

@@ -56,7 +56,7 @@ static void on_turn(struct hc_timer *timer, uint64_t now_ns)
 static void on_async(uv_async_t *async)
 {
     struct hc *hc = container_of(async, struct hc, mailbox.handle);
-    if (hc->turn.set && !atomic_load(&hc->stop)) {
+    if (heap_is_set(&hc->turn.node) && !atomic_load(&hc->stop)) {
         return; /* that timer will call hc_turn() */
     }
     hc_turn(hc);

@@ -142,12 +142,12 @@ void hc_reap_start(struct hc_check *check)
         return;
     }
     hc->has_reap_timers = true;
-    if (!hc->reap.set) {
+    if (!heap_is_set(&hc->reap.node)) {
         hc_schedule_set(&hc->loop.schedule, &hc->reap,
                         check->critical_since_ns + (uint64_t)hc->options.reap_interval_ns);
     }
     const uint64_t soon_ns = check->critical_since_ns + UPTIME_STEP_MIN_NS;
-    if (!hc_is_client_agent(hc) && (!hc->uptime.set || hc->uptime.due_ns > soon_ns)) {
+    if (!hc_is_client_agent(hc) && (!heap_is_set(&hc->uptime.node) || hc->uptime.node.due > soon_ns)) {
         hc_schedule_set(&hc->loop.schedule, &hc->uptime, soon_ns);
     }
 }
@@ -177,7 +177,7 @@ static void uptime_visit(struct hc_check *check)
         hc->shortest_timer_ns = length_ns;
     }
     /* A server that restarts often would never reach its first regular round of reaping. */
-    if (!hc->has_reaped && hc->reap.due_ns > hc_loop_now() && inherited_timer_expired(check)) {
+    if (!hc->has_reaped && hc->reap.node.due > hc_loop_now() && inherited_timer_expired(check)) {
         hc_schedule_set(&hc->loop.schedule, &hc->reap, hc_loop_now());
     }
 }

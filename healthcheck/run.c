@@ -57,7 +57,7 @@ static uint64_t run_align_ns(const struct hc_check *check, uint64_t due_ns)
 static uint64_t run_next_ns(const struct hc_check *check, uint64_t now, uint64_t took_ns)
 {
     uint64_t interval = (uint64_t)check->interval_ns;
-    uint64_t next = check->timer.due_ns + took_ns + interval;
+    uint64_t next = check->timer.node.due + took_ns + interval;
     return next > now ? next : now + interval - (now - next) % interval;
 }
 
@@ -168,7 +168,7 @@ static struct hc_run *run_take(struct hc *hc)
 static uint64_t ready_first_due(const struct list *ready)
 {
     return list_empty(ready) ? UINT64_MAX
-                             : container_of(ready->next, struct hc_check, ready)->timer.due_ns;
+                             : container_of(ready->next, struct hc_check, ready)->timer.node.due;
 }
 
 /* The list whose first check is the next to run: the one that came due first. Slow checks may have
@@ -216,7 +216,7 @@ static void run_start(struct hc_run *run, struct hc_check *check)
     int rc = reg_check_decode(buf_slice(&check->def), &run->view);
     assert(rc == 0); /* we encoded it */
     (void)rc;
-    metrics_observe_ns(hc->metrics.late, run->began_ns - check->timer.due_ns);
+    metrics_observe_ns(hc->metrics.late, run->began_ns - check->timer.node.due);
     run->check = check;
     check->run = run;
     run->probe.resting = check->resting;

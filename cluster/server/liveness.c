@@ -95,10 +95,7 @@ void tracked_describe(struct tracker *tracker,
 
 struct tracked_agent *tracked_new(struct tracker *tracker, struct slice name)
 {
-    const size_t count = tracker->n_agents + 1;
-    if (count > TRACKER_AGENTS_MAX || !deadline_heap_reserve(&tracker->missing, count) ||
-        !deadline_heap_reserve(&tracker->leaving, count) ||
-        !deadline_heap_reserve(&tracker->failed, count)) {
+    if (tracker->n_agents >= TRACKER_AGENTS_MAX) {
         return NULL;
     }
     struct tracked_agent *agent = calloc(1, sizeof *agent + name.len);
@@ -147,7 +144,7 @@ void tracked_set_state(struct tracker *tracker,
     tracker->n_failed -= agent->state == TRACKED_FAILED;
     tracker->n_failed += state == TRACKED_FAILED;
     agent->state = state;
-    deadline_clear(&agent->deadline);
+    heap_remove(&agent->deadline);
     list_remove(&agent->unreported_link);
     switch (state) {
         case TRACKED_UNREPORTED:
@@ -169,7 +166,7 @@ void tracked_set_state(struct tracker *tracker,
 
 static void tracked_await(struct tracker *tracker, struct tracked_agent *agent, uint64_t due_ms)
 {
-    deadline_set(&agent->deadline, agent->leaving ? &tracker->leaving : &tracker->missing, due_ms);
+    heap_set(agent->leaving ? &tracker->leaving : &tracker->missing, &agent->deadline, due_ms);
 }
 
 static void tracked_fail(struct tracker *tracker,
@@ -179,7 +176,7 @@ static void tracked_fail(struct tracker *tracker,
 {
     tracked_set_state(tracker, agent, TRACKED_FAILED);
     agent->remove_ms = remove_ms;
-    deadline_set(&agent->deadline, &tracker->failed, MIN(remove_ms, now_ms + VERIFY_MS));
+    heap_set(&tracker->failed, &agent->deadline, MIN(remove_ms, now_ms + VERIFY_MS));
 }
 
 void tracked_leave(struct tracker *tracker, struct tracked_agent *agent)
@@ -188,7 +185,7 @@ void tracked_leave(struct tracker *tracker, struct tracked_agent *agent)
     if (agent->state == TRACKED_FAILED) {
         tracked_set_state(tracker, agent, TRACKED_REMOVED);
     } else if (agent->state == TRACKED_LOST || agent->state == TRACKED_ORPHANED) {
-        tracked_await(tracker, agent, agent->deadline.due_ms);
+        tracked_await(tracker, agent, agent->deadline.due);
     }
 }
 
@@ -294,17 +291,16 @@ static bool tracker_pass_throttle(struct tracker *tracker)
 }
 
 /* Fails or removes the agents of @heap that have not returned. Returns the next time to do so. */
-static uint64_t tracker_expire(struct tracker *tracker, struct deadline_heap *heap, uint64_t now_ms)
+static uint64_t tracker_expire(struct tracker *tracker, struct heap *heap, uint64_t now_ms)
 {
     for (unsigned i = 0; i < STEP_WORK_MAX; i++) {
-        struct deadline *first = deadline_heap_first(heap);
+        struct heap_node *first = heap->first;
         if (first == NULL) {
             return UINT64_MAX;
         }
         /* Agents that keep losing their connections delay a failure only for a limited time. */
-        const uint64_t latest_ms =
-            first->due_ms + tracker_storm_us(tracker, tracker->n_agents) / 1000;
-        const uint64_t due_ms = MAX(first->due_ms, MIN(tracker->storm_us / 1000, latest_ms));
+        const uint64_t latest_ms = first->due + tracker_storm_us(tracker, tracker->n_agents) / 1000;
+        const uint64_t due_ms = MAX(first->due, MIN(tracker->storm_us / 1000, latest_ms));
         if (now_ms < due_ms) {
             return due_ms;
         }
@@ -328,8 +324,8 @@ static uint64_t tracker_expire_failed(struct tracker *tracker, uint64_t now_ms)
 {
     const uint64_t confirmed_ms = tracker_confirmed_ms(tracker);
     for (unsigned i = 0; i < STEP_WORK_MAX; i++) {
-        struct deadline *first = deadline_heap_first(&tracker->failed);
-        if (first == NULL || first->due_ms > confirmed_ms) {
+        struct heap_node *first = tracker->failed.first;
+        if (first == NULL || first->due > confirmed_ms) {
             return UINT64_MAX;
         }
         struct tracked_agent *agent = container_of(first, struct tracked_agent, deadline);
@@ -539,8 +535,5 @@ void tracker_free(struct tracker *tracker)
     tracker_free_servers(tracker);
     tdestroy(tracker->by_id, tracked_keep_key);
     tdestroy(tracker->by_name, tracked_free_key);
-    deadline_heap_fini(&tracker->missing);
-    deadline_heap_fini(&tracker->leaving);
-    deadline_heap_fini(&tracker->failed);
     free(tracker);
 }

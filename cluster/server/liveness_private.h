@@ -6,7 +6,7 @@
 #ifndef CLUSTER_SERVER_LIVENESS_PRIVATE_H_
 #define CLUSTER_SERVER_LIVENESS_PRIVATE_H_
 
-#include "cluster/server/deadline_heap.h"
+#include "base/intrusive/heap.h"
 #include "cluster/server/liveness.h"
 
 /*                 ┌─ its connection ends ─► LOST ──────────────────┬─► FAILED
@@ -38,7 +38,7 @@ struct tracked_agent {
     uint64_t newest_ms;   /* when its newest connection began */
     uint64_t reconnect_timeout_ms;
     uint64_t remove_ms; /* in TRACKED_FAILED */
-    struct deadline deadline;
+    struct heap_node deadline;
     struct list connections;
     struct list unreported_link;
     struct list write_link;
@@ -86,7 +86,7 @@ struct tracker {
     struct list unreported;
     struct list writes;
     /* The deadlines of agents that will fail, will be removed, and have failed. */
-    struct deadline_heap missing, leaving, failed;
+    struct heap missing, leaving, failed;
 
     bool has_servers;
     bool after_election;    /* no unreported agent has had a deadline yet */

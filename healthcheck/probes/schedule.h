@@ -12,19 +12,15 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/intrusive/heap.h"
+
 #define HC_NEVER UINT64_MAX
 
 struct hc_timer {
-    uint64_t due_ns;
+    struct heap_node node; /* in nanoseconds */
     /* The time has come; @now_ns is that of hc_schedule_step(). May set or clear any timer and free
      * the memory of this one. */
     void (*fire)(struct hc_timer *timer, uint64_t now_ns);
-    /* Private: the node of a pairing heap. `prev` is the parent for a first child, else the sibling
-     * before it. */
-    struct hc_timer *child;
-    struct hc_timer *next;
-    struct hc_timer *prev;
-    bool set;
 };
 
 /* When the loop wakes later than this after the time that was set, time was lost: the thread, or
@@ -33,7 +29,7 @@ struct hc_timer {
 #define HC_FROZEN_NS ((uint64_t)1000000000)
 
 struct hc_schedule {
-    struct hc_timer *root;
+    struct heap timers;
     size_t count;
     uint64_t lost_ns; /* in all, as hc_schedule_woke() found it */
     uint64_t frozen_ns; /* the part of it that was lost in delays of at least HC_FROZEN_NS */

@@ -8,12 +8,9 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/err.h"
 #include "base/hash.h"
 #include "base/intrusive/hash_table.h"
 #include "base/rand.h"
-
-enum { HEAP_MIN = 64 };
 
 struct group {
     struct blocking *blocking;
@@ -52,9 +49,8 @@ struct blocking {
     uint64_t room_us; /* when the next signal may go out */
     struct list waking;
     size_t answer_bytes;  /* of the groups in @waking */
-    struct waiter **heap; /* by deadline, the earliest first */
-    uint32_t n;
-    uint32_t cap;
+    struct heap deadlines;
+    size_t n; /* waiters */
 };
 
 struct blocking *blocking_new(struct reg_watch *watch, uint64_t names_max)
@@ -80,72 +76,7 @@ void blocking_free(struct blocking *b)
     assert(b->n == 0);
     assert(b->groups.len == 0);
     hash_table_fini(&b->groups);
-    free(b->heap);
     free(b);
-}
-
-/* ---- the heap ---- */
-
-static void heap_place(struct blocking *b, uint32_t at, struct waiter *w)
-{
-    b->heap[at] = w;
-    w->place = at;
-}
-
-static void heap_up(struct blocking *b, uint32_t at, struct waiter *w)
-{
-    while (at > 0 && b->heap[(at - 1) / 2]->deadline_ms > w->deadline_ms) {
-        heap_place(b, at, b->heap[(at - 1) / 2]);
-        at = (at - 1) / 2;
-    }
-    heap_place(b, at, w);
-}
-
-static void heap_down(struct blocking *b, uint32_t at, struct waiter *w)
-{
-    for (;;) {
-        uint32_t child = 2 * at + 1;
-        if (child >= b->n) {
-            break;
-        }
-        child += child + 1 < b->n && b->heap[child + 1]->deadline_ms < b->heap[child]->deadline_ms;
-        if (b->heap[child]->deadline_ms >= w->deadline_ms) {
-            break;
-        }
-        heap_place(b, at, b->heap[child]);
-        at = child;
-    }
-    heap_place(b, at, w);
-}
-
-static int heap_add(struct blocking *b, struct waiter *w)
-{
-    if (b->n == b->cap) {
-        uint32_t cap = b->cap == 0 ? HEAP_MIN : 2 * b->cap;
-        struct waiter **heap = realloc(b->heap, cap * sizeof(struct waiter *));
-        if (heap == NULL) {
-            return E_NOMEM;
-        }
-        b->heap = heap;
-        b->cap = cap;
-    }
-    heap_up(b, b->n++, w);
-    return 0;
-}
-
-static void heap_remove(struct blocking *b, struct waiter *w)
-{
-    assert(w->place < b->n && b->heap[w->place] == w);
-    struct waiter *last = b->heap[--b->n];
-    if (last == w) {
-        return;
-    }
-    uint32_t at = w->place;
-    if (at > 0 && b->heap[(at - 1) / 2]->deadline_ms > last->deadline_ms) {
-        heap_up(b, at, last);
-    } else {
-        heap_down(b, at, last);
-    }
 }
 
 /* ---- groups ---- */
@@ -403,17 +334,14 @@ void group_set(struct group *g, uint64_t index, struct answer *answer, bool all)
 
 /* ---- waiters ---- */
 
-int waiter_park(struct group *g, struct waiter *w, uint64_t index, uint64_t deadline_ms)
+void waiter_park(struct group *g, struct waiter *w, uint64_t index, uint64_t deadline_ms)
 {
     assert(w->group == NULL);
     w->index = index;
-    w->deadline_ms = deadline_ms;
-    if (heap_add(g->blocking, w) != 0) {
-        return E_NOMEM;
-    }
     w->group = g;
     list_push(&g->waiters, &w->link);
-    return 0;
+    heap_set(&g->blocking->deadlines, &w->deadline, deadline_ms);
+    g->blocking->n++;
 }
 
 void waiter_unpark(struct waiter *w)
@@ -422,7 +350,8 @@ void waiter_unpark(struct waiter *w)
     if (g == NULL) {
         return;
     }
-    heap_remove(g->blocking, w);
+    heap_remove(&w->deadline);
+    g->blocking->n--;
     list_remove(&w->link);
     w->group = NULL;
     acl_who_unref(w->who);
@@ -506,23 +435,31 @@ struct waiter *blocking_take_woken(struct blocking *b, struct answer **answer)
 
 struct waiter *blocking_due(struct blocking *b, uint64_t now_ms)
 {
-    return b->n > 0 && b->heap[0]->deadline_ms <= now_ms ? b->heap[0] : NULL;
+    struct heap_node *first = b->deadlines.first;
+    return first != NULL && first->due <= now_ms ? container_of(first, struct waiter, deadline)
+                                                 : NULL;
 }
 
 void blocking_hurry(struct blocking *b, bool (*still)(void *arg, struct waiter *w), void *arg)
 {
-    for (uint32_t i = 0; i < b->n; i++) {
-        struct waiter *w = b->heap[i];
-        if (w->deadline_ms != 0 && !still(arg, w)) {
-            w->deadline_ms = 0;
-            heap_up(b, i, w); /* what comes to this place was looked at before */
+    struct hash_cursor cursor = {0};
+    for (struct hash_node *node; (node = hash_table_next(&b->groups, &cursor)) != NULL;) {
+        struct group *g = container_of(node, struct group, node);
+        struct list *const lists[] = {&g->waiters, &g->waking};
+        for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++) {
+            for (struct list *link = lists[i]->next; link != lists[i]; link = link->next) {
+                struct waiter *w = container_of(link, struct waiter, link);
+                if (w->deadline.due != 0 && !still(arg, w)) {
+                    heap_set(&b->deadlines, &w->deadline, 0);
+                }
+            }
         }
     }
 }
 
 uint64_t blocking_deadline(const struct blocking *b)
 {
-    const uint64_t due_ms = b->n == 0 ? UINT64_MAX : b->heap[0]->deadline_ms;
+    const uint64_t due_ms = heap_next_due(&b->deadlines);
     const uint64_t room_ms = list_empty(&b->signalled) ? UINT64_MAX : b->room_us / 1000 + 1;
     return due_ms < room_ms ? due_ms : room_ms;
 }

@@ -198,7 +198,7 @@ enum read_index_origin read_index_origin(struct request *r, uint64_t index)
     return current ? READ_INDEX_FOREIGN : READ_INDEX_AHEAD;
 }
 
-/* Park @r's connection in @g and free @r; without memory answer 503 instead. */
+/* Park @r's connection in @g and free @r. */
 static void read_park(struct request *r, struct group *g, const struct read_options *o)
 {
     struct exchange *x = r->exchange;
@@ -213,19 +213,16 @@ static void read_park(struct request *r, struct group *g, const struct read_opti
         deadline_ms = soon_ms < deadline_ms ? soon_ms : deadline_ms;
         index = group_index(g);
     }
-    if (waiter_park(g, &x->waiter, index, deadline_ms) != 0) {
-        request_reject(r, 503, "Too many blocking queries");
-        return;
-    }
+    waiter_park(g, &x->waiter, index, deadline_ms);
     x->request = NULL;
     x->ops->waits(x, true);
     log_debug("agent.http", "Blocking query started waiting: index=%llu",
               (unsigned long long)o->index);
     request_audit(r, 0, SLICE_LIT(""));
     x->waiter.who = r->pub.who;
-    x->waiter.needs_servers = read_client_needs_servers(r);
-    x->waiter.open = r->pub.acl == NULL;
-    x->waiter.ahead = origin == READ_INDEX_AHEAD ? READ_AHEAD_CHECKS : 0;
+    x->wait_needs_servers = read_client_needs_servers(r);
+    x->wait_without_acls = r->pub.acl == NULL;
+    x->wait_checks_ahead = origin == READ_INDEX_AHEAD ? READ_AHEAD_CHECKS : 0;
     r->loop->has_waiters_ahead = r->loop->has_waiters_ahead || origin == READ_INDEX_AHEAD;
     r->pub.who = NULL;
     request_close(r);

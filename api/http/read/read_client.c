@@ -33,7 +33,7 @@ bool read_client_needs_servers(const struct request *r)
 static bool read_client_keeps_waiting(void *arg, struct waiter *w)
 {
     (void)arg;
-    return !w->needs_servers;
+    return !waiter_exchange(w)->wait_needs_servers;
 }
 
 void read_client_wake_strict(struct api_loop *a)

@@ -120,7 +120,7 @@ static bool parked_recheck_rights(struct api_loop *a,
     *now = NULL;
     *same = true;
     if (w->who == NULL) {
-        *same = !w->open || !loop_has_acls(a);
+        *same = !waiter_exchange(w)->wait_without_acls || !loop_has_acls(a);
         return *same;
     }
     bool any = acl_book_again(a->book, w->who, authorize_now_ns(a), now) == 0;
@@ -160,7 +160,7 @@ static struct answer *parked_find_cached(struct api_loop *a, const struct group 
 /* Answer a parked query whose time is up, with what there is now. */
 static void parked_answer_overdue(struct api_loop *a, struct waiter *w)
 {
-    struct exchange *x = container_of(w, struct exchange, waiter);
+    struct exchange *x = waiter_exchange(w);
     struct group *g = w->group;
     struct acl_who *who;
     bool same;
@@ -186,7 +186,7 @@ static void parked_answer_overdue(struct api_loop *a, struct waiter *w)
 static bool parked_may_the_same(void *arg, struct waiter *w)
 {
     struct api_loop *a = arg;
-    return w->who == NULL ? !w->open || !loop_has_acls(a)
+    return w->who == NULL ? !waiter_exchange(w)->wait_without_acls || !loop_has_acls(a)
                           : acl_book_holds(a->book, w->who, authorize_now_ns(a));
 }
 
@@ -202,10 +202,11 @@ void read_recheck_rights(struct api_loop *a)
 static bool parked_index_may_be_valid(void *arg, struct waiter *w)
 {
     struct api_loop *a = arg;
-    if (w->ahead == 0) {
+    struct exchange *x = waiter_exchange(w);
+    if (x->wait_checks_ahead == 0) {
         return true;
     }
-    if (--w->ahead > 0) {
+    if (--x->wait_checks_ahead > 0) {
         a->has_waiters_ahead = true;
         return true;
     }
@@ -259,7 +260,7 @@ void read_wake_turn(struct api_loop *a)
         } else if ((w = blocking_take_woken(a->blocking, &answer)) != NULL) {
             log_debug("agent.http", "Blocking query woken: index=%llu",
                       (unsigned long long)answer->index);
-            exchange_answer(container_of(w, struct exchange, waiter), answer, false);
+            exchange_answer(waiter_exchange(w), answer, false);
             answer_unref(answer);
         } else {
             break;

@@ -7,6 +7,7 @@
 #define API_HTTP_REQUEST_EXCHANGE_H_
 
 #include "api/http/request/loop.h"
+#include "base/intrusive/heap.h"
 
 struct exchange;
 
@@ -54,12 +55,8 @@ struct waiter {
     struct list link;
     struct group *group; /* NULL: it is not parked */
     uint64_t index;
-    uint64_t deadline_ms;
-    struct acl_who *who; /* a reference to the caller's token, or NULL */
-    uint32_t place;      /* in the heap */
-    bool open;           /* ACLs were off when the query arrived */
-    bool needs_servers;  /* it returns when its client agent is disconnected: read_client.h */
-    uint8_t ahead;       /* its index is above the store's: checks left in read_recheck_ahead() */
+    struct heap_node deadline; /* in milliseconds */
+    struct acl_who *who;       /* a reference to the caller's token, or NULL */
 };
 
 struct exchange {
@@ -78,7 +75,16 @@ struct exchange {
     bool accepts_gzip;
     bool no_body; /* HEAD */
     bool body_paused;
+    /* These fields belong to `waiter`. Here they use a byte that would be padding. */
+    bool wait_without_acls : 1;     /* ACLs were off when the query arrived */
+    bool wait_needs_servers : 1;    /* it returns when its client agent is disconnected */
+    unsigned wait_checks_ahead : 2; /* the checks left in read_recheck_ahead() */
 };
+
+static inline struct exchange *waiter_exchange(struct waiter *w)
+{
+    return container_of(w, struct exchange, waiter);
+}
 
 /* Sends @answer, which is borrowed. With @linger, the rest of the request is discarded, and a
  * connection that carries nothing else is closed. */

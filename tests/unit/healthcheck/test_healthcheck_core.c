@@ -199,7 +199,7 @@ static void timers_fire_in_order_of_their_deadlines(void **state)
     assert_int_equal(s.count, 0);
     for (size_t i = 0; i < N; i++) {
         bool cleared = i % 7 == 1;
-        assert_int_equal(items[i].fired_at, cleared ? 0 : items[i].timer.due_ns);
+        assert_int_equal(items[i].fired_at, cleared ? 0 : items[i].timer.node.due);
         assert_int_equal(items[i].order == 0, cleared);
     }
     free(items);
