@@ -33,16 +33,11 @@ void date_format(struct buf *b, int64_t ns)
 /* @n digits at @at, and @after behind them; '\0': anything. False: something else stands there. */
 static bool number(struct slice s, size_t at, size_t n, char after, int64_t *v)
 {
-    if (at + n + (after != '\0') > s.len) {
+    uint64_t value;
+    if (at + n + (after != '\0') > s.len || !slice_to_u64(slice_of(s.p + at, n), 9999, &value)) {
         return false;
     }
-    *v = 0;
-    for (size_t i = at; i < at + n; i++) {
-        if (s.p[i] < '0' || s.p[i] > '9') {
-            return false;
-        }
-        *v = *v * 10 + (s.p[i] - '0');
-    }
+    *v = (int64_t)value;
     return after == '\0' || s.p[at + n] == after;
 }
 

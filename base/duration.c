@@ -33,26 +33,6 @@ static bool is_digit(char c)
     return c >= '0' && c <= '9';
 }
 
-/* Digits before the point; false on overflow. */
-static bool leading_int(struct slice *s, uint64_t *v, bool *any)
-{
-    *v = 0;
-    *any = false;
-    while (s->len > 0 && is_digit(s->p[0])) {
-        if (*v > NS_MAX / 10) {
-            return false;
-        }
-        *v = *v * 10 + (uint64_t)(s->p[0] - '0');
-        if (*v > NS_MAX) {
-            return false;
-        }
-        *any = true;
-        s->p++;
-        s->len--;
-    }
-    return true;
-}
-
 /* Digits behind the point as v / scale; those beyond what fits are dropped, as in Go. */
 static void fraction(struct slice *s, uint64_t *v, uint64_t *scale, bool *any)
 {
@@ -73,14 +53,15 @@ static void fraction(struct slice *s, uint64_t *v, uint64_t *scale, bool *any)
 /* One number with its unit, added to *@sum. */
 static bool term(struct slice *s, uint64_t *sum)
 {
-    uint64_t v;
+    const struct slice whole = slice_digits(*s);
+    uint64_t v = 0;
     uint64_t f = 0;
     uint64_t scale = 1;
-    bool pre;
     bool post = false;
-    if (!leading_int(s, &v, &pre)) {
+    if (whole.len > 0 && !slice_to_u64(whole, NS_MAX, &v)) {
         return false;
     }
+    *s = slice_from(*s, whole.len);
     if (s->len > 0 && s->p[0] == '.') {
         s->p++;
         s->len--;
@@ -91,7 +72,8 @@ static bool term(struct slice *s, uint64_t *sum)
         n++;
     }
     uint64_t unit;
-    if ((!pre && !post) || n == 0 || !unit_of(slice_of(s->p, n), &unit) || v > NS_MAX / unit) {
+    if ((whole.len == 0 && !post) || n == 0 || !unit_of(slice_of(s->p, n), &unit) ||
+        v > NS_MAX / unit) {
         return false;
     }
     s->p += n;

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 #include <string.h>
 
 struct slice {
@@ -86,6 +87,61 @@ static inline int slice_cmp(struct slice a, struct slice b)
 static inline int slice_order(const void *a, const void *b)
 {
     return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
+}
+
+/* Return the part of @s before its first NUL byte. */
+static inline struct slice slice_before_nul(struct slice s)
+{
+    return slice_of(s.p, s.len == 0 ? 0 : strnlen(s.p, s.len));
+}
+
+/* Return the decimal digits at the start of @s. */
+static inline struct slice slice_digits(struct slice s)
+{
+    size_t n = 0;
+    while (n < s.len && s.p[n] >= '0' && s.p[n] <= '9') {
+        n++;
+    }
+    return slice_of(s.p, n);
+}
+
+/* Parse a decimal number from 0 to @max. Leading zeros are allowed, but signs and spaces are not.
+ * Returns false, and leaves *@out unchanged, for any other text, including an empty one. */
+static inline bool slice_to_u64(struct slice s, uint64_t max, uint64_t *out)
+{
+    uint64_t number = 0;
+    for (size_t i = 0; i < s.len; i++) {
+        const unsigned digit = (unsigned)(unsigned char)s.p[i] - '0';
+        if (digit > 9 || __builtin_mul_overflow(number, 10U, &number) ||
+            __builtin_add_overflow(number, digit, &number)) {
+            return false;
+        }
+    }
+    if (s.len == 0 || number > max) {
+        return false;
+    }
+    *out = number;
+    return true;
+}
+
+/* Return the number that slice_to_u64() finds in @s, or @fallback if it fails. */
+static inline uint64_t slice_to_u64_or(struct slice s, uint64_t max, uint64_t fallback)
+{
+    uint64_t number;
+    return slice_to_u64(s, max, &number) ? number : fallback;
+}
+
+/* Like slice_to_u64(), but also accept a "+" or "-". @max limits the absolute value. */
+static inline bool slice_to_i64(struct slice s, int64_t max, int64_t *out)
+{
+    const bool negative = s.len > 0 && s.p[0] == '-';
+    const bool has_sign = negative || (s.len > 0 && s.p[0] == '+');
+    uint64_t number;
+    if (!slice_to_u64(slice_from(s, has_sign ? 1 : 0), (uint64_t)max, &number)) {
+        return false;
+    }
+    *out = negative ? -(int64_t)number : (int64_t)number;
+    return true;
 }
 
 #endif

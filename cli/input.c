@@ -134,12 +134,5 @@ bool input_u64(const json_t *v, uint64_t *out)
         *out = (uint64_t)json_integer_value(v);
         return json_integer_value(v) >= 0;
     }
-    const char *s = json_string_value(v);
-    if (s == NULL || isdigit((unsigned char)s[0]) == 0) {
-        return false;
-    }
-    char *end;
-    errno = 0;
-    *out = strtoull(s, &end, 10);
-    return *end == '\0' && errno == 0;
+    return slice_to_u64(slice_str(json_string_value(v)), UINT64_MAX, out);
 }

@@ -230,19 +230,6 @@ static enum dns_ask_kind ask_addr(struct dns_ask *ask, struct slice hex)
     return DNS_ASK_ADDR;
 }
 
-/* One number of a reverse IPv4 name, -1 if it is none. */
-static int name_octet(struct slice s)
-{
-    int v = 0;
-    for (size_t i = 0; i < s.len; i++) {
-        if (s.p[i] < '0' || s.p[i] > '9') {
-            return -1;
-        }
-        v = v * 10 + (s.p[i] - '0');
-    }
-    return s.len == 0 || s.len > 3 || v > 255 ? -1 : v;
-}
-
 /* Where label @i begins in the wire form; the zone's own domain is behind the last. */
 static uint8_t labels_offset(const struct labels *labels, unsigned i)
 {
@@ -261,8 +248,9 @@ static void ask_reverse(struct dns_ask *ask, const struct labels *labels)
     }
     if (labels->n == 6 && slice_is(labels_at(labels, 4), "in-addr")) {
         for (unsigned i = 0; i < 4; i++) {
-            int v = name_octet(labels_at(labels, 3 - i));
-            if (v < 0) {
+            const struct slice octet = labels_at(labels, 3 - i);
+            uint64_t v;
+            if (octet.len > 3 || !slice_to_u64(octet, UINT8_MAX, &v)) {
                 return;
             }
             ask->addr[i] = (uint8_t)v;

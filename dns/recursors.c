@@ -77,15 +77,8 @@ bool dns_sockaddr_same_host(const struct sockaddr_storage *address,
 /* Digits only, 1 to 65535. */
 static bool recursor_port_parse(struct slice s, uint16_t *port)
 {
-    unsigned v = 0;
-    for (size_t i = 0; i < s.len; i++) {
-        if (s.p[i] < '0' || s.p[i] > '9' || v > UINT16_MAX) {
-            return false;
-        }
-        v = v * 10 + (unsigned)(s.p[i] - '0');
-    }
-    *port = (uint16_t)v;
-    return s.len != 0 && v != 0 && v <= UINT16_MAX;
+    *port = (uint16_t)slice_to_u64_or(s, UINT16_MAX, 0);
+    return *port != 0;
 }
 
 /* Part @text into the host and, behind the last colon, the port, if there is one. */

@@ -23,9 +23,7 @@ enum { DISCOVERY_ENTRIES_MAX = 8 };      /* for the LAN, and again for the WAN *
 
 static bool is_port(const char *s)
 {
-    char *end = NULL;
-    long port = strtol(s, &end, 10);
-    return isdigit((unsigned char)s[0]) && *end == '\0' && port >= 1 && port <= 65535;
+    return slice_to_u64_or(slice_str(s), UINT16_MAX, 0) != 0;
 }
 
 static bool is_v6(const char *s)

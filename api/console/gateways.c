@@ -73,9 +73,8 @@ static int64_t synced_ns(const struct gateway_record *gateway)
 static uint64_t count_gateway_routes(const struct route_table *table,
                                      const struct gateway_record *gateway)
 {
-    uint64_t index = 0;
+    const uint64_t index = slice_to_u64_or(slice_digits(gateway->raw[REPORT_INDEX]), UINT64_MAX, 0);
     uint64_t n = 0;
-    (void)handler_uint(gateway->raw[REPORT_INDEX], &index); /* without an index it has no routes */
     for (unsigned i = 0; i < table->n; i++) {
         n += !table->routes[i].disabled && table->routes[i].modify_index <= index;
     }

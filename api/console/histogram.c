@@ -37,7 +37,7 @@ static bool parse_range(struct api_req *r, struct histogram *h)
     const bool valid = request_time_param(r, "to", &h->to_ms);
     h->from_ms = h->to_ms - DEFAULT_RANGE_MS;
     return valid && request_time_param(r, "from", &h->from_ms) && h->from_ms < h->to_ms &&
-           (n.len == 0 || handler_uint(n, &h->n)) && h->n > 0 && h->n <= BUCKETS_MAX;
+           (n.len == 0 || slice_to_u64(n, BUCKETS_MAX, &h->n)) && h->n > 0;
 }
 
 void console_histogram_find(struct api_req *r, struct api_resource *res)

@@ -79,7 +79,7 @@ static bool parse_listing_number(const struct api_req *r,
     const struct slice value = api_value(r, name);
     buf_reset(error);
     buf_printf(error, "Invalid value for ?%s: must be a number up to %u", name, max);
-    return value.len == 0 || (handler_uint(value, out) && *out <= max);
+    return value.len == 0 || slice_to_u64(value, max, out);
 }
 
 /* Returns false if a parameter is invalid. @error then holds the message. */

@@ -99,7 +99,8 @@ static void routes_write(struct api_req *r, const void *data, struct json *j)
     json_arr_member(j, "Gateways"); /* that run the current version of the route */
     for (unsigned i = 0; i < row->n_gateways; i++) {
         uint64_t index;
-        if (handler_uint(row->gateways[i].raw[REPORT_INDEX], &index) && index >= changed) {
+        if (slice_to_u64(row->gateways[i].raw[REPORT_INDEX], UINT64_MAX, &index) &&
+            index >= changed) {
             json_str(j, row->gateways[i].name);
         }
     }

@@ -13,9 +13,8 @@ static struct slice split(struct slice s, unsigned long *port)
         return s; /* a name, or a bare IPv6 address */
     }
     const char *colon = bracket ? stop + 1 : stop;
-    for (const char *p = colon + 1; colon < end && *colon == ':' && p < end; p++) {
-        unsigned digit = (unsigned)(unsigned char)*p - '0';
-        *port = digit > 9 || *port > 65535 ? 65536 : *port * 10 + digit;
+    if (end - colon > 1 && *colon == ':') {
+        *port = slice_to_u64_or(slice_of(colon + 1, (size_t)(end - colon - 1)), 65535, 65536);
     }
     return slice_of(s.p + (bracket ? 1 : 0), (size_t)(stop - s.p) - (bracket ? 1 : 0));
 }

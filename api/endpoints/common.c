@@ -258,7 +258,7 @@ const char *handler_limit(const struct api_req *r, uint64_t fallback, uint64_t m
 {
     struct slice text;
     *out = fallback;
-    if (api_param(r, "limit", &text) && text.len > 0 && !handler_uint(text, out)) {
+    if (api_param(r, "limit", &text) && text.len > 0 && !slice_to_u64(text, UINT64_MAX, out)) {
         return "Invalid value for ?limit: must be a number";
     }
     *out = *out < max ? *out : max;
@@ -456,19 +456,6 @@ bool handler_filter_ok(struct api_req *r, struct api_resource *res, const struct
         res->error = error;
     }
     return error == NULL;
-}
-
-bool handler_uint(struct slice s, uint64_t *out)
-{
-    *out = 0;
-    for (size_t i = 0; i < s.len; i++) {
-        unsigned digit = (unsigned)(unsigned char)s.p[i] - '0';
-        if (digit > 9 || __builtin_mul_overflow(*out, 10u, out) ||
-            __builtin_add_overflow(*out, digit, out)) {
-            return false;
-        }
-    }
-    return s.len > 0;
 }
 
 void handler_delete_in_parts(struct api_req *r, struct reg_txn_op *op)

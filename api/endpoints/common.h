@@ -134,9 +134,6 @@ bool handler_params_ok(struct api_resource *res, const char *error);
 /* Sets @out to ?limit, at most @max, or to @fallback without it. Returns an error text or NULL. */
 const char *handler_limit(const struct api_req *r, uint64_t fallback, uint64_t max, uint64_t *out);
 
-/* Go's strconv.ParseUint(s, 10, 64): false for all but digits. */
-bool handler_uint(struct slice s, uint64_t *out);
-
 /* ---- the datacenters (wan.c). The lists are in the memory of the request. ---- */
 
 enum { WAN_NAME_SIZE = 256 };

@@ -60,7 +60,7 @@ void erasure_write(struct api_req *r, uint64_t index, struct json *json)
 void erasure_get(struct api_req *r)
 {
     uint64_t index;
-    if (!handler_uint(r->tail, &index)) {
+    if (!slice_to_u64(r->tail, UINT64_MAX, &index)) {
         api_reply_error(r, 400, "Invalid index: must be the Erasure.Index that a purge returned");
         return;
     }

@@ -205,25 +205,13 @@ static bool u64_param(struct api_req *r, const char *name, uint64_t *v, bool *gi
     struct slice s;
     *given = api_param(r, name, &s);
     *v = 0;
-    if (!*given) {
+    if (!*given || slice_to_u64(s, UINT64_MAX, v)) {
         return true;
     }
-    const char *fault = s.len == 0 ? "invalid syntax" : NULL;
-    for (size_t i = 0; i < s.len; i++) {
-        unsigned digit = (unsigned)(unsigned char)s.p[i] - '0';
-        if (digit > 9) {
-            fault = "invalid syntax";
-            break;
-        }
-        if (__builtin_mul_overflow(*v, 10, v) || __builtin_add_overflow(*v, digit, v)) {
-            fault = "value out of range";
-        }
-    }
-    if (fault != NULL) {
-        api_reply_error(r, 500, "strconv.ParseUint: parsing \"%.*s\": %s",
-                        s.len > 64 ? 64 : (int)s.len, s.len == 0 ? "" : s.p, fault);
-    }
-    return fault == NULL;
+    const bool is_number = s.len > 0 && slice_digits(s).len == s.len;
+    api_reply_error(r, 500, "strconv.ParseUint: parsing \"%.*s\": %s", s.len > 64 ? 64 : (int)s.len,
+                    s.len == 0 ? "" : s.p, is_number ? "value out of range" : "invalid syntax");
+    return false;
 }
 
 static void on_kv(struct api_req *r, int status, const struct reg_result *result)

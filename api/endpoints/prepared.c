@@ -100,22 +100,6 @@ static void query_fail(struct api_resource *res, int status, const char *error)
     res->failed = true;
 }
 
-/* Strconv's Atoi; false when @s is no number. */
-static bool parse_limit(struct slice s, int64_t *out)
-{
-    bool negative = s.len > 0 && s.p[0] == '-';
-    int64_t v = 0;
-    size_t from = negative || (s.len > 0 && s.p[0] == '+') ? 1 : 0;
-    for (size_t i = from; i < s.len; i++) {
-        if (s.p[i] < '0' || s.p[i] > '9' || __builtin_mul_overflow(v, 10, &v) ||
-            __builtin_add_overflow(v, s.p[i] - '0', &v)) {
-            return false;
-        }
-    }
-    *out = negative ? -v : v;
-    return s.len > from;
-}
-
 static bool query_has_name(const struct reg_prepared *q)
 {
     return q->name.len > 0 || q->template_type.len > 0;
@@ -201,7 +185,8 @@ static void find_run(struct api_req *r, struct api_resource *res, struct slice i
     res->at_once = true;
     res->private_body = true; /* each run is shuffled anew */
     res->cached = !explain;
-    if (api_param(r, "limit", &limit) && limit.len > 0 && !parse_limit(limit, &f->limit)) {
+    if (api_param(r, "limit", &limit) && limit.len > 0 &&
+        !slice_to_i64(limit, INT64_MAX, &f->limit)) {
         refuse_param(r, res, "Bad limit", "Atoi", limit);
         return;
     }

@@ -104,7 +104,7 @@ static enum explain_stage gateway_stage(const struct explain *x, struct explain_
     for (unsigned i = 0; i < x->n_gateways && stage == STAGE_RETURNED; i++) {
         uint64_t index;
         out->gateway = &x->gateways[i];
-        if (handler_uint(out->gateway->raw[REPORT_INDEX], &index) &&
+        if (slice_to_u64(out->gateway->raw[REPORT_INDEX], UINT64_MAX, &index) &&
             (index < out->condition.index || index < out->service->modify_index)) {
             stage = STAGE_GATEWAY;
         }

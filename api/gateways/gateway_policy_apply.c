@@ -38,17 +38,14 @@ static json_t *meta_integer(const json_t *reference, struct slice text)
     const json_t *min = json_object_get(reference, "Min");
     const json_t *max = json_object_get(reference, "Max");
     const json_int_t fallback = json_integer_value(json_object_get(reference, "Default"));
-    json_int_t number = 0;
-    for (size_t i = 0; i < text.len; i++) {
-        if (i == META_DIGITS_MAX || text.p[i] < '0' || text.p[i] > '9') {
-            return NULL;
-        }
-        number = number * 10 + (text.p[i] - '0');
+    uint64_t number = 0;
+    if (text.len > META_DIGITS_MAX || (text.len > 0 && !slice_to_u64(text, UINT64_MAX, &number))) {
+        return NULL;
     }
     /* Gateways reject 0 for most settings, so it needs a Min or a Default of 0. */
     const json_int_t lowest = min != NULL ? json_integer_value(min) : MIN(fallback, 1);
     const json_int_t highest = max != NULL ? json_integer_value(max) : META_NUMBER_MAX;
-    return json_integer(MIN(MAX(number, lowest), highest));
+    return json_integer(MIN(MAX((json_int_t)number, lowest), highest));
 }
 
 /* Return @text with the type of the default in @reference, or NULL if it is unusable. */

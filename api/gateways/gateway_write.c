@@ -59,9 +59,7 @@ static bool report_of(struct slice value, struct gateway_record *out)
 /* The index that a raw member is; 0: there is none. */
 static uint64_t report_index(struct slice raw)
 {
-    uint64_t index = 0;
-    (void)handler_uint(raw, &index); /* else it stays */
-    return index;
+    return slice_to_u64_or(slice_digits(raw), UINT64_MAX, 0);
 }
 
 /* @given, else what the report before says of the same index (@same), else now. */

@@ -24,16 +24,7 @@ static bool route_since(struct api_req *r, uint64_t *since)
 {
     struct slice s;
     *since = 0;
-    if (!api_param(r, "since", &s) || s.len == 0 || s.len > 19) {
-        return false;
-    }
-    for (size_t i = 0; i < s.len; i++) {
-        if (s.p[i] < '0' || s.p[i] > '9') {
-            return false;
-        }
-        *since = *since * 10 + (uint64_t)(s.p[i] - '0');
-    }
-    return true;
+    return api_param(r, "since", &s) && s.len <= 19 && slice_to_u64(s, UINT64_MAX, since);
 }
 
 void routes_find(struct api_req *r, struct api_resource *res)

@@ -129,10 +129,8 @@ static json_int_t service_number(struct settings_cache *cache, struct slice serv
 
 static uint64_t imported_rate_limit(const struct reg_route *route)
 {
-    uint64_t limit;
-    const bool limited = route->source == ROUTE_BASE_PATH &&
-                         handler_uint(reg_map_value(route->labels, ROUTE_LABEL_RATE_LIMIT), &limit);
-    return limited && limit <= INT32_MAX ? limit : 0;
+    const struct slice limit = reg_map_value(route->labels, ROUTE_LABEL_RATE_LIMIT);
+    return route->source == ROUTE_BASE_PATH ? slice_to_u64_or(limit, INT32_MAX, 0) : 0;
 }
 
 bool route_has_rate_limit(const struct reg_route *route)

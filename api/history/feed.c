@@ -285,7 +285,7 @@ static bool parse_from(struct api_req *r, uint64_t *from)
     const struct slice header = api_header(r, "Last-Event-ID");
     const struct slice text = header.len > 0 ? header : api_value(r, "from");
     *from = 0;
-    return text.len == 0 || handler_uint(text, from);
+    return text.len == 0 || slice_to_u64(text, UINT64_MAX, from);
 }
 
 static bool parse_format(struct api_req *r, bool *as_events)

@@ -55,9 +55,10 @@ static void select_target(struct api_req *r, struct kv_undo *undo)
     struct slice text = {NULL, 0};
     uint64_t index = 0;
     const bool has_moment = undo->recurse || api_flag(r, "to");
-    if (api_param(r, "cas", &text) && !handler_uint(text, &undo->cas)) {
+    if (api_param(r, "cas", &text) && !slice_to_u64(text, UINT64_MAX, &undo->cas)) {
         stepped_write_refuse(&undo->write, 400, "Invalid value for ?cas: must be an index");
-    } else if (api_param(r, "index", &text) && (has_moment || !handler_uint(text, &index))) {
+    } else if (api_param(r, "index", &text) &&
+               (has_moment || !slice_to_u64(text, UINT64_MAX, &index))) {
         stepped_write_refuse(&undo->write, 400,
                              "Invalid ?index: it must be the index of a change, and cannot be "
                              "combined with ?to or ?recurse");

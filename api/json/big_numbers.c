@@ -16,17 +16,10 @@ static bool is_digit(char c)
  * Returns its length, or 0. */
 static size_t read_big(struct slice s, uint64_t *number)
 {
-    size_t n = 0;
-    uint64_t v = 0;
-    for (; n < s.len && is_digit(s.p[n]); n++) {
-        if (__builtin_mul_overflow(v, 10u, &v) ||
-            __builtin_add_overflow(v, (unsigned)(s.p[n] - '0'), &v)) {
-            return 0;
-        }
-    }
-    bool whole = n == s.len || memchr(".eE", s.p[n], 3) == NULL;
-    *number = v;
-    return whole && v > INT64_MAX ? n : 0;
+    const struct slice digits = slice_digits(s);
+    const bool whole = digits.len == s.len || memchr(".eE", s.p[digits.len], 3) == NULL;
+    *number = slice_to_u64_or(digits, UINT64_MAX, 0);
+    return whole && *number > INT64_MAX ? digits.len : 0;
 }
 
 void big_numbers_replace(struct buf *out, struct buf *numbers, struct slice json)

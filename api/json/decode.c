@@ -861,18 +861,12 @@ bool decode_addr_split(struct slice packed, struct slice *address, int32_t *port
         return false;
     }
     *address = slice_of(packed.p, (size_t)(nul - packed.p));
-    const char *p = nul + 1;
-    const char *end = packed.p + packed.len;
-    bool negative = p < end && *p == '-';
-    int64_t v = 0;
-    for (p += negative ? 1 : 0; p < end; p++) {
-        if (*p < '0' || *p > '9' || v > INT32_MAX) {
-            return false;
-        }
-        v = v * 10 + (*p - '0');
-    }
-    *port = (int32_t)(negative ? -v : v);
-    return v <= INT32_MAX;
+    const struct slice text = slice_from(packed, address->len + 1);
+    int64_t number = 0;
+    const bool valid = text.len == 0 || slice_is(text, "-") ||
+                       (text.p[0] != '+' && slice_to_i64(text, INT32_MAX, &number));
+    *port = (int32_t)number;
+    return valid;
 }
 
 void decode_addr_join(struct buf *b, struct slice address, int32_t port)

@@ -78,7 +78,7 @@ void operator_autopilot_put(struct api_req *r)
         return;
     }
     bool cas = api_param(r, "cas", &text);
-    if (cas && !handler_uint(text, &index)) {
+    if (cas && !slice_to_u64(text, UINT64_MAX, &index)) {
         api_reply_error(
             r, 400, "Error parsing cas value: strconv.ParseUint: parsing \"%.*s\": invalid syntax",
             text.len > 128 ? 128 : (int)text.len, text.len == 0 ? "" : text.p);

@@ -31,7 +31,7 @@ static bool relay_good(struct api_req *r)
     if (!api_param(r, "relay-factor", &s) || s.len == 0) {
         return true;
     }
-    if (!handler_uint(s, &n)) {
+    if (!slice_to_u64(s, UINT64_MAX, &n)) {
         api_reply_error(r, 400,
                         "Error parsing relay factor: strconv.Atoi: parsing \"%.*s\": "
                         "invalid syntax",

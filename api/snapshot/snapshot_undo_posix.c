@@ -18,16 +18,14 @@ enum { DISK_CHECK_BYTES = 4 * 1024 * 1024, NUMBER_DIGITS_MAX = 19 };
 
 bool undo_id_parse(struct slice id, int64_t *number, struct slice *node)
 {
-    uint64_t value = 0;
-    size_t n = 0;
-    for (; n < id.len && n < NUMBER_DIGITS_MAX && id.p[n] >= '0' && id.p[n] <= '9'; n++) {
-        value = value * 10 + (uint64_t)(id.p[n] - '0');
-    }
-    if (value == 0 || value > INT64_MAX || n + 1 >= id.len || id.p[n] != '@') {
+    const struct slice digits = slice_digits(id);
+    const uint64_t value = slice_to_u64_or(digits, INT64_MAX, 0);
+    if (value == 0 || digits.len > NUMBER_DIGITS_MAX || digits.len + 1 >= id.len ||
+        id.p[digits.len] != '@') {
         return false;
     }
     *number = (int64_t)value;
-    *node = slice_from(id, n + 1);
+    *node = slice_from(id, digits.len + 1);
     return true;
 }
 

@@ -69,7 +69,7 @@ uint64_t stepped_write_parse_moment(struct api_req *r, const char *name, struct 
 {
     uint64_t index = 0;
     int64_t ms;
-    if (!handler_uint(text, &index)) {
+    if (!slice_to_u64(text, UINT64_MAX, &index)) {
         if (!api_time_ms(r, text, &ms)) {
             stepped_write_refuse(
                 r->user, 400, "Missing or invalid %s: must be " MOMENT_FORMS ", or an index", name);

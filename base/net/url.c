@@ -59,20 +59,10 @@ static struct slice guess_userinfo(struct slice s)
 /* A decimal port; an empty one leaves *@port alone. */
 static bool parse_port(struct slice s, uint16_t *port)
 {
-    unsigned v = 0;
-    for (size_t i = 0; i < s.len; i++) {
-        if (s.p[i] < '0' || s.p[i] > '9') {
-            return false;
-        }
-        v = v * 10 + (unsigned)(s.p[i] - '0');
-        if (v > 65535) {
-            return false;
-        }
-    }
-    if (s.len > 0) {
-        *port = (uint16_t)v;
-    }
-    return true;
+    uint64_t number = *port;
+    const bool valid = s.len == 0 || slice_to_u64(s, UINT16_MAX, &number);
+    *port = (uint16_t)number;
+    return valid;
 }
 
 static bool is_host_text(struct slice s)

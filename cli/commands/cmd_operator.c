@@ -227,16 +227,14 @@ static const struct flag set_config_flags[] = {
 /* Converts @text to the JSON value of @setting. Returns NULL if it is invalid. */
 static json_t *autopilot_value(size_t setting, const char *text)
 {
-    char *end;
+    uint64_t n;
     bool truth;
     switch (settings[setting].kind) {
         case SETTING_BOOL:
             return flags_parse_bool(text, &truth) == 0 ? json_boolean(truth) : NULL;
-        case SETTING_NUMBER: {
-            unsigned long long n = strtoull(text, &end, 10);
-            bool good = *text >= '0' && *text <= '9' && *end == '\0' && n <= UINT32_MAX;
-            return good ? json_integer((json_int_t)n) : NULL;
-        }
+        case SETTING_NUMBER:
+            return slice_to_u64(slice_str(text), UINT32_MAX, &n) ? json_integer((json_int_t)n)
+                                                                 : NULL;
         case SETTING_TEXT:
         case SETTING_WORD:
             break;

@@ -36,8 +36,7 @@ static struct slice annotation_trim(struct slice text)
 /* Returns the number in @text if it is from 1 to 65535, and otherwise 0. */
 static json_int_t annotation_number(const char *text)
 {
-    const long number = strtol(text, NULL, 10);
-    return text[strspn(text, "0123456789")] == '\0' && number <= UINT16_MAX ? number : 0;
+    return (json_int_t)slice_to_u64_or(slice_str(text), UINT16_MAX, 0);
 }
 
 static int annotation_sync(json_t *service, const char *value, struct errmsg *e)

@@ -312,13 +312,7 @@ static int lock_release(struct lock_run *r)
 
 static bool lock_number(const char *text, uint64_t *out)
 {
-    char *end;
-    if (text == NULL) {
-        return true;
-    }
-    errno = 0;
-    *out = strtoull(text, &end, 10);
-    return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0;
+    return text == NULL || slice_to_u64(slice_str(text), UINT64_MAX, out);
 }
 
 /* Fills @r from the flags and arguments. Returns the exit status. */

@@ -76,14 +76,7 @@ static void http2_lower_names(char *p, size_t n)
 static void http2_begin_response(struct hc_probe *probe, struct slice status)
 {
     struct hc_http *http = &probe->http;
-    http->status = 0;
-    for (size_t i = 0; status.len == 3 && i < 3; i++) {
-        if (status.p[i] < '0' || status.p[i] > '9') {
-            http->status = 0;
-            break;
-        }
-        http->status = http->status * 10 + (unsigned)(status.p[i] - '0');
-    }
+    http->status = status.len == 3 ? (unsigned)slice_to_u64_or(status, 999, 0) : 0;
     const char *reason = http_status_str((enum http_status)http->status);
     buf_reset(&probe->reason);
     buf_add_str(&probe->reason, reason[0] == '<' ? "" : reason); /* "<unknown>" */

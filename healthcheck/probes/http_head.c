@@ -88,18 +88,6 @@ static void unfold(char *p, size_t n)
     }
 }
 
-static bool head_parse_number(struct slice digits, uint64_t *number)
-{
-    *number = 0;
-    for (size_t i = 0; i < digits.len; i++) {
-        if (!head_is_digit(digits.p[i]) || *number > (INT64_MAX - 9) / 10) {
-            return false;
-        }
-        *number = *number * 10 + (uint64_t)(digits.p[i] - '0');
-    }
-    return digits.len > 0;
-}
-
 /* Parses "HTTP/1.1 200 OK". Sets keep_alive to the default of the protocol version. */
 static bool parse_status_line(struct slice line, struct hc_http_head *head)
 {
@@ -111,7 +99,7 @@ static bool parse_status_line(struct slice line, struct hc_http_head *head)
     head->keep_alive = version.p[5] != '0' && version.p[7] != '0';
     line = head_trim(line);
     uint64_t status;
-    if (!head_parse_number(head_next_item(&line, ' '), &status) || status > 999) {
+    if (!slice_to_u64(head_next_item(&line, ' '), 999, &status)) {
         return false;
     }
     head->status = (unsigned)status;
@@ -124,7 +112,7 @@ static bool parse_length(struct slice value, struct framing_headers *seen, uint6
 {
     while (value.len > 0) {
         uint64_t n;
-        if (!head_parse_number(head_next_item(&value, ','), &n) ||
+        if (!slice_to_u64(head_next_item(&value, ','), INT64_MAX - 8, &n) ||
             (seen->has_length && n != *length)) {
             return false;
         }

@@ -119,14 +119,7 @@ static void h2_session_failed(struct hc_probe *probe, const char *why)
 
 static int small_number(struct slice s)
 {
-    int v = 0;
-    for (size_t i = 0; i < s.len; i++) {
-        if (s.p[i] < '0' || s.p[i] > '9' || i > 4) {
-            return GRPC_UNKNOWN;
-        }
-        v = v * 10 + (s.p[i] - '0');
-    }
-    return s.len == 0 ? GRPC_UNKNOWN : v;
+    return s.len > 5 ? GRPC_UNKNOWN : (int)slice_to_u64_or(s, INT32_MAX, GRPC_UNKNOWN);
 }
 
 static void grpc_take_field(struct hc_probe *probe, struct slice name, struct slice value)

@@ -120,11 +120,8 @@ static void parse_number_option(struct slice word,
     if (!slice_starts(word, slice_str(prefix))) {
         return;
     }
-    *value = 0;
-    for (size_t i = strlen(prefix); i < word.len && word.p[i] >= '0' && word.p[i] <= '9'; i++) {
-        const unsigned number = (*value * 10) + (unsigned)(word.p[i] - '0');
-        *value = number < max ? number : max;
-    }
+    const struct slice digits = slice_digits(slice_from(word, strlen(prefix)));
+    *value = digits.len == 0 ? 0 : (unsigned)slice_to_u64_or(digits, max, max);
 }
 
 static void parse_options(struct hc_resolv_conf *conf, struct slice words)

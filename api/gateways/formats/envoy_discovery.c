@@ -301,12 +301,8 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
 /* Returns the index in a version, or 0. */
 static uint64_t discovery_index_of(struct slice version)
 {
-    const char *dash = version.len == 0 ? NULL : memchr(version.p, '-', version.len);
-    uint64_t index = 0;
-    if (dash != NULL) {
-        (void)handler_uint(slice_of(version.p, (size_t)(dash - version.p)), &index); /* or 0 */
-    }
-    return index;
+    const bool has_dash = version.len > 0 && memchr(version.p, '-', version.len) != NULL;
+    return has_dash ? slice_to_u64_or(slice_digits(version), UINT64_MAX, 0) : 0;
 }
 
 static void discovery_render(struct api_req *r, struct buf *out)

@@ -7,21 +7,6 @@
 #include "base/duration.h"
 #include "base/encoding.h"
 
-/* Go's strconv.ParseUint(s, 10, 64). */
-static bool parse_index(struct slice s, uint64_t *index)
-{
-    uint64_t v = 0;
-    for (size_t i = 0; i < s.len; i++) {
-        unsigned digit = (unsigned)(unsigned char)s.p[i] - '0';
-        if (digit > 9 || __builtin_mul_overflow(v, 10u, &v) ||
-            __builtin_add_overflow(v, digit, &v)) {
-            return false;
-        }
-    }
-    *index = v;
-    return true;
-}
-
 /* "max-age" and "stale-if-error" must be whole seconds; everything else passes. */
 static bool cache_control_good(struct slice raw)
 {
@@ -37,9 +22,8 @@ static bool cache_control_good(struct slice raw)
         for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
             struct slice name = slice_str(names[i]);
             uint64_t seconds;
-            if (part.len >= name.len && slice_ieq(slice_of(part.p, name.len), name) &&
-                (part.len == name.len ||
-                 !parse_index(slice_of(part.p + name.len, part.len - name.len), &seconds))) {
+            if (slice_istarts(part, name) &&
+                !slice_to_u64(slice_from(part, name.len), UINT64_MAX, &seconds)) {
                 return false;
             }
         }
@@ -121,7 +105,8 @@ const char *read_options_wait(struct request *r, struct read_options *o)
         o->index = api_param(&r->pub, "hash", &s) ? parse_hash(s) : 0;
         return NULL;
     }
-    if (api_param(&r->pub, "index", &s) && !parse_index(s, &o->index)) {
+    if (api_param(&r->pub, "index", &s) &&
+        !slice_to_u64(s.len > 0 ? s : SLICE_LIT("0"), UINT64_MAX, &o->index)) {
         return "Invalid index";
     }
     return NULL;

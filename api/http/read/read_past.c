@@ -13,24 +13,13 @@ bool read_past_asked(const struct request *r)
     return (r->pub.endpoint->flags & API_META) != 0 && api_param(&r->pub, "at", &at);
 }
 
-static bool parse_number(struct slice s, uint64_t *out)
-{
-    uint64_t v = 0;
-    for (size_t i = 0; i < s.len; i++) {
-        if (s.p[i] < '0' || s.p[i] > '9' || v > (UINT64_MAX - 9) / 10) {
-            return false;
-        }
-        v = v * 10 + (uint64_t)(s.p[i] - '0');
-    }
-    *out = v;
-    return s.len > 0;
-}
+#define INDEX_MAX (UINT64_MAX - 6) /* a larger number is parsed as a time */
 
 /* The index that ?at= means; false: it is none of what it may be. 0: that is not remembered. */
 static bool parse_at(struct reg_reader *rd, struct slice s, uint64_t *index)
 {
     int64_t ns;
-    if (parse_number(s, index)) {
+    if (slice_to_u64(s, INDEX_MAX, index)) {
         return true;
     }
     if (!moment_parse(s, clock_wall_ns(), MOMENT_UTC, &ns)) {
@@ -44,7 +33,7 @@ bool api_time_ms(const struct api_req *r, struct slice s, int64_t *ms)
 {
     uint64_t index;
     int64_t ns;
-    if (parse_number(s, &index)) {
+    if (slice_to_u64(s, INDEX_MAX, &index)) {
         const int64_t then = reg_time_of(r->reader, index);
         *ms = then != 0 ? then : *ms;
         return then != 0;

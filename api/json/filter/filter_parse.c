@@ -440,20 +440,6 @@ static bool op_fits(enum filter_op op, enum filter_kind kind)
     return false;
 }
 
-static bool parse_int(struct slice s, int64_t *out)
-{
-    size_t i = s.len > 0 && (s.p[0] == '-' || s.p[0] == '+') ? 1 : 0;
-    int64_t v = 0;
-    for (size_t k = i; k < s.len; k++) {
-        if (!is_digit(s.p[k]) || v > INT64_MAX / 10 - 1) {
-            return false;
-        }
-        v = v * 10 + (s.p[k] - '0');
-    }
-    *out = s.len > 0 && s.p[0] == '-' ? -v : v;
-    return s.len > i;
-}
-
 static bool parse_bool(struct slice s, int64_t *out)
 {
     static const char *const words[2][6] = {{"0", "f", "F", "false", "FALSE", "False"},
@@ -482,7 +468,7 @@ static bool coerce(struct parser *p, struct slice selector, struct filter_test *
         }
         return m->regex != NULL;
     }
-    bool good = kind == FILTER_INT    ? parse_int(m->value, &m->number)
+    bool good = kind == FILTER_INT    ? slice_to_i64(m->value, INT64_MAX - 8, &m->number)
                 : kind == FILTER_BOOL ? parse_bool(m->value, &m->number)
                                       : true;
     if (!good) {
