@@ -76,7 +76,7 @@ int daemon_start_connection(struct daemon *d, struct errmsg *e)
     const struct config *c = d->config;
     d->node = client_node_new(c, d->id->node_id, d->id->address);
     uint8_t host[ZONE_ADDRESS_SIZE] = {0};
-    (void)access_address_parse(d->id->address, host); /* an advertised address is an IP address */
+    (void)access_address_parse(slice_str(d->id->address), host); /* it is an IP address */
     d->server_zones = zone_subnets_new(host);
     if (d->node == NULL || d->server_zones == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));

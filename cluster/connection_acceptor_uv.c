@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/mailbox.h"
+#include "base/net/ip.h"
 #include "cluster/admission.h"
 #include "cluster/connection_parts.h"
 
@@ -108,14 +109,8 @@ static void acceptor_peer_text(int fd, char out[INET6_ADDRSTRLEN])
 {
     struct sockaddr_in6 address = {.sin6_family = AF_UNSPEC};
     socklen_t size = sizeof address;
-    if (getpeername(fd, (struct sockaddr *)&address, &size) != 0) {
-        return;
-    }
-    /* After an error the text stays empty. */
-    if (address.sin6_family == AF_INET6 && IN6_IS_ADDR_V4MAPPED(&address.sin6_addr)) {
-        (void)uv_inet_ntop(AF_INET, &address.sin6_addr.s6_addr[12], out, INET6_ADDRSTRLEN);
-    } else {
-        (void)uv_ip_name((struct sockaddr *)&address, out, INET6_ADDRSTRLEN);
+    if (getpeername(fd, (struct sockaddr *)&address, &size) == 0) {
+        (void)ip_format(ip_unmap(sockaddr_ip(&address)), out);
     }
 }
 

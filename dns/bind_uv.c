@@ -2,12 +2,12 @@
  * are tried anew. */
 #include "dns/bind_uv.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/net/ip.h"
 #include "base/net/keepalive.h"
 #include "dns/recursors.h"
 
@@ -16,37 +16,14 @@ enum {
     UDP_BUFFER_SIZE = 1024 * 1024 /* what the kernel may hold for a loop that is busy; bytes */
 };
 
-struct where {
-    struct sockaddr_storage addr;
-    socklen_t len;
-};
-
-static int where_parse(struct where *where, const char *address, uint16_t port, struct errmsg *e)
+static int where_parse(struct sockaddr_storage *where,
+                       const char *address,
+                       uint16_t port,
+                       struct errmsg *e)
 {
-    memset(where, 0, sizeof(*where));
-    struct sockaddr_in *v4 = (struct sockaddr_in *)&where->addr;
-    struct sockaddr_in6 *v6 = (struct sockaddr_in6 *)&where->addr;
-    if (inet_pton(AF_INET, address, &v4->sin_addr) == 1) {
-        v4->sin_family = AF_INET;
-        v4->sin_port = htons(port);
-        where->len = sizeof(*v4);
-        return 0;
-    }
-    if (inet_pton(AF_INET6, address, &v6->sin6_addr) == 1) {
-        v6->sin6_family = AF_INET6;
-        v6->sin6_port = htons(port);
-        where->len = sizeof(*v6);
-        return 0;
-    }
-    return err_set(e, E_INVAL, "dns: \"%s\" is not an IP address", address);
-}
-
-static bool where_is_wildcard(const struct where *where)
-{
-    if (where->addr.ss_family == AF_INET) {
-        return ((const struct sockaddr_in *)&where->addr)->sin_addr.s_addr == htonl(INADDR_ANY);
-    }
-    return IN6_IS_ADDR_UNSPECIFIED(&((const struct sockaddr_in6 *)&where->addr)->sin6_addr);
+    return sockaddr_parse(slice_str(address), port, where)
+               ? 0
+               : err_set(e, E_INVAL, "dns: \"%s\" is not an IP address", address);
 }
 
 static int option_set(int fd, int level, int name, int value)
@@ -55,13 +32,13 @@ static int option_set(int fd, int level, int name, int value)
 }
 
 /* A bound socket, or -1 and errno. */
-static int socket_open(const struct where *where, int type, bool wildcard)
+static int socket_open(const struct sockaddr_storage *where, int type, bool wildcard)
 {
-    int fd = socket(where->addr.ss_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    int fd = socket(where->ss_family, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return -1;
     }
-    bool v6 = where->addr.ss_family == AF_INET6;
+    bool v6 = where->ss_family == AF_INET6;
     bool ok = option_set(fd, SOL_SOCKET, SO_REUSEPORT, 1) == 0;
     ok = ok && (type == SOCK_DGRAM || option_set(fd, SOL_SOCKET, SO_REUSEADDR, 1) == 0);
     ok = ok && (!v6 || option_set(fd, IPPROTO_IPV6, IPV6_V6ONLY, wildcard ? 0 : 1) == 0);
@@ -78,7 +55,7 @@ static int socket_open(const struct where *where, int type, bool wildcard)
     if (type == SOCK_STREAM) {
         keepalive_set(fd);
     }
-    if (!ok || bind(fd, (const struct sockaddr *)&where->addr, where->len) != 0) {
+    if (!ok || bind(fd, (const struct sockaddr *)where, sockaddr_size(where)) != 0) {
         int kept = errno;
         (void)close(fd); /* nothing was sent through it */
         errno = kept;
@@ -87,35 +64,24 @@ static int socket_open(const struct where *where, int type, bool wildcard)
     return fd;
 }
 
-static uint16_t socket_port(int fd)
-{
-    struct sockaddr_storage addr;
-    socklen_t len = sizeof(addr);
-    if (getsockname(fd, (struct sockaddr *)&addr, &len) != 0) {
-        return 0;
-    }
-    return ntohs(addr.ss_family == AF_INET ? ((struct sockaddr_in *)&addr)->sin_port
-                                           : ((struct sockaddr_in6 *)&addr)->sin6_port);
-}
-
 /* One try; 0 or a negative errno. */
 static int pair_open(struct dns_sockets *sockets,
                      const char *address,
                      uint16_t port,
                      struct errmsg *e)
 {
-    struct where where;
+    struct sockaddr_storage where;
     if (where_parse(&where, address, port, e) != 0) {
         return -EINVAL;
     }
-    sockets->family = where.addr.ss_family;
-    sockets->wildcard = where_is_wildcard(&where);
+    sockets->family = where.ss_family;
+    sockets->wildcard = ip_is_unspecified(sockaddr_ip(&where));
     sockets->udp = socket_open(&where, SOCK_DGRAM, sockets->wildcard);
     if (sockets->udp < 0) {
         return -errno;
     }
-    sockets->port = socket_port(sockets->udp);
-    (void)where_parse(&where, address, sockets->port, e); /* it was good with the other port */
+    sockets->port = socket_local_port(sockets->udp);
+    sockaddr_set_port(&where, sockets->port);
     sockets->tcp = socket_open(&where, SOCK_STREAM, sockets->wildcard);
     if (sockets->tcp < 0) {
         int kept = errno;
@@ -130,7 +96,7 @@ int dns_sockets_open(struct dns_sockets *sockets,
                      uint16_t port,
                      struct errmsg *e)
 {
-    struct where where;
+    struct sockaddr_storage where;
     int rc = where_parse(&where, address, port, e);
     sockets->tls = -1;
     if (rc != 0) {
@@ -155,12 +121,12 @@ int dns_sockets_open_tls(struct dns_sockets *sockets,
                          uint16_t port,
                          struct errmsg *e)
 {
-    struct where where;
+    struct sockaddr_storage where;
     int rc = where_parse(&where, address, port, e);
     if (rc != 0) {
         return rc;
     }
-    sockets->tls = socket_open(&where, SOCK_STREAM, where_is_wildcard(&where));
+    sockets->tls = socket_open(&where, SOCK_STREAM, ip_is_unspecified(sockaddr_ip(&where)));
     return sockets->tls >= 0 ? 0
                              : err_set(e, err_from_errno(errno), "dns: cannot bind %s port %u: %s",
                                        address, (unsigned)port, strerror(errno));
@@ -170,14 +136,9 @@ int dns_sockets_open_tls(struct dns_sockets *sockets,
 static bool address_is_local(const struct sockaddr_storage *address)
 {
     struct sockaddr_storage probe = *address;
-    if (address->ss_family == AF_INET) {
-        ((struct sockaddr_in *)&probe)->sin_port = 0;
-    } else {
-        ((struct sockaddr_in6 *)&probe)->sin6_port = 0;
-    }
+    sockaddr_set_port(&probe, 0);
     int fd = socket(address->ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    bool local =
-        fd >= 0 && bind(fd, (const struct sockaddr *)&probe, dns_sockaddr_len(&probe)) == 0;
+    bool local = fd >= 0 && bind(fd, (const struct sockaddr *)&probe, sockaddr_size(&probe)) == 0;
     if (fd >= 0) {
         (void)close(fd); /* never used */
     }
@@ -188,7 +149,7 @@ bool dns_sockets_are(const struct dns_sockets *sockets, const struct sockaddr_st
 {
     struct sockaddr_storage bound;
     socklen_t len = sizeof(bound);
-    if (dns_sockaddr_port(address) != sockets->port ||
+    if (sockaddr_port(address) != sockets->port ||
         getsockname(sockets->udp, (struct sockaddr *)&bound, &len)) {
         return false;
     }
@@ -197,11 +158,10 @@ bool dns_sockets_are(const struct dns_sockets *sockets, const struct sockaddr_st
 
 bool dns_would_bind(const char *text, uint16_t port, const struct sockaddr_storage *address)
 {
-    struct where where;
-    struct errmsg ignored;
-    if (dns_sockaddr_port(address) != port || where_parse(&where, text, port, &ignored) != 0) {
+    struct sockaddr_storage where;
+    if (sockaddr_port(address) != port || !sockaddr_parse(slice_str(text), port, &where)) {
         return false;
     }
-    return where_is_wildcard(&where) ? address_is_local(address)
-                                     : dns_sockaddr_same_host(address, &where.addr);
+    return ip_is_unspecified(sockaddr_ip(&where)) ? address_is_local(address)
+                                                  : dns_sockaddr_same_host(address, &where);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/net/ip.h"
 #include "dns/respond.h"
 #include "dns/text.h"
 #include "registry/history/history.h"
@@ -93,8 +94,7 @@ static void once_add_data(struct once_text *t, const struct dns_record *r)
     switch (r->type) {
         case DNS_TYPE_A:
         case DNS_TYPE_AAAA:
-            once_add(t, inet_ntop(r->type == DNS_TYPE_A ? AF_INET : AF_INET6, t->msg + at, ip,
-                                  sizeof ip));
+            once_add(t, ip_format(ip_from_bytes(t->msg + at, r->type == DNS_TYPE_A ? 4 : 16), ip));
             break;
         case DNS_TYPE_SRV:
             for (size_t i = 0; i < 3; i++, at += 2) {

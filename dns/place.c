@@ -1,31 +1,21 @@
 /* Plain rules, in the order in which Consul applies them (docs/internals/consul.md 5.2). */
 #include "dns/place.h"
 
-#include <arpa/inet.h>
+#include "base/net/ip.h"
 
 struct dns_place dns_place_of(struct slice text)
 {
     struct dns_place place = {.kind = DNS_PLACE_NONE};
+    struct ip ip;
     if (text.len == 0) {
         return place;
     }
-    static const uint8_t mapped[12] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
-    char literal[INET6_ADDRSTRLEN];
     place.kind = DNS_PLACE_HOST;
     place.host = text;
-    if (text.len >= sizeof(literal) || memchr(text.p, '\0', text.len) != NULL) {
-        return place;
-    }
-    memcpy(literal, text.p, text.len);
-    literal[text.len] = '\0';
-    if (inet_pton(AF_INET, literal, place.ip) == 1) {
-        place.kind = DNS_PLACE_V4;
-    } else if (inet_pton(AF_INET6, literal, place.ip) == 1) {
-        place.kind = DNS_PLACE_V6;
-        if (memcmp(place.ip, mapped, sizeof(mapped)) == 0) {
-            place.kind = DNS_PLACE_V4;
-            memmove(place.ip, place.ip + 12, 4);
-        }
+    if (ip_parse(text, &ip)) {
+        ip = ip_unmap(ip);
+        place.kind = ip.len == IPV4_LEN ? DNS_PLACE_V4 : DNS_PLACE_V6;
+        memcpy(place.ip, ip.bytes, sizeof place.ip);
     }
     return place;
 }

@@ -1,77 +1,17 @@
 /* An address is an IP literal; behind it a port, and then an IPv6 address is in brackets. */
 #include "dns/recursors.h"
 
-#include <arpa/inet.h>
-#include <assert.h>
 #include <string.h>
 
+#include "base/net/ip.h"
 #include "base/slice.h"
 
 enum { PORT = 53 };
 
-static const struct sockaddr_in *v4_of(const struct sockaddr_storage *address)
-{
-    assert(address->ss_family == AF_INET);
-    return (const struct sockaddr_in *)address;
-}
-
-static const struct sockaddr_in6 *v6_of(const struct sockaddr_storage *address)
-{
-    assert(address->ss_family == AF_INET6);
-    return (const struct sockaddr_in6 *)address;
-}
-
-uint16_t dns_sockaddr_port(const struct sockaddr_storage *address)
-{
-    return ntohs(address->ss_family == AF_INET ? v4_of(address)->sin_port
-                                               : v6_of(address)->sin6_port);
-}
-
-socklen_t dns_sockaddr_len(const struct sockaddr_storage *address)
-{
-    return address->ss_family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
-}
-
-/* The last 4 bytes of an IPv4 address in any of its forms; NULL for IPv6. */
-static const void *v4_bytes(const struct sockaddr_storage *address)
-{
-    if (address->ss_family == AF_INET) {
-        return &v4_of(address)->sin_addr;
-    }
-    const struct in6_addr *ip = &v6_of(address)->sin6_addr;
-    return IN6_IS_ADDR_V4MAPPED(ip) ? &ip->s6_addr[12] : NULL;
-}
-
-uint8_t dns_sockaddr_ip(const struct sockaddr_storage *address, uint8_t ip[16])
-{
-    const void *v4 = v4_bytes(address);
-    memcpy(ip, v4 != NULL ? v4 : &v6_of(address)->sin6_addr, v4 != NULL ? 4 : 16);
-    return v4 != NULL ? 4 : 16;
-}
-
-bool dns_sockaddr_is_loopback(const struct sockaddr_storage *address)
-{
-    const uint8_t *v4 = v4_bytes(address);
-    return v4 != NULL ? v4[0] == 127 : IN6_IS_ADDR_LOOPBACK(&v6_of(address)->sin6_addr);
-}
-
-bool dns_sockaddr_is_wildcard(const struct sockaddr_storage *address)
-{
-    if (address->ss_family == AF_INET) {
-        return v4_of(address)->sin_addr.s_addr == htonl(INADDR_ANY);
-    }
-    return IN6_IS_ADDR_UNSPECIFIED(&v6_of(address)->sin6_addr);
-}
-
 bool dns_sockaddr_same_host(const struct sockaddr_storage *address,
                             const struct sockaddr_storage *b)
 {
-    const void *a4 = v4_bytes(address);
-    const void *b4 = v4_bytes(b);
-    if (a4 != NULL || b4 != NULL) {
-        return a4 != NULL && b4 != NULL && memcmp(a4, b4, 4) == 0;
-    }
-    return memcmp(&v6_of(address)->sin6_addr, &v6_of(b)->sin6_addr, sizeof(struct in6_addr)) == 0;
+    return ip_equal(ip_unmap(sockaddr_ip(address)), ip_unmap(sockaddr_ip(b)));
 }
 
 /* Digits only, 1 to 65535. */
@@ -108,24 +48,7 @@ static bool recursor_address_parse(struct slice text, struct sockaddr_storage *o
 {
     struct slice host;
     uint16_t port;
-    char literal[INET6_ADDRSTRLEN];
-    memset(out, 0, sizeof(*out));
-    if (!recursor_host_split(text, &host, &port) || host.len >= sizeof(literal)) {
-        return false;
-    }
-    memcpy(literal, host.p, host.len);
-    literal[host.len] = '\0';
-    struct sockaddr_in *v4 = (struct sockaddr_in *)out;
-    struct sockaddr_in6 *v6 = (struct sockaddr_in6 *)out;
-    if (inet_pton(AF_INET, literal, &v4->sin_addr) == 1) {
-        v4->sin_family = AF_INET;
-        v4->sin_port = htons(port);
-        return true;
-    }
-    memset(out, 0, sizeof(*out));
-    v6->sin6_family = AF_INET6;
-    v6->sin6_port = htons(port);
-    return inet_pton(AF_INET6, literal, &v6->sin6_addr) == 1;
+    return recursor_host_split(text, &host, &port) && sockaddr_parse(host, port, out);
 }
 
 int dns_recursors_init(struct dns_recursors *rs,
@@ -146,7 +69,7 @@ int dns_recursors_init(struct dns_recursors *rs,
             return err_set(e, E_INVAL,
                            "recursors: \"%s\" is not an IP address with an optional port", text);
         }
-        if (dns_sockaddr_is_wildcard(address)) {
+        if (ip_is_unspecified(sockaddr_ip(address))) {
             return err_set(e, E_INVAL, "DNS recursor address cannot be: %s", text);
         }
     }

@@ -29,15 +29,8 @@ void dns_recursors_order(const struct dns_recursors *rs,
                          struct rng *rng,
                          uint8_t order[DNS_RECURSORS_MAX]);
 
-/* The bytes of the IP address, IPv4 also where it is written as IPv6; their number, 4 or 16. */
-uint8_t dns_sockaddr_ip(const struct sockaddr_storage *address, uint8_t ip[16]);
-/* Port in host order; is the address that of this machine itself, as loopback; are two the same but
- * for the port? */
-uint16_t dns_sockaddr_port(const struct sockaddr_storage *address);
-bool dns_sockaddr_is_loopback(const struct sockaddr_storage *address);
-bool dns_sockaddr_is_wildcard(const struct sockaddr_storage *address);
+/* Compares the IP addresses. An IPv4 address equals its mapped form. */
 bool dns_sockaddr_same_host(const struct sockaddr_storage *address,
                             const struct sockaddr_storage *b);
-socklen_t dns_sockaddr_len(const struct sockaddr_storage *address);
 
 #endif

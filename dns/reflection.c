@@ -1,6 +1,7 @@
 /* The buckets are shared by all serving loops: the kernel spreads the questions of one address. */
 #include "dns/reflection.h"
 
+#include "base/net/ip.h"
 #include "base/rates.h"
 #include "dns/recursors.h"
 
@@ -10,15 +11,15 @@ bool dns_reflection_allows(const struct dns_options *options,
                            const struct sockaddr_storage *from,
                            uint64_t now_ns)
 {
-    uint8_t ip[16];
     if (options->limit == NULL || options->limit->per_s == 0) {
         return true;
     }
     struct rates *rates = options->limit->rates;
-    const uint8_t family = dns_sockaddr_ip(from, ip);
-    const struct slice network = slice_of((const char *)ip, family == 4 ? NETWORK_4 : NETWORK_6);
+    const struct ip ip = ip_unmap(sockaddr_ip(from));
+    const struct slice network =
+        slice_of((const char *)ip.bytes, ip.len == IPV4_LEN ? NETWORK_4 : NETWORK_6);
     const struct rate_claim claim = {
-        .key = rates_key(rates, family, network),
+        .key = rates_key(rates, ip.len, network),
         .rate = {.per_s = options->limit->per_s, .burst = options->limit->per_s},
     };
     return rates_take(rates, &claim, 1, now_ns, NULL) == 0;

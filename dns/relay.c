@@ -13,6 +13,7 @@
 #include "base/hash.h"
 #include "base/intrusive/hash_table.h"
 #include "base/log/log.h"
+#include "base/net/ip.h"
 #include "dns/text.h"
 
 enum { ID_SIZE = 2 };
@@ -250,7 +251,7 @@ static void exchange_add_req(struct exchange *exchange, struct dns_relay_req *re
  * machine share the loopback address, so that proves nothing. */
 static bool exchange_is_loop(const struct exchange *exchange, const struct sockaddr_storage *from)
 {
-    return !dns_sockaddr_is_loopback(from) &&
+    return !ip_is_loopback(ip_unmap(sockaddr_ip(from))) &&
            dns_sockaddr_same_host(exchange_recursor(exchange), from);
 }
 

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/net/ip.h"
 #include "dns/recursors.h"
 #include "dns/text.h"
 #include "registry/cache/zone_subnets.h"
@@ -186,7 +187,9 @@ static void respond_set_from(struct dns_ask *ask,
         memcpy(ask->from, query->ecs + 4, query->ecs_len - 4u);
         ask->from_len = query->ecs[1] == 1 ? 4 : 16;
     } else if (from != NULL) {
-        ask->from_len = dns_sockaddr_ip(from, ask->from);
+        const struct ip ip = ip_unmap(sockaddr_ip(from));
+        memcpy(ask->from, ip.bytes, ip.len);
+        ask->from_len = ip.len;
     }
 }
 
@@ -215,9 +218,10 @@ static void respond_set_zone(struct dns_responder *responder,
             memcpy(ip, query->ecs + 4, query->ecs_len - 4u);
             id = respond_find_zone(map, ip, query->ecs[1] == 1 ? 4 : 16, query->ecs[2]);
         }
-        const uint8_t size = id == ZONE_ID_AGENT && from != NULL ? dns_sockaddr_ip(from, ip) : 0;
-        if (size != 0) {
-            id = respond_find_zone(map, ip, size, size * 8u);
+        if (id == ZONE_ID_AGENT && from != NULL) {
+            const struct ip client = ip_unmap(sockaddr_ip(from));
+            memcpy(ip, client.bytes, client.len);
+            id = respond_find_zone(map, ip, client.len, client.len * 8u);
         }
         responder->ask.zone_key = (uint16_t)(id + 1);
     }
@@ -442,9 +446,8 @@ static void respond_count(struct dns_responder *responder,
     if (plan->subject == 0 || request->from == NULL) {
         return;
     }
-    uint8_t ip[16];
-    const uint8_t n = dns_sockaddr_ip(request->from, ip);
-    memcpy(address + DEMAND_ADDRESS - n, ip, n);
+    const struct ip ip = ip_unmap(sockaddr_ip(request->from));
+    memcpy(address + DEMAND_ADDRESS - ip.len, ip.bytes, ip.len);
     demand_count(responder->rd, &(struct demand_read){.subject = plan->subject,
                                                       .address = address,
                                                       .way = DEMAND_DNS,

@@ -2,9 +2,9 @@
  * on. */
 #include "dns/text.h"
 
-#include <arpa/inet.h>
 #include <stdio.h>
 
+#include "base/net/ip.h"
 #include "dns/recursors.h"
 
 /* Append @c to the text of @len bytes at @out; dots within a label are escaped, too. Returns the
@@ -99,14 +99,10 @@ const char *dns_text_rcode(enum dns_rcode rcode)
 struct dns_text_address dns_text_address(const struct sockaddr_storage *address)
 {
     struct dns_text_address out = {.text = ""};
-    char ip[INET6_ADDRSTRLEN] = "";
-    uint8_t bytes[16];
-    if (address == NULL) {
-        return out;
+    if (address != NULL) {
+        struct sockaddr_in6 unmapped;
+        sockaddr_set(&unmapped, ip_unmap(sockaddr_ip(address)), sockaddr_port(address));
+        sockaddr_format(&unmapped, out.text);
     }
-    bool v4 = dns_sockaddr_ip(address, bytes) == 4;
-    (void)inet_ntop(v4 ? AF_INET : AF_INET6, bytes, ip, sizeof ip); /* fits by its constant */
-    (void)snprintf(out.text, sizeof out.text, v4 ? "%s:%u" : "[%s]:%u", ip,
-                   (unsigned)dns_sockaddr_port(address));
     return out;
 }

@@ -19,6 +19,7 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/log/log.h"
+#include "base/net/ip.h"
 #include "dns/reflection.h"
 #include "dns/shed.h"
 
@@ -151,7 +152,7 @@ static void on_relayed(struct dns_asker *asker, const uint8_t *answer, size_t n)
     struct udp_waiting *waiting = container_of(asker, struct udp_waiting, asker);
     struct iovec iov = {(void *)(uintptr_t)answer, n};
     struct msghdr header = {.msg_name = &asker->from,
-                            .msg_namelen = dns_sockaddr_len(&asker->from),
+                            .msg_namelen = sockaddr_size(&asker->from),
                             .msg_iov = &iov,
                             .msg_iovlen = 1,
                             .msg_control = waiting->control_len == 0 ? NULL : waiting->control,

@@ -9,19 +9,12 @@
 #include <string.h>
 
 #include "agent/config/address_template.h"
-
-bool address_is_ip(const char *s)
-{
-    unsigned char raw[16];
-    return inet_pton(AF_INET, s, raw) == 1 || inet_pton(AF_INET6, s, raw) == 1;
-}
+#include "base/net/ip.h"
 
 bool address_is_any(const char *s)
 {
-    static const unsigned char zero[16];
-    unsigned char raw[16];
-    return (inet_pton(AF_INET, s, raw) == 1 && memcmp(raw, zero, 4) == 0) ||
-           (inet_pton(AF_INET6, s, raw) == 1 && memcmp(raw, zero, 16) == 0);
+    struct ip ip;
+    return ip_parse(slice_str(s), &ip) && ip_is_unspecified(ip);
 }
 
 const char *address_from_here(const struct addresses *at)
@@ -123,7 +116,7 @@ static int address_add(struct addresses *out, const char *key, const char *word,
     }
     memcpy(to, word + in_brackets, n + 1 - in_brackets);
     to[n - 2 * (size_t)in_brackets] = '\0';
-    if (!address_is_ip(to)) {
+    if (ip_version(slice_str(to)) == 0) {
         return err_set(
             e, E_INVAL,
             "%s: \"%.64s\" is not an IP address (use an address or a template such as %s)", key,

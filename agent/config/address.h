@@ -20,8 +20,6 @@ struct addresses {
  * None at all is no error. E_INVAL: @e names @key. */
 int addresses_expand(struct addresses *out, const char *key, const char *value, struct errmsg *e);
 
-/* True for an IPv4 or IPv6 literal. */
-bool address_is_ip(const char *s);
 /* True for 0.0.0.0 and ::. */
 bool address_is_any(const char *s);
 /* Where a program on this machine reaches what listens at @at: the first that is no unix socket,

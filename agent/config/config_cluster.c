@@ -3,7 +3,6 @@
  * is for. */
 #include "agent/config/config_cluster.h"
 
-#include <arpa/inet.h>
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,6 +12,7 @@
 #include "agent/config/address_template.h"
 #include "agent/config/config_addresses.h"
 #include "agent/config/config_load.h"
+#include "base/net/ip.h"
 #include "transport/discovery/entry.h"
 #include "transport/keyring.h"
 
@@ -24,12 +24,6 @@ enum { DISCOVERY_ENTRIES_MAX = 8 };      /* for the LAN, and again for the WAN *
 static bool is_port(const char *s)
 {
     return slice_to_u64_or(slice_str(s), UINT16_MAX, 0) != 0;
-}
-
-static bool is_v6(const char *s)
-{
-    struct in6_addr a;
-    return inet_pton(AF_INET6, s, &a) == 1;
 }
 
 /* Letters, digits, '-', '_' and dots, as resolvers take them; IPv4 addresses are among them. */
@@ -46,15 +40,9 @@ static bool is_name(const char *s, size_t n)
 /* "[v6]" or "[v6]:port". */
 static bool is_bracketed(const char *s)
 {
-    char host[JOIN_SIZE];
     const char *end = strchr(s, ']');
-    if (s[0] != '[' || end == NULL) {
-        return false;
-    }
-    size_t n = (size_t)(end - s) - 1;
-    memcpy(host, s + 1, n);
-    host[n] = '\0';
-    return is_v6(host) && (end[1] == '\0' || (end[1] == ':' && is_port(end + 2)));
+    return s[0] == '[' && end != NULL && ip_version(slice_of(s + 1, (size_t)(end - s) - 1)) == 6 &&
+           (end[1] == '\0' || (end[1] == ':' && is_port(end + 2)));
 }
 
 /* Returns what to write in place of a provider of go-discover. The same examples are in
@@ -118,7 +106,7 @@ int config_check_join(const char *key, const char *address, struct errmsg *e)
     bool fits = strlen(address) < JOIN_SIZE;
     bool good = colon == NULL ? is_name(address, strlen(address))
                               : (is_name(address, (size_t)(colon - address)) && is_port(colon + 1));
-    if (!fits || !(good || is_v6(address) || is_bracketed(address))) {
+    if (!fits || !(good || ip_version(slice_str(address)) == 6 || is_bracketed(address))) {
         return err_set(e, E_INVAL,
                        "%s: \"%.64s\" is not a valid address (expected a host name or IP address "
                        "with an optional \":port\", or \"[v6]:port\")",

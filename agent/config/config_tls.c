@@ -2,11 +2,11 @@
  * flat keys are other names for the same fields (config_keys.c). */
 #include "agent/config/config_tls.h"
 
-#include <arpa/inet.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "agent/config/config_load.h"
+#include "base/net/ip.h"
 #include "cluster/certificates/signer.h"
 #include "transport/keyring.h"
 
@@ -120,8 +120,7 @@ static void tls_use_automatic_certificate(struct config *c, struct tls_settings 
 
 static bool tls_is_ip_address(struct slice text)
 {
-    struct in6_addr address;
-    return inet_pton(AF_INET, text.p, &address) == 1 || inet_pton(AF_INET6, text.p, &address) == 1;
+    return ip_version(text) != 0;
 }
 
 static int tls_check_names(const char *key,

@@ -10,16 +10,16 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/net/ip.h"
 #include "base/text/regex.h"
 
 /* ---- numbers ---- */
 
-static ip_number interface_number(const void *bytes, unsigned width)
+static ip_number interface_number(struct ip ip)
 {
-    const unsigned char *b = bytes;
     ip_number out = 0;
-    for (unsigned i = 0; i < width / 8; i++) {
-        out = out << 8 | b[i];
+    for (unsigned i = 0; i < ip.len; i++) {
+        out = out << 8 | ip.bytes[i];
     }
     return out;
 }
@@ -44,23 +44,18 @@ static bool interface_contains(const struct interface_address *net,
 
 bool interface_parse(struct interface_address *out, const char *text)
 {
-    char host[INET6_ADDRSTRLEN];
-    unsigned char raw[16];
+    struct ip ip;
     const char *slash = strchr(text, '/');
-    size_t n = slash == NULL ? strlen(text) : (size_t)(slash - text);
-    if (n >= sizeof host) {
+    if (!ip_parse(slice_of(text, strcspn(text, "/")), &ip)) {
         return false;
     }
-    memcpy(host, text, n);
-    host[n] = '\0';
-    unsigned width = strchr(host, ':') == NULL ? 32 : 128;
+    const unsigned width = ip.len * 8U;
     char *end = NULL;
     long bits = slash == NULL ? (long)width : strtol(slash + 1, &end, 10);
-    if (inet_pton(width == 32 ? AF_INET : AF_INET6, host, raw) != 1 || bits < 0 ||
-        bits > (long)width || (end != NULL && (*end != '\0' || end == slash + 1))) {
+    if (bits < 0 || bits > (long)width || (end != NULL && (*end != '\0' || end == slash + 1))) {
         return false;
     }
-    out->ip = interface_number(raw, width);
+    out->ip = interface_number(ip);
     out->width = (uint8_t)width;
     out->bits = (uint8_t)bits;
     return true;
@@ -119,10 +114,8 @@ int interfaces_read(struct interface_list *out, struct errmsg *e)
         if (!v6 && family != AF_INET) {
             continue;
         }
-        const char *at = (const char *)i->ifa_addr + (v6 ? offsetof(struct sockaddr_in6, sin6_addr)
-                                                         : offsetof(struct sockaddr_in, sin_addr));
         struct interface_address *a = &out->items[out->n++];
-        *a = (struct interface_address){.ip = interface_number(at, v6 ? 128 : 32),
+        *a = (struct interface_address){.ip = interface_number(sockaddr_ip(i->ifa_addr)),
                                         .width = v6 ? 128 : 32,
                                         .bits = (uint8_t)mask_bits(i->ifa_netmask, v6),
                                         .leads_out = strcmp(i->ifa_name, way_out) == 0,
@@ -435,7 +428,7 @@ static void put_ip(struct buf *out, const struct interface_address *a, ip_number
     for (unsigned i = a->width / 8; i-- > 0; ip >>= 8) {
         raw[i] = (unsigned char)ip;
     }
-    buf_add_str(out, inet_ntop(a->width == 32 ? AF_INET : AF_INET6, raw, text, sizeof text));
+    buf_add_str(out, ip_format(ip_from_bytes(raw, a->width / 8), text));
 }
 
 int interface_attribute(struct buf *out,

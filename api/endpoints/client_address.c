@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/net/ip.h"
 #include "registry/catalog/owned.h"
 
 /* ---- addresses ---- */
@@ -21,26 +22,23 @@ enum address_class {
 
 static enum address_class classify_address(struct slice host)
 {
-    char text[ACCESS_TEXT];
-    struct in6_addr ip;
+    struct ip ip;
     if (host.len == 0) {
         return ADDRESS_IS_UNSPECIFIED;
     }
-    if (host.len >= sizeof text) {
+    if (host.len >= IP_TEXT_SIZE || !ip_parse(slice_before_nul(host), &ip)) {
         return ADDRESS_IS_NAME;
     }
-    (void)snprintf(text, sizeof text, "%.*s", (int)host.len, host.p);
-    if (!access_address_parse(text, ip.s6_addr)) {
-        return ADDRESS_IS_NAME;
-    }
-    const uint8_t *v4 = IN6_IS_ADDR_V4MAPPED(&ip) ? &ip.s6_addr[12] : NULL;
-    if (v4 != NULL ? v4[0] == 127 : IN6_IS_ADDR_LOOPBACK(&ip)) {
+    ip = ip_unmap(ip);
+    if (ip_is_loopback(ip)) {
         return ADDRESS_IS_LOOPBACK;
     }
-    if (v4 != NULL ? memcmp(v4, "\0\0\0\0", 4) == 0 : IN6_IS_ADDR_UNSPECIFIED(&ip)) {
+    if (ip_is_unspecified(ip)) {
         return ADDRESS_IS_UNSPECIFIED;
     }
-    return IN6_IS_ADDR_LINKLOCAL(&ip) ? ADDRESS_IS_LINK_LOCAL : ADDRESS_IS_ROUTABLE;
+    static const uint8_t link_local[] = {0xfe, 0x80};
+    return ip.len == IPV6_LEN && ip_prefix_equal(ip.bytes, link_local, 10) ? ADDRESS_IS_LINK_LOCAL
+                                                                           : ADDRESS_IS_ROUTABLE;
 }
 
 static bool client_address_is_enabled(const struct api_req *r)

@@ -1,8 +1,9 @@
 /* The bounds of names are those of DNS (RFC 1035, 2.3.4). */
 #include "api/gateways/route_address.h"
 
-#include <arpa/inet.h>
 #include <string.h>
+
+#include "base/net/ip.h"
 
 enum { NAME_MAX_LEN = 253, LABEL_MAX = 63 };
 
@@ -12,24 +13,11 @@ static bool is_label_char(char c)
     return (l >= 'a' && l <= 'z') || (c >= '0' && c <= '9') || c == '-' || c == '_';
 }
 
-bool route_address_is_ip(struct slice s)
-{
-    char text[INET6_ADDRSTRLEN];
-    unsigned char bin[sizeof(struct in6_addr)];
-    if (s.len == 0 || s.len >= sizeof text) {
-        return false;
-    }
-    memcpy(text, s.p, s.len);
-    text[s.len] = '\0';
-    return strlen(text) == s.len &&
-           (inet_pton(AF_INET, text, bin) == 1 || inet_pton(AF_INET6, text, bin) == 1);
-}
-
 bool route_address_is_valid(struct slice s)
 {
     size_t label = 0;
     if (s.len > 0 && memchr(s.p, ':', s.len) != NULL) {
-        return route_address_is_ip(s);
+        return ip_version(s) != 0;
     }
     for (size_t i = 0; i < s.len; i++) {
         if (s.p[i] == '.' ? label == 0 : !is_label_char(s.p[i])) {

@@ -11,7 +11,5 @@ bool route_address_is_valid(struct slice s);
 /* Do the names of @u stand in DNS as they are written, each as one label behind a "_"? What has a
  * dot or a blank is not found there, so a gateway that follows instances by DNS has none. */
 bool route_is_in_dns(const struct route_upstream *u);
-/* Is @s an address of IPv4 or IPv6, which nobody has to look up? */
-bool route_address_is_ip(struct slice s);
 
 #endif

@@ -1,10 +1,10 @@
 /* Resolves the token and the address of an author to a name. */
 #include "api/history/author_name.h"
 
-#include <arpa/inet.h>
 #include <string.h>
 
 #include "api/endpoints/undo_note.h"
+#include "base/net/ip.h"
 #include "base/net/url.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_object.h"
@@ -45,20 +45,15 @@ struct slice author_visible_server(const struct api_req *r, const struct reg_aut
 /* A loopback address identifies no service, because every host has it. */
 static struct slice sole_service_at_address(struct api_req *r, const struct reg_author *by)
 {
-    char text[INET6_ADDRSTRLEN] = "";
-    uint8_t ip[16];
+    struct ip ip;
     struct reg_iter it;
     struct reg_service s = {.name = {NULL, 0}};
     struct slice name = {NULL, 0};
-    if (by->address.len == 0 || by->address.len >= sizeof text || author_server(by).len > 0) {
+    if (author_server(by).len > 0 || by->address.len >= IP_TEXT_SIZE ||
+        !ip_parse(slice_before_nul(by->address), &ip)) {
         return s.name;
     }
-    memcpy(text, by->address.p, by->address.len);
-    const int family = strchr(text, ':') != NULL ? AF_INET6 : AF_INET;
-    if (inet_pton(family, text, ip) != 1) {
-        return s.name;
-    }
-    reg_instances_at(r->reader, &it, ip, family == AF_INET ? 4 : 16);
+    reg_instances_at(r->reader, &it, ip.bytes, ip.len);
     bool is_sole = true;
     for (unsigned i = 0; is_sole && i < INSTANCES_MAX && reg_instances_next(&it, &s); i++) {
         is_sole = name.len == 0 || slice_ieq(name, s.name);

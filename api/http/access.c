@@ -2,72 +2,52 @@
  * 10.0.0.0/8. */
 #include "api/http/access.h"
 
-#include <arpa/inet.h>
-#include <stdlib.h>
 #include <string.h>
 
-static const unsigned char mapped[12] = {0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff};
+#include "base/net/ip.h"
+
+static struct ip access_ip(const unsigned char address[ACCESS_ADDRESS])
+{
+    return ip_unmap(ip_from_bytes(address, ACCESS_ADDRESS));
+}
 
 bool access_is_v4(const unsigned char address[ACCESS_ADDRESS])
 {
-    return memcmp(address, mapped, sizeof mapped) == 0;
+    return access_ip(address).len == IPV4_LEN;
 }
 
 bool access_is_loopback(const unsigned char address[ACCESS_ADDRESS])
 {
-    static const unsigned char v6[ACCESS_ADDRESS] = {[ACCESS_ADDRESS - 1] = 1};
-    if (access_is_v4(address)) {
-        return address[ACCESS_ADDRESS - 4] == 127;
-    }
-    return memcmp(address, v6, sizeof v6) == 0;
+    return ip_is_loopback(access_ip(address));
 }
 
 void access_text(const unsigned char address[ACCESS_ADDRESS], char text[ACCESS_TEXT])
 {
-    bool v4 = access_is_v4(address);
-    (void)inet_ntop(v4 ? AF_INET : AF_INET6, address + (v4 ? sizeof mapped : 0), text,
-                    ACCESS_TEXT); /* it fits */
+    (void)ip_format(access_ip(address), text);
 }
 
-bool access_address_parse(const char *text, unsigned char address[ACCESS_ADDRESS])
+bool access_address_parse(struct slice text, unsigned char address[ACCESS_ADDRESS])
 {
-    if (inet_pton(AF_INET6, text, address) == 1) {
-        return true;
+    struct ip ip;
+    if (text.len >= ACCESS_TEXT || !ip_parse(slice_before_nul(text), &ip)) {
+        return false;
     }
-    memcpy(address, mapped, sizeof mapped);
-    return inet_pton(AF_INET, text, address + sizeof mapped) == 1;
+    memcpy(address, ip_map(ip).bytes, ACCESS_ADDRESS);
+    return true;
 }
 
 bool access_network_parse(const char *text, struct access_network *out)
 {
-    char address[64];
     const char *slash = strchr(text, '/');
-    if (slash == NULL || (size_t)(slash - text) >= sizeof address) {
+    struct ip ip;
+    uint64_t bits;
+    if (slash == NULL || !ip_parse(slice_of(text, (size_t)(slash - text)), &ip) ||
+        strlen(slash + 1) > 3 || !slice_to_u64(slice_str(slash + 1), ip.len * 8ULL, &bits)) {
         return false;
     }
-    memcpy(address, text, (size_t)(slash - text));
-    address[slash - text] = '\0';
-    size_t digits = strlen(slash + 1);
-    if (digits == 0 || digits > 3 || strspn(slash + 1, "0123456789") != digits) {
-        return false;
-    }
-    unsigned bits = (unsigned)strtoul(slash + 1, NULL, 10);
-    *out = (struct access_network){.bits = bits};
-    if (strchr(address, ':') != NULL) {
-        return bits <= 128 && access_address_parse(address, out->address);
-    }
-    out->bits += 96;
-    return bits <= 32 && access_address_parse(address, out->address);
-}
-
-static bool contains(const struct access_network *n, const unsigned char address[ACCESS_ADDRESS])
-{
-    unsigned whole = n->bits / 8;
-    unsigned rest = n->bits % 8;
-    if (memcmp(n->address, address, whole) != 0) {
-        return false;
-    }
-    return rest == 0 || ((n->address[whole] ^ address[whole]) >> (8 - rest)) == 0;
+    out->bits = (unsigned)bits + (ip.len == IPV4_LEN ? 96 : 0);
+    memcpy(out->address, ip_map(ip).bytes, ACCESS_ADDRESS);
+    return true;
 }
 
 bool access_is_blocked(const struct api_access *a, struct slice path)
@@ -83,7 +63,7 @@ bool access_is_blocked(const struct api_access *a, struct slice path)
 bool access_may_write(const struct api_access *a, const unsigned char address[ACCESS_ADDRESS])
 {
     for (size_t i = 0; i < a->n_writers; i++) {
-        if (contains(&a->writers[i], address)) {
+        if (ip_prefix_equal(a->writers[i].address, address, a->writers[i].bits)) {
             return true;
         }
     }

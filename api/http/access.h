@@ -38,7 +38,7 @@ bool access_is_loopback(const unsigned char address[ACCESS_ADDRESS]);
 void access_text(const unsigned char address[ACCESS_ADDRESS], char text[ACCESS_TEXT]);
 
 /* Read one so. False: it is no address. */
-bool access_address_parse(const char *text, unsigned char address[ACCESS_ADDRESS]);
+bool access_address_parse(struct slice text, unsigned char address[ACCESS_ADDRESS]);
 
 /* Read "10.0.0.0/8", "fd00::/8". False: it is no network. */
 bool access_network_parse(const char *text, struct access_network *out);

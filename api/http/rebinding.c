@@ -65,17 +65,11 @@ static struct slice without_final_dot(struct slice name)
 
 static bool is_ip_address(struct slice host)
 {
-    char text[ACCESS_TEXT];
     unsigned char address[ACCESS_ADDRESS];
     if (host.len > 2 && host.p[0] == '[' && host.p[host.len - 1] == ']') {
         host = slice_of(host.p + 1, host.len - 2);
     }
-    if (host.len >= sizeof text) {
-        return false;
-    }
-    memcpy(text, host.p, host.len);
-    text[host.len] = '\0';
-    return access_address_parse(text, address);
+    return access_address_parse(host, address);
 }
 
 static bool is_allowed(const struct api_access *access, struct slice host)

@@ -1,8 +1,8 @@
 /* Services of agents: checks run in Consul's order, so that a body with several faults gets the
  * same text: name, address, weights, meta, checks, scripts, tagged addresses. */
-#include <arpa/inet.h>
 
 #include "api/json/registration_parts.h"
+#include "base/net/ip.h"
 #include "registry/command.h"
 
 enum { META_KEY_MAX = 128, META_VALUE_MAX = 512 };
@@ -16,14 +16,7 @@ bool define_address_is_any(struct slice address)
 
 int define_address_family(struct slice address)
 {
-    char text[64];
-    unsigned char bin[16];
-    if (address.len == 0 || address.len >= sizeof text) {
-        return 0;
-    }
-    memcpy(text, address.p, address.len);
-    text[address.len] = '\0';
-    return inet_pton(AF_INET, text, bin) == 1 ? 4 : inet_pton(AF_INET6, text, bin) == 1 ? 6 : 0;
+    return address.len < 64 ? ip_version(slice_before_nul(address)) : 0;
 }
 
 static const char *const typed_addresses[] = {"lan_ipv4", "wan_ipv4", "lan_ipv6", "wan_ipv6"};

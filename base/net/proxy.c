@@ -2,61 +2,35 @@
  * is short, and most agents have no proxy at all. */
 #include "base/net/proxy.h"
 
-#include <arpa/inet.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* An IP address in network order; IPv4 has 4 bytes. */
-struct ip {
-    unsigned char bytes[sizeof(struct in6_addr)];
-    size_t len; /* 0: the text was no address */
-};
+#include "base/net/ip.h"
 
+/* Returns the address in @s, which may have brackets. Its length is 0 for a name. */
 static struct ip ip_of(struct slice s)
 {
-    char text[INET6_ADDRSTRLEN + 1] = "";
-    struct ip ip = {.len = 0};
+    struct ip ip;
     if (s.len > 1 && s.p[0] == '[' && s.p[s.len - 1] == ']') {
         s = slice_of(s.p + 1, s.len - 2);
     }
-    if (s.len < sizeof text) {
-        memcpy(text, s.p, s.len);
-        ip.len = inet_pton(AF_INET, text, ip.bytes) == 1    ? sizeof(struct in_addr)
-                 : inet_pton(AF_INET6, text, ip.bytes) == 1 ? sizeof(struct in6_addr)
-                                                            : 0;
-    }
+    (void)ip_parse(s, &ip);
     return ip;
 }
 
 static bool proxy_is_loopback(struct slice host)
 {
-    static const unsigned char v6[sizeof(struct in6_addr)] = {[15] = 1};
-    struct ip ip = ip_of(host);
-    return slice_ieq(host, SLICE_LIT("localhost")) ||
-           (ip.len == sizeof(struct in_addr) && ip.bytes[0] == 127) ||
-           (ip.len == sizeof v6 && memcmp(ip.bytes, v6, sizeof v6) == 0);
-}
-
-static bool ip_eq(const struct ip *a, const struct ip *b, size_t bits)
-{
-    size_t whole = bits / 8;
-    unsigned rest = (unsigned)(bits % 8);
-    return a->len == b->len && memcmp(a->bytes, b->bytes, whole) == 0 &&
-           (rest == 0 || (a->bytes[whole] ^ b->bytes[whole]) >> (8 - rest) == 0);
+    return slice_ieq(host, SLICE_LIT("localhost")) || ip_is_loopback(ip_of(host));
 }
 
 /* "10.0.0.0/8", cut at @slash. */
 static bool in_network(struct slice net, size_t slash, const struct ip *host)
 {
-    struct ip of = ip_of(slice_of(net.p, slash));
-    size_t bits = 0;
-    for (size_t i = slash + 1; i < net.len; i++) {
-        if (net.p[i] < '0' || net.p[i] > '9' || bits > 128) {
-            return false;
-        }
-        bits = bits * 10 + (size_t)(net.p[i] - '0');
-    }
-    return of.len > 0 && slash + 1 < net.len && bits <= of.len * 8 && ip_eq(&of, host, bits);
+    const struct ip of = ip_of(slice_of(net.p, slash));
+    uint64_t bits;
+    return of.len > 0 && of.len == host->len &&
+           slice_to_u64(slice_from(net, slash + 1), of.len * 8ULL, &bits) &&
+           ip_prefix_equal(of.bytes, host->bytes, bits);
 }
 
 /* Does one entry of NO_PROXY mean @url? */
@@ -80,7 +54,7 @@ static bool is_meant(struct slice entry, const struct url *url)
         return false;
     }
     if (of.len > 0) {
-        return ip_eq(&of, &host, of.len * 8);
+        return ip_equal(of, host);
     }
     if (slice_starts(name, SLICE_LIT("*."))) {
         name = slice_of(name.p + 1, name.len - 1);

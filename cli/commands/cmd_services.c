@@ -1,6 +1,5 @@
 /* services register and services deregister. The definitions come from flags or from files. The
  * agent's configuration parser reads the files, and validates but ignores their other settings. */
-#include <arpa/inet.h>
 #include <dirent.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -10,6 +9,7 @@
 
 #include "agent/config/config.h"
 #include "base/escape.h"
+#include "base/net/ip.h"
 #include "base/text.h"
 #include "cli/input.h"
 #include "cli/show.h"
@@ -116,7 +116,6 @@ static int definitions_of_path(struct cli_call *call,
 /* Rejects an address that no client could use. Host names are not checked. */
 static int check_service_address(const char *flag, const char *text, struct errmsg *e)
 {
-    unsigned char parsed[sizeof(struct in6_addr)];
     const char *colon = strchr(text, ':');
     bool v6 = colon != NULL && strchr(colon + 1, ':') != NULL;
     if (text[0] == '[' || (colon != NULL && !v6)) {
@@ -124,7 +123,7 @@ static int check_service_address(const char *flag, const char *text, struct errm
                        text);
     }
     bool v4 = text[0] != '\0' && text[strspn(text, "0123456789.")] == '\0';
-    bool good = (!v6 && !v4) || inet_pton(v6 ? AF_INET6 : AF_INET, text, parsed) == 1;
+    bool good = (!v6 && !v4) || ip_version(slice_str(text)) != 0;
     return good ? 0 : err_set(e, E_INVAL, "%s %s: not an IP address", flag, text);
 }
 

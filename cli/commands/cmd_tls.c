@@ -1,5 +1,4 @@
 /* tls ca create and tls cert create. The flags, file names and messages are Consul's. */
-#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -7,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/durable.h"
+#include "base/net/ip.h"
 #include "base/rand.h"
 #include "cli/command.h"
 #include "cli/commands/certificate.h"
@@ -198,9 +198,8 @@ static int add_names(struct buf *b, const struct cert_values *v)
         buf_printf(b, ",DNS:%s", v->names.items[i]);
     }
     for (size_t i = 0; i < v->addresses.n; i++) {
-        unsigned char a[sizeof(struct in6_addr)];
         const char *text = v->addresses.items[i];
-        if (inet_pton(AF_INET, text, a) != 1 && inet_pton(AF_INET6, text, a) != 1) {
+        if (ip_version(slice_str(text)) == 0) {
             return cli_error("-additional-ipaddress: \"%s\" is not a valid IP address", text);
         }
         buf_printf(b, ",IP:%s", text);

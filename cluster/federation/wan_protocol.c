@@ -1,10 +1,10 @@
 /* Numbers are little-endian, and each text follows its length as a u32 (base/buf.h). */
 #include "cluster/federation/wan_protocol.h"
 
-#include <arpa/inet.h>
 #include <stdio.h>
 
 #include "base/codec.h"
+#include "base/net/ip.h"
 
 static bool wan_text_is_printable(const char *text)
 {
@@ -16,14 +16,12 @@ static bool wan_text_is_printable(const char *text)
 
 static bool wan_server_is_valid(const struct reg_wan_server *server)
 {
-    struct in6_addr address;
     const char *datacenter = server->datacenter;
     return datacenter[0] != '\0' &&
            datacenter[strspn(datacenter, "abcdefghijklmnopqrstuvwxyz0123456789_-")] == '\0' &&
            wan_text_is_printable(server->name) && wan_text_is_printable(server->node_id) &&
            wan_text_is_printable(server->version) && server->name[0] != '\0' && server->port != 0 &&
-           (inet_pton(AF_INET, server->host, &address) == 1 ||
-            inet_pton(AF_INET6, server->host, &address) == 1);
+           ip_version(slice_str(server->host)) != 0;
 }
 
 FIELDS(reg_wan_server,

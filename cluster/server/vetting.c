@@ -2,8 +2,7 @@
  * fields that were examined here, whatever else the agent has sent. */
 #include "cluster/server/vetting.h"
 
-#include <arpa/inet.h>
-
+#include "base/net/ip.h"
 #include "base/utf8.h"
 #include "registry/acl/acl_denial.h"
 #include "registry/catalog/catalog_acl.h"
@@ -60,17 +59,8 @@ static bool vet_is_text(struct slice text, size_t max)
 /* Returns true for an IP address other than the unspecified one. */
 static bool vet_is_address(struct slice address)
 {
-    char text[INET6_ADDRSTRLEN] = "";
-    struct in_addr ipv4;
-    struct in6_addr ipv6;
-    if (!vet_is_text(address, sizeof text - 1)) {
-        return false;
-    }
-    memcpy(text, address.p, address.len);
-    if (inet_pton(AF_INET, text, &ipv4) == 1) {
-        return ipv4.s_addr != INADDR_ANY;
-    }
-    return inet_pton(AF_INET6, text, &ipv6) == 1 && memcmp(&ipv6, &in6addr_any, sizeof ipv6) != 0;
+    struct ip ip;
+    return ip_parse(address, &ip) && !ip_is_unspecified(ip);
 }
 
 /* Responses include such a field verbatim. */

@@ -87,8 +87,8 @@ static void conn_end_later(struct hc_conn *c, int status)
 /* One address did not answer: keep the first error, as Go does. */
 static void conn_note_failure(struct hc_conn *c, int status, const char *what)
 {
-    char where[HC_ADDR_TEXT];
-    hc_addr_text(&c->addrs.a[c->next_addr - 1], where);
+    char where[SOCKADDR_TEXT_SIZE];
+    sockaddr_format(&c->addrs.a[c->next_addr - 1], where);
     if (c->next_addr == 1) {
         (void)err_set(&c->error, status, "dial tcp %s: %s", where, what);
     }
@@ -191,12 +191,12 @@ static void conn_note_read_error(struct hc_conn *c, int error)
     union hc_addr addr;
     socklen_t n = sizeof addr;
     char why[128];
-    char local[HC_ADDR_TEXT] = "";
-    char remote[HC_ADDR_TEXT];
+    char local[SOCKADDR_TEXT_SIZE] = "";
+    char remote[SOCKADDR_TEXT_SIZE];
     if (getsockname(c->socket->fd, &addr.any, &n) == 0) {
-        hc_addr_text(&addr, local);
+        sockaddr_format(&addr, local);
     }
-    hc_addr_text(&c->socket->to, remote);
+    sockaddr_format(&c->socket->to, remote);
     hc_conn_errno_text(why, sizeof why, -error);
     (void)err_set(&c->error, E_CONN, "read tcp %s->%s: read: %s", local, remote, why);
 }

@@ -12,9 +12,9 @@ static char greeting[] = "hello from health check";
 static void udp_fail(struct hc_probe *probe, const char *op, int uv_error)
 {
     char why[128];
-    char where[HC_ADDR_TEXT];
+    char where[SOCKADDR_TEXT_SIZE];
     char text[320];
-    hc_addr_text(&probe->udp.to, where);
+    sockaddr_format(&probe->udp.to, where);
     hc_conn_errno_text(why, sizeof why, uv_error);
     (void)snprintf(text, sizeof text, "%s udp %s: %s: %s", op, where, op, why);
     probe->cause = uv_error == UV_ECONNREFUSED ? HC_CAUSE_REJECTED : HC_CAUSE_UNREACHED;

@@ -76,15 +76,6 @@ bool hc_addr_parse_numeric(struct slice text, union hc_addr *out)
     return fits;
 }
 
-void hc_addr_set_port(union hc_addr *addr, uint16_t port)
-{
-    if (addr->any.sa_family == AF_INET6) {
-        addr->v6.sin6_port = htons(port);
-    } else {
-        addr->v4.sin_port = htons(port);
-    }
-}
-
 socklen_t hc_addr_size(const union hc_addr *addr)
 {
     return addr->any.sa_family == AF_INET6 ? sizeof addr->v6 : sizeof addr->v4;
@@ -94,7 +85,7 @@ static void conf_add_server(struct hc_resolv_conf *conf, struct slice address)
 {
     if (conf->n_servers < HC_NAME_SERVERS_MAX &&
         hc_addr_parse_numeric(address, &conf->servers[conf->n_servers])) {
-        hc_addr_set_port(&conf->servers[conf->n_servers++], DNS_PORT);
+        sockaddr_set_port(&conf->servers[conf->n_servers++], DNS_PORT);
     }
 }
 
@@ -201,7 +192,7 @@ void hc_resolv_conf_parse(struct hc_resolv_conf *conf,
     if (conf->n_servers == 0) {
         conf->servers[0].v4.sin_family = AF_INET;
         conf->servers[0].v4.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-        hc_addr_set_port(&conf->servers[conf->n_servers++], DNS_PORT);
+        sockaddr_set_port(&conf->servers[conf->n_servers++], DNS_PORT);
     }
     if (environment->localdomain != NULL) {
         apply_localdomain(conf, slice_str(environment->localdomain));

@@ -65,9 +65,6 @@ struct slice hc_host_alias_find(struct slice text, struct slice alias);
  * false if @text is not a valid address. The port of @out is 0. */
 bool hc_addr_parse_numeric(struct slice text, union hc_addr *out);
 
-/* Sets the port of an IPv4 or IPv6 address. */
-void hc_addr_set_port(union hc_addr *addr, uint16_t port);
-
 /* Returns the length of @addr for connect(). */
 socklen_t hc_addr_size(const union hc_addr *addr);
 

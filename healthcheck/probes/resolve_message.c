@@ -105,17 +105,10 @@ static void response_add_address(struct hc_addrs *addrs,
                                  const uint8_t *data,
                                  size_t size)
 {
-    union hc_addr addr = {.v6 = {0}};
-    if (type == ns_t_a && size == sizeof addr.v4.sin_addr) {
-        addr.v4.sin_family = AF_INET;
-        memcpy(&addr.v4.sin_addr, data, size);
-    } else if (type == ns_t_aaaa && size == sizeof addr.v6.sin6_addr) {
-        addr.v6.sin6_family = AF_INET6;
-        memcpy(&addr.v6.sin6_addr, data, size);
-    } else {
-        return;
+    if ((type == ns_t_a && size == IPV4_LEN) || (type == ns_t_aaaa && size == IPV6_LEN)) {
+        addrs->a[addrs->n] = (union hc_addr){.v6 = {0}};
+        sockaddr_set(&addrs->a[addrs->n++], ip_from_bytes(data, size), 0);
     }
-    addrs->a[addrs->n++] = addr;
 }
 
 /* Reads @count records. Collects the addresses of @name, which each CNAME record replaces. */

@@ -28,20 +28,12 @@ static const struct policy POLICIES[] = {
     {{0}, 0, 40},
 };
 
-static bool policy_matches(const struct policy *policy, const struct in6_addr *ip)
-{
-    const unsigned bytes = policy->prefix_bits / 8;
-    const unsigned bits = policy->prefix_bits % 8;
-    return memcmp(policy->prefix, ip->s6_addr, bytes) == 0 &&
-           (bits == 0 || (policy->prefix[bytes] ^ ip->s6_addr[bytes]) >> (8 - bits) == 0);
-}
-
 static const struct policy *addr_policy(const union hc_addr *addr)
 {
     const struct in6_addr mapped = {.s6_addr = {[10] = 0xff, [11] = 0xff}};
     const struct in6_addr *ip = addr->any.sa_family == AF_INET6 ? &addr->v6.sin6_addr : &mapped;
     const struct policy *policy = POLICIES;
-    while (!policy_matches(policy, ip)) {
+    while (!ip_prefix_equal(policy->prefix, ip->s6_addr, policy->prefix_bits)) {
         policy++;
     }
     return policy;

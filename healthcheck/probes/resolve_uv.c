@@ -11,7 +11,6 @@
  * lookups in progress, because their name servers may be gone. */
 #include "healthcheck/probes/resolve_uv.h"
 
-#include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -104,44 +103,12 @@ struct hc_lookup_job {
     char host[URL_HOST_MAX + 1];
 };
 
-void hc_addr_text(const union hc_addr *addr, char out[HC_ADDR_TEXT])
-{
-    char ip[INET6_ADDRSTRLEN] = "";
-    if (addr->any.sa_family == AF_INET6) {
-        (void)inet_ntop(AF_INET6, &addr->v6.sin6_addr, ip, sizeof ip); /* fits by its constant */
-        (void)snprintf(out, HC_ADDR_TEXT, "[%s]:%u", ip, (unsigned)ntohs(addr->v6.sin6_port));
-    } else {
-        (void)inet_ntop(AF_INET, &addr->v4.sin_addr, ip, sizeof ip); /* as above */
-        (void)snprintf(out, HC_ADDR_TEXT, "%s:%u", ip, (unsigned)ntohs(addr->v4.sin_port));
-    }
-}
-
 bool hc_addr_literal(struct slice host, uint16_t port, struct hc_addrs *out)
 {
-    char text[INET6_ADDRSTRLEN + 1];
-    if (host.len == 0) {
-        host = SLICE_LIT("127.0.0.1");
-    }
-    if (host.len >= sizeof text) {
-        return false;
-    }
-    memcpy(text, host.p, host.len);
-    text[host.len] = '\0';
-    union hc_addr *addr = &out->a[0];
-    *addr = (union hc_addr){.v6 = {0}};
-    out->n = 1;
-    if (inet_pton(AF_INET, text, &addr->v4.sin_addr) == 1) {
-        addr->v4.sin_family = AF_INET;
-        addr->v4.sin_port = htons(port);
-        return true;
-    }
-    if (inet_pton(AF_INET6, text, &addr->v6.sin6_addr) == 1) {
-        addr->v6.sin6_family = AF_INET6;
-        addr->v6.sin6_port = htons(port);
-        return true;
-    }
-    out->n = 0;
-    return false;
+    const struct slice text = host.len == 0 ? SLICE_LIT("127.0.0.1") : slice_before_nul(host);
+    out->a[0] = (union hc_addr){.v6 = {0}};
+    out->n = host.len <= IP_TEXT_SIZE && sockaddr_parse(text, port, &out->a[0]);
+    return out->n == 1;
 }
 
 static struct slice file_text(const struct cached_file *file)
@@ -226,7 +193,7 @@ static void job_succeed(struct hc_lookup_job *job, union hc_addr *addrs, unsigne
 {
     struct hc_lookup *lookup = job->request;
     for (unsigned i = 0; i < count; i++) {
-        hc_addr_set_port(&addrs[i], job->port);
+        sockaddr_set_port(&addrs[i], job->port);
     }
     hc_addrs_sort(addrs, count);
     lookup->addrs.n = count < HC_ADDRS_MAX ? count : HC_ADDRS_MAX;

@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 
 #include "base/err.h"
+#include "base/net/ip.h"
 #include "base/slice.h"
 
 struct hc_loop;
@@ -31,10 +32,6 @@ struct hc_addrs {
     unsigned n;
     union hc_addr a[HC_ADDRS_MAX];
 };
-
-enum { HC_ADDR_TEXT = 64 };
-/* "1.2.3.4:80", "[::1]:80" into @out. */
-void hc_addr_text(const union hc_addr *addr, char out[HC_ADDR_TEXT]);
 
 /* True when @host is an IP address (or empty: this machine); it is then the only one in @out. */
 bool hc_addr_literal(struct slice host, uint16_t port, struct hc_addrs *out);

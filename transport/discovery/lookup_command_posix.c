@@ -3,7 +3,6 @@
  * reaped only after its group was killed, so the group's ID cannot have been reused. */
 #include "transport/discovery/lookup.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -16,6 +15,7 @@
 #include "base/buf.h"
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/net/ip.h"
 #include "base/process/spawn.h"
 #include "transport/address.h"
 
@@ -148,10 +148,8 @@ static bool command_parse_address(char *word, struct discovery_address *out)
     }
     parsed.host[strcspn(parsed.host, "%")] = '\0';
     out->port = has_port ? parsed.port : 0;
-    struct in6_addr binary;
-    const int family = strchr(parsed.host, ':') != NULL ? AF_INET6 : AF_INET;
-    return inet_pton(family, parsed.host, &binary) == 1 &&
-           inet_ntop(family, &binary, out->ip, sizeof out->ip) != NULL;
+    struct ip ip;
+    return ip_parse(slice_str(parsed.host), &ip) && ip_format(ip, out->ip)[0] != '\0';
 }
 
 /* One invalid word fails the lookup, because the output is then probably an error message. */

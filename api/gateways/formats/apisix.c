@@ -10,6 +10,7 @@
 #include "api/gateways/formats/yaml.h"
 #include "api/gateways/route_front.h"
 #include "api/gateways/route_priority.h"
+#include "base/net/ip.h"
 
 enum { ID_MAX = 64, SERVICE_NAME_MAX = 256, LABELS_MAX = 16, LABEL_VALUE_MAX = 64 };
 
@@ -195,7 +196,7 @@ static bool apisix_uses_discovery(const struct rendering *ctx, const struct rout
     }
     bool finds_all = u->subset.len == 0 && u->port.len == 0 && !u->zoned && !u->falls_back;
     for (unsigned i = 0; finds_all && i < u->n_backends; i++) {
-        finds_all = !u->backends[i].at_node && route_address_is_ip(u->backends[i].address);
+        finds_all = !u->backends[i].at_node && ip_version(u->backends[i].address) != 0;
     }
     return is_valid_name && !ctx->instances && (finds_all || !ctx->listed);
 }

@@ -5,6 +5,8 @@
  * expensive for many clusters. */
 #include "api/gateways/formats/envoy.h"
 
+#include "base/net/ip.h"
+
 struct buf *envoy_cluster_name(const struct rendering *ctx, const struct route_upstream *u)
 {
     struct buf *name = format_scratch(ctx);
@@ -22,7 +24,7 @@ static void envoy_put_lb_endpoints(struct json *j,
     for (unsigned i = 0; i < n; i++) {
         const unsigned weight = route_backend_weight(&backends[i]);
         const unsigned weight_max = UINT32_MAX / n; /* the sum must fit into 32 bits */
-        if (with_names || route_address_is_ip(backends[i].address)) {
+        if (with_names || ip_version(backends[i].address) != 0) {
             json_emit(j,
                       "{endpoint:{address:{socket_address:{address:?,port_value:?}}},"
                       "load_balancing_weight:?}",
@@ -50,7 +52,7 @@ static void envoy_put_load_assignment(const struct rendering *ctx,
 {
     bool has_names = false;
     for (unsigned i = 0; !has_names && i < u->n_backends + u->n_backups; i++) {
-        has_names = !route_address_is_ip(u->backends[i].address);
+        has_names = ip_version(u->backends[i].address) == 0;
     }
     if (has_names) {
         json_emit(j, "type:'STRICT_DNS',dns_lookup_family:'V4_PREFERRED'");
@@ -65,7 +67,7 @@ static void envoy_put_load_assignment(const struct rendering *ctx,
 static void envoy_put_tls(struct rendering *ctx, struct json *j, const struct route_upstream *u)
 {
     const struct slice name = route_tls_common_name(ctx, u);
-    const bool is_ip = route_address_is_ip(name);
+    const bool is_ip = ip_version(name) != 0;
     json_emit(j, "transport_socket:{name:'tls',typed_config:{@type:?",
               J(ENVOY_TYPE("extensions.transport_sockets.tls.v3.UpstreamTlsContext")));
     if (!is_ip) { /* RFC 6066, section 3 */

@@ -9,6 +9,7 @@
 
 #include "api/gateways/route_doubt.h"
 #include "base/hash.h"
+#include "base/net/ip.h"
 
 enum {
     WEIGHT_MAX = 65535,
@@ -201,7 +202,7 @@ static bool kong_uses_dns(const struct rendering *ctx, const struct route_upstre
 static struct buf *kong_upstream_name(const struct rendering *ctx, const struct route_upstream *u)
 {
     const struct slice id = buf_slice(format_upstream_id(ctx, u));
-    if (id.len > UPSTREAM_NAME_MAX || !kong_accepts_host(id) || route_address_is_ip(id)) {
+    if (id.len > UPSTREAM_NAME_MAX || !kong_accepts_host(id) || ip_version(id) != 0) {
         const uint64_t hash = hash64(0, id);
         buf_printf(format_scratch(ctx), "upstream-%016llx", (unsigned long long)hash);
     }

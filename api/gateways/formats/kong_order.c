@@ -13,6 +13,7 @@
 
 #include "api/gateways/formats/kong.h"
 #include "base/hash.h"
+#include "base/net/ip.h"
 #include "base/vector.h"
 
 enum {
@@ -49,7 +50,7 @@ bool kong_accepts_host(struct slice host)
             return false; /* this includes "::ffff:10.0.0.1" */
         }
     }
-    return route_address_is_valid(host) && (is_name || route_address_is_ip(host));
+    return route_address_is_valid(host) && (is_name || ip_version(host) != 0);
 }
 
 static bool kong_accepts_route_host(struct slice host)

@@ -30,6 +30,7 @@
 
 #include "api/gateways/formats/common.h"
 #include "base/hash.h"
+#include "base/net/ip.h"
 
 enum {
     SHARD_LINES = 64, /* the preferred size */
@@ -130,7 +131,7 @@ static void nginx_add_servers(struct rendering *ctx,
         format_add_address(out, backend);
         buf_printf(out, " weight=%u%s;%s\n", route_backend_weight(backend),
                    i < u->n_backends ? "" : " backup",
-                   route_address_is_ip(backend->address) ? "" : " # name");
+                   ip_version(backend->address) != 0 ? "" : " # name");
     }
     if (u->n_backends == 0 && ctx->instances) {
         buf_add_slice(out, SLICE_LIT("    server 127.0.0.1:1 down; # no instance passes\n"));

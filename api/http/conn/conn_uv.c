@@ -17,6 +17,7 @@
 #include "base/err.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/net/ip.h"
 #include "base/net/keepalive.h"
 
 enum {
@@ -228,24 +229,15 @@ void conn_sent(struct conn *c)
 /* The client's address, an IPv4 one as ::ffff:a.b.c.d. False: it has gone. */
 static bool find_client(const struct conn *c, unsigned char address[ACCESS_ADDRESS])
 {
-    static const unsigned char mapped[12] = {[10] = 0xff, [11] = 0xff};
     struct sockaddr_storage a = {.ss_family = AF_UNSPEC};
     int len = sizeof a;
     if (uv_tcp_getpeername(&c->tcp, (struct sockaddr *)&a, &len) != 0) {
         return false;
     }
-    if (a.ss_family == AF_INET6) {
-        memcpy(address, &((const struct sockaddr_in6 *)&a)->sin6_addr, ACCESS_ADDRESS);
-        return true;
-    }
-    memcpy(address, mapped, sizeof mapped);
-    if (a.ss_family == AF_UNIX) { /* of this machine */
-        const uint32_t here = htonl(INADDR_LOOPBACK);
-        memcpy(address + sizeof mapped, &here, 4);
-        return true;
-    }
-    memcpy(address + sizeof mapped, &((const struct sockaddr_in *)&a)->sin_addr, 4);
-    return a.ss_family == AF_INET;
+    const struct ip loopback = {{127, 0, 0, 1}, IPV4_LEN};
+    const struct ip ip = a.ss_family == AF_UNIX ? loopback : sockaddr_ip(&a);
+    memcpy(address, ip_map(ip).bytes, ACCESS_ADDRESS);
+    return ip.len != 0;
 }
 
 /* ---- what an exchange asks of its connection ---- */

@@ -19,9 +19,7 @@ static struct slice parked_from_client(struct request *r, struct slice name)
 {
     const char *path = memchr(name.p, '/', name.len); /* an address has none, a target begins so */
     size_t n = path == NULL ? 0 : (size_t)(path - name.p);
-    char client[ACCESS_TEXT];
-    (void)snprintf(client, sizeof client, "%.*s", (int)n, name.p);
-    r->has_client = n > 0 && access_address_parse(client, r->client);
+    r->has_client = access_address_parse(slice_of(name.p, n), r->client);
     return slice_of(name.p + n, name.len - n);
 }
 

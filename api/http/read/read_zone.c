@@ -12,8 +12,7 @@ static uint16_t read_zone_id(struct request *r)
     const struct zone_map *map = &r->pub.server->zones;
     if (!r->zone.known && zone_subnets_apply(map)) {
         unsigned char address[ACCESS_ADDRESS];
-        const struct slice client = api_client(&r->pub); /* NUL-terminated */
-        if (client.len > 0 && access_address_parse(client.p, address)) {
+        if (access_address_parse(api_client(&r->pub), address)) {
             r->zone.id = zone_subnets_find(map, address, ZONE_ADDRESS_BITS);
         }
         r->zone.known = true;

@@ -35,17 +35,13 @@ static struct slice without_port(struct slice address)
 
 bool api_forwarded_for(const struct api_req *pub, unsigned char address[ACCESS_ADDRESS])
 {
-    char first[ACCESS_TEXT];
     struct slice from = api_header(pub, "X-Forwarded-For");
     const char *comma = from.len == 0 ? NULL : memchr(from.p, ',', from.len);
     from.len = comma == NULL ? from.len : (size_t)(comma - from.p);
     while (from.len > 0 && from.p[from.len - 1] == ' ') {
         from.len--;
     }
-    from = without_port(from);
-    (void)snprintf(first, sizeof first, "%.*s", (int)(from.len < sizeof first ? from.len : 0),
-                   from.len == 0 ? "" : from.p);
-    return access_address_parse(first, address);
+    return access_address_parse(without_port(from), address);
 }
 
 struct slice api_client(struct api_req *pub)

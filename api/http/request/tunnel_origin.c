@@ -16,15 +16,7 @@ struct origin_suffix {
 
 static void tunnel_origin_read_caller(struct request *r)
 {
-    const struct slice caller = api_header(&r->pub, ORIGIN_HEADER_CALLER);
-    char text[ACCESS_TEXT];
-    unsigned char address[ACCESS_ADDRESS];
-    if (caller.len == 0 || caller.len >= sizeof text) {
-        return;
-    }
-    (void)snprintf(text, sizeof text, "%.*s", (int)caller.len, caller.p);
-    if (access_address_parse(text, address)) {
-        memcpy(r->client, address, sizeof address);
+    if (access_address_parse(api_header(&r->pub, ORIGIN_HEADER_CALLER), r->client)) {
         r->has_client = true;
     }
 }

@@ -4,7 +4,6 @@
  * code has to announce new work. */
 #include "api/http/server.h"
 
-#include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
 #include <malloc.h>
@@ -27,6 +26,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/net/ip.h"
 #include "base/net/keepalive.h"
 #include "registry/machine/commands.h"
 
@@ -197,43 +197,10 @@ static void on_tick(uv_timer_t *timer)
     }
 }
 
-static int socket_address(const struct api_listen *l, struct sockaddr_storage *ss, socklen_t *len)
-{
-    memset(ss, 0, sizeof *ss);
-    struct sockaddr_in *in4 = (struct sockaddr_in *)(void *)ss;
-    struct sockaddr_in6 *in6 = (struct sockaddr_in6 *)(void *)ss;
-    if (inet_pton(AF_INET, l->address, &in4->sin_addr) == 1) {
-        in4->sin_family = AF_INET;
-        in4->sin_port = htons(l->port);
-        *len = sizeof *in4;
-        return 0;
-    }
-    if (inet_pton(AF_INET6, l->address, &in6->sin6_addr) == 1) {
-        in6->sin6_family = AF_INET6;
-        in6->sin6_port = htons(l->port);
-        *len = sizeof *in6;
-        return 0;
-    }
-    return E_INVAL;
-}
-
-/* The port the kernel picked, or the one asked for. */
-static uint16_t port_of(int fd)
-{
-    struct sockaddr_storage ss;
-    socklen_t len = sizeof ss;
-    if (getsockname(fd, (struct sockaddr *)&ss, &len) != 0) {
-        return 0;
-    }
-    return ntohs(ss.ss_family == AF_INET ? ((struct sockaddr_in *)(void *)&ss)->sin_port
-                                         : ((struct sockaddr_in6 *)(void *)&ss)->sin6_port);
-}
-
 static int open_listener(struct api_loop *a, struct errmsg *e)
 {
     const struct api_listen *l = &a->opts;
     struct sockaddr_storage ss;
-    socklen_t len;
     if (l->tunnels) {
         return 0;
     }
@@ -241,7 +208,7 @@ static int open_listener(struct api_loop *a, struct errmsg *e)
         a->listen_fd = fcntl(l->unix_fd, F_DUPFD_CLOEXEC, 0);
         return a->listen_fd >= 0 ? 0 : err_set(e, E_FULL, "HTTP socket: %s", strerror(errno));
     }
-    if (socket_address(l, &ss, &len) != 0) {
+    if (!sockaddr_parse(slice_str(l->address), l->port, &ss)) {
         return err_set(e, E_INVAL, "HTTP address %s is not an IP address", l->address);
     }
     int fd = socket(ss.ss_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -255,14 +222,14 @@ static int open_listener(struct api_loop *a, struct errmsg *e)
     (void)setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof on);
     (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
     keepalive_set(fd);
-    if (bind(fd, (struct sockaddr *)&ss, len) != 0 || listen(fd, BACKLOG) != 0) {
+    if (bind(fd, (struct sockaddr *)&ss, sockaddr_size(&ss)) != 0 || listen(fd, BACKLOG) != 0) {
         int rv = err_from_errno(errno);
         err_set(e, rv, "HTTP address %s:%u: %s", l->address, l->port, strerror(errno));
         (void)close(fd);
         return rv;
     }
     a->listen_fd = fd;
-    a->port = port_of(fd);
+    a->port = socket_local_port(fd);
     return 0;
 }
 

@@ -4,8 +4,9 @@
  * releases skip that entry. */
 #include "cluster/client/dial/server_list.h"
 
-#include <arpa/inet.h>
 #include <stdio.h>
+
+#include "base/net/ip.h"
 
 #define RANK_MEMBER (UINT64_C(1) << 63)
 #define SAVED_MAGIC UINT32_C(0x31534c52) /* "RLS1" */
@@ -13,21 +14,9 @@
 bool server_list_sockaddr(const char *address, struct sockaddr_storage *out)
 {
     struct server_address parsed;
-    if (server_address_parse(address, 0, 0, &parsed) != 0) {
-        return false;
-    }
-    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(parsed.port)};
-    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(parsed.port)};
     *out = (struct sockaddr_storage){0};
-    if (inet_pton(AF_INET, parsed.host, &v4.sin_addr) == 1) {
-        memcpy(out, &v4, sizeof v4);
-        return true;
-    }
-    if (inet_pton(AF_INET6, parsed.host, &v6.sin6_addr) == 1) {
-        memcpy(out, &v6, sizeof v6);
-        return true;
-    }
-    return false;
+    return server_address_parse(address, 0, 0, &parsed) == 0 &&
+           sockaddr_parse(slice_str(parsed.host), parsed.port, out);
 }
 
 void server_list_fini(struct server_list *list)

@@ -12,6 +12,7 @@
 #include <arpa/inet.h>
 
 #include "base/log/log.h"
+#include "base/net/ip.h"
 #include "dns/bind_uv.h"
 #include "dns/hosts.h"
 #include "dns/relay.h"
@@ -63,7 +64,7 @@ static void addresses_have_a_port_or_get_one(void **state)
                              : (const void *)&((const struct sockaddr_in6 *)a)->sin6_addr;
         assert_non_null(inet_ntop(a->ss_family, ip, host, sizeof(host)));
         assert_string_equal(host, rows[i].host);
-        assert_int_equal(dns_sockaddr_port(a), rows[i].port);
+        assert_int_equal(sockaddr_port(a), rows[i].port);
     }
 }
 
@@ -510,7 +511,7 @@ static void on_line(enum log_level level, const char *area, struct slice text)
 static bool is_next(const struct world *w, const char **at, const char *what, unsigned i)
 {
     char want[128];
-    unsigned port = dns_sockaddr_port(&w->list.addr[i]);
+    unsigned port = sockaddr_port(&w->list.addr[i]);
     int n = snprintf(want, sizeof want, "%s: recursor=127.0.0.1:%u name=www.example. type=A", what,
                      port);
     bool is = strncmp(*at, want, (size_t)n) == 0;

@@ -54,7 +54,7 @@ struct server {
     const char *grpc_message; /* framed response, NULL for none */
     size_t grpc_len;
     const char *grpc_status;
-    char address[HC_ADDR_TEXT];
+    char address[SOCKADDR_TEXT_SIZE];
 };
 
 struct peer {
@@ -428,7 +428,7 @@ static inline struct server *serve(enum mode mode, const char *reply)
     assert_int_equal(uv_tcp_bind(&s->tcp, &a.any, 0), 0);
     assert_int_equal(uv_listen((uv_stream_t *)&s->tcp, 16, on_accept), 0);
     assert_int_equal(uv_tcp_getsockname(&s->tcp, &a.any, &n), 0);
-    hc_addr_text(&a, s->address);
+    sockaddr_format(&a, s->address);
     return s;
 }
 

@@ -7,6 +7,7 @@
 #include <cmocka.h>
 
 #include "api/gateways/route_address.h"
+#include "base/net/ip.h"
 
 #define LABEL_63 "bcdefghijklmnopqrstuvwxyz-0123456789-abcdefghijklmnopqrstuvwxyz"
 
@@ -44,9 +45,9 @@ static void addresses_and_names_are_told_from_the_rest(void **state)
         }
     }
     assert_false(route_address_is_valid(slice_of("::1\0x", 5)));
-    assert_true(route_address_is_ip(SLICE_LIT("10.0.0.1")) &&
-                route_address_is_ip(SLICE_LIT("::1")));
-    assert_false(route_address_is_ip(SLICE_LIT("10.0.0")) || route_address_is_ip(SLICE_LIT("web")));
+    assert_true(ip_version(SLICE_LIT("10.0.0.1")) != 0 &&
+                ip_version(SLICE_LIT("::1")) != 0);
+    assert_false(ip_version(SLICE_LIT("10.0.0")) != 0 || ip_version(SLICE_LIT("web")) != 0);
 }
 
 static void dns_has_names_that_are_labels(void **state)

@@ -43,7 +43,7 @@ static bool suspected(const struct api_access *access, const char *client)
 {
     unsigned char address[ACCESS_ADDRESS];
     struct slice host;
-    assert_true(access_address_parse(client, address));
+    assert_true(access_address_parse(slice_str(client), address));
     return rebinding_suspected(access, address, &head, &host);
 }
 

@@ -114,7 +114,7 @@ static void on_nothing(uv_udp_t *h,
 }
 
 /* A UDP server that never answers, at @address. */
-static void quiet_open(uv_udp_t *quiet, char address[HC_ADDR_TEXT])
+static void quiet_open(uv_udp_t *quiet, char address[SOCKADDR_TEXT_SIZE])
 {
     union hc_addr a = {.v4 = {.sin_family = AF_INET}};
     a.v4.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
@@ -123,14 +123,14 @@ static void quiet_open(uv_udp_t *quiet, char address[HC_ADDR_TEXT])
     assert_int_equal(uv_udp_bind(quiet, &a.any, 0), 0);
     assert_int_equal(uv_udp_getsockname(quiet, &a.any, &n), 0);
     assert_int_equal(uv_udp_recv_start(quiet, hc_loop_alloc, on_nothing), 0);
-    hc_addr_text(&a, address);
+    sockaddr_format(&a, address);
 }
 
 static void a_probe_can_be_canceled_at_any_point(void **state)
 {
     (void)state;
     static uv_udp_t quiet; /* closed by the tear-down */
-    char address[HC_ADDR_TEXT];
+    char address[SOCKADDR_TEXT_SIZE];
     quiet_open(&quiet, address);
     struct server *s = serve(HANG, "");
     const char *port = strchr(s->address, ':') + 1;
@@ -190,7 +190,7 @@ static void udp_passes_on_silence(void **state)
 {
     (void)state;
     static uv_udp_t quiet; /* closed by the tear-down */
-    char address[HC_ADDR_TEXT];
+    char address[SOCKADDR_TEXT_SIZE];
     quiet_open(&quiet, address);
     const struct reg_probe def = {
         .kind = REG_PROBE_UDP, .timeout_ns = SHORT_NS, .target = slice_str(address)};
