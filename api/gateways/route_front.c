@@ -7,20 +7,15 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/intrusive/hash_table.h"
 
 enum { MEETINGS_MAX = 64 }; /* routes compared under one front; behind more than these it queues */
-
-struct filed {
-    uint64_t hash;
-    unsigned next; /* the one filed before it in the same bucket, + 1 */
-};
 
 struct fronts {
     const struct reg_route *const *routes;
     const size_t *fronts;
-    struct filed *filed;
-    unsigned *buckets; /* the last filed, + 1 */
-    size_t mask;
+    struct hash_node *nodes; /* one for each route */
+    struct hash_table table;
     bool lengths[ROUTE_PATH_MAX + 1]; /* of which there are fronts */
 };
 
@@ -81,10 +76,9 @@ static bool front_is_taken(const struct fronts *f,
                            size_t len)
 {
     unsigned met = 0;
-    for (unsigned i = f->buckets[hash & f->mask]; i != 0; i = f->filed[i - 1].next) {
-        const struct reg_route *other = f->routes[i - 1];
-        if (f->filed[i - 1].hash == hash && f->fronts[i - 1] == len &&
-            memcmp(other->path.p, r->path.p, len) == 0 &&
+    HASH_TABLE_MATCHES(node, &f->table, hash) {
+        const struct reg_route *other = f->routes[node - f->nodes];
+        if (f->fronts[node - f->nodes] == len && memcmp(other->path.p, r->path.p, len) == 0 &&
             (++met > MEETINGS_MAX || front_routes_meet(other, r))) {
             return true;
         }
@@ -102,9 +96,7 @@ static void front_file(struct fronts *f, unsigned i)
     for (size_t k = 0; k < len; k++) {
         hash = hash64_step(hash, (unsigned char)f->routes[i]->path.p[k]);
     }
-    hash = hash64_mix(hash);
-    f->filed[i] = (struct filed){.hash = hash, .next = f->buckets[hash & f->mask]};
-    f->buckets[hash & f->mask] = i + 1;
+    hash_table_insert(&f->table, &f->nodes[i], hash64_mix(hash));
     f->lengths[len] = true;
 }
 
@@ -124,18 +116,14 @@ static size_t front_of(const struct fronts *f, const struct reg_route *r)
 
 bool route_fronts(const struct reg_route *const *routes, unsigned n, size_t *fronts)
 {
-    struct fronts f = {.routes = routes, .fronts = fronts, .mask = 15};
-    while (f.mask < n) {
-        f.mask = 2 * f.mask + 1;
-    }
-    f.filed = calloc((size_t)n + 1, sizeof *f.filed);
-    f.buckets = calloc(f.mask + 1, sizeof *f.buckets);
-    const bool ok = f.filed != NULL && f.buckets != NULL;
+    struct fronts f = {.routes = routes, .fronts = fronts};
+    f.nodes = calloc((size_t)n + 1, sizeof *f.nodes);
+    const bool ok = f.nodes != NULL;
     for (unsigned i = 0; ok && i < n; i++) {
         fronts[i] = front_of(&f, routes[i]);
         front_file(&f, i);
     }
-    free(f.filed);
-    free(f.buckets);
+    hash_table_fini(&f.table);
+    free(f.nodes);
     return ok;
 }
