@@ -14,41 +14,15 @@ bool dns_sockaddr_same_host(const struct sockaddr_storage *address,
     return ip_equal(ip_unmap(sockaddr_ip(address)), ip_unmap(sockaddr_ip(b)));
 }
 
-/* Digits only, 1 to 65535. */
-static bool recursor_port_parse(struct slice s, uint16_t *port)
-{
-    *port = (uint16_t)slice_to_u64_or(s, UINT16_MAX, 0);
-    return *port != 0;
-}
-
-/* Part @text into the host and, behind the last colon, the port, if there is one. */
-static bool recursor_host_split(struct slice text, struct slice *host, uint16_t *port)
-{
-    *port = PORT;
-    *host = text;
-    const char *colon = text.len == 0 ? NULL : memrchr(text.p, ':', text.len);
-    if (text.len != 0 && text.p[0] == '[') {
-        const char *end = memchr(text.p, ']', text.len);
-        if (end == NULL) {
-            return false;
-        }
-        *host = slice_of(text.p + 1, (size_t)(end - text.p - 1));
-        size_t rest = text.len - host->len - 2;
-        return rest == 0 ||
-               (end[1] == ':' && recursor_port_parse(slice_of(end + 2, rest - 1), port));
-    }
-    if (colon == NULL || memchr(text.p, ':', (size_t)(colon - text.p)) != NULL) {
-        return true; /* no port: IPv4, or IPv6 as it is */
-    }
-    *host = slice_of(text.p, (size_t)(colon - text.p));
-    return recursor_port_parse(slice_of(colon + 1, text.len - host->len - 1), port);
-}
-
 static bool recursor_address_parse(struct slice text, struct sockaddr_storage *out)
 {
-    struct slice host;
-    uint16_t port;
-    return recursor_host_split(text, &host, &port) && sockaddr_parse(host, port, out);
+    struct slice rest;
+    const struct slice host = host_port_split(text, &rest);
+    uint64_t port = PORT;
+    if (rest.len > 0 && !(rest.p[0] == ':' && slice_to_u64(slice_from(rest, 1), 65535, &port))) {
+        return false;
+    }
+    return port != 0 && sockaddr_parse(host, (uint16_t)port, out);
 }
 
 int dns_recursors_init(struct dns_recursors *rs,

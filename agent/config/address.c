@@ -1,7 +1,6 @@
 /* "Private" as in RFC 1918 and RFC 6598, on interfaces that are up. */
 #include "agent/config/address.h"
 
-#include <arpa/inet.h>
 #include <errno.h>
 #include <ifaddrs.h>
 #include <net/if.h>
@@ -28,17 +27,18 @@ const char *address_from_here(const struct addresses *at)
     return NULL;
 }
 
-static bool is_private(uint32_t a)
+static bool is_private(struct ip ip)
 {
-    return a >> 24 == 10 || a >> 20 == 0xac1 || a >> 16 == 0xc0a8 ||
-           (a >> 22) == (0x64400000 >> 22);
+    const unsigned a = (unsigned)ip.bytes[0] << 8 | ip.bytes[1];
+    return ip.len == IPV4_LEN &&
+           (a >> 8 == 10 || a >> 4 == 0xac1 || a == 0xc0a8 || a >> 6 == 0x6440 >> 6);
 }
 
-/* Can programs elsewhere reach a machine at @a? */
-static bool is_beyond_link(const struct in6_addr *a)
+/* Is @ip an IPv6 address that programs on other links can reach? */
+static bool is_beyond_link(struct ip ip)
 {
-    return !IN6_IS_ADDR_LOOPBACK(a) && !IN6_IS_ADDR_LINKLOCAL(a) && !IN6_IS_ADDR_MULTICAST(a) &&
-           !IN6_IS_ADDR_UNSPECIFIED(a);
+    return ip.len == IPV6_LEN && !ip_is_loopback(ip) && !ip_is_link_local(ip) &&
+           ip.bytes[0] != 0xff /* multicast */ && !ip_is_unspecified(ip);
 }
 
 /* What an interface list has of one family; @text is the first of @n. */
@@ -46,13 +46,6 @@ struct address_count {
     char text[ADDRESS_SIZE];
     unsigned n;
 };
-
-static void address_count(struct address_count *c, int family, const void *ip)
-{
-    if (c->n++ == 0) {
-        (void)inet_ntop(family, ip, c->text, sizeof c->text); /* the size fits */
-    }
-}
 
 int address_private(char out[ADDRESS_SIZE], struct errmsg *e)
 {
@@ -64,21 +57,14 @@ int address_private(char out[ADDRESS_SIZE], struct errmsg *e)
         return err_set(e, E_IO, "cannot list the network interfaces: %s", strerror(errno));
     }
     for (const struct ifaddrs *i = list; i != NULL; i = i->ifa_next) {
-        int family =
-            i->ifa_addr == NULL || !(i->ifa_flags & IFF_UP) ? AF_UNSPEC : i->ifa_addr->sa_family;
-        if (family == AF_INET) {
-            struct sockaddr_in a;
-            memcpy(&a, i->ifa_addr, sizeof a);
-            has_v4 = has_v4 || !(i->ifa_flags & IFF_LOOPBACK);
-            if (is_private(ntohl(a.sin_addr.s_addr))) {
-                address_count(&v4, family, &a.sin_addr);
-            }
-        } else if (family == AF_INET6) {
-            struct sockaddr_in6 a;
-            memcpy(&a, i->ifa_addr, sizeof a);
-            if (is_beyond_link(&a.sin6_addr)) {
-                address_count(&v6, family, &a.sin6_addr);
-            }
+        if (i->ifa_addr == NULL || !(i->ifa_flags & IFF_UP)) {
+            continue;
+        }
+        const struct ip ip = sockaddr_ip(i->ifa_addr);
+        struct address_count *count = ip.len == IPV4_LEN ? &v4 : &v6;
+        has_v4 = has_v4 || (ip.len == IPV4_LEN && !(i->ifa_flags & IFF_LOOPBACK));
+        if ((is_private(ip) || is_beyond_link(ip)) && count->n++ == 0) {
+            (void)ip_format(ip, count->text);
         }
     }
     freeifaddrs(list);

@@ -1,22 +1,16 @@
 /* Joining, leaving and reloading. Whoever names this server's own address has joined it already. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "base/net/ip.h"
 
 /* "host", "host:port", "[v6]", "[v6]:port". The port is 0 when there is none. */
 static struct slice split(struct slice s, unsigned long *port)
 {
-    const char *end = s.p + s.len;
-    bool bracket = s.len > 0 && s.p[0] == '[';
-    const char *stop = s.len == 0 ? NULL : memchr(s.p, bracket ? ']' : ':', s.len);
-    *port = 0;
-    if (stop == NULL || (!bracket && memchr(stop + 1, ':', (size_t)(end - stop - 1)) != NULL)) {
-        return s; /* a name, or a bare IPv6 address */
-    }
-    const char *colon = bracket ? stop + 1 : stop;
-    if (end - colon > 1 && *colon == ':') {
-        *port = slice_to_u64_or(slice_of(colon + 1, (size_t)(end - colon - 1)), 65535, 65536);
-    }
-    return slice_of(s.p + (bracket ? 1 : 0), (size_t)(stop - s.p) - (bracket ? 1 : 0));
+    struct slice rest;
+    const struct slice host = host_port_split(s, &rest);
+    const bool has_port = rest.len > 1 && rest.p[0] == ':';
+    *port = has_port ? slice_to_u64_or(slice_from(rest, 1), 65535, 65536) : 0;
+    return host;
 }
 
 static void reply_failed(struct api_req *r, struct slice host, const char *why)

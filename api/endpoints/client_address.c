@@ -36,9 +36,7 @@ static enum address_class classify_address(struct slice host)
     if (ip_is_unspecified(ip)) {
         return ADDRESS_IS_UNSPECIFIED;
     }
-    static const uint8_t link_local[] = {0xfe, 0x80};
-    return ip.len == IPV6_LEN && ip_prefix_equal(ip.bytes, link_local, 10) ? ADDRESS_IS_LINK_LOCAL
-                                                                           : ADDRESS_IS_ROUTABLE;
+    return ip_is_link_local(ip) ? ADDRESS_IS_LINK_LOCAL : ADDRESS_IS_ROUTABLE;
 }
 
 static bool client_address_is_enabled(const struct api_req *r)

@@ -84,6 +84,11 @@ bool ip_is_unspecified(struct ip ip)
     return ip.len != 0 && memcmp(ip.bytes, &in6addr_any, ip.len) == 0;
 }
 
+bool ip_is_link_local(struct ip ip)
+{
+    return ip.len == IPV6_LEN && ip.bytes[0] == 0xfe && (ip.bytes[1] & 0xc0) == 0x80;
+}
+
 bool ip_equal(struct ip a, struct ip b)
 {
     return a.len == b.len && memcmp(a.bytes, b.bytes, a.len) == 0;
@@ -94,6 +99,19 @@ bool ip_prefix_equal(const uint8_t *a, const uint8_t *b, size_t bits)
     const size_t whole = bits / 8;
     return memcmp(a, b, whole) == 0 &&
            (bits % 8 == 0 || (a[whole] ^ b[whole]) >> (8 - (bits % 8)) == 0);
+}
+
+struct slice host_port_split(struct slice text, struct slice *rest)
+{
+    const bool has_bracket = slice_starts(text, SLICE_LIT("["));
+    const char *end = text.len == 0 ? NULL : memchr(text.p, has_bracket ? ']' : ':', text.len);
+    if (end == NULL || (!has_bracket && end != memrchr(text.p, ':', text.len))) {
+        *rest = slice_of(NULL, 0);
+        return text;
+    }
+    const size_t len = (size_t)(end - text.p);
+    *rest = slice_from(text, has_bracket ? len + 1 : len);
+    return has_bracket ? slice_of(text.p + 1, len - 1) : slice_of(text.p, len);
 }
 
 void sockaddr_set(void *sockaddr, struct ip ip, uint16_t port)

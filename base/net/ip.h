@@ -31,9 +31,15 @@ struct ip ip_unmap(struct ip ip);
 bool ip_is_loopback(struct ip ip);
 /* Return true for 0.0.0.0 and ::. */
 bool ip_is_unspecified(struct ip ip);
+/* Return true for an address in fe80::/10. */
+bool ip_is_link_local(struct ip ip);
 bool ip_equal(struct ip a, struct ip b);
 /* Return true if the first @bits bits of @a and @b are equal. */
 bool ip_prefix_equal(const uint8_t *a, const uint8_t *b, size_t bits);
+
+/* Return the host of "HOST", "HOST:PORT", "[HOST]" or "[HOST]:PORT", and store the text after it in
+ * @rest. Text with several colons and no brackets is a host. The caller validates both parts. */
+struct slice host_port_split(struct slice text, struct slice *rest);
 
 /* Store @ip, which must be an address, and @port. */
 void sockaddr_set(void *sockaddr, struct ip ip, uint16_t port);

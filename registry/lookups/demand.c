@@ -2,7 +2,6 @@
  * back after a window, costs more: then its name is looked up. */
 #include "registry/lookups/demand.h"
 
-#include <arpa/inet.h>
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/hash.h"
+#include "base/net/ip.h"
 #include "registry/acl/acl_object.h"
 #include "registry/core/reader_state.h"
 #include "registry/lookups/demand_parts.h"
@@ -174,8 +174,7 @@ void demand_add_address(struct buf *b, const unsigned char address[DEMAND_ADDRES
     char text[INET6_ADDRSTRLEN];
     const uint8_t *ip;
     const size_t n = demand_ip(address, &ip);
-    const char *p = inet_ntop(n == 4 ? AF_INET : AF_INET6, ip, text, sizeof text);
-    buf_add_str(b, p == NULL ? "" : p);
+    buf_add_str(b, ip_format(ip_from_bytes(ip, n), text));
 }
 
 /* Give @p the name of its client. */

@@ -6,6 +6,7 @@
 #include "api/http/request/authorize.h"
 #include "api/http/request/request.h"
 #include "api/json/filter/filter.h"
+#include "base/net/ip.h"
 
 struct rng *api_rng(struct api_req *pub)
 {
@@ -20,19 +21,6 @@ bool api_peer(const struct api_req *pub, unsigned char address[ACCESS_ADDRESS])
     return r->has_client;
 }
 
-/* Some proxies add the client's port: 10.0.0.7:51234, [fd00::7]:51234. */
-static struct slice without_port(struct slice address)
-{
-    const bool bracket = address.len > 0 && address.p[0] == '[';
-    const char *end = address.len == 0 ? NULL : memchr(address.p, bracket ? ']' : ':', address.len);
-    const size_t n = end == NULL ? address.len : (size_t)(end - address.p);
-    if (bracket && end != NULL) {
-        return slice_of(address.p + 1, n - 1);
-    }
-    return end != NULL && memchr(end + 1, ':', address.len - n - 1) == NULL ? slice_of(address.p, n)
-                                                                            : address;
-}
-
 bool api_forwarded_for(const struct api_req *pub, unsigned char address[ACCESS_ADDRESS])
 {
     struct slice from = api_header(pub, "X-Forwarded-For");
@@ -41,7 +29,8 @@ bool api_forwarded_for(const struct api_req *pub, unsigned char address[ACCESS_A
     while (from.len > 0 && from.p[from.len - 1] == ' ') {
         from.len--;
     }
-    return access_address_parse(without_port(from), address);
+    struct slice port; /* some proxies add the client's port */
+    return access_address_parse(host_port_split(from, &port), address);
 }
 
 struct slice api_client(struct api_req *pub)
