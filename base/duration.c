@@ -28,28 +28,6 @@ static bool unit_of(struct slice s, uint64_t *ns)
     return false;
 }
 
-static bool is_digit(char c)
-{
-    return c >= '0' && c <= '9';
-}
-
-/* Digits behind the point as v / scale; those beyond what fits are dropped, as in Go. */
-static void fraction(struct slice *s, uint64_t *v, uint64_t *scale, bool *any)
-{
-    *v = 0;
-    *scale = 1;
-    *any = false;
-    while (s->len > 0 && is_digit(s->p[0])) {
-        if (*scale <= 100000000000000000u) {
-            *v = *v * 10 + (uint64_t)(s->p[0] - '0');
-            *scale *= 10;
-        }
-        *any = true;
-        s->p++;
-        s->len--;
-    }
-}
-
 /* One number with its unit, added to *@sum. */
 static bool term(struct slice *s, uint64_t *sum)
 {
@@ -57,23 +35,26 @@ static bool term(struct slice *s, uint64_t *sum)
     uint64_t v = 0;
     uint64_t f = 0;
     uint64_t scale = 1;
-    bool post = false;
+    struct slice fraction = {NULL, 0};
     if (whole.len > 0 && !slice_to_u64(whole, NS_MAX, &v)) {
         return false;
     }
     *s = slice_from(*s, whole.len);
     if (s->len > 0 && s->p[0] == '.') {
-        s->p++;
-        s->len--;
-        fraction(s, &f, &scale, &post);
+        fraction = slice_digits(slice_from(*s, 1));
+        *s = slice_from(*s, 1 + fraction.len);
+    }
+    for (size_t i = 0; i < fraction.len && i < 18; i++) { /* Go also drops the later digits */
+        f = f * 10 + (uint64_t)(fraction.p[i] - '0');
+        scale *= 10;
     }
     size_t n = 0;
-    while (n < s->len && s->p[n] != '.' && !is_digit(s->p[n])) {
+    while (n < s->len && s->p[n] != '.' && (s->p[n] < '0' || s->p[n] > '9')) {
         n++;
     }
     uint64_t unit;
-    if ((whole.len == 0 && !post) || n == 0 || !unit_of(slice_of(s->p, n), &unit) ||
-        v > NS_MAX / unit) {
+    if ((whole.len == 0 && fraction.len == 0) || n == 0 ||
+        !unit_of(slice_of(s->p, n), &unit) || v > NS_MAX / unit) {
         return false;
     }
     s->p += n;

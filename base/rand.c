@@ -73,3 +73,17 @@ bool uuid_valid(struct slice s)
     }
     return true;
 }
+
+uint64_t uuid_fold(struct slice uuid)
+{
+    uint64_t half[2] = {0, 0};
+    unsigned digits = 0;
+    for (size_t i = 0; i < uuid.len && digits < 32; i++) {
+        const int digit = hex_value(uuid.p[i]);
+        if (digit >= 0) {
+            uint64_t *h = &half[digits++ / 16];
+            *h = *h << 4 | (uint64_t)digit;
+        }
+    }
+    return half[0] ^ half[1];
+}

@@ -76,10 +76,7 @@ int input_base64(struct buf *b)
 static size_t input_big_number(struct slice s)
 {
     static const char max[] = "9223372036854775807";
-    size_t n = 0;
-    while (n < s.len && isdigit((unsigned char)s.p[n]) != 0) {
-        n++;
-    }
+    const size_t n = slice_digits(s).len;
     bool whole = n == s.len || strchr(".eE", s.p[n]) == NULL;
     bool big = n > sizeof max - 1 || (n == sizeof max - 1 && memcmp(s.p, max, n) > 0);
     return whole && big ? n : 0;

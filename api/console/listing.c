@@ -136,11 +136,7 @@ static size_t scan_digit_run(struct slice s, size_t *i)
     while (s.p[*i] == '0' && is_digit(s, *i + 1)) {
         (*i)++;
     }
-    size_t end = *i;
-    while (is_digit(s, end)) {
-        end++;
-    }
-    return end;
+    return *i + slice_digits(slice_from(s, *i)).len;
 }
 
 /* Compare without regard to case, and compare runs of digits as numbers. */

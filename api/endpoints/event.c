@@ -210,25 +210,11 @@ static struct listed *list_events(struct api_req *r)
     return l;
 }
 
-static uint64_t id_index(struct slice uuid)
-{
-    uint64_t half[2] = {0, 0};
-    unsigned digits = 0;
-    for (size_t i = 0; i < uuid.len && digits < 32; i++) {
-        const int digit = hex_value(uuid.p[i]);
-        if (digit >= 0) {
-            uint64_t *h = &half[digits++ / 16];
-            *h = *h << 4 | (uint64_t)digit;
-        }
-    }
-    return half[0] ^ half[1];
-}
-
 void event_list_find(struct api_req *r, struct api_resource *res)
 {
     struct listed *l = list_events(r);
     r->user = l; /* rendering follows in the same bracket */
-    res->index = l->n == 0 ? 1 : id_index(l->events[l->n - 1].id);
+    res->index = l->n == 0 ? 1 : uuid_fold(l->events[l->n - 1].id);
     res->private_body = true; /* a cached response would bypass the read barrier */
     handler_watch(res, REG_W_EVENTS, slice_of(NULL, 0));
     handler_watch(res, REG_W_NODE, handler_node(r));

@@ -68,11 +68,7 @@ static struct slice from(struct slice s, size_t at)
 
 static bool address_is_port(struct slice s)
 {
-    size_t n = 0;
-    while (n < s.len && s.p[n] >= '0' && s.p[n] <= '9') {
-        n++;
-    }
-    return n > 0 && n == s.len;
+    return s.len > 0 && slice_digits(s).len == s.len;
 }
 
 /* "host:port" without the rest. */
