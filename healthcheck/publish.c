@@ -172,7 +172,8 @@ void hc_publish(struct hc_check *check, enum reg_status status, struct slice out
     }
     if (publish_is_due(check)) {
         publish_soon(check);
-    } else if (!heap_is_set(&check->flush.node) && check->proposal == NULL && hash != check->stored_output) {
+    } else if (!heap_is_set(&check->flush.node) && check->proposal == NULL &&
+               hash != check->stored_output) {
         output_flush_later(check);
     }
 }
@@ -295,7 +296,8 @@ static void proposal_settle(struct hc_check *check, const struct hc_proposal *pr
         return;
     }
     hc_waiters_answer(&check->waiters, code); /* the result is again what the store holds */
-    if (check->has_result && !heap_is_set(&check->flush.node) && check->output_hash != check->stored_output) {
+    if (check->has_result && !heap_is_set(&check->flush.node) &&
+        check->output_hash != check->stored_output) {
         output_flush_later(check);
     }
 }

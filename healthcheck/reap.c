@@ -147,7 +147,8 @@ void hc_reap_start(struct hc_check *check)
                         check->critical_since_ns + (uint64_t)hc->options.reap_interval_ns);
     }
     const uint64_t soon_ns = check->critical_since_ns + UPTIME_STEP_MIN_NS;
-    if (!hc_is_client_agent(hc) && (!heap_is_set(&hc->uptime.node) || hc->uptime.node.due > soon_ns)) {
+    if (!hc_is_client_agent(hc) &&
+        (!heap_is_set(&hc->uptime.node) || hc->uptime.node.due > soon_ns)) {
         hc_schedule_set(&hc->loop.schedule, &hc->uptime, soon_ns);
     }
 }

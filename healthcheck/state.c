@@ -173,7 +173,8 @@ static void on_watchdog(struct hc_timer *timer, uint64_t now_ns)
 
 void hc_watchdog_start(struct hc *hc)
 {
-    if (hc_is_client_agent(hc) && hc->n_ttls > 0 && !heap_is_set(&hc->watchdog.node) && !hc->stopping) {
+    if (hc_is_client_agent(hc) && hc->n_ttls > 0 && !heap_is_set(&hc->watchdog.node) &&
+        !hc->stopping) {
         hc_schedule_set(&hc->loop.schedule, &hc->watchdog, hc_loop_now() + HC_FROZEN_NS);
     }
 }

@@ -1,5 +1,5 @@
-/* A hash table of embedded nodes. Pure. The caller computes the hashes, compares the keys and limits
- * the number of nodes. The low bits of a hash select the bucket.
+/* A hash table of embedded nodes. Pure. The caller computes the hashes, compares the keys and
+ * limits the number of nodes. The low bits of a hash select the bucket.
  *
  * A zeroed table is empty. Insertion cannot fail: without memory, the chains only get longer. */
 #ifndef BASE_INTRUSIVE_HASH_TABLE_H_

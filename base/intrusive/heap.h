@@ -1,7 +1,7 @@
 /* A heap of embedded timers, with the earliest one at the root. Pure.
  *
- * The heap allocates nothing, so no operation fails. A zeroed heap is empty, and a zeroed node is in
- * no heap. A heap that has nodes must stay at its address. Nodes with equal times have no order. */
+ * The heap allocates nothing, so no operation fails. A zeroed heap is empty, and a zeroed node is
+ * in no heap. A heap with nodes must stay at its address. Nodes with equal times have no order. */
 #ifndef BASE_INTRUSIVE_HEAP_H_
 #define BASE_INTRUSIVE_HEAP_H_
 
