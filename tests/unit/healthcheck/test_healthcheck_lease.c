@@ -113,7 +113,7 @@ static void a_session_that_is_gone_has_none(void **state)
     hc_leases_begin(&set);
     assert_int_equal(hc_leases_keep(&set, B, TTL, 1), 0);
     hc_leases_end(&set);
-    assert_int_equal(set.count, 1);
+    assert_int_equal(set.by_id.len, 1);
     assert_int_equal(hc_leases_renew(&set, A, 1), E_NOTFOUND);
     assert_int_equal(at(2 * UTTL), 1);
     assert_true(slice_is(B, last));
@@ -158,7 +158,7 @@ static void many_leases_expire_in_their_order(void **state)
         (void)snprintf(id, sizeof id, "0a1b2c3d-0000-4000-8000-%012d", i);
         assert_int_equal(hc_leases_keep(&set, slice_str(id), TTL, (uint64_t)(999 - i)), 0);
     }
-    assert_int_equal(set.count, 1000);
+    assert_int_equal(set.by_id.len, 1000);
     for (int i = 999; i >= 0; i--) {
         assert_int_equal(at(2 * UTTL + (uint64_t)(999 - i)), 1);
         (void)snprintf(id, sizeof id, "0a1b2c3d-0000-4000-8000-%012d", i);

@@ -295,12 +295,34 @@ static void time_runs_out_in_order_of_deadlines(void **state)
     uint64_t last_ms = 0;
     struct waiter *due;
     while ((due = blocking_due(f->b, UINT64_MAX)) != NULL) {
-        assert_true(due->deadline_ms >= last_ms);
-        assert_int_equal(due->deadline_ms, blocking_deadline(f->b));
-        last_ms = due->deadline_ms;
+        assert_true(due->deadline.due >= last_ms);
+        assert_int_equal(due->deadline.due, blocking_deadline(f->b));
+        last_ms = due->deadline.due;
         waiter_unpark(due);
     }
     assert_true(blocking_deadline(f->b) == UINT64_MAX);
+}
+
+static bool is_other_waiter(void *arg, struct waiter *w)
+{
+    return w != arg;
+}
+
+static void a_hurried_waiter_is_due_at_once(void **state)
+{
+    struct fixture *f = *state;
+    struct waiter w[3] = {{.index = 0}};
+    park(f, "a", &w[0], 5, 100);
+    park(f, "a", &w[1], 5, 200);
+    park(f, "b", &w[2], 5, 300);
+    touch(f->watch, "a");
+    look(f, "a", 6, true); /* its waiters are now being woken */
+    for (size_t i = 3; i-- > 0;) {
+        assert_null(blocking_due(f->b, 0));
+        blocking_hurry(f->b, is_other_waiter, &w[i]);
+        assert_ptr_equal(&w[i], blocking_due(f->b, 0));
+        waiter_unpark(&w[i]);
+    }
 }
 
 static void a_kept_answer_goes_when_its_key_is_touched(void **state)
@@ -399,6 +421,7 @@ int main(void)
         T(a_client_that_missed_a_signal_is_told_later),
         T(a_restore_wakes_all),
         T(time_runs_out_in_order_of_deadlines),
+        T(a_hurried_waiter_is_due_at_once),
         T(a_kept_answer_goes_when_its_key_is_touched),
         T(the_cache_keeps_to_its_limit_and_drops_the_least_used),
         T(a_body_is_compressed_once_and_only_when_worth_it),
