@@ -21,14 +21,23 @@ void percent_add(struct buf *out, char c)
     buf_add(out, escape, sizeof escape);
 }
 
+int64_t digits_value(struct slice text, size_t count, int base)
+{
+    int64_t value = 0;
+    for (size_t i = 0; i < count; i++) {
+        const int digit = i < text.len ? hex_value(text.p[i]) : -1;
+        if (digit < 0 || digit >= base) {
+            return -1;
+        }
+        value = (value * base) + digit;
+    }
+    return value;
+}
+
 int percent_at(struct slice text, size_t at)
 {
-    if (at + 2 >= text.len || text.p[at] != '%') {
-        return -1;
-    }
-    const int high = hex_value(text.p[at + 1]);
-    const int low = hex_value(text.p[at + 2]);
-    return high < 0 || low < 0 ? -1 : high << 4 | low;
+    const bool is_escape = at < text.len && text.p[at] == '%';
+    return is_escape ? (int)digits_value(slice_from(text, at + 1), 2, 16) : -1;
 }
 
 void percent_decode(struct buf *out, struct slice text)

@@ -21,18 +21,9 @@ void utf8_mend(struct buf *b, struct slice s)
 /* The code unit of the escape \uXXXX at @at, or 0 when there is none. */
 static unsigned escaped_unit(struct slice s, size_t at)
 {
-    unsigned unit = 0;
-    if (at + 6 > s.len || s.p[at] != '\\' || s.p[at + 1] != 'u') {
-        return 0;
-    }
-    for (size_t i = at + 2; i < at + 6; i++) {
-        const int digit = hex_value(s.p[i]);
-        if (digit < 0) {
-            return 0;
-        }
-        unit = unit << 4 | (unsigned)digit;
-    }
-    return unit;
+    const bool is_escape = at + 6 <= s.len && s.p[at] == '\\' && s.p[at + 1] == 'u';
+    const int64_t unit = is_escape ? digits_value(slice_from(s, at + 2), 4, 16) : -1;
+    return unit < 0 ? 0 : (unsigned)unit;
 }
 
 bool utf8_mend_halves(struct buf *b, struct slice json)

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/encoding.h"
+
 int hcl_bad(struct hcl *h, const char *what)
 {
     return err_set(h->e, E_INVAL, "%s: line %u: %s", h->origin, h->line, what);
@@ -57,19 +59,11 @@ static void put_utf8(struct buf *b, unsigned long c)
 /* Exactly @n digits of @base at the cursor. */
 static bool take_digits(struct hcl *h, unsigned n, int base, unsigned long *out)
 {
-    char text[9];
-    if ((size_t)(h->end - h->p) < n) {
+    const int64_t value = digits_value(slice_of(h->p, (size_t)(h->end - h->p)), n, base);
+    if (value < 0) {
         return false;
     }
-    for (unsigned i = 0; i < n; i++) {
-        unsigned char c = (unsigned char)h->p[i];
-        if (base == 8 ? c < '0' || c > '7' : !isxdigit(c)) {
-            return false;
-        }
-        text[i] = (char)c;
-    }
-    text[n] = '\0';
-    *out = strtoul(text, NULL, base);
+    *out = (unsigned long)value;
     h->p += n;
     return true;
 }

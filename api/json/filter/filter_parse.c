@@ -96,22 +96,8 @@ struct word {
     struct slice text; /* without quotes */
 };
 
-/* The number that the @n digits at @s write in base @base; -1 if they are none. */
-static int32_t digits_value(struct slice s, size_t n, int base)
-{
-    int32_t v = 0;
-    for (size_t i = 0; i < n; i++) {
-        int digit = i < s.len ? hex_value(s.p[i]) : -1;
-        if (digit < 0 || digit >= base || v > INT32_MAX / base - base) {
-            return -1;
-        }
-        v = v * base + digit;
-    }
-    return v;
-}
-
 /* Append the character @code in UTF-8. False: there is none of that number. */
-static bool put_character(int32_t code, char *out, size_t *n)
+static bool put_character(int64_t code, char *out, size_t *n)
 {
     if (code < 0 || code > 0x10ffff || (code >= 0xd800 && code < 0xe000)) {
         return false;
@@ -148,7 +134,7 @@ static size_t unquote_escape(struct slice s, char *out, size_t *n)
         size_t len = s.p[0] == 'u' ? 4 : 8;
         return put_character(digits_value(rest, len, 16), out, n) ? 1 + len : 0;
     }
-    int32_t byte = s.p[0] == 'x' ? digits_value(rest, 2, 16) : digits_value(s, 3, 8);
+    int64_t byte = s.p[0] == 'x' ? digits_value(rest, 2, 16) : digits_value(s, 3, 8);
     if (byte < 0 || byte > 255) {
         return 0;
     }

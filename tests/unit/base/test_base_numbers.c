@@ -1,4 +1,4 @@
-/* The number parsers of base/slice.h. */
+/* The number parsers of base/slice.h and base/encoding.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "base/encoding.h"
 #include "base/slice.h"
 
 static void a_number_has_only_digits_and_a_limit(void **state)
@@ -47,12 +48,22 @@ static void a_prefix_stays_within_its_slice(void **state)
     assert_true(slice_is(slice_before_nul(slice_of(NULL, 0)), ""));
 }
 
+static void an_escape_has_a_fixed_number_of_digits(void **state)
+{
+    (void)state;
+    assert_int_equal(digits_value(SLICE_LIT("fFffffff0"), 8, 16), UINT32_MAX);
+    assert_int_equal(digits_value(SLICE_LIT("377"), 3, 8), 255);
+    assert_int_equal(digits_value(SLICE_LIT("378"), 3, 8), -1);
+    assert_int_equal(digits_value(slice_of("377", 2), 3, 8), -1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_number_has_only_digits_and_a_limit),
         cmocka_unit_test(a_signed_number_has_one_sign),
         cmocka_unit_test(a_prefix_stays_within_its_slice),
+        cmocka_unit_test(an_escape_has_a_fixed_number_of_digits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
