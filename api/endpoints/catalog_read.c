@@ -7,6 +7,7 @@
 #include "api/endpoints/near.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
+#include "base/vector.h"
 #include "registry/catalog/instance_groups.h"
 #include "registry/query/visibility.h"
 #include "registry/wan_address.h"
@@ -88,9 +89,7 @@ struct gather {
     struct json *out;
     struct slice name;
     struct slice last; /* the tags of the row before; most instances share theirs */
-    struct slice *tags;
-    size_t n;
-    size_t cap;
+    VECTOR(struct slice) tags;
     bool failed; /* no memory: the answer would lack tags */
 };
 
@@ -98,22 +97,15 @@ static void gather_tags(struct gather *g, struct reg_list tags)
 {
     struct rd it = reg_list_iter(tags);
     struct slice tag;
-    if (g->n > 0 && slice_eq(g->last, tags.raw)) {
+    if (g->tags.len > 0 && slice_eq(g->last, tags.raw)) {
         return;
     }
     g->last = tags.raw;
     while (reg_list_next(&it, &tag)) {
-        if (g->n == g->cap) {
-            size_t cap = g->cap == 0 ? 64 : 2 * g->cap;
-            struct slice *more = reallocarray(g->tags, cap, sizeof *more);
-            if (more == NULL) {
-                g->failed = true;
-                return;
-            }
-            g->tags = more;
-            g->cap = cap;
+        if (!vector_push(&g->tags, &tag)) {
+            g->failed = true;
+            return;
         }
-        g->tags[g->n++] = tag;
     }
 }
 
@@ -128,18 +120,18 @@ static void gather_flush(struct gather *g, struct json *j)
     if (g->name.p == NULL) {
         return;
     }
-    if (g->n > 1) {
-        qsort(g->tags, g->n, sizeof *g->tags, tag_cmp);
+    if (g->tags.len > 1) {
+        qsort(g->tags.items, g->tags.len, sizeof *g->tags.items, tag_cmp);
     }
     json_key_slice(j, g->name);
     json_arr(j);
-    for (size_t i = 0; i < g->n; i++) {
-        if (i == 0 || !slice_eq(g->tags[i], g->tags[i - 1])) {
-            json_str(j, g->tags[i]);
+    for (size_t i = 0; i < g->tags.len; i++) {
+        if (i == 0 || !slice_eq(g->tags.items[i], g->tags.items[i - 1])) {
+            json_str(j, g->tags.items[i]);
         }
     }
     json_arr_end(j);
-    g->n = 0;
+    g->tags.len = 0;
 }
 
 static void gather_instance_group(void *arg, const struct reg_service *instance, uint64_t count)
@@ -187,7 +179,7 @@ void catalog_services_render(struct api_req *r, struct buf *out)
     gather_flush(&g, &j);
     json_obj_end(&j);
     out->failed = out->failed || g.failed;
-    free(g.tags);
+    vector_fini(&g.tags);
 }
 
 /* ---- the instances of one service ---- */

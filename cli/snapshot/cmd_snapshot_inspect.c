@@ -218,9 +218,9 @@ static void print_pretty(const struct contents *c, struct buf *out)
     table_print(&t, out);
     buf_add_char(out, '\n');
     print_sizes(" Type", c->types, c->n_types, c->sum, out);
-    if (c->keys != NULL && c->keys->n > 0) {
+    if (c->keys != NULL && c->keys->rows.len > 0) {
         buf_add_char(out, '\n');
-        print_sizes(" Key Name", c->keys->rows, c->keys->n, c->keys->sum, out);
+        print_sizes(" Key Name", c->keys->rows.items, c->keys->rows.len, c->keys->sum, out);
     }
 }
 
@@ -238,13 +238,13 @@ static json_t *sizes_json(const struct snapshot_size *rows, size_t n)
 static void print_json(struct cli_call *call, const struct contents *c)
 {
     const struct snapshot_keys *k = c->keys;
-    bool keys = k != NULL && k->n > 0;
+    bool keys = k != NULL && k->rows.len > 0;
     json_t *root =
         json_pack("{s:{s:s, s:I, s:I, s:I, s:i}, s:o, s:o, s:I, s:I}", "Meta", "ID", c->meta.id,
                   "Size", (json_int_t)c->meta.size, "Index", (json_int_t)c->meta.index, "Term",
                   (json_int_t)c->meta.term, "Version", 1, "Stats", sizes_json(c->types, c->n_types),
-                  "StatsKV", keys ? sizes_json(k->rows, k->n) : json_null(), "TotalSize",
-                  (json_int_t)c->sum, "TotalSizeKV", (json_int_t)(keys ? k->sum : 0));
+                  "StatsKV", keys ? sizes_json(k->rows.items, k->rows.len) : json_null(),
+                  "TotalSize", (json_int_t)c->sum, "TotalSizeKV", (json_int_t)(keys ? k->sum : 0));
     buf_add_slice(&call->out, slice_str(cli_encode(call, cli_own(call, root), JSON_INDENT(4))));
     buf_add_char(&call->out, '\n');
     call->out.failed = call->out.failed || root == NULL;
@@ -297,8 +297,8 @@ static int inspect_run(struct cli_call *call)
     (void)fclose(f); /* only read from */
     if (rc == 0) {
         qsort(c->types, c->n_types, sizeof c->types[0], by_size);
-        if (keys.n > 0) {
-            qsort(keys.rows, keys.n, sizeof keys.rows[0], by_size);
+        if (keys.rows.len > 0) {
+            qsort(keys.rows.items, keys.rows.len, sizeof keys.rows.items[0], by_size);
         }
         if (cli_format_is_json(v->format)) {
             print_json(call, c);

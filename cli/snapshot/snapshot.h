@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 
+#include "base/vector.h"
 #include "cli/request.h"
 #include "registry/snapshot/archive.h"
 
@@ -54,9 +55,7 @@ struct snapshot_size {
 struct snapshot_keys {
     const char *filter;
     unsigned depth;
-    struct snapshot_size *rows;
-    size_t n;
-    size_t capacity;
+    VECTOR(struct snapshot_size) rows;
     uint64_t sum;
     struct json_t *by_name; /* maps a name to its position in `rows` */
 };

@@ -19,23 +19,16 @@ static struct slice first_parts(struct slice key, unsigned depth)
 
 static struct snapshot_size *new_row(struct snapshot_keys *k, struct slice name)
 {
-    if (k->n == k->capacity) {
-        size_t capacity = k->capacity == 0 ? 64 : 2 * k->capacity;
-        void *rows = realloc(k->rows, capacity * sizeof *k->rows);
-        if (rows == NULL) {
-            return NULL;
-        }
-        k->rows = rows;
-        k->capacity = capacity;
-    }
     char *text = strndup(name.p, name.len);
-    if (text == NULL || json_object_setn_new_nocheck(k->by_name, name.p, name.len,
-                                                     json_integer((json_int_t)k->n)) != 0) {
+    const struct snapshot_size row = {text, 0, 0};
+    if (text == NULL || !vector_push(&k->rows, &row)) {
         free(text);
         return NULL;
     }
-    k->rows[k->n] = (struct snapshot_size){text, 0, 0};
-    return &k->rows[k->n++];
+    const size_t at = k->rows.len - 1;
+    const int rc =
+        json_object_setn_new_nocheck(k->by_name, name.p, name.len, json_integer((json_int_t)at));
+    return rc == 0 ? &k->rows.items[at] : NULL;
 }
 
 int snapshot_keys_add(struct snapshot_keys *k, struct slice key, uint64_t size)
@@ -46,7 +39,8 @@ int snapshot_keys_add(struct snapshot_keys *k, struct slice key, uint64_t size)
     k->by_name = k->by_name == NULL ? json_object() : k->by_name;
     struct slice name = first_parts(key, k->depth);
     const json_t *at = json_object_getn(k->by_name, name.p, name.len);
-    struct snapshot_size *row = at != NULL ? &k->rows[json_integer_value(at)] : new_row(k, name);
+    struct snapshot_size *row =
+        at != NULL ? &k->rows.items[json_integer_value(at)] : new_row(k, name);
     if (row == NULL) {
         return E_NOMEM;
     }
@@ -58,9 +52,9 @@ int snapshot_keys_add(struct snapshot_keys *k, struct slice key, uint64_t size)
 
 void snapshot_keys_fini(struct snapshot_keys *k)
 {
-    for (size_t i = 0; i < k->n; i++) {
-        free((void *)(uintptr_t)k->rows[i].name); /* new_row() made it */
+    for (size_t i = 0; i < k->rows.len; i++) {
+        free((void *)(uintptr_t)k->rows.items[i].name); /* new_row() made it */
     }
-    free(k->rows);
+    vector_fini(&k->rows);
     json_decref(k->by_name);
 }
