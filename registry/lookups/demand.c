@@ -160,28 +160,16 @@ static void demand_meet(struct demand_alone *a, struct reg_iter *it, bool of_nod
     reg_iter_end(it);
 }
 
-/* An address of the store at @address; its length. */
-static size_t demand_ip(const unsigned char address[DEMAND_ADDRESS], const uint8_t **ip)
-{
-    static const unsigned char mapped[12] = {[10] = 0xff, [11] = 0xff};
-    const bool v4 = memcmp(address, mapped, sizeof mapped) == 0;
-    *ip = address + (v4 ? sizeof mapped : 0);
-    return v4 ? 4 : DEMAND_ADDRESS;
-}
-
 void demand_add_address(struct buf *b, const unsigned char address[DEMAND_ADDRESS])
 {
-    char text[INET6_ADDRSTRLEN];
-    const uint8_t *ip;
-    const size_t n = demand_ip(address, &ip);
-    buf_add_str(b, ip_format(ip_from_bytes(ip, n), text));
+    char text[IP_TEXT_SIZE];
+    buf_add_str(b, ip_format(ip_unmap(ip_from_bytes(address, DEMAND_ADDRESS)), text));
 }
 
 /* Give @p the name of its client. */
 static void demand_christen(struct reg_reader *rd, struct demand_pair *p, const char *accessor)
 {
-    const uint8_t *ip;
-    const size_t n = demand_ip(p->address, &ip);
+    const struct ip ip = ip_unmap(ip_from_bytes(p->address, DEMAND_ADDRESS));
     struct demand_alone alone = {.left = NEIGHBOURS_MAX};
     struct reg_iter it;
     struct reg_node node;
@@ -189,9 +177,9 @@ static void demand_christen(struct reg_reader *rd, struct demand_pair *p, const 
     struct buf text = BUF_INIT;
     struct slice name = {NULL, 0};
     reg_read_begin(rd);
-    reg_instances_at(rd, &it, ip, n);
+    reg_instances_at(rd, &it, ip.bytes, ip.len);
     demand_meet(&alone, &it, false);
-    reg_nodes_at(rd, &it, ip, n);
+    reg_nodes_at(rd, &it, ip.bytes, ip.len);
     const bool has_node = reg_nodes_next(&it, &node);
     reg_iter_end(&it);
     if (has_node) {
