@@ -210,18 +210,6 @@ static struct buf *stream_read_buffer(struct stream *stream)
     return stream->tls != NULL ? &stream->raw : &stream->in;
 }
 
-/* If there is no space, libuv reads nothing and reports UV_ENOBUFS. */
-static void stream_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *space)
-{
-    struct stream *stream = container_of((uv_tcp_t *)handle, struct stream, tcp);
-    struct buf *buffer = stream_read_buffer(stream);
-    const bool is_limited = stream->input_max > 0;
-    const size_t size = is_limited ? stream->input_max - buffer->len : stream->type->read_size;
-    (void)suggested;
-    space->base = stream->peeking ? NULL : buf_room(buffer, size);
-    space->len = is_limited ? size : buffer->cap - buffer->len;
-}
-
 static void stream_discard_consumed(struct stream *stream)
 {
     const struct slice rest = stream_input(stream);
@@ -232,6 +220,19 @@ static void stream_discard_consumed(struct stream *stream)
         stream->in.len = rest.len;
     }
     stream->consumed = 0;
+}
+
+/* If there is no space, libuv reads nothing and reports UV_ENOBUFS. */
+static void stream_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *space)
+{
+    struct stream *stream = container_of((uv_tcp_t *)handle, struct stream, tcp);
+    stream_discard_consumed(stream); /* the owner may have consumed input since the last read */
+    struct buf *buffer = stream_read_buffer(stream);
+    const bool is_limited = stream->input_max > 0;
+    const size_t size = is_limited ? stream->input_max - buffer->len : stream->type->read_size;
+    (void)suggested;
+    space->base = stream->peeking ? NULL : buf_room(buffer, size);
+    space->len = is_limited ? size : buffer->cap - buffer->len;
 }
 
 static void stream_on_read(uv_stream_t *handle, ssize_t size, const uv_buf_t *space)

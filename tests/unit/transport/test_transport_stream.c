@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -85,9 +86,42 @@ static void delayed_writes_arrive_in_order_after_a_pause(void **state)
     assert_int_equal(uv_loop_close(&loop), 0);
 }
 
+static void on_data_pause(struct stream *stream)
+{
+    stream_pause(stream, true);
+}
+
+/* A DNS connection pauses like this while its client reads the responses slowly. */
+static void input_consumed_between_reads_does_not_grow_the_buffer(void **state)
+{
+    static const struct stream_type type = {
+        .read_size = 4096, .data = on_data_pause, .closed = on_closed};
+    static const char burst[64 * 1024];
+    uv_loop_t loop;
+    int ends[2];
+    (void)state;
+    assert_int_equal(uv_loop_init(&loop), 0);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, ends), 0);
+    assert_int_equal(write(ends[0], burst, sizeof burst), sizeof burst);
+    stream_init(&receiver, &loop, NULL, &type);
+    assert_int_equal(stream_open(&receiver, ends[1]), 0);
+    for (size_t consumed = 0; consumed < sizeof burst - 1;) {
+        (void)uv_run(&loop, UV_RUN_ONCE);
+        assert_in_range(receiver.in.cap, 1, 2 * type.read_size);
+        consumed += stream_input(&receiver).len - 1;
+        stream_consume(&receiver, stream_input(&receiver).len - 1);
+        stream_pause(&receiver, false);
+    }
+    stream_close(&receiver);
+    assert_int_equal(uv_run(&loop, UV_RUN_DEFAULT), 0);
+    assert_int_equal(uv_loop_close(&loop), 0);
+    assert_int_equal(close(ends[0]), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(delayed_writes_arrive_in_order_after_a_pause)};
+        cmocka_unit_test(delayed_writes_arrive_in_order_after_a_pause),
+        cmocka_unit_test(input_consumed_between_reads_does_not_grow_the_buffer)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
