@@ -306,6 +306,7 @@ static void on_gated_response(struct forward_external *external, struct forward_
     gate_refresh(g->gate);
     if (gated_can_repeat(g, response)) {
         forward_cancel(r);
+        gated_enter(g, GATED_DECIDING); /* gated_hold() may serve it locally instead */
         gated_hold(g);
     } else if (response->http.status == 200 && consul_route_creates_token(r) &&
                rj_member(buf_slice(&response->http.body), "AccessorID", &accessor)) {
