@@ -446,7 +446,7 @@ void daemon_stop(struct daemon *d)
 static void tell_clients(void *arg)
 {
     struct daemon *d = arg;
-    d->server.retires = true;
+    d->server.is_stopping = true;
 }
 
 void daemon_announce_stop(struct daemon *d)

@@ -140,7 +140,7 @@ struct api_server daemon_api_server(struct daemon *d)
     const struct config *c = d->config;
     const bool https = d->id->http.n == 0 && d->id->https.n > 0;
     struct api_server server = {
-        .here = {.https = https,
+        .local = {.https = https,
                  .port = daemon_port(https ? c->port_https : c->port_http),
                  .host = address_from_here(https ? &d->id->https : &d->id->http),
                  .dns = address_from_here(&d->id->dns)},
@@ -187,7 +187,7 @@ struct api_server daemon_api_server(struct daemon *d)
         .acl = d->acl == NULL ? NULL : &d->acl->config,
         .audit = d->audit,
         .clients = d->clients,
-        .pictures = d->pictures,
+        .health_cache = d->pictures,
         .store = d->store,
         .proposer = d->proposer,
         .prober = c->server ? repl_prober(d->repl, &d->prober.prober) : &d->prober.prober,

@@ -218,7 +218,7 @@ void acl_object_find(struct api_req *r, struct api_resource *res)
         res->missing = true;
         res->error = rows[row].missing;
     } else {
-        res->told = res->index;
+        res->reported = res->index;
         res->index = a.modify_index; /* a change of others is no news */
     }
 }

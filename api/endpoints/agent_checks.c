@@ -344,7 +344,7 @@ static void set_status(struct api_req *r)
     struct slice host;
     struct slice service;
     struct slice id = r->tail;
-    const bool passed_barrier = report->taken || r->looks > 0;
+    const bool passed_barrier = report->taken || r->repeats > 0;
     const bool fresh = !r->server->cluster_owned || passed_barrier || api_is_fresh(r);
     if (!authorize_agent_check(r, &id, &host, &service)) {
         return;
@@ -375,7 +375,7 @@ static void set_status(struct api_req *r)
     report->taken = false;
     report->changes = api_has_trace_id(r) && !stored.has_status;
     const bool uncertain = !fresh && !stored.node_bound;
-    if (uncertain && r->of_another && !stored.has_status && owned_moved(r, set_status)) {
+    if (uncertain && r->is_other_host && !stored.has_status && owned_moved(r, set_status)) {
         return;
     }
     struct reg_probe_req q = {.op = REG_PROBE_REQ_TTL,
@@ -385,7 +385,7 @@ static void set_status(struct api_req *r)
                               .has_owner = r->acl != NULL,
                               .owner = service,
                               .create_index = uncertain ? stored.create_index : 0,
-                              .same_status = uncertain && r->of_another,
+                              .same_status = uncertain && r->is_other_host,
                               .delayed = repeated};
     if (!local) {
         q.node = host;

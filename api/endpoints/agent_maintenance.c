@@ -46,7 +46,7 @@ static bool take_next(struct api_req *r, struct wish *w)
         return false;
     }
     w->service = rd_bytes(&w->rest);
-    r->looks = 0;
+    r->repeats = 0;
     return true;
 }
 
@@ -147,10 +147,10 @@ static void set_maintenance(struct api_req *r)
 static bool maintenance_awaits_store(struct api_req *r, api_call_fn then)
 {
     struct reg_client *client = r->server->client;
-    if (client == NULL || r->looks > 0 || !client->status(client).connected) {
+    if (client == NULL || r->repeats > 0 || !client->status(client).connected) {
         return owned_behind(r, then);
     }
-    r->looks++;
+    r->repeats++;
     api_try_fresh(r, then);
     return true;
 }

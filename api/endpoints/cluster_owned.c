@@ -126,7 +126,7 @@ bool owned_service(struct api_req *r, struct slice id, struct reg_service *s)
     bool found = own || (!is_departed(r, id) && (listed_service(r, id, s) || service_at(r, id, s) ||
                                                  sole_service(r, id, s)));
     (void)reg_read_as(r->reader, as);
-    r->of_another = found && !own && s->origin == REG_ORIGIN_CLUSTER;
+    r->is_other_host = found && !own && s->origin == REG_ORIGIN_CLUSTER;
     return found;
 }
 
@@ -137,7 +137,7 @@ bool owned_check(struct api_req *r, struct slice id, struct reg_check *c)
                reg_owned_find_check_of(r->reader, api_client(r), id, client_acl(r), c);
     bool found =
         own || (listed_check(r, id, c) ? !is_departed(r, c->service_id) : sole_check(r, id, c));
-    r->of_another = found && !own;
+    r->is_other_host = found && !own;
     (void)reg_read_as(r->reader, as);
     return found;
 }
@@ -418,24 +418,24 @@ void owned_seek_check(struct api_req *r, struct slice *node, struct slice check_
 
 static bool look(struct api_req *r, unsigned max, api_call_fn then)
 {
-    if (!r->server->cluster_owned || r->looks >= max) {
+    if (!r->server->cluster_owned || r->repeats >= max) {
         return false;
     }
-    r->looks++;
+    r->repeats++;
     api_await_fresh(r, false, then);
     return true;
 }
 
 bool owned_behind(struct api_req *r, api_call_fn then)
 {
-    return r->looks == 0 && !api_is_fresh(r) && look(r, 1, then);
+    return r->repeats == 0 && !api_is_fresh(r) && look(r, 1, then);
 }
 
 bool owned_of_another(struct api_req *r, api_call_fn then)
 {
-    bool unsure = r->of_another && r->looks == 0 && !api_is_fresh(r);
+    bool unsure = r->is_other_host && r->repeats == 0 && !api_is_fresh(r);
     if (unsure) {
-        r->looks++;
+        r->repeats++;
         api_try_fresh(r, then);
     }
     return unsure;

@@ -17,10 +17,10 @@ bool own_is_by_host(struct api_req *r)
 
 bool own_behind(struct api_req *r, api_call_fn then)
 {
-    if (r->looks > 0 || !own_is_by_host(r) || api_is_fresh(r)) {
+    if (r->repeats > 0 || !own_is_by_host(r) || api_is_fresh(r)) {
         return false;
     }
-    r->looks++;
+    r->repeats++;
     api_try_fresh(r, then);
     return true;
 }

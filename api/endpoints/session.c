@@ -31,7 +31,7 @@ void session_info_find(struct api_req *r, struct api_resource *res)
     find_all(r, res);
     res->missing = !reg_session_find(r->reader, r->tail, &s);
     if (!res->missing) {
-        res->told = res->index;
+        res->reported = res->index;
         res->index = s.modify_index; /* others that come and go are no news */
     }
 }
@@ -343,7 +343,7 @@ static void on_renewed(struct api_req *r, struct reg_probe_req *q)
         api_reply_json(r, buf_slice(r->user));
     } else if (q->code == E_NOTFOUND) {
         api_reply_error(r, 404, "Session id '%.*s' not found", (int)r->tail.len, r->tail.p);
-    } else if (met_leader_change(q) && r->looks++ < RENEW_RETRIES_MAX) {
+    } else if (met_leader_change(q) && r->repeats++ < RENEW_RETRIES_MAX) {
         api_await_fresh(r, true, renew);
     } else {
         api_reply_proposal_error(r, q->code, &nothing);

@@ -244,7 +244,7 @@ static const char *query_command(const struct explain *x)
         buf_printf(text, "%.*s%s%.*s.service.%s", SLICE_ARGS(x->tag), x->tag.len > 0 ? "." : "",
                    SLICE_ARGS(x->service), r->server->domain);
         return handler_printf(r, "dig @%s -p %u %s SRV",
-                              r->server->here.dns != NULL ? r->server->here.dns : "127.0.0.1",
+                              r->server->local.dns != NULL ? r->server->local.dns : "127.0.0.1",
                               (unsigned)r->server->dns_port, remedy_quote(r, buf_slice(text)));
     }
     if (x->interface == EXPLAIN_HTTP) {

@@ -35,13 +35,13 @@ static const char *json_quote(struct api_req *r, struct slice text)
 static const char *base_url(struct api_req *r, struct slice host, uint16_t port)
 {
     const bool v6 = memchr(host.p, ':', host.len) != NULL;
-    return handler_printf(r, "%s://%s%.*s%s:%u", r->server->here.https ? "https" : "http",
+    return handler_printf(r, "%s://%s%.*s%s:%u", r->server->local.https ? "https" : "http",
                           v6 ? "[" : "", SLICE_ARGS(host), v6 ? "]" : "", (unsigned)port);
 }
 
 static struct slice local_host(const struct api_req *r)
 {
-    return slice_str(r->server->here.host != NULL ? r->server->here.host : "127.0.0.1");
+    return slice_str(r->server->local.host != NULL ? r->server->local.host : "127.0.0.1");
 }
 
 /* Returns the base URL of this server: the caller's from ?here, or that for a shell on this host.
@@ -53,7 +53,7 @@ static const char *own_url(struct api_req *r)
         (slice_starts(here, SLICE_LIT("http://")) || slice_starts(here, SLICE_LIT("https://")))) {
         return handler_printf(r, "%.*s", SLICE_ARGS(here));
     }
-    return base_url(r, local_host(r), r->server->here.port);
+    return base_url(r, local_host(r), r->server->local.port);
 }
 
 /* Returns the base URL of a server that accepts updates of @check: any server for a check that the
@@ -88,12 +88,12 @@ static const char *agent_url(struct api_req *r,
     const struct reg_cluster_view *cluster = query->cluster;
     for (const struct reg_server *x = cluster->servers; x < cluster->servers + cluster->n; x++) {
         if (slice_ieq(check->node, slice_str(x->name)) && !reg_server_replaced(cluster, x) &&
-            x->http_port != 0 && !r->server->here.https) {
+            x->http_port != 0 && !r->server->local.https) {
             return base_url(r, host, x->http_port);
         }
     }
     out->fix = handler_printf(r, "%s Change the port if that node uses another one.", out->fix);
-    return base_url(r, host, r->server->here.port);
+    return base_url(r, host, r->server->local.port);
 }
 
 /* The command reads the token and the CA from the shell's environment. */

@@ -254,8 +254,8 @@ static void feed_start(struct api_req *r, struct buf *out)
 
 static const struct api_source feed_source = {.open = feed_open,
                                               .close = feed_close,
-                                              .look = feed_poll,
-                                              .sign = feed_heartbeat,
+                                              .poll = feed_poll,
+                                              .heartbeat = feed_heartbeat,
                                               .start = feed_start};
 
 /* ---- The endpoint ---- */

@@ -58,7 +58,7 @@ struct api_authority {
 };
 
 /* The addresses at which a program on the same machine reaches this server. */
-struct api_here {
+struct api_listener {
     bool https; /* plain HTTP is disabled */
     uint16_t port;
     const char *host, *dns; /* NULL: there is no such listener */
@@ -80,7 +80,7 @@ enum { API_CLIENT_ADDRS_MAX = 24 };
 
 /* The identity and the settings of this server. The loops only read them. */
 struct api_server {
-    struct api_here here;
+    struct api_listener local;
     const struct api_endpoint *endpoints; /* api/endpoint_table.h */
     unsigned n_endpoints;
     const char *node;
@@ -104,7 +104,7 @@ struct api_server {
     const char *alt_domain; /* may be NULL */
     const char *ui_path;    /* of the web console, such as "/ui/"; NULL: it is disabled */
     bool pretty_always;     /* -dev */
-    bool retires;           /* it is about to stop, so clients should use another server */
+    bool is_stopping;       /* it is about to stop, so clients should use another server */
     bool scripts_local, scripts_remote;
     int64_t reap_min_ns;             /* the least DeregisterCriticalServiceAfter; 0: a minute */
     bool route_imports;              /* the tags for Fabio and Traefik define routes */
@@ -133,7 +133,7 @@ struct api_server {
     bool dns_only_passing;           /* dns_config.only_passing */
     unsigned dns_udp_answers;        /* dns_config.udp_answer_limit; 0: as many as fit */
     unsigned dns_addresses;          /* dns_config.a_record_limit; 0: no limit */
-    struct health_cache *pictures;   /* health snapshots for the console; may be NULL in tests */
+    struct health_cache *health_cache;   /* health snapshots for the console; may be NULL in tests */
     struct reg *store;
     struct reg_proposer *proposer;
     struct reg_prober *prober;             /* may be NULL in tests */
@@ -223,9 +223,9 @@ struct api_req {
     void *user;                  /* the handler's state, in the arena */
     int status;                  /* the status for api_reply_render(); 0: 200 */
     const char *type;            /* its content type; NULL: application/json, indented on request */
-    unsigned looks;              /* how often the handler has repeated a lookup or a renewal */
+    unsigned repeats;            /* how often the handler has repeated a lookup or a renewal */
     struct demand_view *lookups; /* api/console/consumers.c: the statistics that it shows */
-    bool of_another;   /* cluster_owned.c: the latest lookup found no record of the caller's host */
+    bool is_other_host; /* cluster_owned.c: the latest lookup found only another host's record */
     struct slice note; /* if not empty, history records it in place of ?note= */
     const char *error_prefix; /* if not NULL, the text of api_reply_error() starts with it */
 };
@@ -315,7 +315,7 @@ struct api_resource {
     int status;
     const char *error; /* the plain text body for a status other than 200; NULL: empty */
     uint64_t index;    /* X-Consul-Index */
-    uint64_t told;     /* a higher index to report instead, as Consul does for a table; or 0 */
+    uint64_t reported; /* a higher index to report instead, as Consul does for a table; or 0 */
     uint64_t own;      /* the index without signals; 0: there are none */
     unsigned n_watch;
     struct {
@@ -412,14 +412,15 @@ void api_reply_empty(struct api_req *r);
 /* Responds with a plain text error. */
 void api_reply_error(struct api_req *r, int status, const char *fmt, ...)
     __attribute__((format(printf, 3, 4)));
-/* Responds with the usual error for a failed proposal: 403 if the command was denied, else 500. */
+/* Responds with the usual error for a failed proposal: 403 if the command was denied, 507 if a
+ * server had no capacity for it, and otherwise 500. */
 void api_reply_proposal_error(struct api_req *r, int status, const struct reg_result *result);
 
 /* ---- Waits that outlive the client ---- */
 
 /* In this section, @done runs on the request's loop, even after a disconnect. If the operation is
  * refused, for example with 503 because a queue is full, the engine responds and @done never runs.
- * Results live as long as the request. */
+ * A result is valid only during @done, but the data that it points to lives as long as @r. */
 
 /* Proposes the single command in @cmd, which is from api_buf(). */
 void api_propose(struct api_req *r,
@@ -471,7 +472,8 @@ bool api_suspend_for_thread(struct api_req *r,
 /* Waits until the store has all writes that were committed before this call. Without a leader, it
  * responds with 500. @consistent selects the mode of ?consistent. */
 void api_await_fresh(struct api_req *r, bool consistent, api_call_fn then);
-/* Works like api_await_fresh(), but uses the store as it is if it cannot wait for a leader. */
+/* Works like api_await_fresh(), but uses the store as it is if there is no leader or too many
+ * requests wait. */
 void api_try_fresh(struct api_req *r, api_call_fn then);
 /* Works like api_await_fresh() in the mode of ?stale, ?consistent and ?max_stale, and responds with
  * 400 if they are invalid. api_consistency() then returns the mode. */
@@ -559,9 +561,9 @@ struct api_source {
      * last index covered. @rd has an open transaction. After E_AGAIN, the buffers are discarded,
      * and the subscribers of touched channels catch up through `start`. After other errors they get
      * the whole state. */
-    int (*look)(struct api_channels *all, struct reg_reader *rd, uint64_t from, uint64_t *upto);
+    int (*poll)(struct api_channels *all, struct reg_reader *rd, uint64_t from, uint64_t *upto);
     /* Writes and marks a heartbeat, which states that all changes up to @index were sent. */
-    void (*sign)(void *own, uint64_t index);
+    void (*heartbeat)(void *own, uint64_t index);
     /* Writes the initial text, and marks its changes with api_start_mark(). It may be repeated on a
      * thread. */
     api_render_fn start;
@@ -589,7 +591,7 @@ struct buf *api_channel_out(struct api_channel *c);
  * the whole state. More text must follow before the next mark. */
 void api_channel_add(struct api_channel *c, struct slice text);
 void api_channel_mark(struct api_channel *c, uint64_t index);
-/* Returns true if the loop's channels hold so much new text that `look` must end at this mark. */
+/* Returns true if the loop's channels hold so much new text that `poll` must end at this mark. */
 bool api_channel_is_full(const struct api_channel *c);
 /* Reports that @c may have new changes. */
 void api_channel_touch(struct api_channel *c);

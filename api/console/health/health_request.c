@@ -25,7 +25,7 @@ static const struct health_snapshot *find(struct api_req *r, struct api_resource
         api_at_end(r, release_snapshot, reference);
     }
     release_snapshot(reference);
-    *reference = health_cache_get(r->server->pictures, &query, api_is_long_read(r));
+    *reference = health_cache_get(r->server->health_cache, &query, api_is_long_read(r));
     res->is_long = *reference == NULL;
     if (*reference == NULL && api_is_long_read(r)) {
         res->status = 500;
@@ -75,8 +75,8 @@ const struct transitions *health_request_transitions(struct api_req *r,
                                            .decode_max = TRANSITIONS_MAX};
     struct transitions *all = api_alloc(r, sizeof *all);
     api_at_end(r, release_transitions, all);
-    if (r->server->pictures == NULL ||
-        !transitions_load(all, health_cache_transitions(r->server->pictures), r->server->store,
+    if (r->server->health_cache == NULL ||
+        !transitions_load(all, health_cache_transitions(r->server->health_cache), r->server->store,
                           &query)) {
         return NULL;
     }

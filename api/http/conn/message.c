@@ -19,7 +19,7 @@ void exchange_init(struct exchange *x,
 
 /* ---- the request ---- */
 
-/* "gzip" among the codings, not refused by q=0. */
+/* Returns true if the codings in @value include "gzip" without q=0. */
 static bool accepts_gzip(struct slice value)
 {
     const char *at = value.len < 4 ? NULL : memmem(value.p, value.len, "gzip", 4);
@@ -42,8 +42,7 @@ static bool accepts_gzip(struct slice value)
     return false;
 }
 
-/* Note how to answer. Returns true if a kept answer will do: no header that changes what is said.
- */
+/* Stores the options of the response. Returns true if a cached response is sufficient. */
 static bool note_head(struct exchange *x, const struct http_head *head)
 {
     bool plain = slice_is(head->method, "GET") && !head->chunked && head->length == 0;
@@ -53,7 +52,7 @@ static bool note_head(struct exchange *x, const struct http_head *head)
         struct slice name = head->fields[i].name;
         if (name.len == 15 && slice_ieq(name, SLICE_LIT("accept-encoding"))) {
             x->accepts_gzip = accepts_gzip(head->fields[i].value);
-            x->loop->packs = x->loop->packs || x->accepts_gzip;
+            x->loop->wants_gzip = x->loop->wants_gzip || x->accepts_gzip;
         } else if (name.len >= 13 && name.len <= 18 &&
                    (slice_ieq(name, SLICE_LIT("cache-control")) ||
                     slice_ieq(name, SLICE_LIT("if-none-match")) ||
@@ -82,7 +81,7 @@ uint64_t exchange_patience_s(const struct exchange *x)
     return left < most ? left : most;
 }
 
-/* ---- its answer ---- */
+/* ---- the response ---- */
 
 void exchange_add_policy(struct api_loop *a, struct buf *out, const struct answer *answer)
 {
@@ -108,7 +107,7 @@ void exchange_add_head(struct api_loop *a, struct buf *out, const struct answer 
         buf_add_u64(out, now->last_contact_ms / 1000);
         buf_add_str(out, "\r\n");
     } else if (answer->tells_cache) {
-        /* What is kept is dropped when it changes, so it is never older than now. */
+        /* A change invalidates a cached response, so its age is always 0. */
         buf_add_str(out, answer->sent ? "X-Cache: HIT\r\nAge: 0\r\n" : "X-Cache: MISS\r\n");
     }
     exchange_add_policy(a, out, answer);
@@ -118,10 +117,10 @@ void exchange_add_head(struct api_loop *a, struct buf *out, const struct answer 
 struct slice exchange_body(const struct exchange *x, struct answer *answer, bool *packed)
 {
     struct api_loop *a = x->loop;
-    const bool packs = x->accepts_gzip && answer->body.len > ANSWER_GZIP_MIN &&
-                       loop_turn_ms(a) < LOOP_LATE_MS; /* else others wait: it goes as it is */
-    if (packs && a->gzip == NULL) {
+    const bool may_compress = x->accepts_gzip && answer->body.len > ANSWER_GZIP_MIN &&
+                              loop_turn_ms(a) < LOOP_LATE_MS; /* it would delay other clients */
+    if (may_compress && a->gzip == NULL) {
         a->gzip = gzipper_new();
     }
-    return answer_body(answer, packs ? a->gzip : NULL, x->accepts_gzip, packed);
+    return answer_body(answer, may_compress ? a->gzip : NULL, x->accepts_gzip, packed);
 }

@@ -377,11 +377,11 @@ static void gated_examine(struct gated *g)
     if (g->state == GATED_HELD) {
         request_resume(r, 0);
     } else if (g->route == CONSUL_ROUTE_READ && !gate_rules(gate)->reads_from_consul &&
-               !r->answered) {
+               !r->has_responded) {
         forward_cancel(r);
         gated_stop_blocking(g);
         gated_decide(g);
-    } else if (g->sent_generation != gate->generation && gated_is_renewal(g) && !r->answered) {
+    } else if (g->sent_generation != gate->generation && gated_is_renewal(g) && !r->has_responded) {
         forward_cancel(r);
         gated_decide(g);
     }

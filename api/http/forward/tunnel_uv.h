@@ -10,7 +10,7 @@
 #include "transport/stream_uv.h"
 
 /* A server that resumes after a stall rejects the writes that are too old. It knows only the age of
- * the last bytes in each socket (conn/overdue.h). A tunnel whose writes get no response for this
+ * the last bytes in each socket (request/overdue.h). A tunnel whose writes get no response for this
  * time therefore sends nothing more, so that later bytes cannot hide their age. */
 enum { TUNNEL_SILENCE_MS = 1000 };
 

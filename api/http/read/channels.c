@@ -161,7 +161,7 @@ void channels_look(struct api_channels *all, bool at_once)
     uint64_t upto = all->tail;
     all->touched = false;
     reg_read_begin(a->reader);
-    const int rc = all->source->look(all, a->reader, all->tail, &upto);
+    const int rc = all->source->poll(all, a->reader, all->tail, &upto);
     reg_read_end(a->reader);
     /* After an error, only changes up to @seen are known to have touched their channels. */
     channels_take(all, rc, rc == 0 || all->tail > seen ? upto : seen);
@@ -199,7 +199,7 @@ static void channels_sign(struct api_channels *all)
             return;
         }
         if (now->known_leader && !c->touched) {
-            all->source->sign(c->own, all->tail);
+            all->source->heartbeat(c->own, all->tail);
             channel_cut_sign(c);
             (void)channel_wake(c); /* few enough bytes for all of them */
         } else {

@@ -408,7 +408,7 @@ void api_follow(struct api_req *pub,
     channels_look(all, true);
     struct api_channel *c = channel_find(all, r, name);
     if (x == NULL || !follow_answer(r, content_type)) {
-        r->answered = true;
+        r->has_responded = true;
         return;
     }
     struct follower *f = must(calloc(1, sizeof *f));

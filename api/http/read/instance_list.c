@@ -151,7 +151,7 @@ static void list_compress(struct request *r, struct list_blocks *list, struct bu
     struct answer *answer = r->rendering;
     const bool on_loop = r->long_read == NULL;
     if (answer == NULL || !buf_ok(out) || out->len <= ANSWER_GZIP_MIN ||
-        !(on_loop ? r->loop->packs : r->long_read->packs)) {
+        !(on_loop ? r->loop->wants_gzip : r->long_read->wants_gzip)) {
         return;
     }
     if (on_loop && list_blocks_sizes(list).uncompressed > ANSWER_LOOP_MAX) {

@@ -69,7 +69,7 @@ static struct long_read *long_read_new(struct request *r,
     struct long_read *s = api_alloc(&r->pub, sizeof *s);
     *s = (struct long_read){.context = {.known_leader = now->known_leader,
                                         .last_contact_ms = now->last_contact_ms,
-                                        .packs = a->packs,
+                                        .wants_gzip = a->wants_gzip,
                                         .key = key},
                             .request = r,
                             .aim = *aim};
@@ -78,7 +78,7 @@ static struct long_read *long_read_new(struct request *r,
     list_init(&s->same);
     request_wait(r, type);
     r->long_read = &s->context;
-    r->kept = api_memo_ref(a->kept);
+    r->memo = api_memo_ref(a->memo);
     return s;
 }
 
@@ -119,7 +119,7 @@ void long_read_render(struct request *r, api_render_fn render, const struct wait
         return;
     }
     struct long_read *s = long_read_new(r, slice_of(NULL, 0), &aim, type);
-    s->context.packs = s->context.packs && r->exchange != NULL;
+    s->context.wants_gzip = s->context.wants_gzip && r->exchange != NULL;
     s->render = render;
     long_read_enter(r->loop, s);
 }

@@ -47,7 +47,7 @@ static void evaluate_add_headers(const struct request *r,
     a->consistent = o->consistent;
     a->max_stale_ns = o->max_stale_ns;
     buf_add_str(&a->head, "X-Consul-Index: ");
-    buf_add_u64(&a->head, res->told > a->index ? res->told : a->index);
+    buf_add_u64(&a->head, res->reported > a->index ? res->reported : a->index);
     buf_add_str(&a->head, "\r\nX-Consul-Query-Backend: blocking-query\r\n");
     if ((endpoint->flags & API_CONSISTENCY) != 0) {
         const char *level = o->consistent ? "consistent" : o->stale ? "stale" : "leader";
@@ -259,7 +259,7 @@ static void evaluate_settle_body(struct request *r, struct answer *a)
         buf_fini(&a->body);
         a->body = small;
     }
-    const bool wanted = r->long_read->packs && !a->gzip_tried && a->body.len > ANSWER_GZIP_MIN;
+    const bool wanted = r->long_read->wants_gzip && !a->gzip_tried && a->body.len > ANSWER_GZIP_MIN;
     struct gzipper *z = wanted ? gzipper_new() : NULL;
     if (z == NULL) {
         return;

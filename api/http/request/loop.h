@@ -76,7 +76,7 @@ struct api_loop {
     struct acl *nobody;            /* the rights of who has none; the same */
     struct reg_decoded *decoded;   /* for write_scope_attach(); NULL without a book */
     struct gzipper *gzip;          /* NULL until first needed */
-    struct api_memo *kept;         /* the same */
+    struct api_memo *memo;         /* the same */
     struct api_channels *channels; /* the same: channel.h */
     struct rng rng;
     struct loop_moment moment;
@@ -100,7 +100,7 @@ struct api_loop {
     unsigned n_long_reads;
     bool long_read_at_work;
     bool has_waiters_ahead; /* read_recheck_ahead() has work */
-    bool packs; /* some client takes gzip */
+    bool wants_gzip; /* some client accepts gzip */
     struct list requests_free;
     unsigned n_requests_free;
     struct list wheel[LOOP_WHEEL_SIZE]; /* connections by the second to look at them */
@@ -134,7 +134,7 @@ static inline uint64_t loop_seconds(unsigned ms)
 /* Is an answer the last one on its connection, whatever the client wants? */
 static inline bool loop_parts(const struct api_loop *a)
 {
-    return a->stopping || a->server->retires;
+    return a->stopping || a->server->is_stopping;
 }
 
 /* Returns the http_config rules of the loop, or NULL. Client agents apply their own rules to the

@@ -103,8 +103,8 @@ void request_free(struct request *r)
         free(r->blocks);
         r->blocks = next;
     }
-    if (r->kept != NULL) {
-        request_hand_back_kept(r);
+    if (r->memo != NULL) {
+        request_return_memo(r);
     }
     buf_fini(&r->body);
     buf_fini(&r->extra);

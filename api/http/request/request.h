@@ -36,7 +36,7 @@ struct long_read_context {
     struct rng rng;
     bool known_leader;
     uint64_t last_contact_ms;
-    bool packs;       /* some client of the loop accepts gzip */
+    bool wants_gzip;  /* some client of the loop accepts gzip */
     struct slice key; /* of the response in the cache */
 };
 
@@ -51,7 +51,7 @@ struct request {
         int status;                   /* set by request_wake() */
     } wait;
     unsigned holds;
-    bool answered;
+    bool has_responded;
     void (*next)(struct request *r); /* the step of the engine that follows a wait */
 
     /* The head and the body. */
@@ -98,7 +98,7 @@ struct request {
     struct slice shared_name;              /* the cache key, while the loop evaluates the read */
     struct answer *rendering;              /* the response whose final body is being rendered */
     const struct filter *filter;           /* ?filter=, or NULL */
-    struct api_memo *kept;                 /* the shared value of a long read */
+    struct api_memo *memo;                 /* the shared value of a long read */
     struct long_read_context *long_read;   /* NULL unless it runs or will run on a thread */
     void (*on_evicted)(struct request *r); /* forwards a lookup; NULL for a reopened query */
     struct forward *forward;               /* NULL unless the request is forwarded */
@@ -174,7 +174,7 @@ void request_tick_stream(struct request *r);
 /* Adds a reference to @k, which may be NULL, and returns it. */
 struct api_memo *api_memo_ref(struct api_memo *k);
 /* Passes the shared value of a long read to the loop if it is newer, or else releases it. */
-void request_hand_back_kept(struct request *r);
+void request_return_memo(struct request *r);
 
 /* Returns @p, or ends the process if it is NULL. Use it only for small allocations. */
 void *must(void *p);

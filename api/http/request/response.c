@@ -88,9 +88,9 @@ static void response_send(struct request *r, struct answer *answer, bool discard
 {
     struct exchange *x = r->exchange;
     const bool is_refusal = answer->status == 403 || answer->status == 409; /* 409: a transaction */
-    assert(!r->answered);
+    assert(!r->has_responded);
     request_audit(r, answer->status, is_refusal ? buf_slice(&answer->body) : SLICE_LIT(""));
-    r->answered = true;
+    r->has_responded = true;
     answer = event_stream_convert_error(r, etag_check(r, answer));
     buf_add_slice(&answer->head, buf_slice(&r->extra));
     if (is_refusal && r->missing_rule.len > 0) {
@@ -118,9 +118,9 @@ void request_respond(struct request *r, struct answer *answer)
 
 void request_begin_stream(struct request *r, struct answer *answer, bool ends)
 {
-    assert(!r->answered && r->exchange != NULL && r->holds > 0);
+    assert(!r->has_responded && r->exchange != NULL && r->holds > 0);
     request_audit(r, answer->status, SLICE_LIT(""));
-    r->answered = true;
+    r->has_responded = true;
     r->exchange->metric = 0; /* the duration of a stream is no latency */
     r->exchange->ops->stream(r->exchange, buf_slice(&answer->head), ends);
     answer_unref(answer);

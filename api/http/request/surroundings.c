@@ -99,7 +99,7 @@ bool api_hash_secret(const struct api_req *r, struct slice secret, unsigned char
 static struct api_memo **home_of_kept(const struct api_req *pub)
 {
     struct request *r = request_of(pub);
-    return r->long_read == NULL ? &r->loop->kept : &r->kept;
+    return r->long_read == NULL ? &r->loop->memo : &r->memo;
 }
 
 struct api_memo *api_memo(const struct api_req *r)
@@ -129,14 +129,14 @@ void api_memo_unref(struct api_memo *k)
     }
 }
 
-void request_hand_back_kept(struct request *r)
+void request_return_memo(struct request *r)
 {
-    struct api_memo **of_loop = &r->loop->kept;
-    struct api_memo *older = r->kept;
-    if (*of_loop == NULL || r->kept->version > (*of_loop)->version) {
+    struct api_memo **of_loop = &r->loop->memo;
+    struct api_memo *older = r->memo;
+    if (*of_loop == NULL || r->memo->version > (*of_loop)->version) {
         older = *of_loop;
-        *of_loop = r->kept;
+        *of_loop = r->memo;
     }
     api_memo_unref(older);
-    r->kept = NULL;
+    r->memo = NULL;
 }

@@ -13,7 +13,7 @@
 enum {
     UPLOAD_HEADER_SIZE = 64 * 1024,        /* these bytes show the size of the restored state */
     UPLOAD_UNAUTHORIZED_MAX = 1024 * 1024, /* the token is checked after these bytes */
-    CLOSE_LATE_FROM = 64 * 1024 * 1024
+    BACKGROUND_CLOSE_SIZE = 64 * 1024 * 1024
 };
 
 static void *upload_close_file(void *fd)
@@ -32,7 +32,7 @@ static void upload_close(void *request)
         log_info("agent.http", "An upload was interrupted and changed nothing: received_mb=%llu",
                  (unsigned long long)(r->pub.body_len >> 20));
     }
-    if (r->pub.body_len > CLOSE_LATE_FROM && thread_start(&thread, NULL, upload_close_file, fd)) {
+    if (r->pub.body_len > BACKGROUND_CLOSE_SIZE && thread_start(&thread, NULL, upload_close_file, fd)) {
         (void)pthread_detach(thread); /* the thread is joinable */
     } else {
         (void)upload_close_file(fd);

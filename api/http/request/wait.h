@@ -1,8 +1,9 @@
 /* The waits and the lifetime of a request. Only the thread of its loop calls these functions.
  *
- * A request has at most one wait. request_wait() begins it, and request_resume() ends it. A
- * response or a disconnect cancels it. A request is freed as soon as it has no exchange, no wait
- * and no hold. Any function that responds can therefore free it, unless the caller holds it. */
+ * A request has at most one wait. request_wait() begins it, and request_resume() ends it. If its
+ * type has `cancel`, a response or a disconnect ends it too. A request is freed as soon as it has
+ * no exchange, no wait and no hold. Any function that responds can therefore free it, unless the
+ * caller holds it. */
 #ifndef API_HTTP_REQUEST_WAIT_H_
 #define API_HTTP_REQUEST_WAIT_H_
 

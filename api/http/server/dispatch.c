@@ -106,7 +106,7 @@ static void dispatch_to_handler(struct request *r)
     }
     request_hold(r);
     endpoint_call(r->pub.endpoint, r->pub.method)(&r->pub);
-    assert(r->answered || r->wait.type != NULL); /* otherwise the client would hang */
+    assert(r->has_responded || r->wait.type != NULL); /* otherwise the client would hang */
     request_release(r);
 }
 

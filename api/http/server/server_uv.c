@@ -293,7 +293,7 @@ static void free_parts(struct api_loop *a)
     router_free(a->router);
     measure_free(a->measure);
     gzipper_free(a->gzip);
-    api_memo_unref(a->kept);
+    api_memo_unref(a->memo);
     buf_fini(&a->out);
     buf_fini(&a->sealed);
     buf_fini(&a->lines);

@@ -20,8 +20,8 @@ static int setup(void **state)
     test_api_init(&t);
     t.known_leader = true;
     t.open[0] = t.open[1] = true;
-    t.server.pictures = health_cache_new();
-    assert_non_null(t.server.pictures);
+    t.server.health_cache = health_cache_new();
+    assert_non_null(t.server.health_cache);
     test_api_start(&t);
     (void)test_node(&t.store, "n1", "10.0.0.1");
     (void)test_node(&t.store, "n2", "10.0.0.2");
@@ -35,7 +35,7 @@ static int teardown(void **state)
 {
     (void)state;
     test_api_stop(&t);
-    health_cache_free(t.server.pictures);
+    health_cache_free(t.server.health_cache);
     return 0;
 }
 
