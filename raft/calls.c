@@ -17,7 +17,7 @@ enum { RELAYS_MAX = PEERS_CALLS_MAX / 4 }; /* leaves room for writes and reads t
 enum call_flags {
     /* The call must not take effect after its sender has given up. It is refused after a stall,
      * because its age is unknown. A sender that still waits tries again. */
-    PERISHABLE = 1,
+    REFUSE_AFTER_STALL = 1,
     SECRET = 2 /* the response is erased from memory after it is sent */
 };
 
@@ -27,20 +27,20 @@ static const struct call_type {
     unsigned relays_max; /* the call is relayed only while fewer calls of any kind are */
     unsigned flags;
 } call_types[] = {
-    [CALL_PROPOSE] = {NULL, 0, 0, PERISHABLE},
+    [CALL_PROPOSE] = {NULL, 0, 0, REFUSE_AFTER_STALL},
     [CALL_READ] = {reads_serve, CORE_ASK_MS, 0, 0},
     [CALL_TERM] = {reads_serve_term, CORE_ASK_MS, 0, 0},
     [CALL_RENEW] = {renew_serve, CORE_ASK_MS, 0, 0},
     [CALL_FORM] = {begin_serve_form, CORE_ASK_MS, 0, 0},
-    [CALL_ADMIN] = {admin_serve, CORE_CALL_MS, 0, PERISHABLE},
+    [CALL_ADMIN] = {admin_serve, CORE_CALL_MS, 0, REFUSE_AFTER_STALL},
     [CALL_FORGET] = {admin_serve_forget, CORE_ASK_MS, RELAYS_MAX, 0},
-    [CALL_TTL] = {renew_serve, REPORT_TIMEOUT_MS, RELAYS_MAX, PERISHABLE},
-    [CALL_KEYS] = {keys_serve, CORE_ASK_MS, RELAYS_MAX, PERISHABLE},
+    [CALL_TTL] = {renew_serve, REPORT_TIMEOUT_MS, RELAYS_MAX, REFUSE_AFTER_STALL},
+    [CALL_KEYS] = {keys_serve, CORE_ASK_MS, RELAYS_MAX, REFUSE_AFTER_STALL},
     [CALL_OWN_KEYS] = {own_keys_serve, CORE_ASK_MS, 0, SECRET},
-    [CALL_REPORT] = {renew_serve, REPORT_TIMEOUT_MS, RELAYS_MAX, PERISHABLE},
+    [CALL_REPORT] = {renew_serve, REPORT_TIMEOUT_MS, RELAYS_MAX, REFUSE_AFTER_STALL},
     /* Probes last long, and must leave room for heartbeats. */
     [CALL_PROBE] = {remote_probe_serve, 0, RELAYS_MAX / 2, 0},
-    [CALL_RELAY] = {relay_serve, 0, 0, PERISHABLE},
+    [CALL_RELAY] = {relay_serve, 0, 0, REFUSE_AFTER_STALL},
     [CALL_PEER] = {relay_serve_peer, RELAY_SILENT_MS, 0, 0},
     [CALL_LOOKUPS] = {lookup_merge_serve, LOOKUPS_TIMEOUT_MS, RELAYS_MAX, 0},
     [CALL_MEMBERSHIP] = {leader_calls_serve, 3000, 0, 0},
@@ -166,7 +166,7 @@ void calls_receive(void *arg,
     const bool is_listed = kind < sizeof call_types / sizeof *call_types;
     const struct call_type *type = &call_types[is_listed ? kind : 0];
     if (repl->closed || atomic_load(&repl->stopping) ||
-        ((type->flags & PERISHABLE) != 0 && status_is_draining(repl))) {
+        ((type->flags & REFUSE_AFTER_STALL) != 0 && status_is_draining(repl))) {
         peers_answer(peer, E_NOTLEADER, slice_of(NULL, 0));
     } else if (kind == CALL_PROPOSE) {
         propose_call(repl, peer, from, body);

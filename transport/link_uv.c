@@ -234,7 +234,7 @@ int link_check(struct link *link, uint64_t now_ms)
         return stream->failure;
     }
     const uint64_t accepted =
-        stream->handed - uv_stream_get_write_queue_size((const uv_stream_t *)&stream->tcp);
+        stream->submitted - uv_stream_get_write_queue_size((const uv_stream_t *)&stream->tcp);
     if (accepted != link->accepted || link->queued == stream->written) {
         link->accepted = accepted;
         link->progress_ms = now_ms;

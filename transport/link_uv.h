@@ -51,7 +51,7 @@ struct link_options {
 enum link_detection { LINK_DETECTED, LINK_DETECT_CERTIFICATE, LINK_DETECT_SECRET };
 
 struct link {
-    /* The owner may read these fields, and may pause or detach the stream. */
+    /* The owner may read these fields, and may pause the stream. link_take() detaches it. */
     struct stream stream;
     struct errmsg why; /* why TLS has failed, or "" */
     uint64_t queued;   /* bytes that were ever queued */

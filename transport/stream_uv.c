@@ -2,9 +2,9 @@
  *
  * A TLS handshake can return an open stream to CONNECTING, and the owner can close it in any state.
  *
- *     socket ──► raw ─ TLS ─► in          out ─ TLS ─► sealed ──► sending ──► socket
+ *     socket ──► raw ─ TLS ─► in          out ─ TLS ─► encrypted ──► sending ──► socket
  *
- * Without TLS, the bytes skip `raw` and `sealed`. One write is in progress at a time, and all bytes
+ * Without TLS, the bytes skip `raw` and `encrypted`. One write is in progress at a time, and all bytes
  * that are added meanwhile leave in the next one. A failed write ends the stream through the read
  * side, because the peer may have sent a response before it stopped reading. */
 #include "transport/stream_uv.h"
@@ -68,7 +68,7 @@ static void stream_on_written(uv_write_t *request, int status)
     if (status != 0) {
         stream_break(stream, status);
     } else {
-        stream->written = stream->handed;
+        stream->written = stream->submitted;
         stream_empty_buffer(stream, &stream->sending);
         stream_flush(stream, STREAM_NOTIFY_ALWAYS);
     }
@@ -86,9 +86,9 @@ static struct buf *stream_prepare_output(struct stream *stream)
     if (stream->tls == NULL) {
         return &stream->out;
     }
-    const int rc = tls_write(stream->tls, buf_slice(&stream->out), &stream->sealed);
+    const int rc = tls_write(stream->tls, buf_slice(&stream->out), &stream->encrypted);
     stream_empty_buffer(stream, &stream->out);
-    return rc == 0 ? &stream->sealed : NULL;
+    return rc == 0 ? &stream->encrypted : NULL;
 }
 
 /* Writes @output, or leaves its rest to libuv. Returns 0 or an error of libuv. */
@@ -128,15 +128,15 @@ void stream_flush(struct stream *stream, enum stream_notice notice)
         stream_break(stream, rc);
         return;
     }
-    stream->handed += plain_size;
+    stream->submitted += plain_size;
     if (!stream->writing) {
-        stream->written = stream->handed;
+        stream->written = stream->submitted;
     }
 }
 
 size_t stream_backlog(const struct stream *stream)
 {
-    return stream->out.len + stream->sealed.len + stream->sending.len;
+    return stream->out.len + stream->encrypted.len + stream->sending.len;
 }
 
 /* ---- TLS ---- */
@@ -150,7 +150,7 @@ static int stream_decrypt(struct stream *stream)
     for (size_t room = raw.len + 1; size > 0; room = 1) { /* the bytes of one read limit it */
         char *to = buf_reserve(in, room);
         size = to == NULL ? E_NOMEM
-                          : tls_read(stream->tls, &raw, to, in->cap - in->len, &stream->sealed,
+                          : tls_read(stream->tls, &raw, to, in->cap - in->len, &stream->encrypted,
                                      stream->why);
         in->len += size > 0 ? (size_t)size : 0;
     }
@@ -189,7 +189,7 @@ int stream_start_tls(struct stream *stream, struct tls *tls, bool reopens)
 {
     struct slice none = slice_of(NULL, 0);
     stream_set_tls(stream, tls, reopens);
-    const int rc = tls_read(tls, &none, NULL, 0, &stream->sealed, stream->why);
+    const int rc = tls_read(tls, &none, NULL, 0, &stream->encrypted, stream->why);
     stream_flush(stream, STREAM_NOTIFY_IF_DELAYED);
     return rc == E_AGAIN ? 0 : rc;
 }
@@ -341,7 +341,7 @@ static void stream_on_closed(uv_handle_t *handle)
     buf_fini(&stream->in);
     buf_fini(&stream->raw);
     buf_fini(&stream->out);
-    buf_fini(&stream->sealed);
+    buf_fini(&stream->encrypted);
     buf_fini(&stream->sending);
     tls_conn_free(stream->tls);
     stream->state = STREAM_CLOSED;

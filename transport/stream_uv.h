@@ -45,7 +45,7 @@ struct stream {
     bool writing;     /* a write is in progress, and `written` will run */
     int failure;      /* E_CONN if nothing more can be sent */
     int sys;          /* the errno value of the last error */
-    uint64_t handed;  /* bytes of plain text that may have reached the peer */
+    uint64_t submitted;  /* bytes of plain text that may have reached the peer */
     uint64_t written; /* bytes of plain text that the kernel has accepted */
     struct tls *tls;  /* NULL: not encrypted */
     uv_tcp_t tcp;
@@ -54,7 +54,7 @@ struct stream {
     struct buf in;
     size_t consumed;    /* bytes of `in` */
     struct buf raw;     /* encrypted input */
-    struct buf sealed;  /* encrypted output for the next write */
+    struct buf encrypted;  /* encrypted output for the next write */
     struct buf sending; /* output of the write in progress */
     uv_connect_t connect;
     uv_write_t write;

@@ -12,7 +12,7 @@
 
 struct send {
     struct later later; /* its node: in conn.sends first */
-    uint64_t end;       /* written when link.written reaches this */
+    uint64_t end;       /* written when stream.written reaches this */
     void (*done)(void *arg, int status);
     void *arg;
 };
@@ -86,7 +86,7 @@ int calls_on_raft(struct conn *c, struct slice payload)
 struct call {
     struct later later; /* its node: in conn.calls first */
     uint64_t id;
-    uint64_t begin; /* where its frame began: not delivered if link.handed is no further */
+    uint64_t begin; /* where its frame began: not delivered if stream.submitted is no further */
     uint64_t deadline_ms;
     void (*done)(void *arg, int status, struct slice body);
     void *arg;
@@ -107,7 +107,7 @@ static void call_end(struct peers *p, struct call *call, int status)
     peers_later(p, &call->later, call_tell);
 }
 
-static int call_send(struct conn *c, uint64_t id, uint8_t kind, struct slice body)
+static int send_call_frame(struct conn *c, uint64_t id, uint8_t kind, struct slice body)
 {
     size_t at;
     struct buf *b = link_frame_begin(&c->link, FRAME_CALL, &at);
@@ -137,7 +137,7 @@ void peers_call(struct peers *p,
     if (p->closing) {
         call_end(p, call, E_CANCELED);
     } else if (c == NULL || c->n_calls >= PEERS_CALLS_MAX ||
-               call_send(c, call->id, kind, body) != 0) {
+               send_call_frame(c, call->id, kind, body) != 0) {
         call_end(p, call, E_CONN);
     } else {
         list_push(&c->calls, &call->later.node);
@@ -152,7 +152,7 @@ void peers_call(struct peers *p,
 /* Whether it was delivered is in doubt as soon as a byte of it may be on its way. */
 static int lost(const struct conn *c, const struct call *call)
 {
-    return c->link.stream.handed > call->begin ? E_UNKNOWN : E_CONN;
+    return c->link.stream.submitted > call->begin ? E_UNKNOWN : E_CONN;
 }
 
 void calls_check(struct conn *c, uint64_t now_ms)
