@@ -92,11 +92,3 @@ void queue_close(struct queue *q)
     }
     pthread_mutex_unlock(&q->lock);
 }
-
-size_t queue_count(struct queue *q)
-{
-    pthread_mutex_lock(&q->lock);
-    size_t n = q->count;
-    pthread_mutex_unlock(&q->lock);
-    return n;
-}

@@ -47,7 +47,5 @@ size_t queue_wait(struct queue *q, struct list *out);
 
 /* Any thread: refuse further items and wake the consumer. */
 void queue_close(struct queue *q);
-/* Any thread: a snapshot of the number of items. */
-size_t queue_count(struct queue *q);
 
 #endif

@@ -75,6 +75,18 @@ static inline bool slice_istarts(struct slice a, struct slice prefix)
     return a.len >= prefix.len && slice_ieq(slice_of(a.p, prefix.len), prefix);
 }
 
+/* Returns @s without leading and trailing bytes that occur in @characters. */
+static inline struct slice slice_trim(struct slice s, const char *characters)
+{
+    while (s.len > 0 && s.p[0] != '\0' && strchr(characters, s.p[0]) != NULL) {
+        s = slice_of(s.p + 1, s.len - 1);
+    }
+    while (s.len > 0 && s.p[s.len - 1] != '\0' && strchr(characters, s.p[s.len - 1]) != NULL) {
+        s.len--;
+    }
+    return s;
+}
+
 /* Order by bytes, shorter first when one is a prefix of the other. */
 static inline int slice_cmp(struct slice a, struct slice b)
 {
@@ -142,6 +154,14 @@ static inline bool slice_to_i64(struct slice s, int64_t max, int64_t *out)
     }
     *out = negative ? -(int64_t)number : (int64_t)number;
     return true;
+}
+
+/* Likewise for an element that is a uint64_t, or a struct that starts with one. */
+static inline int u64_order(const void *a, const void *b)
+{
+    const uint64_t x = *(const uint64_t *)a;
+    const uint64_t y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
 }
 
 #endif

@@ -2,19 +2,7 @@
  * text that this program reads holds a NUL, so one of the first two bytes tells UTF-16 apart. */
 #include "base/text.h"
 
-static void add_character(struct buf *out, uint32_t c)
-{
-    if (c < 0x80) {
-        buf_add_char(out, (char)c);
-        return;
-    }
-    unsigned more = c < 0x800 ? 1 : c < 0x10000 ? 2 : 3;
-    static const unsigned char heads[] = {0, 0xc0, 0xe0, 0xf0};
-    buf_add_char(out, (char)(heads[more] | c >> 6 * more));
-    while (more-- > 0) {
-        buf_add_char(out, (char)(0x80 | (c >> 6 * more & 0x3f)));
-    }
-}
+#include "base/utf8.h"
 
 static uint32_t text_unit(struct slice s, size_t at, bool big)
 {
@@ -33,7 +21,8 @@ static void add_utf16(struct buf *out, struct slice s, bool big)
             c = 0x10000 + ((c & 0x3ff) << 10 | (next & 0x3ff));
             at += 2;
         }
-        add_character(out, (c & 0xfffff800) == 0xd800 ? REPLACEMENT : c);
+        char encoded[4];
+        buf_add(out, encoded, utf8_encode((c & 0xfffff800) == 0xd800 ? REPLACEMENT : c, encoded));
     }
 }
 

@@ -31,3 +31,14 @@ size_t utf8_len(const unsigned char *p, size_t left)
     bool high = (p[0] == 0xed && p[1] > 0x9f) || (p[0] == 0xf4 && p[1] > 0x8f);
     return low || high ? 0 : n;
 }
+
+size_t utf8_encode(uint32_t code, char *out)
+{
+    static const unsigned char lead[] = {0, 0xc0, 0xe0, 0xf0};
+    const unsigned more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
+    out[0] = (char)(lead[more] | code >> 6 * more);
+    for (unsigned i = 1; i <= more; i++) {
+        out[i] = (char)(0x80 | (code >> 6 * (more - i) & 0x3f));
+    }
+    return more + 1;
+}

@@ -109,11 +109,6 @@ static void gather_tags(struct gather *g, struct reg_list tags)
     }
 }
 
-static int tag_cmp(const void *a, const void *b)
-{
-    return slice_cmp(*(const struct slice *)a, *(const struct slice *)b);
-}
-
 /* Write the gathered service, its tags each once. */
 static void gather_flush(struct gather *g, struct json *j)
 {
@@ -121,7 +116,7 @@ static void gather_flush(struct gather *g, struct json *j)
         return;
     }
     if (g->tags.len > 1) {
-        qsort(g->tags.items, g->tags.len, sizeof *g->tags.items, tag_cmp);
+        qsort(g->tags.items, g->tags.len, sizeof *g->tags.items, slice_order);
     }
     json_key_slice(j, g->name);
     json_arr(j);

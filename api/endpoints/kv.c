@@ -149,13 +149,6 @@ void kv_render(struct api_req *r, struct buf *out)
 
 /* ---- writing ---- */
 
-static int param_cmp(const void *a, const void *b)
-{
-    const struct api_param *x = a;
-    const struct api_param *y = b;
-    return slice_cmp(x->name, y->name);
-}
-
 static void add_escaped(struct buf *b, struct slice s)
 {
     for (size_t i = 0; i < s.len; i++) {
@@ -185,7 +178,7 @@ static bool conflicting(struct api_req *r, const char *const *flags, unsigned n)
     }
     struct api_param *sorted = api_alloc(r, r->n_params * sizeof *sorted);
     memcpy(sorted, r->params, r->n_params * sizeof *sorted);
-    qsort(sorted, r->n_params, sizeof *sorted, param_cmp);
+    qsort(sorted, r->n_params, sizeof *sorted, slice_order);
     struct buf *b = api_buf(r);
     for (unsigned i = 0; i < r->n_params; i++) {
         if (i > 0) {

@@ -106,13 +106,6 @@ static int read_service(struct api_req *r,
     return to.rc != 0 || buf_ok(to.records) ? to.rc : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
-static int swap_by_name(const void *a, const void *b)
-{
-    const struct route_swap_service *x = a;
-    const struct route_swap_service *y = b;
-    return slice_cmp(x->name, y->name);
-}
-
 int route_swap_read(struct api_req *r, struct route_swap *out, struct errmsg *e)
 {
     struct decode_memory m = handler_memory(r);
@@ -127,7 +120,7 @@ int route_swap_read(struct api_req *r, struct route_swap *out, struct errmsg *e)
         rc = read_service(r, &((const struct swap_in *)in.items)[i], &out->services[i], e);
     }
     if (rc == 0 && in.n > 0) {
-        qsort(out->services, in.n, sizeof *out->services, swap_by_name);
+        qsort(out->services, in.n, sizeof *out->services, slice_order);
     }
     for (unsigned i = 1; rc == 0 && i < in.n; i++) {
         if (slice_eq(out->services[i - 1].name, out->services[i].name)) {

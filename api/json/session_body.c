@@ -70,18 +70,6 @@ static struct reg_list serf_health(const struct decode_memory *m)
     return take_list(m, &lb, &b);
 }
 
-static bool list_has(struct reg_list l, struct slice id)
-{
-    struct rd it = reg_list_iter(l);
-    struct slice s;
-    while (reg_list_next(&it, &s)) {
-        if (slice_eq(s, id)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* The checks of the node under both names. */
 static struct reg_list node_checks(const struct decode_memory *m, const struct body *d)
 {
@@ -98,7 +86,7 @@ static struct reg_list node_checks(const struct decode_memory *m, const struct b
     }
     it = reg_list_iter(d->checks);
     while (reg_list_next(&it, &id)) {
-        if (!list_has(d->node_checks, id)) {
+        if (!reg_list_has(d->node_checks, id, false)) {
             reg_list_add(&lb, id);
         }
     }

@@ -78,20 +78,13 @@ bool report_is_deregistered(struct restore_report *report, struct slice row)
     return deregistered;
 }
 
-static int compare_hashes(const void *a, const void *b)
-{
-    const uint64_t x = *(const uint64_t *)a;
-    const uint64_t y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 static void list_removed(struct restore_report *report)
 {
     struct reg_iter it;
     struct reg_acl token;
     const size_t kept = report->kept.len / sizeof(uint64_t);
     if (kept > 0) {
-        qsort(report->kept.p, kept, sizeof(uint64_t), compare_hashes);
+        qsort(report->kept.p, kept, sizeof(uint64_t), u64_order);
     }
     reg_read_begin(report->reader);
     reg_acls(report->reader, &it, REG_ACL_TOKEN);
@@ -101,7 +94,7 @@ static void list_removed(struct restore_report *report)
             continue;
         }
         if (kept == 0 ||
-            bsearch(&hash, report->kept.p, kept, sizeof hash, compare_hashes) == NULL) {
+            bsearch(&hash, report->kept.p, kept, sizeof hash, u64_order) == NULL) {
             add_token(&report->removed, &token);
         }
     }

@@ -70,23 +70,12 @@ static bool is_meant(struct slice entry, const struct url *url)
     return slice_ieq(end, name) && (dot == 0 || end.p[-1] == '.');
 }
 
-static struct slice proxy_trim(struct slice s)
-{
-    while (s.len > 0 && s.p[0] == ' ') {
-        s = slice_of(s.p + 1, s.len - 1);
-    }
-    while (s.len > 0 && s.p[s.len - 1] == ' ') {
-        s.len--;
-    }
-    return s;
-}
-
 static bool is_exempt(struct slice none, const struct url *url)
 {
     while (none.len > 0) {
         const char *comma = memchr(none.p, ',', none.len);
         size_t n = comma == NULL ? none.len : (size_t)(comma - none.p);
-        struct slice entry = proxy_trim(slice_of(none.p, n));
+        struct slice entry = slice_trim(slice_of(none.p, n), " ");
         if (entry.len > 0 && is_meant(entry, url)) {
             return true;
         }

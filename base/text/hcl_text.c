@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/encoding.h"
+#include "base/utf8.h"
 
 int hcl_bad(struct hcl *h, const char *what)
 {
@@ -37,25 +38,6 @@ bool hcl_at_text(const struct hcl *h, const char *s)
     return (size_t)(h->end - h->p) >= n && memcmp(h->p, s, n) == 0;
 }
 
-static void put_utf8(struct buf *b, unsigned long c)
-{
-    if (c < 0x80) {
-        buf_add_char(b, (char)c);
-    } else if (c < 0x800) {
-        buf_add_char(b, (char)(0xc0 | c >> 6));
-        buf_add_char(b, (char)(0x80 | (c & 0x3f)));
-    } else if (c < 0x10000) {
-        buf_add_char(b, (char)(0xe0 | c >> 12));
-        buf_add_char(b, (char)(0x80 | (c >> 6 & 0x3f)));
-        buf_add_char(b, (char)(0x80 | (c & 0x3f)));
-    } else {
-        buf_add_char(b, (char)(0xf0 | c >> 18));
-        buf_add_char(b, (char)(0x80 | (c >> 12 & 0x3f)));
-        buf_add_char(b, (char)(0x80 | (c >> 6 & 0x3f)));
-        buf_add_char(b, (char)(0x80 | (c & 0x3f)));
-    }
-}
-
 /* Exactly @n digits of @base at the cursor. */
 static bool take_digits(struct hcl *h, unsigned n, int base, unsigned long *out)
 {
@@ -82,7 +64,8 @@ static int take_unicode(struct hcl *h, unsigned digits, struct buf *out)
     if (!ok || c == 0 || c > 0x10ffff || (c >= 0xd800 && c < 0xe000)) {
         return hcl_bad(h, "invalid \\u escape in a string");
     }
-    put_utf8(out, c);
+    char encoded[4];
+    buf_add(out, encoded, utf8_encode((uint32_t)c, encoded));
     return 0;
 }
 

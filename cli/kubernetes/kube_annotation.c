@@ -22,17 +22,6 @@ enum {
     SHARED_META_MAX = REG_META_PAIRS_MAX - 4, /* an instance adds four keys */
 };
 
-static struct slice annotation_trim(struct slice text)
-{
-    while (text.len > 0 && strchr(SPACES, text.p[0]) != NULL) {
-        text = slice_from(text, 1);
-    }
-    while (text.len > 0 && strchr(SPACES, text.p[text.len - 1]) != NULL) {
-        text.len--;
-    }
-    return text;
-}
-
 /* Returns the number in @text if it is from 1 to 65535, and otherwise 0. */
 static json_int_t annotation_number(const char *text)
 {
@@ -108,7 +97,7 @@ static int annotation_tags(json_t *service, const char *value, struct errmsg *e)
             tag[length++] = value[i];
             continue;
         }
-        const struct slice trimmed = annotation_trim(slice_of(tag, length));
+        const struct slice trimmed = slice_trim(slice_of(tag, length), SPACES);
         if (trimmed.len > 0) {
             kube_append(kube_get(service, "template", "Tags"), kube_text(trimmed));
         }
@@ -163,7 +152,7 @@ static int annotation_routes(json_t *service, const char *value, struct errmsg *
     struct route_review review = {.service = service};
     for (unsigned number = 1; *value != '\0'; number++) {
         const size_t length = strcspn(value, "\n");
-        const struct slice line = annotation_trim(slice_of(value, length));
+        const struct slice line = slice_trim(slice_of(value, length), SPACES);
         value += length + (value[length] != '\0');
         if (line.len > 0 && line.p[0] != '#') {
             char where[32];
@@ -214,7 +203,7 @@ static int annotation_apply(json_t *service,
         if (text.len > VALUE_SIZE_MAX) {
             return err_set(e, E_INVAL, "the value is longer than %d bytes", VALUE_SIZE_MAX);
         }
-        json_t *trimmed = kube_text(annotation_trim(text));
+        json_t *trimmed = kube_text(slice_trim(text, SPACES));
         const char *string = kube_str(trimmed);
         const int rc = string[0] != '\0' ? annotation_table[i].apply(service, string, e) : 0;
         json_decref(trimmed);

@@ -567,17 +567,10 @@ const struct wan_member *directory_target(const struct directory *directory, con
 
 /* ---- distances ---- */
 
-static int directory_order_numbers(const void *a, const void *b)
-{
-    const uint64_t left = *(const uint64_t *)a;
-    const uint64_t right = *(const uint64_t *)b;
-    return (left > right) - (left < right);
-}
-
 /* Sorts @numbers, and returns the lower median, or 0 if there are none. */
 static uint64_t directory_median(uint64_t *numbers, size_t count)
 {
-    qsort(numbers, count, sizeof *numbers, directory_order_numbers);
+    qsort(numbers, count, sizeof *numbers, u64_order);
     return count == 0 ? 0 : numbers[(count - 1) / 2];
 }
 
@@ -622,7 +615,7 @@ static int datacenter_order(const void *a, const void *b)
     const struct reg_datacenter *left = a;
     const struct reg_datacenter *right = b;
     const uint64_t distances[] = {datacenter_distance_ms(left), datacenter_distance_ms(right)};
-    const int order = directory_order_numbers(&distances[0], &distances[1]);
+    const int order = u64_order(&distances[0], &distances[1]);
     return order != 0 ? order : strcmp(left->name, right->name);
 }
 

@@ -18,22 +18,15 @@ enum {
 
 /* ---- connections ---- */
 
-static int connection_id_order(const void *a, const void *b)
-{
-    const uint64_t x = *(const uint64_t *)a;
-    const uint64_t y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 static struct tracked_connection *connection_find(const struct tracked_server *server, uint64_t id)
 {
-    uint64_t **found = tfind(&id, &server->by_id, connection_id_order);
+    uint64_t **found = tfind(&id, &server->by_id, u64_order);
     return found == NULL ? NULL : container_of(*found, struct tracked_connection, id);
 }
 
 static void connection_forget(struct tracked_connection *connection)
 {
-    (void)tdelete(&connection->id, &connection->server->by_id, connection_id_order);
+    (void)tdelete(&connection->id, &connection->server->by_id, u64_order);
     list_remove(&connection->server_link);
     list_remove(&connection->link);
     free(connection->encoded_claim);
@@ -96,7 +89,7 @@ static int connection_begin(struct tracker *tracker,
                                               .reported_ms = now_ms};
     list_push(&server->connections, &connection->server_link);
     list_push(&tracker->undecided, &connection->link);
-    const bool indexed = tsearch(&connection->id, &server->by_id, connection_id_order) != NULL;
+    const bool indexed = tsearch(&connection->id, &server->by_id, u64_order) != NULL;
     const int rc = indexed ? connection_store_event(connection, event) : E_NOMEM;
     if (rc != 0) {
         connection_forget(connection);

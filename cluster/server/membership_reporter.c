@@ -47,19 +47,12 @@ struct reporter {
     struct list queue;
 };
 
-static int reported_id_order(const void *a, const void *b)
-{
-    const uint64_t x = *(const uint64_t *)a;
-    const uint64_t y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 static void reported_free(struct reporter *reporter, struct reported_connection *connection)
 {
     if (connection->ended) {
         reporter->n_ended--;
     } else {
-        (void)tdelete(&connection->id, &reporter->by_id, reported_id_order);
+        (void)tdelete(&connection->id, &reporter->by_id, u64_order);
     }
     list_remove(&connection->link);
     list_remove(&connection->queue_link);
@@ -141,7 +134,7 @@ struct reported_connection *reporter_connect(struct reporter *reporter,
         .id = ++reporter->next_id, .owner = owner, .connected_ms = now_ms};
     list_init(&connection->queue_link);
     list_push(&reporter->open, &connection->link);
-    if (tsearch(&connection->id, &reporter->by_id, reported_id_order) == NULL ||
+    if (tsearch(&connection->id, &reporter->by_id, u64_order) == NULL ||
         !reporter_update(reporter, connection, claim)) {
         reported_free(reporter, connection);
         return NULL;
@@ -172,7 +165,7 @@ void reporter_disconnect(struct reporter *reporter,
         reported_free(reporter, connection);
         return;
     }
-    (void)tdelete(&connection->id, &reporter->by_id, reported_id_order);
+    (void)tdelete(&connection->id, &reporter->by_id, u64_order);
     connection->ended = true;
     connection->loss = (uint8_t)loss;
     list_remove(&connection->link);
@@ -293,7 +286,7 @@ bool reporter_sent(struct reporter *reporter,
 
 void *reporter_on_verdict(struct reporter *reporter, const struct member_verdict *verdict)
 {
-    uint64_t **found = tfind(&verdict->connection, &reporter->by_id, reported_id_order);
+    uint64_t **found = tfind(&verdict->connection, &reporter->by_id, u64_order);
     if (found == NULL) {
         return NULL;
     }

@@ -16,25 +16,9 @@ struct framing_headers {
     bool keep_alive;
 };
 
-static bool head_is_blank(char c)
-{
-    return c == ' ' || c == '\t' || c == '\r';
-}
-
 static bool head_is_digit(char c)
 {
     return c >= '0' && c <= '9';
-}
-
-static struct slice head_trim(struct slice s)
-{
-    while (s.len > 0 && head_is_blank(s.p[0])) {
-        s = slice_from(s, 1);
-    }
-    while (s.len > 0 && head_is_blank(s.p[s.len - 1])) {
-        s.len--;
-    }
-    return s;
 }
 
 /* Removes the text up to and including @separator from *@rest, and returns it trimmed. */
@@ -43,7 +27,7 @@ static struct slice head_next_item(struct slice *rest, char separator)
     const char *end = rest->len == 0 ? NULL : memchr(rest->p, separator, rest->len);
     const struct slice item = slice_of(rest->p, end == NULL ? rest->len : (size_t)(end - rest->p));
     *rest = slice_from(*rest, end == NULL ? item.len : item.len + 1);
-    return head_trim(item);
+    return slice_trim(item, " \t\r");
 }
 
 static bool head_ends_with(const struct buf *text, struct slice end)
@@ -97,7 +81,7 @@ static bool parse_status_line(struct slice line, struct hc_http_head *head)
         return false;
     }
     head->keep_alive = version.p[5] != '0' && version.p[7] != '0';
-    line = head_trim(line);
+    line = slice_trim(line, " \t\r");
     uint64_t status;
     if (!slice_to_u64(head_next_item(&line, ' '), 999, &status)) {
         return false;
@@ -128,7 +112,7 @@ static bool parse_header(struct slice line, struct framing_headers *seen, struct
         return false;
     }
     const struct slice name = head_next_item(&line, ':');
-    struct slice value = head_trim(line);
+    struct slice value = slice_trim(line, " \t\r");
     if (slice_ieq(name, SLICE_LIT("content-length"))) {
         return parse_length(value, seen, &head->length);
     }

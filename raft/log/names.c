@@ -23,15 +23,6 @@ static int names_add(struct names *names, uint64_t first)
     return 0;
 }
 
-static int names_by_index(const void *a, const void *b)
-{
-    uint64_t x;
-    uint64_t y;
-    memcpy(&x, a, sizeof x);
-    memcpy(&y, b, sizeof y);
-    return (x > y) - (x < y);
-}
-
 int names_read(struct names *names, const char *dir, struct errmsg *e)
 {
     DIR *listing = opendir(dir);
@@ -54,7 +45,7 @@ int names_read(struct names *names, const char *dir, struct errmsg *e)
     }
     (void)closedir(listing); /* only read */
     if (names->n > 0) {
-        qsort(names->first, names->n, sizeof names->first[0], names_by_index);
+        qsort(names->first, names->n, sizeof names->first[0], u64_order);
     }
     return rc;
 }

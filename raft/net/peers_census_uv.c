@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/net/ip.h"
 #include "base/net/localhost.h"
 #include "raft/net/peers_parts.h"
 
@@ -45,15 +46,6 @@ static void census_ask_address(struct peers *p, const char *address)
     peers_join(p, address, on_asked, p);
 }
 
-static void census_set_port(struct sockaddr *a, uint16_t port)
-{
-    if (a->sa_family == AF_INET) {
-        ((struct sockaddr_in *)(void *)a)->sin_port = htons(port);
-    } else if (a->sa_family == AF_INET6) {
-        ((struct sockaddr_in6 *)(void *)a)->sin6_port = htons(port);
-    }
-}
-
 /* Servers find each other at the addresses that they advertise. A name may have others, too, at
  * which nobody listens: those of the other family, if it has any of ours. */
 static int census_family(const struct peers *p, const struct addrinfo *all)
@@ -79,7 +71,7 @@ static void census_ask(struct peers *p, struct addrinfo *all, uint16_t port)
             census_note(&p->census, PEERS_OCCUPIED); /* nobody can know them all */
             return;
         }
-        census_set_port(a->ai_addr, port);
+        sockaddr_set_port(a->ai_addr, port);
         link_sockaddr_text(a->ai_addr, at, sizeof at);
         census_ask_address(p, at);
     }

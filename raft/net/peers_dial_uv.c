@@ -22,6 +22,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/net/ip.h"
 #include "base/net/localhost.h"
 #include "raft/net/peers_parts.h"
 
@@ -173,15 +174,6 @@ static void connect_to(struct peers *p, struct row *r, const struct sockaddr *to
     }
 }
 
-static void set_port(struct sockaddr *a, uint16_t port)
-{
-    if (a->sa_family == AF_INET) {
-        ((struct sockaddr_in *)(void *)a)->sin_port = htons(port);
-    } else if (a->sa_family == AF_INET6) {
-        ((struct sockaddr_in6 *)(void *)a)->sin6_port = htons(port);
-    }
-}
-
 /* The next address of a name that may be somebody new; NULL: none is left. @reached: somebody whom
  * we have met lives at one that was passed over. */
 static const struct sockaddr *next_address(struct peers *p, struct row *r, bool *reached)
@@ -244,7 +236,7 @@ void dial_found(struct peers *p, struct row *r, struct addrinfo *all, uint16_t p
     r->next_found = all;
     r->found_left = PEERS_NAME_ADDRESSES;
     for (struct addrinfo *a = all; a != NULL; a = a->ai_next) {
-        set_port(a->ai_addr, port);
+        sockaddr_set_port(a->ai_addr, port);
     }
     dial_next(p, r);
 }

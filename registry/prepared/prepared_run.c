@@ -48,24 +48,13 @@ struct scope {
     struct errmsg *e;
 };
 
-static struct slice trim(struct slice s)
-{
-    while (s.len > 0 && (s.p[0] == ' ' || s.p[0] == '\t')) {
-        s = slice_of(s.p + 1, s.len - 1);
-    }
-    while (s.len > 0 && (s.p[s.len - 1] == ' ' || s.p[s.len - 1] == '\t')) {
-        s.len--;
-    }
-    return s;
-}
-
 /* match(N), N in decimal: a group that is not there is empty. False: it is no such call. */
 static bool eval_match(const struct scope *sc, struct slice s, struct slice *out)
 {
     if (!slice_starts(s, SLICE_LIT("match(")) || s.p[s.len - 1] != ')') {
         return false;
     }
-    struct slice digits = trim(slice_of(s.p + 6, s.len - 7));
+    struct slice digits = slice_trim(slice_of(s.p + 6, s.len - 7), " \t");
     unsigned n = 0;
     if (digits.len == 0 || digits.len > 4) {
         return false;
@@ -82,7 +71,7 @@ static bool eval_match(const struct scope *sc, struct slice s, struct slice *out
 
 static bool eval(const struct scope *sc, struct slice s, struct slice *out)
 {
-    s = trim(s);
+    s = slice_trim(s, " \t");
     *out = slice_of(NULL, 0);
     if (slice_is(s, "name.full")) {
         *out = sc->full;
@@ -278,18 +267,6 @@ static bool meta_passes(struct reg_list wanted, struct reg_list meta)
     return true;
 }
 
-static bool is_ignored(struct reg_list ignored, struct slice check_id)
-{
-    struct rd it = reg_list_iter(ignored);
-    struct slice id;
-    while (reg_list_next(&it, &id)) {
-        if (slice_eq(id, check_id)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool checks_pass(const struct reg_prepared *q, struct reg_iter *it)
 {
     struct reg_check c;
@@ -297,7 +274,7 @@ static bool checks_pass(const struct reg_prepared *q, struct reg_iter *it)
     while (pass && reg_checks_next(it, &c)) {
         enum reg_status status = reg_status_of(c.status);
         bool bad = status == REG_CRITICAL || (q->only_passing && status != REG_PASSING);
-        pass = !bad || is_ignored(q->ignore_checks, c.check_id);
+        pass = !bad || reg_list_has(q->ignore_checks, c.check_id, false);
     }
     reg_iter_end(it);
     return pass;

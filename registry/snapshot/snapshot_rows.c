@@ -114,13 +114,6 @@ static void rows_yield_tombs(const struct rows *r)
     tx_cursor_free(c);
 }
 
-static int by_index(const void *a, const void *b)
-{
-    const uint64_t x = *(const uint64_t *)a;
-    const uint64_t y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 /* The indexes at which dead keys died, each once, upwards. */
 static void rows_deaths(const struct rows *r, struct buf *out)
 {
@@ -138,7 +131,7 @@ static void rows_deaths(const struct rows *r, struct buf *out)
     const size_t n = out->len / sizeof *index;
     size_t kept = 0;
     if (n > 0) {
-        qsort(index, n, sizeof *index, by_index);
+        qsort(index, n, sizeof *index, u64_order);
     }
     for (size_t i = 0; i < n; i++) {
         if (kept == 0 || index[i] != index[kept - 1]) {

@@ -13,6 +13,7 @@
 #include <stdio.h>
 
 #include "base/encoding.h"
+#include "base/utf8.h"
 
 struct parser {
     const struct decode_memory *m;
@@ -102,16 +103,7 @@ static bool put_character(int64_t code, char *out, size_t *n)
     if (code < 0 || code > 0x10ffff || (code >= 0xd800 && code < 0xe000)) {
         return false;
     }
-    if (code < 0x80) {
-        out[(*n)++] = (char)code;
-        return true;
-    }
-    const int more = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
-    static const unsigned char lead[] = {0, 0xc0, 0xe0, 0xf0};
-    out[(*n)++] = (char)(lead[more] | code >> (6 * more));
-    for (int i = more - 1; i >= 0; i--) {
-        out[(*n)++] = (char)(0x80 | (code >> (6 * i) & 0x3f));
-    }
+    *n += utf8_encode((uint32_t)code, out + *n);
     return true;
 }
 
