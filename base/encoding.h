@@ -30,8 +30,8 @@ static inline char hex_digit(unsigned value)
     return "0123456789abcdef"[value & 15];
 }
 
-/* Return the number in the first @count digits of @text, or -1 if it has fewer digits of @base.
- * @count is at most 15, and @base at most 16. */
+/* Return the number in the first @count characters of @text, or -1 if @text is too short or
+ * has an invalid digit. @count is at most 15, and @base at most 16. */
 int64_t digits_value(struct slice text, size_t count, int base);
 
 /* Write two lowercase digits for each of @size bytes to @out. No NUL is added. */

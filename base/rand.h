@@ -27,7 +27,7 @@ enum { UUID_LEN = 36 };
 void uuid_make(char out[UUID_LEN + 1]);
 /* True for 8-4-4-4-12 hexadecimal digits of either case. */
 bool uuid_valid(struct slice s);
-/* Return the exclusive or of the two halves of @uuid. Characters other than digits are skipped. */
+/* Return the exclusive or of the two halves of @uuid. It reads only the hexadecimal digits. */
 uint64_t uuid_fold(struct slice uuid);
 
 #endif

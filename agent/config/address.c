@@ -34,7 +34,7 @@ static bool is_private(struct ip ip)
            (a >> 8 == 10 || a >> 4 == 0xac1 || a == 0xc0a8 || a >> 6 == 0x6440 >> 6);
 }
 
-/* Is @ip an IPv6 address that programs on other links can reach? */
+/* Return true if @ip is an IPv6 address that programs on other links can reach. */
 static bool is_beyond_link(struct ip ip)
 {
     return ip.len == IPV6_LEN && !ip_is_loopback(ip) && !ip_is_link_local(ip) &&

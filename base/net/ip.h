@@ -1,6 +1,6 @@
 /* IP addresses, and the socket addresses that contain them. Pure, except for socket_local_port().
  *
- * An IPv4-mapped address, such as ::ffff:10.0.0.1, counts as IPv6 until ip_unmap() converts it.
+ * An IPv4-mapped address, such as ::ffff:10.0.0.1, is an IPv6 address until ip_unmap() converts it.
  * A `sockaddr` parameter points to a socket address of any type. As an output, it must have room
  * for a `struct sockaddr_in6`. */
 #ifndef BASE_NET_IP_H_

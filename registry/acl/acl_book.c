@@ -173,7 +173,7 @@ static void view_put(struct acl_book *b, struct acl_view *v)
 
 /* ---- those who were seen ---- */
 
-/* The table sees only two bytes of @hash, because it does not compare in constant time. */
+/* The table's comparison does not run in constant time, so it gets only two bytes of @hash. */
 static uint64_t table_hash(const unsigned char hash[REG_ACL_HASH])
 {
     return hash[0] | (unsigned)hash[1] << 8;

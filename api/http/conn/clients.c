@@ -1,5 +1,5 @@
-/* A hash table of addresses. Networks are in it as addresses for multicast, from which nobody can
- * call (RFC 4291, 2.7). */
+/* A hash table of addresses. Networks are stored as multicast addresses, which are never source
+ * addresses (RFC 4291, 2.7). */
 #include "api/http/conn/clients.h"
 
 #include <assert.h>

@@ -10,8 +10,8 @@
  * Thousands of them that ask again at once would take all time of the loop, so all together get
  * BLOCKING_SIGNALS of these answers a second; further ones come as soon as there is room.
  *
- * Keeps no timer, reads no clock, sends nothing. Memory: a waiter is embedded by its connection; a
- * group takes some 300 bytes and its name.
+ * The module has no timer, reads no clock and sends nothing. A connection embeds its waiter. A
+ * group uses about 300 bytes and its name.
  *
  * Invariants: a waiter is in its group and in the heap, or in neither. A waiter that is not being
  * woken has an index at or above its group's, unless the group owes it a signal. A group lives
@@ -70,7 +70,7 @@ void group_subscribe(struct group *g, const struct api_resource *res);
  */
 void group_set(struct group *g, uint64_t index, struct answer *answer, bool all);
 
-/* Park @w in @g until @index is passed or @deadline_ms. */
+/* Make @w wait in @g until the index exceeds @index, or until @deadline_ms. */
 void waiter_park(struct group *g, struct waiter *w, uint64_t index, uint64_t deadline_ms);
 /* Take @w out; harmless when it is not parked. May free its group. */
 void waiter_unpark(struct waiter *w);

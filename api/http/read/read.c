@@ -198,7 +198,7 @@ enum read_index_origin read_index_origin(struct request *r, uint64_t index)
     return current ? READ_INDEX_FOREIGN : READ_INDEX_AHEAD;
 }
 
-/* Park @r's connection in @g and free @r. */
+/* Make the connection of @r wait in @g, and free @r. */
 static void read_park(struct request *r, struct group *g, const struct read_options *o)
 {
     struct exchange *x = r->exchange;
