@@ -4,9 +4,9 @@
  *
  *     socket ──► raw ─ TLS ─► in          out ─ TLS ─► encrypted ──► sending ──► socket
  *
- * Without TLS, the bytes skip `raw` and `encrypted`. One write is in progress at a time, and all bytes
- * that are added meanwhile leave in the next one. A failed write ends the stream through the read
- * side, because the peer may have sent a response before it stopped reading. */
+ * Without TLS, the bytes skip `raw` and `encrypted`. One write is in progress at a time, and all
+ * bytes that are added meanwhile leave in the next one. A failed write ends the stream through the
+ * read side, because the peer may have sent a response before it stopped reading. */
 #include "transport/stream_uv.h"
 
 #include <assert.h>

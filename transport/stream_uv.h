@@ -42,20 +42,20 @@ struct stream {
     /* Read-only. */
     enum stream_state state;
     bool paused;
-    bool writing;     /* a write is in progress, and `written` will run */
-    int failure;      /* E_CONN if nothing more can be sent */
-    int sys;          /* the errno value of the last error */
-    uint64_t submitted;  /* bytes of plain text that may have reached the peer */
-    uint64_t written; /* bytes of plain text that the kernel has accepted */
-    struct tls *tls;  /* NULL: not encrypted */
+    bool writing;       /* a write is in progress, and `written` will run */
+    int failure;        /* E_CONN if nothing more can be sent */
+    int sys;            /* the errno value of the last error */
+    uint64_t submitted; /* bytes of plain text that may have reached the peer */
+    uint64_t written;   /* bytes of plain text that the kernel has accepted */
+    struct tls *tls;    /* NULL: not encrypted */
     uv_tcp_t tcp;
     /* Private. */
     const struct stream_type *type;
     struct buf in;
-    size_t consumed;    /* bytes of `in` */
-    struct buf raw;     /* encrypted input */
-    struct buf encrypted;  /* encrypted output for the next write */
-    struct buf sending; /* output of the write in progress */
+    size_t consumed;      /* bytes of `in` */
+    struct buf raw;       /* encrypted input */
+    struct buf encrypted; /* encrypted output for the next write */
+    struct buf sending;   /* output of the write in progress */
     uv_connect_t connect;
     uv_write_t write;
 };

@@ -106,34 +106,34 @@ struct api_server {
     bool pretty_always;     /* -dev */
     bool is_stopping;       /* it is about to stop, so clients should use another server */
     bool scripts_local, scripts_remote;
-    int64_t reap_min_ns;             /* the least DeregisterCriticalServiceAfter; 0: a minute */
-    bool route_imports;              /* the tags for Fabio and Traefik define routes */
-    bool cluster_owned;              /* registration_scope is not "node" */
-    bool lists_by_host;              /* registration_scope is "host": own_lists.c */
-    bool unique_service_ids;         /* a registration replaces its ID at other addresses */
-    bool use_client_address;         /* api/endpoints/client_address.h */
-    struct zone_map zones;           /* for api_caller_zone() */
-    uint64_t kv_value_max;           /* bytes of a KV value */
-    uint64_t body_max;               /* bytes of other bodies; at least 1 MiB */
-    uint64_t backlog_max;            /* bytes of log that a restore may leave; 0: 256 MiB */
-    uint64_t snapshot_max;           /* bytes of a snapshot to restore */
-    uint64_t txn_body_max;           /* bytes of a transaction */
-    int64_t wait_default_ns;         /* of a blocking query without ?wait */
-    int64_t wait_max_ns;             /* of any blocking query */
-    int32_t output_max;              /* bytes of a check's output */
-    int64_t session_ttl_min_ns;      /* session_ttl_min */
-    int64_t discovery_max_stale_ns;  /* 0: catalog and health reads are not stale by default */
-    const struct api_access *access; /* http_config; NULL: nothing is restricted */
-    struct acl_config *acl;          /* NULL: ACLs are off */
-    struct audit *audit;             /* NULL: there is no audit log */
-    struct clients *clients;         /* connections for each address; NULL: no limit */
-    struct request_limits *limits;   /* rate limits; NULL: none */
-    uint64_t state_max;              /* bytes of the state (request/capacity.h); 0: no limit */
-    uint64_t live_max;               /* checks and sessions; 0: no limit */
-    bool dns_only_passing;           /* dns_config.only_passing */
-    unsigned dns_udp_answers;        /* dns_config.udp_answer_limit; 0: as many as fit */
-    unsigned dns_addresses;          /* dns_config.a_record_limit; 0: no limit */
-    struct health_cache *health_cache;   /* health snapshots for the console; may be NULL in tests */
+    int64_t reap_min_ns;               /* the least DeregisterCriticalServiceAfter; 0: a minute */
+    bool route_imports;                /* the tags for Fabio and Traefik define routes */
+    bool cluster_owned;                /* registration_scope is not "node" */
+    bool lists_by_host;                /* registration_scope is "host": own_lists.c */
+    bool unique_service_ids;           /* a registration replaces its ID at other addresses */
+    bool use_client_address;           /* api/endpoints/client_address.h */
+    struct zone_map zones;             /* for api_caller_zone() */
+    uint64_t kv_value_max;             /* bytes of a KV value */
+    uint64_t body_max;                 /* bytes of other bodies; at least 1 MiB */
+    uint64_t backlog_max;              /* bytes of log that a restore may leave; 0: 256 MiB */
+    uint64_t snapshot_max;             /* bytes of a snapshot to restore */
+    uint64_t txn_body_max;             /* bytes of a transaction */
+    int64_t wait_default_ns;           /* of a blocking query without ?wait */
+    int64_t wait_max_ns;               /* of any blocking query */
+    int32_t output_max;                /* bytes of a check's output */
+    int64_t session_ttl_min_ns;        /* session_ttl_min */
+    int64_t discovery_max_stale_ns;    /* 0: catalog and health reads are not stale by default */
+    const struct api_access *access;   /* http_config; NULL: nothing is restricted */
+    struct acl_config *acl;            /* NULL: ACLs are off */
+    struct audit *audit;               /* NULL: there is no audit log */
+    struct clients *clients;           /* connections for each address; NULL: no limit */
+    struct request_limits *limits;     /* rate limits; NULL: none */
+    uint64_t state_max;                /* bytes of the state (request/capacity.h); 0: no limit */
+    uint64_t live_max;                 /* checks and sessions; 0: no limit */
+    bool dns_only_passing;             /* dns_config.only_passing */
+    unsigned dns_udp_answers;          /* dns_config.udp_answer_limit; 0: as many as fit */
+    unsigned dns_addresses;            /* dns_config.a_record_limit; 0: no limit */
+    struct health_cache *health_cache; /* health snapshots for the console; may be NULL in tests */
     struct reg *store;
     struct reg_proposer *proposer;
     struct reg_prober *prober;             /* may be NULL in tests */
@@ -226,7 +226,7 @@ struct api_req {
     unsigned repeats;            /* how often the handler has repeated a lookup or a renewal */
     struct demand_view *lookups; /* api/console/consumers.c: the statistics that it shows */
     bool is_other_host; /* cluster_owned.c: the latest lookup found only another host's record */
-    struct slice note; /* if not empty, history records it in place of ?note= */
+    struct slice note;  /* if not empty, history records it in place of ?note= */
     const char *error_prefix; /* if not NULL, the text of api_reply_error() starts with it */
 };
 

@@ -93,8 +93,7 @@ static void list_removed(struct restore_report *report)
         if (report->keeps_global && !token.local) {
             continue;
         }
-        if (kept == 0 ||
-            bsearch(&hash, report->kept.p, kept, sizeof hash, u64_order) == NULL) {
+        if (kept == 0 || bsearch(&hash, report->kept.p, kept, sizeof hash, u64_order) == NULL) {
             add_token(&report->removed, &token);
         }
     }

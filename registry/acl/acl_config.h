@@ -44,7 +44,7 @@ struct acl_config {
     const char *datacenter; /* policies may be for some only */
     const char *node;       /* what the recovery token is for */
     /* In a secondary datacenter, acl.tokens.initial_management; otherwise NULL. It authorizes a
-     * restore or a migration while the primary supplies no tokens (api/http/request/authorize.c). */
+     * restore or a migration while the primary supplies no tokens (request/authorize.c). */
     const char *setup_secret;
     /* Where the tokens are kept when they change; NULL: nowhere. Called with the lock held. */
     int (*keep)(void *arg, const struct acl_config *c, struct errmsg *e);

@@ -27,7 +27,7 @@ enum {
     IDLE_MIB = 96, /* ... and so much */
     FREE_PART = 2, /* and in the file so much may be free */
     FREE_MIB = 256,
-    LEFT_MIB = 256,   /* with less on the disk writes are refused soon (api/http/request/capacity.c) */
+    LEFT_MIB = 256,   /* with less on the disk writes are refused soon (request/capacity.c) */
     LEAST_MIB = 8,    /* is not worth the trouble even then */
     RUN = 16,         /* pages: a hole takes as long whether it is for one or for many */
     TIGHT_MIB = 1024, /* with less left on the disk each page counts */

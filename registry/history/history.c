@@ -136,7 +136,8 @@ static void check_limits(struct reg *reg, bool force)
         return;
     }
     history->checked_ms = entry_time_ms(reg);
-    /* On a nearly full disk, history shrinks before writes are rejected (api/http/request/capacity.c). */
+    /* On a nearly full disk, history shrinks before writes are rejected
+     * (api/http/request/capacity.c). */
     history->disk_low = capacity_disk(reg) < DISK_FREE_MIN;
     const uint64_t allowed =
         history->disk_low && size / 2 < history->size_max ? size / 2 : history->size_max;

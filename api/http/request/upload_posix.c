@@ -32,7 +32,8 @@ static void upload_close(void *request)
         log_info("agent.http", "An upload was interrupted and changed nothing: received_mb=%llu",
                  (unsigned long long)(r->pub.body_len >> 20));
     }
-    if (r->pub.body_len > BACKGROUND_CLOSE_SIZE && thread_start(&thread, NULL, upload_close_file, fd)) {
+    if (r->pub.body_len > BACKGROUND_CLOSE_SIZE &&
+        thread_start(&thread, NULL, upload_close_file, fd)) {
         (void)pthread_detach(thread); /* the thread is joinable */
     } else {
         (void)upload_close_file(fd);

@@ -234,7 +234,7 @@ static void assert_contains(const char *text, const char *part)
 static size_t buffered(const struct link *link)
 {
     const struct stream *s = &link->stream;
-    return s->in.cap + s->out.cap + s->sending.cap + s->raw.cap + s->sealed.cap;
+    return s->in.cap + s->out.cap + s->sending.cap + s->raw.cap + s->encrypted.cap;
 }
 
 static void exchange_frames(void)
