@@ -94,15 +94,16 @@ class Suite:
 
 PYTEST = "/usr/bin/python3 -m pytest -q --rollcall={tree}/rollcall --release={bin}"
 TSAN = "env 'TSAN_OPTIONS=suppressions=tests/system/threads/suppressions.txt exitcode=66'"
-TSAN_UNIT_TESTS = [
-    "raft/test_raft_cluster",
-    "registry/storage/test_registry_give_back",
-    "registry/test_registry_readers",
-    "registry/lookups/test_registry_demand",
-    "client/test_client_calls",
-    "client/test_client_tasks",
-    "client/test_client_tls",
-]
+# These unit tests also run under the thread sanitizer. `make tsan-bins` builds them.
+TSAN_UNIT_TESTS = {
+    "test_client_calls",
+    "test_client_tasks",
+    "test_client_tls",
+    "test_raft_cluster",
+    "test_registry_demand",
+    "test_registry_give_back",
+    "test_registry_readers",
+}
 # These unit tests take too long for the quick level.
 CI_UNIT_TESTS = {
     "test_healthcheck_sim",
@@ -127,16 +128,6 @@ SUITES = [
         ("release",),
     ),
     Suite("fuzz-new_inputs", LONG, "nice tests/fuzz/run build/fuzz/tests/fuzz 5", ("fuzz",)),
-    *(
-        Suite(
-            f"tsan-{Path(test).name}",
-            LONG,
-            f"{TSAN} build/tsan/tests/unit/{test}",
-            ("tsan",),
-            "cmocka",
-        )
-        for test in TSAN_UNIT_TESTS
-    ),
     # clang's default of 225,000 states takes three times as long for 0.2% more basic blocks.
     Suite("analyzer", LONG, "make lint ANALYZER_STATES=75000", output="status", exclusive=True),
     Suite("seeds", EXTRA, f"{SWEEP_TEST} 100 40", ("unit",), "status"),
@@ -185,6 +176,9 @@ def unit_suites():
         seeded = bool(re.search(r'"SEED"|churn_open', path.read_text(errors="replace")))
         level = CI if path.stem in CI_UNIT_TESTS else QUICK
         yield Suite(path.stem, level, command, ("unit",), "cmocka", seeded=seeded, group="unit")
+        if path.stem in TSAN_UNIT_TESTS:
+            command = f"{TSAN} build/tsan/{path.with_suffix('')}"
+            yield Suite(f"tsan-{path.stem}", LONG, command, ("tsan",), "cmocka")
 
 
 def level_of(markers):

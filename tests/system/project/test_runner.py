@@ -17,6 +17,7 @@ from tests.support.runner.suites import (
     QUICK,
     SEEDS_PART,
     SLOWEST,
+    TSAN_UNIT_TESTS,
     Suite,
     all_suites,
     pytest_levels,
@@ -153,7 +154,7 @@ def test_lists_name_existing_suites_and_conditions(monkeypatch):
         assert any(verdict.fnmatchcase(each, name) for each in names), name
     long_names = {suite.name for suite in all_suites() if suite.level == LONG}
     assert {name for name, _, _ in verdict.rows(verdict.TIMING_SENSITIVE)} <= long_names
-    assert set(SLOWEST) | CI_UNIT_TESTS <= names
+    assert set(SLOWEST) | CI_UNIT_TESTS | TSAN_UNIT_TESTS <= names
 
 
 def test_failed_build_ends_the_run(tmp_path, monkeypatch):
