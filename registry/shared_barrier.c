@@ -2,16 +2,15 @@
  * so that every waiter is released in the same way. */
 #include "registry/shared_barrier.h"
 
-static void shared_barrier_release_waiter(struct list *read, int status)
-{
-    struct barrier_waiter *waiter = container_of(read, struct barrier_waiter, link);
-    waiter->done(waiter, status);
-}
-
 void shared_barrier_release(struct shared_barrier *shared, struct list *reads, int status)
 {
     for (struct list *read; (read = list_pop(reads)) != NULL;) {
-        shared->release(read, status);
+        if (shared->release != NULL) {
+            shared->release(read, status);
+        } else {
+            struct barrier_waiter *waiter = container_of(read, struct barrier_waiter, link);
+            waiter->done(waiter, status);
+        }
     }
 }
 
@@ -19,7 +18,7 @@ static int shared_barrier_submit(struct shared_barrier *shared)
 {
     struct reg_read_barrier *port = shared->port;
     struct reg_read_barrier_req *request = &shared->request;
-    if (shared->release != shared_barrier_release_waiter) {
+    if (shared->release != NULL) {
         return port->submit(port, request);
     }
     const bool is_open = port->open(port, request->consistent);
@@ -77,7 +76,7 @@ void shared_barrier_init(struct shared_barrier *shared,
         .port = port,
         .request = {.reply = {.to = replies, .done = shared_barrier_on_reply},
                     .consistent = consistent},
-        .release = release != NULL ? release : shared_barrier_release_waiter,
+        .release = release,
     };
     list_init(&shared->request.reply.link);
     list_init(&shared->covered);
