@@ -83,9 +83,9 @@ LAYER_OF = {folder: number for number, layer in enumerate(LAYERS) for folder in 
 INDEPENDENT = {"raft", "cluster", "healthcheck", "dns", "api"}
 
 # These counts may only fall. Lower a limit when a change reduces its count.
-MUTUAL_CALLS_MAX = 7
-MUTUAL_INCLUDES_MAX = 7
-SHARED_NAMES_MAX = 430
+MUTUAL_CALLS_MAX = 1
+MUTUAL_INCLUDES_MAX = 1
+SHARED_NAMES_MAX = 406
 
 FILES_IN_FOLDER_MAX = 52
 DEFINITION = re.compile(r"^(?!#|typedef)[a-z][^\n;={}]*?\b(\w+)\((?:[^;{}]*?)\)\n\{", re.MULTILINE)
