@@ -27,12 +27,6 @@ static int read_name(struct http_address *out, struct slice s, bool https, struc
     if (http_address_parse(out, s, https, &why) != 0 || http_environment_user(out, &why) != 0) {
         return fail(e, ROLLCALL_EINVAL, "%s", why.text);
     }
-    const unsigned long port = strtoul(out->port, NULL, 10);
-    if (out->host[0] != '/' && (port == 0 || port > UINT16_MAX)) {
-        return fail(e, ROLLCALL_EINVAL,
-                    "address %s:%s: expected host:port, with a port from 1 to 65535", out->host,
-                    out->port);
-    }
     return 0;
 }
 

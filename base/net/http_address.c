@@ -68,7 +68,7 @@ static struct slice from(struct slice s, size_t at)
 
 static bool address_is_port(struct slice s)
 {
-    return s.len > 0 && slice_digits(s).len == s.len;
+    return slice_to_u64_or(s, UINT16_MAX, 0) != 0;
 }
 
 /* "host:port" without the rest. */
@@ -133,7 +133,8 @@ static int address_parse(struct http_address *a,
     bool good = address_take(a->path, sizeof a->path, path) && address_take_user(a, user) &&
                 take_host(a, s, is_url);
     return good ? 0
-                : err_set(e, E_INVAL, "address %.*s: expected host:port",
+                : err_set(e, E_INVAL,
+                          "address %.*s: expected host:port, with a port from 1 to 65535",
                           s.len > 256 ? 256 : (int)s.len, s.len == 0 ? "" : s.p);
 }
 

@@ -10,6 +10,8 @@
 
 #include "base/net/http_address.h"
 
+#define EXPECTED ": expected host:port, with a port from 1 to 65535"
+
 static void addresses_are_read_as_by_consuls_client(void **state)
 {
     (void)state;
@@ -47,14 +49,16 @@ static void what_is_no_address_is_refused_without_its_password(void **state)
         const char *text;
         const char *why;
     } rows[] = {
-        {"", "address : expected host:port"},
-        {":8500", "address :8500: expected host:port"},
-        {"a:b", "address a:b: expected host:port"},
-        {"a:", "address a:: expected host:port"},
-        {"[::1", "address [::1: expected host:port"},
-        {"[::1]8500", "address [::1]8500: expected host:port"},
-        {"http://me:secret@a:b", "address a:b: expected host:port"},
-        {"http://a/b\r\nX: y", "address a: expected host:port"},
+        {"", "address " EXPECTED},
+        {":8500", "address :8500" EXPECTED},
+        {"a:b", "address a:b" EXPECTED},
+        {"a:0", "address a:0" EXPECTED},
+        {"a:74036", "address a:74036" EXPECTED},
+        {"a:", "address a:" EXPECTED},
+        {"[::1", "address [::1" EXPECTED},
+        {"[::1]8500", "address [::1]8500" EXPECTED},
+        {"http://me:secret@a:b", "address a:b" EXPECTED},
+        {"http://a/b\r\nX: y", "address a" EXPECTED},
         {"unix://run/x",
          "address unix://run/x: expected unix:///path, with a path of at most 107 bytes"},
     };
@@ -69,9 +73,10 @@ static void what_is_no_address_is_refused_without_its_password(void **state)
 static void a_url_has_the_default_port_of_its_scheme(void **state)
 {
     (void)state;
-    static const char *const rows[][2] = {
-        {"http://a", "80"}, {"https://u:p@[::1]/", "443"}, {"https://a:", "443"},
-        {"http://a:7/b", "7"}};
+    static const char *const rows[][2] = {{"http://a", "80"},
+                                          {"https://u:p@[::1]/", "443"},
+                                          {"https://a:", "443"},
+                                          {"http://a:7/b", "7"}};
     struct http_address a;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         assert_int_equal(http_address_parse_url(&a, slice_str(rows[i][0]), NULL), 0);
