@@ -117,13 +117,27 @@ static void on_closed(uv_handle_t *handle)
     free(c);
 }
 
+/* An HTTP/1.0 stream ends with its connection, so only a reset shows that it is incomplete. */
+static void conn_reset_on_close(struct conn *c)
+{
+    const struct linger reset = {.l_onoff = 1};
+    uv_os_fd_t fd;
+    if (uv_fileno((uv_handle_t *)&c->tcp, &fd) == 0) {
+        (void)setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    }
+}
+
 void conn_close(struct conn *c)
 {
     if (c->state == CONN_CLOSED) {
         return;
     }
     conn_move(c, CONN_CLOSED);
-    conn_farewell(c);
+    if (c->minor == 0 && c->stream_ends && (c->streaming || c->n_writes > 0)) {
+        conn_reset_on_close(c);
+    } else {
+        conn_farewell(c);
+    }
     list_remove(&c->wheel_link);
     h2_free(c->h2);
     c->h2 = NULL;

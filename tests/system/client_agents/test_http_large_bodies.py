@@ -96,6 +96,26 @@ def test_http2_save_and_chunked_restore(agent, pki, tmp_path):
     assert agent.request("GET", "/v1/kv/later").status == 404
 
 
+def test_http_1_0_client_notices_an_incomplete_response(server, client_agent):
+    """The response has no length, so an orderly close would look like its end."""
+    upstream = server()
+    for number in range(80):
+        upstream.put(f"/v1/kv/blob/{number}", random.randbytes(500_000))
+    node = client_agent(upstream)
+
+    def download(after_start):
+        with socket.create_connection((node.host, node.http_port), timeout=60) as connection:
+            connection.sendall(b"GET /v1/kv/blob/?recurse HTTP/1.0\r\n\r\n")
+            with connection.makefile("rb") as response:
+                assert b" 200 " in response.readline()
+                after_start()
+                return response.read().partition(b"\r\n\r\n")[2]
+
+    assert len(json.loads(download(lambda: None))) == 80
+    with pytest.raises(ConnectionResetError):
+        download(upstream.kill)
+
+
 def test_interrupted_transfers_change_nothing(leader, agent):
     with contextlib.closing(agent.connect()) as connection:
         connection.request("GET", "/v1/snapshot")
