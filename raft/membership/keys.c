@@ -131,8 +131,11 @@ static void on_keys_response(const struct outgoing_call *call, int status, struc
     if (status == 0 && keyring_unseal(call->repl->options.trust.keys, body, &list)) {
         keys_add_list(round->request->keyring, buf_slice(&list));
     } else {
+        const char *reason = status == E_NOTLEADER
+                                 ? "the server is stopping or has stalled; try again"
+                                 : err_text(status);
         keys_add_failure(round->request->keyring, round->names[call->tag],
-                         body.len > 0 ? body : slice_str(err_text(status)));
+                         body.len > 0 ? body : slice_str(reason));
     }
     buf_fini(&list);
     round->n_pending--;

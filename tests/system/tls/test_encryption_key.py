@@ -1,6 +1,9 @@
 """The cluster encryption key: joining, rotation, permissions and the proof of possession."""
 
+import re
+import signal
 import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -45,6 +48,20 @@ def test_cluster_rejects_other_keys_and_rotates_its_own(server, cluster, keys):
     replacement = replace_last_server(server, servers, {"encrypt": new})
     for node in (*servers, replacement):
         assert not node.logged(old) and not node.logged(new)
+
+
+def test_keyring_error_explains_a_stalled_server(cluster, keys):
+    servers = cluster(config={"encrypt": keys[0]})
+    wait_formed(servers)
+    leader = servers.leader()
+    stalled = next(node for node in servers if node is not leader)
+    stalled.signal(signal.SIGSTOP)
+    with ThreadPoolExecutor(1) as pool:
+        listing = pool.submit(leader.request, "GET", "/v1/operator/keyring")
+        time.sleep(1.3)  # simulates a stall, which is at least 1 s long
+        stalled.signal(signal.SIGCONT)
+    reasons = "the server is stopping or has stalled|outcome unknown"  # the latter after a timeout
+    assert re.search(f"{stalled.name}.dc1: ({reasons})", listing.result().text)
 
 
 def test_adding_a_key_to_a_running_cluster(server, cluster, keys):
