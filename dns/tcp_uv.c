@@ -311,7 +311,7 @@ static bool connection_answer_queries(struct connection *c)
     return true;
 }
 
-/* Answers the queries that wait, sends the responses, and then reads, pauses or closes. */
+/* Serves the buffered queries, sends the responses, and then reads, pauses or closes. */
 static void connection_advance(struct connection *c)
 {
     struct stream *stream = &c->stream;
