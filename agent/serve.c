@@ -29,6 +29,7 @@ enum { SERVE_TUNNELS_MAX = 4096 }; /* that wait for one thread */
 
 struct loop {
     struct loop_thread thread;
+    struct wake_batch wakeups; /* of the Raft core */
     struct queue replies;
     struct queue tunnels;
     const struct serve *serve;
@@ -61,6 +62,7 @@ static void serve_loop_closed(struct loop *l)
         reg_reader_close(l->reader);
         l->reader = NULL;
     }
+    wake_batch_close(&l->wakeups);
     mailbox_close(&l->thread.mailbox, NULL);
 }
 
@@ -306,6 +308,7 @@ static int serve_open_loop(struct serve *s, struct loop *l, bool *opened, struct
     }
     queue_init(&l->replies, REPLIES_MAX, mailbox_wake, &l->thread.mailbox);
     queue_init(&l->tunnels, SERVE_TUNNELS_MAX, mailbox_wake, &l->thread.mailbox);
+    wake_batch_open(&l->wakeups, &l->thread.loop);
     l->serve = s;
     *opened = true;
     int rc = reg_reader_open(s->o.store, mailbox_wake, &l->thread.mailbox, &l->reader);

@@ -21,6 +21,20 @@ void mailbox_close(struct mailbox *mailbox, uv_close_cb on_closed);
 /* Requests a call of on_wake() from any thread. It does nothing after mailbox_close(). */
 void mailbox_wake(void *mailbox);
 
+/* Postpones a wake-up until a loop has handled its current events, so that the receiver gets their
+ * requests together. Only the loop's thread uses it. */
+struct wake_batch {
+    uv_prepare_t handle;
+    struct mailbox *pending;
+};
+
+/* Call it before the loop starts other prepare handles, so that libuv runs it after them. */
+void wake_batch_open(struct wake_batch *batch, uv_loop_t *loop);
+void wake_batch_close(struct wake_batch *batch);
+/* Works like mailbox_wake(), but uses the batch of the calling thread if it has one. @mailbox must
+ * outlive that batch, and the caller must not block until the receiver replies. */
+void mailbox_wake_in_batch(struct mailbox *mailbox);
+
 /* A loop with a mailbox. Its thread ends when all handles are closed, including the mailbox. */
 struct loop_thread {
     uv_loop_t loop;

@@ -4,6 +4,7 @@
 
 #include <assert.h>
 
+#include "base/list.h"
 #include "base/thread.h"
 
 void mailbox_open(struct mailbox *mailbox, uv_loop_t *loop, uv_async_cb on_wake)
@@ -24,6 +25,41 @@ void mailbox_wake(void *mailbox)
     struct mailbox *self = mailbox;
     if (!atomic_load(&self->closed)) {
         (void)uv_async_send(&self->handle); /* it cannot fail */
+    }
+}
+
+static _Thread_local struct wake_batch *thread_batch;
+
+static void wake_batch_flush(uv_prepare_t *handle)
+{
+    thread_batch = container_of(handle, struct wake_batch, handle);
+    if (thread_batch->pending != NULL) {
+        mailbox_wake(thread_batch->pending);
+        thread_batch->pending = NULL;
+    }
+}
+
+void wake_batch_open(struct wake_batch *batch, uv_loop_t *loop)
+{
+    batch->pending = NULL;
+    (void)uv_prepare_init(loop, &batch->handle); /* neither call can fail */
+    (void)uv_prepare_start(&batch->handle, wake_batch_flush);
+}
+
+void wake_batch_close(struct wake_batch *batch)
+{
+    wake_batch_flush(&batch->handle);
+    thread_batch = NULL;
+    uv_close((uv_handle_t *)&batch->handle, NULL);
+}
+
+void mailbox_wake_in_batch(struct mailbox *mailbox)
+{
+    if (thread_batch == NULL ||
+        (thread_batch->pending != NULL && thread_batch->pending != mailbox)) {
+        mailbox_wake(mailbox);
+    } else {
+        thread_batch->pending = mailbox;
     }
 }
 

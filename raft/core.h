@@ -31,6 +31,7 @@
 
 #include <uv.h>
 
+#include "base/mailbox.h"
 #include "base/owner.h"
 #include "base/rand.h"
 #include "raft/calls.h"
@@ -81,7 +82,10 @@ struct propose {
     struct queue remote;      /* replies to what other servers forwarded to us */
     struct list applied;      /* committed by the leader, not yet applied here: struct forward */
     unsigned forwards;        /* calls under way */
+    uint64_t calls;           /* sent since the start */
     uint64_t retry_ms;        /* no forwarding before this */
+    uint64_t gather_ms;       /* nor before this, unless the last call has returned */
+    bool leader_is_slow;      /* the last call took too long for commands to wait for one */
     uint64_t scan_ms;         /* when all waiting proposals are next checked for staleness */
     struct reg_proposal hash; /* of the state: proposed now and then by the leader */
     bool hash_busy;
@@ -265,7 +269,7 @@ struct repl {
     char **join;
     int lock_fd;
     uv_loop_t loop;
-    uv_async_t wake;
+    struct mailbox wake;
     uv_timer_t beat;
     uv_check_t check; /* with the next: how long a turn of the loop takes */
     uv_prepare_t prepare;

@@ -26,7 +26,7 @@ uint64_t core_now_ms(const struct repl *repl)
 void core_wake(void *arg)
 {
     struct repl *repl = arg;
-    (void)uv_async_send(&repl->wake); /* fails only on a closed handle; nobody wakes us then */
+    mailbox_wake_in_batch(&repl->wake);
 }
 
 bool core_leads(const struct repl *repl)
@@ -113,16 +113,11 @@ static uint64_t core_term_of(void *arg, uint64_t index)
     return entrymap_term(&repl->io.entries, index);
 }
 
-static void on_wake_closed(uv_handle_t *handle)
-{
-    (void)handle; /* with the last handle gone, uv_run() returns */
-}
-
 void core_close_handles(void *arg)
 {
     struct repl *repl = arg;
     repl->peers = NULL;
-    uv_close((uv_handle_t *)&repl->wake, on_wake_closed);
+    mailbox_close(&repl->wake, NULL);
     uv_close((uv_handle_t *)&repl->beat, NULL);
     uv_close((uv_handle_t *)&repl->check, NULL);
     uv_close((uv_handle_t *)&repl->prepare, NULL);
@@ -214,7 +209,7 @@ void core_on_refused(void *arg, uint64_t from, const char *why)
 
 void core_on_wake(uv_async_t *handle)
 {
-    struct repl *repl = container_of(handle, struct repl, wake);
+    struct repl *repl = container_of(handle, struct repl, wake.handle);
     io_run(&repl->io);
     core_step(repl);
 }

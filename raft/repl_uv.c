@@ -282,7 +282,7 @@ static void repl_init_loop(struct repl *repl)
     rand_bytes(&seed, sizeof seed);
     rng_seed(&repl->rng, seed);
     /* A fresh loop has the descriptors for the first; the others cannot fail. */
-    (void)uv_async_init(&repl->loop, &repl->wake, core_on_wake);
+    mailbox_open(&repl->wake, &repl->loop, core_on_wake);
     (void)uv_timer_init(&repl->loop, &repl->beat);
     (void)uv_check_init(&repl->loop, &repl->check);
     (void)uv_prepare_init(&repl->loop, &repl->prepare);
@@ -331,7 +331,7 @@ static struct repl *repl_new(const struct repl_options *options)
 /* The loop has no handles, or those of repl_init_loop() when the core never ran. */
 static void repl_free(struct repl *repl)
 {
-    if (!uv_is_closing((uv_handle_t *)&repl->wake)) {
+    if (!uv_is_closing((uv_handle_t *)&repl->wake.handle)) {
         core_close_handles(repl);
         (void)uv_run(&repl->loop, UV_RUN_DEFAULT); /* runs the close callbacks */
     }

@@ -123,7 +123,7 @@ static void begin(void)
     r.options.store = store.reg;
     assert(uv_loop_init(&r.loop) == 0); /* only for work on the thread pool */
     assert(uv_loop_init(&loop) == 0);
-    assert(uv_async_init(&loop, &r.wake, on_wake) == 0);
+    mailbox_open(&r.wake, &loop, on_wake);
     new_keys();
     const struct peers_options o = {
         .loop = &loop,

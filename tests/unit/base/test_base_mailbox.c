@@ -50,8 +50,45 @@ static void the_loop_runs_on_its_thread_or_in_join(void **state)
     assert_true(deliver(false));
 }
 
+static void on_counted_wake(uv_async_t *handle)
+{
+    ++*(unsigned *)handle->data;
+}
+
+static void a_batch_postpones_a_wake_up_until_its_loop_continues(void **state)
+{
+    (void)state;
+    struct loop_thread receiver = {0};
+    struct wake_batch batch;
+    uv_loop_t sender;
+    unsigned wakes = 0;
+    assert_true(loop_thread_init(&receiver, on_counted_wake));
+    receiver.mailbox.handle.data = &wakes;
+    assert_int_equal(uv_loop_init(&sender), 0);
+    wake_batch_open(&batch, &sender);
+    (void)uv_run(&sender, UV_RUN_NOWAIT);
+    for (unsigned step = 0; step < 3; step++) {
+        mailbox_wake_in_batch(&receiver.mailbox);
+        (void)uv_run(&receiver.loop, UV_RUN_NOWAIT);
+        assert_int_equal(wakes, step < 2 ? step : 3); /* a closed batch postpones nothing */
+        if (step == 1) {
+            wake_batch_close(&batch);
+        }
+        (void)uv_run(&sender, UV_RUN_NOWAIT);
+        (void)uv_run(&receiver.loop, UV_RUN_NOWAIT);
+        assert_int_equal(wakes, step + 1);
+    }
+    mailbox_close(&receiver.mailbox, NULL);
+    loop_thread_join(&receiver);
+    assert_true(loop_thread_fini(&receiver));
+    assert_int_equal(uv_loop_close(&sender), 0);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(the_loop_runs_on_its_thread_or_in_join)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_loop_runs_on_its_thread_or_in_join),
+        cmocka_unit_test(a_batch_postpones_a_wake_up_until_its_loop_continues),
+    };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
