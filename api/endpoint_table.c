@@ -404,7 +404,7 @@ const struct api_endpoint api_endpoints[] = {
      .on_client = ON_CLIENT_FORWARDED,
      .authorize = AUTHORIZE_OWN,
      .lists = KEYS,
-     .flags = KV,
+     .flags = KV | API_ONE_PROPOSAL,
      .demand = DEMAND_KEYS,
      READ(kv_find, kv_render),
      .put = kv_put,

@@ -15,7 +15,8 @@ struct repl;
 
 /* Each comment shows "request => response". All numbers are little-endian. */
 enum call_kind {
-    CALL_PROPOSE = 1,    /* u32 n, n x bytes command => u64 raft index, n x result */
+    /* u32 n, n x bytes command, optional u64 ACL index => u64 raft index, n x result */
+    CALL_PROPOSE = 1,
     CALL_READ = 2,       /* u8 consistent => u64 raft index: wait for it, then read */
     CALL_TERM = 3,       /* => u64 term: does the caller still lead? (readindex.h) */
     CALL_RENEW = 4,      /* session id => i32 code */

@@ -32,6 +32,7 @@ static_assert(PROPOSER_PERISHABLE_MAX_MS + REG_STALL_MS < CORE_CALL_MS,
 enum {
     MS_NS = 1000000,
     RETRY_MS = 20,         /* and up to as much again: before asking a leader anew */
+    GATHER_MS = 5,         /* commands wait for the call in flight, if calls return this quickly */
     APPLIED_WAIT_MS = 5000 /* a committed command is answered after this, applied here or not */
 };
 
@@ -42,6 +43,8 @@ struct forward {
     struct list proposals;
     unsigned n;
     uint64_t index; /* Raft index after which they are applied */
+    uint64_t number;
+    uint64_t sent_ms;
     uint64_t until_ms;
 };
 
@@ -107,6 +110,9 @@ static void propose_expire(struct repl *repl)
         .term = status_term(repl),
         .hold_ms = repl->options.hold_ms,
         .progress_ms = leads ? propose->flight.began_ns / MS_NS : 0,
+        /* A command that is sent to a silent leader would have an unknown outcome. */
+        .can_forward = core_leader(repl) != 0 &&
+                       core_now_ms(repl) < repl->guard.last_leader_ms + 2 * repl->options.heartbeat_ms,
     };
     size_t n = REG_BATCH_COMMANDS_MAX;
     if (state.now_ms >= propose->scan_ms) {
@@ -364,13 +370,29 @@ static bool forward_decode_result(struct rd *in, struct reg_proposal *proposal)
     return rd_ok(in) && proposal->status <= 0 && res->status <= 0;
 }
 
+/* Returns @proposals, which the leader has not taken, to the front of `waiting`. A command whose
+ * ACLs it has not confirmed goes back to its sender instead. */
+static void forward_put_back(struct propose *propose, struct list *proposals)
+{
+    size_t n = 0;
+    for (struct list *at = proposals->next, *next; at != proposals; at = next) {
+        next = at->next;
+        if (propose_from_link(at)->acl_index == 0) {
+            n++;
+        } else {
+            list_remove(at);
+            propose_answer(propose_from_link(at), E_NOTLEADER);
+        }
+    }
+    proposer_put_back(&propose->waiting, proposals, n);
+}
+
 /* The leader's answer. Commands that it refused go back to `waiting`; those with an unknown outcome
  * are answered; the others stay in @forward until they are applied here. */
 static void forward_take_results(struct repl *repl, struct forward *forward, struct slice body)
 {
     struct rd in = rd_of(body);
     struct list back;
-    unsigned n_back = 0;
     list_init(&back);
     forward->index = rd_u64(&in);
     struct list *at = forward->proposals.next;
@@ -386,10 +408,9 @@ static void forward_take_results(struct repl *repl, struct forward *forward, str
         } else if (proposal->status != 0) {
             list_remove(&proposal->reply.link);
             list_push(&back, &proposal->reply.link);
-            n_back++;
         }
     }
-    proposer_put_back(&repl->propose.waiting, &back, n_back);
+    forward_put_back(&repl->propose, &back);
 }
 
 static void forward_retry_later(struct repl *repl)
@@ -402,11 +423,17 @@ static void on_forwarded(void *arg, int status, struct slice body)
     struct forward *forward = arg;
     struct repl *repl = forward->repl;
     repl->propose.forwards--;
+    if (forward->number == repl->propose.calls) {
+        repl->propose.gather_ms = 0;
+    }
+    repl->propose.leader_is_slow = core_now_ms(repl) >= forward->sent_ms + GATHER_MS;
     if (status == 0) {
         forward_take_results(repl, forward, body);
         forward->until_ms = core_now_ms(repl) + APPLIED_WAIT_MS;
+    } else if (status == E_AGAIN) {
+        forward_put_back(&repl->propose, &forward->proposals);
     } else if (status == E_CONN || status == E_NOTLEADER || status == E_FULL) {
-        proposer_put_back(&repl->propose.waiting, &forward->proposals, forward->n);
+        forward_put_back(&repl->propose, &forward->proposals);
         forward_retry_later(repl);
     } else {
         propose_answer_all(&forward->proposals, status == E_CANCELED ? E_CANCELED : E_UNKNOWN);
@@ -423,6 +450,7 @@ static void on_forwarded(void *arg, int status, struct slice body)
 static unsigned forward_encode(struct propose *propose, struct buf *body, struct list *out)
 {
     unsigned n = 0;
+    uint64_t acl_index = UINT64_MAX;
     size_t at = body->len;
     buf_put_u32(body, 0);
     while (n < REG_BATCH_COMMANDS_MAX && propose->waiting.count > 0) {
@@ -433,7 +461,11 @@ static unsigned forward_encode(struct propose *propose, struct buf *body, struct
         (void)proposer_take(&propose->waiting);
         list_push(out, &proposal->reply.link);
         buf_put_bytes(body, buf_slice(&proposal->cmd));
+        acl_index = proposal->acl_index != 0 ? MIN(acl_index, proposal->acl_index) : acl_index;
         n++;
+    }
+    if (acl_index != UINT64_MAX) {
+        buf_put_u64(body, acl_index);
     }
     if (buf_ok(body)) { /* their number, which stands first */
         for (int i = 0; i < 4; i++) {
@@ -460,6 +492,12 @@ static void propose_to_leader(struct repl *repl, uint64_t leader)
         forward_free(forward);
     } else {
         propose->forwards++;
+        forward->number = ++propose->calls;
+        forward->sent_ms = core_now_ms(repl);
+        /* Each call tends to become a log entry, which costs as much as many commands. */
+        if (propose->waiting.count == 0 && !propose->leader_is_slow) {
+            propose->gather_ms = forward->sent_ms + GATHER_MS;
+        }
         metrics_count(repl->metrics.forwarded, forward->n);
         peers_call(repl->peers, leader, CALL_PROPOSE, buf_slice(&body), CORE_CALL_MS, on_forwarded,
                    forward);
@@ -576,7 +614,14 @@ static int remote_take(struct remote *remote,
     return rc == E_FULL ? rc : 0;
 }
 
-/* NULL: malformed, or no memory (@status). */
+/* Returns true if a follower at @index has the ACLs with which this leader would authorize. */
+static bool remote_has_current_acls(struct repl *repl, uint64_t index)
+{
+    return status_leads_with_store(repl) && reg_acl_change_index(repl->options.store) <= index;
+}
+
+/* Returns NULL and sets @status if the call is malformed, if there is no memory, or (E_AGAIN) if
+ * its ACLs are outdated. */
 static struct remote *remote_new(struct repl *repl,
                                  struct peer_call *call,
                                  uint64_t from,
@@ -598,6 +643,10 @@ static struct remote *remote_new(struct repl *repl,
     *status = 0;
     for (uint32_t i = 0; i < n && *status == 0; i++) {
         *status = remote_take(remote, &remote->at[i], &in, from);
+    }
+    if (*status == 0 && rd_left(&in) == sizeof(uint64_t) &&
+        !remote_has_current_acls(repl, rd_u64(&in))) {
+        *status = E_AGAIN;
     }
     if (*status == 0 && !rd_done(&in)) {
         *status = E_PROTO;
@@ -664,7 +713,7 @@ void propose_step(struct repl *repl)
         propose_refuse(repl, E_NOTLEADER);
     }
     uint64_t leader = core_leader(repl);
-    bool may = leader != 0 && core_now_ms(repl) >= propose->retry_ms;
+    bool may = leader != 0 && core_now_ms(repl) >= MAX(propose->retry_ms, propose->gather_ms);
     while (may && propose->forwards < CORE_FORWARDS_MAX && propose->waiting.count > 0) {
         unsigned before = propose->forwards;
         propose_to_leader(repl, leader);

@@ -53,7 +53,8 @@ static bool proposer_is_stale(struct reg_proposal *proposal, const struct propos
     if (proposal->term != 0 && proposal->term != state->term) {
         return true;
     }
-    if (state->now_ms >= submitted_ms + hold_ms) {
+    if (state->now_ms >= submitted_ms + hold_ms ||
+        (proposal->acl_index != 0 && !state->can_forward)) {
         return true;
     }
     if (!atomic_load(&proposal->perishable)) {

@@ -35,6 +35,7 @@ struct proposer_state {
     uint64_t term;        /* term of the current leader; 0: no leader is known */
     uint64_t hold_ms;     /* rpc_hold_timeout */
     uint64_t progress_ms; /* on the leader, when it started its last entry; otherwise 0 */
+    bool can_forward;     /* another server leads, and has just sent a heartbeat */
 };
 
 void proposer_init(struct proposer *proposer);

@@ -89,6 +89,8 @@ enum {
     FEATURE_CONSUL_TOPOLOGY = 13,   /* the report of a migration has a migration_topology */
     FEATURE_FOLLOWING_REPLICA = 13, /* ACL replication continues while Rollcall follows Consul */
 
+    FEATURE_CONFIRMED_ACLS = 13, /* the leader confirms the ACLs that authorized a command */
+
     FEATURE_FILE_VERSIONS = 13, /* a data directory records the version, and excludes older ones */
 
     FEATURE_VERSION = 13 /* of this program: the highest value above */

@@ -55,6 +55,9 @@ struct reg_proposal {
     /* True: the command is also refused after a stall of REG_STALL_MS. The sender may set this
      * while the proposal is pending, when a newer decision replaces it. */
     atomic_bool perishable;
+    /* If not 0, a follower has authorized the command with the ACLs of this registry index. It is
+     * refused with E_NOTLEADER unless another server leads, and confirms that they are current. */
+    uint64_t acl_index;
     uint64_t submitted_ms; /* set by the proposer */
     /* On a client agent, the secret with which the servers authorize the command. It is borrowed
      * until the reply. Empty: the agent's own token. Servers ignore it. */

@@ -31,6 +31,7 @@ struct api_endpoint;
 struct api_loop;
 struct filter;
 struct rng;
+struct zone_decision;
 
 /* ---- The server ---- */
 
@@ -349,12 +350,19 @@ bool api_is_long_read(const struct api_req *r);
 /* Applies the read's work limit to its ?filter=, which may be NULL. */
 void api_set_filter(struct api_req *r, const struct filter *f);
 
+/* Writes the element for @instance to @j, or nothing. The element may depend only on the URL, the
+ * caller's permissions, the zone decision, and the records of the instance, its node and checks. */
+typedef void api_instance_fn(void *arg, struct json *j, const struct reg_service *instance);
+
 struct api_instance_list {
     struct slice service;
-    /* Writes the element for @instance to @j, or nothing. The element may depend only on the URL,
-     * the caller's permissions, and the records of the instance, its node and their checks. */
-    void (*render)(void *arg, struct json *j, const struct reg_service *instance);
+    api_instance_fn *render;
     void *arg;
+    /* Optional: runs first. If @changed is NULL, it sets *@decision. Otherwise it returns false
+     * unless *@decision still holds after the changes of these instances. */
+    bool (*decide)(void *arg, struct zone_decision *decision, const struct buf *changed);
+    /* Optional: if a zone is preferred, its elements follow all those of @render. */
+    api_instance_fn *render_remote;
 };
 /* Writes the whole body of a read to @out: an array for the instances of a service. For a large
  * service, it calls `render` only for the instances near those that changed since the last equal
@@ -635,7 +643,10 @@ enum api_endpoint_flags {
     API_HEARTBEAT = 1048576, /* it needs contact with a leader: api/http/server/heartbeat.h */
     API_LOOKUPS = 2097152,   /* a read that shows consumers: api/http/read/read_lookups.h */
     API_BY_ZONE = 4194304,   /* a read that may call api_caller_zone() */
-    API_BY_AGENT = 8388608   /* a read that depends on handler_node() even without ?near=_agent */
+    API_BY_AGENT = 8388608,  /* a read that depends on handler_node() even without ?near=_agent */
+    /* A write handler that reads no record, and has no effect other than one proposal. A follower
+     * then needs no read barrier to authorize it, but may run it twice (authorize.c). */
+    API_ONE_PROPOSAL = 16777216
 };
 
 /* The permission that an endpoint requires. GET needs read access, and other methods write. */

@@ -2,9 +2,12 @@
  * told once that everything may have changed: it loses its cache, never a change. */
 #include "registry/core/reader.h"
 
+#include <sys/param.h>
+
 #include <assert.h>
 #include <sched.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/log/log.h"
 #include "registry/core/history_read.h"
@@ -85,6 +88,12 @@ static void deliver(struct reg_reader *rd, struct reg_changes *c)
 
 void readers_announce(struct reg *r, struct reg_changes *c)
 {
+    const uint64_t *wide = r->state.wide;
+    const uint64_t acls =
+        MAX(wide[REG_W_ACL_TOKENS], MAX(wide[REG_W_ACL_POLICIES], wide[REG_W_ACL_ROLES]));
+    if (c->all || acls > atomic_load(&r->published_acls)) {
+        atomic_store(&r->published_acls, c->index);
+    }
     pthread_mutex_lock(&r->readers_lock);
     for (struct list *l = r->readers.next; l != &r->readers; l = l->next) {
         deliver(container_of(l, struct reg_reader, link), c);

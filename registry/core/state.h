@@ -110,6 +110,7 @@ struct reg {
 
     /* For other threads. */
     atomic_uint_fast64_t published;               /* reg_published_index() */
+    atomic_uint_fast64_t published_acls;          /* reg_acl_change_index() */
     atomic_uint_fast8_t published_version;        /* reg_feature_version() */
     atomic_bool published_lag;                    /* state_lags() as of the last commit */
     atomic_uint_fast64_t measured_size;           /* capacity_last_measured() */

@@ -46,6 +46,11 @@ uint64_t reg_published_index(const struct reg *r)
     return atomic_load(&r->published);
 }
 
+uint64_t reg_acl_change_index(const struct reg *r)
+{
+    return atomic_load(&r->published_acls);
+}
+
 void store_begin(struct reg *r)
 {
     if (r->tx == NULL) {

@@ -26,6 +26,8 @@ void reg_applied(const struct reg *r, uint64_t *raft_index, uint64_t *raft_term)
 
 /* Returns the registry index of the last commit that readers can see. */
 uint64_t reg_published_index(const struct reg *r);
+/* Returns an index after which no published commit has changed a token, a policy or a role. */
+uint64_t reg_acl_change_index(const struct reg *r);
 /* Returns the feature version of the newest entry, or 0 if none was applied. All servers supported
  * that version when the entry was written, including those that are now unreachable. */
 uint8_t reg_feature_version(const struct reg *r);

@@ -137,6 +137,7 @@ int reg_open(struct reg **out, const struct reg_options *o, struct errmsg *e)
         store_free(r);
         return rc;
     }
+    atomic_store(&r->published_acls, r->state.index);
     store_publish(r);
     atomic_store(&r->published, r->state.index);
     *out = r;

@@ -1,6 +1,7 @@
 /* A secret that nobody has may be that of a token which another server has just made, and one that
  * somebody has may have been deleted there: before the one is refused, or the other changes
- * anything, the store catches up with the leader's, once.
+ * anything, the store catches up with the leader's, once. A write of a key saves that round trip:
+ * its command carries the index of this store, and the leader refuses it if the ACLs are newer.
  *
  * Denials name the token by its accessor, what was missing, and the rule that would grant it. Where
  * the name comes from the store and not from the request, only those are told who may see it. */
@@ -421,21 +422,51 @@ static bool is_stale_read_without_leader(struct request *r)
            reg_proposer_status(r->loop->server->proposer).contact.state == REG_CONTACT_LOST;
 }
 
+static const struct wait_type barrier_wait = {.resume = on_read_barrier, .cancel = request_dequeue};
+
+/* Sends the response if the leader has confirmed the ACLs, or if this server is busy. Otherwise
+ * nothing was written, and the response may be wrong: the request restarts after a barrier. */
+static void on_tentative_response(struct request *r, struct answer *answer)
+{
+    const bool is_final = r->acl_index == 0 || r->exchange == NULL || answer->status == 503;
+    r->acl_index = 0;
+    if (is_final) {
+        request_respond(r, answer);
+        return;
+    }
+    answer_unref(answer);
+    r->missing_rule = slice_of(NULL, 0);
+    read_barrier_wait(r, false, &barrier_wait);
+}
+
+/* Returns true if the leader can confirm the ACLs of this follower when it receives the command. */
+static bool can_authorize_tentatively(const struct request *r)
+{
+    const struct api_server *server = r->pub.server;
+    return (r->pub.endpoint->flags & API_ONE_PROPOSAL) != 0 && server->client == NULL &&
+           r->intercept == NULL && reg_feature_version(server->store) >= FEATURE_CONFIRMED_ACLS &&
+           reg_proposer_status(server->proposer).contact.state == REG_CONTACT_OK;
+}
+
 void authorize_request(struct request *r, void (*go_on)(struct request *r))
 {
-    static const struct wait_type type = {.resume = on_read_barrier, .cancel = request_dequeue};
     int rc;
     r->next = go_on;
     if (!r->loop->acl_mode.on) {
         enter_open(r);
         return;
     }
+    const uint64_t index = reg_published_index(r->pub.server->store); /* before the token is read */
     bool known = find_who(r, &rc) || is_for_everybody(r);
     if ((known && !is_weighty(r)) || read_barrier_open(r->loop, false)) {
         enter(r, rc);
     } else if (is_stale_read_without_leader(r)) {
         on_read_barrier(r, E_NOTLEADER);
+    } else if (known && index != 0 && can_authorize_tentatively(r)) {
+        r->acl_index = index;
+        r->intercept = on_tentative_response;
+        enter(r, rc);
     } else {
-        read_barrier_wait(r, false, &type);
+        read_barrier_wait(r, false, &barrier_wait);
     }
 }

@@ -87,6 +87,9 @@ static void on_proposal_done(struct request *r, int status)
     const struct reg_result result = p->result;
     status = p->status;
     reg_command_unsign(&p->cmd);
+    if (status != E_NOTLEADER) {
+        r->acl_index = 0; /* the command may have been applied, so the request is never repeated */
+    }
     if (status == 0) {
         metrics_observe_ns(measure_command(r->loop->measure, buf_slice(&p->cmd)),
                            clock_mono_ns() - r->proposed_ns);
@@ -131,6 +134,8 @@ static int proposal_submit(struct request *r, struct buf *cmd)
     const size_t size = cmd->cap;
     r->op.proposal = (struct reg_proposal){
         .cmd = *cmd,
+        .acl_index = r->acl_index,
+        .perishable = r->acl_index != 0,
         .token = r->pub.server->client != NULL ? request_secret(r) : slice_of(NULL, 0)};
     *cmd = (struct buf)BUF_INIT;
     (void)request_prepare_reply(r);

@@ -92,6 +92,7 @@ struct request {
     /* Writes. */
     uint64_t proposed_ns;
     unsigned scope_retries; /* of the current command */
+    uint64_t acl_index;     /* not 0: the leader has yet to confirm the authorization */
 
     /* Reads and forwarding. */
     struct read_options read;

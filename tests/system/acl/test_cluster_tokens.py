@@ -106,6 +106,34 @@ def test_lagging_follower_denies_a_deleted_token(servers):
         assert [each.getresponse().status for each in (write, read)] == [403, 403]
 
 
+def test_lagging_follower_writes_a_key_only_with_current_permissions(servers):
+    """The follower reads each request before it has applied the change of the ACLs."""
+    leader, follower = servers.leader(), servers.followers()[0]
+    policy = call(leader, "PUT", "/v1/acl/policy", {"Name": "lagging"})
+    token = create_token(leader, Policies=[{"ID": policy["ID"]}])
+
+    def write_after(key, *change):
+        with closing(follower.connect()) as write:
+            call(follower, "PUT", "/v1/kv/caught-up", "x")
+            follower.signal(signal.SIGSTOP)
+            try:
+                call(leader, *change)
+                write.request("PUT", f"/v1/kv/{key}?cas=0&token={token['SecretID']}", b"x")
+            finally:
+                follower.signal(signal.SIGCONT)
+            response = write.getresponse()
+            is_stored = request(leader, "GET", f"/v1/kv/{key}").status == 200
+            return response.status, response.read() == b"true", is_stored
+
+    for number in range(21):
+        access = "read" if number % 2 else "write"
+        body = {"Name": "lagging", "Rules": f'key_prefix "" {{ policy = "{access}" }}'}
+        result = write_after(f"lagging/{number}", "PUT", f"/v1/acl/policy/{policy['ID']}", body)
+        assert result == ((403, False, False) if number % 2 else (200, True, True))
+    deletion = ("DELETE", f"/v1/acl/token/{token['AccessorID']}")
+    assert write_after("lagging/deleted", *deletion) == (403, False, False)
+
+
 def test_no_secret_is_stored_in_plain_text(servers):
     for each in servers:
         secret = create_token(each, Policies=MANAGEMENT)["SecretID"]

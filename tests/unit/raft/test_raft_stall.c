@@ -35,27 +35,31 @@ static void gaps_between_steps_add_up_to_the_stall_time(void **state)
 struct staleness_case {
     const char *name;
     uint64_t term;               /* of the proposal, which was submitted at T0 */
-    struct proposer_state state; /* now_ms, term, hold_ms, progress_ms */
+    struct proposer_state state; /* now_ms, term, hold_ms, progress_ms, can_forward */
     bool perishable;
     bool stale;
 };
 
 static const struct staleness_case cases[] = {
-    {"decision in its term", TERM, {T0, TERM, HOLD, 0}, false, false},
-    {"decision in a later term", TERM, {T0, TERM + 1, HOLD, 0}, false, true},
-    {"decision without a leader", TERM, {T0, 0, HOLD, 0}, false, true},
-    {"decision after the hold timeout", TERM, {T0 + HOLD, TERM, HOLD, 0}, false, true},
-    {"write in any term", 0, {T0 + HOLD - 1, TERM + 1, HOLD, 0}, false, false},
-    {"write that waits for a leader", 0, {T0 + HOLD - 1, 0, HOLD, 0}, false, false},
-    {"write after the hold timeout", 0, {T0 + HOLD, TERM, HOLD, T0 + HOLD}, false, true},
-    {"short hold timeout without a leader", 0, {T0 + 1, 0, 1, 0}, false, true},
-    {"short hold timeout with a leader", 0, {T0 + REG_STALL_MS - 1, TERM, 1, 0}, false, false},
-    {"perishable before a stall", 0, {T0 + REG_STALL_MS - 1, TERM, HOLD, 0}, true, false},
-    {"perishable after a stall", 0, {T0 + REG_STALL_MS, TERM, HOLD, T0 - 1}, true, true},
-    {"perishable in a queue that moves", 0, {T0 + 5000, TERM, HOLD, T0 + 4900}, true, false},
+    {"decision in its term", TERM, {T0, TERM, HOLD, 0, true}, false, false},
+    {"decision in a later term", TERM, {T0, TERM + 1, HOLD, 0, true}, false, true},
+    {"decision without a leader", TERM, {T0, 0, HOLD, 0, true}, false, true},
+    {"decision after the hold timeout", TERM, {T0 + HOLD, TERM, HOLD, 0, true}, false, true},
+    {"write in any term", 0, {T0 + HOLD - 1, TERM + 1, HOLD, 0, true}, false, false},
+    {"write that waits for a leader", 0, {T0 + HOLD - 1, 0, HOLD, 0, true}, false, false},
+    {"write after the hold timeout", 0, {T0 + HOLD, TERM, HOLD, T0 + HOLD, true}, false, true},
+    {"short hold timeout without a leader", 0, {T0 + 1, 0, 1, 0, true}, false, true},
+    {"short hold timeout with a leader",
+     0,
+     {T0 + REG_STALL_MS - 1, TERM, 1, 0, true},
+     false,
+     false},
+    {"perishable before a stall", 0, {T0 + REG_STALL_MS - 1, TERM, HOLD, 0, true}, true, false},
+    {"perishable after a stall", 0, {T0 + REG_STALL_MS, TERM, HOLD, T0 - 1, true}, true, true},
+    {"perishable in a queue that moves", 0, {T0 + 5000, TERM, HOLD, T0 + 4900, true}, true, false},
     {"perishable with a long hold timeout",
      0,
-     {T0 + PROPOSER_PERISHABLE_MAX_MS, TERM, 600000, T0 + PROPOSER_PERISHABLE_MAX_MS},
+     {T0 + PROPOSER_PERISHABLE_MAX_MS, TERM, 600000, T0 + PROPOSER_PERISHABLE_MAX_MS, true},
      true,
      true},
 };
@@ -76,6 +80,23 @@ static void term_and_age_decide_whether_a_proposal_is_stale(void **state)
             fail_msg("%s", cases[i].name);
         }
     }
+}
+
+static void a_command_with_unconfirmed_acls_can_only_be_forwarded(void **state)
+{
+    (void)state;
+    struct reg_proposal proposal = {.acl_index = 1, .submitted_ms = T0};
+    struct proposer_state now = {.now_ms = T0, .term = TERM, .hold_ms = HOLD, .can_forward = true};
+    struct proposer proposer;
+    struct list stale;
+    proposer_init(&proposer);
+    list_init(&stale);
+    proposer_add(&proposer, &proposal);
+    proposer_drop_stale(&proposer, &now, 1, &stale);
+    assert_int_equal(proposer.count, 1);
+    now.can_forward = false;
+    proposer_drop_stale(&proposer, &now, 1, &stale);
+    assert_int_equal(proposer.count, 0);
 }
 
 static void stale_proposals_do_not_count_toward_the_scan_limit(void **state)
@@ -103,6 +124,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(gaps_between_steps_add_up_to_the_stall_time),
         cmocka_unit_test(term_and_age_decide_whether_a_proposal_is_stale),
+        cmocka_unit_test(a_command_with_unconfirmed_acls_can_only_be_forwarded),
         cmocka_unit_test(stale_proposals_do_not_count_toward_the_scan_limit),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
