@@ -152,9 +152,13 @@ struct dns_plan *dns_cache_find_late(struct dns_cache *cache,
 struct dns_plan *dns_cache_find_outdated(struct dns_cache *cache, struct dns_ask *ask)
 {
     const uint16_t zone_key = ask->zone_key;
-    ask->zone_key = 0;
     const struct entry *entry = entry_find(cache, ask);
+    ask->zone_key = 0;
+    const struct entry *shared = zone_key != 0 ? entry_find(cache, ask) : NULL;
     ask->zone_key = zone_key;
+    if (shared != NULL && (entry == NULL || shared->touched_ns > entry->touched_ns)) {
+        entry = shared;
+    }
     return entry != NULL ? entry->plan : NULL;
 }
 

@@ -34,8 +34,8 @@ struct dns_plan *dns_cache_find_late(struct dns_cache *cache,
                                      const struct dns_ask *ask,
                                      uint64_t now_ns);
 
-/* Returns the plan for @ask that all zones share, however outdated, or NULL. It is borrowed as
- * above. After an update, pass it to dns_cache_put() again. @ask is left unchanged. */
+/* Returns the newer of the plans for the zone of @ask and for all zones, however outdated, or NULL.
+ * It is borrowed as above. After an update, pass it to dns_cache_put(). @ask is left unchanged. */
 struct dns_plan *dns_cache_find_outdated(struct dns_cache *cache, struct dns_ask *ask);
 /* Returns the size of the largest plan that is cached. */
 size_t dns_cache_plan_size_max(const struct dns_cache *cache);

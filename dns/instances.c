@@ -9,30 +9,68 @@
 #include "registry/ports.h"
 #include "registry/query/instance_changes.h"
 #include "registry/zones/zone.h"
-#include "registry/zones/zone_rule.h"
 
 enum { CHASED_MAX = 256 }; /* records that aliases lead to, in one plan */
 
+uint64_t instances_hash(const struct lookup *lookup, const struct reg_service *instance)
+{
+    char room[REG_KEY_MAX];
+    return dns_plan_hash(lookup->builder, 0, reg_instance_key(instance, room));
+}
+
 /* Weights are small numbers, most of them 1, so there is nothing below for an instance that is to
  * have a part of its own. While there is one all weights of the service grow by the same factor, up
- * to what SRV records hold: of that gateways take the upper bits. 0: there is none. */
-static int warm_factor_of(const struct lookup *lookup, struct slice name)
+ * to what SRV records hold: of that gateways take the upper bits. */
+static void instances_decide_warm_factor(struct instances *is)
 {
+    const struct lookup *lookup = is->lookup;
+    struct dns_basis *basis = &is->basis;
     struct reg_iter it;
     struct reg_service s;
-    int max = 1;
     bool warms = false;
-    if (!reg_warmup_any(lookup->rd)) {
-        return 0;
+    if (lookup->ask->type != DNS_TYPE_SRV || !reg_warmup_any(lookup->rd)) {
+        return;
     }
-    reg_instances(lookup->rd, &it, name);
+    basis->weight_max = 1;
+    reg_instances(lookup->rd, &it, is->service);
     for (unsigned i = 0; i < lookup->instances_left && reg_instances_next(&it, &s); i++) {
-        warms = warms || reg_warmup_step(lookup->rd, &s) < WARMUP_STEPS;
-        max = s.weight_passing > max ? s.weight_passing : max;
-        max = s.weight_warning > max ? s.weight_warning : max;
+        if (!warms && reg_warmup_step(lookup->rd, &s) < WARMUP_STEPS) {
+            warms = true;
+            basis->warming = instances_hash(lookup, &s);
+        }
+        if (MAX(s.weight_passing, s.weight_warning) > basis->weight_max) {
+            basis->weight_max = MAX(s.weight_passing, s.weight_warning);
+            basis->heaviest = instances_hash(lookup, &s);
+        }
     }
     reg_iter_end(&it);
-    return warms ? (max < UINT16_MAX ? UINT16_MAX / max : 1) : 0;
+    basis->warm_factor = warms ? MAX(UINT16_MAX / basis->weight_max, 1) : 0;
+}
+
+/* Returns true if the warm factor is the same after the changes of the instances in @keys. */
+static bool instances_keep_warm_factor(const struct instances *is, struct slice keys)
+{
+    const struct lookup *lookup = is->lookup;
+    const struct dns_basis *basis = &is->basis;
+    const bool is_scaled = basis->warm_factor > 0;
+    if (lookup->ask->type != DNS_TYPE_SRV || !reg_warmup_any(lookup->rd)) {
+        return !is_scaled;
+    }
+    bool keeps = true;
+    for (struct rd list = rd_of(keys); keeps && rd_left(&list) > 0;) {
+        const struct slice key = rd_bytes(&list);
+        const uint64_t hash = dns_plan_hash(lookup->editor, 0, key);
+        struct reg_iter it;
+        struct reg_service s;
+        reg_instance_with_key(lookup->rd, &it, key);
+        keeps = !is_scaled || (hash != basis->warming && hash != basis->heaviest);
+        if (keeps && reg_instances_next(&it, &s)) {
+            keeps = is_scaled ? MAX(s.weight_passing, s.weight_warning) <= basis->weight_max
+                              : reg_warmup_step(lookup->rd, &s) == WARMUP_STEPS;
+        }
+        reg_iter_end(&it);
+    }
+    return keeps;
 }
 
 void instances_begin(struct lookup *lookup,
@@ -169,9 +207,6 @@ static bool instances_next_in_any_zone(struct instances *is, struct instance *ou
             break;
         }
         lookup->instances_left--;
-        if (lookup->ask->type == DNS_TYPE_SRV && reg_warmup_ns(&out->service) > 0) {
-            lookup->builder->inexact = true; /* its warm-up scales the weights of all instances */
-        }
         if (!tag_has(is, &out->service) || !port_has(is, &out->service) ||
             !node_read(lookup, out->service.node)) {
             continue;
@@ -185,9 +220,10 @@ static bool instances_next_in_any_zone(struct instances *is, struct instance *ou
                 ? prepared_weight(lookup, is->prepared, &out->service, &health)
                 : dns_health_weight(&health, &out->service, lookup->zone->options.only_passing);
         out->full_weight = out->weight;
-        if (out->weight > 0 && is->warm_factor > 0) {
+        if (out->weight > 0 && is->basis.warm_factor > 0) {
             const int step = (int)reg_warmup_step(lookup->rd, &out->service);
-            const int64_t part = (int64_t)out->weight * is->warm_factor * step / WARMUP_STEPS;
+            const int64_t part =
+                (int64_t)out->weight * is->basis.warm_factor * step / WARMUP_STEPS;
             out->weight = part > UINT16_MAX ? UINT16_MAX : part > 0 ? (int)part : 1;
         }
         if (out->weight >= 0) {
@@ -203,7 +239,7 @@ static bool instances_next_in_any_zone(struct instances *is, struct instance *ou
 /* Applies the zone rule to the instances that can answer the question, so that a preferred zone
  * never empties a response. As in the response, host names count for an address question only if
  * no instance has an address. */
-static bool instances_prefer_zone(const struct instances *is)
+static struct zone_decision instances_apply_zone_rule(const struct instances *is)
 {
     struct lookup *lookup = is->lookup;
     const struct dns_ask *ask = lookup->ask;
@@ -214,7 +250,7 @@ static bool instances_prefer_zone(const struct instances *is)
     struct instances all = *is;
     struct instance in;
     reg_instances(lookup->rd, &all.it, is->service);
-    while (instances_next_in_any_zone(&all, &in)) {
+    while (ask->caller_zone.len > 0 && instances_next_in_any_zone(&all, &in)) {
         struct dns_place places[DNS_PLACES_MAX];
         const unsigned n = dns_places_service(&in.service, &in.node, ask->type, ask->full, places);
         const bool is_alias = places[0].kind == DNS_PLACE_HOST && ask->type != DNS_TYPE_SRV;
@@ -231,45 +267,58 @@ static bool instances_prefer_zone(const struct instances *is)
     lookup->instances_left = instances_left; /* the same instances are read again */
     lookup->node_known = false;
     const bool has_records = records.members.len > 0 || records.failed;
-    const struct zone_share of_records = zone_tally_finish(&records, ask->caller_zone);
-    const struct zone_share of_aliases = zone_tally_finish(&aliases, ask->caller_zone);
-    return has_records ? of_records.preferred : of_aliases.preferred;
+    const struct zone_decision of_records = zone_decide(&records, ask->caller_zone);
+    const struct zone_decision of_aliases = zone_decide(&aliases, ask->caller_zone);
+    return has_records ? of_records : of_aliases;
 }
 
-static void instances_decide_zone(struct instances *is)
+static enum zone_setting instances_zone_setting(const struct instances *is)
 {
     struct lookup *lookup = is->lookup;
-    const struct slice zone = lookup->ask->caller_zone;
-    is->zone_decided = true;
-    if (zone.len == 0 && lookup->ask->zone_key == 0) {
-        return; /* no client of this server has a zone */
+    if (lookup->ask->caller_zone.len == 0 && lookup->ask->zone_key == 0) {
+        return ZONE_SETTING_OFF; /* no client of this server has a zone */
     }
     const enum zone_setting setting =
         zone_service_setting(lookup->rd, is->service, lookup->instances_left);
     lookup->cut = lookup->cut || setting == ZONE_SETTING_UNKNOWN;
     lookup->deps->by_zone = lookup->deps->by_zone || setting != ZONE_SETTING_OFF;
-    if (setting == ZONE_SETTING_ON && zone.len > 0 && instances_prefer_zone(is)) {
-        is->preferred_zone = zone;
-    }
+    return setting;
 }
 
-bool instances_limit_to(struct instances *is, struct slice keys)
+bool instances_limit_to(struct instances *is, struct slice keys, const struct dns_basis *basis)
 {
-    instances_decide_zone(is);
+    struct lookup *lookup = is->lookup;
+    is->has_basis = true;
+    is->basis = *basis;
     is->only_keys = true;
     is->keys = rd_of(keys);
-    return !is->lookup->deps->by_zone && !is->lookup->cut;
+    if (!instances_keep_warm_factor(is, keys)) {
+        return false;
+    }
+    if (!basis->zone.is_aware) {
+        return instances_zone_setting(is) == ZONE_SETTING_OFF;
+    }
+    const bool holds =
+        basis->zone_key == lookup->ask->zone_key &&
+        zone_decision_holds(&is->basis.zone, lookup->rd, lookup->ask->caller_zone, keys);
+    lookup->deps->by_zone = lookup->deps->by_zone || holds;
+    return holds;
 }
 
 bool instances_next(struct instances *is, struct instance *out)
 {
-    if (!is->zone_decided) { /* not in instances_begin(): callers narrow the selection after it */
-        is->warm_factor = warm_factor_of(is->lookup, is->service);
-        instances_decide_zone(is);
+    const struct dns_ask *ask = is->lookup->ask;
+    if (!is->has_basis) { /* not in instances_begin(): callers narrow the selection after it */
+        is->has_basis = true;
+        is->basis.zone_key = ask->zone_key;
+        instances_decide_warm_factor(is);
+        if (instances_zone_setting(is) == ZONE_SETTING_ON) {
+            is->basis.zone = instances_apply_zone_rule(is);
+        }
     }
     while (instances_next_in_any_zone(is, out)) {
-        if (is->preferred_zone.len == 0 ||
-            slice_eq(zone_of_instance(&out->service, &out->node), is->preferred_zone)) {
+        if (!is->basis.zone.share.preferred ||
+            slice_eq(zone_of_instance(&out->service, &out->node), ask->caller_zone)) {
             lookup_translate(is->lookup, &out->node, &out->service);
             return true;
         }

@@ -25,18 +25,20 @@ struct instances {
     struct slice service;
     bool only_keys; /* only the instances in `keys`, a list of reg_changed_instances() */
     struct rd keys;
-    bool zone_decided;
-    struct slice preferred_zone; /* not empty: only instances in this availability zone */
-    int warm_factor; /* of all weights, as one of the instances is warming up; 0: none is */
+    bool has_basis;
+    struct dns_basis basis;
 };
 void instances_begin(struct lookup *lookup,
                      struct instances *is,
                      struct slice name,
                      struct slice tag);
 bool instances_next(struct instances *is, struct instance *out);
+/* Returns the hash that identifies @instance in the plan of the lookup. */
+uint64_t instances_hash(const struct lookup *lookup, const struct reg_service *instance);
 /* Limits the iteration to the instances in @keys, which is borrowed. Call it before
- * instances_next(). Returns false if the selection depends on the other instances too. */
-bool instances_limit_to(struct instances *is, struct slice keys);
+ * instances_next(). Returns false if their changes may affect the other instances, which were read
+ * with @basis. */
+bool instances_limit_to(struct instances *is, struct slice keys, const struct dns_basis *basis);
 
 /* Is @name, of a service, a tag or a query, one label as "_tcp"? By RFC 2782 others stand before
  * it. */

@@ -58,12 +58,6 @@ static void plan_missing(struct lookup *lookup, bool of_service, bool below)
 
 /* ---- services ---- */
 
-static uint64_t member_hash(const struct lookup *lookup, const struct instance *in)
-{
-    char room[REG_KEY_MAX];
-    return dns_plan_hash(lookup->builder, 0, reg_instance_key(&in->service, room));
-}
-
 static uint64_t place_hash(const struct lookup *lookup, uint64_t hash, const struct dns_place *place)
 {
     const size_t len = place->kind == DNS_PLACE_V4 ? 4 : 16;
@@ -91,8 +85,8 @@ static struct dns_member srv_member(const struct lookup *lookup,
     for (unsigned i = 0; i < n_places; i++) {
         details = place_hash(lookup, details << 2, &places[i]);
     }
-    return (struct dns_member){member_hash(lookup, in), dns_plan_hash(builder, node, labels),
-                               (uint32_t)details};
+    return (struct dns_member){instances_hash(lookup, &in->service),
+                               dns_plan_hash(builder, node, labels), (uint32_t)details};
 }
 
 /* Add a unit for the instance: its SRV record, the addresses of its target, and its node's meta.
@@ -189,7 +183,7 @@ static bool address_units(struct lookup *lookup, const struct instance *in, unsi
     for (unsigned i = 0; room && i < n; i++) {
         if (dns_place_fits(&places[i], type)) {
             struct dns_rr rr = lookup_rr_address(lookup, &places[i], DNS_REF_QUESTION);
-            const struct dns_member member = {.instance = member_hash(lookup, in),
+            const struct dns_member member = {.instance = instances_hash(lookup, &in->service),
                                               .identity = place_hash(lookup, 0, &places[i])};
             room = dns_plan_member_add(lookup->builder, &member, &rr) != DNS_MEMBER_NO_ROOM;
         }
@@ -242,7 +236,7 @@ static void update_instances(struct lookup *lookup, struct instances *is, struct
     struct instance in;
     unsigned n_aliases = 0;
     while (instances_next(is, &in)) {
-        if (!dns_plan_has_member(editor, member_hash(lookup, &in))) {
+        if (!dns_plan_has_member(editor, instances_hash(lookup, &in.service))) {
             (void)instance_units(lookup, &in, &n_aliases); /* dns_plan_edited() reports a failure */
         }
     }
@@ -262,9 +256,10 @@ static bool update_service_plan(struct lookup *lookup)
     asked_begin(lookup, &is);
     bool updated = reg_changed_instances(lookup->rd, is.service, editor->position,
                                          MIN(editor->edits_left, lookup->instances_left), &keys) &&
-                   instances_limit_to(&is, buf_slice(&keys));
+                   instances_limit_to(&is, buf_slice(&keys), &editor->basis);
     if (updated) {
         lookup->builder = editor;
+        editor->basis = is.basis;
         update_instances(lookup, &is, buf_slice(&keys));
         updated = dns_plan_edited(editor);
         lookup->builder = updated ? editor : scratch;
@@ -317,6 +312,7 @@ static void plan_service(struct lookup *lookup)
         room = instance_units(lookup, &in, &n_aliases);
     }
     reg_iter_end(&is.it);
+    lookup->builder->basis = is.basis;
     lookup->builder->edits_left = instances_left - lookup->instances_left;
     if (n_healthy == 0) {
         plan_no_instance(lookup, is.below);
@@ -752,7 +748,7 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     buf_fini(&lookup.instance_addresses);
     lookup.builder->head.subject = lookup.subject;
     if (deps->by_zone && (lookup.ask->zone_key != 0 || lookup.ask->agent != NULL)) {
-        context->builder->head.for_subnet = true; /* resolvers must not share it between subnets */
+        lookup.builder->head.for_subnet = true; /* resolvers must not share it between subnets */
     }
     if (lookup.cut || deps->gap != DNS_GAP_NONE) {
         return NULL;
@@ -760,7 +756,7 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     if (lookup.builder == lookup.editor) {
         return context->outdated;
     }
-    if (lookup.builder->edits_left >= EDITABLE_MIN && !deps->by_zone && !deps->asker) {
+    if (lookup.builder->edits_left >= EDITABLE_MIN && !deps->asker) {
         return dns_plan_end_editable(lookup.builder, context->editable_size_max);
     }
     return dns_plan_end(lookup.builder);

@@ -16,6 +16,7 @@
 #include "base/buf.h"
 #include "base/hash_map.h"
 #include "dns/name.h"
+#include "registry/zones/zone_decision.h"
 
 enum {
     DNS_PLAN_UNITS_MAX = 65535,           /* instances in one answer; the rest is left out */
@@ -108,12 +109,22 @@ static inline uint16_t dns_plan_rank(const struct dns_plan *plan, uint32_t i)
     return plan->rrs[plan->units[i].first].rank;
 }
 
+/* What the units of a service take from all of its instances together. */
+struct dns_basis {
+    struct zone_decision zone;
+    uint16_t zone_key; /* of the question */
+    int warm_factor;   /* of all SRV weights, because an instance is warming up; 0: none is */
+    int weight_max;
+    uint64_t warming, heaviest; /* the hashes of two instances that cause this factor */
+};
+
 struct dns_plan_builder {
     struct dns_plan head; /* rcode, shuffle, ... : set directly */
     /* The state that an editable plan shows, and the number of instances that may still be replaced
      * before their old units must be freed by a rebuild. */
     uint64_t position, index;
     size_t edits_left;
+    struct dns_basis basis;
     bool inexact; /* replacing an instance could give another result than a rebuild */
     /* Private. */
     uint64_t seed;

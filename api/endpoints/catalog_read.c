@@ -219,7 +219,8 @@ void catalog_service_render(struct api_req *r, struct buf *out)
                                 .f = handler_filter(r, &filter_type_service_node, NULL),
                                 .translates = handler_translates(r)};
     near_begin(&list.near, r);
-    const struct api_instance_list source = {r->tail, catalog_list_render, &list};
+    const struct api_instance_list source = {
+        .service = r->tail, .render = catalog_list_render, .arg = &list};
     near_render_instances(&list.near, r, &source, list.translates, out);
 }
 

@@ -8,7 +8,7 @@
 #include "api/json/render.h"
 #include "registry/wan_address.h"
 #include "registry/zones/zone.h"
-#include "registry/zones/zone_rule.h"
+#include "registry/zones/zone_decision.h"
 
 /* ---- lists of checks ---- */
 
@@ -240,30 +240,6 @@ static bool health_selects(struct api_req *r,
            (f == NULL || instance_matches(r, f, row, s));
 }
 
-/* Returns the caller's zone if the query prefers it, or an empty slice. The passing instances
- * decide, with or without ?passing. */
-static struct slice health_preferred_zone(struct api_req *r,
-                                          const struct filter *f,
-                                          struct row_node *row)
-{
-    const struct slice none = {NULL, 0};
-    const struct slice zone = zone_service_is_aware(r->reader, r->tail) ? api_caller_zone(r) : none;
-    if (zone.len == 0) {
-        return none;
-    }
-    struct zone_tally tally = {.failed = false};
-    struct reg_iter it;
-    struct reg_service s;
-    reg_instances(r->reader, &it, r->tail);
-    while (reg_instances_next(&it, &s)) {
-        if (health_selects(r, f, row, &s, true)) {
-            zone_tally_add_instance(&tally, r->reader, &s, &row->node.node, s.weight_passing);
-        }
-    }
-    reg_iter_end(&it);
-    return zone_tally_finish(&tally, zone).preferred ? zone : none;
-}
-
 struct health_list {
     struct api_req *r;
     const struct filter *f;
@@ -273,24 +249,75 @@ struct health_list {
     struct near near;
 };
 
-static void health_list_render(void *arg, struct json *j, const struct reg_service *instance)
+/* The passing instances decide, with or without ?passing. */
+static struct zone_decision health_list_tally(struct health_list *list, struct slice zone)
+{
+    struct api_req *r = list->r;
+    struct zone_tally tally = {.failed = false};
+    struct reg_iter it;
+    struct reg_service s;
+    reg_instances(r->reader, &it, r->tail);
+    while (zone.len > 0 && reg_instances_next(&it, &s)) {
+        if (health_selects(r, list->f, &list->row, &s, true)) {
+            zone_tally_add_instance(&tally, r->reader, &s, &list->row.node.node, s.weight_passing);
+        }
+    }
+    reg_iter_end(&it);
+    return zone_decide(&tally, zone);
+}
+
+static bool health_list_decide(void *arg, struct zone_decision *decision, const struct buf *changed)
 {
     struct health_list *list = arg;
+    struct api_req *r = list->r;
+    list->zone = slice_of(NULL, 0);
+    if (changed == NULL || !decision->is_aware) {
+        if (!zone_service_is_aware(r->reader, r->tail)) {
+            *decision = (struct zone_decision){.is_aware = false};
+            return true;
+        }
+        if (changed != NULL) {
+            return false;
+        }
+        *decision = health_list_tally(list, api_caller_zone(r));
+    } else if (!zone_decision_holds(decision, r->reader, api_caller_zone(r), buf_slice(changed))) {
+        return false;
+    }
+    list->zone = decision->share.preferred ? api_caller_zone(r) : list->zone;
+    return true;
+}
+
+/* Renders @instance if it is outside the preferred zone (@remote), or if it is not. */
+static void health_list_add(struct health_list *list,
+                            struct json *j,
+                            const struct reg_service *instance,
+                            bool remote)
+{
     struct row_node *row = &list->row;
     struct reg_service s = *instance;
-    if (!health_selects(list->r, list->f, row, &s, list->passing)) {
+    row_node(list->r, row, &s);
+    const bool is_remote = row->passes && list->zone.len > 0 &&
+                           !slice_eq(zone_of_instance(&s, &row->node.node), list->zone);
+    if (is_remote != remote || !health_selects(list->r, list->f, row, &s, list->passing)) {
         return;
     }
-    list->near.remote =
-        list->zone.len > 0 && !slice_eq(zone_of_instance(&s, &row->node.node), list->zone);
-    if (!list->near.remote || !list->passing) {
-        near_row(&list->near, j->b, s.node);
-        if (row->translates) {
-            wan_address_of_instance(&s);
-        }
-        render_instance(list->r, j, row, &s);
+    list->near.remote = remote;
+    near_row(&list->near, j->b, s.node);
+    if (row->translates) {
+        wan_address_of_instance(&s);
     }
+    render_instance(list->r, j, row, &s);
     j->b->failed = j->b->failed || !buf_ok(&row->object) || !buf_ok(&row->checks);
+}
+
+static void health_list_render(void *list, struct json *j, const struct reg_service *s)
+{
+    health_list_add(list, j, s, false);
+}
+
+static void health_list_render_remote(void *list, struct json *j, const struct reg_service *s)
+{
+    health_list_add(list, j, s, true);
 }
 
 void health_service_render(struct api_req *r, struct buf *out)
@@ -301,14 +328,10 @@ void health_service_render(struct api_req *r, struct buf *out)
         .row = {.node.datacenter = handler_datacenter(r), .translates = handler_translates(r)}};
     near_begin(&list.near, r);
     (void)wants_passing(r, &list.passing); /* the request was already validated */
-    if (!handler_of_peer(r)) {
-        list.zone = health_preferred_zone(r, list.f, &list.row);
-    }
-    if (list.zone.len > 0 && !list.passing) {
-        near_sort_by_zone(&list.near); /* operators and reconcilers need every instance */
-    }
-    const struct api_instance_list source = {r->tail, health_list_render, &list};
-    near_render_instances(&list.near, r, &source, list.zone.len > 0 || list.row.translates, out);
+    /* Without ?passing, all zones are listed: operators and reconcilers need every instance. */
+    const struct api_instance_list source = {r->tail, health_list_render, &list, health_list_decide,
+                                             list.passing ? NULL : health_list_render_remote};
+    near_render_instances(&list.near, r, &source, list.row.translates, out);
     buf_fini(&list.row.object);
     buf_fini(&list.row.checks);
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "api/endpoints/common.h"
+#include "registry/zones/zone_decision.h"
 
 struct near_row {
     bool remote;
@@ -22,11 +23,6 @@ void near_begin(struct near *n, struct api_req *r)
         reg_coord_set_read(n->rd, node, &n->from);
         n->active = n->from.n > 0;
     }
-}
-
-void near_sort_by_zone(struct near *n)
-{
-    n->active = true;
 }
 
 void near_row(struct near *n, const struct buf *out, struct slice node)
@@ -105,6 +101,12 @@ void near_render_instances(struct near *n,
         api_render_instances(r, list, out);
         return;
     }
+    struct zone_decision decision = {.is_aware = false};
+    if (!foreign && list->decide != NULL) {
+        (void)list->decide(list->arg, &decision, NULL); /* only an update can fail */
+    }
+    const bool has_remote = decision.share.preferred && list->render_remote != NULL;
+    n->active = n->active || has_remote;
     struct json j = json_to(out);
     struct reg_iter it;
     struct reg_service instance;
@@ -112,6 +114,9 @@ void near_render_instances(struct near *n,
     reg_instances(r->reader, &it, list->service);
     while (!foreign && reg_instances_next(&it, &instance)) {
         list->render(list->arg, &j, &instance);
+        if (has_remote) {
+            list->render_remote(list->arg, &j, &instance);
+        }
     }
     reg_iter_end(&it);
     near_end(n, out);

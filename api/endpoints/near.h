@@ -21,14 +21,12 @@ struct near {
 
 /* Inside a bracket of the reader, as all of them. */
 void near_begin(struct near *n, struct api_req *r);
-/* Sorts the rows by `remote` even without ?near=. Call it before the first row. */
-void near_sort_by_zone(struct near *n);
 void near_row(struct near *n, const struct buf *out, struct slice node);
 /* Frees what @n holds; marks @out as failed when there is no memory to sort. */
 void near_end(struct near *n, struct buf *out);
 
 /* Writes the array for @list, whose `render` calls near_row(), and ends @n. A service of a peer has
- * no instances. Set @by_caller if the elements depend on the caller's address or zone. */
+ * no instances. Set @by_caller if the elements depend on the caller's address. */
 void near_render_instances(struct near *n,
                            struct api_req *r,
                            const struct api_instance_list *list,

@@ -17,6 +17,7 @@
 #include "registry/core/log_clock.h"
 #include "registry/core/reader_state.h"
 #include "registry/gc/budget.h"
+#include "registry/query/instance_log.h"
 
 enum { STEPS_AT_ONCE = 128 /* of an entry; the next ones make the others */ };
 #define LEAST_NS ((int64_t)1000000000)
@@ -84,6 +85,7 @@ static void warming_put_row(struct reg *r,
     warming_pack(&row, w);
     stored_must(buf_ok(&row) ? 0 : E_NOMEM, "warm-up");
     tx_put(r->tx, T_META, warming_key(&k, node, id), buf_slice(&row));
+    instance_log_state(r, node, id);
     atomic_store(&r->catalog->warms, true);
     buf_fini(&row);
 }
@@ -108,7 +110,9 @@ static void warming_put(struct reg *r, struct slice node, struct slice id, const
 static void warming_drop(struct reg *r, struct slice node, struct slice id)
 {
     struct key k;
-    (void)tx_del(r->tx, T_META, warming_key(&k, node, id)); /* as a rule there is none */
+    if (tx_del(r->tx, T_META, warming_key(&k, node, id))) {
+        instance_log_state(r, node, id);
+    }
 }
 
 void warmup_store_step(struct reg *r, struct slice node, struct slice id, unsigned step)

@@ -33,10 +33,17 @@ void instance_log_record(struct reg *r, const struct reg_service *instance)
 /* The service name in a check is outdated after its instance was renamed. */
 void instance_log_check(struct reg *r, const struct reg_check *check)
 {
-    struct reg_service instance;
     if (check->service_id.len == 0) {
         instance_log_node(r, check->node);
-    } else if (rows_find_service(r, check->node, check->service_id, &instance)) {
+    } else {
+        instance_log_state(r, check->node, check->service_id);
+    }
+}
+
+void instance_log_state(struct reg *r, struct slice node, struct slice id)
+{
+    struct reg_service instance;
+    if (rows_find_service(r, node, id, &instance)) {
         instance_log_add(r, INSTANCE_LOG_CHECK, &instance);
     }
 }

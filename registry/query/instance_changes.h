@@ -13,9 +13,9 @@
  * historical read has the position 0. */
 uint64_t reg_change_position(const struct reg_reader *rd);
 
-/* Appends to @keys the key of each instance of @service whose record, checks or node may have
- * changed since @position, with buf_put_bytes(). A key can repeat. Returns false if the changes are
- * no longer known, or if there are more than @max. */
+/* Appends to @keys the key of each instance of @service whose record, checks, warm-up step or node
+ * may have changed since @position, with buf_put_bytes(). A key can repeat. Returns false if the
+ * changes are no longer known, or if there are more than @max. */
 bool reg_changed_instances(struct reg_reader *rd,
                            struct slice service,
                            uint64_t position,

@@ -10,12 +10,13 @@
 
 enum instance_log_kind {
     INSTANCE_LOG_RECORD, /* an instance was written or deleted */
-    INSTANCE_LOG_CHECK,  /* one of its checks was */
+    INSTANCE_LOG_CHECK,  /* one of its checks was, or its warm-up step */
     INSTANCE_LOG_NODE    /* a node or one of its own checks was; the key is that of T_NODES */
 };
 
 void instance_log_record(struct reg *r, const struct reg_service *instance);
 void instance_log_check(struct reg *r, const struct reg_check *check);
+void instance_log_state(struct reg *r, struct slice node, struct slice id);
 void instance_log_node(struct reg *r, struct slice name);
 
 /* Appends to @keys the keys that start with @prefix of the instances whose records may have changed

@@ -24,6 +24,11 @@ struct zone_share {
     uint64_t total_weight;
     size_t zones;
     bool preferred; /* implies that the caller's zone has a member with a weight above 0 */
+    /* `preferred` stays the same while at most @changes_max members change, come or go, if none
+     * gets more than @weight_max, and none of them is in the caller's zone unless that is
+     * preferred. */
+    uint64_t weight_max;
+    size_t changes_max;
 };
 
 /* Applies the rule for a caller in @zone, which can be empty. Reorders @members. Pure. */

@@ -1,6 +1,9 @@
 /* Implements api_render_instances(). The first request renders all instances, and the list of a
  * large service is then cached in blocks. A later request renders only the blocks with a changed
- * instance again. */
+ * instance again.
+ *
+ * A list has a second part if the instances of other zones follow those of the preferred one. The
+ * key of an element is one byte for its part, and then the key of its instance. */
 #include "api/http/read/list_cache.h"
 #include "api/http/request/request.h"
 #include "api/json/filter/filter.h"
@@ -13,10 +16,26 @@ enum {
 };
 
 static const struct slice no_key = {NULL, 0};
+static const char list_parts[] = {0, 1};
+
+static size_t list_count_parts(const struct api_instance_list *source,
+                               const struct cached_list *cached)
+{
+    return cached->decision.share.preferred && source->render_remote != NULL ? 2 : 1;
+}
+
+static struct slice list_element_key(char part, struct slice instance, char room[1 + REG_KEY_MAX])
+{
+    room[0] = part;
+    if (instance.len > 0) {
+        memmove(room + 1, instance.p, instance.len);
+    }
+    return slice_of(room, 1 + instance.len);
+}
 
 /* Renders the instances from the first key of @range up to, but excluding, the second. An empty key
- * is no limit. After every @block_instances, it appends the offset in @out and the next key to
- * @splits. Returns the number of instances that it has read. */
+ * is the end of the part. After every @block_instances, it appends the offset in @out and the next
+ * key to @splits. Returns the number of instances that it has read. */
 static unsigned list_render_range(struct request *r,
                                   const struct api_instance_list *source,
                                   const struct slice range[2],
@@ -24,16 +43,19 @@ static unsigned list_render_range(struct request *r,
                                   struct buf *out,
                                   struct buf *splits)
 {
-    struct json j = json_to(out);
+    struct json j = {out, out->len > 0 && out->p[out->len - 1] != '['};
     struct reg_iter it;
     struct reg_service instance;
-    reg_instances_from(r->pub.reader, &it, source->service, range[0]);
+    reg_instances_from(r->pub.reader, &it, source->service, slice_from(range[0], 1));
+    const char part = range[0].p[0];
     unsigned n = 0;
     for (; buf_ok(out) && reg_instances_next(&it, &instance); n++) {
-        char room[REG_KEY_MAX];
+        char room[1 + REG_KEY_MAX];
         const bool splits_here = n > 0 && n % block_instances == 0;
         const struct slice key =
-            splits_here || range[1].len > 0 ? reg_instance_key(&instance, room) : no_key;
+            splits_here || range[1].len > 0
+                ? list_element_key(part, reg_instance_key(&instance, room + 1), room)
+                : no_key;
         if (range[1].len > 0 && slice_cmp(key, range[1]) >= 0) {
             break;
         }
@@ -41,7 +63,7 @@ static unsigned list_render_range(struct request *r,
             buf_put_u64(splits, out->len);
             buf_put_bytes(splits, key);
         }
-        source->render(source->arg, &j, &instance);
+        (part == 0 ? source->render : source->render_remote)(source->arg, &j, &instance);
     }
     reg_iter_end(&it);
     return n;
@@ -76,16 +98,24 @@ static bool list_is_reusable(const struct request *r)
            (r->filter == NULL || !filter_is_spent(r->filter));
 }
 
-/* Marks the blocks with a changed instance. Returns false if the changes are not known. */
+/* Marks the blocks with a changed instance. Returns false if the changes are not known, or if they
+ * may affect the zone decision. */
 static bool list_mark_outdated(struct request *r,
                                const struct api_instance_list *source,
                                struct cached_list *cached)
 {
     struct buf keys = BUF_INIT;
-    const bool known = reg_changed_instances(r->pub.reader, source->service, cached->position,
-                                             cached->list.blocks.len * BLOCK_INSTANCES, &keys);
+    const bool known =
+        reg_changed_instances(r->pub.reader, source->service, cached->position,
+                              cached->list.blocks.len * BLOCK_INSTANCES, &keys) &&
+        (source->decide == NULL || source->decide(source->arg, &cached->decision, &keys));
     for (struct rd in = rd_of(buf_slice(&keys)); known && rd_left(&in) > 0;) {
-        list_blocks_find(&cached->list, rd_bytes(&in))->outdated = true;
+        const struct slice key = rd_bytes(&in);
+        for (size_t part = 0; part < list_count_parts(source, cached); part++) {
+            char room[1 + REG_KEY_MAX];
+            list_blocks_find(&cached->list, list_element_key(list_parts[part], key, room))
+                ->outdated = true;
+        }
     }
     buf_fini(&keys);
     return known;
@@ -114,9 +144,10 @@ static bool list_update(struct request *r,
         const size_t offset = text.len;
         buf_reset(&splits);
         const unsigned n = list_render_range(r, source, range, 2 * BLOCK_INSTANCES, &text, &splits);
-        /* A range without instances becomes part of the previous block. */
-        ok = n == 0 && i > 0 ? buf_ok(&text)
-                             : list_add_range(&updated, range[0], &text, offset, &splits);
+        /* A range without instances becomes part of the previous block of its part. */
+        ok = n == 0 && range[0].len > 1
+                 ? buf_ok(&text)
+                 : list_add_range(&updated, range[0], &text, offset, &splits);
     }
     list_blocks_fini(list);
     *list = updated;
@@ -125,23 +156,31 @@ static bool list_update(struct request *r,
     return ok && list_is_reusable(r);
 }
 
-/* Renders all instances to @out. Returns true if @list has received them too. */
+/* Renders all instances to @out, with a new zone decision. Returns true if @cached has received
+ * them too, which needs @is_kept. */
 static bool list_render_all(struct request *r,
                             const struct api_instance_list *source,
                             struct buf *out,
-                            struct list_blocks *list)
+                            struct cached_list *cached,
+                            bool is_kept)
 {
     struct buf splits = BUF_INIT;
+    if (source->decide != NULL) {
+        (void)source->decide(source->arg, &cached->decision, NULL); /* only an update can fail */
+    }
     buf_add_char(out, '[');
-    const size_t offset = out->len;
-    const struct slice all[2] = {no_key, no_key};
-    const unsigned n = list_render_range(r, source, all, BLOCK_INSTANCES, out, &splits);
-    const bool added = list != NULL && n >= CACHED_INSTANCES_MIN && list_is_reusable(r) &&
-                       out->len < list_cache_bytes_max(r->loop->lists) &&
-                       list_add_range(list, no_key, out, offset, &splits);
+    for (size_t part = 0; part < list_count_parts(source, cached); part++) {
+        const size_t offset = out->len;
+        const struct slice all[2] = {slice_of(&list_parts[part], 1), no_key};
+        buf_reset(&splits);
+        const unsigned n = list_render_range(r, source, all, BLOCK_INSTANCES, out, &splits);
+        is_kept = is_kept && n >= CACHED_INSTANCES_MIN && list_is_reusable(r) &&
+                  out->len < list_cache_bytes_max(r->loop->lists) &&
+                  list_add_range(&cached->list, all[0], out, offset, &splits);
+    }
     buf_add_char(out, ']');
     buf_fini(&splits);
-    return added;
+    return is_kept;
 }
 
 /* Gives the response its gzip encoding, if a client of the loop may want it. The loop leaves much
@@ -172,11 +211,11 @@ void api_render_instances(struct api_req *pub,
 {
     struct request *r = request_of(pub);
     const struct slice key = r->long_read != NULL ? r->long_read->key : r->shared_name;
+    struct cached_list cached = {0};
     if (key.len == 0 || reg_change_position(pub->reader) == 0) {
-        (void)list_render_all(r, source, out, NULL); /* there is no list to receive them */
+        (void)list_render_all(r, source, out, &cached, false); /* it adds no blocks */
         return;
     }
-    struct cached_list cached = {0};
     bool current =
         list_cache_take(r->loop->lists, key, &cached) && list_mark_outdated(r, source, &cached) &&
         list_update(r, source, &cached.list, MIN(out->max, list_cache_bytes_max(r->loop->lists)));
@@ -185,7 +224,7 @@ void api_render_instances(struct api_req *pub,
         list_blocks_write(&cached.list, out);
     } else {
         list_blocks_fini(&cached.list);
-        current = list_render_all(r, source, out, &cached.list);
+        current = list_render_all(r, source, out, &cached, true);
     }
     if (!current) {
         list_blocks_fini(&cached.list);

@@ -20,7 +20,7 @@ struct list_block {
 
 /* A list of zeros is empty. */
 struct list_blocks {
-    VECTOR(struct list_block *) blocks; /* sorted by key; the first key is empty */
+    VECTOR(struct list_block *) blocks; /* sorted by key */
 };
 
 /* Appends a block with copies of @first_key and @json. Returns false if memory is exhausted. */

@@ -6,12 +6,14 @@
 #define API_HTTP_READ_LIST_CACHE_H_
 
 #include "api/http/read/list_blocks.h"
+#include "registry/zones/zone_decision.h"
 
 struct list_cache;
 
 struct cached_list {
     struct list_blocks list;
     uint64_t position; /* reg_change_position() of the read that it shows */
+    struct zone_decision decision;
 };
 
 /* Returns NULL if memory is exhausted. */

@@ -95,6 +95,33 @@ def test_updated_instance_lists_equal_new_ones(server, client_agent, rng, throug
             assert read(reader, path, rng.random() < 0.7) == read_anew(leader, path), path
 
 
+@pytest.mark.parametrize("through_agent", [False, True])
+def test_updated_lists_follow_the_zone_rule(server, client_agent, rng, through_agent):
+    """The zone a loses its instances to b and regains them, and one instance opts out."""
+    leader = server()
+    reader = client_agent(leader) if through_agent else leader
+    paths = [f"/v1/health/service/web?zone={zone}" for zone in ("a", "a&passing", "b", "none")]
+
+    def move(numbers, zone, aware="true"):
+        meta = {"zone": zone, "zone-aware": aware}
+        services = [{"ID": f"i{number}", "Service": "web", "Meta": meta} for number in numbers]
+        operations = [{"Verb": "set", "Node": leader.name, "Service": each} for each in services]
+        leader.put("/v1/txn", [{"Service": operation} for operation in operations])
+
+    numbers = rng.sample(range(180), 180)
+    for start, zone in ((0, "a"), (60, "b"), (120, "c")):
+        move(numbers[start : start + 60], zone)
+    steps = [(numbers[n : n + 4], zone, "true") for zone in "ba" for n in range(0, 44, 4)]
+    sizes = set()
+    for step in (*steps, ([7], "c", "false"), ([8], "c", "true"), ([7], "c", "true")):
+        move(*step)
+        for path in paths:
+            result = read(reader, path, rng.random() < 0.5)
+            assert result == read_anew(leader, path), (path, step)
+            sizes.add(len(json.loads(result[2])))
+    assert {180, 56, 32} <= sizes
+
+
 def test_a_blocking_query_gets_the_updated_list(server, rng):
     leader, path = server(), LOOKUPS[0]
     fill(leader, rng)

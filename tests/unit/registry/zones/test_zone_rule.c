@@ -105,6 +105,39 @@ static void random_services_keep_the_properties_of_the_rule(void **state)
     }
 }
 
+/* The changes are directed against the result: the caller's zone shrinks, or it gets company. */
+static void the_result_survives_the_reported_number_of_changes(void **state)
+{
+    (void)state;
+    enum { COUNT = 120, SERVICES = 3000 };
+    struct rng rng;
+    size_t changes = 0;
+    seed_from_environment(&rng);
+    for (int round = 0; round < SERVICES; round++) {
+        struct zone_member members[COUNT];
+        const uint64_t local_percent = rng_below(&rng, 50);
+        const uint64_t others = 1 + rng_below(&rng, ZONES - 2);
+        for (size_t i = 0; i < COUNT; i++) {
+            const bool is_local = rng_below(&rng, 100) < local_percent;
+            const size_t zone = is_local ? 1 : i < 3 ? ZONES - 1 : 2 + rng_below(&rng, others);
+            members[i] = (struct zone_member){slice_str(zone_names[zone]), i % 4 == 0 ? 0 : 2};
+        }
+        const struct zone_share share = zone_rule(members, COUNT, SLICE_LIT("a"));
+        const struct slice from = slice_str(zone_names[1 + rng_below(&rng, ZONES - 1)]);
+        size_t left = share.changes_max;
+        for (size_t i = 0; i < COUNT && left > 0; i++) {
+            if (slice_eq(members[i].zone, from) && (share.preferred || !slice_is(from, "a"))) {
+                members[i].zone = slice_str(&"zzzzzzzz"[share.preferred ? 8 : left % 8]);
+                members[i].weight = round % 2 == 0 ? share.weight_max : 0;
+                left--;
+                changes++;
+            }
+        }
+        assert_int_equal(zone_rule(members, COUNT, SLICE_LIT("a")).preferred, share.preferred);
+    }
+    assert_true(changes > SERVICES);
+}
+
 static void a_tally_scales_weights_by_warm_up_and_ignores_negative_ones(void **state)
 {
     (void)state;
@@ -158,6 +191,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_rule_prefers_a_zone_with_half_of_an_even_share),
         cmocka_unit_test(random_services_keep_the_properties_of_the_rule),
+        cmocka_unit_test(the_result_survives_the_reported_number_of_changes),
         cmocka_unit_test(a_tally_scales_weights_by_warm_up_and_ignores_negative_ones),
         cmocka_unit_test(the_longest_known_prefix_selects_the_zone),
     };
