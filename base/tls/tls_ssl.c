@@ -345,6 +345,10 @@ int tls_read(struct tls *t,
              struct buf *out,
              struct errmsg *e)
 {
+    if (in->len == 0 && size > 0 && tls_ready(t) && tls_is_idle(t) &&
+        SSL_get_shutdown(t->ssl) == 0) {
+        return E_AGAIN; /* OpenSSL would allocate a buffer to find that out */
+    }
     t->in = *in;
     t->out = out;
     ERR_clear_error();

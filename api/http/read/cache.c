@@ -10,7 +10,7 @@
 #include "base/intrusive/hash_table.h"
 #include "base/rand.h"
 
-enum { BUCKETS_MAX = 4096 }; /* 32 KiB; with 16 MiB of small answers a chain is some 8 long */
+enum { BUCKETS_MAX = 32768 }; /* 256 KiB; about one for each small response in 16 MiB */
 
 struct entry {
     struct hash_node node;
