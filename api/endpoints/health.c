@@ -270,21 +270,16 @@ static bool health_list_decide(void *arg, struct zone_decision *decision, const 
 {
     struct health_list *list = arg;
     struct api_req *r = list->r;
-    list->zone = slice_of(NULL, 0);
-    if (changed == NULL || !decision->is_aware) {
-        if (!zone_service_is_aware(r->reader, r->tail)) {
-            *decision = (struct zone_decision){.is_aware = false};
-            return true;
-        }
-        if (changed != NULL) {
-            return false;
-        }
-        *decision = health_list_tally(list, api_caller_zone(r));
-    } else if (!zone_decision_holds(decision, r->reader, api_caller_zone(r), buf_slice(changed))) {
-        return false;
+    const struct zone_decision old = *decision;
+    if (changed == NULL || !old.is_aware ||
+        !zone_decision_holds(decision, r->reader, api_caller_zone(r), buf_slice(changed))) {
+        *decision = zone_service_is_aware(r->reader, r->tail)
+                        ? health_list_tally(list, api_caller_zone(r))
+                        : (struct zone_decision){.is_aware = false};
     }
-    list->zone = decision->share.preferred ? api_caller_zone(r) : list->zone;
-    return true;
+    const bool preferred = decision->share.preferred;
+    list->zone = preferred ? api_caller_zone(r) : slice_of(NULL, 0);
+    return preferred == old.share.preferred && (!preferred || decision->zone_hash == old.zone_hash);
 }
 
 /* Renders @instance if it is outside the preferred zone (@remote), or if it is not. */

@@ -103,7 +103,7 @@ void near_render_instances(struct near *n,
     }
     struct zone_decision decision = {.is_aware = false};
     if (!foreign && list->decide != NULL) {
-        (void)list->decide(list->arg, &decision, NULL); /* only an update can fail */
+        (void)list->decide(list->arg, &decision, NULL); /* all instances follow */
     }
     const bool has_remote = decision.share.preferred && list->render_remote != NULL;
     n->active = n->active || has_remote;

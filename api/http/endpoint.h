@@ -358,8 +358,8 @@ struct api_instance_list {
     struct slice service;
     api_instance_fn *render;
     void *arg;
-    /* Optional: runs first. If @changed is NULL, it sets *@decision. Otherwise it returns false
-     * unless *@decision still holds after the changes of these instances. */
+    /* Optional: runs first. It updates *@decision for the instances in @changed, or for all if
+     * that is NULL. Returns false if another zone is preferred than before. */
     bool (*decide)(void *arg, struct zone_decision *decision, const struct buf *changed);
     /* Optional: if a zone is preferred, its elements follow all those of @render. */
     api_instance_fn *render_remote;

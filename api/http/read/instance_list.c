@@ -99,7 +99,7 @@ static bool list_is_reusable(const struct request *r)
 }
 
 /* Marks the blocks with a changed instance. Returns false if the changes are not known, or if they
- * may affect the zone decision. */
+ * affect the zone decision. */
 static bool list_mark_outdated(struct request *r,
                                const struct api_instance_list *source,
                                struct cached_list *cached)
@@ -166,7 +166,7 @@ static bool list_render_all(struct request *r,
 {
     struct buf splits = BUF_INIT;
     if (source->decide != NULL) {
-        (void)source->decide(source->arg, &cached->decision, NULL); /* only an update can fail */
+        (void)source->decide(source->arg, &cached->decision, NULL); /* all instances follow */
     }
     buf_add_char(out, '[');
     for (size_t part = 0; part < list_count_parts(source, cached); part++) {
