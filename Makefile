@@ -158,7 +158,7 @@ $(B)/rollcall $(B)/sim: $(B)/%: $(B)/obj/%
 	$(Q)cp -f $< $@
 $(B)/bench-load: $(wildcard tests/bench/load*.c tests/bench/load.h) | deps
 	@mkdir -p $(@D)
-	$(Q)$(CC) $(filter-out -MMD -MP,$(BASE_CFLAGS)) -O2 $(filter %.c,$^) -o $@
+	$(Q)$(CC) $(filter-out -MMD -MP,$(BASE_CFLAGS)) -O2 $(filter %.c,$^) -o $@ -lssl -lcrypto
 # What one part takes, without a server around it: build/bench-acl, build/bench-dns, build/bench-hold.
 $(B)/bench-hold $(B)/bench-history $(B)/bench-console: $(B)/obj/tests/bench/hold_kit.o $(B)/obj/tests/bench/hold_seeds.o \
 		$(B)/obj/tests/bench/hold_restore.o

@@ -19,6 +19,7 @@ from tests.bench.kit import (
     register,
     timed_start,
 )
+from tests.bench.rounds import BRIEFLY, alternate, checked, ratio
 from tests.support.ports import free_ports
 
 CASES = []
@@ -81,7 +82,7 @@ def ref_disk(bench, name, target):
 
 @case("ref-nginx", "(reference)")
 def ref_nginx(bench, name, target):
-    """nginx `return 200`, where it is installed."""
+    """CPU time of nginx for `return 200`, beside that of health/service with 3 instances."""
     nginx = shutil.which("nginx") or shutil.which("nginx", path="/usr/sbin")
     if nginx is None:
         return [Row(name, target, figure="not installed")]
@@ -101,12 +102,21 @@ def ref_nginx(bench, name, target):
         time.sleep(0.5)
         with open(f"/proc/{proc.pid}/task/{proc.pid}/children") as f:
             workers = f.read().split()
-        before = cpu_s(*workers)
-        r = bench.load(
-            "http", "-a", port, "-c", 32, "-u", "/", "-e", "true", "-w", 0, "-d", bench.seconds
-        )
-        r["cpu_us"] = (cpu_s(*workers) - before) * 1e6 / max(r["ops"], 1)
-        return [Row.of(name, target, r)]
+
+        def cpu_us(port, path, *pids):
+            before = cpu_s(*pids)
+            r = bench.load("http", "-a", port, "-c", 32, "-u", path, *BRIEFLY, "-w", 0)
+            return (cpu_s(*pids) - before) * 1e6 / checked(r, "ops")
+
+        with bench.server() as s:
+            instances(s, 3)
+            path = "/v1/health/service/web?passing"
+            loads = {
+                f"{name}-rollcall": lambda: cpu_us(s.http_port, path, s.process.pid),
+                f"{name}-nginx": lambda: cpu_us(port, "/", *workers),
+            }
+            ours, theirs = alternate(bench, loads, "µs").values()
+        return [ours, theirs, ratio(f"{name}-vs-nginx", theirs, ours, target)]
     finally:
         proc.terminate()
         proc.wait()

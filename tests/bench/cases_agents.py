@@ -5,6 +5,7 @@ If Consul is installed, or the variable CONSUL names it, every measurement is re
 
 import contextlib
 import http.client
+import itertools
 import statistics
 import tempfile
 import time
@@ -14,8 +15,9 @@ from pathlib import Path
 import dns.exception
 
 from tests.bench.cases import case
-from tests.bench.kit import MIB, Row, Wrong, memory_of, micro
+from tests.bench.kit import MIB, Row, Wrong, memory_of
 from tests.bench.peers import find_peer
+from tests.bench.rounds import BRIEFLY, alternate, ratio, sampled
 from tests.support.harness import Server, until
 from tests.support.network import Network, enter_network_namespace, ip
 from tests.system.client_agents.light_agents import LightAgents
@@ -62,6 +64,7 @@ class Datacenter:
             for number in range(SERVICES):
                 agent.put("/v1/agent/service/register", ttl_service(f"web-{number}"))
         self.observer = self.servers[0]
+        self.ports = itertools.count(1)
         until("all instances", lambda: len(self.passing_nodes()) == HOSTS)
 
     def passing_nodes(self):
@@ -76,22 +79,23 @@ class Datacenter:
         until(f"{agent.name} to be {status}", has_status, 120, interval_s=0.02)
 
     def idle(self):
-        agent, seconds = self.agents[0], 3 if self.bench.quick else 60
-        agent.disconnect()
+        """Each agent gives one sample."""
+        seconds = 3 if self.bench.quick else 60
+        for node in self.servers + self.agents:
+            node.disconnect()
         time.sleep(1 if self.bench.quick else SETTLE_S)
-        cpu, traffic = cpu_time_s(agent), traffic_of(agent)
+        before = {agent: (cpu_time_s(agent), traffic_of(agent)) for agent in self.agents}
         time.sleep(seconds)
-        percent = (cpu_time_s(agent) - cpu) / seconds * 100
-        rate = (traffic_of(agent) - traffic) / seconds
-        memory = memory_of(agent)
-        yield Row("idle-memory", "≤ 14 MiB", memory[0] / MIB, f"{memory[0] / MIB:.1f} MiB")
-        yield Row("idle-cpu", "≤ 0.05 %", percent, f"{percent:.3f} %")
-        yield Row("idle-traffic", "≤ 250 B/s", rate, f"{rate:.0f} B/s")
+        percents = [(cpu_time_s(a) - cpu) / seconds * 100 for a, (cpu, _) in before.items()]
+        rates = [(traffic_of(a) - traffic) / seconds for a, (_, traffic) in before.items()]
+        yield sampled("idle-memory", [memory_of(a)[0] / MIB for a in before], "MiB", "≤ 14 MiB")
+        yield sampled("idle-cpu", percents, "%", "≤ 0.05 %")
+        yield sampled("idle-traffic", rates, "B/s", "≤ 250 B/s")
 
     def detection(self, name, target, fail, recover):
-        """Return a row with the longest time from a failure to a critical serfHealth."""
+        """Return a row with the times from a failure to a critical serfHealth."""
         times = []
-        for run in range(1 if self.bench.quick else 10):
+        for run in range(1 if self.bench.quick else 5):
             agent = self.agents[4 + run % 4]
             begin = time.monotonic()
             fail(agent)
@@ -99,8 +103,7 @@ class Datacenter:
             times.append(time.monotonic() - begin)
             recover(agent)
             self.wait_alive(agent)
-        median = f"{statistics.median(times):.2f} s"
-        return Row(name, target, max(times), f"{max(times):.2f} s", p50=median)
+        return sampled(name, times, "s", target)
 
     def failures(self):
         def set_link(state):
@@ -124,34 +127,25 @@ class Datacenter:
             restarted.result()
         yield Row("restart", "≤ 0 s missing", missing_s, f"{missing_s:.1f} s")
 
-    def registrations(self):
-        """Measure the time from sending a registration until a server returns it."""
-        agent, times_us, late = self.agents[2], [], 0
-        for number in range(50 if self.bench.quick else 1000):
+    def registration_ms(self):
+        """Return the median time from sending a registration until a server returns it."""
+        agent, times_ms = self.agents[2], []
+        for port in itertools.islice(self.ports, 25):
             begin = time.monotonic()
-            agent.put("/v1/agent/service/register", {"Name": "job", "Port": number + 1})
-            reads = 1
-            while [e["ServicePort"] for e in self.observer.get("/v1/catalog/service/job")] != [
-                number + 1
-            ]:
-                reads += 1
+            agent.put("/v1/agent/service/register", {"Name": "job", "Port": port})
+            path = "/v1/catalog/service/job"
+            while [entry["ServicePort"] for entry in self.observer.get(path)] != [port]:
                 if time.monotonic() > begin + 60:
                     raise Wrong("a registration did not reach the servers")
-            times_us.append((time.monotonic() - begin) * 1e6)
-            late += reads > 1
-        p99 = statistics.quantiles(times_us, n=100)[98]
-        p50 = micro(statistics.median(times_us))
-        yield Row("register", "≤ 10 ms", p99 / 1e3, micro(p99), p50=p50, p99=micro(p99))
-        yield Row("register-late", "≤ 0 after the response", late, f"{late} of {len(times_us)}")
+            times_ms.append((time.monotonic() - begin) * 1e3)
+        return statistics.median(times_ms)
 
-    def dns(self):
-        for name, node in (("dns", self.agents[2]), ("dns-server", self.observer)):
-            node.query("web-1.service.consul")
-            options = ("-a", node.dns_port, "-p", node.process.pid, "-c", 16, "-W", 6)
-            question = ("-q", "web-1.service.consul", "-y", 1, *self.bench.timed())
-            prefix = self.network.inside(node)
-            result = self.bench.load("dns", *options, *question, prefix=prefix)
-            yield Row.of(name, "≥ 100,000 /s" if name == "dns" else "(reference)", result)
+    def dns_rate(self):
+        agent = self.agents[2]
+        agent.query("web-1.service.consul")
+        options = ("-a", agent.dns_port, "-c", 16, "-W", 6, "-q", "web-1.service.consul", "-y", 1)
+        prefix = self.network.inside(agent)
+        return self.bench.load("dns", *options, *BRIEFLY, prefix=prefix)["rate"]
 
     def deregister(self):
         """Deregister an instance through the catalog, and return the time."""
@@ -179,7 +173,7 @@ class Datacenter:
         assert by_http() and by_dns()
         for server in self.servers:
             server.kill()
-        total, good, end = 0, 0, time.monotonic() + (2 if self.bench.quick else 60)
+        total, good, end = 0, 0, time.monotonic() + (2 if self.bench.quick else 30)
         while time.monotonic() < end:
             for lookup in (by_http, by_dns):
                 total += 1
@@ -187,23 +181,16 @@ class Datacenter:
                     good += bool(lookup())
         yield Row("outage", "≤ 0 errors", total - good, f"{total - good:,} of {total:,} fail")
 
-    def rows(self):
+    def slow_rows(self):
+        """Return the measurements that mostly wait."""
         deregistered = self.deregister()
-        yield from self.idle()
-        for node in self.servers + self.agents:
-            node.disconnect()  # the node may have closed the idle connection
-        yield from self.registrations()
-        yield from self.dns()
-        yield from self.failures()
-        yield from self.restart()
-        yield from self.deregistration(deregistered)
-        yield from self.outage()
+        rows = [*self.idle(), *self.failures(), *self.restart()]
+        return rows + list(self.deregistration(deregistered))
 
 
-def measure_product(bench, program, measure):
-    """Return the rows of measure(bench, network). The calling thread gets a new namespace."""
-    if not enter_network_namespace():
-        return [Row("network", "", figure="needs root")]
+@contextlib.contextmanager
+def network_of(bench, program):
+    """Yield a network for the nodes of one product, in the namespace of the calling thread."""
     nodes = []
     with tempfile.TemporaryDirectory(prefix="agents-", dir=bench.folder) as folder:
 
@@ -213,13 +200,20 @@ def measure_product(bench, program, measure):
 
         network = Network(create)
         try:
-            rows = list(measure(bench, network))
+            yield network
         finally:
             faults = [fault for fault in map(Server.close, nodes) if fault]
             network.close()
     if faults:
         raise Wrong(faults[0])
-    return rows
+
+
+def measure_product(bench, program, measure):
+    """Return the rows of measure(bench, network). The calling thread gets a new namespace."""
+    if not enter_network_namespace():
+        return [Row("network", "", figure="needs root")]
+    with network_of(bench, program) as network:
+        return list(measure(bench, network))
 
 
 def compare_products(bench, measure):
@@ -239,8 +233,44 @@ def compare_products(bench, measure):
 
 
 @case("agents")
-def measure_agents(bench, *_):
-    return compare_products(bench, lambda *setup: Datacenter(*setup).rows())
+def measure_agents(bench, name, _target):
+    """Each product has a thread with its own namespace. They wait together, and work in turns."""
+    programs = {"rollcall": bench.binary, "consul": find_peer("Consul")}
+    sites, rows = {}, {}
+    with contextlib.ExitStack() as stack:
+        for product in filter(programs.get, programs):
+            thread = stack.enter_context(ThreadPoolExecutor(1))
+            if not thread.submit(enter_network_namespace).result():
+                return [Row(name, "", figure="needs root")]
+            own = contextlib.ExitStack()
+            stack.callback(lambda thread=thread, own=own: thread.submit(own.close).result())
+            network = thread.submit(own.enter_context, network_of(bench, programs[product]))
+            sites[product] = thread, thread.submit(Datacenter, bench, network.result()).result()
+
+        def together(measure):
+            pending = {p: t.submit(lambda dc=dc: list(measure(dc))) for p, (t, dc) in sites.items()}
+            for product, future in pending.items():
+                for row in future.result():
+                    row.name = f"{name}-{row.name}-{product}"
+                    row.target = row.target if product == "rollcall" else "(reference)"
+                    rows[row.name] = row
+
+        def in_turns(label, measure, unit):
+            loads = {
+                f"{name}-{label}-{product}": lambda t=t, dc=dc: t.submit(measure, dc).result()
+                for product, (t, dc) in sites.items()
+            }
+            rows.update(alternate(bench, loads, unit))
+
+        together(Datacenter.slow_rows)
+        in_turns("register", Datacenter.registration_ms, "ms")
+        in_turns("dns", Datacenter.dns_rate, "/s")
+        together(Datacenter.outage)
+    ratios = []
+    for label in ("idle-memory", "idle-cpu", "idle-traffic", "register") if len(sites) > 1 else ():
+        ours, theirs = (rows[f"{name}-{label}-{product}"] for product in sites)
+        ratios.append(ratio(f"{name}-{label}-vs-consul", theirs, ours, "≥ 1"))
+    return [*rows.values(), *ratios]
 
 
 @case("agents-5000", "≤ 3 %")

@@ -18,49 +18,32 @@ from tests.bench.kit import (
     register,
     timed_start,
 )
+from tests.bench.rounds import alternate, checked, ratio
 from tests.support.harness import until
 from tests.support.ports import free_ports
 
 
-@case("watch-8000", "≤ 80 ms")
+@case("watch-8000", "≤ 1.2")
 def watch(bench, name, target):
-    """The rate column holds the median over the rounds of the time from sending the change to the
-    last wake; p50 and p99 are over all wakes."""
+    """The time from sending a change until the last watcher has its response, beside the time for
+    the same responses from threads that only call write()."""
+    path, body = "/v1/health/service/web?passing", json.dumps(registration(0, tag="{n}"))
     with bench.server() as s:
         instances(s, 3)
-        r = bench.load(
-            "watch",
-            "-a",
-            s.http_port,
-            "-p",
-            s.process.pid,
-            "-c",
-            8000,
-            "-r",
-            3 if bench.quick else 9,
-            "-u",
-            "/v1/health/service/web?passing",
-            "-U",
-            "/v1/catalog/register",
-            "-b",
-            json.dumps(registration(0, tag="{n}")),
-        )
-        row = Row.of(name, target, r, s)
-        response = s.request("GET", "/v1/health/service/web?passing")
-    row.value = r["last_ms_median"]
-    row.figure = f"{r['last_ms_median']:.0f} ms" + (" FAIL" if row.wrong else "")
-    return [
-        row,
-        bare_writes(bench, name + "-kernel", len(response.body) + len(str(response.headers))),
-    ]
+        response = s.request("GET", path)
+        length = len(response.body) + len(str(response.headers))
 
+        def watchers():
+            options = ("-a", s.http_port, "-u", path, "-U", "/v1/catalog/register", "-b", body)
+            return checked(bench.load("watch", *options, "-c", 8000, "-r", 3), "last_ms_median")
 
-def bare_writes(bench, name, length):
-    """The time for the same responses from threads that only call write()."""
-    options = ("-c", 8000, "-r", 3 if bench.quick else 9, "-t", min(os.cpu_count(), 16))
-    r = bench.load("wake", "-a", free_ports(1)[0], "-l", length, *options)
-    ms = r["p50_us"] / 1e3
-    return Row(name, "(reference)", value=ms, figure=f"{ms:.0f} ms", wrong=r["error"])
+        def bare_writes():
+            options = ("-a", free_ports(1)[0], "-l", length, "-t", min(os.cpu_count(), 16))
+            return checked(bench.load("wake", *options, "-c", 8000, "-r", 3), "p50_us") / 1e3
+
+        loads = {name: watchers, f"{name}-kernel": bare_writes}
+        ours, limit = alternate(bench, loads, "ms", 11).values()
+    return [ours, limit, ratio(f"{name}-to-kernel", ours, limit, target)]
 
 
 def checked_put(bench, server):

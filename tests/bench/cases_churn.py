@@ -2,73 +2,95 @@
 
 from __future__ import annotations
 
-import statistics
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from contextlib import ExitStack
+from functools import partial
 
 from tests.bench.cases import case
-from tests.bench.kit import Bench, Row, Wrong, micro
+from tests.bench.kit import Bench, Row, Wrong
+from tests.bench.rounds import alternate, checked
 from tests.support.harness import Server
 
 INSTANCES, CHANGES_PER_S, WRITERS = 1000, 100, 8
-Load = Callable[[Bench, Server], dict[str, Any]]
+Load = Callable[[Bench, Server], float]
 
-HEALTH = "/v1/health/service/web?passing"
-
-
-def register(server: Server, number: int, tag: str) -> None:
-    """Register one of the instances. Their health list has about 1.4 MB."""
-    address = f"10.1.{number // 250}.{number % 250 + 1}"
-    instance = {"ID": f"web-{number}", "Name": "web", "Address": address, "Port": 8080}
-    check = {"TTL": "1h", "Status": "passing"}
-    server.put("/v1/agent/service/register", instance | {"Tags": [tag], "Check": check})
+TIMED = ("-w", 0.1, "-d", 0.6)
+HEALTH = "/v1/health/service/web"
+# The metadata of the instances. They are in three zones, and the caller is in one of them.
+KINDS = {"plain": {}, "zones": {"zone-aware": "true"}, "warmup": {"warmup": "1h"}}
 
 
-def with_changes(bench: Bench, server: Server, load: Load) -> dict[str, Any]:
-    """Apply the load while the instances get new tags, one after another."""
-    with ThreadPoolExecutor(WRITERS + 1) as pool:
-        result, begin, writes = pool.submit(load, bench, server), time.monotonic(), []
-        while not result.done():
-            writes.append(pool.submit(register, server, len(writes) % INSTANCES, str(begin)))
-            time.sleep(max(0, begin + len(writes) / CHANGES_PER_S - time.monotonic()))
-        late = sum(not write.done() for write in writes)
-        for write in writes:
-            write.result()
-    if late > len(writes) / 20 and not bench.quick:
-        raise Wrong(f"{late} of {len(writes)} changes were late")
-    return result.result()
+class Service:
+    def __init__(self, server: Server, meta: dict[str, str]) -> None:
+        self.server, self.meta, self.changes = server, meta, INSTANCES
+        self.late = 0  # changes that were unfinished at the end of their round
+        for change in range(INSTANCES):
+            self.register(change)
+
+    def register(self, change: int) -> None:
+        """Give one of the instances a new tag. Their health list has about 1.4 MB."""
+        number = change % INSTANCES
+        address = f"10.1.{number // 250}.{number % 250 + 1}"
+        instance = {"ID": f"web-{number}", "Name": "web", "Address": address, "Port": 8080}
+        instance |= {"Tags": [str(change)], "Meta": self.meta | {"zone": "abc"[number % 3]}}
+        check = {"TTL": "1h", "Status": "passing"}
+        self.server.put("/v1/agent/service/register", instance | {"Check": check})
+
+    def share(self, bench: Bench, load: Load) -> float:
+        """Return the rate with changes, in percent of the rate without them."""
+        quiet = load(bench, self.server)
+        with ThreadPoolExecutor(WRITERS + 1) as pool:
+            busy, begin = pool.submit(load, bench, self.server), time.monotonic()
+            writes = []
+            while not busy.done():
+                writes.append(pool.submit(self.register, self.changes))
+                self.changes += 1
+                time.sleep(max(0, begin + len(writes) / CHANGES_PER_S - time.monotonic()))
+            self.late += sum(not write.done() for write in writes)
+            for write in writes:
+                write.result()
+        self.server.disconnect()  # a later thread could find a connection that has timed out
+        return busy.result() / quiet * 100
 
 
-def churn_case(kind: str, percent: int, load: Load) -> None:
-    @case(f"churn-{kind}", f"≥ {percent} %")
-    def measure(bench: Bench, name: str, target: str) -> list[Row]:
-        with bench.server() as server:
-            for number in range(INSTANCES):
-                register(server, number, "first")
-            pairs = [
-                (load(bench, server), with_changes(bench, server, load))
-                for _ in range(1 if bench.quick else 3)
-            ]
-        for result in (result for pair in pairs for result in pair):
-            if result["errors"]:
-                raise Wrong(result["error"])
-        share = statistics.median(busy["rate"] / quiet["rate"] * 100 for quiet, busy in pairs)
-        quiet, busy = pairs[-1]
-        figure = f"{share:.0f} % of {quiet['rate']:,.0f} /s"
-        return [Row(name, target, share, figure, micro(busy["p50_us"]), micro(busy["p99_us"]))]
+def dns_load(record_type: int, bench: Bench, server: Server) -> float:
+    question = ("-q", "web.service.consul", "-y", record_type, "-c", 16, "-W", 6)
+    return checked(bench.load("dns", "-a", server.dns_port, *question, *TIMED))
 
 
-def dns_load(record_type: int) -> Load:
-    def load(bench: Bench, server: Server) -> dict[str, Any]:
-        question = ("-q", "web.service.consul", "-y", record_type, "-c", 16, "-W", 6)
-        return dict(bench.load("dns", "-a", server.dns_port, *question, *bench.timed()))
-
-    return load
+def http_load(options: tuple[str, ...], bench: Bench, server: Server) -> float:
+    return checked(bench.load("http", "-a", server.http_port, "-c", 32, *options, *TIMED))
 
 
-churn_case("dns-a", 80, dns_load(1))
-churn_case("dns-srv", 80, dns_load(33))
-churn_case("health", 50, lambda bench, s: bench.http(s, 32, HEALTH))
-churn_case("health-gzip", 50, lambda bench, s: bench.http(s, 32, HEALTH, "-z"))
+# Each load has the percentage that it should keep.
+LOADS: dict[str, tuple[int, Load]] = {
+    "dns-a": (80, partial(dns_load, 1)),
+    "dns-srv": (80, partial(dns_load, 33)),
+    "health": (50, partial(http_load, ("-u", HEALTH + "?passing"))),
+    "health-gzip": (50, partial(http_load, ("-u", HEALTH, "-H", "Accept-Encoding: gzip"))),
+}
+
+
+@case("churn")
+def churn(bench: Bench, name: str, _target: str) -> list[Row]:
+    rows = []
+    with ExitStack() as stack:
+        config = {"locality": {"zone": "a"}}
+        services = {
+            kind: Service(stack.enter_context(bench.server(config)), meta)
+            for kind, meta in KINDS.items()
+        }
+        for label, (percent, load) in LOADS.items():
+            shares = {
+                f"{name}-{label}-{kind}": partial(service.share, bench, load)
+                for kind, service in services.items()
+            }
+            for row in alternate(bench, shares, "%", 15).values():
+                row.target = f"≥ {percent} %"
+                rows.append(row)
+    for service in services.values():
+        if service.late > (service.changes - INSTANCES) / 20 and not bench.quick:
+            raise Wrong(f"{service.late} of {service.changes - INSTANCES} changes were late")
+    return rows

@@ -15,6 +15,7 @@ from tests.bench.kit import (
     Row,
     micro,
 )
+from tests.bench.rounds import BRIEFLY, alternate, checked, ratio
 from tests.support.harness import until
 from tests.support.ports import free_ports
 
@@ -123,36 +124,25 @@ class Knot:
         shutil.rmtree(self.dir, ignore_errors=True)
 
 
-def median_run(runs):
-    """Return a run with errors, or else the one with the median CPU time."""
-    failed = [run for run in runs if run["errors"]]
-    return failed[0] if failed else sorted(runs, key=lambda run: run["cpu_us"])[len(runs) // 2]
-
-
 def beside_knot(kind, count, qtype, question, *expect):
-    """Both servers get the load in turns. Each one's row is its run with the median CPU time."""
-
-    @case(f"knot-{kind}", "≤ 1")
+    @case(f"knot-{kind}", "≥ 1")
     def measure(bench, name, target):
-        """Rates of Rollcall and Knot, then the quotient of their CPU time for a query."""
+        """The CPU time for a query, and Knot's divided by Rollcall's."""
         if shutil.which("knotd") is None:
             return [Row(name, target, figure="no knotd")]
-        args = ("-c", 16, "-W", 6, "-E", 4096, "-q", question, "-y", qtype, *expect)
-        args += ("-w", 0.2, "-d", bench.seconds / 5)
+        args = ("-c", 16, "-W", 6, "-E", 4096, "-q", question, "-y", qtype, *expect, *BRIEFLY)
+
+        def cpu_us(port, pid):
+            return lambda: checked(bench.load("dns", "-a", port, "-p", pid, *args), "cpu_us")
+
         with bench.server() as s, Knot(bench, count) as k:
             instances(s, count)
-            servers = ((s.dns_port, s.process.pid), (k.port, k.proc.pid))
-            turns = [
-                [bench.load("dns", "-a", port, "-p", pid, *args) for port, pid in servers]
-                for _ in range(1 if bench.quick else 7)
-            ]
-            ours, theirs = (median_run(runs) for runs in zip(*turns, strict=True))
-            rows = [Row.of(f"{name}-ours", "≥ 100,000 /s", ours, s)]
-            rows.append(Row.of(f"{name}-knot", "(reference)", theirs))
-        if not any(row.wrong for row in rows):
-            quotient = ours["cpu_us"] / theirs["cpu_us"]
-            rows.append(Row(f"{name}-cpu", target, value=quotient, figure=f"{quotient:.2f}"))
-        return rows
+            loads = {
+                f"{name}-rollcall": cpu_us(s.dns_port, s.process.pid),
+                f"{name}-knot": cpu_us(k.port, k.proc.pid),
+            }
+            ours, theirs = alternate(bench, loads, "µs").values()
+        return [ours, theirs, ratio(f"{name}-vs-knot", theirs, ours, target)]
 
 
 beside_knot("a-3", 3, 1, "web.service.consul", "-l", 3)

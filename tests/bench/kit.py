@@ -243,6 +243,7 @@ class Row:
         self.wrong = wrong
         self.others = None  # share of the machine that other programs took
         self.cpu_us = None  # of one operation
+        self.samples = []  # the value of each round, if there are rounds
 
     @classmethod
     def of(cls, name, target, result, server=None):

@@ -11,9 +11,9 @@
  *     bench-load disk  DIR                   fdatasync after appends of 4 KiB
  *
  * and for all: -c CONNECTIONS, -t THREADS, -w WARM-UP and -d DURATION in seconds, -n COUNT (instead
- * of a duration), -p PID of the server, for http also -R requests a second and -z for gzip.
- * Texts are templates
- * (load.h); a body "@FILE" is read from there. One line of JSON goes to the output; the exit status
+ * of a duration), -p PID of the server, for http also -R requests a second, -H HEADER and -T for
+ * TLS. Texts are templates (load.h);
+ * a body "@FILE" is read from there. One line of JSON goes to the output; the exit status
  * tells whether there is one. */
 #include <pthread.h>
 #include <stdio.h>
@@ -195,8 +195,11 @@ static bool option(struct load_options *o, int letter, const char *arg)
         case 'y':
             o->qtype = number;
             return number > 0 && number < 256;
-        case 'z':
-            o->gzip = true;
+        case 'H':
+            o->header = arg;
+            return true;
+        case 'T':
+            o->tls = true;
             return true;
         default:
             return false;
@@ -227,7 +230,7 @@ int main(int argc, char **argv)
     int letter;
     optind = 2;
     while (argc > 2 &&
-           (letter = getopt(argc, argv, "a:b:c:d:e:E:l:m:n:p:q:r:R:s:t:u:U:w:W:y:z")) != -1) {
+           (letter = getopt(argc, argv, "a:b:c:d:e:E:H:l:m:n:p:q:r:R:s:t:Tu:U:w:W:y:")) != -1) {
         if (letter == '?' || !option(&o, letter, optarg)) {
             return usage();
         }

@@ -33,7 +33,8 @@ struct load_options {
     const char *name;                          /* DNS: template of the question */
     unsigned edns;                             /* size that DNS queries offer; 0: no EDNS */
     unsigned qtype;
-    bool gzip; /* HTTP: send GET requests that accept compressed responses */
+    const char *header; /* HTTP: one more header line, without its line break; may be NULL */
+    bool tls;           /* HTTP: use TLS, without verifying the server */
 };
 
 enum {
@@ -92,10 +93,12 @@ void template_init(struct template *t, const char *format);
 void template_fini(struct template *t);
 /* Write the counters of request @n into @copy, a copy of the text that starts at @copy[0]. */
 void template_number(const struct template *t, char *copy, uint64_t n);
-/* A whole HTTP request as a template. @body may be NULL. */
-void template_request(struct template *t, const char *method, const char *target, const char *body);
-/* The same for a GET that accepts a compressed response. */
-void template_gzip_request(struct template *t, const char *target);
+/* A whole HTTP request as a template. @header and @body may be NULL. */
+void template_request(struct template *t,
+                      const char *method,
+                      const char *target,
+                      const char *header,
+                      const char *body);
 
 /* One HTTP/1.1 response as it arrives. Understands Content-Length only, which is all that the
  * server sends; anything else is malformed. */

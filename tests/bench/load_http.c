@@ -1,5 +1,7 @@
 /* The HTTP closed loop: each connection has one request on its way. */
 #include <errno.h>
+#include <openssl/ssl.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -10,7 +12,8 @@
 #include "tests/bench/load.h"
 
 struct http_conn {
-    int fd; /* -1: at rest */
+    int fd;   /* -1: at rest */
+    SSL *ssl; /* NULL without TLS */
     uint64_t sent_ns;
     struct response response;
 };
@@ -19,6 +22,7 @@ struct http_loop {
     struct worker *w;
     const struct load_options *o;
     int epoll;
+    SSL_CTX *tls;
     struct http_conn *conns;
     unsigned open;
     uint64_t began_ns;
@@ -33,10 +37,49 @@ enum { EVENTS = 64 };
 static void conn_close(struct http_loop *l, struct http_conn *c)
 {
     if (c->fd >= 0) {
+        SSL_free(c->ssl);
+        c->ssl = NULL;
         (void)close(c->fd);
         c->fd = -1;
         l->open--;
     }
+}
+
+/* Waits until a TLS call that returned @rc can be repeated. Returns false if the call failed. */
+static bool tls_wait(const struct http_conn *c, int rc)
+{
+    const int error = SSL_get_error(c->ssl, rc);
+    struct pollfd wait = {.fd = c->fd, .events = error == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT};
+    return (error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE) &&
+           poll(&wait, 1, LOAD_STUCK_MS) == 1;
+}
+
+/* The first write on a TLS connection also performs the handshake. */
+static bool conn_send(const struct http_conn *c, const char *p, size_t n)
+{
+    if (c->ssl == NULL) {
+        return load_send(c->fd, p, n);
+    }
+    int rc;
+    while ((rc = SSL_write(c->ssl, p, (int)n)) <= 0 && tls_wait(c, rc)) {
+    }
+    return rc > 0;
+}
+
+/* Like recv(). It leaves no input in the TLS layer, where epoll would not see it. */
+static ssize_t conn_receive(const struct http_conn *c, char *p, size_t n)
+{
+    if (c->ssl == NULL) {
+        return recv(c->fd, p, n, 0);
+    }
+    size_t total = 0;
+    int rc;
+    do {
+        rc = SSL_read(c->ssl, p + total, (int)(n - total));
+        total += rc > 0 ? (size_t)rc : 0;
+    } while (rc > 0 && SSL_has_pending(c->ssl));
+    errno = SSL_get_error(c->ssl, rc) == SSL_ERROR_WANT_READ ? EAGAIN : EPROTO;
+    return total > 0 ? (ssize_t)total : -1;
 }
 
 /* Wait until it is the turn of request @n, if there is a rate; late ones go at once. */
@@ -64,7 +107,7 @@ static void conn_next(struct http_loop *l, struct http_conn *c, uint64_t now)
     template_number(&l->request, l->out, n);
     response_reset(&c->response);
     c->sent_ns = now;
-    if (!load_send(c->fd, l->out, l->request.len)) {
+    if (!conn_send(c, l->out, l->request.len)) {
         tally_fail(&l->w->tally, "send: %s", strerror(errno));
         conn_close(l, c);
     }
@@ -79,6 +122,14 @@ static void conn_open(struct http_loop *l, struct http_conn *c)
         return;
     }
     l->open++;
+    if (l->tls != NULL) {
+        c->ssl = SSL_new(l->tls);
+        if (c->ssl == NULL || SSL_set_fd(c->ssl, c->fd) != 1) {
+            abort();
+        }
+        SSL_set_read_ahead(c->ssl, 1);
+        SSL_set_connect_state(c->ssl);
+    }
     if (epoll_ctl(l->epoll, EPOLL_CTL_ADD, c->fd, &e) != 0) {
         tally_fail(&l->w->tally, "epoll: %s", strerror(errno));
         conn_close(l, c);
@@ -109,7 +160,7 @@ static void judge(struct http_loop *l, const struct http_conn *c, uint64_t now)
 
 static void conn_read(struct http_loop *l, struct http_conn *c)
 {
-    ssize_t n = recv(c->fd, l->in, sizeof l->in, 0);
+    ssize_t n = conn_receive(c, l->in, sizeof l->in);
     if (n < 0 && errno == EAGAIN) {
         return;
     }
@@ -166,11 +217,10 @@ void load_http_work(struct worker *w)
     l->began_ns = load_now_ns();
     l->epoll = epoll_create1(EPOLL_CLOEXEC);
     l->want_len = l->o->want != NULL ? strlen(l->o->want) : 0;
-    if (l->o->gzip) {
-        template_gzip_request(&l->request, l->o->target);
-    } else {
-        template_request(&l->request, l->o->method, l->o->target, l->o->body);
+    if (l->o->tls && (l->tls = SSL_CTX_new(TLS_client_method())) == NULL) {
+        abort();
     }
+    template_request(&l->request, l->o->method, l->o->target, l->o->header, l->o->body);
     l->out = strdup(l->request.text);
     if (l->out == NULL || l->epoll < 0 || l->want_len > sizeof l->conns[0].response.start) {
         abort();
@@ -186,6 +236,7 @@ void load_http_work(struct worker *w)
         conn_close(l, &conns[i]);
     }
     (void)close(l->epoll);
+    SSL_CTX_free(l->tls);
     template_fini(&l->request);
     free(l->out);
     free(conns);

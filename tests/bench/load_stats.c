@@ -139,31 +139,25 @@ void template_number(const struct template *t, char *copy, uint64_t n)
     }
 }
 
-void template_request(struct template *t, const char *method, const char *target, const char *body)
+void template_request(struct template *t,
+                      const char *method,
+                      const char *target,
+                      const char *header,
+                      const char *body)
 {
     struct template sized;
     template_init(&sized, body != NULL ? body : "");
+    char length[48] = "";
+    if (body != NULL) {
+        (void)snprintf(length, sizeof length, "Content-Length: %zu\r\n", sized.len);
+    }
     char *whole = NULL;
-    int n =
-        body != NULL
-            ? asprintf(&whole, "%s %s HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: %zu\r\n\r\n%s",
-                       method, target, sized.len, body)
-            : asprintf(&whole, "%s %s HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n", method, target);
-    if (n < 0) {
+    if (asprintf(&whole, "%s %s HTTP/1.1\r\nHost: 127.0.0.1\r\n%s%s%s\r\n%s", method, target,
+                 header != NULL ? header : "", header != NULL ? "\r\n" : "", length,
+                 body != NULL ? body : "") < 0) {
         abort();
     }
     template_init(t, whole);
     free(whole);
     template_fini(&sized);
-}
-
-void template_gzip_request(struct template *t, const char *target)
-{
-    char *whole = NULL;
-    if (asprintf(&whole, "GET %s HTTP/1.1\r\nHost: 127.0.0.1\r\nAccept-Encoding: gzip\r\n\r\n",
-                 target) < 0) {
-        abort();
-    }
-    template_init(t, whole);
-    free(whole);
 }

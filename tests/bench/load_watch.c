@@ -216,7 +216,7 @@ static void finish(struct watch_loop *l)
 static uint64_t change(struct watch_loop *l, unsigned round)
 {
     struct template put;
-    template_request(&put, "PUT", l->o->trigger_target, l->o->trigger_body);
+    template_request(&put, "PUT", l->o->trigger_target, NULL, l->o->trigger_body);
     template_number(&put, put.text, round + 1);
     response_reset(&l->trigger.response);
     l->trigger.state = WATCHER_PARKED;

@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.release, pytest.mark.long]
 
 LONG_CASES = "start kv-* health-* dns-srv watch-* feed-* held-keys history-* routes-match growth"
 # These cases need other programs, such as nginx, Knot or h2load.
-OMITTED_CASES = "ref-* knot-* read-https peers-* kubernetes"
+OMITTED_CASES = "ref-* knot-* read-https peers baseline kubernetes"
 
 
 def matches(case, patterns):
