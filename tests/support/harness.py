@@ -38,6 +38,17 @@ def until(description, condition, timeout_s=TIMEOUT_S, interval_s=0.05):
         time.sleep(interval_s)  # polls for the condition
 
 
+def freeze(process):
+    """Send SIGSTOP and wait for its effect. The threads of the process keep running until then."""
+    process.send_signal(signal.SIGSTOP)
+    flags = os.WSTOPPED | os.WEXITED | os.WNOHANG | os.WNOWAIT
+
+    def is_stopped():
+        return process.returncode is not None or os.waitid(os.P_PID, process.pid, flags)
+
+    until(f"process {process.pid} to stop", is_stopped, interval_s=0.001)
+
+
 @dataclass
 class Response:
     status: int
@@ -256,7 +267,10 @@ class Server(HttpClient):
         self.start()
 
     def signal(self, number):
-        self.process.send_signal(number)
+        if number == signal.SIGSTOP:
+            freeze(self.process)
+        else:
+            self.process.send_signal(number)
 
     def reload(self):
         """Write self.config and reload it. The reload must succeed."""

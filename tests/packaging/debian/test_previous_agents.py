@@ -40,6 +40,7 @@ def test_agent_refuses_an_old_server_of_another_cluster(server, client_agent, pr
     node.start()
     agent.start(wait=False)
     agent.wait_logged("belongs to another cluster")
+    agent.wait_listening()
     assert agent.request("GET", "/v1/status/ready").status == 503
 
 

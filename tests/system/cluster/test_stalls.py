@@ -60,8 +60,7 @@ def stalled_disk(node):
 
 @contextlib.contextmanager
 def stopped(node):
-    node.process.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, node.process.pid, os.WSTOPPED)
+    node.signal(signal.SIGSTOP)
     try:
         yield
     finally:

@@ -223,7 +223,7 @@ def test_owner_publishes_nothing_while_no_server_can_confirm(network, target):
 
     # Both other servers stall, so the instance cannot fail over either.
     for server in (leader, other):
-        server.process.send_signal(signal.SIGSTOP)
+        server.signal(signal.SIGSTOP)
     ip([f"route add unreachable {web.address}/32"], network.inside(owner))
     probes = metric(owner, "rollcall_check_probe_count")
     until("failed probes", lambda: metric(owner, "rollcall_check_probe_count") >= probes + 4)

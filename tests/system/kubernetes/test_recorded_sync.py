@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from tests.support.harness import TIMEOUT_S, until
+from tests.support.harness import TIMEOUT_S, freeze, until
 from tests.system.kubernetes.recorded_api import RecordedApi
 from tests.system.kubernetes.sync import (
     EXPECTED,
@@ -245,7 +245,7 @@ def test_former_holder_changes_nothing(server, api):
         with Sync(node, outdated.flags) as first:
             wait_for_instances(node, EXPECTED)
             assert "another process holds the lock" in once(node, api, status=1)
-            first.process.send_signal(signal.SIGSTOP)
+            freeze(first.process)
             with Sync(node, api.flags) as second:
                 second.wait_logged("is active")
                 outdated.play("terminating")

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.harness import MANAGEMENT_TOKEN, until
+from tests.support.harness import MANAGEMENT_TOKEN, freeze, until
 from tests.support.pki import Pki
 from tests.system.routes.fake_apisix import FakeApisix, error
 from tests.system.routes.syncer import Syncer
@@ -250,7 +250,7 @@ class Scenarios:
             each.wait_logged("Holding back a change")
         assert sync.writes_in_scans() == 0
         assert sync.routes() == held
-        copies[1].process.send_signal(signal.SIGSTOP)  # it must notice a completed release
+        freeze(copies[1].process)  # it must notice a completed release
         sync.node.output("routes", "release", "apisix")
         wait_state(sync.node, "apisix", settled)
         sync.wait_routes("web.a", "web.e")
