@@ -134,7 +134,7 @@ def measure(bench: Bench, name: str, https: bool) -> list[Row]:
             }
             if operation == "read" and not https:  # the limit of this machine
                 cells[f"{name}-reference"] = partial(rate_of, bench, *REFERENCE, *BRIEFLY)
-            rows |= alternate(bench, cells, "/s", 15 if https else 21)
+            rows |= alternate(bench, cells, "/s")
     ratios = []
     for cell in (f"{name}-{operation}-{role}" for operation in OPERATIONS for role in ROLES):
         if consul:
