@@ -32,6 +32,8 @@
     X(GW_REFUSED, "rollcall.gateways.refused", "Gateways that rejected newer routes.", NULL)       \
     X(GW_WAITING, "rollcall.gateways.waiting", "Gateways that are delaying newer routes.", NULL)   \
     X(GW_SILENT, "rollcall.gateways.silent", "Gateways that have stopped reporting.", NULL)        \
+    X(GW_OUTDATED, "rollcall.gateways.outdated", "Gateways that have missed a route change.",      \
+      NULL)                                                                                        \
     X(MIRROR_LAG, "rollcall.migration.lag_seconds",                                                \
       "Lag of the mirror while the cluster follows Consul, otherwise 0.", NULL)                    \
     X(MIGRATION_FAILING, "rollcall.migration.failing",                                             \
@@ -132,6 +134,7 @@ static void set_state(const struct stats *s, struct reg_reader *reader)
     gauges_set_one(s, GAUGE_GW_REFUSED, gateways[GATEWAY_REFUSED]);
     gauges_set_one(s, GAUGE_GW_WAITING, gateways[GATEWAY_WAITING]);
     gauges_set_one(s, GAUGE_GW_SILENT, gateways[GATEWAY_SILENT]);
+    gauges_set_one(s, GAUGE_GW_OUTDATED, gateways[GATEWAY_OUTDATED]);
 }
 
 static void set_migration(const struct stats *s, struct reg_reader *reader)

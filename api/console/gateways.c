@@ -38,6 +38,9 @@ const char *gateways_problem(struct api_req *r,
     if (state == GATEWAY_WAITING) {
         return "is delaying the new configuration until other gateways have run it";
     }
+    if (state == GATEWAY_OUTDATED) {
+        return "has not applied the latest routes";
+    }
     if (state != GATEWAY_REFUSED) {
         return state == GATEWAY_SILENT ? "has not reported for 15 minutes" : "";
     }
@@ -73,7 +76,7 @@ static int64_t synced_ns(const struct gateway_record *gateway)
 static uint64_t count_gateway_routes(const struct route_table *table,
                                      const struct gateway_record *gateway)
 {
-    const uint64_t index = slice_to_u64_or(slice_digits(gateway->raw[REPORT_INDEX]), UINT64_MAX, 0);
+    const uint64_t index = gateway_record_index(gateway);
     uint64_t n = 0;
     for (unsigned i = 0; i < table->n; i++) {
         n += !table->routes[i].disabled && table->routes[i].modify_index <= index;
@@ -90,7 +93,8 @@ void gateways_render(struct api_req *r, struct buf *out)
     struct json j = json_to(out);
     json_arr(&j);
     for (unsigned i = 0; i < n; i++) {
-        const enum gateway_state state = gateway_record_state(&gateways[i], clock_wall_ns());
+        const enum gateway_state state =
+            gateway_record_state(r->reader, &gateways[i], clock_wall_ns());
         json_emit(&j, "{Name:?,Kind:?,State:?", J(gateways[i].name),
                   J_RAW(gateways[i].raw[REPORT_FORMAT]), J(gateway_state_names[state]));
         json_emit(&j, "Synced:?,Routes:?,Error:?}", J_TIME_MS(synced_ns(&gateways[i]) / 1000000),

@@ -98,9 +98,7 @@ static void routes_write(struct api_req *r, const void *data, struct json *j)
               J_TIME_MS(reg_time_of(r->reader, changed)), J(author_name(r, &author)));
     json_arr_member(j, "Gateways"); /* that run the current version of the route */
     for (unsigned i = 0; i < row->n_gateways; i++) {
-        uint64_t index;
-        if (slice_to_u64(row->gateways[i].raw[REPORT_INDEX], UINT64_MAX, &index) &&
-            index >= changed) {
+        if (gateway_record_index(&row->gateways[i]) >= changed) {
             json_str(j, row->gateways[i].name);
         }
     }

@@ -2,6 +2,7 @@
 #include "api/gateways/gateway_record.h"
 
 #include "base/date.h"
+#include "registry/history/history.h"
 
 static const int64_t s_ns = 1000000000;
 
@@ -39,11 +40,31 @@ bool gateway_record_forgotten(const struct gateway_record *p, int64_t now_ns)
     return now_ns - p->seen_ns > GATEWAY_FORGOTTEN_S * s_ns;
 }
 
-enum gateway_state gateway_record_state(const struct gateway_record *p, int64_t now_ns)
+uint64_t gateway_record_index(const struct gateway_record *p)
+{
+    return slice_to_u64_or(slice_digits(p->raw[REPORT_INDEX]), UINT64_MAX, 0);
+}
+
+static bool is_outdated(struct reg_reader *rd, const struct gateway_record *p, int64_t now_ns)
+{
+    const uint64_t newest = reg_index(rd, REG_W_ROUTES, slice_of(NULL, 0));
+    /* A registry without any route change has the index 1. */
+    if (newest == 1 || newest <= gateway_record_index(p)) {
+        return false;
+    }
+    const int64_t changed_ms = reg_time_of(rd, newest); /* 0 if history does not have it */
+    const int64_t since_ns = changed_ms != 0 ? changed_ms * 1000000 : p->seen_ns;
+    return now_ns - since_ns > GATEWAY_OUTDATED_S * s_ns;
+}
+
+enum gateway_state gateway_record_state(struct reg_reader *rd,
+                                        const struct gateway_record *p,
+                                        int64_t now_ns)
 {
     return now_ns - p->seen_ns > GATEWAY_SILENT_S * s_ns ? GATEWAY_SILENT
            : p->raw[REPORT_REFUSED].len > 0              ? GATEWAY_REFUSED
            : p->raw[REPORT_WAITING].len > 0              ? GATEWAY_WAITING
+           : is_outdated(rd, p, now_ns)                  ? GATEWAY_OUTDATED
                                                          : GATEWAY_CURRENT;
 }
 

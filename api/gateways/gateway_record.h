@@ -38,7 +38,12 @@ bool gateway_record_next(struct reg_iter *it,
                          int64_t now_ns,
                          struct gateway_record *out);
 bool gateway_record_forgotten(const struct gateway_record *p, int64_t now_ns);
-enum gateway_state gateway_record_state(const struct gateway_record *p, int64_t now_ns);
+/* Returns the index of the routes that the gateway runs, or 0. */
+uint64_t gateway_record_index(const struct gateway_record *p);
+/* Compares the report with the routes that @rd shows. */
+enum gateway_state gateway_record_state(struct reg_reader *rd,
+                                        const struct gateway_record *p,
+                                        int64_t now_ns);
 /* Its members, in the open object. */
 void gateway_record_members(struct json *j, const struct gateway_record *p);
 /* The member @m of the object @o, such as one of raw[] that is an object itself; empty: there is

@@ -11,6 +11,7 @@ enum {
     GATEWAYS_MAX = 1024,            /* of which there is a report */
     GATEWAY_NAME_MAX = 128,         /* bytes */
     GATEWAY_ERROR_MAX = 2000,       /* bytes of a reason; what is longer is cut */
+    GATEWAY_OUTDATED_S = 15,        /* a gateway reports new routes within 10 s */
     GATEWAY_SILENT_S = 15 * 60,     /* they report every 5 minutes, and when something changed */
     GATEWAY_FORGOTTEN_S = 24 * 3600 /* ... and then it is listed no more */
 };
@@ -20,6 +21,7 @@ enum gateway_state {
     GATEWAY_REFUSED, /* it has refused newer ones than it runs */
     GATEWAY_WAITING, /* it lets newer ones wait until others have run them */
     GATEWAY_SILENT,  /* it was not heard of for GATEWAY_SILENT_S */
+    GATEWAY_OUTDATED, /* its index is lower than that of the routes, and it gives no reason */
     GATEWAY_STATES
 };
 extern const char *const gateway_state_names[GATEWAY_STATES];

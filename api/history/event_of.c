@@ -7,6 +7,7 @@
 #include "api/history/deregistration.h"
 #include "api/history/revision.h"
 #include "base/hash.h"
+#include "registry/kv/reserved_keys.h"
 
 /* A cluster-owned instance keeps its identity when it moves to another server. */
 static void set_instance(struct event *e, const struct reg_service *s)
@@ -178,7 +179,8 @@ static bool event_of_key(struct api_req *r, const struct reg_change *c, struct e
     e->keys = 1;
     e->subject = hash64(HASH64_INIT, e->key);
     e->action = event_action_of(c->existed, c->exists);
-    return handler_lists_key(r, e->key);
+    /* Routine reports are events only for a request that selects keys. */
+    return (!kv_is_report(e->key) || api_value(r, "key").len > 0) && handler_lists_key(r, e->key);
 }
 
 bool event_of_change(const struct event_source *source, const struct reg_change *c, struct event *e)

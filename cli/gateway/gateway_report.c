@@ -30,9 +30,11 @@ void gateway_report_fini(struct gateway_report *r)
 void gateway_report_runs(struct gateway_report *r, uint64_t index, bool changed)
 {
     const bool turned = r->newer != NEWER_NONE || r->index == 0;
-    r->need = turned                               ? REPORT_TURNED
-              : changed && r->need == REPORT_ALIVE ? REPORT_CHANGED
-                                                   : r->need;
+    /* The servers compare the index with their own, so it is reported even with the same routes. */
+    const bool is_new = changed || index != r->index;
+    r->need = turned                              ? REPORT_TURNED
+              : is_new && r->need == REPORT_ALIVE ? REPORT_CHANGED
+                                                  : r->need;
     r->since_ns = changed || r->index == 0 ? clock_wall_ns() : r->since_ns;
     if (r->newer == NEWER_REFUSED) {
         r->at_ms[REPORT_TURNED] = 0; /* the token may have regained the permission to report */

@@ -8,8 +8,7 @@
 #define CLI_KUBERNETES_KUBE_STATUS_H_
 
 #include "cli/kubernetes/kube_catalog.h"
-
-#define KUBE_KEY_PREFIX "rollcall/kubernetes/"
+#include "registry/kv/reserved_keys.h"
 
 enum { KUBE_SESSION_NAME_SIZE = 256 };
 

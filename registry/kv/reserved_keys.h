@@ -1,12 +1,23 @@
-/* The keys that only the leader writes. Clients can read them. */
+/* The keys that Rollcall itself writes. Clients can read them. */
 #ifndef REGISTRY_KV_RESERVED_KEYS_H_
 #define REGISTRY_KV_RESERVED_KEYS_H_
 
+#include "registry/routes/route.h"
 #include "registry/routes/route_fallback.h"
 
+#define KUBE_KEY_PREFIX "rollcall/kubernetes/"
+
+/* Returns true if only the leader may write @key. */
 static inline bool kv_is_reserved(struct slice key)
 {
     return slice_starts(key, SLICE_LIT(ROUTE_FALLBACK_PREFIX));
+}
+
+/* Returns true if @key holds a status that Rollcall keeps up to date. */
+static inline bool kv_is_report(struct slice key)
+{
+    return kv_is_reserved(key) || slice_starts(key, SLICE_LIT(GATEWAY_PREFIX)) ||
+           slice_starts(key, SLICE_LIT(KUBE_KEY_PREFIX));
 }
 
 /* Returns true if @op stores a value in a reserved key. */

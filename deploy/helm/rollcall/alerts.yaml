@@ -92,12 +92,12 @@ groups:
           summary: Health checks are flapping ({{ $value | humanize }} status changes in 15 minutes)
           description: Instances repeatedly enter and leave query results. Search the server logs for "Check status changed", then fix those services or raise the timeout or failures_before_critical of their checks.
       - alert: RollcallGatewayBehind
-        expr: max by (job) (rollcall_gateways_refused + rollcall_gateways_silent) > 0
+        expr: max by (job) (rollcall_gateways_refused + rollcall_gateways_silent + (rollcall_gateways_outdated or 0 * rollcall_gateways_silent)) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} gateways are not running the latest routes"
-          description: These gateways have rejected the routes or stopped reporting. Run "rollcall routes gateways" for their names and the reasons.
+          description: These gateways have rejected or missed a route change, or stopped reporting. Run "rollcall routes gateways" for their names and the reasons.
       - alert: RollcallMigration
         expr: max by (job) (rollcall_migration_failing) > 0 or max by (job) (rollcall_migration_lag_seconds) > 10
         for: 1m

@@ -1,0 +1,72 @@
+"""The state of a gateway compares the index in its report with that of the routes."""
+
+import json
+import time
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from tests.support.harness import until
+from tests.system.console.helpers import NO_HISTORY
+from tests.system.routes.watcher import publish, wait_state, watcher_factory
+
+GRACE_S = 15
+
+
+def states(node, path="/v1/routes/gateways"):
+    return {each["Name"]: each["State"] for each in node.get(path)}
+
+
+def store_report(node, name, index, age_s):
+    seen = (datetime.now(UTC) - timedelta(seconds=age_s)).strftime("%Y-%m-%dT%H:%M:%SZ")
+    report = {"Format": "nginx", "Index": index, "Since": seen, "Seen": seen}
+    node.put(f"/v1/kv/rollcall/gateways/{name}", json.dumps(report))
+
+
+def test_states_without_history(server):
+    node = server(config=NO_HISTORY)
+    store_report(node, "before-any-route", 0, 240)
+    assert states(node) == {"before-any-route": "current"}
+    publish(node, "/new")
+    index = int(node.request("GET", "/v1/routes/render/nginx").headers["X-Consul-Index"])
+    store_report(node, "idle", index, 240)
+    store_report(node, "behind", 2, 240)
+    store_report(node, "gone", index, 1000)
+    expected = {"idle": "current", "behind": "outdated", "gone": "silent"}
+    expected["before-any-route"] = "outdated"
+    assert states(node) == states(node, "/v1/x/gateways") == expected
+    explained = node.cli("explain", "-as=gateway", "-gateway=behind", "kept").stdout.decode()
+    assert "behind has not applied the latest routes" in explained
+
+
+def test_reports_are_no_events(server):
+    node = server()
+    node.put("/v1/routes/gateways/edge-1", {"Format": "nginx", "Index": 1})
+    node.put("/v1/kv/rollcall/kubernetes/prod/status", "{}")
+    node.put("/v1/kv/rollcall/own-setting", "1")
+    events = node.request("GET", "/v1/x/events").text
+    assert "own-setting" in events and "edge-1" not in events and "kubernetes" not in events
+    assert "edge-1" in node.request("GET", "/v1/x/events?key=rollcall/gateways/").text
+
+
+@pytest.fixture
+def watch(server, tmp_path):
+    node = server()
+    for start in watcher_factory(node, tmp_path):
+        yield node, start
+
+
+@pytest.mark.ci
+def test_only_a_stopped_gateway_becomes_outdated(watch):
+    node, start = watch
+    publish(node, "/kept")
+    stopped = start("stopped", service=None)
+    start("running", service=None)
+    start("unaffected")  # its configuration has only the routes of another service
+    for name in ("stopped", "running", "unaffected"):
+        wait_state(node, name, "current")
+    stopped.process.kill()
+    publish(node, "/new", service="other")
+    time.sleep(GRACE_S)  # the states may differ only after this time
+    expected = {"stopped": "outdated", "running": "current", "unaffected": "current"}
+    until("the states", lambda: states(node) == expected)
