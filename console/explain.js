@@ -40,14 +40,16 @@ const stageRow = (x, chosen) => (/** @type {any} */ r) => {
     ${Stages.map(cell)}
   </tr>`;
 };
+/** Highlights the count of a stage only if the stage excludes an instance. @param {any} x @param {number} i */
+function stageClass(x, i) {
+  const left = x.Stages[i].Left;
+  if (left === (i ? x.Stages[i - 1].Left : x.Total)) return '';
+  return left ? 'fewer' : 'bad';
+}
 /** @param {any} x */
 function stages(x) {
   /** @param {any} s @param {number} i */
-  const head = (s, i) => {
-    const before = i ? x.Stages[i - 1].Left : x.Total;
-    const kind = s.Left === 0 ? 'bad' : s.Left < before ? 'fewer' : '';
-    return html`<th scope="col" class="number">${s.Name}<b class=${kind}>${amount(s.Left)}</b></th>`;
-  };
+  const head = (s, i) => html`<th scope="col" class="number">${s.Name}<b class=${stageClass(x, i)}>${amount(s.Left)}</b></th>`;
   return x.Stages.map(head);
 }
 /** @param {any} x @param {any} r @param {string} name */
@@ -81,7 +83,7 @@ export function explain() {
     <div class="split ${id ? 'open' : ''}">
       <div class="list">
         <ol class="funnel">${x.Stages.map(
-          (/** @type {any} */ s) => html`<li><span>${s.Name}</span><b class=${s.Left ? '' : 'bad'}>${amount(s.Left)}</b></li>`,
+          (/** @type {any} */ s, /** @type {number} */ i) => html`<li><span>${s.Name}</span><b class=${stageClass(x, i)}>${amount(s.Left)}</b></li>`,
         )}</ol>
         <table class="sieve" aria-label="Instances by filter stage">
           <colgroup><col class="w-address">${x.Stages.map(() => html`<col>`)}</colgroup>

@@ -49,6 +49,9 @@ function instanceTable(scope, name) {
         cell: (row) => html`${sign(row.State)} ${row.ID}`,
         more: (row) => html`${row.Address}${row.Why && html`<br>${row.Why}`}${narrowScreen.matches && lane(row.History || [])}`,
       },
+      scope === 'node'
+        ? { sort: 'Service', title: 'Service', width: 'w-address', hide: 'm', cell: (row) => html`<a href=${to(['service', row.Service])}>${row.Service}</a>` }
+        : { sort: 'Node', title: 'Node', width: 'w-address', hide: 'm', cell: (row) => html`<a href=${to(['node', row.Node])}>${row.Node}</a>` },
       { sort: 'Address', title: 'Address', width: 'w-address', hide: 's', cell: (row) => copy(row.Address) },
       { sort: 'Zone', title: 'Zone', width: 'w-zone', hide: 'm', cell: (row) => row.Zone },
       { title: 'Tags', width: 'w-tags', hide: 'm', cell: (row) => (row.Tags || []).join(', ') },

@@ -2,15 +2,14 @@
 
 import { lastContact, serverName, serverRows, serverStatus } from './cluster.js';
 import { events } from './events.js';
+import { failureGroups } from './failure_groups.js';
 import { asked, go, to } from './place.js';
 import { read } from './server.js';
 import { age, crowd, of, sign, strip } from './signs.js';
 import { heads } from './table.js';
 import { accessNote, lookupScope, trouble } from './talk.js';
-import { amount, clock, count, moment, ms, names, past, SECOND } from './time.js';
+import { amount, clock, count, names, past } from './time.js';
 import { each, html } from './view.js';
-
-const NODES_MAX = 10;
 
 /** @param {string} name */
 const service = (name) => html`<a href=${to(['service', name])}>${name}</a>`;
@@ -72,37 +71,24 @@ function need(n, lookups) {
     <td class="hurt">${hurt}${routes}</td>
   </tr>`;
 }
-/** @param {any[]} needs @param {number} total @param {import('./talk.js').Lookups} [lookups] */
-const needed = (needs, total = 0, lookups) => html`<table class="needs" aria-label="Unhealthy services">
+/** Lists the services that are in no group of failures. @param {any[]} needs @param {import('./talk.js').Lookups} [lookups] */
+function ungrouped(needs, lookups) {
+  const grouped = new Set(needs.filter((n) => n.Group).map((n) => n.Service));
+  const rows = needs.filter((n) => !n.Group).map((n) => (grouped.has(n.Cause?.Service) ? { ...n, Cause: null } : n));
+  return rows.length > 0 && html`<table class="needs" aria-label="Unhealthy services">
     <colgroup><col class="w-name"><col class="w-of"><col class="w-strip not-s"><col class="w-since"><col><col class="w-hurt"></colgroup>
     ${heads(columns)}
-    <tbody>${each(sorted(needs), (n) => n.Service, (n) => need(n, lookups))}</tbody>
-  </table>
+    <tbody>${each(sorted(rows), (n) => n.Service, (n) => need(n, lookups))}</tbody>
+  </table>`;
+}
+/** @param {any[]} needs @param {number} total @param {import('./talk.js').Lookups} [lookups] */
+const needed = (needs, total = 0, lookups) => html`${ungrouped(needs, lookups)}
   ${lookupScope(lookups)}
   ${total > needs.length && html`<p class="hint">and ${count(total - needs.length, 'more service')}: <a href=${to(['services'], { state: 'bad' })}>show all</a></p>`}
   <p class="hint not-s"><kbd>J</kbd> <kbd>K</kbd> select, <kbd>Enter</kbd> open, <kbd>E</kbd> explain</p>`;
 
-// ---- nodes, servers and gateways ----
+// ---- servers and gateways ----
 
-/** Lists the nodes whose own checks fail, including nodes without instances. @param {any[]} nodes @param {number} total */
-function unhealthyNodes(nodes, total) {
-  /** @param {any} node */
-  const row = (node) => html`<tr>
-    <td><div class="who">${sign(node.State)}<a href=${to(['node', node.Node])}>${node.Node}</a></div></td>
-    <td class="number since">${age(node.Since, { both: true })}</td>
-    <td><span class="few-lines" data-tip=${node.Why}>${node.Why}</span></td>
-  </tr>`;
-  const shown = nodes.slice(0, NODES_MAX);
-  return html`<section>
-    <h2>${count(total, 'unhealthy node')}</h2>
-    <table aria-label="Unhealthy nodes">
-      <colgroup><col class="w-address"><col class="w-since"><col></colgroup>
-      <thead><tr><th scope="col">Node</th><th scope="col" class="number">Since</th><th scope="col">Reason</th></tr></thead>
-      <tbody>${each(shown, (node) => node.Node, row)}</tbody>
-    </table>
-    ${total > shown.length && html`<p class="hint">and ${count(total - shown.length, 'more node')}: <a href=${to(['nodes'], { state: 'bad' })}>show all</a></p>`}
-  </section>`;
-}
 function servers() {
   const { rows } = serverRows();
   /** @param {import('./cluster.js').ServerRow} server */
@@ -117,17 +103,16 @@ function servers() {
     <tbody>${each(rows, (server) => server.Address, row)}</tbody>
   </table>`;
 }
-const LATE = 10 * SECOND;
 function gateways() {
   const { data } = read('x/gateways');
   if (!Array.isArray(data) || !data.length) return null;
-  const late = data.filter((g) => g.Error || moment() - ms(g.Synced) > LATE);
+  const late = data.filter((g) => g.State !== 'current');
   const rest = data.length - late.length;
   /** @param {any} g */
   const row = (g) => html`<tr>
     <td>${sign('warning')} <a href=${to(['routes'])}>${g.Name}</a> <span class="dim">${g.Kind}</span>
       <div class="under">${g.Error}</div></td>
-    <td class="number">${age(g.Synced)} old</td>
+    <td class="number">${g.State}</td>
   </tr>`;
   return html`<table aria-label="Gateways">
     <colgroup><col><col class="w-has"></colgroup>
@@ -176,8 +161,8 @@ export function overview() {
   return html`<div class="over">
     <div>
       <div class="head"><h1>${title}</h1>${more && html`<p class="lead">${more}</p>`}${limited}</div>
+      ${failureGroups(needs, o.UnhealthyNodes || [], o.UnhealthyNodesTotal)}
       ${needs.length > 0 && needed(needs, o.NeedsTotal, o.Lookups)}
-      ${o.UnhealthyNodesTotal > 0 && unhealthyNodes(o.UnhealthyNodes, o.UnhealthyNodesTotal)}
       <section>
         <h2><a href=${to(['services'])}>All services</a> <span class="dim">${count(o.Services, 'service')} by severity, ${count(o.Instances, 'instance')}</span></h2>
         ${crowd(o.Roll || [], o.Services, (name) => go(['service', name]))}

@@ -91,7 +91,7 @@ export function routes() {
     key: (r) => `${r.Service} ${r.ID} ${routePath(r)}`,
     empty: 'No routes are published.',
     columns: [
-      { sort: 'Order', title: 'Order', width: 'w-zone', number: true, hide: 's', cell: (r) => html`<span class="dim">${r.Order}</span>` },
+      { sort: 'Order', title: 'Order', width: 'w-last', number: true, hide: 's', cell: (r) => html`<span class="dim">${r.Order}</span>` },
       {
         sort: 'Methods',
         title: 'Method',

@@ -53,7 +53,7 @@ document.addEventListener('scroll', hideTip, { capture: true, passive: true });
 
 // ---- bars: one for each instance, service or gateway ----
 
-const HEIGHTS = [8, 11, 14, 11, 2];
+const HEIGHTS = [8, 11, 14, 11, 14];
 /** One path for each state. @param {string} states digits @param {number} pitch @param {number} width @param {number} perRow @param {number} rowHeight */
 function bars(states, pitch, width, perRow, rowHeight) {
   const paths = STATES.map(() => '');

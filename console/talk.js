@@ -175,7 +175,7 @@ export function trouble(error) {
     ${sign('warning', true)}
     <div>
       <p>${error.Message || 'The request failed.'}</p>
-      ${error.Needs && html`<p class="dim">To allow this request, add this rule to a policy of your token:</p><pre>${error.Needs}</pre>`}
+      ${error.Needs && html`<p class="dim">To allow this request, ${hasToken() ? 'add this rule to a policy of your token' : 'log in with a token that has this rule'}:</p><pre>${error.Needs}</pre>`}
       ${mayBeDenied && tokenForm(hasToken() ? 'Secret ID of another token' : undefined)}
       ${error.Status === 0 && html`<p class="dim">The console reconnects automatically.</p>`}
     </div>

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "api/console/consumers.h"
+#include "api/console/failure_groups.h"
 #include "api/console/handlers.h"
 #include "api/console/health/health_request.h"
 #include "api/console/listing.h"
@@ -16,6 +17,7 @@
 #include "base/log/metrics.h"
 #include "base/text/json_emit.h"
 #include "registry/history/history.h"
+#include "registry/zones/zone.h"
 
 enum { UNHEALTHY_MAX = 100, UNHEALTHY_MARKS = 64, SUMMARIES_MAX = 1200 };
 
@@ -31,6 +33,7 @@ void console_overview_find(struct api_req *r, struct api_resource *res)
 struct unhealthy {
     const struct view *view;
     const struct health_service *cause; /* NULL if there is none among the listed services */
+    struct failure_group group;
 };
 
 /* Write the services whose cause is @cause, each followed by its own dependents. A cause always
@@ -45,6 +48,9 @@ static void put_caused_by(struct api_req *r,
         if (rows[i].cause == cause) {
             json_obj(j);
             service_put_members(r, j, rows[i].view, UNHEALTHY_MARKS);
+            if (rows[i].group.kind != NULL) {
+                json_emit(j, "Group:{Kind:?,Name:?}", J(rows[i].group.kind), J(rows[i].group.name));
+            }
             json_obj_end(j);
             put_caused_by(r, j, rows, n, rows[i].view->service);
         }
@@ -59,17 +65,20 @@ static uint32_t put_unhealthy_services(struct api_req *r,
 {
     const int64_t now_ms = request_time_ms(r);
     struct unhealthy rows[UNHEALTHY_MAX];
+    const struct view *listed_views[UNHEALTHY_MAX];
     uint32_t listed = 0;
     uint32_t total = 0;
     for (uint32_t i = 0; i < n; i++) {
         if (service_is_unhealthy(r, &views[i], now_ms) && total++ < UNHEALTHY_MAX) {
-            rows[listed++] = (struct unhealthy){.view = &views[i]};
+            listed_views[listed++] = &views[i];
         }
     }
+    const struct failure_group *groups = failure_groups_find(r, listed_views, listed);
     for (uint32_t i = 0; i < listed; i++) {
+        rows[i] = (struct unhealthy){.view = listed_views[i], .group = groups[i]};
         const struct health_service *cause = service_cause(r, rows[i].view);
         for (uint32_t k = 0; k < listed; k++) {
-            rows[i].cause = rows[k].view->service == cause ? cause : rows[i].cause;
+            rows[i].cause = listed_views[k]->service == cause ? cause : rows[i].cause;
         }
     }
     json_arr_member(j, "Needs");
@@ -88,8 +97,11 @@ static uint32_t put_unhealthy_nodes(struct api_req *r, struct json *j)
         const struct slice name = health_instance_node(nodes, x);
         if (x->state != REG_IS_MAINTAINED && acl_may(r->acl, ACL_NODE, name, ACL_READ) &&
             total++ < UNHEALTHY_MAX) {
-            json_emit(j, "{Node:?,State:?,Why:?,Since:?}", J(name), J(reg_state_name(x->state)),
-                      J(health_instance_reason(nodes, x)),
+            struct reg_node node;
+            const struct slice zone =
+                reg_node_find(r->reader, name, &node) ? zone_of_node(&node) : slice_of(NULL, 0);
+            json_emit(j, "{Node:?,Zone:?,State:?,Why:?,Since:?}", J(name), J(zone),
+                      J(reg_state_name(x->state)), J(health_instance_reason(nodes, x)),
                       J_TIME_MS(health_instance_since(r->reader, x)));
         }
     }

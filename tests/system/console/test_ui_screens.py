@@ -230,7 +230,7 @@ def test_overview_lists_unhealthy_nodes_and_summarizes_json_output(ui, browser):
     register(ui.server, "host-1", "shop", 1, "critical", output)
     set_node_check(ui.server, "switch-7", "10.0.0.7", "ping", "critical", Output="packet loss")
     ui.load()
-    nodes = 'table[aria-label="Unhealthy nodes"]'
+    nodes = 'table[aria-label="Unhealthy hosts and zones"]'
     for text in ("switch-7", "packet loss"):
         ui.wait_text(text, nodes)
     for part in (".needs", ".events"):
@@ -238,6 +238,18 @@ def test_overview_lists_unhealthy_nodes_and_summarizes_json_output(ui, browser):
     assert "{" not in browser.text("main")
     ui.click("switch-7", nodes)
     browser.wait('location.hash === "#/node/switch-7"')
+
+
+def test_overview_groups_the_services_of_a_failed_node(ui, browser):
+    for service in ("basket", "recommendations"):
+        register(ui.server, "host-9", service, 1, "passing")
+    set_node_check(ui.server, "host-9", "10.0.0.9", "ping", "critical", Output="packet loss")
+    ui.load()
+    for text in ("Node host-9", "Affects 2 services, 2 without a healthy instance"):
+        ui.wait_text(text, ".failure-groups")
+    assert "basket" not in browser.text(".needs")
+    ui.click("recommendations", ".failure-groups")
+    ui.wait_text("host-9", ".split table")
 
 
 def test_missing_permissions_are_not_shown_as_missing_data(acl_ui, browser):
