@@ -96,16 +96,18 @@ static const char *agent_url(struct api_req *r,
     return base_url(r, host, r->server->local.port);
 }
 
-/* The command reads the token and the CA from the shell's environment. */
+/* The command reads the token and the certificates from the shell's environment. */
 static const char *curl(struct api_req *r, const char *method, const char *base, struct slice path)
 {
+    static const char certificates[] =
+        " ${CONSUL_CACERT:+--cacert \"$CONSUL_CACERT\"}"
+        " ${CONSUL_CLIENT_CERT:+--cert \"$CONSUL_CLIENT_CERT\" --key \"$CONSUL_CLIENT_KEY\"}";
     const bool https = strncmp(base, "https", 5) == 0;
     const bool has_token = r->who != NULL && handler_sent_token(r);
     return handler_printf(
         r, "curl%s %s%s%s", method,
         remedy_quote(r, slice_str(handler_printf(r, "%s%.*s", base, SLICE_ARGS(path)))),
-        https ? " ${CONSUL_CACERT:+--cacert \"$CONSUL_CACERT\"}" : "",
-        has_token ? " -H \"X-Consul-Token: $CONSUL_HTTP_TOKEN\"" : "");
+        https ? certificates : "", has_token ? " -H \"X-Consul-Token: $CONSUL_HTTP_TOKEN\"" : "");
 }
 
 const char *remedy_get(struct api_req *r, struct slice path)
