@@ -26,6 +26,13 @@ RETRY_S = 30
 COMMAND_TIMEOUT_S = 60
 
 
+def is_printed(text, output):
+    """An empty list must be a whole line, because most JSON responses contain one."""
+    if text == "[]":
+        return text in output.splitlines()
+    return text in " ".join(output.split())
+
+
 class Terminal:
     """A program that runs until it is stopped."""
 
@@ -132,7 +139,7 @@ class Shell:
 
         def passes():
             status, output = self.execute(text)
-            if command.prints in " ".join(output.split()) if command.prints else status == 0:
+            if is_printed(command.prints, output) if command.prints else status == 0:
                 print(f"$ {text}\n{output.strip()}")
                 self.values.update(re.findall(r"^([A-Z][\w-]+):\s+(\S+)\s*$", output, re.MULTILINE))
                 return True
