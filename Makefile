@@ -204,6 +204,12 @@ run: all
 	@deploy/install-packages --optional $(TOUR_PACKAGES)
 	$(B)/rollcall agent -dev $(ARGS)
 
+## make demo            run three servers, the example services and HAProxy on loopback, until Ctrl-C
+.PHONY: demo
+demo: all client
+	@deploy/install-packages curl haproxy
+	@deploy/demo $(B)
+
 ## make test            run the unit tests and the quick system tests (at most 5 minutes on 2 cores)
 ## make test-ci         run those tests under the sanitizers, with real gateways, chaos and other releases
 ## make test-long       run the slow suites; PART=chaos selects one of the parts in tests/README.md

@@ -1,0 +1,98 @@
+"""`make demo` starts, the commands that it suggests work, and Ctrl-C leaves nothing behind."""
+
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+import urllib.request
+from pathlib import Path
+
+import pytest
+
+from tests.support.harness import ROOT, TIMEOUT_S, until
+
+pytestmark = [pytest.mark.release, pytest.mark.ci]
+
+
+@pytest.fixture
+def demo(network, tmp_path):
+    """A function that starts the demo in the test's own network namespace."""
+    (tmp_path / "build").mkdir()
+    for name in ("rollcall", "examples"):
+        (tmp_path / "build" / name).symlink_to(ROOT / "build" / name)
+    processes = []
+
+    def start():
+        log = tmp_path / f"output-{len(processes)}"
+        with log.open("w") as output:
+            process = subprocess.Popen(
+                [ROOT / "deploy/demo", "build"],
+                cwd=tmp_path,
+                env={**os.environ, "CONSUL_HTTP_SSL": "true"},  # the demo must ignore it
+                stdout=output,
+                stderr=output,
+                start_new_session=True,
+                preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+            )
+        processes.append(process)
+        return process, log
+
+    yield start
+    for process in processes:
+        process.kill()
+        process.wait()
+
+
+def fetch(url):
+    with urllib.request.urlopen(url, timeout=TIMEOUT_S) as response:
+        return response.read().decode()
+
+
+def running_in(directory):
+    def is_there(path):
+        try:
+            return path.readlink() == directory
+        except OSError:
+            return False
+
+    return [path for path in Path("/proc").glob("[0-9]*/cwd") if is_there(path)]
+
+
+def test_suggested_commands_and_cleanup(demo, tmp_path):
+    def run(command):
+        options = {"cwd": tmp_path, "capture_output": True, "text": True, "timeout": TIMEOUT_S}
+        return subprocess.run(["sh", "-c", command], check=False, **options).stdout
+
+    process, log = demo()
+    until("the start", lambda: "Ctrl-C" in log.read_text() or process.poll() is not None, 120)
+    assert process.poll() is None, log.read_text()
+    request, kill_instance, explain, kill_server, write = re.findall(
+        r"^    (\S.*)", log.read_text(), re.MULTILINE
+    )
+    assert "<title>" in fetch(re.search(r"http://\S+/ui/", log.read_text())[0])
+    until("three instances", lambda: len(set(run(request).splitlines())) == 3)
+
+    second, second_log = demo()
+    assert second.wait(TIMEOUT_S) == 1 and "already running" in second_log.read_text()
+
+    run(kill_instance)
+    until("the reason", lambda: "connection refused" in run(explain))
+    until("the removal", lambda: ":9002" not in (tmp_path / "build/demo/routes.cfg").read_text())
+    run(kill_server)
+    until("a write", lambda: "Success" in run(write))
+    until("three responses", lambda: run(request).count("Hello, you!") == 3)
+    assert json.loads(fetch("http://127.0.0.1:8500/v1/routes/gateways"))[0]["Name"] == "haproxy"
+
+    os.killpg(process.pid, signal.SIGINT)
+    assert process.wait(TIMEOUT_S) == 0
+    assert not (tmp_path / "build/demo").exists()
+    until("all processes to exit", lambda: not running_in(tmp_path))
+
+
+def test_port_in_use_is_reported(demo):
+    with socket.create_server(("127.0.0.1", 8500)):
+        process, log = demo()
+        assert process.wait(TIMEOUT_S) == 1
+    assert "server-1 did not start" in log.read_text() and "8500" in log.read_text()
