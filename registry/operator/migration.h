@@ -1,4 +1,4 @@
-/* The replicated state of a live migration from Consul (docs/guides/migrate-from-consul.md).
+/* The replicated state of a live migration from Consul (docs/guides/live-migration.md).
  *
  * The phase decides which cluster writes keys, sessions, ACLs, prepared queries and external nodes.
  * The state machine rejects such writes while they belong to Consul, so a server that lags cannot

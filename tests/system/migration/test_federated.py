@@ -1,6 +1,6 @@
 """Two federated Consul datacenters with ACLs, TLS and client agents move live, and back.
 
-The steps are those of "Federated datacenters" in docs/guides/migrate-from-consul.md. Random changes
+The steps are those of "Federated datacenters" in docs/guides/live-migration.md. Random changes
 happen between and during them. `pytest -s` prints the counts.
 """
 
