@@ -1,5 +1,5 @@
 /* The audit trail: one line of JSON for each request that changes or reveals something, with who
- * asked and how it ended (docs/guides/access-control.md tells the members).
+ * asked and how it ended (docs/guides/audit-log.md lists the fields).
  *
  * Never makes a request wait for the disk: lines go to a buffer of bounded size, which a thread of
  * its own writes. What finds no room is lost, and the gap in the numbers tells how much. Values,

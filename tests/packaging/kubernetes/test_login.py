@@ -97,7 +97,7 @@ def consul(plane, network, tmp_path):
 
 
 def run_guide(plane, node, directory):
-    page = (ROOT / "docs/guides/access-control.md").read_text()
+    page = (ROOT / "docs/guides/auth-methods.md").read_text()
     blocks = re.findall(r"<!-- skip: needs a Kubernetes cluster -->\n\n((?:    .*\n)+)", page)
     assert len(blocks) == 3
     environment = node.cli_env() | {"KUBECONFIG": str(plane.kubeconfig), "HOME": str(directory)}

@@ -1,7 +1,7 @@
 """No endpoint shows a token a name or value that catalog/*, health/* and kv/* hide from it.
 
 The endpoints come from the server's OpenAPI document, which test_api_openapi compares with the
-endpoint table. docs/guides/access-control.md lists the exceptions that allowed_markers()
+endpoint table. docs/reference/acl-rules.md lists the exceptions that allowed_markers()
 implements.
 """
 
