@@ -21,6 +21,7 @@ from pathlib import Path
 import pytest
 
 from tests.interop.gateways.apisix_etcd import DEFAULT_ROUTER, ApisixEtcd, find_etcd
+from tests.interop.gateways.gateway import snippet
 from tests.support.balancer import balancer
 from tests.support.harness import ROOT, until
 from tests.support.ports import free_ports, free_subnet
@@ -152,7 +153,7 @@ class Platform:
         website = f"{self.addresses[0]}:{self.ports['website']}"
         own_routes = guide_block("./own-routes.json").replace("10.0.0.20:3000", website)
         (self.directory / "own-routes.json").write_text(own_routes)
-        (self.directory / "gateway-policy.json").write_text(guide_block("./gateway-policy.json"))
+        (self.directory / "gateway-policy.json").write_text(snippet("policy", '{"Rules"'))
         commands = guide_block("routes policy write") + "\n" + guide_block("/v1/routes/service/")
         curl = 'curl() { command curl -fsS -H "X-Consul-Token: $CONSUL_HTTP_TOKEN" "$@"; }\n'
         commands = commands.replace("127.0.0.1:8500", self.address)

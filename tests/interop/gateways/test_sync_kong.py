@@ -102,7 +102,7 @@ def test_overlapping_routes_keep_their_order(sync, kong, backend, seed):
 
 
 def test_documented_policy_takes_effect(sync, kong, backend):
-    sync.policy(*json.loads(snippet("kong", '{"Rules"'))["Rules"])
+    sync.policy(*json.loads(snippet("policy", '{"Rules"'))["Rules"])
     port = backend("web").port
     register(sync.node, "limited", port, {"route-a": "/limited/*", "rate_limit": "3"})
     sync.publish("web", WEB, port)
