@@ -16,6 +16,7 @@
 #include "base/clock.h"
 #include "base/list.h"
 #include "base/thread.h"
+#include "base/utf8.h"
 #include "client/call.h"
 #include "client/client.h"
 #include "client/fail.h"
@@ -280,6 +281,22 @@ int rollcall_registered(struct rollcall_registration *r, uint32_t wait_ms, struc
     return rc;
 }
 
+/* Truncates between characters and replaces invalid bytes, because JSON must be valid UTF-8. */
+static void note_copy(char out[NOTE_SIZE], const char *note)
+{
+    const size_t len = strnlen(note, NOTE_SIZE + 3); /* includes the last character that starts */
+    size_t at = 0;
+    while (at < len) {
+        const size_t n = utf8_len((const unsigned char *)note + at, len - at);
+        if (at + MAX(n, 1) >= NOTE_SIZE) {
+            break;
+        }
+        memcpy(out + at, n > 0 ? note + at : "?", MAX(n, 1));
+        at += MAX(n, 1);
+    }
+    out[at] = '\0';
+}
+
 void rollcall_report(struct rollcall_registration *r, enum rollcall_status status, const char *note)
 {
     struct loop *l = r->task.loop;
@@ -290,7 +307,7 @@ void rollcall_report(struct rollcall_registration *r, enum rollcall_status statu
     r->status = status == ROLLCALL_PASSING   ? "passing"
                 : status == ROLLCALL_WARNING ? "warning"
                                              : "critical";
-    (void)snprintf(r->note, sizeof r->note, "%s", note != NULL ? note : ""); /* cut when too long */
+    note_copy(r->note, note != NULL ? note : "");
     if (r->service.ttl_ms != 0) {
         task_poke(&r->task);
     }

@@ -315,8 +315,8 @@ ROLLCALL_API int rollcall_lock(struct rollcall *c,
  * correct even if @lost has not run yet. Call it before each step of the protected work. */
 ROLLCALL_API bool rollcall_locked(struct rollcall_lock *l);
 
-/* Release @l (may be NULL) and end it. Waits timeout_ms at most. In a callback it does not wait,
- * and the lock goes after 15 s. */
+/* Release @l (may be NULL) and end it. Waits twice timeout_ms at most. In a callback it does not
+ * wait, and the lock remains until its session expires. */
 ROLLCALL_API void rollcall_unlock(struct rollcall_lock *l);
 
 #ifdef __cplusplus

@@ -233,7 +233,10 @@ static void a_service_is_registered_beaten_and_deregistered(void **state)
     struct rollcall_registration *r;
     assert_int_equal(rollcall_register(c, &web, &r, NULL), 0);
     assert_int_equal(rollcall_registered(r, WAIT_S * 1000, NULL), 0);
-    rollcall_report(r, ROLLCALL_WARNING, "disk \"a\" is nearly full");
+    char note[300] = "disk \"\xff\" is nearly full"; /* invalid UTF-8, and truncated in a character */
+    memset(note + strlen(note), '.', 254 - strlen(note));
+    strcpy(note + 254, "\xc3\xa9");
+    rollcall_report(r, ROLLCALL_WARNING, note);
     wait_trace(g, "warn");
     rollcall_report(r, ROLLCALL_PASSING, NULL);
     wait_trace(g, "beat");
