@@ -73,7 +73,7 @@ class ApisixEtcd:
     def versions(cls) -> list[tuple[str, str | None]]:
         """Return (variable, source tree) pairs. The tree is None if a program is missing."""
         runnable = "OPENRESTY" in os.environ and find_etcd()
-        names = ("APISIX_SRC", "APISIX_SRC_ISA", "APISIX_SRC_NEW")
+        names = ("APISIX_SRC", "APISIX_SRC_3_14", "APISIX_SRC_NEW")
         return [(name, os.environ.get(name) if runnable else None) for name in names]
 
     def __init__(
