@@ -2,6 +2,9 @@
  * all of it. */
 #include "api/acl/acl_write.h"
 
+#include <stdlib.h>
+#include <sys/param.h>
+
 #include "api/acl/acl_method.h"
 #include "api/acl/acl_spelling.h"
 #include "api/acl/handlers.h"
@@ -206,6 +209,30 @@ static bool is_builtin(struct api_req *r, const struct acl_body *b)
     return true;
 }
 
+/* Warns about the first name with surrounding spaces. It is valid, but almost always a mistake. */
+static void warn_of_padded_name(struct api_req *r, struct slice text)
+{
+    struct acl_rules rules = ACL_RULES_INIT;
+    struct errmsg ignored;
+    const bool is_parsed = acl_rules_parse(text, &rules, &ignored) == 0 && buf_ok(&rules.rows);
+    struct acl_rule *all = is_parsed ? calloc(rules.n + 1, sizeof *all) : NULL;
+    if (all != NULL) {
+        acl_rules_sorted(&rules, all);
+    }
+    for (unsigned i = 0; all != NULL && i < rules.n; i++) {
+        if (slice_trim(all[i].name, " \t").len != all[i].name.len) {
+            struct buf *warning = api_buf(r);
+            buf_add_str(warning, "the spaces around the name are part of it in this rule: ");
+            all[i].name.len = MIN(all[i].name.len, 200);
+            acl_rule_format(&all[i], warning);
+            api_set_header(r, "X-Definition-Warnings", slice_trim(buf_slice(warning), "\n"));
+            break;
+        }
+    }
+    free(all);
+    acl_rules_fini(&rules);
+}
+
 void acl_policy_put(struct api_req *r)
 {
     struct acl_body b = {.local = false};
@@ -230,6 +257,7 @@ void acl_policy_put(struct api_req *r)
         api_reply_error(r, 500, "%s", e.text);
         return;
     }
+    warn_of_padded_name(r, b.rules);
     struct reg_acl a = {.kind = REG_ACL_POLICY,
                         .id = b.id,
                         .name = b.name,

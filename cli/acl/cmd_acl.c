@@ -16,6 +16,9 @@ static int acl_send(struct cli_request *q, const json_t *body, const char *id)
     if (!cli_try(q)) {
         return acl_error(q, id);
     }
+    if (q->response.warnings[0] != '\0') {
+        (void)cli_error("Warning: %s", q->response.warnings);
+    }
     return json_is_true(cli_json(q)) ? 0 : acl_print(q->call, q->json);
 }
 

@@ -63,3 +63,18 @@ def test_imported_rules_keep_their_effect(server):
     node.token = secrets_by_description()["Initial Management Token"]
     for number, (given, stored) in enumerate(cases.items()):
         assert node.get(f"/v1/acl/policy/name/p{number}")["Rules"] == stored, given
+
+
+def test_spaces_around_a_name_cause_a_warning(server):
+    node = server(acl=True)
+
+    def create(name, rules):
+        result = node.cli("acl", "policy", "create", f"-name={name}", f"-rules={rules}")
+        assert result.returncode == 0
+        return result.stderr.decode()
+
+    assert 'part of it in this rule: key " reports "' in create("padded", rule(" reports ", "read"))
+    assert create("inner", rule("monthly reports", "read")) == ""
+    body = {"Name": "lines", "Description": "", "Rules": rule(r" a\r\nX-Injected: 1", "read")}
+    response = node.request("PUT", "/v1/acl/policy", body)
+    assert response.status == 200 and "X-Injected" not in response.headers
