@@ -202,7 +202,9 @@ int rollcall_pick(struct rollcall_discovery *d,
 
 void rollcall_release(const struct rollcall_instance *i)
 {
-    instances_unref(instances_with(i));
+    if (i != NULL) {
+        instances_unref(instances_with(i));
+    }
 }
 
 int rollcall_list(struct rollcall_discovery *d,
@@ -219,7 +221,9 @@ int rollcall_list(struct rollcall_discovery *d,
 
 void rollcall_release_all(const struct rollcall_instances *all)
 {
-    instances_unref(instances_of(all));
+    if (all != NULL) {
+        instances_unref(instances_of(all));
+    }
 }
 
 uint64_t rollcall_age_ms(struct rollcall_discovery *d)

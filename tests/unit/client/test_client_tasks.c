@@ -233,13 +233,15 @@ static void a_service_is_registered_beaten_and_deregistered(void **state)
     struct rollcall_registration *r;
     assert_int_equal(rollcall_register(c, &web, &r, NULL), 0);
     assert_int_equal(rollcall_registered(r, WAIT_S * 1000, NULL), 0);
-    char note[300] = "disk \"\xff\" is nearly full"; /* invalid UTF-8, and truncated in a character */
+    char note[300] = "disk \"\xff\" is nearly full"; /* invalid, and truncated in a character */
     memset(note + strlen(note), '.', 254 - strlen(note));
     strcpy(note + 254, "\xc3\xa9");
     rollcall_report(r, ROLLCALL_WARNING, note);
     wait_trace(g, "warn");
     rollcall_report(r, ROLLCALL_PASSING, NULL);
     wait_trace(g, "beat");
+    rollcall_release(NULL); /* the result of a failed rollcall_pick() */
+    rollcall_release_all(NULL);
     rollcall_free(c);
     expect_trace(g, "register warn beat deregister ");
     registry_free(g);
