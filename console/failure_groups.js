@@ -33,7 +33,7 @@ function title({ kind, name }) {
 }
 
 /** @param {any} service */
-const serviceItem = (service) => html`<li><a data-row href=${to(['service', service.Service])}>${service.Service}</a>
+const serviceItem = (service) => html`<li><a data-row href=${to(['service', service.Service])}>${service.Service}</a>${' '}
   <span class=${service.Healthy ? 'dim' : 'bad'}>${amount(service.Healthy)}/${amount(service.Total)}</span></li>`;
 
 /** @param {Group} group */

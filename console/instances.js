@@ -30,6 +30,9 @@ export function pairs(map) {
   return entries.length > 0 && html`<dl class="facts pairs">${entries.map(row)}</dl>`;
 }
 
+/** @param {any} row */
+const addressAndTags = (row) => html`${copy(row.Address)}<div class="under">${(row.Tags || []).join(', ')}</div>`;
+
 /** @param {'service' | 'node'} scope @param {string} name @returns {import('./table.js').Table} */
 function instanceTable(scope, name) {
   /** @type {(row: any) => string} */
@@ -52,10 +55,9 @@ function instanceTable(scope, name) {
       scope === 'node'
         ? { sort: 'Service', title: 'Service', width: 'w-address', hide: 'm', cell: (row) => html`<a href=${to(['service', row.Service])}>${row.Service}</a>` }
         : { sort: 'Node', title: 'Node', width: 'w-address', hide: 'm', cell: (row) => html`<a href=${to(['node', row.Node])}>${row.Node}</a>` },
-      { sort: 'Address', title: 'Address', width: 'w-address', hide: 's', cell: (row) => copy(row.Address) },
-      { sort: 'Zone', title: 'Zone', width: 'w-zone', hide: 'm', cell: (row) => row.Zone },
-      { title: 'Tags', width: 'w-tags', hide: 'm', cell: (row) => (row.Tags || []).join(', ') },
-      { sort: 'Weight', title: 'Weight', width: 'w-number', number: true, hide: 'm', cell: (row) => row.Weight },
+      { sort: 'Address', title: 'Address', width: 'w-address', hide: 's', cell: addressAndTags },
+      { sort: 'Zone', title: 'Zone', width: 'w-zone', hide: 'l', cell: (row) => row.Zone },
+      { sort: 'Weight', title: 'Weight', width: 'w-number', number: true, hide: 'l', cell: (row) => row.Weight },
       { title: axis(), hide: 's', cell: (row) => lane(row.History || []) },
       { sort: 'Since', title: 'Since', width: 'w-age', number: true, cell: (row) => age(row.Since) },
     ],

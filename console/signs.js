@@ -151,7 +151,7 @@ export function crowd(rows, total, open) {
 // ---- lanes: the past of one thing ----
 
 /** @typedef {[number, number, string, string?][]} Past time, state, why, by whom */
-const LANE = [2, 9, 14, 9, 0];
+const LANE = [2, 9, 14, 9, 14];
 /** Where the pointer went down, while it drags. */
 /** @type {{ x: number, t: number } | null} */
 let drag = null;
@@ -244,7 +244,7 @@ export function lane(h) {
 }
 /** The clock above the lanes. */
 export const axis = () => html`<svg class="axis" width="100%" height="20" aria-hidden="true">
-    ${marks(span(), innerWidth < 1400 ? 4 : 7)
+    ${marks(span(), innerWidth < 1700 ? 4 : 7)
       .filter((m) => m.x > 0.05 && m.x < 0.95)
       .map((m) => svg`<text x="${m.x * 100}%" y="14">${minute(m.t)}</text>`)}
     ${span().share > 0 && svg`<line class="scale-change" x1="${span().share * 100}%" x2="${span().share * 100}%" y1="16" y2="25"></line>`}

@@ -14,9 +14,9 @@ const PAGE = 100;
 const ALL = 120; // so many rows are drawn without looking at what can be seen
 
 /**
- * @typedef {{ title?: unknown, sort?: string, width?: string, number?: boolean, hide?: 's' | 'm', cell: (row: any) => unknown,
+ * @typedef {{ title?: unknown, sort?: string, width?: string, number?: boolean, hide?: 's' | 'm' | 'l', cell: (row: any) => unknown,
  *             more?: (row: any) => unknown }} Column
- * sort: the field to sort by. hide: on small and middle screens. more: a second line, on small screens only.
+ * sort: the field to sort by. hide: below 900, 1200 or 1400 px. more: a second line, on small screens only.
  * @typedef {{ url: string, columns: Column[], key: (row: any) => string, what: string, id?: string, href?: (row: any) => string,
  *             chosen?: string, empty?: string | ((data: any) => unknown), note?: (data: any) => unknown, tools?: unknown,
  *             find?: string, unit?: string }} Table
