@@ -27,7 +27,7 @@ CONSUL_UI_PATHS = {
 
 
 def file_names():
-    return sorted(path.name for path in (ROOT / "console").iterdir() if path.name != "pack")
+    return sorted({path.name for path in (ROOT / "console").iterdir()} - {"pack", "README.md"})
 
 
 def test_files_are_small_compressible_and_revalidated(sample_server):
