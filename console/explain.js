@@ -40,7 +40,7 @@ const stageRow = (x, chosen) => (/** @type {any} */ r) => {
     ${Stages.map(cell)}
   </tr>`;
 };
-/** Highlights the count of a stage only if the stage excludes an instance. @param {any} x @param {number} i */
+/** @param {any} x @param {number} i */
 function stageClass(x, i) {
   const left = x.Stages[i].Left;
   if (left === (i ? x.Stages[i - 1].Left : x.Total)) return '';

@@ -2,7 +2,6 @@
 
 import { lastContact, serverName, serverRows, serverStatus } from './cluster.js';
 import { events } from './events.js';
-import { failureGroups } from './failure_groups.js';
 import { asked, go, to } from './place.js';
 import { read } from './server.js';
 import { age, crowd, of, sign, strip } from './signs.js';
@@ -71,7 +70,7 @@ function need(n, lookups) {
     <td class="hurt">${hurt}${routes}</td>
   </tr>`;
 }
-/** Lists the services that are in no group of failures. @param {any[]} needs @param {import('./talk.js').Lookups} [lookups] */
+/** @param {any[]} needs @param {import('./talk.js').Lookups} [lookups] */
 function ungrouped(needs, lookups) {
   const grouped = new Set(needs.filter((n) => n.Group).map((n) => n.Service));
   const rows = needs.filter((n) => !n.Group).map((n) => (grouped.has(n.Cause?.Service) ? { ...n, Cause: null } : n));
@@ -86,6 +85,66 @@ const needed = (needs, total = 0, lookups) => html`${ungrouped(needs, lookups)}
   ${lookupScope(lookups)}
   ${total > needs.length && html`<p class="hint">and ${count(total - needs.length, 'more service')}: <a href=${to(['services'], { state: 'bad' })}>show all</a></p>`}
   <p class="hint not-s"><kbd>J</kbd> <kbd>K</kbd> select, <kbd>Enter</kbd> open, <kbd>E</kbd> explain</p>`;
+
+const NODES_MAX = 10;
+/** @type {Record<string, (name: string) => unknown>} */
+const TITLES = {
+  zone: (name) => html`Zone <a href=${to(['nodes'], { q: name })}>${name}</a>`,
+  node: (name) => html`Node <a href=${to(['node', name])}>${name}</a>`,
+  address: (name) => `Host ${name}`,
+};
+
+/** @typedef {{ kind: string, name: string, services: any[], nodes: any[] }} Group */
+
+/** @param {any[]} services @param {any[]} nodes */
+function groupsOf(services, nodes) {
+  /** @type {Map<string, Group>} */
+  const groups = new Map();
+  /** @param {string} kind @param {string} name */
+  const groupFor = (kind, name) => {
+    const group = groups.get(`${kind} ${name}`) || { kind, name, services: [], nodes: [] };
+    groups.set(`${kind} ${name}`, group);
+    return group;
+  };
+  for (const service of services) if (service.Group) groupFor(service.Group.Kind, service.Group.Name).services.push(service);
+  for (const node of nodes) (groups.get(`zone ${node.Zone}`) || groupFor('node', node.Node)).nodes.push(node);
+  return [...groups.values()].sort((a, b) => b.services.length - a.services.length);
+}
+
+/** @param {any} service */
+const serviceItem = (service) => html`<li><a data-row href=${to(['service', service.Service])}>${service.Service}</a>${' '}
+  <span class=${service.Healthy ? 'dim' : 'bad'}>${amount(service.Healthy)}/${amount(service.Total)}</span></li>`;
+
+/** @param {Group} group @param {boolean} isPartial */
+function groupRow(group, isPartial) {
+  const { kind, services, nodes } = group;
+  const [first] = (nodes.length ? [...nodes] : [...services]).sort((a, b) => (a.Since || '').localeCompare(b.Since || ''));
+  const unavailable = services.filter((service) => !service.Healthy).length;
+  const nodeNames = kind === 'zone' && nodes.length > 0 && `${names(nodes.slice(0, 3).map((node) => node.Node), nodes.length)}: `;
+  const impact = services.length > 0 && html`<p class="dim">Affects ${isPartial && 'at least '}${count(services.length, 'service')}${
+    unavailable > 0 && html`, <b class="bad">${amount(unavailable)} without a healthy instance</b>`}:</p>
+    <ul class="chips">${each(services, (service) => service.Service, serviceItem)}</ul>`;
+  return html`<tr>
+    <td><div class="who">${sign(services.length ? 'critical' : first.State)}<b>${TITLES[kind](group.name)}</b></div></td>
+    <td class="number since not-s">${age(first.Since, { both: true })}</td>
+    <td><span class="few-lines" data-tip=${first.Why}>${nodeNames}${first.Why}</span>${impact}</td>
+  </tr>`;
+}
+
+/** @param {any} o */
+function failureGroups(o) {
+  const { Needs: services = [], UnhealthyNodes: nodes = [] } = o;
+  const shown = groupsOf(services, nodes).filter((group, i) => group.services.length > 0 || i < NODES_MAX);
+  const hidden = o.UnhealthyNodesTotal - shown.reduce((sum, group) => sum + group.nodes.length, 0);
+  return shown.length > 0 && html`<div class="failure-groups">
+    <table aria-label="Unhealthy hosts and zones">
+      <colgroup><col class="w-group"><col class="w-since not-s"><col></colgroup>
+      <thead><tr><th scope="col">Host or zone</th><th scope="col" class="number not-s">Since</th><th scope="col">Reason</th></tr></thead>
+      <tbody>${each(shown, (group) => `${group.kind} ${group.name}`, (group) => groupRow(group, services.length < o.NeedsTotal))}</tbody>
+    </table>
+    ${hidden > 0 && html`<p class="hint">and ${count(hidden, 'more node')}: <a href=${to(['nodes'], { state: 'bad' })}>show all</a></p>`}
+  </div>`;
+}
 
 // ---- servers and gateways ----
 
@@ -161,7 +220,7 @@ export function overview() {
   return html`<div class="over">
     <div>
       <div class="head"><h1>${title}</h1>${more && html`<p class="lead">${more}</p>`}${limited}</div>
-      ${failureGroups(needs, o.UnhealthyNodes || [], o.UnhealthyNodesTotal)}
+      ${failureGroups(o)}
       ${needs.length > 0 && needed(needs, o.NeedsTotal, o.Lookups)}
       <section>
         <h2><a href=${to(['services'])}>All services</a> <span class="dim">${count(o.Services, 'service')} by severity, ${count(o.Instances, 'instance')}</span></h2>

@@ -10,7 +10,6 @@
  * The token is kept in memory, and also in sessionStorage if the user asks for that. It never appears in a URL.
  */
 
-import { parseJson } from './json.js';
 import { datacenter, followLinkedDatacenter } from './place.js';
 import { iso, past, SECOND } from './time.js';
 import { discardOwned, draw, drawing } from './view.js';
@@ -103,6 +102,20 @@ function answerOf(path, response, text, file) {
     ageMs: Number(response.headers.get('X-Consul-Lastcontact')) || 0,
     undoIndex: response.headers.get('X-Rollcall-Undo-Index') || undefined,
   };
+}
+
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
+/**
+ * Works like JSON.parse, but returns an integer that a JavaScript number cannot hold as a string of its digits.
+ * @param {string} text
+ * @returns {any}
+ */
+function parseJson(text) {
+  if (!/[:,[]\s*-?\d{16}/.test(text)) return JSON.parse(text);
+  /** @param {string} token */
+  const quoteIfUnsafe = (token) => (/^-?\d+$/.test(token) && !Number.isSafeInteger(+token) ? `"${token}"` : token);
+  return JSON.parse(text.replace(STRING_OR_NUMBER, quoteIfUnsafe));
 }
 
 /**
