@@ -90,11 +90,12 @@ void gateways_render(struct api_req *r, struct buf *out)
     const struct route_table *table = historical ? NULL : route_table(r);
     struct gateway_record *gateways;
     const unsigned n = table != NULL ? gateways_visible(r, &gateways) : 0;
+    const uint64_t due_index = n > 0 ? gateway_due_index(r->reader, clock_wall_ns()) : 0;
     struct json j = json_to(out);
     json_arr(&j);
     for (unsigned i = 0; i < n; i++) {
         const enum gateway_state state =
-            gateway_record_state(r->reader, &gateways[i], clock_wall_ns());
+            gateway_record_state(&gateways[i], due_index, clock_wall_ns());
         json_emit(&j, "{Name:?,Kind:?,State:?", J(gateways[i].name),
                   J_RAW(gateways[i].raw[REPORT_FORMAT]), J(gateway_state_names[state]));
         json_emit(&j, "Synced:?,Routes:?,Error:?}", J_TIME_MS(synced_ns(&gateways[i]) / 1000000),

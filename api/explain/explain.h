@@ -55,6 +55,7 @@ struct explain {
     unsigned n_routes;
     const struct gateway_record *gateways;
     unsigned n_gateways;
+    uint64_t due_index; /* gateway_due_index() */
 };
 
 /* The evaluation of one instance. */

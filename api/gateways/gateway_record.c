@@ -30,6 +30,8 @@ bool gateway_record_read(const struct reg_kv *e, struct gateway_record *out)
     for (int i = 0; i < REPORT_MEMBERS; i++) {
         out->raw[i] = gateway_record_member(e->value, (enum report_member)i);
     }
+    struct rj_value flag;
+    out->reports_each_index = rj_member(e->value, REPORT_EACH_INDEX, &flag);
     return out->name.len > 0 && out->raw[REPORT_FORMAT].len > 0 && out->raw[REPORT_INDEX].len > 0 &&
            out->raw[REPORT_SINCE].len > 0 &&
            gateway_record_date(out->raw[REPORT_SEEN], &out->seen_ns);
@@ -45,26 +47,46 @@ uint64_t gateway_record_index(const struct gateway_record *p)
     return slice_to_u64_or(slice_digits(p->raw[REPORT_INDEX]), UINT64_MAX, 0);
 }
 
-static bool is_outdated(struct reg_reader *rd, const struct gateway_record *p, int64_t now_ns)
+uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns)
 {
-    const uint64_t newest = reg_index(rd, REG_W_ROUTES, slice_of(NULL, 0));
-    /* A registry without any route change has the index 1. */
-    if (newest == 1 || newest <= gateway_record_index(p)) {
-        return false;
+    const struct slice all = {NULL, 0};
+    const uint64_t newest = reg_index(rd, REG_W_ROUTES, all); /* 1 before the first route */
+    const uint64_t limit = reg_index_at(rd, (now_ns - GATEWAY_OUTDATED_S * s_ns) / 1000000);
+    if (limit == 0 || newest <= limit) { /* 0: history does not have that time */
+        return newest > 1 ? newest : 0;
     }
-    const int64_t changed_ms = reg_time_of(rd, newest); /* 0 if history does not have it */
-    const int64_t since_ns = changed_ms != 0 ? changed_ms * 1000000 : p->seen_ns;
-    return now_ns - since_ns > GATEWAY_OUTDATED_S * s_ns;
+    uint64_t due = 0;
+    struct reg_iter it;
+    struct reg_route route;
+    struct reg_route_gone gone;
+    reg_routes(rd, &it, all);
+    while (reg_routes_next(&it, &route)) {
+        due = route.modify_index <= limit && route.modify_index > due ? route.modify_index : due;
+    }
+    reg_iter_end(&it);
+    reg_routes_gone(rd, &it);
+    while (reg_routes_gone_next(&it, &gone)) {
+        due = gone.index <= limit && gone.index > due ? gone.index : due;
+    }
+    reg_iter_end(&it);
+    return due;
 }
 
-enum gateway_state gateway_record_state(struct reg_reader *rd,
-                                        const struct gateway_record *p,
+/* Other programs report an index without an effect on them only with their periodic report. */
+static bool is_outdated(const struct gateway_record *p, uint64_t due_index, int64_t now_ns)
+{
+    const int64_t allowed_s = GATEWAY_OUTDATED_S + (p->reports_each_index ? 0 : GATEWAY_PERIOD_S);
+    return gateway_record_index(p) < due_index && now_ns - p->seen_ns > allowed_s * s_ns;
+}
+
+enum gateway_state gateway_record_state(const struct gateway_record *p,
+                                        uint64_t due_index,
                                         int64_t now_ns)
 {
     return now_ns - p->seen_ns > GATEWAY_SILENT_S * s_ns ? GATEWAY_SILENT
            : p->raw[REPORT_REFUSED].len > 0              ? GATEWAY_REFUSED
            : p->raw[REPORT_WAITING].len > 0              ? GATEWAY_WAITING
-           : is_outdated(rd, p, now_ns)                  ? GATEWAY_OUTDATED
+           : is_outdated(p, due_index, now_ns)           ? GATEWAY_OUTDATED
                                                          : GATEWAY_CURRENT;
 }
 

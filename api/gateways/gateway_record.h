@@ -21,12 +21,14 @@ enum report_member {
     REPORT_MEMBERS
 };
 extern const char *const report_members[REPORT_MEMBERS];
+#define REPORT_EACH_INDEX "EachIndex" /* stores X-Rollcall-Each-Index, and is not shown */
 
 /* Views of the key and its value. */
 struct gateway_record {
     struct slice name;
     struct slice raw[REPORT_MEMBERS]; /* as JSON; empty: null, or absent */
     int64_t seen_ns;
+    bool reports_each_index;
 };
 
 /* False: the key holds no report. */
@@ -40,9 +42,10 @@ bool gateway_record_next(struct reg_iter *it,
 bool gateway_record_forgotten(const struct gateway_record *p, int64_t now_ns);
 /* Returns the index of the routes that the gateway runs, or 0. */
 uint64_t gateway_record_index(const struct gateway_record *p);
-/* Compares the report with the routes that @rd shows. */
-enum gateway_state gateway_record_state(struct reg_reader *rd,
-                                        const struct gateway_record *p,
+/* Returns the index of the last route change that every gateway should have reported by now. */
+uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns);
+enum gateway_state gateway_record_state(const struct gateway_record *p,
+                                        uint64_t due_index,
                                         int64_t now_ns);
 /* Its members, in the open object. */
 void gateway_record_members(struct json *j, const struct gateway_record *p);

@@ -15,10 +15,11 @@ void gateway_reports_count(struct reg_reader *rd, int64_t now_ns, unsigned n[GAT
     struct reg_iter it;
     struct gateway_record p;
     unsigned seen = 0;
+    const uint64_t due_index = gateway_due_index(rd, now_ns);
     memset(n, 0, GATEWAY_STATES * sizeof *n);
     reg_kvs(rd, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, now_ns, &p)) {
-        n[gateway_record_state(rd, &p, now_ns)]++;
+        n[gateway_record_state(&p, due_index, now_ns)]++;
     }
     reg_iter_end(&it);
 }
@@ -39,12 +40,13 @@ void routes_gateways_render(struct api_req *r, struct buf *out)
     struct gateway_record p;
     unsigned seen = 0;
     const struct acl *as = reg_read_as(r->reader, NULL); /* keys are not what the caller asks for */
+    const uint64_t due_index = gateway_due_index(r->reader, now_ns);
     json_arr(&j);
     reg_kvs(r->reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, now_ns, &p)) {
         if (acl_may(r->acl, ACL_SERVICE, p.name, ACL_READ)) {
             json_emit(&j, "{Name:?,State:?", J(p.name),
-                      J(gateway_state_names[gateway_record_state(r->reader, &p, now_ns)]));
+                      J(gateway_state_names[gateway_record_state(&p, due_index, now_ns)]));
             gateway_record_members(&j, &p);
             json_obj_end(&j);
         }

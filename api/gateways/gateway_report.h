@@ -12,6 +12,7 @@ enum {
     GATEWAY_NAME_MAX = 128,         /* bytes */
     GATEWAY_ERROR_MAX = 2000,       /* bytes of a reason; what is longer is cut */
     GATEWAY_OUTDATED_S = 15,        /* a gateway reports new routes within 10 s */
+    GATEWAY_PERIOD_S = 5 * 60,      /* between the reports of an idle gateway */
     GATEWAY_SILENT_S = 15 * 60,     /* they report every 5 minutes, and when something changed */
     GATEWAY_FORGOTTEN_S = 24 * 3600 /* ... and then it is listed no more */
 };

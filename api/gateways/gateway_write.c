@@ -23,6 +23,7 @@ struct report_in {
     struct slice since;
     const struct newer_in *refused;
     const struct newer_in *waiting;
+    bool each_index;
 };
 
 static const struct decode_field newer_fields[] = {
@@ -102,6 +103,9 @@ static void encode_report(struct buf *out, const struct report_in *in, struct sl
     struct json j = json_to(out);
     json_emit(&j, "{Format:?,Index:?,Since:?,Seen:?", J(in->format), J(in->index),
               J_DATE(since_of(in->since, since_at(before, in->index), now_ns)), J_DATE(now_ns));
+    if (in->each_index) {
+        json_emit(&j, "?:?", J(REPORT_EACH_INDEX), J_BOOL(true));
+    }
     put_newer(&j, REPORT_REFUSED, in->refused, was.raw[REPORT_REFUSED], now_ns);
     put_newer(&j, REPORT_WAITING, in->waiting, was.raw[REPORT_WAITING], now_ns);
     if (in->waiting != NULL && was.raw[REPORT_RELEASED].len > 0) {
@@ -242,6 +246,8 @@ void routes_gateway_put(struct api_req *r)
     } else if (route_check_name(in->format, "Format", 32, &e) != 0) {
         api_reply_error(r, 400, "Invalid report: %s", e.text);
         return;
+    } else {
+        in->each_index = slice_is(api_header(r, "X-Rollcall-Each-Index"), "true");
     }
     r->user = in;
     api_await_fresh(r, false, store_report);
@@ -249,14 +255,14 @@ void routes_gateway_put(struct api_req *r)
 
 /* ---- gateways that ask by themselves ---- */
 
-enum { POLL_EACH_S = 300, POLL_GAP_S = 10 };
+enum { POLL_GAP_S = 10 };
 
 /* Is there news of a gateway that runs the routes of @index, of which @was is known? */
 static bool poll_is_news(const struct gateway_record *was, uint64_t index)
 {
     const int64_t s_ns = 1000000000;
     const bool changed = report_index(was->raw[REPORT_INDEX]) != index;
-    return clock_wall_ns() - was->seen_ns > (changed ? POLL_GAP_S : POLL_EACH_S) * s_ns;
+    return clock_wall_ns() - was->seen_ns > (changed ? POLL_GAP_S : GATEWAY_PERIOD_S) * s_ns;
 }
 
 static void on_noted(struct api_req *r, int status, const struct reg_result *result)
@@ -272,7 +278,7 @@ void gateway_poll_note(struct api_req *r, const struct gateway_poll *p, api_call
 {
     struct gateway_record was = {.seen_ns = 0};
     struct reg_kv e;
-    const struct report_in in = {.format = p->format, .index = p->runs};
+    const struct report_in in = {.format = p->format, .index = p->runs, .each_index = true};
     struct errmsg ignored;
     struct buf *key = api_buf(r);
     struct buf *cmd = api_buf(r);

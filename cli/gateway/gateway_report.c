@@ -104,6 +104,8 @@ static unsigned report_send(const struct gateway_report *r)
     struct cli_request *q = cli_request(r->call, "PUT", "/v1/routes/gateways/%s", r->name);
     q->body = slice_str(cli_string(body));
     q->any_status = true;
+    /* Earlier servers ignore a header, but would reject a new parameter or field. */
+    q->client.headers = "X-Rollcall-Each-Index: true\r\n";
     if (!cli_try(q)) {
         return AGAIN_S; /* the next request for the routes reports the error */
     }

@@ -17,9 +17,10 @@ def states(node, path="/v1/routes/gateways"):
     return {each["Name"]: each["State"] for each in node.get(path)}
 
 
-def store_report(node, name, index, age_s):
+def store_report(node, name, index, age_s, each_index=True):
     seen = (datetime.now(UTC) - timedelta(seconds=age_s)).strftime("%Y-%m-%dT%H:%M:%SZ")
     report = {"Format": "nginx", "Index": index, "Since": seen, "Seen": seen}
+    report |= {"EachIndex": True} if each_index else {}
     node.put(f"/v1/kv/rollcall/gateways/{name}", json.dumps(report))
 
 
@@ -34,6 +35,10 @@ def test_states_without_history(server):
     store_report(node, "gone", index, 1000)
     expected = {"idle": "current", "behind": "outdated", "gone": "silent"}
     expected["before-any-route"] = "outdated"
+    # The previous release does not report an index that leaves its configuration unchanged.
+    store_report(node, "previous-idle", 2, 240, each_index=False)
+    store_report(node, "previous-stopped", 2, 400, each_index=False)
+    expected |= {"previous-idle": "current", "previous-stopped": "outdated"}
     assert states(node) == states(node, "/v1/x/gateways") == expected
     explained = node.cli("explain", "-as=gateway", "-gateway=behind", "kept").stdout.decode()
     assert "behind has not applied the latest routes" in explained
@@ -50,9 +55,9 @@ def test_reports_are_no_events(server):
 
 
 @pytest.fixture
-def watch(server, tmp_path):
+def watch(server, client_agent, tmp_path):
     node = server()
-    for start in watcher_factory(node, tmp_path):
+    for start in watcher_factory(client_agent(node), tmp_path):
         yield node, start
 
 
@@ -70,3 +75,15 @@ def test_only_a_stopped_gateway_becomes_outdated(watch):
     time.sleep(GRACE_S)  # the states may differ only after this time
     expected = {"stopped": "outdated", "running": "current", "unaffected": "current"}
     until("the states", lambda: states(node) == expected)
+    publish(node, "/newer", service="third")  # a further change does not restart the time
+    assert states(node) == expected
+
+
+@pytest.mark.ci
+def test_previous_release_accepts_the_reports(server, binary, previous_binary, tmp_path):
+    node = server(binary=previous_binary)
+    publish(node, "/kept")
+    node.binary = str(binary)  # only the command is new
+    for start in watcher_factory(node, tmp_path):
+        start("edge")
+        wait_state(node, "edge", "current")
