@@ -28,13 +28,12 @@ def demo(network, tmp_path):
         log = tmp_path / f"output-{len(processes)}"
         with log.open("w") as output:
             process = subprocess.Popen(
-                [ROOT / "deploy/demo", "build"],
+                ["env", "--default-signal=INT", ROOT / "deploy/demo", "build"],
                 cwd=tmp_path,
                 env={**os.environ, "CONSUL_HTTP_SSL": "true"},  # the demo must ignore it
                 stdout=output,
                 stderr=output,
                 start_new_session=True,
-                preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
             )
         processes.append(process)
         return process, log

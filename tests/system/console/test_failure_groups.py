@@ -85,6 +85,7 @@ def test_group_does_not_name_a_hidden_node(server):
     register(node, "secret", "basket")
     set_node_check(node, "secret", "10.0.0.1", "ping", "critical")
     register(node, "public", "basket", "critical")
-    token = node.create_token('service "basket" { policy = "read" } node "public" { policy = "read" }')
+    rules = 'service "basket" { policy = "read" } node "public" { policy = "read" }'
+    token = node.create_token(rules)
     assert groups(node) == {"basket": ("node", "secret")}
     assert groups(node, token=token) == {"basket": ()}
