@@ -39,7 +39,10 @@ struct regex *regex_new(const struct regex_memory *m, struct slice pattern, stru
 /* True when @text holds a match anywhere. Takes the steps from *@steps, and ends where those end.
  */
 bool regex_search_within(const struct regex *re, struct slice text, uint32_t *steps);
-/* The same, with REGEX_STEPS_MAX; @groups gets the match and its groups, views into @text, those
+/* Searches with all of *@steps, even above REGEX_STEPS_MAX. If the search reaches a limit, its
+ * result is unknown, and *@steps becomes 0. */
+bool regex_search_complete(const struct regex *re, struct slice text, uint32_t *steps);
+/* Searches with REGEX_STEPS_MAX; @groups gets the match and its groups, views into @text, those
  * without part in it empty. Returns how many, 0 when there is no match. */
 unsigned regex_groups(const struct regex *re,
                       struct slice text,

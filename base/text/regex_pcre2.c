@@ -128,7 +128,6 @@ struct regex *regex_new(const struct regex_memory *m, struct slice pattern, stru
         (void)err_set(e, E_NOMEM, out_of_memory);
         return NULL;
     }
-    (void)pcre2_set_match_limit(re->context, REGEX_STEPS_MAX);
     (void)pcre2_set_heap_limit(re->context, HEAP_MAX_KIB);
     return re;
 }
@@ -149,11 +148,12 @@ static int on_step(pcre2_callout_block *block, void *arg)
     return a->steps > 0 ? 0 : PCRE2_ERROR_CALLOUT;
 }
 
-static int match(const struct regex *re, struct slice text, uint32_t *steps)
+static int match(const struct regex *re, struct slice text, uint32_t limit, uint32_t *steps)
 {
     PCRE2_SPTR p = text.len > 0 ? (PCRE2_SPTR)text.p : (PCRE2_SPTR) "";
-    const uint32_t most = *steps < REGEX_STEPS_MAX ? *steps : REGEX_STEPS_MAX;
+    const uint32_t most = *steps < limit ? *steps : limit;
     struct allowance a = {.steps = most};
+    (void)pcre2_set_match_limit(re->context, limit);
     (void)pcre2_set_callout(re->context, on_step, &a); /* always succeeds */
     int rc = pcre2_match(re->code, p, text.len, 0, 0, re->data, re->context);
     uint32_t took = most - a.steps + SEARCH_STEPS;
@@ -163,7 +163,17 @@ static int match(const struct regex *re, struct slice text, uint32_t *steps)
 
 bool regex_search_within(const struct regex *re, struct slice text, uint32_t *steps)
 {
-    return match(re, text, steps) >= 0; /* 0 is a match with more groups than there is room for */
+    /* 0 is a match with more groups than there is room for */
+    return match(re, text, REGEX_STEPS_MAX, steps) >= 0;
+}
+
+bool regex_search_complete(const struct regex *re, struct slice text, uint32_t *steps)
+{
+    const int rc = match(re, text, *steps, steps);
+    if (rc < 0 && rc != PCRE2_ERROR_NOMATCH) {
+        *steps = 0;
+    }
+    return rc >= 0;
 }
 
 unsigned regex_groups(const struct regex *re,
@@ -172,7 +182,7 @@ unsigned regex_groups(const struct regex *re,
 {
     uint32_t steps = UINT32_MAX;
     text = text.len > 0 ? text : SLICE_LIT(""); /* groups point into it */
-    int n = match(re, text, &steps);
+    int n = match(re, text, REGEX_STEPS_MAX, &steps);
     if (n < 0) {
         return 0;
     }

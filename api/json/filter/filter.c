@@ -26,7 +26,7 @@ static bool match_string(const struct filter_test *m, struct slice s)
         case FILTER_IN:
             return contains(s, m->value) != m->negated;
         case FILTER_MATCHES:
-            return regex_search_within(m->regex, s, m->left) != m->negated;
+            return regex_search_complete(m->regex, s, m->left) != m->negated;
         case FILTER_EMPTY:
             return false;
     }

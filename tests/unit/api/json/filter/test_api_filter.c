@@ -405,6 +405,24 @@ static void a_filter_that_is_spent_matches_nothing(void **state)
     test_memory_fini(&t);
 }
 
+static void an_unfinished_search_is_not_a_mismatch(void **state)
+{
+    (void)state;
+    /* The second alternative matches every name, after about 100,000 steps in the first. */
+    const struct slice text = SLICE_LIT("Node not matches \"^(?:(?:|){15}@|.)\"");
+    struct test_memory t = {NULL};
+    struct decode_memory m = test_memory(&t);
+    struct errmsg e = {""};
+    const struct filter *f = filter_parse(&m, text, &filter_type_service_node, &e);
+    assert_non_null(f);
+    assert_false(filter_match(f, &rows[0]));
+    assert_true(filter_is_spent(f));
+    filter_allow(f, FILTER_STEPS_MANY);
+    assert_false(filter_match(f, &rows[0]));
+    assert_false(filter_is_spent(f));
+    test_memory_fini(&t);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -415,6 +433,7 @@ int main(void)
         cmocka_unit_test(patterns_match_as_in_re2),
         cmocka_unit_test(patterns_made_to_take_for_ever_end),
         cmocka_unit_test(a_filter_that_is_spent_matches_nothing),
+        cmocka_unit_test(an_unfinished_search_is_not_a_mismatch),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }
