@@ -237,6 +237,22 @@ static void settle_service(struct api_req *r, struct reg_register *c, struct adv
     }
 }
 
+/* A server that has just returned is still listed as failed. An instance that moved there would be
+ * unhealthy until the leader updates serfHealth, so it stays on its owning server. */
+static void owned_avoid_failed_node(struct api_req *r, struct reg_register *c)
+{
+    struct reg_check liveness;
+    struct reg_service was;
+    if (c->service.origin == REG_ORIGIN_CLUSTER &&
+        reg_check_find(r->reader, c->node.name, SLICE_LIT("serfHealth"), &liveness) &&
+        reg_status_of(liveness.status) == REG_CRITICAL &&
+        (reg_owned_find_of(r->reader, c->service.address, c->service.id, NULL, &was) ||
+         (reg_owned_find(r->reader, c->service.id, NULL, &was) &&
+          reg_owned_same(&was, &c->service)))) {
+        c->node.name = api_copy(r, was.node);
+    }
+}
+
 void owned_tell_apart(struct api_req *r,
                       struct reg_register *c,
                       struct reg_check *checks,
@@ -247,6 +263,7 @@ void owned_tell_apart(struct api_req *r,
     const bool unique = (c->flags & REG_REG_UNIQUE_ID) != 0;
     reg_read_begin(r->reader);
     const struct acl *as = reg_read_as(r->reader, NULL);
+    owned_avoid_failed_node(r, c);
     if (is_of_client(r, &c->service)) {
         settle_service(r, c, a);
         for (unsigned i = 0; i < c->n_checks; i++) {

@@ -150,11 +150,18 @@ static int proposal_submit(struct request *r, struct buf *cmd)
     return rc;
 }
 
+/* The client may send newer writes to another server, which this one must not overwrite. */
+static void on_proposal_abandoned(struct request *r)
+{
+    atomic_store(&r->op.proposal.perishable, true);
+}
+
 void api_propose(struct api_req *r,
                  struct buf *cmd,
                  void (*done)(struct api_req *r, int status, const struct reg_result *result))
 {
-    static const struct wait_type type = {.resume = on_proposal_done};
+    static const struct wait_type type = {.resume = on_proposal_done,
+                                          .abandon = on_proposal_abandoned};
     struct request *request = request_of(r);
     if (buf_ok(cmd)) {
         const char *refusal = capacity_refusal(request->loop, buf_slice(cmd));

@@ -63,6 +63,7 @@ int read_barrier_try(struct request *r, bool consistent, const struct wait_type 
     }
     int rc = loop_is_disconnected(r->loop) ? E_NOTLEADER : 0;
     request_enqueue(r, &shared->waiting, type);
+    r->wait.is_at_barrier = true;
     if (rc == 0 && shared_barrier_is_idle(shared)) {
         rc = shared_barrier_send(shared);
         if (rc == 0) {
@@ -85,6 +86,15 @@ void read_barrier_wait(struct request *r, bool consistent, const struct wait_typ
     if (rc != 0) {
         request_wait(r, type);
         request_resume(r, rc);
+    }
+}
+
+void read_barrier_tick(struct request *r)
+{
+    const struct api_server *server = r->pub.server;
+    if (r->wait.is_at_barrier && server->client == NULL &&
+        uv_now(r->loop->uv) - r->wait.began_ms >= reg_hold_limit_ms(server->hold_ms)) {
+        request_wake(r, E_NOTLEADER);
     }
 }
 

@@ -26,6 +26,9 @@ bool read_barrier_filled(struct api_loop *a);
 int read_barrier_try(struct request *r, bool consistent, const struct wait_type *type);
 /* Works like read_barrier_try(), but resumes @r immediately with such an error. */
 void read_barrier_wait(struct request *r, bool consistent, const struct wait_type *type);
+/* Ends the wait of @r after the hold timeout. Call it every second, because a request that arrives
+ * while a barrier is in flight would otherwise wait for two timeouts. */
+void read_barrier_tick(struct request *r);
 /* Responds with the error @status of the barrier. It is the usual `fail` of a wait type. */
 void read_barrier_refuse(struct request *r, int status);
 

@@ -48,7 +48,9 @@ struct request {
     struct {
         const struct wait_type *type; /* NULL: the request does not wait */
         struct list link;             /* in a queue, or in no list */
+        uint64_t began_ms;            /* on the clock of the loop */
         int status;                   /* set by request_wake() */
+        bool is_at_barrier;           /* it is in a queue of the read barrier */
     } wait;
     unsigned holds;
     bool has_responded;

@@ -23,6 +23,9 @@ void request_close(struct request *r)
 {
     request_hold(r);
     r->exchange = NULL;
+    if (r->wait.type != NULL && r->wait.type->abandon != NULL) {
+        r->wait.type->abandon(r);
+    }
     request_cancel_wait(r);
     request_release(r);
 }
@@ -31,6 +34,13 @@ void request_wait(struct request *r, const struct wait_type *type)
 {
     assert(r->wait.type == NULL);
     r->wait.type = type;
+    r->wait.began_ms = uv_now(r->loop->uv);
+}
+
+bool request_is_held(const struct request *r)
+{
+    return r->wait.type != NULL && (r->wait.is_at_barrier || r->wait.type->abandon != NULL) &&
+           uv_now(r->loop->uv) - r->wait.began_ms >= REG_STALL_MS;
 }
 
 void request_resume(struct request *r, int status)
@@ -99,12 +109,14 @@ void request_enqueue(struct request *r, struct list *queue, const struct wait_ty
 void request_dequeue(struct request *r)
 {
     list_remove(&r->wait.link);
+    r->wait.is_at_barrier = false;
     r->loop->n_queued--;
 }
 
 void request_wake(struct request *r, int status)
 {
     r->wait.status = status;
+    r->wait.is_at_barrier = false;
     list_remove(&r->wait.link);
     list_push(&r->loop->ready, &r->wait.link);
 }

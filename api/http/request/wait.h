@@ -21,6 +21,8 @@ struct wait_type {
     void (*fail)(struct request *r, int status);
     /* Cleans up when the wait is canceled. With NULL, the wait outlives the client. */
     void (*cancel)(struct request *r);
+    /* Optional, without `cancel`: runs when the client disconnects. The wait continues. */
+    void (*abandon)(struct request *r);
     bool reauthorize;  /* The token is checked again before `resume`. */
     bool needs_client; /* `resume` is skipped if the client has disconnected. */
 };
@@ -30,6 +32,9 @@ void request_wait(struct request *r, const struct wait_type *type);
 void request_resume(struct request *r, int status);
 /* Ends the wait of @r without resuming it, if it has one that can be canceled. */
 void request_cancel_wait(struct request *r);
+/* Returns true if @r has waited so long for the cluster that a client which now closes its side of
+ * the connection has given up. A client that still reads does so right after its request. */
+bool request_is_held(const struct request *r);
 
 /* Two common values of `resume`, which call r->next and r->then.call. */
 void request_continue(struct request *r, int status);

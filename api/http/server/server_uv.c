@@ -171,6 +171,7 @@ static void loop_tick_requests(struct api_loop *a)
         struct request *r = container_of(l, struct request, link);
         next = l->next;           /* a tick can end only its own request */
         if (r->forward == NULL) { /* otherwise the server checks its token */
+            read_barrier_tick(r);
             heartbeat_tick(r);
             request_tick_stream(r);
         }
