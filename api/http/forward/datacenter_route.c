@@ -45,7 +45,7 @@ bool datacenter_route_upload(struct request *r)
     return datacenter_forward(r, datacenter_route_named(r), NULL);
 }
 
-bool datacenter_route_take(struct request *r)
+bool datacenter_route_take(struct request *r, void (*retry)(struct request *r))
 {
     const bool has_definition =
         api_flag(&r->pub, QUERY_DEFINITION_PARAM) && query_failover_applies(r);
@@ -72,7 +72,7 @@ bool datacenter_route_take(struct request *r)
         query_failover_arm(r);
         return false;
     } else {
-        return primary_write_take(r);
+        return primary_write_take(r, retry);
     }
     return true;
 }

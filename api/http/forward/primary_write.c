@@ -15,6 +15,7 @@ struct primary_write {
     struct slice id;      /* of the object */
     uint64_t local_index; /* of the store when the request arrived */
     bool deletes;
+    bool is_unknown; /* the store lacks the token, which can therefore be local or global */
 };
 
 static bool primary_write_is(const struct request *r, const char *pattern)
@@ -31,6 +32,7 @@ static bool primary_write_has_global_token(struct request *r, struct primary_wri
     if (primary_write_is(r, "/v1/acl/logout")) {
         const bool found = acl_find_by_secret(r->pub.reader, r->pub.token, &token);
         write->id = found ? api_copy(&r->pub, token.id) : write->id;
+        write->is_unknown = !found;
         return found && !token.local;
     }
     if (write->id.len == 0) {
@@ -38,7 +40,8 @@ static bool primary_write_has_global_token(struct request *r, struct primary_wri
     }
     const char *slash = memchr(write->id.p, '/', write->id.len); /* of "/clone" */
     write->id.len = slash == NULL ? write->id.len : (size_t)(slash - write->id.p);
-    return !reg_acl_find(r->pub.reader, REG_ACL_TOKEN, write->id, &token) || !token.local;
+    write->is_unknown = !reg_acl_find(r->pub.reader, REG_ACL_TOKEN, write->id, &token);
+    return write->is_unknown || !token.local;
 }
 
 /* Returns true if the primary datacenter must serve @r, and describes its object in @write. */
@@ -114,10 +117,22 @@ static bool primary_write_applies(struct request *r, struct primary_write *write
     return applies;
 }
 
-bool primary_write_take(struct request *r)
+bool primary_write_take(struct request *r, void (*retry)(struct request *r))
 {
-    struct primary_write described;
-    if (!primary_write_applies(r, &described)) {
+    static const struct wait_type type = {
+        .resume = request_continue, .fail = read_barrier_refuse, .cancel = request_dequeue};
+    /* The barrier is tested before the store is read. */
+    const bool may_be_stale = r->pub.server->primary_datacenter != NULL && r->pub.repeats == 0 &&
+                              !read_barrier_open(r->loop, false);
+    struct primary_write described = {.is_unknown = false};
+    const bool applies = primary_write_applies(r, &described);
+    if (described.is_unknown && may_be_stale) {
+        r->pub.repeats++;
+        r->next = retry;
+        read_barrier_wait(r, false, &type);
+        return true;
+    }
+    if (!applies) {
         return false;
     }
     struct primary_write *write = api_alloc(&r->pub, sizeof *write);

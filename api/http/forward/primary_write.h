@@ -6,8 +6,9 @@
 
 #include "api/http/request/request.h"
 
-/* Forwards or rejects @r, which may then be freed. Returns false if this datacenter serves it. */
-bool primary_write_take(struct request *r);
+/* Forwards or rejects @r, which may then be freed. Returns false if this datacenter serves it. If
+ * the store must first catch up with the leader's, it returns true and calls @retry later. */
+bool primary_write_take(struct request *r, void (*retry)(struct request *r));
 /* Rejects a request that was sent to the primary datacenter, if this one is not a primary or if it
  * is no ACL write. Returns false otherwise. */
 bool primary_write_reject_loop(struct request *r);

@@ -120,6 +120,13 @@ static void dispatch_locally(struct request *r)
     heartbeat_admit(r, dispatch_authorize);
 }
 
+static void dispatch_on_server(struct request *r)
+{
+    if (!datacenter_route_take(r, dispatch_on_server)) {
+        consul_gate_admit(r, dispatch_locally);
+    }
+}
+
 static void dispatch_run(struct exchange *x)
 {
     struct request *r = x->request;
@@ -143,8 +150,8 @@ static void dispatch_run(struct exchange *x)
     }
     if (r->pub.server->client != NULL) {
         client_route_prepare(r, dispatch_locally);
-    } else if (!datacenter_route_take(r)) {
-        consul_gate_admit(r, dispatch_locally);
+    } else {
+        dispatch_on_server(r);
     }
 }
 

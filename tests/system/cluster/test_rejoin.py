@@ -8,6 +8,7 @@ import time
 import pytest
 
 from tests.support.harness import until
+from tests.system.datacenters import federation
 
 pytestmark = [pytest.mark.ci, pytest.mark.elections]
 
@@ -15,9 +16,9 @@ WEB = {"Name": "web", "Address": "10.1.0.7", "Port": 80}
 REGISTER = "/v1/agent/service/register"
 
 
-def send(node, path, body):
+def send(node, path, body, method="PUT"):
     connection = node.connect()
-    connection.request("PUT", path, json.dumps(body))
+    connection.request(method, path, json.dumps(body), {"X-Consul-Token": node.token or ""})
     return contextlib.closing(connection)
 
 
@@ -62,3 +63,19 @@ def test_request_that_shares_a_read_barrier_is_not_held_twice(network):
         network.heal()
         assert {connection.getresponse().status for connection in others} == {500}
     assert leader.get("/v1/catalog/service/web") == []
+
+
+def test_lagging_server_does_not_send_the_deletion_of_a_local_token_to_the_primary(network):
+    """The primary would respond that the token does not exist, and it would stay valid."""
+    primary = network.server(acl=True, config=federation.settings("dc1"))
+    servers = network.cluster(**federation.secondary("dc2", primary))
+    federation.wait_federated(primary, *servers)
+    lagging = servers.followers()[0]
+    others = [server for server in servers if server is not lagging]
+    for other in others:
+        network.cut(lagging, other)
+    token = servers.leader(among=others).put("/v1/acl/token", {"Local": True})
+    with send(lagging, f"/v1/acl/token/{token['AccessorID']}", None, "DELETE") as connection:
+        network.heal()
+        assert connection.getresponse().status == 200
+    assert not federation.is_known(servers.leader(), token["SecretID"])
