@@ -21,7 +21,7 @@ export const nodes = () => html`<div class="head"><h1>Nodes</h1></div>${table({
     @change=${(/** @type {any} */ e) => set({ state: e.target.checked && 'bad' })}> Hide passing nodes</label>`,
   empty: asked('state') === 'bad' ? 'All nodes are passing.' : 'No nodes are registered.',
   columns: [
-    { sort: 'Node', title: 'Node', width: 'w-instance', cell: (r) => html`${sign(r.State)} ${r.Node}`, more: (r) => r.Address },
+    { sort: 'Node', title: 'Node', width: 'w-group', cell: (r) => html`${sign(r.State)} ${r.Node}`, more: (r) => r.Address },
     { sort: 'Address', title: 'Address', width: 'w-address', hide: 's', cell: (r) => copy(r.Address) },
     { sort: 'Agent', title: 'Agent', width: 'w-number', hide: 's', cell: (r) => r.Agent },
     { sort: 'Zone', title: 'Zone', width: 'w-zone', cell: (r) => r.Zone },

@@ -210,7 +210,7 @@ function figures(f) {
 export function overview() {
   const { data: o, error } = read('x/overview');
   if (!o) return error ? html`<h1>The overview is unavailable.</h1>${trouble(error)}` : html`<h1 class="waits"> </h1>`;
-  if (error || o.Access === 'none') return html`<h1>No services are visible to your token.</h1>${trouble(error) || accessNote(o)}`;
+  if (error || o.Access === 'none') return html`<h1>You cannot read any service.</h1>${trouble(error) || accessNote(o)}`;
   const onlyServers = !o.Services || (o.Services === 1 && o.Roll?.[0]?.[0] === 'consul');
   const limited = accessNote(o);
   if (onlyServers && !limited && !o.NeedsTotal && !o.UnhealthyNodesTotal) return nothing();

@@ -19,7 +19,7 @@ import { discardOwned, draw, drawing } from './view.js';
  * undoIndex identifies a change in the request that undoes it.
  * @typedef {{ status: number, body: any, error?: Trouble, index: string, filtered?: boolean, ageMs?: number, undoIndex?: string }} Answer
  */
-/** @typedef {{ Name: string, Address: string, Release?: string, Self: boolean, Voter: boolean, Reachable: boolean }} Member */
+/** @typedef {{ Name: string, Address: string, Release?: string, Revision?: string, Self: boolean, Voter: boolean, Reachable: boolean }} Member */
 /**
  * The response of /v1/status/cluster.
  * @typedef {{ Contact: string, Reason?: string, Quorum: boolean, Readable: boolean, DataAgeMs?: number, Migration?: string,
@@ -96,7 +96,7 @@ function answerOf(path, response, text, file) {
   return {
     status: unhealthy ? 200 : response.status,
     body: file || (json && text ? parseJson(text) : text),
-    error: Needs ? { Status: 403, Message: 'Your token lacks permission to read this data.', Needs } : undefined,
+    error: Needs ? { Status: 403, Message: 'You lack permission to read this data.', Needs } : undefined,
     index,
     filtered: response.headers.has('X-Consul-Results-Filtered-By-Acls'),
     ageMs: Number(response.headers.get('X-Consul-Lastcontact')) || 0,

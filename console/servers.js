@@ -139,7 +139,7 @@ export function serversScreen() {
     <td>${serverName(server)}</td>
     <td>${serverStatus(server)}</td>
     <td class="not-s">${copy(server.Address)}</td>
-    <td class="not-m">${server.Release || unknown}</td>
+    <td class="not-m">${server.Release || unknown} ${server.Revision}</td>
     <td class="not-s">${server.Voter ? 'yes' : html`<span class="dim">no</span>`}</td>
     <td class="number not-s">${lastContact(server)}</td>
     <td class="number not-m">${server.health?.LastIndex ? amount(server.health.LastIndex) : unknown}</td>

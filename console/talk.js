@@ -1,4 +1,4 @@
-/** How the page talks with a person: dialogs, short messages with a way back, and what to do when something is refused. */
+/** Dialogs, notices with an undo action, and error messages. */
 
 import { hideTip, showTip, sign } from './signs.js';
 import { datacenter, to } from './place.js';

@@ -137,11 +137,11 @@ export function tokenTable() {
       {
         sort: 'Description',
         title: 'Token',
-        width: 'w-instance',
+        width: 'w-group',
         cell: (row) => html`${tokenName(row)} ${row.AccessorID === self?.AccessorID && html`<span class="badge">your token</span>`}`,
         more: (row) => row.May,
       },
-      { sort: 'AccessorID', title: 'Accessor ID', width: 'w-address', hide: 'm', cell: (row) => html`<span class="dim">${row.AccessorID.slice(0, 8)}</span>` },
+      { sort: 'AccessorID', title: 'Accessor ID', width: 'w-zone', hide: 'm', cell: (row) => html`<span class="dim">${row.AccessorID.slice(0, 8)}</span>` },
       { sort: 'May', title: 'Policies and roles', hide: 's', cell: (row) => row.May },
       { sort: 'LastUsed', title: 'Last used', width: 'w-age', number: true, cell: (row) => age(row.LastUsed) },
       { sort: 'Expires', title: 'Expires in', width: 'w-age', number: true, hide: 's', cell: (row) => age(row.Expires) },

@@ -82,6 +82,8 @@ static void put_servers(struct api_req *r, struct json *j, const struct reg_clus
         const bool visible = is_operator || acl_may(r->acl, ACL_NODE, name, ACL_READ);
         json_emit(j, "{Name:?,Address:?", J(visible ? name : SLICE_LIT("")), J(server->address));
         json_put_optional_str(j, "Release", slice_str(visible ? server->release : ""));
+        json_put_optional_str(j, "Revision",
+                              slice_str(visible && server->self ? r->server->revision : ""));
         json_emit(j, "Self:?,Voter:?,Reachable:?}", J_BOOL(server->self), J_BOOL(server->voter),
                   J_BOOL(is_reachable(server)));
     }

@@ -332,7 +332,8 @@ def test_an_upgrade_is_finalized(server, client_agent, module_browser):
     ui = Console(browser, node)
     ui.load("#/servers")
     ui.wait_text("The upgrade is not finalized", ".banner.upgrade")
-    ui.wait_text(release, "table.servers")
+    revision = node.get("/v1/agent/self")["Config"]["Revision"]
+    ui.wait_text(f"{release} {revision}", "table.servers")
     for text in ("Possible", "In 71 h 59 min", f"1 on {release}", "blocking queries"):
         ui.wait_text(text, "#upgrade")
     ui.open_dialog("Finalize", "#upgrade")

@@ -258,7 +258,7 @@ def test_missing_permissions_are_not_shown_as_missing_data(acl_ui, browser):
     rules = 'service "other" { policy = "read" } node_prefix "" { policy = "read" }'
     secret = ui.server.create_token(rules)
     ui.load()
-    ui.wait_text("No services are visible to your token.")
+    ui.wait_text("You cannot read any service.")
     ui.submit_token(secret)
     ui.wait_text("Your token lacks service:read for some names, so entries may be missing.")
     assert "No services are registered" not in browser.text("main")
