@@ -307,14 +307,16 @@ bench: all $(B)/bench-load $(B)/light-agents
 	@deploy/install-packages python3 python3-dnspython python3-pytest
 	@tests/bench/run $(B)/rollcall $(ARGS)
 
-## make soak            run a cluster under load and faults for HOURS=1 or SECONDS=; SEED= repeats a fault schedule
+## make soak            run two datacenters under load and faults for HOURS=1 or SECONDS=; SEED= repeats the faults
+##                      SUITE=random_faults or partial_faults runs that chaos test instead
+SUITE   ?= site
 HOURS   ?= 1
 SECONDS ?= $(shell expr $(HOURS) '*' 3600)
 .PHONY: soak
 soak: test-deps
-	@$(MAKE) $(B)/rollcall
+	@$(MAKE) $(B)/rollcall client previous-release
 	@CHAOS_SECONDS=$(SECONDS) SEED=$(or $(SEED),$$(shuf -n 1 -i 1-1000000000)) \
-		$(PYTEST) -s --level=long tests/system/chaos/test_random_faults.py
+		$(PYTEST) -s --level=long $(shell find tests/system/chaos -name test_$(SUITE).py)
 
 ## make attacks         run malicious clients against a test server; CONNECTIONS=100000 raises the number of connections
 .PHONY: attacks
