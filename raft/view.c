@@ -28,13 +28,34 @@ static void view_log_leader(const struct repl *repl, uint64_t leader, const char
     }
 }
 
-void view_publish(struct repl *repl)
+static bool view_is_voter(const struct repl *repl, uint64_t id)
+{
+    uint64_t voters[FOLLOWERS_MAX];
+    unsigned n = core_voters(repl, voters);
+    while (n > 0 && voters[n - 1] != id) {
+        n--;
+    }
+    return n > 0;
+}
+
+/* Returns the leader and its address, or 0. A non-voter never starts an election, so libraft keeps
+ * naming its last leader. */
+static raft_id view_leader(struct repl *repl, const char **address)
 {
     raft_id id = 0;
-    const char *address = NULL;
     if (repl->running) {
-        raft_leader(&repl->raft, &id, &address);
+        raft_leader(&repl->raft, &id, address);
     }
+    const struct peer *peer = repl->peers == NULL ? NULL : peers_find(repl->peers, id);
+    const bool is_gone = peer != NULL && (peer->state == PEER_FAILED || peer->state == PEER_LEFT ||
+                                          (peer->has_status && peer->status.leader == 0));
+    return is_gone && !view_is_voter(repl, repl->options.id) ? 0 : id;
+}
+
+void view_publish(struct repl *repl)
+{
+    const char *address = NULL;
+    const raft_id id = view_leader(repl, &address);
     const struct peer *peer = repl->peers == NULL ? NULL : peers_find(repl->peers, id);
     address = peer != NULL && peer->address[0] != '\0' ? peer->address : address;
     view_log_leader(repl, id, address);
@@ -205,14 +226,12 @@ void view_rebuild(struct repl *repl)
     unsigned n = members_list(repl, list);
     struct steward_state state = members_state(repl);
     struct reg_cluster_view *view = calloc(1, sizeof *view);
-    raft_id leader = 0;
     const char *address;
+    const raft_id leader = view_leader(repl, &address);
     if (view == NULL) {
         return; /* the old view stays until the next beat */
     }
-    if (repl->running) {
-        raft_leader(&repl->raft, &leader, &address);
-    } else { /* nobody lists us yet */
+    if (!repl->running) { /* nobody lists us yet */
         list[n < FORMING_SERVERS_MAX ? n++ : n - 1] =
             (struct steward_server){.id = repl->options.id, .role = STEWARD_ABSENT, .alive = true};
     }
@@ -245,16 +264,6 @@ void view_rebuild(struct repl *repl)
 }
 
 /* ---- having no leader ---- */
-
-static bool view_is_voter(const struct repl *repl, uint64_t id)
-{
-    uint64_t voters[FOLLOWERS_MAX];
-    unsigned n = core_voters(repl, voters);
-    while (n > 0 && voters[n - 1] != id) {
-        n--;
-    }
-    return n > 0;
-}
 
 static unsigned view_list_waiting(const struct repl *repl, struct waiting_server out[PEERS_MAX])
 {

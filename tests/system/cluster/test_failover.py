@@ -1,5 +1,7 @@
 """Three servers keep their data and stay available when the leader crashes."""
 
+import pytest
+
 from tests.support.availability import wait_healthy
 from tests.support.harness import until
 
@@ -33,3 +35,16 @@ def test_followers_take_over_from_a_crashed_leader(cluster):
         assert node.get("/v1/kv/?keys&consistent") == ["after", "before"]
         assert [check["Status"] for check in node.get("/v1/health/checks/web")] == ["warning"]
         assert addresses(node) == [WEB["Address"]]
+
+
+@pytest.mark.ci
+def test_non_voter_does_not_report_a_dead_leader(server):
+    leader = server()
+    config = {"bootstrap_expect": None, "retry_join": [leader.server_address], "read_replica": True}
+    replica = server(config=config)
+    assert replica.get("/v1/status/leader") == leader.server_address
+    leader.kill()
+    until("no leader", lambda: replica.get("/v1/status/leader") == "", 20)
+    assert "consul" in replica.output("explain", "consul")
+    leader.start()
+    until("the leader", lambda: replica.get("/v1/status/leader") == leader.server_address)
