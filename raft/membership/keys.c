@@ -130,6 +130,10 @@ static void on_keys_response(const struct outgoing_call *call, int status, struc
     struct buf list = BUF_INIT;
     if (status == 0 && keyring_unseal(call->repl->options.trust.keys, body, &list)) {
         keys_add_list(round->request->keyring, buf_slice(&list));
+    } else if (status == 0 || status == E_DENIED) { /* one side could not unseal the message */
+        keys_add_failure(round->request->keyring, round->names[call->tag],
+                         slice_str("the servers have different primary keys; repeat keyring "
+                                   "-install and -use on the server that missed the rotation"));
     } else {
         const char *reason = status == E_NOTLEADER
                                  ? "the server is stopping or has stalled; try again"

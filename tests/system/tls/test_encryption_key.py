@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.support.harness import until
 from tests.system.tls import peer_protocol as peer
 from tests.system.tls.helpers import run
 from tests.system.tls.membership import (
@@ -21,6 +22,7 @@ from tests.system.tls.membership import (
 pytestmark = pytest.mark.ci
 
 NO_KEY = "has no cluster encryption key"
+SERVERS_KEY = "YmJiYmJiYmJiYmJiYmJiYg=="  # lets a server with an outdated encrypt key rejoin
 TLS_HANDSHAKE_RECORD = b"\x16"
 
 
@@ -48,6 +50,23 @@ def test_cluster_rejects_other_keys_and_rotates_its_own(server, cluster, keys):
     replacement = replace_last_server(server, servers, {"encrypt": new})
     for node in (*servers, replacement):
         assert not node.logged(old) and not node.logged(new)
+
+
+def test_keyring_error_explains_a_missed_rotation(cluster, keys):
+    old, new = keys
+    servers = cluster(config={"encrypt": old, "encrypt_servers": SERVERS_KEY})
+    wait_formed(servers)
+    first, _, skipped = servers
+    skipped.stop()
+    for flag in ("-install", "-use"):
+        until(flag, lambda flag=flag: first.cli("keyring", flag, new).returncode == 0)
+    skipped.start()
+    wait_formed(servers)
+    for node in (first, skipped):
+        assert "different primary keys" in node.output("keyring", "-list", status=1)
+    for flag in ("-install", "-use"):
+        skipped.cli("keyring", flag, new)
+    assert f"{new} [3/3]" in first.output("keyring", "-list")
 
 
 def test_keyring_error_explains_a_stalled_server(cluster, keys):
