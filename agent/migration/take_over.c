@@ -256,7 +256,7 @@ static int take_over_require_fence(enum consul_fence fence, struct errmsg *e)
     if (fence == FENCE_OPEN) {
         err_prefix(e,
                    "Consul still accepts writes. The -exec command must enable the write fence "
-                   "on every Consul server");
+                   "on every Consul server, which needs Consul 1.15 or later");
     }
     return fence == FENCE_COMPLETE ? 0 : E_INVAL;
 }

@@ -687,6 +687,8 @@ const char *http_cure(struct http_answer *a)
     } rows[] = {
         {401, "ACL support disabled",
          ": to enable ACLs, set acl { enabled = true } in the configuration of each server"},
+        {403, "ACL not found: the auth method",
+         ": check its name with rollcall acl auth-method list"},
         {403, "ACL not found",
          ": the token does not exist or has expired; check CONSUL_HTTP_TOKEN and -token"},
         {500, "No cluster leader",

@@ -4,16 +4,31 @@
  * acl_members.c converts flags to fields, and acl_show.c prints the result. An update reads the
  * object and changes the given fields, unless -no-merge is set. */
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/acl/acl.h"
 
 #define AT(m) offsetof(struct acl_values, m)
 
+/* A new leader initializes the ACLs within a moment. Until then, it creates no token. */
+static bool acl_try_until_initialized(struct cli_request *q)
+{
+    enum { ATTEMPTS_MAX = 25, PAUSE_US = 200 * 1000 };
+    for (unsigned attempt = 1; !cli_try(q); attempt++) {
+        if (attempt == ATTEMPTS_MAX ||
+            strstr(q->error.text, "The ACL system is not ready") == NULL) {
+            return false;
+        }
+        (void)usleep(PAUSE_US); /* a signal only shortens the pause */
+    }
+    return true;
+}
+
 /* Sends @q with @body, which may be NULL, and prints the response. @id is used in errors. */
 static int acl_send(struct cli_request *q, const json_t *body, const char *id)
 {
     q->body = slice_str(cli_encode(q->call, body, 0));
-    if (!cli_try(q)) {
+    if (!acl_try_until_initialized(q)) {
         return acl_error(q, id);
     }
     if (q->response.warnings[0] != '\0') {

@@ -38,6 +38,7 @@ struct follow_check {
     struct archive_reader *reader;
     struct cli_progress progress;
     struct errmsg read_error;
+    struct errmsg rollcall_error; /* why no Rollcall server has responded, or empty */
 };
 
 /* ---- requests ---- */
@@ -65,7 +66,7 @@ static void follow_read_rollcall(struct follow_check *check)
 {
     struct cli_call *call = check->call;
     call->client.progress_s = ROLLCALL_TIMEOUT_S;
-    if (!cli_try(cli_get(call, "/v1/status/cluster"))) {
+    if (cli_perform(cli_get(call, "/v1/status/cluster"), &check->rollcall_error) != 0) {
         return;
     }
     check->rollcall = &call->client;
@@ -170,6 +171,9 @@ static void follow_add_text(struct buf *out, const struct follow_check *check)
         buf_add_str(out,
                     "Node and datacenter names were not compared with a Rollcall cluster. To "
                     "compare them, set -http-addr and -token.\n");
+        if (check->rollcall_error.text[0] != '\0') {
+            buf_printf(out, "The request to Rollcall failed: %s\n", check->rollcall_error.text);
+        }
     }
 }
 

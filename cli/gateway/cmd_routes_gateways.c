@@ -113,7 +113,7 @@ const struct cli_command cli_routes_release = {
     .args_error = "Expected the name of a gateway that is delaying routes",
     .synopsis = "Apply delayed routes on a gateway",
     .help =
-        "Makes the given gateways apply their delayed routes immediately. A gateway that runs "
+        "Makes the given gateways apply their delayed routes within 5 s. A gateway that runs "
         "`routes render -share` delays a large change until another gateway has applied it.",
     .example = "rollcall routes release edge-2",
     .api = CLI_QUERY_API,

@@ -111,8 +111,9 @@ static unsigned report_send(const struct gateway_report *r)
     }
     const int status = q->response.status;
     if (status != 200 && status != 404 && status != 409 && status < 500) {
-        (void)cli_error("The server rejected the status report of gateway %s: %s", r->name,
-                        cli_string(&q->response.body));
+        (void)cli_error("The server rejected the status report of gateway %s: %s%s", r->name,
+                        cli_string(&q->response.body),
+                        status == 403 ? "; -gateway selects another name" : "");
     }
     return status == 200 ? 0 : status >= 500 || status == 409 ? AGAIN_S : REFUSED_S;
 }

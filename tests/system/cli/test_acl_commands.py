@@ -216,3 +216,10 @@ def test_expanded_token_shows_its_roles_and_rules(acl):
     assert 'acl = "write"' in acl("token read -self -expanded")
     output = acl("token read -self -expanded", token=field(token, "SecretID"))
     assert "Warning" in output and field(token, "AccessorID") in output and RULES not in output
+
+
+def test_login_with_an_unknown_method_does_not_blame_the_token(node, tmp_path):
+    (tmp_path / "jwt").write_text("a.b.c")
+    files = [f"-bearer-token-file={tmp_path / 'jwt'}", f"-token-sink-file={tmp_path / 'token'}"]
+    output = node.output("login", "-method=unknown", *files, token=None, status=1)
+    assert "auth-method list" in output and "CONSUL_HTTP_TOKEN" not in output

@@ -230,3 +230,15 @@ def test_overdue_blocking_query_is_abandoned(server):
     with command_behind(Handler, server(), "watch", "-type=services", "true"):
         assert not abandoned.wait(60)
         assert abandoned.wait(WAIT_S)
+
+
+def test_acl_bootstrap_waits_until_the_leader_has_initialized_acls(server):
+    requests = []
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_PUT(self):
+            requests.append(self.rfile.read(int(self.headers["Content-Length"] or 0)))
+            self.wfile.write(b"HTTP/1.1 500 Error\r\n\r\nThe ACL system is not ready: try again")
+
+    with command_behind(Handler, server(start=False), "acl", "bootstrap"):
+        until("the third attempt", lambda: len(requests) >= 3, WAIT_S)

@@ -103,6 +103,8 @@ def test_errors_name_their_cause(stopped, consul):
     assert "-format needs -check-only" in output
     output = stopped.output("follow", "-check-only", f"127.0.0.1:{free_ports(1)[0]}", status=1)
     assert "Error reading from Consul" in output and "connection refused" in output
+    output = check(stopped, consul, status=0)
+    assert "The request to Rollcall failed" in output and "connection refused" in output
     consul.before_request = lambda _, path: path == "/v1/snapshot" and (200, consul.save()[:-100])
     assert "unexpected EOF" in check(stopped, consul, status=1)
     assert {method for method, _, _ in consul.requests} == {"GET"}
