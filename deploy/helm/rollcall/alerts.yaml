@@ -11,7 +11,7 @@ groups:
           summary: Rollcall server {{ $labels.instance }} is down
           description: Prometheus cannot scrape this server. Restart or replace it before another server fails.
       - alert: RollcallServerMissing
-        expr: max by (job) (consul_members_servers) % 2 == 0
+        expr: max by (job) (consul_members_servers) and max by (job) (consul_members_servers) % 2 == 0
         for: 5m
         labels: {severity: warning}
         annotations:
