@@ -39,6 +39,16 @@ def find_balancer(name):
     return program or pytest.skip(f"{name} is not installed")
 
 
+def add_mtls(name, text, servers, directory):
+    """Apply the guide's section on mTLS. The files that it names are in directory."""
+    snippets = re.findall(r"^```text\n(.*?)^```$", GUIDE.read_text(), re.MULTILINE | re.DOTALL)
+    snippet = snippets[name == "nginx"].replace("/etc/rollcall/tls", str(directory))
+    for node in servers:
+        text = text.replace(node.http_address, f"{node.host}:{node.config['ports']['https']}")
+    section = "\nserver {\n" if name == "nginx" else "\ndefaults\n"
+    return text.replace(section, section + snippet).replace("pass http://", "pass https://")
+
+
 def documented_config(name, servers, address):
     """Return the configuration from the guide, with only the addresses replaced."""
     (text,) = re.findall(rf"^```{name}\n(.*?)^```$", GUIDE.read_text(), re.MULTILINE | re.DOTALL)
@@ -53,6 +63,8 @@ def balancer(name, servers, host, port, directory, args=()):
     """Run "haproxy" or "nginx" with the additional flags args. Yield a Balancer once it listens."""
     program = find_balancer(name)
     text = documented_config(name, servers, f"{host}:{port}")
+    if "https" in servers[0].config["ports"]:
+        text = add_mtls(name, text, servers, directory)
     config = directory / f"{name}.conf"
     config.write_text(NGINX.format(dir=directory, text=text) if name == "nginx" else text)
     flags = ["-e", "stderr", "-c"] if name == "nginx" else ["-db", "-f"]

@@ -4,12 +4,15 @@ import contextlib
 import http.client
 import signal
 import socket
+import uuid
+from pathlib import Path
 
 import pytest
 
 from tests.support.balancer import balancer
 from tests.support.harness import TIMEOUT_S, until
 from tests.support.network import CLIENT
+from tests.support.pki import Pki
 from tests.system.cli.background import background_command
 from tests.system.cli.test_failover import register as register_route
 from tests.system.cli.test_failover import wait_for_text
@@ -174,3 +177,20 @@ def test_haproxy_keeps_requests_in_progress(network, servers, event):
         assert (count_successes(queries), count_successes(writes)) == (3, 3)
     if event == "restart":
         assert leader.wait_exit() == 0
+
+
+@pytest.mark.parametrize("name", PORTS)
+def test_servers_with_mtls(network, release_binary, tmp_path, name):
+    pki = Pki(release_binary, tmp_path)
+    certificate, key = (Path(path).read_text() for path in pki.client)
+    files = {"": certificate, "-key": key, "-and-key": certificate + key}
+    for suffix, text in files.items():
+        (tmp_path / f"balancer{suffix}.pem").write_text(text)
+    tls = {"https": pki.stanza(pki.server, verify_incoming=True)}
+    servers = network.cluster(config={"ports": {"https": 8501}, "tls": tls})
+    wait_settled(servers)
+    with balancer(name, servers, CLIENT, PORTS[name], tmp_path):
+        servers.leader().kill()
+        until("a write", lambda: send(name, "PUT", "/v1/kv/key") == (200, b"true"))
+        assert send(name, "PUT", f"/v1/session/renew/{uuid.uuid4()}")[0] == 404
+        assert send(name, "GET", "/v1/kv/key?index=1")[0] == 200
