@@ -71,17 +71,19 @@ def apply_overlapping(site, generator, log):
     """Start one to three faults a few seconds apart, and then end them in a random order."""
     leaders = {dc: dc.servers.leader() for dc in site.datacenters}
     active = []
-    for _ in range(generator.choice((1, 2, 2, 3, 3))):
-        name, target, fault = choose(site, leaders, generator)
-        log(f"  {name} {target}")
-        site.count(f"faults ({name})")
-        site.count("faults that overlap an earlier one", bool(active))
-        stack = contextlib.ExitStack()
-        stack.enter_context(fault)
-        active.append((f"{name} {target}", stack))
-        time.sleep(generator.uniform(0, 5))  # the distance to the next fault
-    time.sleep(generator.choice((2, 8, 22)))  # the longest exceeds each failure detection time
-    for description, stack in generator.sample(active, len(active)):
-        log(f"  end of {description}")
-        stack.close()
-        time.sleep(generator.uniform(0, 2))  # the distance to the next repair
+    try:
+        for _ in range(generator.choice((1, 2, 2, 3, 3))):
+            name, target, fault = choose(site, leaders, generator)
+            log(f"  {name} {target}")
+            site.count(f"faults ({name})")
+            site.count("faults that overlap an earlier one", bool(active))
+            stack = contextlib.ExitStack()
+            stack.enter_context(fault)
+            active.append((f"{name} {target}", stack))
+            time.sleep(generator.uniform(0, 5))  # the distance to the next fault
+        time.sleep(generator.choice((2, 8, 22)))  # the longest exceeds each failure detection time
+    finally:  # also after Ctrl-C, so that the rollouts can finish
+        for description, stack in generator.sample(active, len(active)):
+            log(f"  end of {description}")
+            stack.close()
+            time.sleep(generator.uniform(0, 2))  # the distance to the next repair

@@ -67,7 +67,7 @@ class Services:
         self.site, self.dc, self.program = site, dc, program
         self.catalog, self.mutex = Catalog(), threading.Lock()
         self.healthy = {}  # instance ID -> its agent or None
-        self.stopped = {}  # instance ID -> the time, until the instance leaves the catalog
+        self.stopped = {}  # instance ID -> its agent and the time, until it leaves the catalog
         self.running, self.token = [], None
 
     def start(self):
@@ -121,7 +121,7 @@ class Services:
             self.running[position] = self._launch(old.agent, old.address)
             with self.mutex:
                 del self.healthy[old.id]
-                self.stopped[old.id] = time.monotonic()
+                self.stopped[old.id] = (old.agent, time.monotonic())
             crashes = random.random() < CRASH_SHARE
             (old.process.kill if crashes else old.process.terminate)()
             self.site.count("instances crashed" if crashes else "instances replaced")
@@ -151,12 +151,17 @@ class Services:
                 return all(self.catalog.state(each) == PASSING for each in self.healthy)
 
         wait_for(f"the instances of {self.dc.name} to pass", has_recovered)
-        with self.mutex:
-            self.stopped = {i: t for i, t in self.stopped.items() if i in self.catalog.instances}
-        late = [i for i, t in self.stopped.items() if time.monotonic() - t > REMOVAL_LIMIT_S]
-        for instance_id in late:
-            del self.stopped[instance_id]
-            self.site.report(f"{instance_id} is registered {REMOVAL_LIMIT_S} s after its exit")
+        self._verify_removals()
+
+    def _verify_removals(self):
+        for instance_id, (agent, since) in list(self.stopped.items()):
+            if instance_id not in self.catalog.instances:
+                del self.stopped[instance_id]
+            elif agent in self.site.impaired:  # a restart of the agent restarts its timers
+                self.stopped[instance_id] = (agent, time.monotonic())
+            elif time.monotonic() - since > REMOVAL_LIMIT_S:
+                del self.stopped[instance_id]
+                self.site.report(f"{instance_id} is registered {REMOVAL_LIMIT_S} s after its exit")
 
     def _follow_feed(self):
         server = random.choice(self.dc.servers)
