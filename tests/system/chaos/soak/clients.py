@@ -119,7 +119,12 @@ class Tokens:
         if random.random() < 0.5:
             owner.delete_token(token)
         else:
-            succeed(owner.servers, "PUT", f"/v1/acl/token/{token['AccessorID']}", {"Local": token["Local"]})
+            succeed(
+                owner.servers,
+                "PUT",
+                f"/v1/acl/token/{token['AccessorID']}",
+                {"Local": token["Local"]},
+            )
         self.revoked.append((owner, token))
         self.site.count("tokens revoked")
 

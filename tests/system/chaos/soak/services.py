@@ -7,13 +7,14 @@ import random
 import subprocess
 import threading
 import time
+import uuid
 from dataclasses import dataclass
 
 from tests.support.network import CLIENT
 from tests.system.chaos.deployment import CONNECTION_ERRORS, HTTP_PORT, request
 from tests.system.chaos.invariants import PASSING, REMOVED, Catalog
 from tests.system.chaos.partial_workload import wait_for
-from tests.system.chaos.soak.topology import succeed
+from tests.system.chaos.soak.topology import attempt, succeed
 
 PROBE_PORT, STEADY_PER_NODE, CLUSTER_OWNED = 8080, 20, 2
 CRASH_SHARE = 0.1  # of the instances that a rollout replaces
@@ -60,7 +61,7 @@ class Services:
     """The instances of one datacenter, and a feed subscriber that reports their failures.
 
     The instances of "hello" are processes of the example program, which each rollout replaces. The
-    other instances are registered once, and have an HTTP check that always passes.
+    other instances are registered once, and have an HTTP check that always passes, or are jobs.
     """
 
     def __init__(self, site, dc, program):
@@ -79,6 +80,16 @@ class Services:
         places = [(agent, agent.host) for agent in self.dc.agents]
         places += [(None, self.site.network.add_host()) for _ in range(CLUSTER_OWNED)]
         self.running = [self._launch(agent, address) for agent, address in places]
+        self.site.repeat(0.3, self._run_job)
+
+    def _run_job(self):
+        """Register a short-lived instance, whose definition the agent then keeps for an undo."""
+        agent, name = self.dc.agents[0], f"job-{uuid.uuid4()}"
+        check = {"TTL": "10s", "DeregisterCriticalServiceAfter": "1m"}
+        body = {"Name": "job", "ID": name, "Meta": {"arguments": "x" * 500}, "Check": check}
+        attempt(agent, "PUT", "/v1/agent/service/register", body)
+        attempt(agent, "PUT", f"/v1/agent/service/deregister/{name}")
+        self.site.count("jobs")
 
     def _register_steady(self, node, address):
         agent = node if node in self.dc.agents else None
@@ -108,7 +119,9 @@ class Services:
         prefix = self.site.network.inside(agent) if agent else []
         command = [*prefix, self.program, f"--port={port}", f"--address={address}"]
         env = self.site.environment([agent] if agent else self.dc.servers, self.token["SecretID"])
-        instance = Instance(f"hello-{port}", agent, address, spawn(self.site, "hello", command, env))
+        instance = Instance(
+            f"hello-{port}", agent, address, spawn(self.site, "hello", command, env)
+        )
         self._expect_healthy(instance.id, agent)
         return instance
 
