@@ -27,6 +27,7 @@ defaults
     mode http
     option redispatch 1
     retries 10
+    retry-on conn-failure empty-response  # a killed instance can have accepted a request
     timeout connect 2s
     timeout client 60s
     timeout server 60s
