@@ -147,6 +147,19 @@ static bool reconcile_is_unavailable(const struct reg_server *s, uint64_t led_ms
            led_ms >= RECONCILE_UNAVAILABLE_MS;
 }
 
+/* Moves the steps that mark a server as passing to the front, because the other steps can move
+ * instances to that server. */
+static void reconcile_put_passing_first(struct reconcile_step *steps, unsigned n)
+{
+    for (unsigned i = 0, first = 0; i < n; i++) {
+        if (steps[i].act == RECONCILE_PASSING) {
+            const struct reconcile_step step = steps[i];
+            memmove(&steps[first + 1], &steps[first], (i - first) * sizeof step);
+            steps[first++] = step;
+        }
+    }
+}
+
 unsigned reconcile_plan(struct reg_reader *rd,
                         const struct reg_cluster_view *view,
                         uint64_t led_ms,
@@ -192,6 +205,7 @@ unsigned reconcile_plan(struct reg_reader *rd,
     }
     reg_iter_end(&it);
     reg_read_end(rd);
+    reconcile_put_passing_first(steps, n);
     return n;
 }
 

@@ -790,6 +790,25 @@ static void a_leader_that_is_silent_about_acls_stores_what_the_others_have(void 
 
 #define T(name) cmocka_unit_test_setup_teardown(name, open_world, close_world)
 
+static void a_returned_server_is_passing_before_it_can_receive_instances(void **state)
+{
+    (void)state;
+    struct reconciler *k = reconciler(0, &w.config);
+    pass(k);
+    others_register();
+    w.view.servers[2].status = REG_SERVER_FAILED;
+    pass(k);
+    assert_string_equal(health("c"), "critical");
+    w.view.servers[1].status = REG_SERVER_FAILED;
+    w.view.servers[2].status = REG_SERVER_ALIVE;
+    struct reconcile_step steps[4];
+    assert_int_equal(reconcile_plan(w.store.rd, &w.view, 0, steps, 4), 2);
+    assert_string_equal(steps[0].node, "c");
+    assert_int_equal(steps[0].act, RECONCILE_PASSING);
+    assert_string_equal(steps[1].node, "b");
+    reconciler_stop(k);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -803,6 +822,7 @@ int main(void)
         T(leader_decisions_carry_the_term_and_own_entries_do_not),
         T(what_clients_registered_comes_back_with_the_node),
         T(instances_move_before_their_host_is_critical),
+        T(a_returned_server_is_passing_before_it_can_receive_instances),
         T(what_nobody_can_take_is_not_tried_all_the_time),
         T(an_instance_that_registers_again_does_not_wait_for_the_leader),
         T(a_follower_leaves_the_health_of_others_alone),
