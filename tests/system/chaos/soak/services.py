@@ -16,7 +16,7 @@ from tests.system.chaos.invariants import PASSING, REMOVED, Catalog
 from tests.system.chaos.partial_workload import wait_for
 from tests.system.chaos.soak.topology import attempt, succeed
 
-PROBE_PORT, STEADY_PER_NODE, CLUSTER_OWNED = 8080, 20, 2
+STEADY_PER_NODE, CLUSTER_OWNED = 20, 2
 CRASH_SHARE = 0.1  # of the instances that a rollout replaces
 REMOVAL_LIMIT_S = 1200  # twice the C library's DeregisterCriticalServiceAfter
 HAPROXY_DEFAULTS = """\
@@ -45,9 +45,11 @@ def spawn(site, log_name, command, env=None):
 
 def start_probe_target(site):
     config = site.directory / "probe-target.cfg"
-    frontend = f"frontend probes\n    bind :{PROBE_PORT}\n    http-request return status 200\n"
+    frontend = f"frontend probes\n bind {CLIENT}:{HTTP_PORT}\n http-request return status 200\n"
     config.write_text(HAPROXY_DEFAULTS + frontend)
-    return spawn(site, "probe-target", ["haproxy", "-f", config], site.environment([], ""))
+    process = spawn(site, "probe-target", ["haproxy", "-f", config], site.environment([], ""))
+    wait_for("the target of the probes", lambda: request(CLIENT, "GET", "/")[0] == 200)
+    return process
 
 
 @dataclass
@@ -94,7 +96,7 @@ class Services:
 
     def _register_steady(self, node, address):
         agent = node if node in self.dc.agents else None
-        check = {"HTTP": f"http://{CLIENT}:{PROBE_PORT}/", "Interval": "5s", "Status": PASSING}
+        check = {"HTTP": f"http://{CLIENT}:{HTTP_PORT}/", "Interval": "5s", "Status": PASSING}
         check["DeregisterCriticalServiceAfter"] = "1m"
         for number in range(STEADY_PER_NODE):
             port = next(_ports)
