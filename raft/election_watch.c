@@ -112,8 +112,8 @@ void election_watch_step(struct election_watch *w,
     if (term != w->term) {
         const bool is_first = w->started_empty && w->term == 0;
         end_period(w, is_first || is_sole_voter, now_ms);
-        /* The first leader that a stalled server sees may date from before the stall. */
-        w->unreliable_until_ms = w->term == 0 ? w->unreliable_until_ms : 0;
+        /* A stalled server can learn of another leader from heartbeats that are long outdated. */
+        w->unreliable_until_ms = w->term != 0 && leader->self ? 0 : w->unreliable_until_ms;
         w->term = term;
     } else if (stalled && w->leads && !is_sole_voter && w->report_ms == 0) {
         end_period(w, false, now_ms);

@@ -182,6 +182,17 @@ static void stalled_leader_lets_the_followers_decide_first(void **state)
     expect_deferred_finding();
 }
 
+static void outdated_heartbeats_of_a_later_term_give_no_finding(void **state)
+{
+    (void)state;
+    run("fLf", 2, SECOND_MS);
+    o.now_ms += SETTLE_MS;
+    run("ffL", 3, STEP_MS);
+    run("fff", 3, SECOND_MS);
+    run("fLf", 4, SETTLE_MS);
+    assert_int_equal(o.n_reports, 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -192,6 +203,7 @@ int main(void)
         cmocka_unit_test_teardown(stalled_follower_of_a_deposed_leader_reports_nothing, tear_down),
         cmocka_unit_test_teardown(stall_before_the_first_leader_is_seen_gives_no_finding,
                                   tear_down),
+        cmocka_unit_test_teardown(outdated_heartbeats_of_a_later_term_give_no_finding, tear_down),
         cmocka_unit_test_teardown(failover_keeps_the_quorum, tear_down),
         cmocka_unit_test_teardown(outage_is_reported_although_the_first_new_leader_fails,
                                   tear_down),
