@@ -573,7 +573,7 @@ static void on_eof(struct conn *c)
         request_abort(c->x.request, 500, "unexpected EOF");
     }
     bool blocks = c->state == CONN_BUSY && c->x.request != NULL &&
-                  (c->x.request->read.index > 0 || request_is_held(c->x.request));
+                  (c->x.request->read.index > 0 || (!c->streaming && request_is_held(c->x.request)));
     bool listens = c->streaming && !c->stream_ends;
     if (!listens && !blocks && (c->state == CONN_BUSY || c->state == CONN_SENDING)) {
         c->keep_alive = false;

@@ -251,6 +251,7 @@ static void gated_hold(struct gated *g)
     if (!gate->loop->stopping && gated_age_ms(g) < limit_ms && gate->n_held < CONSUL_HELD_MAX) {
         gated_enter(g, GATED_HELD);
         request_wait(g->request, &type);
+        g->request->wait.began_ms = g->arrived_ms; /* each poll renews the wait */
     } else if (g->route == CONSUL_ROUTE_READ) {
         gated_stop_blocking(g);
         g->request->next(g->request);

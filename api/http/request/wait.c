@@ -39,7 +39,9 @@ void request_wait(struct request *r, const struct wait_type *type)
 
 bool request_is_held(const struct request *r)
 {
-    return r->wait.type != NULL && (r->wait.is_at_barrier || r->wait.type->abandon != NULL) &&
+    const struct wait_type *type = r->wait.type;
+    const bool is_upload = r->spooling && r->forward != NULL; /* its wait began with the body */
+    return type != NULL && (type->cancel != NULL || type->abandon != NULL) && !is_upload &&
            uv_now(r->loop->uv) - r->wait.began_ms >= REG_STALL_MS;
 }
 

@@ -1,4 +1,4 @@
-"""Requests that wait in a server without a leader do no harm when the server returns."""
+"""Requests that wait for a leader or a server do no harm when the cluster returns."""
 
 import contextlib
 import json
@@ -50,6 +50,28 @@ def test_waiting_writes_apply_only_if_their_clients_wait(network):
     # The instance must not have moved to the follower while that was still listed as failed.
     index = leader.get("/v1/catalog/service/web")[0]["ModifyIndex"]
     assert leader.get(f"/v1/health/service/web?passing&at={index}")
+
+
+@pytest.mark.parametrize("waits_in", ["agent", "server"])
+def test_forwarded_writes_apply_only_if_their_clients_wait(network, waits_in):
+    config = {"performance": {"rpc_hold_timeout": "60s"}}
+    servers = network.cluster(config=config)
+    agent, leader = network.client_agent(servers, config=config), servers.leader()
+    agent.put("/v1/kv/earlier", "1")
+    if waits_in == "agent":
+        network.isolate(agent)
+    else:
+        for server in servers.followers():
+            network.cut(server, leader)
+        network.cut(*servers.followers())
+    until("the outage", lambda: "Failed to connect" in agent.log() or "no leader" in agent.log())
+    with send(agent, "/v1/kv/abandoned", 1):
+        time.sleep(2.5)  # the timeout of this client
+    with send(agent, "/v1/kv/patient", 1) as patient:
+        patient.sock.shutdown(socket.SHUT_WR)
+        network.heal()
+        assert patient.getresponse().status == 200
+    assert agent.get("/v1/kv/?keys&consistent") == ["earlier", "patient"]
 
 
 def test_request_that_shares_a_read_barrier_is_not_held_twice(network):

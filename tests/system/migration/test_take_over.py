@@ -1,7 +1,9 @@
 """The take-over and the hand-back keep all writes and locks, and one cluster is writable."""
 
+import contextlib
 import http.client
 import threading
+import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
@@ -162,6 +164,9 @@ def test_a_long_pause_fails_only_ordinary_writes(node, consul):
         write = node.request("PUT", "/v1/kv/late", "1")
         assert (write.status, write.headers["Retry-After"]) == (503, "1")
         assert watch.result()[0]["Session"] == session
+        with contextlib.closing(node.connect()) as impatient:
+            impatient.request("PUT", "/v1/kv/late", "2")
+            time.sleep(1.5)  # the timeout of this client
         set_fence(consul, False)
         node.put(f"{STATUS}/continue")
         assert renewal.result()[0]["ID"] == session
