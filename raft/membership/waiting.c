@@ -114,8 +114,8 @@ static void tell_votes(struct buf *out, const struct waiting *w)
                    alive, voters);
         return;
     }
-    buf_printf(out, " waiting_for=\"%u more of %u voters, for a quorum of %u; unreachable: ",
-               needed - alive, voters, needed);
+    buf_printf(out, " waiting_for=\"%u more of %u voters, for a quorum of %u%s", needed - alive,
+               voters, needed, count(w, is_lost_voter) > 0 ? "; unreachable: " : "");
     put_servers(out, w, is_lost_voter, false);
     buf_add_str(out,
                 "\" hint=\"start the unreachable servers; if they are permanently lost, stop this "

@@ -556,6 +556,13 @@ static void a_server_without_a_leader_says_whom_it_waits_for(void **state)
     } rows[] = {
         {true,
          3,
+         {address},
+         1,
+         "peers=\"10.0.0.5:8300 is unreachable: no route\" waiting_for=\"1 more of 3 voters, for a "
+         "quorum of 2\" ",
+         "operator recover"},
+        {true,
+         3,
          {gone, gone},
          2,
          "peers=\"c (10.0.0.3:8300) is unreachable: refused; c (10.0.0.3:8300) is unreachable: "
@@ -611,6 +618,7 @@ static void a_server_without_a_leader_says_whom_it_waits_for(void **state)
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct waiting now = {.has_log = rows[i].has_log,
                                     .voter = rows[i].has_log,
+                                    .n_voters = rows[i].has_log ? rows[i].expect : 0,
                                     .expect = rows[i].expect,
                                     .servers = rows[i].servers,
                                     .n = rows[i].n};
