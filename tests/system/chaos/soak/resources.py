@@ -7,20 +7,26 @@ import statistics
 from pathlib import Path
 
 # Each resource has a statistic, and the growth that it may show from the third to the last quarter
-# of a run, as a share plus an amount. The number of descriptors varies with the idle connections.
+# of a run, as a share plus an amount. The heap varies with the Raft log, and the number of
+# descriptors with the idle connections. Resident memory rises in steps, with each new peak.
 LIMITS = {
-    "anonymous MiB": (statistics.median_low, 0.05, 0.5),
+    "heap MiB": (min, 0.05, 0.5),
     "resident MiB": (statistics.median_low, 0.10, 2.0),
     "descriptors": (min, 0.0, 15),
     "threads": (max, 0.0, 0),
 }
 
 
-def measure(pid):
+def measure(pid, metrics=None):
+    """Without the metrics of an agent, the anonymous memory counts as the heap."""
     status = Path(f"/proc/{pid}/status").read_text()
     fields = {name: int(value) for name, value in re.findall(r"(\w+):\s+(\d+)", status)}
     descriptors = len(os.listdir(f"/proc/{pid}/fd"))
-    values = (fields["RssAnon"] / 1024, fields["VmRSS"] / 1024, descriptors, fields["Threads"])
+    heap = fields["RssAnon"] * 1024
+    if metrics:
+        gauges = {gauge["Name"]: gauge["Value"] for gauge in metrics["Gauges"]}
+        heap = gauges["consul.runtime.alloc_bytes"]
+    values = (heap / 2**20, fields["VmRSS"] / 1024, descriptors, fields["Threads"])
     return dict(zip(LIMITS, values, strict=True))
 
 

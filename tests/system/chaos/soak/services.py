@@ -89,7 +89,8 @@ class Services:
         """Register a short-lived instance, whose definition the agent then keeps for an undo."""
         agent, name = self.dc.agents[0], f"job-{uuid.uuid4()}"
         check = {"TTL": "10s", "DeregisterCriticalServiceAfter": "1m"}
-        body = {"Name": "job", "ID": name, "Meta": {"arguments": "x" * 500}, "Check": check}
+        meta = dict.fromkeys(("arguments", "environment"), "x" * 500)
+        body = {"Name": "job", "ID": name, "Meta": meta, "Check": check}
         attempt(agent, "PUT", "/v1/agent/service/register", body)
         attempt(agent, "PUT", f"/v1/agent/service/deregister/{name}")
         self.site.count("jobs")

@@ -159,9 +159,10 @@ class Soak:
                 snapshot("restore", undo)
 
     def measure(self):
-        processes = {node.name: node.process for node in self.site.survivors}
-        processes["updater"] = self.gateway.updater
-        return {name: measure(process.pid) for name, process in processes.items()}
+        yield "updater", measure(self.gateway.updater.pid)
+        for node in self.site.survivors:
+            metrics = succeed([node], "GET", "/v1/agent/metrics").json()
+            yield node.name, measure(node.process.pid, metrics)
 
     def close(self):
         self.site.stop()
@@ -198,7 +199,7 @@ def test_site_keeps_its_guarantees(soak, seed):
         """Repeat a step until this share of the run has passed."""
         while time.monotonic() - start < share * duration_s:
             soak.run_round(step)
-            for name, values in soak.measure().items():
+            for name, values in soak.measure():
                 resources.add(time.monotonic() - start, name, values)
 
     try:
