@@ -11,7 +11,10 @@
 
 const char *kv_key_arg(const struct cli_call *call, int position)
 {
-    const char *key = position < call->n_args ? call->args[position] : "";
+    if (position >= call->n_args) {
+        return "";
+    }
+    const char *key = call->args[position];
     return key[0] == '/' ? key + 1 : key;
 }
 
