@@ -123,7 +123,7 @@ struct answer *last_response_find(struct request *r, uint64_t index)
     }
     struct answer *answer = response_plain(200, NULL);
     answer->routed = answer->gzip_tried = true;
-    buf_add_slice(&answer->head, slice_from(buf_slice(&entry->head), sizeof age_ms));
+    buf_add_slice(&answer->head, rd_raw(&head, rd_left(&head)));
     buf_printf(&answer->head,
                "X-Cache: HIT\r\nAge: %" PRIu64
                "\r\nX-Consul-Effective-Consistency: stale\r\n"
