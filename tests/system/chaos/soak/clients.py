@@ -6,6 +6,7 @@ import itertools
 import random
 import threading
 import time
+import uuid
 
 import dns.exception
 import dns.rcode
@@ -18,6 +19,8 @@ KEYS_PER_WRITER = 5000  # a writer needs 250 s or more for all, which is longer 
 WRITE_PAUSE_S = 0.05
 # The manual promises "about one round trip" for a secondary datacenter.
 REVOCATION_LIMIT_S = 2.0
+# The consumer statistics grow with each new accessor, and would reach their limit only after hours.
+ACCESSORS = 100
 LOOKUP = "/v1/health/service/hello?passing"
 
 
@@ -98,6 +101,9 @@ class Tokens:
     def __init__(self, site):
         self.site, self.revoked, self.longest_s = site, collections.deque(), 0.0
         self.paused = threading.RLock()  # no token changes while another thread holds it
+        self.accessors = collections.defaultdict(
+            lambda: itertools.cycle([str(uuid.uuid4()) for _ in range(ACCESSORS)])
+        )
         site.grant("revocable", READ_CATALOG + ' key_prefix "revocable" { policy = "write" }')
         site.repeat(1.0, self._change)
 
@@ -112,7 +118,16 @@ class Tokens:
         return bool(response) and response.status == 200 and bool(response.json())
 
     def _create(self, dc, is_local):
-        return dc.create_token(Policies=[{"Name": "revocable"}], Local=is_local)
+        """Create a token with a new secret. Each scope has its own ring of accessors."""
+        accessors = self.accessors[dc.name if is_local else "global"]
+
+        def create():
+            body = {"AccessorID": next(accessors), "Local": is_local}
+            body["Policies"] = [{"Name": "revocable"}]
+            response = attempt(random.choice(dc.servers), "PUT", "/v1/acl/token", body)
+            return response and response.status == 200 and response.json()
+
+        return wait_for("a new token", create)
 
     def _revoke(self, owner, token):
         """Delete the token, or remove its policy."""

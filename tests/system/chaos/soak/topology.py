@@ -16,6 +16,7 @@ AGENTS = {"dc1": 3, "dc2": 2}
 PORTS = {"http": 8500, "https": 8501, "dns": 8600, "server": 8300}
 SERVERS_KEY = "YmJiYmJiYmJiYmJiYmJiYg=="
 HISTORY_BYTES = 16 << 20  # the history reaches this limit early in a run of one hour
+SNAPSHOT_ENTRIES = 4096  # each quarter of that run then has several snapshots
 VERIFY = {"verify_incoming": True, "verify_server_hostname": True}
 READ_CATALOG = 'service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }'
 
@@ -115,6 +116,7 @@ class Site:
             "auto_encrypt": {"allow_tls": True},
             "accept_client_agents": True,
             "history": {"max_size": HISTORY_BYTES},
+            "raft_snapshot_threshold": SNAPSHOT_ENTRIES,
             "retry_join_wan": [s.server_address for dc in self.datacenters for s in dc.servers],
         }
         servers = Cluster()
