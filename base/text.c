@@ -22,7 +22,7 @@ static void add_utf16(struct buf *out, struct slice s, bool big)
             at += 2;
         }
         char encoded[4];
-        buf_add(out, encoded, utf8_encode((c & 0xfffff800) == 0xd800 ? REPLACEMENT : c, encoded));
+        buf_add(out, encoded, utf8_put((c & 0xfffff800) == 0xd800 ? REPLACEMENT : c, encoded));
     }
 }
 

@@ -32,7 +32,7 @@ size_t utf8_len(const unsigned char *p, size_t left)
     return low || high ? 0 : n;
 }
 
-size_t utf8_encode(uint32_t code, char *out)
+size_t utf8_put(uint32_t code, char *out)
 {
     static const unsigned char lead[] = {0, 0xc0, 0xe0, 0xf0};
     const unsigned more = code < 0x80 ? 0 : code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;

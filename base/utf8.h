@@ -9,6 +9,6 @@
  * number of bytes at @p, at least 1. */
 size_t utf8_len(const unsigned char *p, size_t left);
 /* Writes the code point @code, which is at most 0x10ffff, to @out. Returns its length, 1 to 4. */
-size_t utf8_encode(uint32_t code, char *out);
+size_t utf8_put(uint32_t code, char *out);
 
 #endif

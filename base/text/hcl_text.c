@@ -65,7 +65,7 @@ static int take_unicode(struct hcl *h, unsigned digits, struct buf *out)
         return hcl_bad(h, "invalid \\u escape in a string");
     }
     char encoded[4];
-    buf_add(out, encoded, utf8_encode((uint32_t)c, encoded));
+    buf_add(out, encoded, utf8_put((uint32_t)c, encoded));
     return 0;
 }
 

@@ -103,7 +103,7 @@ static bool put_character(int64_t code, char *out, size_t *n)
     if (code < 0 || code > 0x10ffff || (code >= 0xd800 && code < 0xe000)) {
         return false;
     }
-    *n += utf8_encode((uint32_t)code, out + *n);
+    *n += utf8_put((uint32_t)code, out + *n);
     return true;
 }
 

@@ -159,10 +159,14 @@ def test_few_folders_include_each_other():
     assert len(pairs) <= MUTUAL_INCLUDES_MAX, pairs
 
 
+def object_tree(binary):
+    trees = (binary.parent, ROOT / "build/obj", ROOT / "build/debug")
+    return next(tree for tree in trees if (tree / "libserver.a").exists())
+
+
 def calls(binary):
     """Return the symbols that each folder uses of each other folder, from the object files."""
-    trees = (binary.parent, ROOT / "build/obj", ROOT / "build/debug")
-    tree = next(tree for tree in trees if (tree / "libserver.a").exists())
+    tree = object_tree(binary)
     programs = [path for path in sources() if path.suffix == ".c" and folder(path) != "client"]
     objects = [path.with_suffix(".o") for path in programs]
     listing = subprocess.check_output(["nm", "-APg", *objects], cwd=tree, text=True)
@@ -183,6 +187,20 @@ def test_folders_call_lower_layers_and_few_call_each_other(binary):
     assert ("registry/machine", "registry/catalog") in edges
     assert not {(a, b): edges[a, b] for a, b in edges.keys() - mutual if LAYER_OF[a] < LAYER_OF[b]}
     assert len(mutual) // 2 <= MUTUAL_CALLS_MAX, sorted(mutual)
+
+
+def test_no_symbol_collides_with_a_static_library(binary):
+    """`make dist` links statically, which exposes the internal symbols of the libraries."""
+
+    def defined(*archives):
+        listing = subprocess.run(["nm", "-Pg", *archives], capture_output=True, check=True).stdout
+        return set(re.findall(rb"^(\w+) [BDRT] ", listing, re.MULTILINE))
+
+    names = re.findall(r" -l([\w-]+)", (ROOT / "Makefile").read_text())
+    archives = {path for name in names for path in Path("/usr/lib").glob(f"*/lib{name}.a")}
+    theirs = defined(*(path for path in archives if path.name not in ("libm.a", "libcmocka.a")))
+    assert b"json_loads" in theirs
+    assert not defined(object_tree(binary) / "libserver.a") & theirs
 
 
 def test_threads_start_in_one_place():
