@@ -444,6 +444,16 @@ static void terminate(struct h2 *h, uint32_t why)
     flush(h);
 }
 
+static void h2_stop_streams(struct h2 *h)
+{
+    struct list *next;
+    for (struct list *l = h->streams.next; l != &h->streams; l = next) {
+        struct h2_stream *s = container_of(l, struct h2_stream, link);
+        next = l->next;
+        h2_stream_stop(s);
+    }
+}
+
 void h2_expire(struct h2 *h)
 {
     const struct api_loop *a = h->conn->loop;
@@ -463,6 +473,9 @@ void h2_expire(struct h2 *h)
         terminate(h, NGHTTP2_NO_ERROR);
         return;
     }
+    if (late) {
+        h2_stop_streams(h); /* those that began after h2_stop() */
+    }
     list_init(&owing);
     list_splice(&owing, &h->owing);
     while ((l = list_pop(&owing)) != NULL) {
@@ -474,12 +487,7 @@ void h2_expire(struct h2 *h)
 
 void h2_stop(struct h2 *h)
 {
-    struct list *next;
-    for (struct list *l = h->streams.next; l != &h->streams; l = next) {
-        struct h2_stream *s = container_of(l, struct h2_stream, link);
-        next = l->next;
-        h2_stream_stop(s);
-    }
+    h2_stop_streams(h);
     h->leaving_s = h2_now_s(h);
     if (nghttp2_submit_shutdown_notice(h->session) != 0) {
         conn_close(h->conn);

@@ -111,6 +111,7 @@ struct api_loop {
     bool accept_paused;        /* accepting failed; the next tick tries again */
     unsigned n_retained;       /* loop_retain() */
     bool stopping;
+    uint64_t stop_s; /* when the stop began, on the clock of tick_s */
     void (*stopped)(void *arg);
     void *stopped_arg;
     /* Handles; the last one that is closed ends the loop's life. */

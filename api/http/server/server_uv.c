@@ -478,6 +478,7 @@ void api_loop_stop(struct api_loop *a, void (*cb)(void *arg), void *arg)
         stop_listening(a);
     }
     a->stopping = true;
+    a->stop_s = uv_now(a->uv) / 1000;
     a->stopped = cb;
     a->stopped_arg = arg;
     if (a->consul_gate != NULL) {
