@@ -22,7 +22,7 @@ TEST_PACKAGES := libcmocka-dev python3-pytest python3-pytest-xdist python3-dnspy
                  xz-utils libsystemd-dev
 # A test that lacks one of these fails, unless tests/expected-skips.txt lists it.
 CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox e2fsprogs mount jq victoria-metrics nginx libnginx-mod-http-lua \
-                 lua-cjson knot-dnsutils ldnsutils haproxy prometheus caddy xfsprogs clang mmdebstrap
+                 lua-cjson knot-dnsutils ldnsutils haproxy socat prometheus caddy xfsprogs clang mmdebstrap
 LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base \
                  knot chromium buildah rpm qemu-user iptables
 
@@ -207,7 +207,7 @@ run: all
 ## make demo            run three servers, the example services and HAProxy on loopback, until Ctrl-C
 .PHONY: demo
 demo: all client
-	@deploy/install-packages curl haproxy
+	@deploy/install-packages curl haproxy socat
 	@deploy/demo $(B)
 
 ## make test            run the unit tests and the quick system tests (at most 5 minutes on 2 cores)

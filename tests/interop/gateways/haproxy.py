@@ -43,12 +43,11 @@ class Driver(Gateway):
         watch = self.render(command)
         said = self.check(self.path("rollcall.cfg"))
         assert said == "", said
-        master = self.spawn(
-            [self.program, "-W", "-f", self.path("haproxy.cfg"), "-f", self.path("rollcall.cfg")],
-            "haproxy.log",
-        )
-        until("HAProxy listens", lambda: listens(self.port))  # earlier, a signal to reload ends it
-        self.spawn(watch[:-1] + ["sh", "-c", f"kill -USR2 {master.pid}"], "watch.log")
+        files = ["-f", self.path("haproxy.cfg"), "-f", self.path("rollcall.cfg")]
+        self.spawn([self.program, "-W", "-S", "unix@master.sock", *files], "haproxy.log")
+        until("HAProxy listens", lambda: listens(self.port))
+        reload = with_places(snippet("haproxy", "sh -c"), {"/run/haproxy-": ""})
+        self.spawn(watch[:-1] + shlex.split(reload), "watch.log")
 
     def check(self, file: str) -> str | None:
         """Treat warnings as errors, except those about host names that do not resolve."""

@@ -40,7 +40,9 @@ def spawn(site, log_name, command, env=None):
     """Start a program that appends to a log. It is killed if its parent thread exits."""
     with (site.directory / f"{log_name}.log").open("ab") as log:
         command = ["setpriv", "--pdeathsig=KILL", *command]
-        return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env)
+        return subprocess.Popen(
+            command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env, cwd=site.directory
+        )
 
 
 def start_probe_target(site):
@@ -226,7 +228,7 @@ class Gateway:
     def start(self):
         self.base.write_text(HAPROXY_DEFAULTS)
         subprocess.run(self._render("haproxy"), env=self.env, check=True, capture_output=True)
-        command = ["haproxy", "-W", "-f", self.base, "-f", self.routes]
+        command = ["haproxy", "-W", "-S", "unix@master.sock", "-f", self.base, "-f", self.routes]
         self.haproxy = spawn(self.site, "haproxy", command, self.env)
         self.verify()
         self.start_updater()
@@ -234,7 +236,7 @@ class Gateway:
 
     def start_updater(self):
         options = ["-watch", "-gateway=edge", f"-check=haproxy -c -f {self.base} -f {{}}"]
-        reload = ["sh", "-c", f"kill -USR2 {self.haproxy.pid}"]
+        reload = ["sh", "-c", "until echo reload | socat - unix:master.sock; do sleep 0.1; done"]
         command = self._render(*options, "haproxy", *reload)
         self.updater = spawn(self.site, "updater", command, self.env)
 
