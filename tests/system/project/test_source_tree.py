@@ -196,9 +196,9 @@ def test_no_symbol_collides_with_a_static_library(binary):
         listing = subprocess.run(["nm", "-Pg", *archives], capture_output=True, check=True).stdout
         return set(re.findall(rb"^(\w+) [BDRT] ", listing, re.MULTILINE))
 
-    names = re.findall(r" -l([\w-]+)", (ROOT / "Makefile").read_text())
-    archives = {path for name in names for path in Path("/usr/lib").glob(f"*/lib{name}.a")}
-    theirs = defined(*(path for path in archives if path.name not in ("libm.a", "libcmocka.a")))
+    libraries = re.search(r"^LIBS :=((?:.*\\\n)*.*)", (ROOT / "Makefile").read_text(), re.MULTILINE)
+    names = set(re.findall(r" -l([\w-]+)", libraries[1])) - {"m"}  # libm.a is a linker script
+    theirs = defined(*(path for name in names for path in Path("/usr/lib").glob(f"*/lib{name}.a")))
     assert b"json_loads" in theirs
     assert not defined(object_tree(binary) / "libserver.a") & theirs
 
