@@ -236,8 +236,8 @@ class Gateway:
 
     def start_updater(self):
         options = ["-watch", "-gateway=edge", f"-check=haproxy -c -f {self.base} -f {{}}"]
-        reload = ["sh", "-c", "until echo reload | socat - unix:master.sock; do sleep 0.1; done"]
-        command = self._render(*options, "haproxy", *reload)
+        reload = "until echo reload | socat -t60 - unix:master.sock; do sleep 0.1; done"
+        command = self._render(*options, "haproxy", "sh", "-c", reload)
         self.updater = spawn(self.site, "updater", command, self.env)
 
     def stop_updater(self):
