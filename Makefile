@@ -151,6 +151,8 @@ COVERAGE_FLAGS := -O0 -g1 -fprofile-instr-generate -fcoverage-mapping -fprofile-
                   -Qunused-arguments
 $(eval $(call variant,coverage,$(CLANG),$(COVERAGE_FLAGS)))
 $(B)/asan/tests/unit/%.o: LAST_CFLAGS := $(UNOPTIMIZED)
+# The tests start this program thousands of times. As a PIE, it has 450,000 relocations.
+$(B)/asan/rollcall: LAST_LDFLAGS := -no-pie
 # Those of finished objects, as another make may be writing the others.
 -include $(patsubst %.o,%.d,$(shell find $(B) \( -name debian -o -name releases \) -prune -o -type f -name '*.o' -print 2>/dev/null))
 
@@ -245,7 +247,7 @@ coverage: quick-deps
 
 # UNIT_TREE=debug: without the sanitizers, which takes a third of the time.
 UNIT_TREE ?= asan
-UNIT_BINS := $(patsubst %.c,$(B)/$(UNIT_TREE)/%,$(if $(TEST),$(filter %/$(TEST).c,$(TESTS)),$(TESTS)))
+UNIT_BINS := $(patsubst %.c,$(B)/$(UNIT_TREE)/%,$(if $(TEST),$(filter $(foreach name,$(TEST),%/$(name).c),$(TESTS)),$(TESTS)))
 FUZZ_BINS := $(patsubst tests/fuzz/%.c,$(B)/fuzz/tests/fuzz/%,$(FUZZ))
 .PHONY: unit-bins replay-bins fuzz-bins tsan-bins
 unit-bins: $(UNIT_BINS)

@@ -13,12 +13,11 @@ def test_consensus_storage_and_conformance():
     unit = ROOT / "tests/unit"
     paths = [*unit.glob("raft/*/test_*.c"), *unit.glob("registry/storage/test_*.c")]
     suites = ["sim-quick", "cluster-failover", "storage-crash_recovery", "conformance-transcripts"]
-    suites += ["test_raft_repl", *sorted(path.stem for path in paths)]
-    # tests/run would install all packages of the ci level for this test, which needs none of them.
-    suites.remove("test_raft_log_reuse")
-    log_reuse = "make CI=1 UNIT_TREE=debug unit TEST=test_raft_log_reuse"
+    names = " ".join(["test_raft_repl", *sorted(path.stem for path in paths)])
+    # tests/run would build every unit test, and install all packages of the ci level.
+    make = f"make -j$(nproc) CI=1 UNIT_TREE=debug TEST='{names}'"
     # Under nice, the build uses the idle time of the other suites without delaying them.
-    build = "nice -n 19 make -j$(nproc) CI=1 UNIT_TREE=debug build/debug/rollcall unit-bins"
+    build = f"nice -n 19 {make} build/debug/rollcall unit-bins"
     packages = "make quick-deps && deploy/install-packages lld"  # lld links three times as fast
-    script = f'{packages} && {build} && {log_reuse} && tests/run --tree=debug "$@"'
+    script = f'{packages} && {build} && {make} unit && tests/run --tree=debug "$@"'
     run_on(other_release(), "sh", "-c", script, "sh", *suites, system=f"{other_release()}-quick")
