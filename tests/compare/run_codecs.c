@@ -35,7 +35,8 @@
 enum { INPUT_MAX = 4096 };
 
 /* The linker defines the limits of the program's image. */
-extern const char __executable_start[], edata[]; /* NOLINT(bugprone-reserved-identifier) */
+/* NOLINTNEXTLINE(clang-diagnostic-reserved-identifier) */
+extern const char __executable_start[], edata[];
 
 /* Prints the words of a struct. A pointer to a literal is printed as its text. */
 static void print_value(const void *value, size_t size)

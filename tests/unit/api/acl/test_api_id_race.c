@@ -79,10 +79,10 @@ static void prepare_next_read(void)
     }
 }
 
-/* NOLINTBEGIN(bugprone-reserved-identifier) */
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier) */
 void __real_reg_read_end(struct reg_reader *reader);
 void __wrap_reg_read_end(struct reg_reader *reader);
-/* NOLINTEND(bugprone-reserved-identifier) */
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 void __wrap_reg_read_end(struct reg_reader *reader)
 {

@@ -24,10 +24,10 @@ static struct test_client client;
 static pthread_t loop_thread;
 static bool evicted;
 
-/* NOLINTBEGIN(bugprone-reserved-identifier) */
+/* NOLINTBEGIN(clang-diagnostic-reserved-identifier) */
 bool __wrap_reg_cache_contains(struct reg_reader *rd, enum reg_cache_kind kind, struct slice name);
 bool __wrap_forward_start(struct request *request);
-/* NOLINTEND(bugprone-reserved-identifier) */
+/* NOLINTEND(clang-diagnostic-reserved-identifier) */
 
 /* The thread of a long read always finds that the service has been evicted. */
 bool __wrap_reg_cache_contains(struct reg_reader *rd, enum reg_cache_kind kind, struct slice name)
