@@ -193,7 +193,9 @@ def follow_with_interruptions(replica, servers, rng, finished):
         with contextlib.suppress(*DISCONNECTED):
             replica.connect(rng.choice(servers))
             last = replica.lines + rng.choice((0, 1, 3, 10, 50, 200))
-            replica.read_until(lambda last=last: replica.lines >= last or finished(replica))
+            # These lines can take as long as all writes, so the deadline starts after the last one.
+            while replica.lines < last and not finished(replica):
+                replica.read_line()
 
 
 def test_subscribers_resume_at_any_server(cluster, subscribe, seed):
