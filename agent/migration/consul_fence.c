@@ -161,6 +161,13 @@ enum consul_fence consul_fence_test(struct migrator *m, struct errmsg *e)
     return test.result;
 }
 
+void consul_fence_outlast_changes(uint64_t since_ms)
+{
+    while (clock_mono_ms() < since_ms + FENCE_DELAY_MS) {
+        fence_sleep();
+    }
+}
+
 enum consul_fence consul_fence_await(struct migrator *m, struct errmsg *e)
 {
     const uint64_t until_ms = clock_mono_ms() + FENCE_DELAY_MS;

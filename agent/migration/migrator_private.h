@@ -139,6 +139,9 @@ enum consul_fence {
 };
 /* Tests the fence on every server. Unless it is complete, @e names a server and the reason. */
 enum consul_fence consul_fence_test(struct migrator *m, struct errmsg *e);
+/* Waits until Consul has applied every change of its limits from before the steady time @since_ms.
+ * Until then, a removed fence can still reject a write, and later let writes pass a new fence. */
+void consul_fence_outlast_changes(uint64_t since_ms);
 /* Repeats the test for a few seconds until the fence is complete. */
 enum consul_fence consul_fence_await(struct migrator *m, struct errmsg *e);
 /* Waits a few seconds until Consul accepts a write, and otherwise returns the state of the fence.

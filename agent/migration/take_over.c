@@ -288,10 +288,12 @@ static int take_over_read_stable(struct migrator *m, struct copy *copy, struct e
 /* The rehearsal finds most errors before the pause begins. */
 void take_over_check(struct migrator *m)
 {
+    const uint64_t began_ms = clock_mono_ms();
     struct copy copy = {.m = m};
     struct errmsg e = {""};
     if (take_over_mirror(m, MIRROR_FROM_CONSUL, &e) == 0 &&
         consul_fence_check_servers(m, &e) == 0 && copy_read(m, &copy, &e) == 0) {
+        consul_fence_outlast_changes(began_ms);
         migrator_enter(m, MIGRATION_TAKE_OVER_FENCE, "");
     } else {
         migrator_enter(m, MIGRATION_FOLLOWING, e.text);

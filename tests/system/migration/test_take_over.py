@@ -121,6 +121,21 @@ def test_there_and_back_twice_with_concurrent_writes(node, consul):
     assert writer.failures == [] and writer.keys <= set(consul.get("/v1/kv/load/?keys"))
 
 
+def test_a_removed_fence_does_not_pass_for_the_next_one(node, consul, monkeypatch):
+    """Consul applies each change up to 2 s late, so a new fence can lapse after it has rejected."""
+    take_over(node, consul)
+    hand_back(node, consul)
+    removed = time.monotonic()
+    if limit := getattr(consul, "limit", None):  # the stand-in applies changes at once
+        monkeypatch.setattr(
+            consul, "limit", lambda *request: 1 < time.monotonic() - removed < 2 or limit(*request)
+        )
+    with Writer(consul) as writer:
+        take_over(node, consul)
+        time.sleep(2.5)  # a lapse has ended by then
+    assert writer.keys <= set(node.get("/v1/kv/load/?keys"))
+
+
 def test_consul_gets_the_changes_since_the_take_over(node, consul, server, tmp_path):
     take_over(node, consul)
     token = node.create_token('key_prefix "new" { policy = "read" }')
