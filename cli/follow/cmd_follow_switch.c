@@ -111,8 +111,8 @@ static int switch_report(struct switch_run *run)
         return run->plan == &TAKE_OVER
                    ? switch_explain_failed_take_over(run)
                    : cli_error(
-                         "Rollcall still has all data, and accepts writes. Keep the write fence on "
-                         "every Consul server, fix the cause, and repeat the hand-back.");
+                         "Rollcall still has all data, and accepts writes. Enable the write fence "
+                         "again on every Consul server, fix the cause, and repeat the hand-back.");
     }
     if (run->plan == &TAKE_OVER) {
         return cli_println(

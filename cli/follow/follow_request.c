@@ -148,7 +148,7 @@ int follow_poll(struct follow_watch *watch, struct errmsg *e)
         if (clock_mono_ms() >= until_ms) {
             return err_set(
                 e, q->rc != 0 ? q->rc : E_TIMEOUT,
-                "the leader continues the step; run `rollcall follow status` for its result: %s",
+                "the leader may continue the step; run `rollcall follow status` for its result: %s",
                 q->rc != 0 ? q->error.text : "the agent has an outdated state");
         }
         cli_release(watch->call, mark);
