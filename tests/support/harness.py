@@ -91,7 +91,10 @@ class HttpClient:
         key = (threading.get_ident(), source, self.tls)
         if key not in self._connections:
             self._connections[key] = self.connect(source)
-        connection = self._connections[key]
+        connection, now = self._connections[key], time.monotonic()
+        if now - getattr(connection, "used_at", now) > 60:  # a server closes it after 120 s
+            connection.close()
+        connection.used_at = now
         connection.timeout = timeout_s
         if connection.sock:
             connection.sock.settimeout(timeout_s)
