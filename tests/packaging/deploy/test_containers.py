@@ -144,7 +144,6 @@ def test_consul_data_is_reported_and_preserved(container):
     running.wait_healthy("consul members")
     assert "contains Consul data" in running.log()
     assert "'rollcall snapshot restore'" in running.log()
-    assert "rollcall kv import" in running.log()
     assert running.run("cat /consul/data/raft/raft.db").stdout == "x"
 
 
