@@ -59,16 +59,16 @@ static struct hc_lease *lease_find(const struct hc_leases *set, struct slice id)
     return NULL;
 }
 
-static uint64_t leases_stalled_ns(struct hc_leases *set)
+static uint64_t leases_stalled_ns(struct hc_leases *set, uint64_t now_ns)
 {
-    return set->stalled_ns == NULL ? 0 : set->stalled_ns(set);
+    return set->stalled_ns == NULL ? 0 : set->stalled_ns(set, now_ns);
 }
 
 static void on_due(struct hc_timer *timer, uint64_t now_ns)
 {
     struct hc_lease *lease = container_of(timer, struct hc_lease, timer);
-    const uint64_t extension_ns =
-        hc_stall_extension(&lease->stalled_ns, leases_stalled_ns(lease->set), 2 * lease->ttl_ns);
+    const uint64_t extension_ns = hc_stall_extension(
+        &lease->stalled_ns, leases_stalled_ns(lease->set, now_ns), 2 * lease->ttl_ns);
     if (extension_ns > 0 && !lease->over) {
         hc_schedule_set(lease->set->schedule, &lease->timer, now_ns + extension_ns);
         return;
@@ -80,7 +80,7 @@ static void on_due(struct hc_timer *timer, uint64_t now_ns)
 
 static void restart(struct hc_lease *lease, uint64_t now_ns)
 {
-    lease->stalled_ns = leases_stalled_ns(lease->set);
+    lease->stalled_ns = leases_stalled_ns(lease->set, now_ns);
     hc_schedule_set(lease->set->schedule, &lease->timer, now_ns + 2 * lease->ttl_ns);
 }
 

@@ -22,9 +22,9 @@ struct hc_leases {
     struct hc_schedule *schedule;
     /* The session @id has run out. The set must not be changed meanwhile. */
     void (*expired)(struct hc_leases *set, struct slice id);
-    /* Returns the total time for which this server was stalled and could not accept renewals. A
-     * lease is extended by the stalls since its last renewal. NULL after hc_leases_init(). */
-    uint64_t (*stalled_ns)(struct hc_leases *set);
+    /* Returns the total time for which this server was stalled before @now_ns. A lease is extended
+     * by the stalls since its last renewal. NULL after hc_leases_init(). */
+    uint64_t (*stalled_ns)(struct hc_leases *set, uint64_t now_ns);
     /* Private. */
     struct hash_table by_id;
     uint64_t generation;

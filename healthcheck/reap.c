@@ -54,9 +54,10 @@ static bool timer_expired(const struct hc_check *check)
                             hc_loop_now()) > 0) {
         return false; /* the service may have recovered while its heartbeats were refused */
     }
+    /* In this order, a stall between the two readings only delays the expiry. */
+    const uint64_t critical_ns = hc_loop_now() - check->critical_since_ns;
     const uint64_t stalled_ns = hc_stalled_ns(check->hc) - check->critical_stalled_ns;
-    return hc_loop_now() - check->critical_since_ns > length_ns + stalled_ns ||
-           inherited_timer_expired(check);
+    return critical_ns > length_ns + stalled_ns || inherited_timer_expired(check);
 }
 
 /* Returns true if the store shows @check as critical. The status of a check without a result comes
@@ -136,8 +137,8 @@ void hc_reap_start(struct hc_check *check)
     if (check->critical_since_ns != 0) {
         return;
     }
+    check->critical_stalled_ns = hc_stalled_ns(hc); /* first, so that no stall is missed */
     check->critical_since_ns = hc_loop_now();
-    check->critical_stalled_ns = hc_stalled_ns(hc);
     if (timer_length_ns(check) == 0 || hc->stopping) {
         return;
     }

@@ -18,9 +18,13 @@ static void on_expired(struct hc_leases *set, struct slice id)
     }
 }
 
-static uint64_t sessions_stalled_ns(struct hc_leases *set)
+/* A stall can begin after the caller has read @now_ns. A new lease must still be extended by it. */
+static uint64_t sessions_stalled_ns(struct hc_leases *set, uint64_t now_ns)
 {
-    return hc_stalled_ns(container_of(set, struct hc, leases));
+    const struct hc *hc = container_of(set, struct hc, leases);
+    const struct reg_stalls stalls = reg_proposer_status(hc->options.proposer).stalls;
+    const uint64_t from_ms = MAX(stalls.began_ms, now_ns / 1000000);
+    return (stalls.total_ms - (stalls.ended_ms - MIN(from_ms, stalls.ended_ms))) * 1000000;
 }
 
 void hc_sessions_init(struct hc *hc)

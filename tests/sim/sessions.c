@@ -249,8 +249,9 @@ static struct server *server_of(struct hc_leases *leases)
     return container_of(leases, struct server, sessions.leases);
 }
 
-static uint64_t stalled_ns(struct hc_leases *leases)
+static uint64_t stalled_ns(struct hc_leases *leases, uint64_t now_ns)
 {
+    (void)now_ns; /* a simulated step takes no time */
     const struct server *s = server_of(leases);
     return without(RULE_STALL) ? 0 : stall_read(&s->sessions.stalls, server_ms(s)).total_ms * MS_NS;
 }

@@ -942,6 +942,20 @@ static void session_leases_belong_to_a_term_and_exclude_stalls(void **state)
     close_world();
 }
 
+/* The thread reads the clock, stalls, and then reads the stalls. */
+static void stall_during_the_start_of_a_lease_extends_it(void **state)
+{
+    (void)state;
+    open_leader();
+    const uint64_t now_ms = w.now / 1000000;
+    status.stalls =
+        (struct reg_stalls){.total_ms = 8000, .began_ms = now_ms, .ended_ms = now_ms + 8000};
+    create_session(5 * SECOND);
+    assert_null(next_decision(17 * SECOND));
+    assert_non_null(next_decision(2 * SECOND));
+    close_world();
+}
+
 static void ttl_checks_exclude_stalls_and_mark_outdated_results(void **state)
 {
     (void)state;
@@ -1123,6 +1137,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(checks_outlive_servers_and_tell_the_truth),
         cmocka_unit_test(targets_that_hang_together_are_all_noticed),
         cmocka_unit_test(session_leases_belong_to_a_term_and_exclude_stalls),
+        cmocka_unit_test(stall_during_the_start_of_a_lease_extends_it),
         cmocka_unit_test(ttl_checks_exclude_stalls_and_mark_outdated_results),
         cmocka_unit_test(stall_extends_a_ttl_by_at_most_one_ttl),
         cmocka_unit_test(probe_result_from_before_a_stall_is_discarded),
