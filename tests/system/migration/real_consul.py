@@ -8,6 +8,7 @@ import base64
 import json
 import shlex
 import subprocess
+import time
 
 from tests.support.harness import TIMEOUT_S, Cluster, Server, until
 from tests.system.migration.consul_snapshots import CONSUL_TOKEN, answers_of
@@ -191,6 +192,11 @@ class ConsulDatacenter(Cluster):
     def set_limits(self, **rates):
         """Enforce read_rate and write_rate. Consul can need two more seconds to apply them."""
         subprocess.run(self.limits_command(rates), shell=True, check=True, timeout=TIMEOUT_S)
+        if rates.get("read_rate"):
+            # Consul discards a new limiter that gets several requests in its first second. A client
+            # that is too slow to use up the burst in two seconds would then never be rejected.
+            self.get("/v1/query")
+            time.sleep(1.5)  # Consul stores the limiter within a second
 
     def stop(self):
         """Kill all agents."""
