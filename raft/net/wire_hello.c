@@ -203,9 +203,9 @@ int wire_status_decode(struct slice in, struct wire_status *s)
     if (rd_left(&rd) >= sizeof(uint64_t) + sizeof(uint8_t)) {
         s->erasure.erased_index = rd_u64(&rd);
         s->erasure.state = rd_u8(&rd);
-    }
-    if (rd_left(&rd) >= sizeof(uint32_t)) {
-        s->finalize_wait_s = rd_u32(&rd);
+        if (rd_left(&rd) >= sizeof(uint32_t)) {
+            s->finalize_wait_s = rd_u32(&rd);
+        }
     }
     return rd_ok(&rd) ? 0 : E_PROTO;
 }
