@@ -29,24 +29,33 @@ static bool cluster_disks_are_full(struct reg_cluster *cluster)
     return view.disks_full;
 }
 
+static struct capacity_sample take_sample(const struct capacity *capacity,
+                                          struct reg_reader *reader,
+                                          uint64_t state_max)
+{
+    struct reg_capacity now;
+    reg_capacity(reader, &now);
+    return (struct capacity_sample){
+        .state = now.state,
+        .state_max = state_max,
+        .disks_full = capacity->cluster != NULL && cluster_disks_are_full(capacity->cluster),
+        .live_full = capacity->live_max != 0 && now.live > capacity->live_max,
+    };
+}
+
 void capacity_measure(struct capacity *capacity,
                       struct reg_reader *reader,
                       struct reg_cluster *cluster,
                       uint64_t state_max,
                       uint64_t live_max)
 {
-    struct reg_capacity now;
     if (state_max == 0 && live_max == 0) {
         *capacity = (struct capacity){.n_full = 0};
         return;
     }
-    reg_capacity(reader, &now);
-    const struct capacity_sample sample = {
-        .state = now.state,
-        .state_max = state_max,
-        .disks_full = cluster != NULL && cluster_disks_are_full(cluster),
-        .live_full = live_max != 0 && now.live > live_max,
-    };
+    capacity->cluster = cluster;
+    capacity->live_max = live_max;
+    const struct capacity_sample sample = take_sample(capacity, reader, state_max);
     capacity_update(capacity, &sample);
 }
 
@@ -125,6 +134,19 @@ static void count_written(struct capacity *capacity, struct reg_reader *reader, 
     }
 }
 
+/* Measures the state, and keeps the sample only if a limit no longer applies. Other samples would
+ * move the baseline of the reserve. Returns true if it kept the sample. */
+static bool lift_limit(struct capacity *capacity, struct reg_reader *reader)
+{
+    const struct capacity_sample *last = &capacity->last;
+    const struct capacity_sample now = take_sample(capacity, reader, last->state_max);
+    const bool lifted = (is_full(last) && !is_full(&now)) || (last->live_full && !now.live_full);
+    if (lifted) {
+        capacity_update(capacity, &now);
+    }
+    return lifted;
+}
+
 const char *capacity_admit_command(struct capacity *capacity,
                                    struct reg_reader *reader,
                                    struct slice command)
@@ -139,5 +161,9 @@ const char *capacity_admit_command(struct capacity *capacity,
     if (growth_estimate(reader, command, &growth) != 0) {
         return "The state is at a limit, and the size of this write could not be determined";
     }
-    return capacity_admit(capacity, &growth);
+    const char *refusal = capacity_admit(capacity, &growth);
+    if (refusal != NULL && lift_limit(capacity, reader)) {
+        return capacity_admit(capacity, &growth);
+    }
+    return refusal;
 }

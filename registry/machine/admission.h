@@ -6,7 +6,8 @@
  *
  * Each writing thread measures the state once a second and after each MiB of commands, so the state
  * can overshoot its limit. The reserve is therefore measured from the size at which growth stopped,
- * not from the limit. */
+ * not from the limit. A thread also measures before it rejects a write, so that all threads accept
+ * writes as soon as a deletion has made room. */
 #ifndef REGISTRY_MACHINE_ADMISSION_H_
 #define REGISTRY_MACHINE_ADMISSION_H_
 
@@ -25,6 +26,8 @@ struct capacity_sample {
 
 /* A zeroed struct admits everything. */
 struct capacity {
+    struct reg_cluster *cluster; /* arguments of the last capacity_measure() */
+    uint64_t live_max;
     struct capacity_sample last;
     unsigned n_full;   /* consecutive samples of a full state, counted until the baseline is set */
     uint64_t baseline; /* size of the state at which the reserve begins */

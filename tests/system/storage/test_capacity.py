@@ -62,6 +62,28 @@ def test_a_fast_writer_stops_near_the_limit(server):
     assert not any(add_on_any_thread() for _ in range(16))
 
 
+def test_all_threads_accept_writes_directly_after_a_deletion(server):
+    s = server(config={"limits": {"state_max_size": 16 * MIB, "state_max_live": 1000}})
+
+    def on_all_threads(path):
+        results = set()
+        for _ in range(16):
+            s.disconnect()
+            results.add(status(s, path))
+        return results
+
+    fill(s)
+    assert on_all_threads("/v1/kv/new") == {507}
+    s.delete("/v1/kv/fill/?recurse")
+    assert on_all_threads("/v1/kv/new") == {200}
+
+    checks = [{"CheckID": f"c{n}", "Name": "c"} for n in range(1010)]
+    s.put("/v1/catalog/register", {"Node": "ext", "Address": "127.0.0.9", "Checks": checks})
+    until("the limit", lambda: on_all_threads("/v1/session/create") == {507})
+    s.put("/v1/catalog/deregister", {"Node": "ext"})
+    assert on_all_threads("/v1/session/create") == {200}
+
+
 def test_a_full_state_rejects_only_net_growth(server):
     s = server(config=SMALL_STATE, acl=True)
     s.put(REGISTER, WEB)
