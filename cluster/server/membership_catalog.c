@@ -69,8 +69,8 @@ uint8_t claim_check_catalog(struct reg_reader *rd,
         !claim_is_same_agent(rd, node, &holder)) {
         (void)err_set(why, E_EXISTS,
                       "node name \"%.*s\" belongs to another node or address in the catalog; "
-                      "deregister that node, or set acl.tokens.agent to a token with node:write on "
-                      "the name",
+                      "to replace its Consul agent, start with -from-consul; otherwise deregister "
+                      "that node, or set acl.tokens.agent to a token with node:write on the name",
                       SLICE_ARGS(node->name));
         return AGENT_REFUSED_SAME_NAME;
     }

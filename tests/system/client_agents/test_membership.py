@@ -180,6 +180,7 @@ def test_a_node_id_alone_does_not_permit_a_change_of_its_node(server, client_age
     ):
         agent = client_agent(node, acl=True, config=claim, start=False)
         agent.start(wait=False)
-        agent.wait_logged("belongs to another node")
+        advice = "another node_id" if claim["node_name"] == "mine" else "-from-consul"
+        agent.wait_logged("belongs to another node", advice)
     assert node_record(node, "db")["Address"] == "10.0.0.9"
     assert node_record(node, "web")["Address"] == failed.host
