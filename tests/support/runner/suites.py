@@ -187,13 +187,13 @@ def level_of(markers):
 
 
 def required_builds(level, markers, fixtures):
-    """Return the keys of BUILDS that a test or a file needs."""
+    """Return the keys of BUILDS that a test or a file needs. Quick tests get no further builds."""
+    further = ["tools", *(build for name, build in FIXTURE_BUILDS.items() if name in fixtures)]
     return (
         "release",
         "client",
         *([] if "release" in markers else ["program"]),
-        *([] if level == QUICK else ["tools"]),
-        *(build for fixture, build in FIXTURE_BUILDS.items() if fixture in fixtures),
+        *([] if level == QUICK else further),
     )
 
 

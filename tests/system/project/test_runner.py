@@ -190,6 +190,12 @@ def test_file_has_a_suite_for_each_of_its_levels(text, levels):
     assert pytest_levels(text.replace("M.", "pytest.mark.")) == levels
 
 
+def test_quick_level_does_not_build_the_previous_release(monkeypatch):
+    monkeypatch.chdir(ROOT)
+    levels = {suite.level for suite in all_suites() if "previous" in suite.builds}
+    assert CI in levels and QUICK not in levels
+
+
 def test_only_the_long_level_gets_a_new_seed(monkeypatch):
     monkeypatch.delenv("SEED")
     monkeypatch.setattr("random.randrange", lambda *_: 99)
