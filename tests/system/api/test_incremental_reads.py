@@ -84,11 +84,12 @@ def read_anew(server, path, **options):
 
 
 @pytest.mark.parametrize("through_agent", [False, True])
-def test_updated_instance_lists_equal_new_ones(server, client_agent, rng, through_agent):
+@pytest.mark.parametrize("steps", [25, pytest.param(200, marks=pytest.mark.long)])
+def test_updated_instance_lists_equal_new_ones(server, client_agent, rng, through_agent, steps):
     leader = server()
     reader = client_agent(leader) if through_agent else leader
     fill(leader, rng)
-    for _ in range(60):
+    for _ in range(steps):
         for _ in range(rng.randrange(3)):
             change(leader, rng)
         for path in rng.sample(LOOKUPS[through_agent:], 2):  # an agent's stale read can lag

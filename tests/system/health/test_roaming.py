@@ -132,10 +132,11 @@ def run_behind_balancer(cluster, name, directory, seed, rounds):
         rolling_restart(servers, proxy)
 
 
-def test_hosts_use_the_servers_directly(cluster, seed):
+@pytest.mark.parametrize("rounds", [2, pytest.param(ROUNDS, marks=pytest.mark.long)])
+def test_hosts_use_the_servers_directly(cluster, seed, rounds):
     servers = cluster(own_addresses=True, config={"registration_scope": "cluster"})
     wait_healthy(servers)
-    run_rounds(servers, servers, seed, ROUNDS)
+    run_rounds(servers, servers, seed, rounds)
 
 
 @pytest.mark.parametrize("name", ["haproxy", "nginx"])
