@@ -9,6 +9,7 @@
 
 #define DENY_MIDDLEWARE "rollcall-denied" /* returns 403 */
 #define RETRY_MIDDLEWARE "rollcall-retry" /* tries another instance if a connection fails */
+#define EMPTY_SERVICE "rollcall-empty"    /* returns 503 */
 
 enum { SERVICE_NAME_MAX = 200 }; /* Traefik rejects keys of more than about 1,000 bytes */
 
@@ -90,8 +91,9 @@ static struct buf *traefik_catalog_name(struct rendering *ctx, struct slice serv
     return b;
 }
 
-/* Traefik ignores a router whose middleware does not exist, and a broader router would then get
- * the requests. A guard router with the next lower priority denies them. */
+/* Traefik ignores a router whose middleware or service does not exist, and a broader router would
+ * then get the requests. A guard router with the next lower priority rejects them. A service of the
+ * consulcatalog provider exists only while it has a healthy instance. */
 static void traefik_put_router(struct rendering *ctx, struct json *j, unsigned i, bool is_guard)
 {
     const struct reg_route *route = ctx->routes[i];
@@ -100,9 +102,14 @@ static void traefik_put_router(struct rendering *ctx, struct json *j, unsigned i
     json_emit(j, "?:{", J(name));
     json_emit(j, "rule:?,priority:?", J(traefik_rule(ctx, route)),
               J(2 * (ctx->n - i) + (is_guard ? 0 : 1)));
-    json_emit(j, "service:?,middlewares:[",
-              J(ctx->instances ? traefik_service_name(ctx, i)
-                               : traefik_catalog_name(ctx, route->service)));
+    if (ctx->instances) {
+        json_emit(j, "service:?", J(traefik_service_name(ctx, i)));
+    } else if (is_guard) {
+        json_emit(j, "service:?", J(EMPTY_SERVICE));
+    } else {
+        json_emit(j, "service:?", J(traefik_catalog_name(ctx, route->service)));
+    }
+    json_emit(j, "middlewares:[");
     if (format_protects(ctx, i)) {
         json_str(j, is_guard || ctx->denied[i] ? SLICE_LIT(DENY_MIDDLEWARE) : ctx->auth);
     }
@@ -137,7 +144,7 @@ static void traefik_put_routers(struct rendering *ctx, struct json *j)
               J(2 * ctx->n + 2), J(DENY_MIDDLEWARE));
     for (unsigned i = 0; i < ctx->n; i++) {
         traefik_put_router(ctx, j, i, false);
-        if (format_authenticates(ctx, i)) {
+        if (format_authenticates(ctx, i) || !ctx->instances) {
             traefik_put_router(ctx, j, i, true);
         }
         traefik_report_lossy(ctx, i);
@@ -274,6 +281,8 @@ void traefik_render(struct rendering *ctx, struct buf *out)
     traefik_put_middlewares(ctx, &j);
     if (ctx->instances) {
         traefik_put_services(ctx, &j);
+    } else {
+        json_emit(&j, "services:{?:{loadBalancer:{servers:[]}}}", J(EMPTY_SERVICE));
     }
     json_emit(&j, "}}");
 }

@@ -110,3 +110,17 @@ def test_traefik_catalog_provider_exposes_only_routes(registry, gateway):
     expect(gateway, get("/open/x"), "web /open/x")
     for path in ("/", "/unused-consul", "/v1/status/leader", "/unused-quiet"):
         expect(gateway, get(path), 404)
+
+
+@versions_of(traefik)
+def test_traefik_catalog_provider_does_not_fall_back_to_a_broader_route(registry, gateway, backend):
+    node = registry()
+    front = {"Name": "front", "Address": "127.0.0.1", "Port": backend("front").port}
+    node.put("/v1/agent/service/register", {**front, "Meta": {"route-all": "/*"}})
+    node.put("/v1/agent/service/maintenance/web?enable=true")
+    config = with_places(traefik_config(), {"render/traefik": "render/traefik?endpoints=discovery"})
+    provider = snippet("traefik", "# traefik.yml: providers\n")
+    start_traefik(gateway, config + textwrap.indent(provider, "  "))
+    expect(gateway, get("/x"), "front /x")
+    expect(gateway, get("/open/x"), 503)
+    expect(gateway, get("/closed/x"), 403)

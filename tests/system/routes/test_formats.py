@@ -120,6 +120,19 @@ def test_protected_routes_are_denied_without_auth_by(node):
         assert set(protected) <= terminated, target
 
 
+def test_each_traefik_router_of_a_catalog_service_has_a_guard(node):
+    """Traefik drops such a router while the service has no healthy instance."""
+    http = render_json(node, "traefik?endpoints=discovery&auth_by=staff@file")["http"]
+    routers = {router["priority"]: router for router in http["routers"].values()}
+    discovered = [r for r in routers.values() if r["service"].endswith("@consulcatalog")]
+    assert discovered
+    for router in discovered:
+        guard = routers[router["priority"] - 1]
+        assert guard["rule"] == router["rule"]
+        assert http["services"][guard["service"]] == {"loadBalancer": {"servers": []}}
+        assert set(guard["middlewares"]) <= set(http["middlewares"])
+
+
 def test_open_kong_route_does_not_match_encoded_forms_of_a_protected_path(node):
     """Kong leaves %2F in a path, and the service decodes it to a slash."""
     register(node, "mixed", 1, {"route-open": "/*", "route-staff": "/staff/a:b auth=required"})
