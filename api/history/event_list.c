@@ -197,7 +197,7 @@ static bool has_same_reason(const struct event *a, const struct event *b)
         return slice_eq(a->reason, b->reason);
     }
     const bool fails = a->to == REG_IS_CRITICAL || a->to == REG_IS_WARNING;
-    return !fails || is_same_failure(a->reason, b->reason);
+    return a->from == b->from && (!fails || is_same_failure(a->reason, b->reason));
 }
 
 /* Merges equal changes of different instances, and repeated changes of a node or ACL object. */

@@ -8,6 +8,7 @@
 #include "api/history/revision.h"
 #include "base/hash.h"
 #include "registry/kv/reserved_keys.h"
+#include "registry/query/members.h"
 
 /* A cluster-owned instance keeps its identity when it moves to another server. */
 static void set_instance(struct event *e, const struct reg_service *s)
@@ -91,6 +92,27 @@ static bool event_of_node_check(const struct event_source *source,
     return e->from != e->to && reg_node_find(source->r->reader, node, &record);
 }
 
+/* A failed client agent returns in two steps: REG_AGENT_SYNC replaces its critical serfHealth, and
+ * is deleted when the check results arrive. Only the second step is an event. */
+static bool event_of_liveness(const struct event_source *source,
+                              const struct reg_change *c,
+                              const struct reg_check *check,
+                              struct event *e)
+{
+    struct reg_check sync;
+    reg_changelog_read_after(source->log);
+    if (reg_state_of_check(check) != REG_IS_AWAY &&
+        reg_check_find(source->r->reader, check->node, SLICE_LIT(REG_AGENT_SYNC), &sync)) {
+        return false;
+    }
+    const bool changed = event_of_node_check(source, c, check->node, e);
+    if (slice_is(check->check_id, REG_AGENT_SYNC) && e->from == REG_IS_CRITICAL) {
+        e->from = REG_IS_AWAY;
+        return changed || e->to == REG_IS_CRITICAL;
+    }
+    return changed;
+}
+
 static bool event_of_check(const struct event_source *source,
                            const struct reg_change *c,
                            struct event *e)
@@ -101,7 +123,10 @@ static bool event_of_check(const struct event_source *source,
         return false;
     }
     if (check->service_id.len == 0) {
-        return event_of_node_check(source, c, check->node, e);
+        const bool is_liveness =
+            slice_is(check->check_id, REG_SERF_HEALTH) || slice_is(check->check_id, REG_AGENT_SYNC);
+        return is_liveness ? event_of_liveness(source, c, check, e)
+                           : event_of_node_check(source, c, check->node, e);
     }
     /* A check that is created or deleted with its instance is part of that event. */
     reg_changelog_read_before(source->log);

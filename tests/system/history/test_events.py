@@ -361,6 +361,32 @@ def test_server_failure_is_one_entry_and_instances_keep_their_identity(cluster):
     assert (event["Summary"], event["Count"]) == ("web (web-1) passing -> critical", 1)
 
 
+def test_return_of_a_client_agent_is_one_recovery(server, client_agent):
+    node = server()
+    agent = client_agent(node, name="host")
+    register_passing(agent, 1, "10.0.0.1")
+    agent.put(REGISTER, {"Name": "db", "Check": {"TTL": "10m"}})
+    until("the registrations", lambda: node.get("/v1/health/service/db"))
+    agent.kill()
+    until("the failure", lambda: not node.get("/v1/health/service/web?passing"), 60)
+    agent.start()
+    until("the recovery", lambda: node.get("/v1/health/service/web?passing"), 60)
+    for query, state in (("", "passing"), ("service=web", "passing"), ("service=db", "critical")):
+        events = node.get(f"/v1/x/events?{query}&limit=2")
+        changes = [(e["Type"], e["From"], e["To"], e["Count"]) for e in events]
+        assert changes == [("health", "away", state, 1), ("health", state, "away", 1)], query
+
+
+def test_changes_from_different_states_stay_separate(server):
+    node = server()
+    register_web(node)
+    register_passing(node, 2, "10.0.0.2")
+    node.put("/v1/agent/service/maintenance/web-2?enable=true")
+    node.put("/v1/agent/check/pass/beat")
+    node.put("/v1/agent/service/maintenance/web-2?enable=false")
+    assert summaries(node)[:2] == ["web (web-2) maintenance -> passing", "web (web-1) is passing"]
+
+
 def test_large_delete_is_one_entry_at_its_own_index(server):
     node = server(config=HISTORY)
     put_keys(node, "app/", 5000)
