@@ -29,7 +29,7 @@ function preview(dry, error, back) {
   if (error) return html`<div class="preview risky"><p>${error}</p></div>`;
   if (!dry) return html`<div class="preview"></div>`;
   if (dry.filtered) return preview(null, 'This action also changes instances that your token cannot read.', back);
-  const readers = dry.Readers || [];
+  const readers = [...new Set(dry.Readers)];
   const left = dry.HealthyAfter;
   if (back) return html`<div class="preview"><p>${count(dry.Changes, 'instance')} will leave maintenance mode.</p></div>`;
   const healthy = dry.HealthyNow

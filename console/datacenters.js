@@ -54,8 +54,9 @@ function statusOf({ data, error }, overview) {
   if (error) return { state: 'critical', status: html`<span class="bad">Unreachable</span> <span class="dim">${error.Message.replace(/^.*?: datacenter \S+ /, '')}</span>` };
   if (!data) return { state: 'away', status: unknown() };
   if (data.Contact === 'lost') return { state: 'critical', status: html`<span class="bad">No leader</span>` };
-  const degraded = data.Servers.some((/** @type {any} */ server) => !server.Reachable) || unhealthyServices(overview) > 0;
-  return { state: degraded ? 'warning' : 'passing', status: degraded ? 'Needs attention' : 'Healthy' };
+  const degraded = data.MissingVoters || data.Servers.some((/** @type {any} */ server) => !server.Reachable) || unhealthyServices(overview) > 0;
+  if (degraded) return { state: 'warning', status: 'Needs attention' };
+  return { state: 'passing', status: overview && !overview.MissingPermissions?.length ? 'Healthy' : 'Reachable' };
 }
 
 /** @param {any} overview */
@@ -78,7 +79,7 @@ function row(name) {
     <td>${status}</td>
     <td class="number">${visible ? html`<span class=${unhealthy ? 'bad' : ''}>${amount(unhealthy)}</span>` : unknown()}</td>
     <td class="number not-s">${visible ? amount(overview.Services) : unknown()}</td>
-    <td class="number not-s">${servers ? of(servers.filter((/** @type {any} */ server) => server.Reachable).length, servers.length) : unknown()}</td>
+    <td class="number not-s">${servers ? of(servers.filter((/** @type {any} */ server) => server.Reachable).length, servers.length + (cluster.data.MissingVoters || 0)) : unknown()}</td>
     <td class="number not-m">${isLocal ? unknown() : roundTrip(name)}</td>
     ${hasAcls() && html`<td class="not-m">${aclReplication(name)}</td>`}
   </tr>`;

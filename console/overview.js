@@ -2,8 +2,8 @@
 
 import { lastContact, serverName, serverRows, serverStatus } from './cluster.js';
 import { events } from './events.js';
-import { asked, go, to } from './place.js';
-import { read } from './server.js';
+import { asked, datacenter, go, to } from './place.js';
+import { hasAcls, read } from './server.js';
 import { age, crowd, of, sign, strip } from './signs.js';
 import { heads } from './table.js';
 import { accessNote, lookupScope, trouble } from './talk.js';
@@ -184,16 +184,13 @@ function gateways() {
 
 // ---- the screen ----
 
-const FIRST = () =>
-  [
-    `curl -X PUT ${location.origin}/v1/agent/service/register -d '{`,
-    '  "Name": "web", "Port": 8080,',
-    `  "Check": {"HTTP": "http://127.0.0.1:8080/", "Interval": "2s"}}'`,
-  ].join('\n');
+const example = () => html`<p class="lead">Register a service from a terminal.</p>
+  <pre>curl -X PUT ${hasAcls() && '-H "X-Consul-Token: TOKEN" '}${location.origin}/v1/agent/service/register -d '{
+  "Name": "web", "Port": 8080,
+  "Check": {"HTTP": "http://127.0.0.1:8080/", "Interval": "2s"}}'</pre>`;
 const nothing = () => html`<div class="start">
   <h1>No services are registered.</h1>
-  <p class="lead">Register a service from a terminal. It appears here within a second.</p>
-  <pre>${FIRST()}</pre>
+  ${!datacenter() && example()}
   ${servers()}
 </div>`;
 

@@ -53,12 +53,12 @@ const related = (name) => html`<div class="related">
     what: 'consumer',
     empty: (data) => noConsumers(data.Lookups),
     note: (data) => data.Total > 0 && lookupScope(data.Lookups),
-    key: (r) => r.Reader,
+    key: (r) => `${r.Reader} ${r.How}`,
     columns: [
       {
         sort: 'Reader',
         title: 'Client',
-        cell: (r) => (r.State ? html`${sign(r.State)}<a href=${to(['service', r.Reader])}>${r.Reader}</a>` : r.Reader),
+        cell: (r) => html`${r.State ? html`${sign(r.State)}<a href=${to(['service', r.Reader])}>${r.Reader}</a>` : r.Reader} <span class="dim">${r.How}</span>`,
       },
       { sort: 'PerMinute', title: 'Lookups per minute', width: 'w-team', number: true, cell: (r) => (r.PerMinute < 1 ? '<1' : amount(Math.round(r.PerMinute))) },
       { sort: 'Last', title: 'Last lookup', width: 'w-last', number: true, cell: (r) => age(r.Last) },

@@ -135,6 +135,8 @@ def test_server_is_removed(cluster_ui, browser):
     if ui.mode == "one_down":  # a running server joins again
         wait_statuses(ui, ["Healthy", "Healthy"])
         ui.wait_text("1 missing voter", "header")
+        ui.navigate("#/datacenters", "2 of 3")
+        ui.wait_text("Needs attention")
 
 
 def test_snapshot_is_saved_and_restored(ui, browser, tmp_path):

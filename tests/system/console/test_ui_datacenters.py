@@ -1,6 +1,7 @@
 """The console with several datacenters: their overview, the switch, and an outage."""
 
 import json
+import subprocess
 
 import pytest
 
@@ -90,3 +91,27 @@ def test_the_switch_applies_to_every_screen_and_to_writes(ui, other):
 def test_a_link_of_consuls_ui_selects_its_datacenter(ui):
     ui.load("#/dc2/services")
     ui.wait_text("billing")
+
+
+def test_a_datacenter_with_hidden_services_is_not_called_healthy(acl_ui):
+    acl_ui.load("#/datacenters")
+    acl_ui.browser.wait_idle()
+    acl_ui.wait_text("Reachable", f"{TABLE} tbody")
+    acl_ui.log_in()
+    acl_ui.navigate("#/datacenters")
+    acl_ui.wait_text("Healthy", f"{TABLE} tbody")
+
+
+def test_the_suggested_registration_works_with_acls(acl_ui):
+    acl_ui.log_in()
+    acl_ui.navigate("#/", "X-Consul-Token")
+    command = acl_ui.browser.text("main pre").replace("TOKEN", acl_ui.server.token)
+    subprocess.run(["sh", "-c", command], check=True)
+    assert acl_ui.server.get("/v1/catalog/service/web")
+
+
+def test_no_local_registration_is_suggested_for_another_datacenter(ui, other):
+    other.put("/v1/catalog/deregister", {"Node": "host-9"})
+    ui.load("#/?dc=dc2")
+    ui.wait_text("No services are registered")
+    assert "curl" not in ui.browser.text("main")

@@ -179,9 +179,10 @@ def test_explain_shows_that_a_service_is_zone_aware(ui, browser):
     browser.wait("document.querySelector('.head')?.textContent.includes('caller has no zone')")
 
 
-def test_lookup_rate_is_rounded(shared_ui, browser):
+def test_each_kind_of_lookup_has_a_row_with_a_rounded_rate(shared_ui, browser):
     # A server reports a fractional rate only after a minute, so the test supplies the response.
-    rows = [{"Reader": "cart", "PerMinute": 12.943}, {"Reader": "cron", "PerMinute": 0.2}]
+    rates = {"http": 12.943, "dns": 0.2}
+    rows = [{"Reader": "cart", "How": how, "PerMinute": rate} for how, rate in rates.items()]
     shared_ui.load()
     browser.run(f"""((real) => {{
         window.fetch = async (url, options) => url.includes('x/list/readers')
@@ -189,6 +190,7 @@ def test_lookup_rate_is_rounded(shared_ui, browser):
     }})(fetch)""")
     shared_ui.navigate("#/service/db")
     assert column(browser, "consumers", "Lookups per minute") == ["13", "<1"]
+    assert column(browser, "consumers", "Client") == ["cart http", "cart dns"]
 
 
 def test_durations_omit_zero_units(ui, browser):
