@@ -261,7 +261,8 @@ ROLLCALL_API int rollcall_put(struct rollcall *c,
                               struct rollcall_error *e);
 
 /* Write only if the key's index is still @index; 0: only if there is no such key. Waits.
- * ROLLCALL_ECONFLICT: it is not. ROLLCALL_EUNKNOWN: read the key to know. */
+ * ROLLCALL_ECONFLICT: it is not. After ROLLCALL_EUNKNOWN, the write can still be applied: repeat
+ * the call with the same @index, and after a conflict read the key to learn the outcome. */
 ROLLCALL_API int rollcall_cas(struct rollcall *c,
                               const char *key,
                               const void *data,

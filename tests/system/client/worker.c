@@ -4,8 +4,8 @@
  *     worker NAME ADDRESS SERVICE
  *
  * registers as NAME, keeps a lock, counts in a key, follows it, and picks instances of SERVICE.
- * SIGTERM ends it; the last line is JSON. A conditional write whose outcome is unknown is looked
- * up, as its user should. */
+ * SIGTERM ends it; the last line is JSON. A conditional write whose outcome is unknown is repeated,
+ * as rollcall.h describes. */
 #include <err.h>
 #include <rollcall.h>
 #include <signal.h>
@@ -75,14 +75,17 @@ static int count_up(struct rollcall *c,
         snprintf(e->text, sizeof e->text, "the key is %u, not %u", n, from);
         return -1;
     }
-    while (rc == 0 && n == from) {
-        int size = snprintf(text, sizeof text, "%u", from + 1);
-        rc = rollcall_cas(c, key, text, (size_t)size, index, e);
-        if (rc != ROLLCALL_EUNKNOWN) {
-            return rc;
-        }
+    if (rc != 0) {
+        return rc;
+    }
+    const unsigned unknown_before = *unknown;
+    const int size = snprintf(text, sizeof text, "%u", from + 1);
+    while ((rc = rollcall_cas(c, key, text, (size_t)size, index, e)) == ROLLCALL_EUNKNOWN) {
         ++*unknown;
-        rc = read_count(c, key, &n, &index, e);
+    }
+    if (rc == ROLLCALL_ECONFLICT && *unknown > unknown_before) {
+        rc = read_count(c, key, &n, &index, e); /* an earlier attempt must have been applied */
+        return rc == 0 && n != from + 1 ? ROLLCALL_ECONFLICT : rc;
     }
     return rc;
 }
