@@ -216,7 +216,7 @@ def test_results_equal_those_of_consul(plane, consul, server):
     for jwt in (gone, plane.token("shop", "web", audiences=["vault"]), ADMIN_TOKEN):
         ours, theirs = results(jwt)
         assert theirs[0] == 500  # docs/reference/differences.md
-        assert_refused(ours, 403, theirs[1].partition(": go-jose")[0])
+        assert_refused(ours, 403, re.split(r": (?:square/)?go-jose", theirs[1])[0])
 
 
 def test_method_survives_a_migration_and_its_hand_back(plane, consul, server):
