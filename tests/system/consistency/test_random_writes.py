@@ -2,7 +2,7 @@
 
 Each test repeats rounds for CONSISTENCY_SECONDS (by default, it runs one round). A failure names
 the seed of its round, and SEED=N repeats that round. If CONSUL names a Consul binary, each query
-that wakes on Consul must also wake on Rollcall.
+that wakes on Consul must also wake on Rollcall, unless its node or service does not exist.
 """
 
 import contextlib
@@ -48,6 +48,7 @@ ACL = {
     "tokens": {"initial_management": MANAGEMENT_TOKEN, "default": MANAGEMENT_TOKEN},
 }
 CONSUL_CONFIG = {
+    "disable_update_check": True,
     "limits": {"http_max_conns_per_client": 5000},
     "ports": {"grpc": -1, "https": -1},
 }
@@ -140,12 +141,19 @@ def assert_crash_changes_nothing(node, paths, context):
         assert read_normalized(node, path) == expected, f"{path} after a restart; {context}"
 
 
+def names_absent_object(consul, path):
+    """Consul wakes a query for a missing node or service when a neighbour in its index changes."""
+    found = re.match(r"/v1/(?:catalog|health)/(node|service)(?:-services)?/([^?]+)", path)
+    return found and not consul.get(f"/v1/catalog/{found[1]}/{found[2]}")
+
+
 def assert_wakes_like_consul(consul, consul_queries, queries, write, status, context):
     is_comparable = write.send(consul).status == status
     while consul_queries.receive(0.05):
         pass
     if is_comparable:
         woken = consul_queries.sockets.keys() - consul_queries.pending.keys()
+        woken = {path for path in woken if not names_absent_object(consul, path)}
         blocked = queries.still_blocked(woken, WAKE_S)
         assert not blocked, f"{blocked} woke only on Consul; {context}"
 
