@@ -13,6 +13,7 @@ import random
 import re
 import tempfile
 import time
+import uuid
 from pathlib import Path
 
 import dns.message
@@ -119,15 +120,36 @@ def discard(node):
     node.wipe()
 
 
+@contextlib.contextmanager
+def new_guest_token(*servers):
+    """Yield the secret of a token that has the guest's policy on all servers, but no history."""
+    accessor, secret = str(uuid.uuid4()), str(uuid.uuid4())
+    token = {"AccessorID": accessor, "SecretID": secret, "Policies": [{"Name": "guest"}]}
+    for server in servers:
+        server.put("/v1/acl/token", token)
+    yield secret
+    for server in servers:
+        server.delete(f"/v1/acl/token/{accessor}")
+
+
 def assert_restore_is_equal(node, fresh, paths, context):
     """Restore the node's snapshot on the fresh server, and compare all reads."""
     archive = node.request("GET", "/v1/snapshot")
     assert archive.status == 200, archive.text
     fresh.put("/v1/snapshot?trust-health", archive.body)
-    for path in paths:
+
+    def compare(path):
         # Restored events would run their handlers again.
         expected = (200, b"[]") if path.startswith("/v1/event/") else read_normalized(node, path)
         assert read_normalized(fresh, path) == expected, f"{path}; {context}"
+
+    for path in paths:
+        if path.startswith("/v1/routes/render/") and GUEST_TOKEN in path:
+            # The result depends on the token's earlier permissions, which a snapshot lacks.
+            with new_guest_token(node, fresh) as secret:
+                compare(path.replace(GUEST_TOKEN, secret))
+        else:
+            compare(path)
     for question in dns_questions():
         assert resolve(node, *question) == resolve(fresh, *question), f"{question}; {context}"
 
