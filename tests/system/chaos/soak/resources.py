@@ -17,16 +17,17 @@ LIMITS = {
 }
 
 
-def measure(pid, metrics=None):
-    """Without the metrics of an agent, the anonymous memory counts as the heap."""
+def heap_of(metrics):
+    gauges = {gauge["Name"]: gauge["Value"] for gauge in metrics["Gauges"]}
+    return {"heap MiB": gauges["consul.runtime.alloc_bytes"] / 2**20}
+
+
+def measure(pid):
+    """Return the resources of a process. Its anonymous memory counts as the heap."""
     status = Path(f"/proc/{pid}/status").read_text()
     fields = {name: int(value) for name, value in re.findall(r"(\w+):\s+(\d+)", status)}
     descriptors = len(os.listdir(f"/proc/{pid}/fd"))
-    heap = fields["RssAnon"] * 1024
-    if metrics:
-        gauges = {gauge["Name"]: gauge["Value"] for gauge in metrics["Gauges"]}
-        heap = gauges["consul.runtime.alloc_bytes"]
-    values = (heap / 2**20, fields["VmRSS"] / 1024, descriptors, fields["Threads"])
+    values = (fields["RssAnon"] / 1024, fields["VmRSS"] / 1024, descriptors, fields["Threads"])
     return dict(zip(LIMITS, values, strict=True))
 
 

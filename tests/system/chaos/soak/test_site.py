@@ -20,9 +20,9 @@ from tests.system.chaos import invariants, settings
 from tests.system.chaos.lock_contest import SHORT_HOLD_MS, LockHolders, compile_holder
 from tests.system.chaos.soak import faults
 from tests.system.chaos.soak.clients import Tokens, Writer, look_up
-from tests.system.chaos.soak.resources import Resources, measure
+from tests.system.chaos.soak.resources import Resources, heap_of, measure
 from tests.system.chaos.soak.services import Gateway, Services, start_probe_target
-from tests.system.chaos.soak.topology import Site, succeed
+from tests.system.chaos.soak.topology import Site, attempt, succeed
 
 pytestmark = [pytest.mark.long, pytest.mark.release]
 
@@ -162,7 +162,7 @@ class Soak:
         yield "updater", measure(self.gateway.updater.pid)
         for node in self.site.survivors:
             metrics = succeed([node], "GET", "/v1/agent/metrics").json()
-            yield node.name, measure(node.process.pid, metrics)
+            yield node.name, measure(node.process.pid) | heap_of(metrics)
 
     def close(self):
         self.site.stop()
@@ -202,9 +202,17 @@ def test_site_keeps_its_guarantees(soak, seed):
             for name, values in soak.measure():
                 resources.add(time.monotonic() - start, name, values)
 
+    def sample_heap(server):
+        """The heap is lowest directly after a checkpoint, which one sample in a round can miss."""
+        response = attempt(server, "GET", "/v1/agent/metrics")
+        if response and response.status == 200:
+            resources.add(time.monotonic() - start, server.name, heap_of(response.json()))
+
     try:
         run_until(0.02, soak.roll_out)
         soak.run_round(soak.upgrade)
+        for dc in site.datacenters:
+            site.repeat(1, sample_heap, dc.servers[0])
         run_until(0.15, soak.apply_faults)
         soak.run_round(soak.finalize)
         for share, dc in zip((0.25, 0.35), site.datacenters, strict=True):
