@@ -118,7 +118,7 @@ def test_interrupted_save_leaves_no_file(server, tmp_path):
     fill(node, 150)
     for number in (signal.SIGINT, signal.SIGTERM):
         with saving(node, tmp_path / "a.snap") as process:
-            until("the download to start", lambda: list(tmp_path.glob("a.snap*")), 40)
+            until("the first bytes", lambda: (tmp_path / "a.snap.unverified").stat().st_size, 40)
             process.send_signal(number)
             output, _ = process.communicate(timeout=60)
         assert process.returncode == -number and "Interrupted: nothing was saved" in output
