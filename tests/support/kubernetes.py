@@ -68,7 +68,9 @@ class ControlPlane:
             common = [f"--kubeconfig={self.kubeconfig}", "--leader-elect=false", "--secure-port=0"]
             common += ["--kube-api-qps=500", "--kube-api-burst=1000"]
             if scheduler:
-                self._start("kube-scheduler", *common)
+                # It can miss the binding of a claim, and by default waits 5 minutes to try again.
+                requeue = "--pod-max-in-unschedulable-pods-duration=5s"
+                self._start("kube-scheduler", *common, requeue)
             if controllers:
                 self._start_controllers(common)
         except BaseException:
