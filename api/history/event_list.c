@@ -197,15 +197,15 @@ static bool has_same_reason(const struct event *a, const struct event *b)
         return slice_eq(a->reason, b->reason);
     }
     const bool fails = a->to == REG_IS_CRITICAL || a->to == REG_IS_WARNING;
-    return a->from == b->from && (!fails || is_same_failure(a->reason, b->reason));
+    return !fails || is_same_failure(a->reason, b->reason);
 }
 
 /* Merges equal changes of different instances, and repeated changes of a node or ACL object. */
 static bool merge_equal(struct event_list *list, struct slot *slot, const struct event *e)
 {
     struct event *newer = &slot->event;
-    if (newer->type != e->type || newer->to != e->to || newer->action != e->action ||
-        newer->moved > 0 || !slice_eq(newer->service, e->service) ||
+    if (newer->type != e->type || newer->from != e->from || newer->to != e->to ||
+        newer->action != e->action || newer->moved > 0 || !slice_eq(newer->service, e->service) ||
         !slice_eq(newer->object, e->object) || !has_same_author(newer, e) ||
         !has_same_reason(newer, e)) {
         return false;

@@ -385,6 +385,13 @@ def test_changes_from_different_states_stay_separate(server):
     node.put("/v1/agent/check/pass/beat")
     node.put("/v1/agent/service/maintenance/web-2?enable=false")
     assert summaries(node)[:2] == ["web (web-2) maintenance -> passing", "web (web-1) is passing"]
+    node.put("/v1/agent/check/fail/beat")
+    for instance in ("web-1", "web-2"):
+        node.put(f"/v1/agent/service/deregister/{instance}")
+    assert summaries(node)[:2] == [
+        "web (web-2) passing -> deregistered",
+        "web (web-1) critical -> deregistered",
+    ]
 
 
 def test_large_delete_is_one_entry_at_its_own_index(server):
