@@ -99,6 +99,8 @@ void envoy_put_cluster(struct rendering *ctx, struct json *j, const struct route
                   "consecutive_local_origin_failure:2,enforcing_consecutive_5xx:0,"
                   "enforcing_success_rate:0,enforcing_local_origin_success_rate:0,"
                   "max_ejection_percent:100,base_ejection_time:'10s'}");
+        /* By default, an ejection within a second of another takes effect a second later. */
+        json_emit(j, "common_lb_config:{update_merge_window:'0s'}");
     }
     if (ctx->instances) {
         envoy_put_load_assignment(ctx, j, u);

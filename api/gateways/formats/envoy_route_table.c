@@ -167,13 +167,18 @@ static void envoy_put_virtual_host(struct virtual_host host, struct json *j, str
             host.routes[host.n++] = i;
         }
     }
-    /* A request that did not reach an instance is retried at another one. */
+    /* A request that did not reach an instance is retried at another one. The last attempt goes
+     * to the backups, if there are any. */
     json_emit(j,
               "{name:?,domains:[?],retry_policy:{retry_on:'connect-failure,refused-stream',"
               "num_retries:2,host_selection_retry_max_attempts:3,retry_host_predicate:[{"
-              "name:'envoy.retry_host_predicates.previous_hosts',typed_config:{@type:?}}]}",
+              "name:'envoy.retry_host_predicates.previous_hosts',typed_config:{@type:?}}],"
+              "retry_priority:{name:'envoy.retry_priorities.previous_priorities',"
+              "typed_config:{@type:?,update_frequency:2}}}",
               J(name), J(name),
-              J(ENVOY_TYPE("extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate")));
+              J(ENVOY_TYPE("extensions.retry.host.previous_hosts.v3.PreviousHostsPredicate")),
+              J(ENVOY_TYPE("extensions.retry.priority.previous_priorities.v3."
+                           "PreviousPrioritiesConfig")));
     if (host.n > SHORT_LIST_MAX) {
         envoy_find_prefixes(&host);
     }

@@ -107,6 +107,18 @@ def test_gateway_uses_its_backups_before_the_registry_notices(variant, server, z
         assert posted == {"b" + body, "c" + body}
 
 
+@variants(v for v in REAL_VARIANTS if v.driver.name == "envoy")
+@pytest.mark.parametrize("zone_aware", [False, True])
+def test_envoy_retries_at_another_zone(variant, zone_aware, server, zones, tmp_path):
+    variant.require()
+    node = server(config={"locality": {"zone": "a"}})
+    for zone in zones:
+        zone.register(node, zone_aware, checked=False)
+    with running(variant, node, tmp_path / "a") as gateway:
+        zones[0].kill()
+        assert {send(gateway.port) for _ in range(100)} == {"b", "c"}
+
+
 @pytest.mark.extra
 @pytest.mark.parametrize("source", [pytest.param(s, id=name) for name, s in ApisixEtcd.versions()])
 def test_routes_sync_writes_the_priorities_of_its_zone(source, server, zones, tmp_path):

@@ -309,6 +309,7 @@ ENVOY = {
         load_assignment=obj("cluster_name endpoints", cluster_name=TEXT, endpoints=ENVOY_ENDPOINTS),
         circuit_breakers={"type": "object"},
         outlier_detection={"type": "object"},
+        common_lb_config=obj("update_merge_window", update_merge_window=DURATION),
         transport_socket=obj(
             "name typed_config",
             name=TEXT,
