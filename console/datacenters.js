@@ -79,7 +79,7 @@ function row(name) {
     <td>${status}</td>
     <td class="number">${visible ? html`<span class=${unhealthy ? 'bad' : ''}>${amount(unhealthy)}</span>` : unknown()}</td>
     <td class="number not-s">${visible ? amount(overview.Services) : unknown()}</td>
-    <td class="number not-s">${servers ? of(servers.filter((/** @type {any} */ server) => server.Reachable).length, servers.length + (cluster.data.MissingVoters || 0)) : unknown()}</td>
+    <td class="number not-s">${servers ? of(servers.filter((/** @type {any} */ server) => server.Reachable).length, Math.max(servers.length, servers.filter((/** @type {any} */ server) => server.Voter).length + (cluster.data.MissingVoters || 0))) : unknown()}</td>
     <td class="number not-m">${isLocal ? unknown() : roundTrip(name)}</td>
     ${hasAcls() && html`<td class="not-m">${aclReplication(name)}</td>`}
   </tr>`;

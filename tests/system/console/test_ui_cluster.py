@@ -212,6 +212,17 @@ def test_data_from_a_server_without_a_leader_is_not_called_live(shared_ui, brows
     assert browser.text(".live").endswith(" old")
 
 
+def test_replacement_server_is_not_counted_twice(shared_ui, browser):
+    shared_ui.load()
+    browser.run("""((real) => {
+        const Servers = [true, true, false].map((Voter) => ({ Voter, Reachable: true }));
+        window.fetch = async (url, options) => url.includes('status/cluster?dc')
+            ? Response.json({ Contact: 'ok', MissingVoters: 1, Servers }) : real(url, options);
+    })(fetch)""")
+    shared_ui.navigate("#/datacenters", "Needs attention")
+    assert "of 4" not in browser.text("table")
+
+
 def test_overview_shows_the_events_of_the_cluster(cluster_ui):
     ui = cluster_ui
     register(ui.server, "host-1", "web", 1, "passing")
