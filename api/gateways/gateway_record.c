@@ -1,6 +1,8 @@
 /* Values are not parsed further than they are needed: most members go out as they are stored. */
 #include "api/gateways/gateway_record.h"
 
+#include <sys/param.h>
+
 #include "base/date.h"
 #include "registry/history/history.h"
 
@@ -47,29 +49,41 @@ uint64_t gateway_record_index(const struct gateway_record *p)
     return slice_to_u64_or(slice_digits(p->raw[REPORT_INDEX]), UINT64_MAX, 0);
 }
 
-uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns)
+struct last_route_change {
+    struct reg_reader *reader;
+    uint64_t limit, index;
+};
+
+static void last_route_change_find(void *arg)
 {
-    const struct slice all = {NULL, 0};
-    const uint64_t newest = reg_index(rd, REG_W_ROUTES, all); /* 1 before the first route */
-    const uint64_t limit = reg_index_at(rd, (now_ns - GATEWAY_OUTDATED_S * s_ns) / 1000000);
-    if (limit == 0 || newest <= limit) { /* 0: history does not have that time */
-        return newest > 1 ? newest : 0;
-    }
-    uint64_t due = 0;
+    struct last_route_change *last = arg;
     struct reg_iter it;
     struct reg_route route;
     struct reg_route_gone gone;
-    reg_routes(rd, &it, all);
+    reg_routes(last->reader, &it, slice_of(NULL, 0));
     while (reg_routes_next(&it, &route)) {
-        due = route.modify_index <= limit && route.modify_index > due ? route.modify_index : due;
+        last->index = MAX(last->index, route.modify_index);
     }
     reg_iter_end(&it);
-    reg_routes_gone(rd, &it);
+    reg_routes_gone(last->reader, &it);
     while (reg_routes_gone_next(&it, &gone)) {
-        due = gone.index <= limit && gone.index > due ? gone.index : due;
+        last->index = gone.index <= last->limit ? MAX(last->index, gone.index) : last->index;
     }
     reg_iter_end(&it);
-    return due;
+}
+
+uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns)
+{
+    struct reg_history history;
+    reg_history(rd, &history);
+    const uint64_t newest = reg_index(rd, REG_W_ROUTES, slice_of(NULL, 0)); /* 1 without routes */
+    const uint64_t then = reg_index_at(rd, (now_ns - GATEWAY_OUTDATED_S * s_ns) / 1000000);
+    struct last_route_change last = {rd, .limit = MAX(then, history.from_index)};
+    if (last.limit == 0 || newest <= last.limit) { /* 0: there is no history */
+        return newest > 1 ? newest : 0;
+    }
+    reg_read_earlier(rd, last.limit, last_route_change_find, &last);
+    return last.index;
 }
 
 /* Other programs report an index without an effect on them only with their periodic report. */

@@ -63,6 +63,18 @@ int reg_read_at(struct reg_reader *reader, uint64_t index)
     return 0;
 }
 
+void reg_read_earlier(struct reg_reader *reader, uint64_t index, void (*read)(void *), void *arg)
+{
+    const struct state state = reader->state;
+    const uint64_t read_index = tx_read_index(reader->tx);
+    const bool lags = tx_lags(reader->tx);
+    (void)reg_read_at(reader, index); /* a failure changes nothing */
+    read(arg);
+    tx_read_at(reader->tx, read_index);
+    tx_set_lag(reader->tx, lags);
+    reader->state = state;
+}
+
 void reg_reader_stay(struct reg_reader *reader, uint64_t index)
 {
     reader->stays_at = index;

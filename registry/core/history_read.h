@@ -13,7 +13,7 @@ struct reg_history {
     uint64_t bytes;
 };
 
-/* Describe the retained history. Call this and the next three between reg_read_begin() and
+/* Describe the retained history. Call this and the next four between reg_read_begin() and
  * reg_read_end(). */
 void reg_history(struct reg_reader *reader, struct reg_history *out);
 /* Return the index of the last change at or before @ms, or 0 if @ms precedes the floor. */
@@ -23,6 +23,9 @@ int64_t reg_time_of(struct reg_reader *reader, uint64_t index);
 /* Show the state as of @index until reg_read_end(). The indexes of resources are capped at @index.
  * Returns E_NOTFOUND if @index precedes the floor or is in the future. */
 int reg_read_at(struct reg_reader *reader, uint64_t index);
+/* Call @read while the reader shows the state as of @index, or its own state if reg_read_at()
+ * fails. The reader then returns to its own state. */
+void reg_read_earlier(struct reg_reader *reader, uint64_t index, void (*read)(void *), void *arg);
 /* Make each later reg_read_begin() call reg_read_at(@index); 0 ends that. If that call fails, the
  * reader shows the current state. */
 void reg_reader_stay(struct reg_reader *reader, uint64_t index);

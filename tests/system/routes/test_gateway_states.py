@@ -77,6 +77,8 @@ def test_only_a_stopped_gateway_becomes_outdated(watch):
     until("the states", lambda: states(node) == expected)
     publish(node, "/newer", service="third")  # a further change does not restart the time
     assert states(node) == expected
+    publish(node, "/newest", service="other")  # nor does a change of the same route
+    assert states(node) == expected
 
 
 @pytest.mark.ci
