@@ -265,13 +265,18 @@ static bool poll_is_news(const struct gateway_record *was, uint64_t index)
     return clock_wall_ns() - was->seen_ns > (changed ? POLL_GAP_S : GATEWAY_PERIOD_S) * s_ns;
 }
 
+struct poll_continuation {
+    api_call_fn then;
+    void *user; /* the request's filter, which the response still needs */
+};
+
 static void on_noted(struct api_req *r, int status, const struct reg_result *result)
 {
-    api_call_fn *then = r->user;
+    const struct poll_continuation *kept = r->user;
     (void)status; /* the gateway gets its answer all the same */
     (void)result;
-    r->user = NULL;
-    (*then)(r);
+    r->user = kept->user;
+    kept->then(r);
 }
 
 void gateway_poll_note(struct api_req *r, const struct gateway_poll *p, api_call_fn then)
@@ -301,8 +306,8 @@ void gateway_poll_note(struct api_req *r, const struct gateway_poll *p, api_call
         then(r);
         return;
     }
-    api_call_fn *kept = api_alloc(r, sizeof *kept);
-    *kept = then;
+    struct poll_continuation *kept = api_alloc(r, sizeof *kept);
+    *kept = (struct poll_continuation){then, r->user};
     r->user = kept;
     api_propose(r, cmd, on_noted);
 }
