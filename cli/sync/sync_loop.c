@@ -34,6 +34,7 @@ struct sync {
     const struct sync_options *options;
     struct reconciler reconciler;
     struct gateway_report report;
+    uint64_t report_at_ms; /* a late report would make the gateway appear outdated */
     struct inventory inventory;
     struct gateway_routes guard;       /* holds back large changes of the routes */
     struct gateway_routes start_guard; /* holds back large removals that the first scan found */
@@ -409,7 +410,8 @@ static void sync_report(struct sync *s)
         gateway_report_runs(&s->report, s->index, changes != s->changes_reported);
         s->changes_reported = changes;
     }
-    (void)gateway_report_send(&s->report); /* it is called again within WAIT_MAX_MS */
+    const uint64_t next_ms = gateway_report_send(&s->report) * 1000ULL;
+    s->report_at_ms = clock_mono_ms() + next_ms;
 }
 
 /* Return how long the next blocking query may wait. */
@@ -418,6 +420,7 @@ static uint64_t sync_wait_ms(const struct sync *s)
     const uint64_t now_ms = clock_mono_ms();
     const bool held = sync_holds_removals(s) || s->guard.newer == NEWER_WAITING;
     uint64_t until_ms = now_ms + (held ? WAIT_HELD_MS : WAIT_MAX_MS);
+    until_ms = MIN(until_ms, MAX(s->report_at_ms, now_ms + WAIT_HELD_MS));
     until_ms = MIN(until_ms, MAX(s->scan_at_ms, s->gateway.until_ms));
     if (s->gateway.until_ms == 0 && reconciler_pending(&s->reconciler) > 0) {
         return 0;
