@@ -26,7 +26,7 @@ struct split {
 
 /* Return false for the plugins that may be missing for a moment. They stay where they are declared,
  * so that rate limits count for each route. An unknown plugin may control access. */
-static bool is_access_plugin(const char *name)
+bool kong_is_access_plugin(const char *name)
 {
     static const char *const others[] = {
         "correlation-id", "cors",          "datadog",    "file-log",      "http-log",
@@ -219,7 +219,7 @@ static int plugin_sets_init(const struct split *s, const json_t *entity, struct 
     for (size_t i = 0; rc == 0 && i < json_array_size(list); i++) {
         json_t *plugin = json_array_get(list, i);
         const char *name = json_string_value(json_object_get(plugin, "name"));
-        json_t *set = name != NULL && is_access_plugin(name) ? sets->access : sets->others;
+        json_t *set = name != NULL && kong_is_access_plugin(name) ? sets->access : sets->others;
         if (name == NULL || json_object_get(set, name) != NULL) {
             rc = err_set(s->e, E_INVAL, "each plugin of %.200s needs a different \"name\"",
                          object_str(entity, "name"));

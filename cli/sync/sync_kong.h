@@ -72,6 +72,8 @@ json_t *kong_entity_of(json_t *object);
 
 /* ---- wanted objects (kong_split.c) ---- */
 
+/* Return true if a route must not be served without the plugin @name. */
+bool kong_is_access_plugin(const char *name);
 int kong_split(const struct admin_api *api, json_t *config, json_t *objects, struct errmsg *e);
 
 /* ---- reading (kong_read.c) ---- */

@@ -127,6 +127,23 @@ class Scenarios:
         sync.once()
         assert sync.contents() == {}
 
+    def test_copy_of_a_route_does_not_bypass_a_foreign_plugin(self, sync):
+        sync.publish("pay", {"r": "/shop/pay/*"})
+        sync.once()
+        plugin = sync.call("POST", "/routes/pay.r/plugins", {"name": "key-auth"})
+        sync.publish("shop", {"r": "GET /shop/*"})
+        if sync.call("GET", "/routes/pay.r").get("expression"):  # this router needs no copies
+            sync.once()
+            assert len(sync.kong.entities("/routes")) == 2
+            return
+        for _ in range(2):
+            assert "would bypass your plugin key-auth" in sync.once(status=1)
+            assert sync.service_plugins("pay.r..methods") is None
+        sync.policy({"Service": "pay", "Kong": {"Plugins": {"key-auth": {}}}})
+        sync.call("DELETE", f"/plugins/{plugin['id']}")
+        sync.once()
+        assert "key-auth" in sync.service_plugins("pay.r..methods")
+
     def test_foreign_objects_with_our_names_are_reported(self, sync):
         sync.call("POST", "/upstreams", {"name": "a"})
         sync.call("POST", "/services", {"name": "b", "host": "own.test"})
@@ -216,6 +233,11 @@ def sync(server, kong, tmp_path):
 
 class TestFakeKong(Scenarios):
     pass
+
+
+def test_copies_of_routes_with_the_traditional_router(sync, kong):
+    kong.node["configuration"]["router_flavor"] = "traditional_compatible"
+    Scenarios().test_copy_of_a_route_does_not_bypass_a_foreign_plugin(sync)
 
 
 def test_unsupported_gateways_are_refused(sync, kong):
