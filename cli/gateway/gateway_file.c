@@ -23,11 +23,14 @@
 
 const char *gateway_check_of(const char *format)
 {
+    /* Kong reads only files with a known extension. */
+    static const char kong[] = "ln -f {} {}.json && kong config parse {}.json; "
+                               "status=$?; rm -f {}.json; exit $status";
     static const char *const checks[][2] = {
         {"envoy", "envoy --mode validate -l error -c {}"},
         {"haproxy", "haproxy -c -f /etc/haproxy/haproxy.cfg -f {}"},
-        {"kong", "kong config parse {}"},
-        {"kong-expressions", "kong config parse {}"},
+        {"kong", kong},
+        {"kong-expressions", kong},
         {"nginx", "nginx -t"},
     };
     for (size_t i = 0; i < sizeof checks / sizeof checks[0]; i++) {

@@ -14,7 +14,7 @@
 enum {
     WEIGHT_MAX = 65535,
     UPSTREAM_NAME_MAX = 200,
-    LABEL_MAX = 63,
+    LABEL_MAX = 62, /* after an underscore */
     PLUGINS_MAX = 64,
     TIMEOUT_MS_MAX = INT32_MAX - 1
 };
@@ -195,7 +195,8 @@ static bool kong_is_label(struct slice s)
 static bool kong_uses_dns(const struct rendering *ctx, const struct route_upstream *u)
 {
     return !ctx->instances && !(u->zoned && ctx->listed) && !u->falls_back &&
-           kong_is_label(u->service) && kong_is_label(u->subset) && kong_is_label(u->port);
+           kong_is_label(u->service) && kong_is_label(u->subset) && kong_is_label(u->port) &&
+           !slice_ieq(u->subset, SLICE_LIT("tcp")); /* "_tcp" selects all instances */
 }
 
 /* The name of an upstream must be a host name, and not an IP address. */
@@ -209,16 +210,16 @@ static struct buf *kong_upstream_name(const struct rendering *ctx, const struct 
     return ctx->scratch;
 }
 
+/* Without the label "service", the name has only SRV records. After a failed SRV lookup, Kong would
+ * otherwise keep using the A record, with port 80. */
 static struct buf *kong_dns_name(struct rendering *ctx, const struct route_upstream *u)
 {
     struct buf *b = format_scratch(ctx);
-    if (u->subset.len > 0) {
-        route_name(b, u->subset);
-        buf_add_char(b, '.');
+    format_add_srv_labels(b, u);
+    if (u->port.len > 0) {
+        buf_printf(b, ".%.*s.port", SLICE_ARGS(u->port));
     }
-    route_name(b, u->service);
-    buf_add_char(b, '.');
-    format_add_domain(b, u);
+    buf_add_str(b, ".consul");
     route_zone_report_dns(ctx, u);
     format_lossy_if(ctx, u->settings->upstream.type == RJ_OBJECT, "upstream");
     format_lossy_if(ctx, !format_has_equal_weights(u), "weight");

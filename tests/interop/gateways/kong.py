@@ -194,11 +194,19 @@ class Driver(LuaGateway):
                 "kong-expressions": self.rendering.partition("?")[0],
             },
         )
+        script = f'#!/bin/sh\nexec resty {self.node.source}/bin/kong "$@"\n'
+        os.chmod(self.write("kong", script), 0o755)
         own = json.loads(snippet("kong", '{"_format_version": "3.0", "consumers"'))
         self.write("own.json", json.dumps({**own, "services": self.own_services}))
         watch = self.render(command)
         self.node.start()
         self.spawn(watch, "watch.log")
+
+    def environment(self) -> dict[str, str]:
+        """Add the variables that `-check=auto` needs to run `kong`."""
+        settings = {f"KONG_{key.upper()}": str(value) for key, value in self.node.settings.items()}
+        variables = super().environment() | self.node.environment() | settings
+        return variables | {"PATH": f"{self.folder}:{variables['PATH']}"}
 
     def documented_settings(self) -> dict[str, str]:
         start = with_places(

@@ -1,13 +1,15 @@
-"""The additional setups on the pages of Envoy and Traefik, applied to each page's first file."""
+"""The additional setups on the pages of Envoy, Kong and Traefik."""
 
 import textwrap
+import time
 
 import pytest
 
-from tests.interop.gateways import envoy, traefik
+from tests.interop.gateways import envoy, kong, traefik
 from tests.interop.gateways.gateway import snippet, with_places
 from tests.interop.gateways.variants import VARIANTS, expect, get
 from tests.support.ports import free_ports
+from tests.system.routes.watcher import wait_state
 
 pytestmark = [pytest.mark.extra, pytest.mark.release]
 
@@ -124,3 +126,36 @@ def test_traefik_catalog_provider_does_not_fall_back_to_a_broader_route(registry
     expect(gateway, get("/x"), "front /x")
     expect(gateway, get("/open/x"), 503)
     expect(gateway, get("/closed/x"), 403)
+
+
+@versions_of(kong)
+def test_kong_keeps_the_port_of_a_service_that_recovers_in_dns(registry, gateway, tmp_path):
+    node = registry()
+    config = gateway.write("kong.json", node.output("routes", "render", "kong"))
+    settings = {"database": "off", "declarative_config": config, "dns_not_found_ttl": 1}
+    settings["dns_resolver"] = f"127.0.0.1:{node.dns_port}"
+    gateway.node = kong.KongNode(gateway.program, tmp_path / "kong", settings)
+    gateway.node.start()
+    gateway.port = gateway.node.port
+    expect(gateway, get("/open/x"), "web /open/x")
+    for enable in ("true", "false"):
+        node.put(f"/v1/agent/service/maintenance/web?enable={enable}")
+        time.sleep(3)  # Kong's cached records expire without a request
+        assert gateway.node.proxy("GET", "/open/x").status in (200, 503)
+    expect(gateway, get("/open/x"), "web /open/x")
+
+
+@versions_of(kong)
+def test_kong_gets_instances_and_restarts_after_a_rejection(server, backend, gateway, tmp_path):
+    node = server()
+    body = {"Name": "web", "Address": "127.0.0.1", "Meta": ROUTES}
+    node.put("/v1/agent/service/register", {**body, "Port": backend("old").port})
+    gateway.start(node, tmp_path / "gateway")
+    wait_state(node, "edge-1", "current")
+    node.put("/v1/routes/service/web/bad", {"Path": "/bad", "Plugins": {"kong": [{"name": "no"}]}})
+    assert "'no' not enabled" in wait_state(node, "edge-1", "refused")["Refused"]["Error"]
+    node.put("/v1/agent/service/register", {**body, "Port": backend("new").port})
+    expect(gateway, get("/open/x"), "new /open/x")
+    gateway.node.restart()
+    expect(gateway, get("/open/x"), "new /open/x")
+    assert "KEY" not in (tmp_path / "gateway/watch.log").read_text()

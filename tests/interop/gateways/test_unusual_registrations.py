@@ -70,9 +70,8 @@ def validation_error(gateway, node):
     command = render_command(gateway, out)
     if command is None:
         return None
-    result = subprocess.run(
-        command, env=node.cli_env(), capture_output=True, text=True, check=False
-    )
+    env = gateway.environment() | {"CONSUL_HTTP_ADDR": node.http_address}
+    result = subprocess.run(command, env=env, capture_output=True, text=True, check=False)
     if result.returncode != 0:
         return result.stderr or f"exit status {result.returncode}"
     return gateway.check(out)

@@ -176,3 +176,25 @@ def test_envoy_status_follows_from_its_discovery_requests(node):
     after = poll(before)
     assert after != before
     until("the second version", lambda: is_current(after))
+
+
+def test_automatic_check_gives_kong_a_json_file(node, tmp_path):
+    kong = tmp_path / "kong"
+    kong.write_text('#!/bin/sh\ncase $3 in *.json) grep -q good "$3";; *) exit 9;; esac\n')
+    kong.chmod(0o755)
+    command = [node.binary, "routes", "render", "-check=auto", f"-out={tmp_path}/a b.json", "kong"]
+    env = node.cli_env() | {"PATH": f"{tmp_path}:/usr/bin:/bin"}
+    for route, status in (("/good", 0), ("/bad", 1)):
+        publish(node, route)
+        assert subprocess.run(command, env=env, check=False).returncode == status
+        assert sorted(path.name for path in tmp_path.iterdir()) == ["a b.json", "kong"]
+
+
+def test_kong_uses_dns_names_without_address_records(node):
+    meta = {"route-a": "/a", "route-b": "/b subset=v1", "route-c": "/c subset=tcp"}
+    register(node, "kept", 1, meta, Tags=["v1"])
+    hosts = {service["host"] for service in node.get("/v1/routes/render/kong")["services"]}
+    names = {host for host in hosts if host.endswith(".consul")}
+    assert (len(hosts), names) == (3, {"_kept._tcp.consul", "_kept._v1.consul"})
+    for name in names:
+        assert node.query(name, "SRV").answer and not node.query(name, "A").answer
