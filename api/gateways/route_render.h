@@ -64,6 +64,7 @@ struct rendering {
     struct buf *lossy;
     const char *last_lossy;
     struct buf *scratch; /* the format's own; a failure of it fails the rendering */
+    void *user;          /* from the format */
 };
 
 enum route_format_flag {
@@ -90,6 +91,7 @@ struct route_format {
      * X-Route-Lossy and /v1/routes/errors; if it wants authentication all below the fixed front of
      * its path is denied in its place, else an open route might take its requests. Pure. */
     const char *(*refuses)(const struct reg_route *route);
+    void *user; /* for @render, if the format is created for one rendering */
 };
 
 /* The name of a service in lower case, by route_name(); a very long one ends in a hash. */

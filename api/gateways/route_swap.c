@@ -115,7 +115,7 @@ int route_swap_read(struct api_req *r, struct route_swap *out, struct errmsg *e)
     if (rc != 0) {
         return rc;
     }
-    *out = (struct route_swap){api_alloc(r, (in.n + 1) * sizeof *out->services), in.n};
+    *out = (struct route_swap){api_alloc(r, (in.n + 1) * sizeof *out->services), in.n, false};
     for (unsigned i = 0; rc == 0 && i < in.n; i++) {
         rc = read_service(r, &((const struct swap_in *)in.items)[i], &out->services[i], e);
     }

@@ -18,6 +18,7 @@ struct route_swap_service {
 struct route_swap {
     struct route_swap_service *services; /* by name, each once */
     unsigned n;
+    bool replaces_all; /* the table gets no other routes */
 };
 
 /* Read @r's body into the request's memory. Returns 0; E_INVAL: @e says what is wrong with it. */

@@ -182,7 +182,7 @@ static void copy_routes(struct api_req *r, struct copying *c)
     struct reg_route route;
     const struct acl *as = reg_read_as(r->reader, NULL); /* the table is for everybody */
     reg_routes(r->reader, &it, slice_of(NULL, 0));
-    while (reg_routes_next(&it, &route)) {
+    while ((c->swap == NULL || !c->swap->replaces_all) && reg_routes_next(&it, &route)) {
         if (!copy_swapped(c, &route.service) && route_is_active(r, &route)) {
             copy_route(c, &route);
         }

@@ -133,14 +133,18 @@ static bool resource_names_find(const struct api_req *r,
 
 /* ---- the types of resources ---- */
 
+/* Returns the index in the version that Envoy has, or 0. */
+static uint64_t discovery_running_index(const struct api_req *r)
+{
+    struct slice version = {NULL, 0};
+    (void)api_param(r, "version", &version);
+    const bool has_dash = version.len > 0 && memchr(version.p, '-', version.len) != NULL;
+    return has_dash ? slice_to_u64_or(slice_digits(version), UINT64_MAX, 0) : 0;
+}
+
 static void discovery_render_clusters(struct rendering *ctx, struct buf *out)
 {
-    struct json j = json_to(out);
-    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
-        json_emit(&j, "{@type:?", J(ENVOY_CLUSTER));
-        envoy_put_cluster(ctx, &j, &ctx->upstreams[i]);
-        json_obj_end(&j);
-    }
+    envoy_render_cluster_update(ctx, discovery_running_index(ctx->r), out);
 }
 
 static void discovery_render_endpoints(struct rendering *ctx, struct buf *out)
@@ -168,14 +172,29 @@ static void discovery_render_listener(struct rendering *ctx, struct buf *out)
     json_obj_end(&j);
 }
 
-static void discovery_render_routes(struct rendering *ctx, struct buf *out)
+/* With @waits, Envoy rejects the routes until it has all their clusters. */
+static void discovery_put_routes(struct rendering *ctx, bool waits, struct buf *out)
 {
     struct json j = json_to(out);
     struct slice name = SLICE_LIT(ENVOY_NAME);
     (void)api_param(ctx->r, RESOURCE_PARAM, &name);
     json_emit(&j, "{@type:?", J(ENVOY_ROUTE_TABLE));
     envoy_put_route_table(ctx, &j, name);
+    if (waits) {
+        json_emit(&j, "validate_clusters:true");
+    }
     json_obj_end(&j);
+}
+
+/* A starting Envoy loads its clusters first. */
+static void discovery_render_routes(struct rendering *ctx, struct buf *out)
+{
+    discovery_put_routes(ctx, discovery_running_index(ctx->r) > 0, out);
+}
+
+static void discovery_render_overdue_routes(struct rendering *ctx, struct buf *out)
+{
+    discovery_put_routes(ctx, false, out);
 }
 
 /* The name of each format is its path. It renders the elements of the array "resources". */
@@ -298,20 +317,13 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
     return buf_slice(b);
 }
 
-/* Returns the index in a version, or 0. */
-static uint64_t discovery_index_of(struct slice version)
-{
-    const bool has_dash = version.len > 0 && memchr(version.p, '-', version.len) != NULL;
-    return has_dash ? slice_to_u64_or(slice_digits(version), UINT64_MAX, 0) : 0;
-}
-
 static void discovery_render(struct api_req *r, struct buf *out)
 {
     const struct resource_type *type = resource_type_of(r);
     struct slice current = {NULL, 0};
     struct json j = json_to(out);
     (void)api_param(r, "version", &current);
-    const struct slice version = discovery_version_of(r, type);
+    struct slice version = discovery_version_of(r, type);
     r->type = "application/json";
     r->status = slice_eq(current, version) ? 304 : 200;
     if (r->status == 304) {
@@ -325,8 +337,15 @@ static void discovery_render(struct api_req *r, struct buf *out)
         buf_add_str(out, denial);
         return;
     }
+    struct route_format format = type->format;
+    if (format.render == discovery_render_routes &&
+        envoy_routes_are_overdue(r, discovery_running_index(r))) {
+        /* This version is never current, so the gateway stays outdated while it lacks a cluster. */
+        format.render = discovery_render_overdue_routes;
+        version = slice_str(handler_printf(r, "%.*s-overdue", (int)version.len, version.p));
+    }
     json_emit(&j, "{version_info:?,type_url:?,resources:[", J(version), J(type->type_url));
-    route_render(r, &type->format, route_table(r), out);
+    route_render(r, &format, route_table(r), out);
     json_emit(&j, "]}");
 }
 
@@ -353,7 +372,7 @@ static void discovery_respond(struct api_req *r)
         discovery_reply(r); /* Envoy waits for a second at most, and a write may take longer */
         return;
     }
-    poll.runs = discovery_index_of(current);
+    poll.runs = discovery_running_index(r);
     gateway_poll_note(r, &poll, discovery_reply);
 }
 
@@ -387,5 +406,10 @@ void routes_envoy(struct api_req *r)
         api_reply_error(r, 400, "node.metadata.rollcall: %s", error);
         return;
     }
-    api_await_fresh(r, false, discovery_respond);
+    /* A running Envoy never gets a stale response, which could be older than its configuration. */
+    if (body.version.len == 0 && api_allows_stale(r)) {
+        discovery_reply(r);
+    } else {
+        api_await_fresh(r, false, discovery_respond);
+    }
 }

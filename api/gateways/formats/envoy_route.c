@@ -114,7 +114,11 @@ void envoy_put_routes(struct rendering *ctx,
     json_emit(j,
               "routes:[{name:'rollcall',match:{safe_regex:{"
               "regex:'(?i).*(/|%2f|%5c)([.]|%2e)([.]|%2e)?(/|%2f|%5c|$).*'}},"
-              "direct_response:{status:400}}");
+              "direct_response:{status:400}");
+    if (ctx->auth.len > 0) {
+        envoy_disable_auth(ctx, j);
+    }
+    json_obj_end(j);
     for (size_t k = 0; k < n; k++) {
         const unsigned i = routes[k];
         json_emit(j, "{name:?", J(format_route_id(ctx, i)));

@@ -332,6 +332,7 @@ ENVOY = {
         "config.route.v3.RouteConfiguration",
         "name virtual_hosts",
         name=TEXT,
+        validate_clusters={"type": "boolean"},
         ignore_port_in_host_matching={"type": "boolean"},
         virtual_hosts=arr(
             obj(

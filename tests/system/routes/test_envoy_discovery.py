@@ -1,4 +1,9 @@
-"""Envoy discovery requests that are larger than the limit on request parameters."""
+"""Envoy discovery requests: their limits, the order of updates, and a start without quorum."""
+
+import pytest
+
+from tests.support.harness import until
+from tests.system.console.helpers import NO_HISTORY
 
 CLUSTERS = 300
 ENDPOINTS = "/v3/discovery:endpoints"
@@ -45,3 +50,73 @@ def test_too_many_metadata_entries_are_refused(server):
     assert discover(59).status == 200
     response = discover(60)
     assert (response.status, "too many entries" in response.text) == (400, True)
+
+
+def poll(node, kind, previous=None):
+    body = {"version_info": previous["version_info"] if previous else "", "node": {"id": "edge"}}
+    return node.call("POST", f"/v3/discovery:{kind}", body)
+
+
+def route_to(node, subset, port=80):
+    body = {"Name": "web", "Address": "10.0.0.1", "Port": port, "Tags": ["blue", "green"]}
+    node.put("/v1/agent/service/register", {**body, "Meta": {"route-a": f"/a subset={subset}"}})
+
+
+def cluster_ports(response):
+    return sorted(
+        (cluster["alt_stat_name"], each["endpoint"]["address"]["socket_address"]["port_value"])
+        for cluster in response["resources"]
+        for each in cluster["load_assignment"]["endpoints"][0]["lb_endpoints"]
+    )
+
+
+def test_cluster_of_the_running_routes_stays_with_current_instances(server):
+    node = server()
+    route_to(node, "blue")
+    running = poll(node, "clusters")
+    route_to(node, "green", 81)
+    assert cluster_ports(poll(node, "clusters", running)) == [("web..blue", 81), ("web..green", 81)]
+    assert cluster_ports(poll(node, "clusters")) == [("web..green", 81)]
+    route_to(node, "blue")  # Envoy can have any version of the route since its last poll
+    assert cluster_ports(poll(node, "clusters", running)) == [("web..blue", 80), ("web..green", 80)]
+    node.put("/v1/agent/service/deregister/web")
+    node.put("/v1/agent/service/register", {"Name": "web", "Port": 82, "Tags": ["blue"]})
+    assert cluster_ports(poll(node, "clusters", running)) == [("web..blue", 82)]
+    node.put("/v1/agent/service/deregister/web")
+    assert poll(node, "clusters", running)["resources"] == []
+
+
+def test_new_routes_wait_for_their_clusters(server):
+    node = server()
+    route_to(node, "blue")
+    running = poll(node, "routes")
+    assert "validate_clusters" not in running["resources"][0]
+    route_to(node, "green")
+    assert poll(node, "routes", running)["resources"][0]["validate_clusters"]
+
+
+def test_overdue_routes_do_not_wait_and_are_not_reported(server):
+    node = server(config=NO_HISTORY)  # every change is then overdue
+    route_to(node, "blue")
+    running = poll(node, "routes")
+    route_to(node, "green")
+    overdue = poll(node, "routes", running)
+    assert "validate_clusters" not in overdue["resources"][0]
+    assert poll(node, "routes", overdue)["resources"][0]["validate_clusters"]
+    assert node.get("/v1/routes/gateways") == []
+
+
+@pytest.mark.ci
+def test_only_a_starting_envoy_gets_a_stale_response(cluster, client_agent):
+    node, *others = cluster(acl=True, config={"performance": {"rpc_hold_timeout": "1s"}})
+    agent = client_agent(node, acl=True)
+    route_to(node, "blue")
+    until("the agent's connection", lambda: poll(agent, "clusters")["resources"])
+    for other in others:
+        other.kill()
+    until("the loss of quorum", lambda: node.request("POST", ENDPOINTS, {}).status == 500)
+    body = {"node": {"metadata": {"rollcall": {"stale": "true"}}}}
+    for target in (node, agent):
+        for kind in ("clusters", "endpoints", "listeners", "routes"):
+            assert target.call("POST", f"/v3/discovery:{kind}", body)["resources"]
+    assert node.request("POST", ENDPOINTS, {**body, "version_info": "999-x"}).status == 500

@@ -1,0 +1,126 @@
+/* Envoy: the order of cluster and route updates.
+ *
+ * Envoy polls clusters and routes independently, and a route without its cluster returns 503. New
+ * routes therefore wait for their clusters, and a cluster stays after its last route is gone. Both
+ * rules read history, because each poll can reach another server. */
+#include "api/gateways/formats/envoy.h"
+#include "api/gateways/gateway_record.h"
+#include "base/clock.h"
+#include "base/hash.h"
+#include "base/hash_map.h"
+#include "registry/core/history_read.h"
+
+enum {
+    RETENTION_MS = 2 * GATEWAY_OUTDATED_S * 1000, /* longer than routes wait for their clusters */
+    REPLACED_ROUTES_MAX = 20000,
+};
+
+struct replaced_routes {
+    struct api_req *r;
+    uint64_t since;
+    struct buf *records, *scratch;
+    unsigned n;
+    struct slice service, id; /* the route that is being read */
+    uint64_t index;           /* the change that replaced its next version; 0: there is none */
+};
+
+static void replaced_routes_read(void *arg)
+{
+    struct replaced_routes *list = arg;
+    struct reg_route route;
+    if (!reg_read_is_historical(list->r->reader) ||
+        !reg_route_find(list->r->reader, list->service, list->id, &route)) {
+        list->index = 0;
+        return;
+    }
+    if (route_is_active(list->r, &route)) {
+        list->scratch->len = 0;
+        reg_route_encode(list->scratch, &route);
+        buf_put_bytes(list->records, buf_slice(list->scratch));
+    }
+    list->index = route.modify_index;
+    list->n++;
+}
+
+static void replaced_routes_add(struct replaced_routes *list, const struct reg_route_gone *change)
+{
+    list->service = change->service;
+    list->id = change->id;
+    list->index = change->service.len > 0 ? change->index : 0;
+    while (list->index > list->since && list->n < REPLACED_ROUTES_MAX) {
+        reg_read_earlier(list->r->reader, list->index - 1, replaced_routes_read, list);
+    }
+}
+
+/* Returns a new table of the route versions that ended after the index @since, or NULL. */
+static const struct route_table *replaced_routes_table(struct api_req *r, uint64_t since)
+{
+    struct replaced_routes list = {r, since, api_buf(r), .scratch = api_buf(r)};
+    const struct route_table *current = route_table(r);
+    struct reg_route_gone change;
+    struct reg_iter it;
+    for (unsigned i = 0; current != NULL && i < current->n; i++) {
+        const struct reg_route *route = &current->routes[i];
+        change = (struct reg_route_gone){route->modify_index, route->service, route->id};
+        replaced_routes_add(&list, &change);
+    }
+    reg_routes_gone(r->reader, &it);
+    while (reg_routes_gone_next(&it, &change)) {
+        replaced_routes_add(&list, &change);
+    }
+    reg_iter_end(&it);
+    struct route_swap_service all = {.records = buf_slice(list.records)};
+    const struct route_swap swap = {&all, 1, .replaces_all = true};
+    return buf_ok(list.records) && buf_ok(list.scratch) ? route_table_new(r, &swap) : NULL;
+}
+
+struct cluster_list {
+    struct json json;
+    struct hash_map names; /* the set of the written clusters */
+};
+
+static void cluster_list_add(struct cluster_list *list, struct rendering *ctx, bool is_current)
+{
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        const struct route_upstream *u = &ctx->upstreams[i];
+        const bool is_new = hash_map_put(&list->names, hash64(HASH64_INIT, u->name), 0);
+        if (is_current || (is_new && (u->n_backends > 0 || !ctx->instances))) {
+            json_emit(&list->json, "{@type:?", J(ENVOY_CLUSTER));
+            envoy_put_cluster(ctx, &list->json, u);
+            json_obj_end(&list->json);
+        }
+    }
+}
+
+static void cluster_list_add_retained(struct rendering *ctx, struct buf *out)
+{
+    struct cluster_list *list = ctx->user;
+    cluster_list_add(list, ctx, false);
+    out->failed = out->failed || list->names.failed;
+    ctx->lossy->len = 0; /* X-Route-Lossy describes the current routes */
+}
+
+void envoy_render_cluster_update(struct rendering *ctx, uint64_t running, struct buf *out)
+{
+    struct api_req *r = ctx->r;
+    struct cluster_list list = {.json = json_to(out)};
+    const uint64_t recent = reg_index_at(r->reader, (clock_wall_ns() / 1000000) - RETENTION_MS);
+    const uint64_t since = running < recent ? running : recent;
+    cluster_list_add(&list, ctx, true);
+    if (running > 0 && since < reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))) {
+        const struct route_format retained = {"", cluster_list_add_retained, FORMAT_INLINE,
+                                              .user = &list};
+        const struct route_table *table = replaced_routes_table(r, since);
+        route_render(r, &retained, table, out); /* with the current instances */
+        route_table_free(table);
+    }
+    hash_map_fini(&list.names);
+}
+
+bool envoy_routes_are_overdue(struct api_req *r, uint64_t running)
+{
+    const struct acl *caller = reg_read_as(r->reader, NULL);
+    const bool is_overdue = running > 0 && running < gateway_due_index(r->reader, clock_wall_ns());
+    (void)reg_read_as(r->reader, caller);
+    return is_overdue;
+}

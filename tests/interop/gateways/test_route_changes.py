@@ -1,0 +1,60 @@
+"""A route moves between healthy instances, and no request fails."""
+
+import os
+
+import pytest
+
+from tests.interop.gateways.play import plain
+from tests.interop.gateways.test_zones import running, variants
+from tests.interop.gateways.variants import REAL_VARIANTS, get
+from tests.support.harness import until
+from tests.system.routes.watcher import wait_state
+
+pytestmark = [pytest.mark.release, pytest.mark.extra]
+
+REGISTER = "/v1/agent/service/register"
+ROUTE = "/v1/routes/service/web/web"
+
+
+def register_colors(node, backend):
+    for color in ("blue", "green"):
+        body = {"Name": "web", "ID": color, "Tags": [color], "Address": "127.0.0.1"}
+        node.put(REGISTER, {**body, "Port": backend(color).port})
+    node.put(ROUTE, {"Path": "/web/*", "Subset": "blue"})
+
+
+def switch(node, gateway, color):
+    """Send the route to another subset. Return the number of failed requests until it applies."""
+    responses = []
+
+    def applies():
+        responses.append(plain(gateway.port, get("/web/x"), {}))
+        return responses[-1] == f"{color} /web/x"
+
+    node.put(ROUTE, {"Path": "/web/*", "Subset": color})
+    until(color, applies)
+    return sum(not str(response).endswith("/web/x") for response in responses)
+
+
+@variants(v for v in REAL_VARIANTS if not v.from_debian and v.driver.name != "caddy")
+def test_subset_changes_without_a_failed_request(variant, server, backend, tmp_path):
+    variant.require()
+    node = server()
+    register_colors(node, backend)
+    with running(variant, node, tmp_path) as gateway:
+        assert [switch(node, gateway, color) for color in ("green", "blue") * 3] == [0] * 6
+
+
+@variants(v for v in REAL_VARIANTS if v.driver.name == "envoy")
+def test_envoy_with_a_rejected_cluster_is_outdated_but_updated(variant, server, backend, tmp_path):
+    variant.require()
+    node = server()
+    register_colors(node, backend)
+    with running(variant, node, tmp_path) as gateway:
+        wait_state(node, "edge-1", "current")
+        os.unlink(gateway.ca_file)
+        node.put(REGISTER, {"Name": "tls", "Port": 1, "Meta": {"route-a": "/tls scheme=https"}})
+        assert switch(node, gateway, "green") == 0
+        wait_state(node, "edge-1", "outdated")
+        node.put("/v1/agent/service/deregister/tls")
+        wait_state(node, "edge-1", "current")
