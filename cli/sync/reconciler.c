@@ -259,10 +259,42 @@ static int reconciler_write(struct reconciler *r, const char *key, json_t *store
     return rc;
 }
 
+static bool has_same_conditions(const struct reconciler *r, json_t *wanted, json_t *stored)
+{
+    bool same = true;
+    for (const char *const *name = r->driver->route_conditions; same && *name != NULL; name++) {
+        json_t *value = json_object_get(wanted, *name);
+        same = sync_json_contains(json_object_get(stored, *name), value ? value : json_null());
+    }
+    return same;
+}
+
+/* Return the key of a rejected new route for the same requests as the open route @stored, or NULL.
+ * Only an open replacement qualifies, because a protected one must close the path. */
+static const char *rejected_replacement(const struct reconciler *r, const char *key, json_t *stored)
+{
+    const int stage = r->driver->stage(key, stored);
+    for (void *it = json_object_iter(r->rejected);
+         stage == r->driver->open_route_stage && it != NULL;
+         it = json_object_iter_next(r->rejected, it)) {
+        const json_t *entry = json_object_iter_value(it);
+        json_t *wanted = json_object_get(r->wanted, json_object_iter_key(it));
+        if (wanted != NULL && object_int(entry, "stage") == stage &&
+            json_is_true(json_object_get(entry, "new")) && has_same_conditions(r, wanted, stored)) {
+            return json_object_iter_key(it);
+        }
+    }
+    return NULL;
+}
+
 static int remove_object(struct reconciler *r, const char *key, json_t *stored, struct errmsg *e)
 {
     if (stored == NULL || !r->driver->owns(r->api, stored)) {
         return 0;
+    }
+    const char *replacement = rejected_replacement(r, key, stored);
+    if (replacement != NULL) {
+        return err_set(e, E_INVAL, "it stays until the gateway accepts %.200s", replacement);
     }
     const int rc = r->dry_run ? 0 : r->driver->remove(r->api, key, stored, e);
     if (rc == 0) {
@@ -273,7 +305,11 @@ static int remove_object(struct reconciler *r, const char *key, json_t *stored, 
 }
 
 /* Schedule the retry of an object that the gateway rejected, and print a new reason. */
-static int reject_object(struct reconciler *r, const char *key, json_t *stage, struct errmsg *e)
+static int reject_object(struct reconciler *r,
+                         const char *key,
+                         json_t *stage,
+                         bool is_new,
+                         struct errmsg *e)
 {
     const json_t *previous = json_object_get(r->rejected, key);
     json_int_t pause_ms = MIN(2 * object_int(previous, "pause_ms"), RETRY_MAX_MS);
@@ -282,9 +318,9 @@ static int reject_object(struct reconciler *r, const char *key, json_t *stage, s
         (void)cli_error("Error updating %s", e->text);
     }
     pause_ms = MAX(pause_ms, RETRY_MIN_MS);
-    json_t *entry =
-        json_pack("{sOsosIsI}", "stage", stage, "reason", json_string_nocheck(e->text), "pause_ms",
-                  pause_ms, "retry_at_ms", (json_int_t)clock_mono_ms() + pause_ms);
+    json_t *entry = json_pack("{sOsbsosIsI}", "stage", stage, "new", is_new, "reason",
+                              json_string_nocheck(e->text), "pause_ms", pause_ms, "retry_at_ms",
+                              (json_int_t)clock_mono_ms() + pause_ms);
     return json_object_set_new(r->rejected, key, entry) == 0 ? 0 : reconciler_no_memory(e);
 }
 
@@ -296,11 +332,12 @@ static int reconcile_object(struct reconciler *r, const char *key, json_t *stage
         rc = json_object_get(r->wanted, key) != NULL ? reconciler_write(r, key, stored, e)
                                                      : remove_object(r, key, stored, e);
     }
+    const bool is_new = stored == NULL;
     json_decref(stored);
-    if (rc == 0) {
-        (void)json_object_del(r->rejected, key); /* it is usually absent */
+    if (rc == 0 && json_object_del(r->rejected, key) == 0 && is_new) {
+        r->may_unblock = true;
     }
-    return rc == E_INVAL ? reject_object(r, key, stage, e) : rc;
+    return rc == E_INVAL ? reject_object(r, key, stage, is_new, e) : rc;
 }
 
 /* Process and remove the entries of @set, a map of stages, in the order of the stages. */
@@ -355,12 +392,26 @@ static int retry_rejected(struct reconciler *r,
     return rc;
 }
 
+/* Make the rejected removals due, because they may have waited for a rejected new object. */
+static void hasten_removals(struct reconciler *r)
+{
+    for (void *it = json_object_iter(r->rejected); r->may_unblock && it != NULL;
+         it = json_object_iter_next(r->rejected, it)) {
+        if (json_object_get(r->wanted, json_object_iter_key(it)) == NULL) {
+            json_t *retry_at_ms = json_object_get(json_object_iter_value(it), "retry_at_ms");
+            (void)json_integer_set(retry_at_ms, 0); /* it is an integer */
+        }
+    }
+    r->may_unblock = false;
+}
+
 int reconciler_apply(struct reconciler *r, uint64_t deadline_ms, struct errmsg *e)
 {
     const uint64_t start_ms = clock_mono_ms();
-    const int rc = apply_set(r, r->pending, deadline_ms, e);
-    if (rc != 0 || reconciler_pending(r) > 0 || clock_mono_ms() >= deadline_ms) {
-        return rc;
+    int rc = apply_set(r, r->pending, deadline_ms, e);
+    if (rc == 0 && reconciler_pending(r) == 0 && clock_mono_ms() < deadline_ms) {
+        rc = retry_rejected(r, start_ms, deadline_ms, e);
     }
-    return retry_rejected(r, start_ms, deadline_ms, e);
+    hasten_removals(r);
+    return rc;
 }

@@ -20,6 +20,7 @@ struct reconciler {
     json_t *rejected; /* the stage, the reason and the retry schedule */
     json_t *surplus;  /* the stage of each owned object that the last scan found to be unwanted */
     json_t *services; /* by service instead: [stored routes, surplus routes] in the last scan */
+    bool may_unblock; /* a new object is no longer rejected */
 };
 
 /* The first three fields of @r are set, and the others are zero. Returns 0 or E_NOMEM. */

@@ -27,6 +27,8 @@ struct sync_driver {
     const char *name; /* also the default name of the gateway and owner */
     const char *default_url;
     const char *key_header;
+    int open_route_stage;
+    const char *const *route_conditions; /* the fields that select requests; NULL ends the list */
 
     /* Check the gateway's version and mode, and choose a format of /v1/routes/render. */
     int (*connect)(struct admin_api *api, const char **format, struct errmsg *e);

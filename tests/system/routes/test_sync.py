@@ -208,6 +208,16 @@ class Scenarios:
         assert "unknown plugin [no-auth]" in sync.once("-auth-by=no-auth", status=1)
         assert set(sync.routes()) == {"web.open", "web.admin.."}
 
+    def test_open_route_stays_until_its_replacement_is_accepted(self, sync):
+        sync.publish("web", {"old": "/web/*", "gone": "/gone", "open": "/admin/*"})
+        sync.once()
+        sync.policy({"APISIX": UNKNOWN_PLUGIN})
+        sync.publish("web", {"new": "/web/*", "closed": "/admin/* auth=required"})
+        sync.start().wait_logged("it stays until the gateway accepts routes/web.new")
+        sync.wait_routes("web.old", "web.closed..")
+        sync.policy()
+        sync.wait_routes("web.new", "web.closed", "web.closed..")
+
     @pytest.mark.parametrize("key", ["wrong-key", FakeApisix.viewer_key])
     def test_wrong_key_is_reported(self, sync, key):
         sync.publish("web", WEB)

@@ -176,6 +176,17 @@ class Scenarios:
         sync.once()
         assert "key-auth" in sync.service_plugins("web.admin")
 
+    def test_open_route_stays_until_its_replacement_is_accepted(self, sync):
+        sync.publish("web", {"old": "/web/*", "gone": "/gone"})
+        sync.once()
+        sync.policy({"Kong": {"Plugins": {"cors": {"wrong": 1}}}})
+        sync.publish("web", {"new": "/web/*"})
+        assert "it stays until the gateway accepts routes/web.new" in sync.once(status=1)
+        sync.wait_routes("web.old")
+        sync.policy()
+        sync.once()
+        sync.wait_routes("web.new")
+
     def test_upstream_with_rejected_settings_gets_its_instances(self, sync):
         sync.policy({"Kong": {"Upstream": {"wrong": 1}}})
         for port in (9, 10):
