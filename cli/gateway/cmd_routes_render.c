@@ -137,6 +137,7 @@ static bool render_parse_check(struct cli_call *call, struct gateway_file *f)
         }
     }
     f->path = v->out;
+    f->is_polled = slice_starts(slice_str(call->args[0]), SLICE_LIT("apisix"));
     f->check = check != NULL && *check != '\0' ? check : NULL;
     f->limit_s = gateway_flag_seconds("timeout", v->timeout, 120);
     return f->limit_s > 0;

@@ -16,6 +16,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/durable.h"
@@ -93,6 +94,9 @@ static int file_write_fresh(const struct gateway_file *f, struct slice text, str
                                       .access = stat(f->target.p, &was) == 0 ? &was : NULL,
                                       .mode = 0666,
                                       .must_stay_readable = true};
+    if (f->is_polled && file.access != NULL && was.st_ctime >= time(NULL)) {
+        (void)sleep(1); /* only a signal that ends the command shortens it */
+    }
     return durable_prepare(&file, text) == 0 ? 0 : file_fault(f->fresh.p, e);
 }
 

@@ -12,6 +12,7 @@ struct gateway_file {
     const char *path;  /* borrowed, as the next */
     const char *check; /* a line for /bin/sh, "{}" in it is the new file; NULL: there is none */
     unsigned limit_s;  /* that it may take */
+    bool is_polled;    /* the gateway detects a change by the file's time, in whole seconds */
     bool refused;      /* the last file was, ... */
     struct buf said;   /* ... and this is the end of what the check printed */
     /* Private. */
@@ -24,7 +25,7 @@ struct gateway_file {
  * that needs no more than the file. */
 const char *gateway_check_of(const char *format);
 
-/* The first three fields are set, the others zeroed. What a run that was cut short has left there
+/* The first four fields are set, the others zeroed. What a run that was cut short has left there
  * is put in order. E_NOMEM, E_IO, ... */
 int gateway_file_open(struct gateway_file *f, struct errmsg *e);
 void gateway_file_close(struct gateway_file *f);

@@ -69,13 +69,25 @@ static void move_body(struct buf *to, struct http_answer *a)
 
 enum placed { PLACED, PLACE_REFUSED, PLACE_FAILED };
 
+/* Prints and reports why the file cannot be updated. A release needs the state `waiting`. */
+static enum placed watch_fail(struct gateway_watch *w,
+                              uint64_t index,
+                              const char *what,
+                              const struct errmsg *e)
+{
+    (void)watch_complain_kept(w, what, e);
+    if (w->report.newer != NEWER_WAITING) {
+        gateway_report_keeps(&w->report, NEWER_REFUSED, index, e->text, none);
+    }
+    return PLACE_FAILED;
+}
+
 /* Let the file have the body of @a, unless it does already. */
 static enum placed watch_place(struct gateway_watch *w, struct http_answer *a)
 {
     struct errmsg e;
     if (own_config_merge(w->own_file, &a->body, &e) != 0) {
-        (void)watch_complain_kept(w, "Error rendering routes", &e);
-        return PLACE_FAILED;
+        return watch_fail(w, a->index, "Error rendering routes", &e);
     }
     const struct slice text = buf_slice(&a->body);
     const bool known = w->refused.len > 0 && slice_eq(text, buf_slice(&w->refused));
@@ -95,8 +107,7 @@ static enum placed watch_place(struct gateway_watch *w, struct http_answer *a)
         return PLACED;
     }
     if (!w->file.refused) {
-        (void)watch_complain_kept(w, "Error writing routes", &e);
-        return PLACE_FAILED;
+        return watch_fail(w, a->index, "Error writing routes", &e);
     }
     if (!known) {
         w->times = 0;

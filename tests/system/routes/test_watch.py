@@ -198,3 +198,25 @@ def test_kong_uses_dns_names_without_address_records(node):
     assert (len(hosts), names) == (3, {"_kept._tcp.consul", "_kept._v1.consul"})
     for name in names:
         assert node.query(name, "SRV").answer and not node.query(name, "A").answer
+
+
+def test_invalid_own_file_is_reported(node, watch, tmp_path):
+    own = tmp_path / "own.json"
+    own.write_text('{"routes": []}')
+    publish(node, "/good")
+    watch("own", f"-merge={own}", "-endpoints=inline", target="apisix-json")
+    wait_state(node, "own", "current")
+    own.write_text('{"routes": [')
+    publish(node, "/good", port=2)
+    assert "own.json" in wait_state(node, "own", "refused")["Refused"]["Error"]
+    own.write_text('{"routes": []}')
+    wait_state(node, "own", "current")
+
+
+def test_each_apisix_file_has_another_second(node, tmp_path):
+    """APISIX ignores a file with the modification time of the previous one."""
+    file, seconds = tmp_path / "apisix.yaml", set()
+    for _ in range(3):
+        node.output("routes", "render", f"-out={file}", "apisix-yaml")
+        seconds.add(int(file.stat().st_mtime))
+    assert len(seconds) == 3
