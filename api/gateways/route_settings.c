@@ -206,6 +206,9 @@ static const struct route_settings *merge_rules(struct settings_cache *cache,
     if (settings->service.raw.len + settings->upstream.raw.len > 0) {
         settings->target_hash = hash64_pair(settings->service.raw, settings->upstream.raw);
     }
+    json_t *initial = initial_settings(cache->section, subject->route);
+    settings->from_policy = !json_equal(initial, merged);
+    json_decref(initial);
     json_decref(merged);
     return settings;
 }

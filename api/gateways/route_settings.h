@@ -18,6 +18,7 @@ struct route_settings {
     struct rj_value service; /* only for Kong */
     struct rj_value upstream;
     uint64_t target_hash; /* of @service and @upstream; 0 if both have no settings */
+    bool from_policy;     /* the policy has changed the generated settings */
 };
 
 /* Return the text of the stored policy, or an empty slice. The caller's token is not checked. */

@@ -4,8 +4,8 @@
  * route_front.h therefore chooses a prefix for each route, and the rest of the path becomes a
  * condition in `vars`. This works with all of its routers, unless a route has hosts.
  *
- * APISIX ignores a route that it cannot load, such as one with a disabled plugin. An open route
- * could then get the requests of a protected one, so a guard route follows each protected route. */
+ * APISIX ignores a route that it cannot load, and a broader route then gets its requests. A guard
+ * route therefore follows each protected route and, in a file, each route with user settings. */
 #include "api/gateways/formats/common.h"
 #include "api/gateways/formats/yaml.h"
 #include "api/gateways/route_front.h"
@@ -181,6 +181,16 @@ static void apisix_put_plugins(const struct rendering *ctx, struct json *j, unsi
     }
 }
 
+/* APISIX 3.14 serves a route without its unknown or disabled plugins. The filter then leaves the
+ * requests to the guard route. route_render_fault() allows no quotes or backslashes in @plugin. */
+static void apisix_require_plugin(const struct rendering *ctx, struct json *j, struct slice plugin)
+{
+    buf_printf(format_scratch(ctx),
+               "function() return require('apisix.plugin').get('%.*s') ~= nil end",
+               SLICE_ARGS(plugin));
+    json_emit(j, "filter_func:?", J(ctx->scratch));
+}
+
 /* ---- upstreams ---- */
 
 /* Returns true if APISIX's Consul client is used for @u. That client skips the service "consul",
@@ -323,6 +333,9 @@ static void apisix_put_route(struct rendering *ctx, struct json *j, unsigned i, 
     json_put_optional_bool(j, "enable_websocket", ctx->routes[i]->websocket);
     apisix_put_labels(ctx, j, ctx->routes[i]);
     format_report_auth(ctx, i);
+    if (ctx->denied[i] || format_authenticates(ctx, i)) {
+        apisix_require_plugin(ctx, j, ctx->denied[i] ? SLICE_LIT("fault-injection") : ctx->auth);
+    }
     json_emit(j, "plugins:{");
     if (ctx->denied[i]) {
         json_emit(j, "fault-injection:{abort:{http_status:403}}");
@@ -353,6 +366,14 @@ static void apisix_move_to_yaml(struct json *j, struct buf *yaml)
     j->comma = false;
 }
 
+/* The Admin API rejects invalid settings, so only a file can contain them. */
+static bool apisix_needs_guard(const struct rendering *ctx, unsigned i)
+{
+    const struct rj_value pinned = format_pinned_plugins(ctx->routes[i], "apisix", RJ_OBJECT);
+    const bool has_settings = ctx->settings[i]->from_policy || pinned.raw.len > strlen("{}");
+    return format_protects(ctx, i) || (has_settings && ctx->priorities == NULL);
+}
+
 static void apisix_put_routes(struct rendering *ctx, struct json *j, struct buf *yaml)
 {
     size_t *prefix_lens = api_alloc(ctx->r, (ctx->n + 1) * sizeof *prefix_lens);
@@ -363,7 +384,7 @@ static void apisix_put_routes(struct rendering *ctx, struct json *j, struct buf 
     for (unsigned i = 0; i < ctx->n; i++) {
         apisix_put_route(ctx, j, i, prefix_lens[i]);
         apisix_move_to_yaml(j, yaml);
-        if (format_protects(ctx, i)) { /* an upstream without nodes returns 503 */
+        if (apisix_needs_guard(ctx, i)) { /* an upstream without nodes returns 503 */
             apisix_open_route(ctx, j, i, prefix_lens[i], true);
             json_emit(j, "upstream:{type:'roundrobin',nodes:[]}}");
             apisix_move_to_yaml(j, yaml);

@@ -49,6 +49,7 @@ CHECK = """
 class Driver(LuaGateway):
     name = "apisix"
     rendering = "apisix-yaml?endpoints=inline&auth_by=key-auth"
+    tolerates_rejections = False
 
     def version(self) -> str:
         found = re.search(r'VERSION = "(.+)"', self.source("apisix", "core", "version.lua"))
@@ -71,7 +72,7 @@ class Driver(LuaGateway):
         self.spawn(watch, "watch.log")
         with open(self.path("error.log")) as f:
             refused = [line for line in f if "failed to check item data" in line]
-        assert not refused, refused[:3]
+        assert self.tolerates_rejections or not refused, refused[:3]
 
     def configuration(self) -> str:
         """For nginx; the variables are those of its template."""

@@ -50,8 +50,8 @@ http {{
     client_max_body_size 0;
     lua_max_running_timers 4096;
     lua_max_pending_timers 16384;
-    lua_package_path "{"".join(f"{d}/?.lua;{d}/?/init.lua;" for d in folders)}";
-    lua_package_cpath "{self.program}/deps/lib/lua/5.1/?.so;";
+    lua_package_path "{"".join(f"{d}/?.lua;{d}/?/init.lua;" for d in folders)};";
+    lua_package_cpath "{self.program}/deps/lib/lua/5.1/?.so;;";
     {block}
 }}
 ''',

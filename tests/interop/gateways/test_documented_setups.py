@@ -1,11 +1,11 @@
-"""The additional setups on the pages of Envoy, Kong and Traefik."""
+"""The additional setups on the pages of APISIX, Envoy, Kong and Traefik."""
 
 import textwrap
 import time
 
 import pytest
 
-from tests.interop.gateways import envoy, kong, traefik
+from tests.interop.gateways import apisix, envoy, kong, traefik
 from tests.interop.gateways.gateway import snippet, with_places
 from tests.interop.gateways.variants import VARIANTS, expect, get
 from tests.support.ports import free_ports
@@ -159,3 +159,20 @@ def test_kong_gets_instances_and_restarts_after_a_rejection(server, backend, gat
     gateway.node.restart()
     expect(gateway, get("/open/x"), "new /open/x")
     assert "KEY" not in (tmp_path / "gateway/watch.log").read_text()
+
+
+@versions_of(apisix)
+def test_apisix_closes_routes_that_it_cannot_apply(server, backend, gateway, tmp_path, monkeypatch):
+    monkeypatch.setattr(apisix, "PLUGINS", apisix.PLUGINS.replace("key-auth, ", ""))
+    node = server()
+    for name, meta in (("web", ROUTES), ("front", {"route-all": "/*"})):
+        body = {"Name": name, "Address": "127.0.0.1", "Port": backend(name).port, "Meta": meta}
+        node.put("/v1/agent/service/register", body)
+    gateway.tolerates_rejections = True
+    gateway.start(node, tmp_path / "gateway")
+    expect(gateway, get("/open/x"), "web /open/x")
+    expect(gateway, get("/closed/x"), 503)
+    rule = {"Service": "web", "APISIX": {"Upstream": {"retries": "two"}}}
+    node.put("/v1/routes/policy", {"Rules": [rule]})
+    expect(gateway, get("/open/x"), 503)
+    expect(gateway, get("/x"), "front /x")

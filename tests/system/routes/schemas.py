@@ -83,6 +83,7 @@ APISIX = obj(
             priority={"type": "integer"},
             enable_websocket={"type": "boolean"},
             vars=arr(arr(TEXT, 3)),
+            filter_func={"type": "string", "pattern": "^function"},
             upstream=APISIX_UPSTREAM,
             plugins={"type": "object"},
             labels={

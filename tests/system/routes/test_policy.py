@@ -242,7 +242,8 @@ def test_emoji_are_valid_yaml(node):
     node.put("/v1/routes/service/a/x", {"Path": "/x", "Plugins": pinned})
     write(node, plugins(policy={"body": text}))
     document = node.request("GET", f"{RENDER}apisix-yaml").text
-    [route] = yaml.load(document, yaml.CSafeLoader)["routes"]
+    [route, guard] = yaml.load(document, yaml.CSafeLoader)["routes"]
+    assert (guard["id"], guard["upstream"]["nodes"]) == ("a.x..", [])
     assert route["plugins"]["policy"] == {"body": text}
     assert route["plugins"]["pinned"] == {"body": f"{text}\ufffd \ufffd"}
 
