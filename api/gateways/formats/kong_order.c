@@ -199,6 +199,7 @@ static void kong_rank_globally(struct rendering *ctx, struct kong_rank *ranks)
     }
     kong_set_hosts(ctx, &all, hosts);
     unsigned n_protected = 0;
+    unsigned n_complete = 0; /* the first routes, whose variants are within the limits */
     unsigned extra_variants = 0;
     for (unsigned i = 0; i < ctx->n; i++) {
         struct kong_variant variants[KONG_VARIANTS_MAX];
@@ -213,9 +214,14 @@ static void kong_rank_globally(struct rendering *ctx, struct kong_rank *ranks)
             const unsigned n = kong_variants(ctx, &ranks[i], i, variants);
             extra_variants += n > 0 ? n - 1 : 0;
         }
+        n_complete += extra_variants <= EXTRA_VARIANTS_MAX &&
+                      kong_count_hosts(&all) * extra_variants <= VARIANT_HOSTS_MAX;
     }
     kong_apply_limits(ctx, ranks, extra_variants, kong_count_hosts(&all) * extra_variants,
                       kong_count_hosts(&all) * n_protected);
+    for (unsigned i = 0; ctx->priorities == NULL && i < n_complete; i++) {
+        ranks[i].omits_variants = false;
+    }
 }
 
 /* ---- ranks with ?layout=admin ---- */
