@@ -425,7 +425,7 @@ void route_render(struct api_req *r,
     struct rendering *g = &a.g;
     g->r = r;
     g->user = f->user;
-    g->instances = route_render_is_inline(r, f);
+    g->instances = (f->flags & FORMAT_ONLY_INLINE) != 0 || route_render_is_inline(r, f);
     g->listed = g->instances || (f->policy_section != NULL && api_denial_any(r, ACL_NODE) == NULL);
     g->lossy = api_buf(r);
     g->scratch = api_buf(r);

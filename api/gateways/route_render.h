@@ -74,7 +74,8 @@ enum route_format_flag {
     FORMAT_USER_AUTH = 1 << 1,
     FORMAT_ADMIN_LAYOUT = 1 << 2, /* it supports ?layout=admin */
     FORMAT_NO_GATEWAY = 1 << 3,   /* it forwards no requests, so it gets no fallback instances */
-    FORMAT_REPORTS_ZONE = 1 << 4  /* it can report "zone" as lossy without ?zone= */
+    FORMAT_REPORTS_ZONE = 1 << 4, /* it can report "zone" as lossy without ?zone= */
+    FORMAT_ONLY_INLINE = 1 << 5   /* it ignores ?endpoints= */
 };
 
 /* A row of the table in formats/formats.c. */

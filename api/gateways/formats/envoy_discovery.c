@@ -302,7 +302,11 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
     struct slice service;
     struct buf *b = api_buf(r);
     if (api_param(r, "service", &service) && type->format.render == discovery_render_endpoints) {
+        const uint64_t routes = r->server->has_route_fallback
+                                    ? reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))
+                                    : reg_index(r->reader, REG_W_SERVICE_ROUTES, service);
         res.index = reg_index(r->reader, REG_W_SERVICE, service);
+        res.index = routes > res.index ? routes : res.index;
     } else {
         route_resource(r, &res, resource_type_has_instances(type));
     }

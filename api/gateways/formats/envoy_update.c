@@ -84,7 +84,7 @@ static void cluster_list_add(struct cluster_list *list, struct rendering *ctx, b
     for (unsigned i = 0; i < ctx->n_upstreams; i++) {
         const struct route_upstream *u = &ctx->upstreams[i];
         const bool is_new = hash_map_put(&list->names, hash64(HASH64_INIT, u->name), 0);
-        if (is_current || (is_new && (u->n_backends > 0 || !ctx->instances))) {
+        if (is_current || (is_new && u->n_backends > 0)) {
             json_emit(&list->json, "{@type:?", J(ENVOY_CLUSTER));
             envoy_put_cluster(ctx, &list->json, u);
             json_obj_end(&list->json);
@@ -108,7 +108,8 @@ void envoy_render_cluster_update(struct rendering *ctx, uint64_t running, struct
     const uint64_t since = running < recent ? running : recent;
     cluster_list_add(&list, ctx, true);
     if (running > 0 && since < reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))) {
-        const struct route_format retained = {"", cluster_list_add_retained, FORMAT_INLINE,
+        /* The endpoint service has only the clusters of current routes. */
+        const struct route_format retained = {"", cluster_list_add_retained, FORMAT_ONLY_INLINE,
                                               .user = &list};
         const struct route_table *table = replaced_routes_table(r, since);
         route_render(r, &retained, table, out); /* with the current instances */

@@ -86,6 +86,19 @@ def test_cluster_of_the_running_routes_stays_with_current_instances(server):
     assert poll(node, "clusters", running)["resources"] == []
 
 
+def test_cluster_without_a_route_does_not_stay_empty_with_discovery(server):
+    node = server()
+    route_to(node, "blue")
+    running = poll(node, "clusters")
+    route_to(node, "green")
+    clusters = poll(node, "clusters?endpoints=discovery", running)["resources"]
+    assert [cluster["type"] for cluster in clusters] == ["EDS", "STATIC"]
+    body = {"resource_names": ["web..blue@rollcall"]}
+    body["version_info"] = node.call("POST", ENDPOINTS, body)["version_info"]
+    node.put("/v1/routes/service/web/b", {"Path": "/b", "Subset": "blue"})
+    assert node.call("POST", ENDPOINTS, body)["resources"]
+
+
 def test_new_routes_wait_for_their_clusters(server):
     node = server()
     route_to(node, "blue")
