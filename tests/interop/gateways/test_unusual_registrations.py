@@ -13,10 +13,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.interop.gateways import apisix_sync
 from tests.interop.gateways.oddities import PRIORITY_MAX, Registration, registrations
 from tests.interop.gateways.play import plain
 from tests.interop.gateways.table import DENIED
 from tests.interop.gateways.variants import REAL_VARIANTS, expect, get
+from tests.support.harness import until
 from tests.support.pki import Pki
 
 pytestmark = [pytest.mark.long, pytest.mark.release]
@@ -143,6 +145,10 @@ def test_gateway_tolerates_unusual_registrations(
     assert not findings, "the gateway rejected its configuration:\n" + "\n".join(findings)
 
     write(node, [healthy("late")])
+    if isinstance(gateway, apisix_sync.Driver):
+        # After each write, the next request makes APISIX rebuild its router and delays the sync.
+        log = tmp_path / "gateway/sync.log"
+        until("the last route", lambda: "Created routes/late.x" in log.read_text(), interval_s=0.5)
     for name in ["late", *HEALTHY]:
         expect(gateway, get(f"/good/{name}"), f"{name} /good/{name}")
     assert plain(gateway.port, get("/good/guarded"), {}) in DENIED
