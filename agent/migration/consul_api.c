@@ -11,6 +11,7 @@
 
 enum {
     SNAPSHOT_TIMEOUT_S = 60,
+    SNAPSHOT_ATTEMPTS_MAX = 3,
     INSPECT_TIMEOUT_S = 3,
     ERROR_SHOWN_MAX = 200,
     READ_ATTEMPTS_MAX = 200, /* under a rate limit */
@@ -326,6 +327,24 @@ static int on_snapshot_bytes(void *arg, struct slice bytes)
                : archive_reader_feed(download->reader, bytes, &download->error);
 }
 
+/* A Consul follower returns 500 if its connection to the leader is reset. The request is repeated,
+ * because a failed take-over leaves the write fence enabled. */
+static int snapshot_download_run(struct snapshot_download *download, struct errmsg *e)
+{
+    const struct http_transfer transfer = {.take = on_snapshot_bytes, .arg = download};
+    struct http_client client = download->m->access.connection->client;
+    client.progress_s = SNAPSHOT_TIMEOUT_S;
+    for (unsigned attempt = 1;; attempt++) {
+        struct http_answer response = {.body = BUF_INIT};
+        const int rc = http_transfer(&client, "GET", "/v1/snapshot", &transfer, &response, e);
+        buf_fini(&response.body);
+        if (response.status < 500 || attempt == SNAPSHOT_ATTEMPTS_MAX ||
+            worker_is_stopping(&download->m->worker)) {
+            return rc;
+        }
+    }
+}
+
 int consul_api_read_snapshot(struct migrator *m,
                              const struct archive_consul_state *state,
                              struct errmsg *e)
@@ -335,16 +354,10 @@ int consul_api_read_snapshot(struct migrator *m,
     if (download.reader == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    struct http_client client = m->access.connection->client;
-    struct http_answer response;
     struct archive_meta meta;
     uint64_t rows = 0;
-    client.progress_s = SNAPSHOT_TIMEOUT_S;
     archive_reader_accept_consul(download.reader, state);
-    int rc = http_transfer(&client, "GET", "/v1/snapshot",
-                           &(struct http_transfer){.take = on_snapshot_bytes, .arg = &download},
-                           &response, e);
-    buf_fini(&response.body);
+    int rc = snapshot_download_run(&download, e);
     if (rc == 0) {
         rc = archive_reader_end(download.reader, &meta, &rows, e);
     } else if (download.error.text[0] != '\0') {

@@ -224,6 +224,19 @@ def test_a_damaged_snapshot_fails_the_take_over(node, consul):
     assert_held(node, holders)
 
 
+@pytest.mark.consuls(STAND_IN)
+def test_a_failed_snapshot_request_is_repeated(node, consul):
+    failures = [(500, "failed to decode response: connection reset by peer")] * 2
+
+    def reset(_, path):
+        return path == "/v1/snapshot" and consul.fence_path.exists() and failures and failures.pop()
+
+    consul.before_request = reset
+    take_over(node, consul)
+    assert not failures
+    assert_writer(node, consul, "rollcall")
+
+
 def test_the_leader_decides_if_the_command_line_disappears(node, consul):
     node.put(f"{STATUS}/take-over", {"Timeout": "1s"})
     wait_status(node, Phase="take-over-fence")
