@@ -169,15 +169,19 @@ def names_absent_object(consul, path):
     return found and not consul.get(f"/v1/catalog/{found[1]}/{found[2]}")
 
 
-def assert_wakes_like_consul(consul, consul_queries, queries, write, status, context):
+def own_node(consul):
+    return [node for node in consul.get("/v1/catalog/nodes") if node["Node"] == AGENT_NODE]
+
+
+def wakes_of_consul(consul, consul_queries, own_before, write, status):
+    """Send the write. Return the paths that it woke, unless Consul also updated its own node."""
     is_comparable = write.send(consul).status == status
     while consul_queries.receive(0.05):
         pass
-    if is_comparable:
-        woken = consul_queries.sockets.keys() - consul_queries.pending.keys()
-        woken = {path for path in woken if not names_absent_object(consul, path)}
-        blocked = queries.still_blocked(woken, WAKE_S)
-        assert not blocked, f"{blocked} woke only on Consul; {context}"
+    if not is_comparable or own_node(consul) != own_before:
+        return set()
+    woken = consul_queries.sockets.keys() - consul_queries.pending.keys()
+    return {path for path in woken if not names_absent_object(consul, path)}
 
 
 def run_single_round(start, seed, acl, consul_binary):
@@ -205,6 +209,7 @@ def run_single_round(start, seed, acl, consul_binary):
             queries = stack.enter_context(Queries(node, paths))
             before = queries.block()
             if consul:
+                own_before = own_node(consul)
                 consul_queries = stack.enter_context(Queries(consul, consul_paths))
                 consul_queries.block()
                 time.sleep(0.01)  # lets Consul's queries block
@@ -214,9 +219,9 @@ def run_single_round(start, seed, acl, consul_binary):
             for question in rng.sample(dns_questions(), 10):
                 resolve(node, *question)  # fills the cache with responses that can become stale
             if consul:
-                assert_wakes_like_consul(
-                    consul, consul_queries, queries, write, response.status, context
-                )
+                woken = wakes_of_consul(consul, consul_queries, own_before, write, response.status)
+                blocked = queries.still_blocked(woken, WAKE_S)
+                assert not blocked, f"{blocked} woke only on Consul; {context}"
             changes += assert_changes_woke(queries, before, read_all(node, paths), context)
         if number % RESTORE_EVERY == 0:
             fresh = start(config=config)
