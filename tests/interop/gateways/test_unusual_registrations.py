@@ -9,6 +9,7 @@ REGISTRATIONS overrides the number of registrations, and REGISTRATION_SEED selec
 
 import os
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -148,7 +149,9 @@ def test_gateway_tolerates_unusual_registrations(
     if isinstance(gateway, apisix_sync.Driver):
         # After each write, the next request makes APISIX rebuild its router and delays the sync.
         log = tmp_path / "gateway/sync.log"
-        until("the last route", lambda: "Created routes/late.x" in log.read_text(), interval_s=0.5)
+        while "Created routes/late.x" not in (seen := log.read_text()):
+            time.sleep(1)  # lets the sync write some routes
+            until("a new route", lambda: log.read_text().count("Created") > seen.count("Created"))
     for name in ["late", *HEALTHY]:
         expect(gateway, get(f"/good/{name}"), f"{name} /good/{name}")
     assert plain(gateway.port, get("/good/guarded"), {}) in DENIED
