@@ -17,6 +17,7 @@ struct admin_api {
     const char *owner; /* the name with which objects are labeled; borrowed */
     const char *probe; /* a path that can be read only while the gateway's storage works */
     json_t *facts;     /* an object in which the driver keeps its knowledge of the gateway */
+    bool needs_split;  /* the wanted objects depend on a fact that has changed */
     /* The other fields are private. */
     struct http_client client;
     struct tls_identity *tls;

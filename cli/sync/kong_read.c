@@ -6,15 +6,13 @@
 
 enum { KONG_PAGE_SIZE = 1000, LIST_PATH_SIZE = 192 };
 
-typedef int entity_fn(void *arg, json_t *entity, struct errmsg *e);
-
-/* Call @visit for the entities on all pages of @path, which ends with "?" or "&". The URL in "next"
- * is not used, because it lacks the prefix of a reverse proxy and some parameters. */
-static int list_entities(const struct admin_api *api,
-                         const char *path,
-                         entity_fn *visit,
-                         void *arg,
-                         struct errmsg *e)
+/* The URL in "next" is not used, because it lacks the prefix of a reverse proxy and some
+ * parameters. */
+int kong_list(const struct admin_api *api,
+              const char *path,
+              kong_entity_fn *visit,
+              void *arg,
+              struct errmsg *e)
 {
     struct buf offset = BUF_INIT;
     int rc = 0;
@@ -123,7 +121,7 @@ static int read_children(const struct admin_api *api,
     char path[LIST_PATH_SIZE];
     struct child_list list = {api, kind, object_str(entity, "id"), json_object(), 0};
     (void)snprintf(path, sizeof path, "/%s/%s/%s?", kind->collection, list.parent_id, kind->list);
-    int rc = list_entities(api, path, on_child, &list, e);
+    int rc = kong_list(api, path, on_child, &list, e);
     /* Kong 3.9 returns 500 instead of 404 for the targets of a missing upstream. */
     struct errmsg ignored;
     if (rc == E_IO && admin_api_call(api, "GET", NULL, NULL, &ignored, "/%s/%s", kind->collection,
@@ -215,13 +213,13 @@ static int on_scanned_entity(void *arg, json_t *entity, struct errmsg *e)
 
 static int list_owned(struct kong_scan *scan,
                       const char *collection,
-                      entity_fn *visit,
+                      kong_entity_fn *visit,
                       struct errmsg *e)
 {
     char path[LIST_PATH_SIZE];
     (void)snprintf(path, sizeof path, "/%s?tags=" KONG_OWNER_TAG "%s&", collection,
                    scan->api->owner);
-    return list_entities(scan->api, path, visit, scan, e);
+    return kong_list(scan->api, path, visit, scan, e);
 }
 
 int kong_scan(const struct admin_api *api, sync_visit_fn *visit, void *arg, struct errmsg *e)

@@ -203,11 +203,6 @@ static int add_upstream(struct split *s, json_t *upstream)
 
 /* ---- services and routes ---- */
 
-/* The plugins of a service or a route, as maps by name. */
-struct plugin_sets {
-    json_t *access, *others;
-};
-
 /* Fill @sets, which the caller releases with plugin_sets_fini() in any case. */
 static int plugin_sets_init(const struct split *s, const json_t *entity, struct plugin_sets *sets)
 {
@@ -298,14 +293,16 @@ static bool tag_own_route(json_t *route, const json_t *service, const json_t *ac
 static int kong_add_route(struct split *s,
                           json_t *service,
                           const struct plugin_sets *of_service,
-                          json_t *route)
+                          json_t *route,
+                          const json_t *original)
 {
     char service_id[KONG_ID_SIZE];
     struct plugin_sets own;
     int rc = plugin_sets_init(s, route, &own);
     rc = rc == 0 ? kong_check_name(s, kong_routes.collection, route) : rc;
     if (rc == 0 && !(inherit_plugins(own.access, of_service->access) &&
-                     tag_own_route(route, service, own.access))) {
+                     tag_own_route(route, service, own.access) &&
+                     (route == original || kong_inherit(s->api, route, original, &own)))) {
         rc = kong_no_memory(s->e);
     }
     rc = rc == 0 ? add_variant(s, service, own.access, of_service->others, service_id) : rc;
@@ -365,8 +362,11 @@ static int kong_add_service(struct split *s, json_t *service)
     if (rc == 0 && json_array_size(routes) == 0) {
         rc = add_variant(s, service, own.access, own.others, id);
     }
+    const json_t *original = NULL; /* it precedes its copies */
     for (size_t i = 0; rc == 0 && i < json_array_size(routes); i++) {
-        rc = kong_add_route(s, service, &own, json_array_get(routes, i));
+        json_t *route = json_array_get(routes, i);
+        original = kong_is_copy(route, original) ? original : route;
+        rc = kong_add_route(s, service, &own, route, original);
     }
     plugin_sets_fini(&own);
     return rc;

@@ -199,45 +199,6 @@ static int validate_plugins(const struct admin_api *api, const json_t *wanted, s
     return rc;
 }
 
-/* Return the length of @name without the suffixes of a route's copy for the traditional router. */
-static size_t original_name_length(const char *name)
-{
-    static const char *const suffixes[] = {"..hosts", "..wildcards", "..methods"};
-    for (size_t i = 0; i < sizeof suffixes / sizeof suffixes[0]; i++) {
-        const char *suffix = strstr(name, suffixes[i]);
-        if (suffix != NULL) {
-            return (size_t)(suffix - name);
-        }
-    }
-    return strlen(name);
-}
-
-/* Return E_INVAL if the new route @name is a copy, and would take the requests of its original past
- * an access plugin of another owner. */
-static int check_original(const struct admin_api *api, const char *name, struct errmsg *e)
-{
-    const int length = (int)original_name_length(name);
-    json_t *page = NULL;
-    if (name[length] == '\0') {
-        return 0;
-    }
-    int rc =
-        admin_api_call(api, "GET", NULL, &page, e, "/routes/%.*s/plugins?size=1000", length, name);
-    const json_t *plugins = json_object_get(page, "data");
-    for (size_t i = 0; rc == 0 && i < json_array_size(plugins); i++) {
-        const json_t *plugin = json_array_get(plugins, i);
-        if (!kong_owns(api, plugin) && !json_is_false(json_object_get(plugin, "enabled")) &&
-            kong_is_access_plugin(object_str(plugin, "name"))) {
-            rc = err_set(e, E_INVAL,
-                         "this copy returns 503, because it would bypass your plugin %.64s on the "
-                         "original route; move the plugin to the gateway policy",
-                         object_str(plugin, "name"));
-        }
-    }
-    json_decref(page);
-    return rc == E_NOTFOUND ? 0 : rc;
-}
-
 /* Write the entity of a route once its service is ready. A service without plugins only has to
  * exist, which Kong checks. */
 static int kong_attach_route(const struct admin_api *api,
@@ -263,16 +224,12 @@ static int kong_write_route(const struct admin_api *api,
                             json_t *stored,
                             struct errmsg *e)
 {
-    int rc = stored == NULL ? check_original(api, object_str(wanted, "name"), e) : 0;
-    const bool must_block = rc == E_INVAL || kong_is_protected(wanted);
-    if (rc == 0 && !kong_children_match(api, wanted, stored)) {
-        rc = validate_plugins(api, wanted, e);
-    }
+    int rc = kong_children_match(api, wanted, stored) ? 0 : validate_plugins(api, wanted, e);
     rc = rc == 0 ? kong_attach_route(api, wanted, stored, e) : rc;
     if (rc == 0) {
         return kong_put_children(api, wanted, stored, e);
     }
-    if (must_block && (rc == E_AGAIN || rc == E_INVAL || rc == E_NOTFOUND)) {
+    if (kong_is_protected(wanted) && (rc == E_AGAIN || rc == E_INVAL || rc == E_NOTFOUND)) {
         struct errmsg block_error;
         const int block_rc = block_route(api, wanted, &block_error);
         if (block_rc != 0 && block_rc != E_INVAL) {

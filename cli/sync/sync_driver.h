@@ -2,7 +2,8 @@
  *
  * An object is a JSON value with a key such as "routes/orders.list". Its wanted form comes from the
  * generated configuration, and its stored form from the gateway. Both depend only on the
- * configuration and the owner's name, so that several processes can write the same objects.
+ * configuration, the gateway and the owner's name, so that several processes can write the same
+ * objects.
  *
  * A function that fails sets @e. E_INVAL means that the gateway rejected this object, and the
  * reconciler continues with the others. Any other error means that the gateway is unusable.

@@ -91,7 +91,7 @@ static int kong_connect(struct admin_api *api, const char **format, struct errms
     const bool expressions = strcmp(object_str(settings, "router_flavor"), "expressions") == 0;
     *format = expressions ? "kong-expressions" : "kong";
     json_decref(node);
-    return rc;
+    return rc == 0 && !expressions ? kong_read_foreign_plugins(api, e) : rc;
 }
 
 static int kong_stage(const char *key, const json_t *object)

@@ -12,7 +12,7 @@
  *     "foreign_children"     the number of other children; only in a stored form from kong_read()
  *
  * The facts of the Admin API client have "wanted" (the wanted objects by ID), "schemas",
- * "accepted", "validated", "loading", "draining" and some numbers. */
+ * "accepted", "validated", "loading", "draining", "foreign_plugins" and some numbers. */
 #ifndef CLI_SYNC_SYNC_KONG_H_
 #define CLI_SYNC_SYNC_KONG_H_
 
@@ -76,7 +76,33 @@ json_t *kong_entity_of(json_t *object);
 bool kong_is_access_plugin(const char *name);
 int kong_split(const struct admin_api *api, json_t *config, json_t *objects, struct errmsg *e);
 
+/* ---- plugins of other owners (kong_inherit.c) ---- */
+
+/* The plugins of a service or a route, as maps by name. */
+struct plugin_sets {
+    json_t *access, *others;
+};
+
+/* Read the plugins that other owners attached to routes. A change sets `needs_split`. */
+int kong_read_foreign_plugins(struct admin_api *api, struct errmsg *e);
+/* Return true if the declared @route is a copy of @original, which may be NULL. */
+bool kong_is_copy(const json_t *route, const json_t *original);
+/* Add the foreign plugins of @original to the @sets of its @copy. Returns false without memory. */
+bool kong_inherit(const struct admin_api *api,
+                  json_t *copy,
+                  const json_t *original,
+                  const struct plugin_sets *sets);
+
 /* ---- reading (kong_read.c) ---- */
+
+typedef int kong_entity_fn(void *arg, json_t *entity, struct errmsg *e);
+
+/* Call @visit for the entities on all pages of @path, which ends with "?" or "&". */
+int kong_list(const struct admin_api *api,
+              const char *path,
+              kong_entity_fn *visit,
+              void *arg,
+              struct errmsg *e);
 
 /* Both also load the schemas that a comparison of the stored forms needs. */
 int kong_scan(const struct admin_api *api, sync_visit_fn *visit, void *arg, struct errmsg *e);

@@ -110,7 +110,7 @@ static int sync_connect(struct sync *s, struct errmsg *e)
 {
     const char *format = NULL;
     const int rc = s->options->driver->connect(s->options->api, &format, e);
-    if (rc != 0 || format == s->format) {
+    if (rc != 0 || (format == s->format && !s->options->api->needs_split)) {
         return rc;
     }
     s->format = format;
@@ -138,7 +138,7 @@ static int sync_mark_loss(const struct inventory *inventory, json_t *config, str
 /* Make the configuration in @text the wanted one. Takes the text on success. */
 static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
 {
-    if (s->config.len > 0 && s->config_loss == s->inventory.loss &&
+    if (s->config.len > 0 && s->config_loss == s->inventory.loss && !s->options->api->needs_split &&
         slice_eq(buf_slice(text), buf_slice(&s->config))) {
         return 0;
     }
@@ -163,6 +163,7 @@ static int sync_adopt(struct sync *s, struct buf *text, struct errmsg *e)
         buf_fini(&s->config);
         s->config = *text;
         s->config_loss = s->inventory.loss;
+        s->options->api->needs_split = false;
         *text = (struct buf)BUF_INIT;
     }
     return rc;

@@ -65,6 +65,23 @@ class TestKong(Scenarios):
     pass
 
 
+def test_foreign_plugins_apply_to_all_requests_of_their_route(sync, kong, backend):
+    client = kong_sync.Client(kong, sync.node)
+    for name, route in (("pay", "/shop/pay/*"), ("shop", "GET /shop/*")):
+        sync.publish(name, {"r": route}, port=backend(name).port)
+    sync.start("-scan-interval=1s")
+    expect(client, get("/shop/pay/x"), "pay /shop/pay/x")
+    sync.call("POST", "/routes/pay.r/plugins", {"name": "key-auth", "instance_name": "own"})
+    expect(client, get("/shop/pay/x"), 401)
+    expect(client, get("/shop/pay/x"), "pay /shop/pay/x", CREDENTIALS)
+    ban = {"name": "request-termination", "config": {"status_code": 402}}
+    consumer = {"id": kong.entities("/consumers")[0]["id"]}
+    sync.call("POST", "/routes/pay.r/plugins", {**ban, "consumer": consumer})
+    expect(client, get("/shop/pay/x"), 402, CREDENTIALS)
+    expect(client, get("/shop/x"), "shop /shop/x")
+    wait_converged(sync)
+
+
 def test_routing_table(sync, kong, backend, tmp_path):
     def has_all_routes():
         """Some steps write thousands of routes, at a rate that depends on the machine."""

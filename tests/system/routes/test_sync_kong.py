@@ -128,21 +128,38 @@ class Scenarios:
         assert sync.contents() == {}
 
     def test_copy_of_a_route_does_not_bypass_a_foreign_plugin(self, sync):
+        def plugins():
+            attached = {each["name"] for each in sync.kong.entities(f"/routes/{copy}/plugins")}
+            return attached | set(sync.service_plugins(copy) or ())
+
+        copy = "pay.r..methods"
         sync.publish("pay", {"r": "/shop/pay/*"})
         sync.once()
         plugin = sync.call("POST", "/routes/pay.r/plugins", {"name": "key-auth"})
         sync.publish("shop", {"r": "GET /shop/*"})
-        if sync.call("GET", "/routes/pay.r").get("expression"):  # this router needs no copies
-            sync.once()
-            assert len(sync.kong.entities("/routes")) == 2
-            return
-        for _ in range(2):
-            assert "would bypass your plugin key-auth" in sync.once(status=1)
-            assert sync.service_plugins("pay.r..methods") is None
-        sync.policy({"Service": "pay", "Kong": {"Plugins": {"key-auth": {}}}})
-        sync.call("DELETE", f"/plugins/{plugin['id']}")
         sync.once()
-        assert "key-auth" in sync.service_plugins("pay.r..methods")
+        if sync.call("GET", "/routes/pay.r").get("expression"):  # this router needs no copies
+            assert sync.names("routes") == {"pay.r", "shop.r"}
+            return
+        assert plugins() == {"key-auth"}
+        assert "rollcall_auth:required" in sync.call("GET", f"/routes/{copy}")["tags"]
+        assert sync.once() == UNCHANGED
+
+        running = sync.start("-scan-interval=1s")
+        sync.call("DELETE", f"/plugins/{plugin['id']}")
+        until("the removal from the copy", lambda: plugins() == set())
+        limit = {"name": "rate-limiting", "config": {"minute": 5}}
+        for route, body in (
+            (copy, {"name": "cors"}),
+            ("pay.r", {"name": "cors"}),
+            ("pay.r", {"name": "request-termination", "enabled": False}),
+            ("pay.r", {"name": "key-auth", "config": {"key_names": ["own"]}}),
+            ("pay.r", limit),
+        ):
+            sync.call("POST", f"/routes/{route}/plugins", body)
+        until("the copy's plugins", lambda: plugins() == {"cors", "key-auth", "rate-limiting"})
+        assert sync.service_plugins(copy)["key-auth"]["config"]["key_names"] == ["own"]
+        assert "Error" not in running.log()
 
     def test_foreign_objects_with_our_names_are_reported(self, sync):
         sync.call("POST", "/upstreams", {"name": "a"})
