@@ -8,7 +8,6 @@
 #include "registry/core/reader_state.h"
 #include "registry/query/scan.h"
 #include "registry/query/visibility.h"
-#include "registry/storage/mvcc.h"
 
 static const struct slice none = {NULL, 0};
 
@@ -81,26 +80,35 @@ bool reg_events_next(struct reg_iter *it, struct reg_event *out)
     return false;
 }
 
+struct instance_search {
+    struct reg_reader *rd;
+    uint64_t before;
+    struct slice node;
+    bool (*matches)(void *arg, const struct reg_service *instance);
+    void *arg;
+    bool found;
+};
+
+static void instance_search_run(void *arg)
+{
+    struct instance_search *search = arg;
+    struct reg_iter it;
+    struct reg_service s;
+    reg_node_services(search->rd, &it, search->node);
+    while (!search->found && reg_instances_next_on_any_node(&it, &s)) {
+        search->found = reg_origin_is_agent(s.origin) && s.create_index < search->before &&
+                        search->matches(search->arg, &s);
+    }
+    reg_iter_end(&it);
+}
+
 bool reg_event_any_instance(struct reg_reader *rd,
                             const struct reg_event *e,
                             struct slice node,
                             bool (*matches)(void *arg, const struct reg_service *instance),
                             void *arg)
 {
-    const struct state state = rd->state;
-    const uint64_t read_index = tx_read_index(rd->tx);
-    const bool lags = tx_lags(rd->tx);
-    struct reg_iter it;
-    struct reg_service s;
-    bool found = false;
-    (void)reg_read_at(rd, e->ltime); /* after a failure, the reader shows the current state */
-    reg_node_services(rd, &it, node);
-    while (!found && reg_instances_next_on_any_node(&it, &s)) {
-        found = reg_origin_is_agent(s.origin) && s.create_index < e->ltime && matches(arg, &s);
-    }
-    reg_iter_end(&it);
-    tx_read_at(rd->tx, read_index);
-    tx_set_lag(rd->tx, lags);
-    rd->state = state;
-    return found;
+    struct instance_search search = {rd, e->ltime, node, matches, arg, .found = false};
+    reg_read_earlier(rd, e->ltime, instance_search_run, &search);
+    return search.found;
 }
