@@ -44,5 +44,6 @@ static bool is_dns_label(struct slice s)
 bool route_is_in_dns(const struct route_upstream *u)
 {
     return is_dns_label(u->service) && (u->subset.len == 0 || is_dns_label(u->subset)) &&
-           (u->port.len == 0 || is_dns_label(u->port));
+           (u->port.len == 0 || is_dns_label(u->port)) &&
+           !slice_ieq(u->subset, SLICE_LIT("tcp")); /* "_tcp" selects all instances */
 }

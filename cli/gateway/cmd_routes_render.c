@@ -77,7 +77,7 @@ static const struct flag render_flags[] = {
         "{auto|command}",
         "Shell command that validates the new file. If it fails, the previous file is kept. {} "
         "expands to the path of the new file; without {}, the new file is put in place before the "
-        "command runs. auto selects a built-in check for envoy, haproxy, kong or nginx."),
+        "command runs. auto selects a built-in check for caddy, envoy, haproxy, kong or nginx."),
     ROW("timeout",
         STRING,
         timeout,
@@ -131,8 +131,9 @@ static bool render_parse_check(struct cli_call *call, struct gateway_file *f)
     if (check != NULL && strcmp(check, "auto") == 0) {
         check = gateway_check_of(call->args[0]);
         if (check == NULL) {
-            (void)cli_error("-check=auto supports envoy, haproxy, kong and nginx, but not %s",
-                            call->args[0]);
+            (void)cli_error(
+                "-check=auto supports caddy, envoy, haproxy, kong and nginx, but not %s",
+                call->args[0]);
             return false;
         }
     }

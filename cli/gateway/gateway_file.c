@@ -27,7 +27,11 @@ const char *gateway_check_of(const char *format)
     /* Kong reads only files with a known extension. */
     static const char kong[] = "ln -f {} {}.json && kong config parse {}.json; "
                                "status=$?; rm -f {}.json; exit $status";
+    /* The file has one server, and Caddy validates only a whole configuration. */
+    static const char caddy[] = "(echo '{\"apps\":{\"http\":{\"servers\":{\"rollcall\":'; cat {}; "
+                                "echo '}}}}') | caddy validate --config -";
     static const char *const checks[][2] = {
+        {"caddy", caddy},
         {"envoy", "envoy --mode validate -l error -c {}"},
         {"haproxy", "haproxy -c -f /etc/haproxy/haproxy.cfg -f {}"},
         {"kong", kong},

@@ -333,7 +333,7 @@ static void apisix_put_route(struct rendering *ctx, struct json *j, unsigned i, 
     json_put_optional_bool(j, "enable_websocket", ctx->routes[i]->websocket);
     apisix_put_labels(ctx, j, ctx->routes[i]);
     format_report_auth(ctx, i);
-    if (ctx->denied[i] || format_authenticates(ctx, i)) {
+    if (format_protects(ctx, i)) {
         apisix_require_plugin(ctx, j, ctx->denied[i] ? SLICE_LIT("fault-injection") : ctx->auth);
     }
     json_emit(j, "plugins:{");

@@ -190,6 +190,26 @@ def test_automatic_check_gives_kong_a_json_file(node, tmp_path):
         assert sorted(path.name for path in tmp_path.iterdir()) == ["a b.json", "kong"]
 
 
+def test_automatic_check_keeps_caddy_updated_after_a_rejected_route(node, watch, tmp_path):
+    publish(node, "/good")
+    flags = ("-check=auto", f"-upstream-ca-file={tmp_path}/missing.pem")
+    watcher = watch("caddy", *flags, target="caddy", service=None)
+    wait_state(node, "caddy", "current")
+    publish(node, "/bad scheme=https", "other")
+    assert "missing.pem" in wait_state(node, "caddy", "refused")["Refused"]["Error"]
+    publish(node, "/good", port=7777)
+    watcher.wait_text(":7777")
+    assert "/bad" not in watcher.text()
+
+
+@pytest.mark.parametrize("target", ["caddy", "haproxy", "nginx"])
+def test_subset_that_dns_cannot_select_is_reported(node, target):
+    for subset in ("udp", "TCP"):
+        publish(node, f"/a subset={subset}")
+        response = node.request("GET", f"/v1/routes/render/{target}?endpoints=discovery")
+        assert ("name" in response.headers.get("X-Route-Lossy", "")) == (subset == "TCP")
+
+
 def test_kong_uses_dns_names_without_address_records(node):
     meta = {"route-a": "/a", "route-b": "/b subset=v1", "route-c": "/c subset=tcp"}
     register(node, "kept", 1, meta, Tags=["v1"])
