@@ -62,7 +62,7 @@ static void last_route_change_find(void *arg)
     struct reg_route_gone gone;
     reg_routes(last->reader, &it, slice_of(NULL, 0));
     while (reg_routes_next(&it, &route)) {
-        last->index = MAX(last->index, route.modify_index);
+        last->index = MAX(last->index, route.modify_index <= last->limit ? route.modify_index : 0);
     }
     reg_iter_end(&it);
     reg_routes_gone(last->reader, &it);
@@ -78,11 +78,12 @@ uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns)
     reg_history(rd, &history);
     const uint64_t newest = reg_index(rd, REG_W_ROUTES, slice_of(NULL, 0)); /* 1 without routes */
     const uint64_t then = reg_index_at(rd, (now_ns - GATEWAY_OUTDATED_S * s_ns) / 1000000);
-    struct last_route_change last = {rd, .limit = MAX(then, history.from_index)};
-    if (last.limit == 0 || newest <= last.limit) { /* 0: there is no history */
+    /* If history starts after that time, as after a restore, only changes before its start are due. */
+    struct last_route_change last = {rd, .limit = then != 0 ? then : history.from_index - 1};
+    if (history.from_index == 0 || newest <= last.limit) {
         return newest > 1 ? newest : 0;
     }
-    reg_read_earlier(rd, last.limit, last_route_change_find, &last);
+    reg_read_earlier(rd, MAX(then, history.from_index), last_route_change_find, &last);
     return last.index;
 }
 

@@ -170,6 +170,8 @@ struct route_access route_access_check(struct api_req *r,
             continue;
         }
         check.routes.lost |= lost;
+        lost_places[place] |=
+            lost && access_examine(&check, route->service, NULL, route->modify_index);
         if (with_instances && !examined[place] && access_allows(r->acl, route->service, NULL)) {
             examined[place] = true;
             lost_places[place] = access_examine_instances(&check, route);

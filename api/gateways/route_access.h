@@ -11,8 +11,9 @@
 /* The pointers are in the request's memory. */
 struct route_access {
     const char *denial; /* names no hidden record; NULL: nothing is lost */
-    /* For each place of the table, whether it has a lost instance. NULL without a denial, or if the
-     * rest of the configuration is not usable either. */
+    /* For each place of the table, whether it has a lost instance, or a lost route that the token
+     * could read in this version. NULL without a denial, or if the rest of the configuration is not
+     * usable either. */
     const bool *lost_places;
     /* Between two results with the same fingerprint, no further route has been omitted. */
     uint64_t fingerprint;

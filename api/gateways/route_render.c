@@ -151,7 +151,7 @@ void route_service_name(struct api_req *r, struct buf *b, struct slice service)
     add_part(b, slice_of(lower, service.len));
 }
 
-static struct slice upstream_name(struct api_req *r, const struct reg_route *route)
+struct slice route_upstream_name(struct api_req *r, const struct reg_route *route)
 {
     struct buf *b = api_buf(r);
     route_service_name(r, b, route->service);
@@ -193,7 +193,7 @@ static unsigned upstream_of(struct gathering *a,
         a->numbers[place] = known != NULL ? (unsigned)*known : 0;
     }
     if (a->numbers[place] == 0) {
-        struct route_upstream u = {.name = upstream_name(a->g.r, route),
+        struct route_upstream u = {.name = route_upstream_name(a->g.r, route),
                                    .service = route->service,
                                    .subset = route->subset,
                                    .port = route->port,

@@ -97,6 +97,8 @@ struct route_format {
 
 /* The name of a service in lower case, by route_name(); a very long one ends in a hash. */
 void route_service_name(struct api_req *r, struct buf *b, struct slice service);
+/* Returns the name of the upstream of @route, in the request's memory. */
+struct slice route_upstream_name(struct api_req *r, const struct reg_route *route);
 /* The format cannot say @what of some route: name it in X-Route-Lossy. */
 void route_lossy(struct rendering *g, const char *what);
 /* Returns true if @item is in @list, a value of X-Route-Lossy. */

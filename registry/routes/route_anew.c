@@ -208,6 +208,7 @@ void routes_rebuild(struct reg *r)
     const struct anew begin = {.table = 0, .at = {.len = 0}};
     struct route_target to = {
         .tx = r->tx, .r = r, .rules = r->feature_version, .index = r->state.index};
+    routes_copy_before_restore(r);
     if (anew_may(r)) {
         rebuild(&to);
     } else {

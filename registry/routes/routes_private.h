@@ -13,6 +13,16 @@ struct routes_state {
     bool routes_buried;      /* a lazy delete in this entry affected routes */
     bool sweep_waits;        /* the last routes_sweep() did nothing, because services are pending */
     struct route_publishers publishers;
+    struct {
+        pthread_mutex_t lock; /* the writer thread reads the other fields without it */
+        struct buf records;
+        uint64_t expires_ms;
+    } before_restore;
 };
+
+/* Save the current routes for reg_routes_before_restore(). */
+void routes_copy_before_restore(struct reg *r);
+/* Free that copy if it has expired. */
+void routes_expire_copy(struct routes_state *state);
 
 #endif

@@ -7,7 +7,11 @@
 
 struct routes_state *routes_state_new(void)
 {
-    return calloc(1, sizeof(struct routes_state));
+    struct routes_state *s = calloc(1, sizeof *s);
+    if (s != NULL) {
+        pthread_mutex_init(&s->before_restore.lock, NULL);
+    }
+    return s;
 }
 
 void routes_state_free(struct routes_state *s)
@@ -17,6 +21,8 @@ void routes_state_free(struct routes_state *s)
     }
     buf_fini(&s->pending.text);
     route_publishers_fini(&s->publishers);
+    buf_fini(&s->before_restore.records);
+    pthread_mutex_destroy(&s->before_restore.lock);
     free(s);
 }
 
@@ -24,6 +30,7 @@ void routes_begin_entry(struct reg *r)
 {
     r->routes->route_seq = 0;
     r->routes->sweep_waits = false;
+    routes_expire_copy(r->routes);
 }
 
 struct name_set *routes_pending(struct reg *r)

@@ -23,8 +23,12 @@ void envoy_put_config_source(struct json *j);
 
 /* @running is the index of the version that Envoy has, or 0 if Envoy is starting. */
 
-/* Writes the clusters of the current routes, and of the routes that Envoy may still run. */
-void envoy_render_cluster_update(struct rendering *ctx, uint64_t running, struct buf *out);
+/* Writes the clusters of the current routes, and of the routes that Envoy may still run. Envoy
+ * keeps the clusters of the @lost places (route_access.h) unchanged. @lost may be NULL. */
+void envoy_render_cluster_update(struct rendering *ctx,
+                                 uint64_t running,
+                                 const bool *lost,
+                                 struct buf *out);
 /* Returns true if new routes must no longer wait for their clusters. This limit prevents one
  * rejected cluster from stopping all route updates. */
 bool envoy_routes_are_overdue(struct api_req *r, uint64_t running);

@@ -144,7 +144,8 @@ static uint64_t discovery_running_index(const struct api_req *r)
 
 static void discovery_render_clusters(struct rendering *ctx, struct buf *out)
 {
-    envoy_render_cluster_update(ctx, discovery_running_index(ctx->r), out);
+    const struct route_access *access = ctx->user;
+    envoy_render_cluster_update(ctx, discovery_running_index(ctx->r), access->lost_places, out);
 }
 
 static void discovery_render_endpoints(struct rendering *ctx, struct buf *out)
@@ -333,15 +334,18 @@ static void discovery_render(struct api_req *r, struct buf *out)
     if (r->status == 304) {
         return;
     }
-    const char *denial =
-        route_access_check(r, route_table(r), resource_type_has_instances(type)).denial;
-    if (denial != NULL) {
+    struct route_access access =
+        route_access_check(r, route_table(r), resource_type_has_instances(type));
+    const bool is_partial = type->format.render == discovery_render_clusters &&
+                            access.lost_places != NULL && discovery_running_index(r) > 0;
+    if (access.denial != NULL && !is_partial) {
         r->status = 403;
         r->type = "text/plain";
-        buf_add_str(out, denial);
+        buf_add_str(out, access.denial);
         return;
     }
     struct route_format format = type->format;
+    format.user = &access;
     if (format.render == discovery_render_routes &&
         envoy_routes_are_overdue(r, discovery_running_index(r))) {
         /* This version is never current, so the gateway stays outdated while it lacks a cluster. */

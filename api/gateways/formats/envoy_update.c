@@ -2,7 +2,11 @@
  *
  * Envoy polls clusters and routes independently, and a route without its cluster returns 503. New
  * routes therefore wait for their clusters, and a cluster stays after its last route is gone. Both
- * rules read history, because each poll can reach another server. */
+ * rules read history, because each poll can reach another server.
+ *
+ * Envoy removes each cluster that a response omits. If it rejects a cluster, it keeps the previous
+ * form, applies the others, and polls with its previous version. An invalid placeholder therefore
+ * keeps a cluster that the token can no longer read. */
 #include "api/gateways/formats/envoy.h"
 #include "api/gateways/gateway_record.h"
 #include "base/clock.h"
@@ -52,6 +56,18 @@ static void replaced_routes_add(struct replaced_routes *list, const struct reg_r
     }
 }
 
+static void replaced_routes_add_restored(struct replaced_routes *list)
+{
+    reg_routes_before_restore(list->r->reader, list->scratch);
+    for (struct rd it = rd_of(buf_slice(list->scratch)); rd_left(&it) > 0;) {
+        const struct slice record = rd_bytes(&it);
+        struct reg_route route;
+        if (reg_route_decode(record, &route) == 0 && route_is_active(list->r, &route)) {
+            buf_put_bytes(list->records, record);
+        }
+    }
+}
+
 /* Returns a new table of the route versions that ended after the index @since, or NULL. */
 static const struct route_table *replaced_routes_table(struct api_req *r, uint64_t since)
 {
@@ -59,16 +75,20 @@ static const struct route_table *replaced_routes_table(struct api_req *r, uint64
     const struct route_table *current = route_table(r);
     struct reg_route_gone change;
     struct reg_iter it;
+    replaced_routes_add_restored(&list);
     for (unsigned i = 0; current != NULL && i < current->n; i++) {
         const struct reg_route *route = &current->routes[i];
         change = (struct reg_route_gone){route->modify_index, route->service, route->id};
         replaced_routes_add(&list, &change);
     }
+    const struct acl *caller =
+        reg_read_as(r->reader, NULL); /* like every table, it is unfiltered */
     reg_routes_gone(r->reader, &it);
     while (reg_routes_gone_next(&it, &change)) {
         replaced_routes_add(&list, &change);
     }
     reg_iter_end(&it);
+    (void)reg_read_as(r->reader, caller);
     struct route_swap_service all = {.records = buf_slice(list.records)};
     const struct route_swap swap = {&all, 1, .replaces_all = true};
     return buf_ok(list.records) && buf_ok(list.scratch) ? route_table_new(r, &swap) : NULL;
@@ -76,15 +96,36 @@ static const struct route_table *replaced_routes_table(struct api_req *r, uint64
 
 struct cluster_list {
     struct json json;
-    struct hash_map names; /* the set of the written clusters */
+    struct hash_map names; /* for each written cluster, whether it is a placeholder */
 };
+
+/* Adds a placeholder for each of the @lost places of @table. @lost may be NULL. */
+static void cluster_list_add_lost(struct cluster_list *list,
+                                  struct rendering *ctx,
+                                  const struct route_table *table,
+                                  const bool *lost)
+{
+    for (unsigned i = 0; lost != NULL && i < table->n; i++) {
+        if (!lost[table->places[i]]) {
+            continue;
+        }
+        const struct route_upstream u = {.name = route_upstream_name(ctx->r, &table->routes[i])};
+        if (hash_map_put(&list->names, hash64(HASH64_INIT, u.name), true)) {
+            json_emit(&list->json,
+                      "{@type:?,name:?,cluster_type:{name:'rollcall.permission_lost'}}",
+                      J(ENVOY_CLUSTER), J(envoy_cluster_name(ctx, &u)));
+        }
+    }
+}
 
 static void cluster_list_add(struct cluster_list *list, struct rendering *ctx, bool is_current)
 {
     for (unsigned i = 0; i < ctx->n_upstreams; i++) {
         const struct route_upstream *u = &ctx->upstreams[i];
-        const bool is_new = hash_map_put(&list->names, hash64(HASH64_INIT, u->name), 0);
-        if (is_current || (is_new && u->n_backends > 0)) {
+        const uint64_t hash = hash64(HASH64_INIT, u->name);
+        const uint64_t *is_lost = hash_map_find(&list->names, hash);
+        if (is_lost == NULL ? is_current || u->n_backends > 0 : is_current && !*is_lost) {
+            (void)hash_map_put(&list->names, hash, false); /* a failure is checked at the end */
             json_emit(&list->json, "{@type:?", J(ENVOY_CLUSTER));
             envoy_put_cluster(ctx, &list->json, u);
             json_obj_end(&list->json);
@@ -94,27 +135,38 @@ static void cluster_list_add(struct cluster_list *list, struct rendering *ctx, b
 
 static void cluster_list_add_retained(struct rendering *ctx, struct buf *out)
 {
-    struct cluster_list *list = ctx->user;
-    cluster_list_add(list, ctx, false);
-    out->failed = out->failed || list->names.failed;
+    (void)out;
+    cluster_list_add(ctx->user, ctx, false);
     ctx->lossy->len = 0; /* X-Route-Lossy describes the current routes */
 }
 
-void envoy_render_cluster_update(struct rendering *ctx, uint64_t running, struct buf *out)
+void envoy_render_cluster_update(struct rendering *ctx,
+                                 uint64_t running,
+                                 const bool *lost,
+                                 struct buf *out)
 {
     struct api_req *r = ctx->r;
     struct cluster_list list = {.json = json_to(out)};
-    const uint64_t recent = reg_index_at(r->reader, (clock_wall_ns() / 1000000) - RETENTION_MS);
+    /* A lost permission can stop the route updates, so the retention does not end meanwhile. */
+    const int64_t now_ms =
+        lost != NULL ? reg_time_of(r->reader, running) : clock_wall_ns() / 1000000;
+    const uint64_t recent = reg_index_at(r->reader, now_ms - RETENTION_MS);
     const uint64_t since = running < recent ? running : recent;
+    cluster_list_add_lost(&list, ctx, route_table(r), lost);
     cluster_list_add(&list, ctx, true);
     if (running > 0 && since < reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))) {
         /* The endpoint service has only the clusters of current routes. */
         const struct route_format retained = {"", cluster_list_add_retained, FORMAT_ONLY_INLINE,
                                               .user = &list};
         const struct route_table *table = replaced_routes_table(r, since);
+        if (lost != NULL) {
+            cluster_list_add_lost(&list, ctx, table,
+                                  route_access_check(r, table, true).lost_places);
+        }
         route_render(r, &retained, table, out); /* with the current instances */
         route_table_free(table);
     }
+    out->failed = out->failed || list.names.failed;
     hash_map_fini(&list.names);
 }
 

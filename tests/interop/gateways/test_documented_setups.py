@@ -9,6 +9,7 @@ from tests.interop.gateways import apisix, envoy, kong, traefik
 from tests.interop.gateways.gateway import snippet, with_places
 from tests.interop.gateways.variants import VARIANTS, expect, get
 from tests.support.ports import free_ports
+from tests.system.routes.test_lost_permission import SHOP, shop_grant
 from tests.system.routes.watcher import wait_state
 
 pytestmark = [pytest.mark.extra, pytest.mark.release]
@@ -65,12 +66,32 @@ def start_traefik(gateway, config):
 
 
 @versions_of(envoy)
-def test_envoy_sends_its_token(registry, gateway):
-    node = registry(acl=True)
+@pytest.mark.parametrize("kind", SHOP)
+def test_envoy_sends_its_token_and_survives_a_lost_permission(
+    kind, gateway, server, backend, tmp_path
+):
+    def move(name, version):
+        port = backend(f"{name}{version}").port
+        service = {"Service": name, "Port": port, "Meta": {"route-x": f"/{name}"}}
+        node.put("/v1/catalog/register", {"Node": name, "Address": "127.0.0.1", "Service": service})
+
+    node = server(acl=True)
+    gateway.prepare(node, tmp_path / "gateway")
+    grant = shop_grant(node, kind)
+    move("web", 1)
+    move("shop", 1)
     addition = snippet("envoy", "# in envoy.yaml: the cluster rollcall")
-    addition = with_places(addition, {"TOKEN": node.token})
+    addition = with_places(addition, {"TOKEN": grant.secret})
     start_envoy(gateway, envoy_config(gateway) + textwrap.indent(addition, " " * 6))
-    expect(gateway, get("/open/x"), "web /open/x")
+    expect(gateway, get("/shop"), "shop1 /shop")
+    grant.update("policy", Rules="")
+    for version in (2, 3):
+        move("shop", version)
+        move("web", version)
+        expect(gateway, get("/web"), f"web{version} /web")
+        expect(gateway, get("/shop"), "shop1 /shop")
+    grant.update("policy")
+    expect(gateway, get("/shop"), "shop3 /shop")
 
 
 @versions_of(envoy)

@@ -8,6 +8,7 @@ from tests.interop.gateways.play import plain
 from tests.interop.gateways.test_zones import running, variants
 from tests.interop.gateways.variants import REAL_VARIANTS, get
 from tests.support.harness import until
+from tests.system.routes.test_envoy_discovery import RESTORES, save_snapshot
 from tests.system.routes.watcher import wait_state
 
 pytestmark = [pytest.mark.release, pytest.mark.extra]
@@ -23,7 +24,7 @@ def register_colors(node, backend):
     node.put(ROUTE, {"Path": "/web/*", "Subset": "blue"})
 
 
-def switch(node, gateway, color):
+def switch(node, gateway, color, snapshot=None):
     """Send the route to another subset. Return the number of failed requests until it applies."""
     responses = []
 
@@ -31,7 +32,10 @@ def switch(node, gateway, color):
         responses.append(plain(gateway.port, get("/web/x"), {}))
         return responses[-1] == f"{color} /web/x"
 
-    node.put(ROUTE, {"Path": "/web/*", "Subset": color})
+    if snapshot:
+        node.put("/v1/snapshot", snapshot)
+    else:
+        node.put(ROUTE, {"Path": "/web/*", "Subset": color})
     until(color, applies)
     return sum(not str(response).endswith("/web/x") for response in responses)
 
@@ -58,3 +62,16 @@ def test_envoy_with_a_rejected_cluster_is_outdated_but_updated(variant, server, 
         wait_state(node, "edge-1", "outdated")
         node.put("/v1/agent/service/deregister/tls")
         wait_state(node, "edge-1", "current")
+
+
+@pytest.mark.parametrize("kind", RESTORES)
+@variants(v for v in REAL_VARIANTS if v.driver.name == "envoy")
+def test_envoy_follows_a_restore_without_a_failed_request(variant, kind, server, backend, tmp_path):
+    variant.require()
+    node = server()
+    register_colors(node, backend)
+    with running(variant, node, tmp_path) as gateway:
+        for _ in range(3):
+            snapshot = save_snapshot(node, kind)
+            assert switch(node, gateway, "green") == 0
+            assert switch(node, gateway, "blue", snapshot) == 0

@@ -108,6 +108,51 @@ def test_new_routes_wait_for_their_clusters(server):
     assert poll(node, "routes", running)["resources"][0]["validate_clusters"]
 
 
+RESTORES = {"small": (0, ""), "with history": (0, "?history"), "large": (500, "")}
+
+
+def save_snapshot(node, kind):
+    """Return a snapshot. A large restore discards history, and merges the routes afterwards."""
+    services, query = RESTORES[kind]
+    register_services(node, services)
+    archive = node.request("GET", f"/v1/snapshot{query}").body
+    for i in range(20 if services else 0):
+        node.put(f"/v1/kv/large/{i}", b"x" * 500_000)
+    return archive
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("kind", RESTORES)
+def test_restore_keeps_the_order_of_updates(server, kind):
+    node = server()
+    node.put("/v1/agent/service/register", {"Name": "web", "Port": 80, "Tags": ["a", "b", "c"]})
+    node.put("/v1/routes/service/web/changed", {"Path": "/changed", "Subset": "a"})
+    archive = save_snapshot(node, kind)
+    node.put("/v1/routes/service/web/changed", {"Path": "/changed", "Subset": "b"})
+    node.put("/v1/routes/service/web/added", {"Path": "/added", "Subset": "c"})
+    clusters, routes = poll(node, "clusters"), poll(node, "routes")
+    node.put("/v1/snapshot", archive)
+    until("the restored routes", lambda: node.get("/v1/routes?service=web")[0]["Subset"] == "a")
+    names = {name for name, _ in cluster_ports(poll(node, "clusters", clusters))}
+    assert names >= {"web..a", "web..b", "web..c"}
+    assert poll(node, "routes", routes)["resources"][0]["validate_clusters"]
+
+
+@pytest.mark.ci
+def test_changes_since_a_large_restore_include_its_pinned_routes(server):
+    node = server()
+    node.put("/v1/routes/service/web/x", {"Path": "/old"})
+    archive = save_snapshot(node, "large")
+    node.put("/v1/routes/service/web/x", {"Path": "/new"})
+    before = node.get("/v1/routes?since=0")["Index"]
+    node.put("/v1/snapshot", archive)
+    until("the restored route", lambda: node.get("/v1/routes?service=web")[0]["Path"] == "/old")
+    after = node.get("/v1/routes?since=0")["Index"]
+    deltas = [node.get(f"/v1/routes?service=web&since={i}") for i in range(before, after + 1)]
+    assert [len(delta["Upserted"]) for delta in deltas] == [1] * (after - before) + [0]
+    assert not deltas[-2]["Full"]
+
+
 def test_overdue_routes_do_not_wait_and_are_not_reported(server):
     node = server(config=NO_HISTORY)  # every change is then overdue
     route_to(node, "blue")

@@ -111,6 +111,34 @@ def test_polling_gateway_gets_an_error(node, kind):
         assert render(node, grant.clone()).text == accepted
 
 
+@pytest.mark.parametrize("kind", SHOP)
+def test_running_envoy_keeps_lost_clusters_and_updates_the_rest(node, kind):
+    def poll(version=""):
+        body = {"version_info": version}
+        return node.request("POST", "/v3/discovery:clusters", body, token=grant.secret)
+
+    def placeholders():
+        response = poll(running)
+        clusters = response.json()["resources"]
+        assert len(clusters) == len({cluster["name"] for cluster in clusters})
+        assert "10.0.0.4" in response.text
+        assert "10.0.0.2" not in response.text and "private" not in response.text
+        return {cluster["name"] for cluster in clusters if "cluster_type" in cluster}
+
+    grant = shop_grant(node, kind)
+    running = poll().json()["version_info"]
+    grant.update("policy", Rules="")
+    publish(node, "web", "10.0.0.4")
+    deregister(node, "private")
+    assert placeholders() == {"shop@rollcall"}
+    service = {"Service": "shop", "Port": 80, "Meta": {"route-x": "/shop subset=secret"}}
+    node.put("/v1/catalog/register", {"Node": "shop", "Address": "10.0.0.2", "Service": service})
+    readable = {"shop..secret@rollcall"} if kind == "node" else set()
+    assert placeholders() == {"shop@rollcall"} | readable
+    grant.update("policy")
+    assert "cluster_type" not in poll(running).text
+
+
 def test_loss_lasts_until_the_routes_are_removed(node):
     grant = shop_grant(node, "service")
     node.delete(grant.path("policy"))
