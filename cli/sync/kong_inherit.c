@@ -83,6 +83,18 @@ static bool protect_route(json_t *route)
     return true;
 }
 
+/* Add a hash of the hosts to the name, as the server does for a protected copy. A change of the
+ * hosts then replaces the copy, and the old one stays until the open routes are deleted. */
+static bool name_after_hosts(json_t *copy)
+{
+    char hash[SYNC_HASH_SIZE];
+    const json_t *hosts = json_object_get(copy, "hosts");
+    return hosts == NULL ||
+           (sync_json_hash(hosts, hash) == 0 &&
+            json_object_set_new(copy, "name",
+                                json_pack("s++", object_str(copy, "name"), "-", hash)) == 0);
+}
+
 bool kong_inherit(const struct admin_api *api,
                   json_t *copy,
                   const json_t *original,
@@ -90,6 +102,7 @@ bool kong_inherit(const struct admin_api *api,
 {
     json_t *plugins = foreign_plugins_of(api, original);
     const json_t *of_copy = foreign_plugins_of(api, copy);
+    const bool was_protected = kong_is_protected(copy);
     bool ok = true;
     for (void *it = json_object_iter(plugins); ok && it != NULL;
          it = json_object_iter_next(plugins, it)) {
@@ -105,5 +118,7 @@ bool kong_inherit(const struct admin_api *api,
             ok = json_object_set(sets->others, key, plugin) == 0;
         }
     }
-    return ok;
+    /* A new name would separate the copy from the plugins that are attached to it. */
+    return ok &&
+           (kong_is_protected(copy) == was_protected || of_copy != NULL || name_after_hosts(copy));
 }

@@ -268,6 +268,24 @@ def test_copies_of_routes_with_the_traditional_router(sync, kong):
     Scenarios().test_copy_of_a_route_does_not_bypass_a_foreign_plugin(sync)
 
 
+def test_copy_with_a_foreign_plugin_keeps_its_hosts_until_the_open_route_is_deleted(sync, kong):
+    def check(*_):
+        stored = kong.tables["routes"].values()
+        routes = [each for each in stored if "b.test" in (each["hosts"] or ())]
+        states.add(frozenset(route["name"].split(".")[0] for route in routes))
+
+    kong.node["configuration"]["router_flavor"] = "traditional_compatible"
+    for name, route in {"api": "/api/*", "a": "/* host=a.test", "b": "/* host=b.test"}.items():
+        sync.publish(name, {"r": route})
+    sync.once()
+    sync.call("POST", "/routes/api.r/plugins", {"name": "key-auth"})
+    sync.once()
+    sync.remove("b")
+    states, kong.intercept = set(), check
+    sync.once()
+    assert {"api", "b"} in states and {"b"} not in states
+
+
 def test_unsupported_gateways_are_refused(sync, kong):
     for node, advice in (
         ({**kong.node, "version": "2.8.1"}, "needs Kong 3.0 or later"),
