@@ -7,6 +7,7 @@
 #include "api/gateways/route_fallback.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_path.h"
+#include "registry/snapshot/snapshot.h"
 
 enum {
     STEPS_SOME = 500 * 1000,        /* some milliseconds */
@@ -174,4 +175,15 @@ void route_resource(struct api_req *r, struct api_resource *res, bool health)
     for (unsigned i = 0; i < t->n_services; i++) {
         res->index = higher(res->index, reg_index(r->reader, REG_W_SERVICE, t->services[i]));
     }
+}
+
+bool route_resource_is_complete(struct api_req *r, struct api_resource *res)
+{
+    if (!reg_routes_are_rebuilding(r->reader) || reg_restored_index(r->reader) == 0) {
+        return true;
+    }
+    res->status = 503;
+    res->bare = true;
+    res->error = "The routes are being rebuilt after a snapshot restore. Retry in a few seconds.";
+    return false;
 }

@@ -34,5 +34,7 @@ bool route_query_is_spent(const struct route_query *q);
 /* The resource is what gateways must know of all routes; with @health also which instances of their
  * services pass. */
 void route_resource(struct api_req *r, struct api_resource *res, bool health);
+/* Returns true if the routes are complete. Otherwise makes @res a 503. */
+bool route_resource_is_complete(struct api_req *r, struct api_resource *res);
 
 #endif

@@ -39,6 +39,7 @@ void routes_find(struct api_req *r, struct api_resource *res)
         route_resource(r, res, q.passing);
         handler_depend(r, res, REG_W_ROUTE_USE,
                        none); /* it shows how many instances publish each */
+        (void)route_resource_is_complete(r, res); /* it sets the status */
     }
 }
 

@@ -36,6 +36,7 @@
 #include "base/rand.h"
 #include "base/text/json_emit.h"
 #include "registry/disk/restore_room.h"
+#include "registry/routes/route.h"
 #include "registry/snapshot/restore_options.h"
 #include "registry/snapshot/snapshot.h"
 
@@ -48,6 +49,7 @@ enum {
     PAUSE_MS = 20,
     FULL_MS = 10 * 1000,        /* to wait for a place in the queue */
     LEADER_MS = 60 * 1000,      /* ... for a leader, after the last command that it took */
+    ROUTES_MS = 5 * 1000,       /* ... for the routes */
     BACKLOG_MS = 15 * 60 * 1000 /* ... for a checkpoint */
 };
 
@@ -532,6 +534,25 @@ static int count_left_critical(struct restoring *w)
     return 0;
 }
 
+/* Waits until the routes are merged, so that the client can read them after the response. */
+static void await_routes(const struct restoring *w)
+{
+    struct reg_reader *reader;
+    if (reg_reader_open(w->server->store, NULL, NULL, &reader) != 0) {
+        return; /* the restore has succeeded */
+    }
+    for (const uint64_t until_ms = clock_mono_ms() + ROUTES_MS; clock_mono_ms() < until_ms;) {
+        reg_read_begin(reader);
+        const bool is_rebuilding = reg_routes_are_rebuilding(reader);
+        reg_read_end(reader);
+        if (!is_rebuilding) {
+            break;
+        }
+        pause_ms(PAUSE_MS);
+    }
+    reg_reader_close(reader);
+}
+
 static void restore(void *arg)
 {
     struct restoring *w = arg;
@@ -557,6 +578,7 @@ static void restore(void *arg)
         rc = count_left_critical(w);
     }
     if (rc == 0) {
+        await_routes(w);
         metrics_gauge_set(w->gauge, 1);
         consul_report_log(consul_import_report(w->consul));
     } else {

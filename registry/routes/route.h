@@ -128,6 +128,9 @@ void reg_routes_gone(struct reg_reader *rd, struct reg_iter *it);
 bool reg_routes_gone_next(struct reg_iter *it, struct reg_route_gone *out);
 /* Deletions up to this index are not remembered. */
 uint64_t reg_routes_forgotten(struct reg_reader *rd);
+/* Return true while all routes are merged again, one service at a time. After a restore, the table
+ * then lacks some routes, so a gateway must not receive it. */
+bool reg_routes_are_rebuilding(struct reg_reader *rd);
 /* If this process applied a restore in the last minutes, append the routes from before it. Each is
  * encoded, and written with buf_put_bytes(). ACLs are not applied. */
 void reg_routes_before_restore(struct reg_reader *rd, struct buf *records);

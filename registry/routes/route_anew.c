@@ -1,10 +1,12 @@
 /* All routes anew: for a file of a version that had none, after a restore, and when all servers
  * know what some did not (FEATURE_ROUTE_OPTIONS). Where that is much, later entries do it
  * (registry/gc/): T_META has a row that says how far they are. Until a service's turn comes it has
- * the routes from before the restore, as gateways could do nothing with none. */
+ * the routes from before the restore; see reg_routes_are_rebuilding(). */
 #include <string.h>
 
+#include "registry/core/history_read.h"
 #include "registry/core/index.h"
+#include "registry/core/reader_state.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"
 #include "registry/routes/route_merge.h"
@@ -107,6 +109,13 @@ static bool anew_get(struct reg *r, struct anew *a)
         memcpy(a->at.p, at.p, at.len);
     }
     return true;
+}
+
+bool reg_routes_are_rebuilding(struct reg_reader *rd)
+{
+    struct slice cursor;
+    return tx_lags(rd->tx) && !reg_read_is_historical(rd) &&
+           tx_get(rd->tx, T_META, anew_key, &cursor);
 }
 
 void routes_forget_place(struct reg *r)

@@ -73,6 +73,9 @@ static void format_find_resource(struct api_req *r,
         /* X-Route-Lossy names "zone" only for zone-aware services. */
         handler_watch(res, REG_W_INSTANCES, slice_of(NULL, 0));
     }
+    if (!route_resource_is_complete(r, res)) {
+        return;
+    }
     const struct route_table *table = route_table(r);
     res->is_long = table != NULL && table->n > ROUTES_LONG && query->service.len == 0;
     /* A configuration without the policy could lack a limit or a restriction. */
