@@ -40,7 +40,7 @@ void envoy_put_listener(struct rendering *ctx, struct json *j, bool has_routes)
                            "HttpConnectionManager")));
     if (has_routes) {
         json_emit(j, "route_config:{");
-        envoy_put_route_table(ctx, j, SLICE_LIT(ENVOY_NAME));
+        envoy_put_route_table(ctx, j, SLICE_LIT(ENVOY_NAME), false);
     } else {
         json_emit(j, "rds:{route_config_name:?,config_source:", J(ENVOY_NAME));
         envoy_put_config_source(j);

@@ -29,15 +29,24 @@ void envoy_render_cluster_update(struct rendering *ctx,
                                  uint64_t running,
                                  const bool *lost,
                                  struct buf *out);
-/* Returns true if new routes must no longer wait for their clusters. This limit prevents one
- * rejected cluster from stopping all route updates. */
-bool envoy_routes_are_overdue(struct api_req *r, uint64_t running);
+
+enum envoy_route_step {
+    ENVOY_UPDATE,     /* Envoy accepts the routes once it has their clusters */
+    ENVOY_START_WAIT, /* no routes: Envoy keeps its own, and stores the version with its time */
+    ENVOY_FORCE       /* the wait is over, so that a rejected cluster does not stop all updates */
+};
+/* Chooses the response to a poll for routes with the version @current. May replace *@version. */
+enum envoy_route_step envoy_next_route_step(struct api_req *r,
+                                            uint64_t running,
+                                            struct slice current,
+                                            struct slice *version);
 
 /* The next functions write members of the open object. */
 
 /* Without @has_routes, the listener polls for the route table. */
 void envoy_put_listener(struct rendering *ctx, struct json *j, bool has_routes);
-void envoy_put_route_table(struct rendering *ctx, struct json *j, struct slice name);
+/* With @waits, Envoy rejects the routes until it has all their clusters. */
+void envoy_put_route_table(struct rendering *ctx, struct json *j, struct slice name, bool waits);
 void envoy_put_cluster(struct rendering *ctx, struct json *j, const struct route_upstream *u);
 /* Without @with_names, instances whose address is a host name are omitted. */
 void envoy_put_endpoints(struct json *j, const struct route_upstream *u, bool with_names);

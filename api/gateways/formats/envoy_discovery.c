@@ -173,17 +173,13 @@ static void discovery_render_listener(struct rendering *ctx, struct buf *out)
     json_obj_end(&j);
 }
 
-/* With @waits, Envoy rejects the routes until it has all their clusters. */
 static void discovery_put_routes(struct rendering *ctx, bool waits, struct buf *out)
 {
     struct json j = json_to(out);
     struct slice name = SLICE_LIT(ENVOY_NAME);
     (void)api_param(ctx->r, RESOURCE_PARAM, &name);
     json_emit(&j, "{@type:?", J(ENVOY_ROUTE_TABLE));
-    envoy_put_route_table(ctx, &j, name);
-    if (waits) {
-        json_emit(&j, "validate_clusters:true");
-    }
+    envoy_put_route_table(ctx, &j, name, waits);
     json_obj_end(&j);
 }
 
@@ -322,11 +318,24 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
     return buf_slice(b);
 }
 
+static void discovery_fail(struct api_req *r, int status, const char *reason, struct buf *out)
+{
+    r->status = status;
+    r->type = "text/plain";
+    buf_add_str(out, reason);
+}
+
 static void discovery_render(struct api_req *r, struct buf *out)
 {
     const struct resource_type *type = resource_type_of(r);
+    struct route_format format = type->format;
+    struct api_resource res = {.status = 200};
     struct slice current = {NULL, 0};
     struct json j = json_to(out);
+    if (!route_resource_is_complete(r, &res)) {
+        discovery_fail(r, res.status, res.error, out);
+        return;
+    }
     (void)api_param(r, "version", &current);
     struct slice version = discovery_version_of(r, type);
     r->type = "application/json";
@@ -334,26 +343,24 @@ static void discovery_render(struct api_req *r, struct buf *out)
     if (r->status == 304) {
         return;
     }
+    const uint64_t running = discovery_running_index(r);
     struct route_access access =
         route_access_check(r, route_table(r), resource_type_has_instances(type));
-    const bool is_partial = type->format.render == discovery_render_clusters &&
-                            access.lost_places != NULL && discovery_running_index(r) > 0;
+    const bool is_partial =
+        format.render == discovery_render_clusters && access.lost_places != NULL && running > 0;
     if (access.denial != NULL && !is_partial) {
-        r->status = 403;
-        r->type = "text/plain";
-        buf_add_str(out, access.denial);
+        discovery_fail(r, 403, access.denial, out);
         return;
     }
-    struct route_format format = type->format;
+    const enum envoy_route_step step = format.render == discovery_render_routes
+                                           ? envoy_next_route_step(r, running, current, &version)
+                                           : ENVOY_UPDATE;
+    format.render = step == ENVOY_FORCE ? discovery_render_overdue_routes : format.render;
     format.user = &access;
-    if (format.render == discovery_render_routes &&
-        envoy_routes_are_overdue(r, discovery_running_index(r))) {
-        /* This version is never current, so the gateway stays outdated while it lacks a cluster. */
-        format.render = discovery_render_overdue_routes;
-        version = slice_str(handler_printf(r, "%.*s-overdue", (int)version.len, version.p));
-    }
     json_emit(&j, "{version_info:?,type_url:?,resources:[", J(version), J(type->type_url));
-    route_render(r, &format, route_table(r), out);
+    if (step != ENVOY_START_WAIT) {
+        route_render(r, &format, route_table(r), out);
+    }
     json_emit(&j, "]}");
 }
 

@@ -209,7 +209,21 @@ static bool envoy_has_too_many_hosts(const struct rendering *ctx, size_t n_hosts
     return n_hosts > 1 && (total > HOST_ROUTES_MAX || n_hosts * ctx->n > HOST_COMPARISONS_MAX);
 }
 
-void envoy_put_route_table(struct rendering *ctx, struct json *j, struct slice name)
+/* Envoy does not validate the clusters of a split list. This virtual host names them in a plain
+ * route, which matches only a request without a method. */
+static void envoy_put_cluster_references(struct rendering *ctx, struct json *j)
+{
+    json_emit(j,
+              "{name:'clusters@rollcall',domains:['clusters@rollcall'],routes:[{match:{path:'',"
+              "headers:[{name:':method',present_match:true,invert_match:true}]},"
+              "route:{weighted_clusters:{clusters:[");
+    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+        json_emit(j, "{name:?,weight:1}", J(envoy_cluster_name(ctx, &ctx->upstreams[i])));
+    }
+    json_emit(j, "]}}}]}");
+}
+
+void envoy_put_route_table(struct rendering *ctx, struct json *j, struct slice name, bool waits)
 {
     struct buf *hosts = api_buf(ctx->r);
     buf_add(hosts, &SLICE_LIT("*"), sizeof(struct slice));
@@ -224,6 +238,10 @@ void envoy_put_route_table(struct rendering *ctx, struct json *j, struct slice n
     for (size_t i = 0; i < (host.checks_hosts ? 1 : n) && j->b->len < TABLE_SIZE_MAX; i++) {
         envoy_put_virtual_host(host, j, host.checks_hosts ? SLICE_LIT("*") : names[i]);
     }
+    if (waits && ctx->n > SHORT_LIST_MAX) {
+        envoy_put_cluster_references(ctx, j);
+    }
     json_arr_end(j);
+    json_put_optional_bool(j, "validate_clusters", waits);
     j->b->failed = j->b->failed || n == 0 || j->b->len >= TABLE_SIZE_MAX;
 }

@@ -7,15 +7,21 @@
  * Envoy removes each cluster that a response omits. If it rejects a cluster, it keeps the previous
  * form, applies the others, and polls with its previous version. An invalid placeholder therefore
  * keeps a cluster that the token can no longer read. */
+#include <inttypes.h>
+
+#include "api/endpoints/common.h"
 #include "api/gateways/formats/envoy.h"
 #include "api/gateways/gateway_record.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "base/vector.h"
 #include "registry/core/history_read.h"
 
 enum {
-    RETENTION_MS = 2 * GATEWAY_OUTDATED_S * 1000, /* longer than routes wait for their clusters */
+    UPDATE_S = 5,
+    WAIT_S = 15,
+    RETENTION_MS = 30000, /* longer than the sum of both */
     REPLACED_ROUTES_MAX = 20000,
 };
 
@@ -170,10 +176,41 @@ void envoy_render_cluster_update(struct rendering *ctx,
     hash_map_fini(&list.names);
 }
 
-bool envoy_routes_are_overdue(struct api_req *r, uint64_t running)
+/* Returns true if Envoy lacks a route change that is older than a normal update takes. */
+static bool routes_are_late(struct api_req *r, uint64_t running)
 {
+    const int64_t ahead_ns = (int64_t)(GATEWAY_OUTDATED_S - UPDATE_S) * 1000000000;
     const struct acl *caller = reg_read_as(r->reader, NULL);
-    const bool is_overdue = running > 0 && running < gateway_due_index(r->reader, clock_wall_ns());
+    const bool is_late = running < gateway_due_index(r->reader, clock_wall_ns() + ahead_ns);
     (void)reg_read_as(r->reader, caller);
-    return is_overdue;
+    return is_late;
+}
+
+/* The wait starts at a poll, because Envoy may have been disconnected or denied since the change.
+ * Neither special version is ever current, so the gateway stays outdated while it lacks a cluster.
+ */
+enum envoy_route_step envoy_next_route_step(struct api_req *r,
+                                            uint64_t running,
+                                            struct slice current,
+                                            struct slice *version)
+{
+    if (running == 0 || route_access_check(r, route_table(r), true).denial != NULL) {
+        return ENVOY_UPDATE; /* without the permission, a missing cluster cannot arrive */
+    }
+    const uint64_t now_s = (uint64_t)clock_wall_ns() / 1000000000;
+    const char *waiting = handler_printf(r, "%" PRIu64 "-waiting-", running);
+    if (slice_starts(current, slice_str(waiting))) {
+        const uint64_t start_s =
+            slice_to_u64_or(slice_from(current, strlen(waiting)), UINT64_MAX, 0);
+        if (MAX(now_s, start_s) - MIN(now_s, start_s) < WAIT_S) { /* the clock may have gone back */
+            return ENVOY_UPDATE;
+        }
+        *version = slice_str(handler_printf(r, "%.*s-overdue", SLICE_ARGS(*version)));
+        return ENVOY_FORCE;
+    }
+    if (!routes_are_late(r, running)) {
+        return ENVOY_UPDATE;
+    }
+    *version = slice_str(handler_printf(r, "%s%" PRIu64, waiting, now_s));
+    return ENVOY_START_WAIT;
 }

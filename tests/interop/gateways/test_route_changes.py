@@ -8,7 +8,7 @@ from tests.interop.gateways.play import plain
 from tests.interop.gateways.test_zones import running, variants
 from tests.interop.gateways.variants import REAL_VARIANTS, get
 from tests.support.harness import until
-from tests.system.routes.test_envoy_discovery import RESTORES, save_snapshot
+from tests.system.routes.test_envoy_discovery import RESTORES, register_services, save_snapshot
 from tests.system.routes.watcher import wait_state
 
 pytestmark = [pytest.mark.release, pytest.mark.extra]
@@ -49,10 +49,14 @@ def test_subset_changes_without_a_failed_request(variant, server, backend, tmp_p
         assert [switch(node, gateway, color) for color in ("green", "blue") * 3] == [0] * 6
 
 
+@pytest.mark.parametrize("others", [0, 100])  # a long list of routes is split
 @variants(v for v in REAL_VARIANTS if v.driver.name == "envoy")
-def test_envoy_with_a_rejected_cluster_is_outdated_but_updated(variant, server, backend, tmp_path):
+def test_envoy_with_a_rejected_cluster_is_outdated_but_updated(
+    variant, others, server, backend, tmp_path
+):
     variant.require()
     node = server()
+    register_services(node, others)
     register_colors(node, backend)
     with running(variant, node, tmp_path) as gateway:
         wait_state(node, "edge-1", "current")

@@ -1,5 +1,8 @@
 """Envoy discovery requests: their limits, the order of updates, and a start without quorum."""
 
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from tests.support.harness import until
@@ -108,6 +111,15 @@ def test_new_routes_wait_for_their_clusters(server):
     assert poll(node, "routes", running)["resources"][0]["validate_clusters"]
 
 
+def test_split_routes_name_their_clusters_in_a_plain_route(server):
+    node = server()
+    running = poll(node, "routes")
+    register_services(node, 100)
+    split, plain = poll(node, "routes", running)["resources"][0]["virtual_hosts"]
+    assert "matcher" in split
+    assert len(plain["routes"][0]["route"]["weighted_clusters"]["clusters"]) == 100
+
+
 RESTORES = {"small": (0, ""), "with history": (0, "?history"), "large": (500, "")}
 
 
@@ -132,33 +144,51 @@ def test_restore_keeps_the_order_of_updates(server, kind):
     node.put("/v1/routes/service/web/added", {"Path": "/added", "Subset": "c"})
     clusters, routes = poll(node, "clusters"), poll(node, "routes")
     node.put("/v1/snapshot", archive)
-    until("the restored routes", lambda: node.get("/v1/routes?service=web")[0]["Subset"] == "a")
     names = {name for name, _ in cluster_ports(poll(node, "clusters", clusters))}
     assert names >= {"web..a", "web..b", "web..c"}
     assert poll(node, "routes", routes)["resources"][0]["validate_clusters"]
 
 
 @pytest.mark.ci
-def test_changes_since_a_large_restore_include_its_pinned_routes(server):
-    node = server()
-    node.put("/v1/routes/service/web/x", {"Path": "/old"})
-    archive = save_snapshot(node, "large")
-    node.put("/v1/routes/service/web/x", {"Path": "/new"})
-    before = node.get("/v1/routes?since=0")["Index"]
-    node.put("/v1/snapshot", archive)
-    until("the restored route", lambda: node.get("/v1/routes?service=web")[0]["Path"] == "/old")
-    after = node.get("/v1/routes?since=0")["Index"]
-    deltas = [node.get(f"/v1/routes?service=web&since={i}") for i in range(before, after + 1)]
-    assert [len(delta["Upserted"]) for delta in deltas] == [1] * (after - before) + [0]
-    assert not deltas[-2]["Full"]
+def test_large_restore_never_serves_incomplete_routes(server):
+    def read(method, path, body=None):
+        results = set()
+        while not done.is_set():
+            response = node.request(method, path, body)
+            results.add(response.status == 503 or "/renamed" in response.text)
+        return results
+
+    node, done, archives = server(), threading.Event(), []
+    register_services(node, 500)
+    for name in ("a", "b"):
+        node.delete("/v1/kv/routes/?recurse")
+        node.put(f"/v1/routes/service/web/{name}", {"Path": "/renamed"})
+        archives.append(node.request("GET", "/v1/snapshot").body)
+    with ThreadPoolExecutor(3) as pool:
+        readers = [
+            pool.submit(read, "GET", "/v1/routes?service=web"),
+            pool.submit(read, "GET", "/v1/routes/render/nginx?service=web"),
+            pool.submit(read, "POST", "/v3/discovery:routes?service=web", {}),
+        ]
+        try:
+            for archive in archives * 3:
+                node.put("/v1/snapshot", archive)
+                assert len(node.get("/v1/routes")) == 501
+        finally:
+            done.set()
+        assert [reader.result() for reader in readers] == [{True}] * 3
 
 
-def test_overdue_routes_do_not_wait_and_are_not_reported(server):
-    node = server(config=NO_HISTORY)  # every change is then overdue
+def test_late_routes_wait_for_a_limited_time_and_are_not_reported(server):
+    node = server(config=NO_HISTORY)  # every change is then late
     route_to(node, "blue")
     running = poll(node, "routes")
     route_to(node, "green")
-    overdue = poll(node, "routes", running)
+    waiting = poll(node, "routes", running)
+    assert waiting["resources"] == []
+    assert poll(node, "routes", waiting)["resources"][0]["validate_clusters"]
+    prefix, start_s = waiting["version_info"].rsplit("-", 1)
+    overdue = poll(node, "routes", {"version_info": f"{prefix}-{int(start_s) - 15}"})
     assert "validate_clusters" not in overdue["resources"][0]
     assert poll(node, "routes", overdue)["resources"][0]["validate_clusters"]
     assert node.get("/v1/routes/gateways") == []

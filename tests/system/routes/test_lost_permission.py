@@ -135,6 +135,9 @@ def test_running_envoy_keeps_lost_clusters_and_updates_the_rest(node, kind):
     node.put("/v1/catalog/register", {"Node": "shop", "Address": "10.0.0.2", "Service": service})
     readable = {"shop..secret@rollcall"} if kind == "node" else set()
     assert placeholders() == {"shop@rollcall"} | readable
+    late = {"version_info": "2-waiting-1"}
+    routes = node.request("POST", "/v3/discovery:routes", late, token=grant.secret)
+    assert "validate_clusters" in routes.text if kind == "node" else routes.status == 403
     grant.update("policy")
     assert "cluster_type" not in poll(running).text
 
