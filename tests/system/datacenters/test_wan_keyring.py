@@ -73,6 +73,7 @@ def test_a_step_skips_a_failed_server_and_reports_a_partial_change(server, clust
     assert "applied on 2 of 3 servers of dc2" in others[0].output("keyring", *ROTATION[1], status=1)
     assert set(first.get("/v1/operator/keyring?local-only=true")[0]["PrimaryKeys"]) == {KEY}
     until("the return", lambda: has_alive(others[2], 3))
+    wait_federated(first, *others)
     for step in ROTATION:
         others[2].output("keyring", *step)
     assert own_keys(first) == own_keys(others[2]) == {NEW_KEY}
