@@ -150,7 +150,7 @@ $(eval $(call variant,clang,$(CLANG),-O0 -g1))
 COVERAGE_FLAGS := -O0 -g1 -fprofile-instr-generate -fcoverage-mapping -fprofile-update=atomic -mllvm -runtime-counter-relocation \
                   -Qunused-arguments
 $(eval $(call variant,coverage,$(CLANG),$(COVERAGE_FLAGS)))
-$(B)/asan/tests/unit/%.o: LAST_CFLAGS := $(UNOPTIMIZED)
+$(B)/asan/tests/unit/%.o: LAST_CFLAGS += $(UNOPTIMIZED)
 # The tests start this program thousands of times. As a PIE, it has 450,000 relocations.
 $(B)/asan/rollcall: LAST_LDFLAGS := -no-pie
 # Those of finished objects, as another make may be writing the others.

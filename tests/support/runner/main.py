@@ -121,7 +121,7 @@ def main():
         # These two settings shorten the start of pytest.
         PYTHONPYCACHEPREFIX=os.path.abspath("build/pycache"),
         PYTEST_DISABLE_PLUGIN_AUTOLOAD="1",
-        ASAN_OPTIONS="detect_leaks=1:abort_on_error=0",
+        ASAN_OPTIONS="detect_leaks=1:abort_on_error=0:handle_sigill=1",
         UBSAN_OPTIONS="print_stacktrace=1",
     )
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
