@@ -16,11 +16,12 @@ from tests.support.runner.suites import (
     LONG,
     QUICK,
     all_suites,
+    select,
     tree_variables,
 )
 
 SUMMARY_LINES = 20
-TREES = ("asan", "debug", "clang", "coverage", "static")
+TREES = ("asan", "debug", "obj", "clang", "coverage", "static")
 # The CPU time of `make test` and `make test-ci` from a clean checkout, by their arguments.
 BUDGETS_S = {(QUICK,): 400, (QUICK, CI): 2000}
 
@@ -50,7 +51,7 @@ def parse_arguments():
             parts = ", ".join(sorted({suite.part for suite in suites if suite.part}))
             hint = f"the parts are {parts}" if name.startswith(f"{LONG}-") else "--list shows them"
             parser.error(f"no level, part, folder or suite is named {name}; {hint}")
-    return args, [suite for suite in suites if any(map(suite.selected_by, args.names))]
+    return args, list(select(suites, args.names))
 
 
 def print_failures(verdicts):

@@ -6,7 +6,7 @@ level, to an area (the word before the first "-" of its name) and to a group, su
 """
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from fnmatch import fnmatchcase
 from pathlib import Path
 
@@ -35,7 +35,35 @@ PARTS = {
     "debian": "debian-*",
     "servers": "*",
 }
-SEEDS_PART = "seeds"  # the suites of the lower levels that read SEED
+SEEDS_PART = "seeds"  # the suites of the lower levels that read SEED, and LARGE_SUITES
+
+# These suites of the ci level move much data or start many processes. `make test-ci` runs them on
+# the optimized program, and the long level under the sanitizers. Do not add a suite whose purpose
+# is to find memory errors, such as one that sends malformed input.
+LARGE_SUITES = {
+    "acl-acl_visibility",
+    "acl-permission_sweeps",
+    "acl-token_model",
+    "api-incremental_reads",
+    "cli-cli_text",
+    "client_agents-paths",
+    "client_agents-shared_tunnels-ci",
+    "consistency-random_writes",
+    "datacenters-wan_membership",
+    "debian-mixed_versions",
+    "debian-rollback",
+    "gateways-routing",
+    "health-failover",
+    "health-roaming",
+    "history-events",
+    "history-feed",
+    "history-purge",
+    "history-reads",
+    "history-undo",
+    "migration-take_over",
+    "routes-sync_kong",
+    "snapshots-transfer",
+}
 
 # The make targets of each build. Builds run one at a time, in this order.
 BUILDS = {
@@ -80,7 +108,8 @@ class Suite:
     def part(self):
         """The part of `make test-long` that runs the suite, or an empty string."""
         if self.level != LONG:
-            return SEEDS_PART if self.seeded and self.deterministic else ""
+            repeated = self.seeded or self.name in LARGE_SUITES
+            return SEEDS_PART if repeated and self.deterministic else ""
         return next(
             part
             for part, patterns in PARTS.items()
@@ -237,3 +266,13 @@ def all_suites():
     return sorted(
         suites, key=lambda s: SLOWEST.index(s.name) if s.name in SLOWEST else len(SLOWEST)
     )
+
+
+def select(suites, words):
+    """Yield the selected suites. A large suite has no sanitizers if only its level selects it."""
+    for suite in suites:
+        matches = set(filter(suite.selected_by, words))
+        if matches == {CI} and suite.name in LARGE_SUITES:
+            yield replace(suite, command=suite.command.replace("{tree}/rollcall", "{bin}"))
+        elif matches:
+            yield suite

@@ -12,6 +12,7 @@ from tests.support.runner.suites import (
     CI,
     CI_UNIT_TESTS,
     EXTRA,
+    LARGE_SUITES,
     LONG,
     PARTS,
     QUICK,
@@ -21,6 +22,7 @@ from tests.support.runner.suites import (
     Suite,
     all_suites,
     pytest_levels,
+    select,
 )
 
 PASS = "echo '1 passed, 0 failed'"
@@ -174,6 +176,18 @@ def test_documented_parts_cover_the_long_level(monkeypatch):
         assert names and f"| `{part}` |" in Path("tests/README.md").read_text(), part
         covered += names
     assert sorted(covered) == sorted(suite.name for suite in suites if suite.selected_by(LONG))
+
+
+def test_large_suites_lack_the_sanitizers_only_in_the_ci_level(monkeypatch):
+    monkeypatch.chdir(ROOT)
+    suites = all_suites()
+
+    def using(program, *words):
+        return {s.name for s in select(suites, words) if f"--rollcall={program}" in s.command}
+
+    assert using("{bin}", QUICK, CI) == {*LARGE_SUITES, "conformance-optimized"}
+    for words in ([f"{LONG}-{SEEDS_PART}"], [CI, LONG], LARGE_SUITES):
+        assert using("{tree}", *words) >= LARGE_SUITES
 
 
 @pytest.mark.parametrize(
