@@ -135,11 +135,18 @@ TSAN_UNIT_TESTS = {
 }
 # These unit tests take too long for the quick level.
 CI_UNIT_TESTS = {
+    "test_client_tls",
+    "test_dns_sizes",
+    "test_dns_updates",
     "test_healthcheck_sim",
     "test_liveness_simulation",
+    "test_local_model",
     "test_raft_cluster",
     "test_raft_log_reuse",
+    "test_registry_changelog_property",
+    "test_registry_cuts",
     "test_registry_gc",
+    "test_registry_recent",
     "test_registry_restore",
 }
 SIM = "nice env SIM={sim} tests/sim/run"

@@ -16,7 +16,7 @@ from tests.system.routes.fake_apisix import FakeApisix, error
 from tests.system.routes.syncer import Syncer
 from tests.system.routes.watcher import wait_state
 
-pytestmark = pytest.mark.parallel(4)
+pytestmark = [pytest.mark.ci, pytest.mark.parallel(4)]
 
 UNCHANGED = "0 created, 0 updated, 0 deleted.\n"
 WEB = {"open": "/web/*", "admin": "/web/admin/* auth=required"}
