@@ -150,7 +150,7 @@ $(eval $(call variant,clang,$(CLANG),-O0 -g1))
 COVERAGE_FLAGS := -O0 -g1 -fprofile-instr-generate -fcoverage-mapping -fprofile-update=atomic -mllvm -runtime-counter-relocation \
                   -Qunused-arguments
 $(eval $(call variant,coverage,$(CLANG),$(COVERAGE_FLAGS)))
-$(B)/asan/tests/unit/%.o: LAST_CFLAGS += $(UNOPTIMIZED)
+$(B)/asan/tests/unit/%.o $(B)/obj/tests/unit/%.o: LAST_CFLAGS += $(UNOPTIMIZED) -U_FORTIFY_SOURCE
 # The tests start this program thousands of times. As a PIE, it has 450,000 relocations.
 $(B)/asan/rollcall: LAST_LDFLAGS := -no-pie
 # Those of finished objects, as another make may be writing the others.
@@ -216,8 +216,9 @@ demo: all client
 ## make test-ci         run those tests under the sanitizers, with real gateways, chaos and other releases
 ## make test-long       run the slow suites; PART=chaos selects one of the parts in tests/README.md
 .PHONY: test test-ci test-long
+TEST_TREE ?= debug
 test: quick-deps
-	@tests/run --tree=debug quick
+	@tests/run --tree=$(TEST_TREE) quick
 test-ci: quick-deps
 	@tests/run quick ci
 test-long: quick-deps

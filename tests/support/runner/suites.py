@@ -157,12 +157,6 @@ SUITES = [
     Suite("sim-quick", QUICK, f"{SIM} 200", ("sim",)),
     Suite("sim-ci", CI, f"{SIM} 800 201", ("sim",)),
     Suite("sim-long", LONG, f"{SIM} 5000 1001", ("sim",)),
-    Suite(
-        "conformance-optimized",
-        CI,
-        PYTEST + " --rollcall={bin} --level=quick tests/interop/conformance/test_transcripts.py",
-        ("release",),
-    ),
     Suite("fuzz-new_inputs", LONG, "nice tests/fuzz/run build/fuzz/tests/fuzz 5", ("fuzz",)),
     # clang's default of 225,000 states takes three times as long for 0.2% more basic blocks.
     Suite("analyzer", LONG, "make lint ANALYZER_STATES=75000", output="status", exclusive=True),
@@ -176,7 +170,6 @@ SLOWEST = [
     "migration-federated",
     "chaos-random_faults-long",
     "chaos-random_faults",
-    "conformance-optimized",
     "conformance-transcripts",
     "gateways-routing",
     "docs-pages",

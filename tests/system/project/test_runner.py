@@ -185,7 +185,7 @@ def test_large_suites_lack_the_sanitizers_only_in_the_ci_level(monkeypatch):
     def using(program, *words):
         return {s.name for s in select(suites, words) if f"--rollcall={program}" in s.command}
 
-    assert using("{bin}", QUICK, CI) == {*LARGE_SUITES, "conformance-optimized"}
+    assert using("{bin}", QUICK, CI) == LARGE_SUITES
     for words in ([f"{LONG}-{SEEDS_PART}"], [CI, LONG], LARGE_SUITES):
         assert using("{tree}", *words) >= LARGE_SUITES
 
