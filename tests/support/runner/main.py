@@ -51,7 +51,7 @@ def parse_arguments():
             parts = ", ".join(sorted({suite.part for suite in suites if suite.part}))
             hint = f"the parts are {parts}" if name.startswith(f"{LONG}-") else "--list shows them"
             parser.error(f"no level, part, folder or suite is named {name}; {hint}")
-    return args, list(select(suites, args.names))
+    return args, list(select(suites, args.names, args.tree))
 
 
 def print_failures(verdicts):

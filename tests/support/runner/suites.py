@@ -36,34 +36,8 @@ PARTS = {
     "servers": "*",
 }
 SEEDS_PART = "seeds"  # the suites of the lower levels that read SEED, and LARGE_SUITES
-
-# These suites of the ci level move much data or start many processes. `make test-ci` runs them on
-# the optimized program, and the long level under the sanitizers. Do not add a suite whose purpose
-# is to find memory errors, such as one that sends malformed input.
-LARGE_SUITES = {
-    "acl-acl_visibility",
-    "acl-permission_sweeps",
-    "acl-token_model",
-    "api-incremental_reads",
-    "cli-cli_text",
-    "client_agents-paths",
-    "client_agents-shared_tunnels-ci",
-    "consistency-random_writes",
-    "datacenters-wan_membership",
-    "debian-mixed_versions",
-    "debian-rollback",
-    "gateways-routing",
-    "health-failover",
-    "health-roaming",
-    "history-events",
-    "history-feed",
-    "history-purge",
-    "history-reads",
-    "history-undo",
-    "migration-take_over",
-    "routes-sync_kong",
-    "snapshots-transfer",
-}
+LARGE_LIST = Path(__file__).parents[2] / "large-suites.txt"
+LARGE_SUITES = set(re.findall(r"^\w\S*", LARGE_LIST.read_text(), re.MULTILINE))
 
 # The make targets of each build. Builds run one at a time, in this order.
 BUILDS = {
@@ -72,6 +46,7 @@ BUILDS = {
     "client": "client build/client-worker",
     "tools": "build/rollcall build/bench-load build/dns-flood build/light-agents",
     "unit": "unit-bins UNIT_TREE={tree_name}",
+    "optimized-unit": f"unit-bins UNIT_TREE=obj TEST='{' '.join(sorted(LARGE_SUITES))}'",
     "sim": "{sim}",
     "replay": "replay-bins UNIT_TREE={tree_name}",
     "previous": "previous-release",
@@ -268,11 +243,17 @@ def all_suites():
     )
 
 
-def select(suites, words):
-    """Yield the selected suites. A large suite has no sanitizers if only its level selects it."""
+def select(suites, words, tree):
+    """Yield the selected suites. In `make test-ci`, the large suites have no sanitizers.
+
+    That command omits the large suites of the quick level, because `make test` runs them.
+    """
+    is_test_ci = tree == "asan" and set(words) == {QUICK, CI}
     for suite in suites:
-        matches = set(filter(suite.selected_by, words))
-        if matches == {CI} and suite.name in LARGE_SUITES:
-            yield replace(suite, command=suite.command.replace("{tree}/rollcall", "{bin}"))
-        elif matches:
+        if not any(map(suite.selected_by, words)):
+            continue
+        if not is_test_ci or suite.name not in LARGE_SUITES:
             yield suite
+        elif suite.level == CI:
+            command = suite.command.replace("{tree}", "build/obj")
+            yield replace(suite, command=command, builds=(*suite.builds, "optimized-unit"))

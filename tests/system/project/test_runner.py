@@ -181,13 +181,17 @@ def test_documented_parts_cover_the_long_level(monkeypatch):
 def test_large_suites_lack_the_sanitizers_only_in_the_ci_level(monkeypatch):
     monkeypatch.chdir(ROOT)
     suites = all_suites()
+    lower = {suite for suite in suites if suite.deterministic}
+    large = {suite for suite in lower if suite.name in LARGE_SUITES}
+    assert {suite.name for suite in large} == LARGE_SUITES
 
-    def using(program, *words):
-        return {s.name for s in select(suites, words) if f"--rollcall={program}" in s.command}
-
-    assert using("{bin}", QUICK, CI) == LARGE_SUITES
-    for words in ([f"{LONG}-{SEEDS_PART}"], [CI, LONG], LARGE_SUITES):
-        assert using("{tree}", *words) >= LARGE_SUITES
+    in_ci = set(select(suites, [QUICK, CI], "asan"))
+    assert lower - in_ci == large
+    optimized = {suite.name for suite in in_ci if "build/obj/" in suite.command}
+    assert optimized == {suite.name for suite in large if suite.level == CI}
+    assert set(select(suites, [QUICK, CI], "static")) == lower
+    for words in ([f"{LONG}-{SEEDS_PART}"], [QUICK, CI, LONG], LARGE_SUITES):
+        assert set(select(suites, words, "asan")) >= large
 
 
 @pytest.mark.parametrize(
