@@ -213,14 +213,14 @@ demo: all client
 	@deploy/demo $(B)
 
 ## make test            run the unit tests and the quick system tests (at most 5 minutes on 2 cores)
-## make test-ci         run those tests under the sanitizers, with real gateways, chaos and other releases
+## make test-ci         repeat most of them under the sanitizers; add real gateways, chaos and other releases
 ## make test-long       run the slow suites; PART=chaos selects one of the parts in tests/README.md
 .PHONY: test test-ci test-long
 TEST_TREE ?= debug
 test: quick-deps
 	@tests/run --tree=$(TEST_TREE) quick
 test-ci: quick-deps
-	@tests/run quick ci
+	@tests/run --optimize-large quick ci
 test-long: quick-deps
 	@tests/run $(or $(PART:%=long-%),long)
 

@@ -16,14 +16,14 @@ from tests.support.runner.suites import (
     LONG,
     QUICK,
     all_suites,
-    select,
+    optimize_large,
     tree_variables,
 )
 
 SUMMARY_LINES = 20
 TREES = ("asan", "debug", "obj", "clang", "coverage", "static")
-# The CPU time of `make test` and `make test-ci` from a clean checkout, by their arguments.
-BUDGETS_S = {(QUICK,): 400, (QUICK, CI): 2000}
+# The CPU time of `make test` and `make test-ci` from a clean checkout, by build and levels.
+BUDGETS_S = {("debug", QUICK): 400, ("asan", QUICK, CI): 2000}
 
 
 def parse_arguments():
@@ -41,6 +41,12 @@ def parse_arguments():
     parser.add_argument("-l", "--list", action="store_true", help="list the suites and exit")
     parser.add_argument("-v", "--verbose", action="store_true", help="print the log of each suite")
     parser.add_argument("--tree", default="asan", choices=TREES, help="the build (default: asan)")
+    parser.add_argument(
+        "--optimize-large",
+        action="store_true",
+        help="run the suites of tests/large-suites.txt on the optimized build, and omit those of "
+        "the quick level",
+    )
     args = parser.parse_args()
     args.names = args.names or ([QUICK, CI, LONG, EXTRA] if args.list else [QUICK])
     suites = all_suites()
@@ -51,7 +57,8 @@ def parse_arguments():
             parts = ", ".join(sorted({suite.part for suite in suites if suite.part}))
             hint = f"the parts are {parts}" if name.startswith(f"{LONG}-") else "--list shows them"
             parser.error(f"no level, part, folder or suite is named {name}; {hint}")
-    return args, list(select(suites, args.names, args.tree))
+    selected = [suite for suite in suites if any(map(suite.selected_by, args.names))]
+    return args, list(optimize_large(selected)) if args.optimize_large else selected
 
 
 def print_failures(verdicts):
@@ -133,7 +140,7 @@ def main():
     except KeyboardInterrupt:
         print("interrupted; the suites that were running are reported as failed")
         return 128 + signal.SIGINT
-    print_costs(run, BUDGETS_S.get(tuple(args.names)))
+    print_costs(run, BUDGETS_S.get((args.tree, *args.names)))
     return print_summary(run, seed, time.monotonic() - start)
 
 

@@ -243,16 +243,13 @@ def all_suites():
     )
 
 
-def select(suites, words, tree):
-    """Yield the selected suites. In `make test-ci`, the large suites have no sanitizers.
+def optimize_large(suites):
+    """Yield the suites for `make test-ci`, in which the large suites have no sanitizers.
 
-    That command omits the large suites of the quick level, because `make test` runs them.
+    The large suites of the quick level are omitted, because `make test` runs them.
     """
-    is_test_ci = tree == "asan" and set(words) == {QUICK, CI}
     for suite in suites:
-        if not any(map(suite.selected_by, words)):
-            continue
-        if not is_test_ci or suite.name not in LARGE_SUITES:
+        if suite.name not in LARGE_SUITES:
             yield suite
         elif suite.level == CI:
             command = suite.command.replace("{tree}", "build/obj")

@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.harness import ROOT
 from tests.support.runner import execution, load, verdict
-from tests.support.runner.main import choose_seed, print_summary
+from tests.support.runner.main import choose_seed, parse_arguments, print_summary
 from tests.support.runner.suites import (
     CI,
     CI_UNIT_TESTS,
@@ -22,7 +22,6 @@ from tests.support.runner.suites import (
     Suite,
     all_suites,
     pytest_levels,
-    select,
 )
 
 PASS = "echo '1 passed, 0 failed'"
@@ -179,19 +178,21 @@ def test_documented_parts_cover_the_long_level(monkeypatch):
 
 
 def test_large_suites_lack_the_sanitizers_only_in_the_ci_level(monkeypatch):
+    def selected(*arguments):
+        monkeypatch.setattr("sys.argv", ["tests/run", *arguments])
+        return set(parse_arguments()[1])
+
     monkeypatch.chdir(ROOT)
-    suites = all_suites()
-    lower = {suite for suite in suites if suite.deterministic}
+    lower = {suite for suite in all_suites() if suite.deterministic}
     large = {suite for suite in lower if suite.name in LARGE_SUITES}
     assert {suite.name for suite in large} == LARGE_SUITES
 
-    in_ci = set(select(suites, [QUICK, CI], "asan"))
+    in_ci = selected("--optimize-large", QUICK, CI)
     assert lower - in_ci == large
     optimized = {suite.name for suite in in_ci if "build/obj/" in suite.command}
     assert optimized == {suite.name for suite in large if suite.level == CI}
-    assert set(select(suites, [QUICK, CI], "static")) == lower
-    for words in ([f"{LONG}-{SEEDS_PART}"], [QUICK, CI, LONG], LARGE_SUITES):
-        assert set(select(suites, words, "asan")) >= large
+    assert selected(QUICK, CI) == lower
+    assert selected(f"{LONG}-{SEEDS_PART}") >= large
 
 
 @pytest.mark.parametrize(
