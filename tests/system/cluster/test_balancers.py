@@ -105,10 +105,17 @@ def test_commands_leave_a_failed_server(network, servers, tmp_path, fault, name)
 
 def test_servers_without_a_leader_are_used_only_as_a_fallback(network, servers):
     lone, other = servers.followers()
+    body = {"Name": "down", "Address": CLIENT, "Check": {"TTL": "1h"}}
+    lone.put("/v1/agent/service/register", body)
     network.isolate(lone)
     until("the partition to be noticed", lambda: readiness(lone)[2] == 503)
     until("the balancers to avoid the server", lambda: all_succeed("PUT", "/v1/kv/a"))
     assert all_succeed("GET", "/v1/kv/a?stale")  # the partitioned server lacks this key
+
+    # The 503 for a critical instance must not count as a failure of the servers.
+    for name in PORTS:
+        assert send(name, "GET", "/v1/agent/health/service/id/down")[0] == 503
+    assert all_succeed("GET", "/v1/kv/a?stale")
 
     network.isolate(other)
     until("no leader", lambda: all(readiness(node)[1:] == [503, 503] for node in servers))
