@@ -208,7 +208,7 @@ bool owned_may_have_moved(struct api_req *r, struct slice node);
  * through other servers; until then another host's instance may be taken for it. False: it has. */
 bool owned_behind(struct api_req *r, api_call_fn then);
 /* What was found is another host's, and the store may not have the caller's own yet: true, @then
- * runs when it has caught up, or at once without a leader. */
+ * runs after api_try_fresh(). */
 bool owned_of_another(struct api_req *r, api_call_fn then);
 /* It was not found: true, @then runs (by api_await_fresh()) when the store has caught up. False:
  * the store was fresh, or only this node counts. */
@@ -221,8 +221,7 @@ bool owned_moved(struct api_req *r, api_call_fn then);
 
 /* Is the caller a host that has lists of its own? */
 bool own_is_by_host(struct api_req *r);
-/* Then its list is not here yet, maybe: true, @then runs when it is, or at once without a leader.
- */
+/* Returns true if the caller's list may be outdated. @then then runs after api_try_fresh(). */
 bool own_behind(struct api_req *r, api_call_fn then);
 /* The services that the caller finds in its agent's lists; reg_iter_end(&own->it) ends it. */
 struct own_services {

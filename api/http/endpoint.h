@@ -480,8 +480,8 @@ bool api_suspend_for_thread(struct api_req *r,
 /* Waits until the store has all writes that were committed before this call. Without a leader, it
  * responds with 500. @consistent selects the mode of ?consistent. */
 void api_await_fresh(struct api_req *r, bool consistent, api_call_fn then);
-/* Works like api_await_fresh(), but uses the store as it is if there is no leader or too many
- * requests wait. */
+/* Works like api_await_fresh(), but uses the store as it is if no leader is elected in time or
+ * too many requests wait. */
 void api_try_fresh(struct api_req *r, api_call_fn then);
 /* Works like api_await_fresh() in the mode of ?stale, ?consistent and ?max_stale, and responds with
  * 400 if they are invalid. api_consistency() then returns the mode. */
@@ -636,7 +636,7 @@ enum api_endpoint_flags {
     API_SHORT_BODY = 65536, /* the body has at most 512 KiB, as for Consul's registrations */
     API_PRESENT = 131072,   /* a read with API_META that has no history, and rejects ?at= */
     /* A read without API_META of data that another server may have written. It passes the read
-     * barrier if there is a leader. */
+     * barrier if a leader is known or expected. */
     API_CLUSTER_OWNED = 262144,
     /* An agent's list. With lists_by_host, it acts as API_CLUSTER_OWNED and API_BY_CLIENT. */
     API_BY_HOST = 524288,

@@ -348,19 +348,22 @@ static void on_read_barrier_tried(struct request *r, int status)
     read_answer_or_park(r);
 }
 
-/* A read that needs no leader: true, it waits for one who is there. */
+/* Returns true if @r, which also works without a leader, now waits at the read barrier. */
 static bool read_tries_barrier(struct request *r)
 {
-    static const struct wait_type type = {
-        .resume = on_read_barrier_tried, .cancel = request_dequeue, .reauthorize = true};
+    static const struct wait_type type = {.resume = on_read_barrier_tried,
+                                          .cancel = request_dequeue,
+                                          .reauthorize = true,
+                                          .ends_without_leader = true};
     struct api_loop *a = r->loop;
     const bool owned = read_has(r, API_CLUSTER_OWNED) && a->server->cluster_owned;
     /* The leader settles whether an index above the store's is from this cluster. */
     const bool ahead = r->read.index != 0 && loop_moment(a)->last_contact_ms < REG_STALL_MS &&
                        read_index_origin(r, r->read.index) == READ_INDEX_AHEAD;
     const bool events = read_has(r, API_UNORDERED) && !r->read.consistent;
-    return (owned || ahead || events) && loop_moment(a)->known_leader &&
-           !read_barrier_open(a, false) && read_barrier_try(r, false, &type) == 0;
+    const bool tries =
+        owned ? read_barrier_expects_leader(a) : (ahead || events) && loop_moment(a)->known_leader;
+    return tries && !read_barrier_open(a, false) && read_barrier_try(r, false, &type) == 0;
 }
 
 static void read_pass_barrier(struct request *r)

@@ -17,6 +17,13 @@ bool read_barrier_filled(struct api_loop *a)
     return port == NULL || a->server->client != NULL || port->filled(port);
 }
 
+bool read_barrier_expects_leader(struct api_loop *a)
+{
+    return loop_moment(a)->known_leader ||
+           (a->server->client == NULL &&
+            reg_proposer_status(a->server->proposer).contact.state != REG_CONTACT_LOST);
+}
+
 /* A client agent's own endpoints work without the servers, with the tokens that it has cached. */
 static bool read_barrier_is_optional(const struct request *r)
 {
@@ -92,8 +99,11 @@ void read_barrier_wait(struct request *r, bool consistent, const struct wait_typ
 void read_barrier_tick(struct request *r)
 {
     const struct api_server *server = r->pub.server;
-    if (r->wait.is_at_barrier && server->client == NULL &&
-        uv_now(r->loop->uv) - r->wait.began_ms >= reg_hold_limit_ms(server->hold_ms)) {
+    if (!r->wait.is_at_barrier || server->client != NULL) {
+        return;
+    }
+    if (uv_now(r->loop->uv) - r->wait.began_ms >= reg_hold_limit_ms(server->hold_ms) ||
+        (r->wait.type->ends_without_leader && !read_barrier_expects_leader(r->loop))) {
         request_wake(r, E_NOTLEADER);
     }
 }
@@ -146,11 +156,14 @@ void api_await_fresh(struct api_req *r, bool consistent, api_call_fn then)
 
 void api_try_fresh(struct api_req *r, api_call_fn then)
 {
-    static const struct wait_type type = {
-        .resume = request_continue_call, .cancel = request_dequeue, .reauthorize = true};
+    static const struct wait_type type = {.resume = request_continue_call,
+                                          .cancel = request_dequeue,
+                                          .reauthorize = true,
+                                          .ends_without_leader = true};
     struct request *request = request_of(r);
     request->then.call = then;
-    if (!loop_moment(request->loop)->known_leader || read_barrier_try(request, false, &type) != 0) {
+    if (!read_barrier_expects_leader(request->loop) ||
+        read_barrier_try(request, false, &type) != 0) {
         then(r);
     }
 }

@@ -19,6 +19,8 @@ void read_barrier_init(struct api_loop *a);
 bool read_barrier_open(struct api_loop *a, bool consistent);
 /* Returns false if the server has no state yet, and therefore cannot serve stale reads. */
 bool read_barrier_filled(struct api_loop *a);
+/* Returns true if a leader is known, or if this server has only just started or lost its leader. */
+bool read_barrier_expects_leader(struct api_loop *a);
 
 /* Queues @r with @type (request_enqueue()). It resumes with 0 when the store is current, or with an
  * error if no leader can be reached. Returns 0, or an error if @r cannot wait: E_FULL if too many

@@ -25,6 +25,8 @@ struct wait_type {
     void (*abandon)(struct request *r);
     bool reauthorize;  /* The token is checked again before `resume`. */
     bool needs_client; /* `resume` is skipped if the client has disconnected. */
+    /* At the read barrier, the wait ends once read_barrier_expects_leader() is false. */
+    bool ends_without_leader;
 };
 
 void request_wait(struct request *r, const struct wait_type *type);

@@ -642,14 +642,28 @@ static void drop_two(void)
     (void)test_deregister(&w.api.store, "two", "w", "");
 }
 
+static void report_lost_contact(struct reg_proposer *self, struct reg_proposer_status *out)
+{
+    (void)self;
+    out->contact.state = REG_CONTACT_LOST;
+}
+
 /* Another server took its registration, or its end, a moment ago. */
 static void a_host_reads_what_it_wrote_elsewhere(void **state)
 {
     (void)state;
     assert_int_equal(ask_before("10.1.0.1", "GET /v1/agent/service/w", put_two), 200);
     assert_int_equal(ask_before("10.1.0.1", "GET /v1/agent/service/w", drop_two), 404);
+
+    w.api.known_leader = false; /* during an election */
+    w.api.server.lists_by_host = true;
+    w.api.loop->moment.at_ms = UINT64_MAX;
+    assert_int_equal(ask_before("10.1.0.1", "GET /v1/agent/checks", put_two), 200);
+    assert_non_null(strstr(w.client.body.p, "alive"));
+    assert_int_equal(ask_before("10.1.0.1", "GET /v1/agent/service/w", drop_two), 404);
+
+    w.api.proposer.status = report_lost_contact;
     w.api.open[0] = false;
-    w.api.known_leader = false;
     put("two");
     assert_int_equal(ask_from("10.1.0.1", "GET /v1/agent/service/w"), 200);
 }
