@@ -107,6 +107,8 @@ def test_servers_without_a_leader_are_used_only_as_a_fallback(network, servers):
     lone, other = servers.followers()
     body = {"Name": "down", "Address": CLIENT, "Check": {"TTL": "1h"}}
     lone.put("/v1/agent/service/register", body)
+    lone.put("/v1/agent/service/register", {"Name": "up", "Address": CLIENT})
+    health = "/v1/agent/health/service/id/"
     network.isolate(lone)
     until("the partition to be noticed", lambda: readiness(lone)[2] == 503)
     until("the balancers to avoid the server", lambda: all_succeed("PUT", "/v1/kv/a"))
@@ -114,13 +116,23 @@ def test_servers_without_a_leader_are_used_only_as_a_fallback(network, servers):
 
     # The 503 for a critical instance must not count as a failure of the servers.
     for name in PORTS:
-        assert send(name, "GET", "/v1/agent/health/service/id/down")[0] == 503
+        assert send(name, "GET", health + "down")[0] == 503
     assert all_succeed("GET", "/v1/kv/a?stale")
+
+    # The partitioned server lacks this instance. nginx tries that server again after 5 s.
+    def instance_is_critical():
+        for name in PORTS:
+            status, text = send(name, "GET", health + "late")
+            assert status == 503 and b'"critical"' in text, f"{name}: {status} {text!r}"
+
+    other.put("/v1/agent/service/register", body | {"Name": "late"})
+    repeat(7, instance_is_critical)
 
     network.isolate(other)
     until("no leader", lambda: all(readiness(node)[1:] == [503, 503] for node in servers))
     until("stale reads", lambda: all_succeed("GET", "/v1/catalog/nodes?stale"))
     assert all_succeed("GET", "/v1/catalog/nodes?stale&index=1")
+    assert all_succeed("GET", health + "up")
     for name in PORTS:
         until(
             "a refused heartbeat",
