@@ -24,7 +24,8 @@ from tests.support.programs import require
 from tests.system.cli.background import background_command
 from tests.system.kubernetes.sync import RULES, SELECTED, Sync, instances, status
 
-pytestmark = [pytest.mark.long, pytest.mark.downloads, pytest.mark.release]
+# kube-apiserver exits if its start takes a minute, as it can beside other control planes.
+pytestmark = [pytest.mark.long, pytest.mark.downloads, pytest.mark.release, pytest.mark.exclusive]
 
 DEPLOYMENTS = "/apis/apps/v1/namespaces/shop/deployments"
 SHUTDOWN_S = 10  # the preStop pause that the guide recommends

@@ -9,7 +9,7 @@ from tests.packaging.kubernetes.cluster import CHART, LEADER, TIMEOUT_S
 from tests.support.harness import ROOT, until
 from tests.support.pki import Pki
 
-pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.parallel(2)]
+pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.parallel(2), pytest.mark.exclusive]
 
 BOTH_HELMS = pytest.mark.parametrize("kube", [3, 4], indirect=True, ids=["helm3", "helm4"])
 AGENTS = {"client": {"enabled": True, "config": {"log_level": "info"}}}
