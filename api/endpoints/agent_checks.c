@@ -289,7 +289,7 @@ static void on_set(struct api_req *r, struct reg_probe_req *q)
     if (report->taken) {
         if (!report->needs_barrier || !may_repeat) {
             reply_set(r, report);
-        } else if (!owned_of_another(r, set_status)) {
+        } else if (!r->is_other_host || !owned_try_fresh(r, set_status)) {
             api_await_fresh(r, false, set_status);
         }
     } else if (gone && may_repeat && owned_moved(r, set_status)) {

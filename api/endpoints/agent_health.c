@@ -136,13 +136,15 @@ static void on_live_id(struct api_req *r, struct reg_probe_req *live)
         v = render_one(r, live, &s, &j);
     }
     reg_read_end(r->reader);
+    /* Another server may have registered, changed or removed a cluster-owned instance. */
+    if ((!found || s.origin == REG_ORIGIN_CLUSTER) && owned_try_fresh(r, agent_health_by_id)) {
+        return;
+    }
     if (denial != NULL) {
         api_reply_denied(r, denial);
-    } else if (found && owned_of_another(r, agent_health_by_id)) {
-        return;
     } else if (found) {
         reply(r, verdicts[v].code, verdicts[v].text, buf_slice(b));
-    } else if (!owned_not_found(r, agent_health_by_id)) {
+    } else {
         reply_unknown_id(r);
     }
 }

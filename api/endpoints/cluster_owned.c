@@ -448,9 +448,9 @@ bool owned_behind(struct api_req *r, api_call_fn then)
     return r->repeats == 0 && !api_is_fresh(r) && look(r, 1, then);
 }
 
-bool owned_of_another(struct api_req *r, api_call_fn then)
+bool owned_try_fresh(struct api_req *r, api_call_fn then)
 {
-    bool unsure = r->is_other_host && r->repeats == 0 && !api_is_fresh(r);
+    bool unsure = r->server->cluster_owned && r->repeats == 0 && !api_is_fresh(r);
     if (unsure) {
         r->repeats++;
         api_try_fresh(r, then);

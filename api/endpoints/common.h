@@ -207,9 +207,8 @@ bool owned_may_have_moved(struct api_req *r, struct slice node);
 /* Before a change: true, @then runs when this store has all that the caller's host registered
  * through other servers; until then another host's instance may be taken for it. False: it has. */
 bool owned_behind(struct api_req *r, api_call_fn then);
-/* What was found is another host's, and the store may not have the caller's own yet: true, @then
- * runs after api_try_fresh(). */
-bool owned_of_another(struct api_req *r, api_call_fn then);
+/* Like owned_behind(), but uses api_try_fresh(), so @then also runs without a leader. */
+bool owned_try_fresh(struct api_req *r, api_call_fn then);
 /* It was not found: true, @then runs (by api_await_fresh()) when the store has caught up. False:
  * the store was fresh, or only this node counts. */
 bool owned_not_found(struct api_req *r, api_call_fn then);

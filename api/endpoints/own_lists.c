@@ -17,12 +17,7 @@ bool own_is_by_host(struct api_req *r)
 
 bool own_behind(struct api_req *r, api_call_fn then)
 {
-    if (r->repeats > 0 || !own_is_by_host(r) || api_is_fresh(r)) {
-        return false;
-    }
-    r->repeats++;
-    api_try_fresh(r, then);
-    return true;
+    return own_is_by_host(r) && owned_try_fresh(r, then);
 }
 
 void own_services(struct api_req *r, struct own_services *own)

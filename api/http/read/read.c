@@ -345,7 +345,9 @@ static void on_read_barrier_failed(struct request *r, int status)
 static void on_read_barrier_tried(struct request *r, int status)
 {
     r->read.caught_up = status == 0; /* otherwise the store is as fresh as it can be */
-    read_answer_or_park(r);
+    if (status == 0 || read_barrier_enforce_leader(r)) {
+        read_answer_or_park(r);
+    }
 }
 
 /* Returns true if @r, which also works without a leader, now waits at the read barrier. */

@@ -127,6 +127,18 @@ void read_barrier_refuse(struct request *r, int status)
     }
 }
 
+bool read_barrier_enforce_leader(struct request *r)
+{
+    if (!slice_is(api_header(&r->pub, "X-Require-Leader"), "true")) {
+        return true;
+    }
+    const struct reg_contact contact = reg_proposer_status(r->pub.server->proposer).contact;
+    if (contact.state != REG_CONTACT_OK) {
+        request_reject(r, 503, reg_contact_text(contact.cause));
+    }
+    return contact.state == REG_CONTACT_OK;
+}
+
 /* ---- The interface of endpoint.h ---- */
 
 bool api_allows_stale(struct api_req *r)
@@ -154,9 +166,16 @@ void api_await_fresh(struct api_req *r, bool consistent, api_call_fn then)
     }
 }
 
+static void on_barrier_tried(struct request *r, int status)
+{
+    if (status == 0 || read_barrier_enforce_leader(r)) {
+        request_continue_call(r, status);
+    }
+}
+
 void api_try_fresh(struct api_req *r, api_call_fn then)
 {
-    static const struct wait_type type = {.resume = request_continue_call,
+    static const struct wait_type type = {.resume = on_barrier_tried,
                                           .cancel = request_dequeue,
                                           .reauthorize = true,
                                           .ends_without_leader = true};

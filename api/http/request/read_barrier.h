@@ -21,6 +21,8 @@ bool read_barrier_open(struct api_loop *a, bool consistent);
 bool read_barrier_filled(struct api_loop *a);
 /* Returns true if a leader is known, or if this server has only just started or lost its leader. */
 bool read_barrier_expects_leader(struct api_loop *a);
+/* Responds with 503 and returns false if @r has X-Require-Leader and no leader is in contact. */
+bool read_barrier_enforce_leader(struct request *r);
 
 /* Queues @r with @type (request_enqueue()). It resumes with 0 when the store is current, or with an
  * error if no leader can be reached. Returns 0, or an error if @r cannot wait: E_FULL if too many

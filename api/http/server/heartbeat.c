@@ -16,15 +16,15 @@ void heartbeat_admit(struct request *r, void (*next)(struct request *r))
 {
     static const struct wait_type type = {
         .resume = on_contact_restored, .fail = read_barrier_refuse, .cancel = request_dequeue};
-    const bool requires_leader = slice_is(api_header(&r->pub, "X-Require-Leader"), "true");
+    if (!read_barrier_enforce_leader(r)) {
+        return;
+    }
     struct reg_contact contact = {.state = REG_CONTACT_OK};
-    if (requires_leader || request_is_heartbeat(r)) {
+    if (request_is_heartbeat(r)) {
         contact = reg_proposer_status(r->pub.server->proposer).contact;
     }
     if (contact.state == REG_CONTACT_OK) {
         next(r);
-    } else if (requires_leader) {
-        request_reject(r, 503, reg_contact_text(contact.cause));
     } else if (contact.state == REG_CONTACT_LOST) {
         read_barrier_refuse(r, E_NOTLEADER);
     } else {

@@ -22,13 +22,13 @@ def register(node, address, tag):
 
 
 @contextlib.contextmanager
-def reads_in_progress(node, source):
+def reads_in_progress(node, source, headers=None):
     """Send a request for each path. Yield a function that returns the bodies by path."""
     with contextlib.ExitStack() as stack:
         sent = {path: node.connect(source) for path in PATHS}
         for path, connection in sent.items():
             stack.callback(connection.close)
-            connection.request("GET", f"/v1/agent/{path}")
+            connection.request("GET", f"/v1/agent/{path}", headers=headers or {})
         yield lambda: {path: connection.getresponse().read() for path, connection in sent.items()}
 
 
@@ -63,3 +63,16 @@ def test_reads_use_the_local_copy_if_no_leader_is_elected(outdated):
     for _ in range(2):  # while the server expects a leader, and afterward
         with reads_in_progress(node, NEIGHBOR) as bodies:
             assert [path for path, body in bodies().items() if b'"first"' not in body] == []
+    for path in PATHS[2:]:
+        assert node.request("GET", f"/v1/agent/{path}-unknown", source=CLIENT).status == 404
+
+
+def test_reads_that_require_a_leader_never_use_the_local_copy(cluster):
+    servers = cluster(config={"registration_scope": "host", "performance": PERFORMANCE})
+    wait_settled(servers)
+    leader, (node, other) = servers.leader(), servers.followers()
+    register(node, CLIENT, "first")
+    headers = {"X-Require-Leader": "true"}
+    # The server admits these requests, because it has not yet noticed the failure.
+    with stopped(leader), stopped(other), reads_in_progress(node, CLIENT, headers) as bodies:
+        assert [path for path, body in bodies().items() if b"leader" not in body] == []

@@ -654,6 +654,8 @@ static void a_host_reads_what_it_wrote_elsewhere(void **state)
     (void)state;
     assert_int_equal(ask_before("10.1.0.1", "GET /v1/agent/service/w", put_two), 200);
     assert_int_equal(ask_before("10.1.0.1", "GET /v1/agent/service/w", drop_two), 404);
+    assert_int_equal(ask_before("10.1.0.1", "GET /v1/agent/health/service/id/w", put_two), 200);
+    assert_int_equal(ask_before("10.1.0.1", "GET /v1/agent/health/service/id/w", drop_two), 404);
 
     w.api.known_leader = false; /* during an election */
     w.api.server.lists_by_host = true;
