@@ -138,6 +138,8 @@ def test_servers_without_a_leader_are_used_only_as_a_fallback(network, servers):
             "a refused heartbeat",
             lambda name=name: send(name, "PUT", PASS + "web") == (500, b"No cluster leader"),
         )
+    with stopped(lone):
+        assert [send("nginx", "GET", health + "up")[0] for _ in range(6)] == [200] * 6
 
 
 @contextlib.contextmanager
