@@ -5,6 +5,7 @@ import http.client
 import signal
 import socket
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -140,6 +141,15 @@ def test_servers_without_a_leader_are_used_only_as_a_fallback(network, servers):
         )
     with stopped(lone):
         assert [send("nginx", "GET", health + "up")[0] for _ in range(6)] == [200] * 6
+
+
+def test_nginx_repeats_health_requests_that_wait_at_a_partitioned_server(network, servers):
+    leader, (lone, _) = servers.leader(), servers.followers()
+    path = "/v1/agent/health/service/id/a%3Fb?format=text"
+    network.isolate(lone)
+    leader.put("/v1/agent/service/register", {"Name": "web", "ID": "a?b", "Address": CLIENT})
+    with ThreadPoolExecutor(9) as pool:
+        assert set(pool.map(lambda _: send("nginx", "GET", path), range(9))) == {(200, b"passing")}
 
 
 @contextlib.contextmanager
