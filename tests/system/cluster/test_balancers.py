@@ -143,13 +143,22 @@ def test_servers_without_a_leader_are_used_only_as_a_fallback(network, servers):
         assert [send("nginx", "GET", health + "up")[0] for _ in range(6)] == [200] * 6
 
 
-def test_nginx_repeats_health_requests_that_wait_at_a_partitioned_server(network, servers):
-    leader, (lone, _) = servers.leader(), servers.followers()
-    path = "/v1/agent/health/service/id/a%3Fb?format=text"
-    network.isolate(lone)
-    leader.put("/v1/agent/service/register", {"Name": "web", "ID": "a?b", "Address": CLIENT})
-    with ThreadPoolExecutor(9) as pool:
-        assert set(pool.map(lambda _: send("nginx", "GET", path), range(9))) == {(200, b"passing")}
+@pytest.mark.parametrize("isolated", ["follower", "leader", "all"])
+def test_agent_reads_are_current_while_a_partition_begins(network, servers, isolated):
+    leader, followers = servers.leader(), servers.followers()
+    body = {"Name": "web", "ID": "a?b", "Address": CLIENT}
+    if isolated == "follower":
+        network.isolate(followers[0])
+    leader.put("/v1/agent/service/register", body)
+    if isolated != "follower":
+        assert all(node.get("/v1/catalog/service/web") for node in followers)
+        for node in [leader] if isolated == "leader" else followers:
+            network.isolate(node)
+    paths = ["/v1/agent/health/service/id/a%3Fb?format=text", "/v1/agent/service/a%3Fb"]
+    requests, pending = [(name, "GET", path) for name in PORTS for path in paths] * 3, []
+    with ThreadPoolExecutor(200) as pool:
+        repeat(3, lambda: pending.extend((r, pool.submit(send, *r)) for r in requests))
+    assert not {(r, future.result()) for r, future in pending if future.result()[0] != 200}
 
 
 @contextlib.contextmanager
@@ -172,6 +181,13 @@ def blocking_queries(node):
 
 def count_successes(sockets):
     return sum(connection.recv(4096).startswith(b"HTTP/1.1 200") for connection in sockets)
+
+
+def test_haproxy_does_not_interrupt_a_blocking_agent_read(servers):
+    servers.leader().put("/v1/agent/service/register", {"Name": "web", "Address": CLIENT})
+    path = "/v1/agent/service/web"
+    content_hash = servers.leader().get(path)["ContentHash"]
+    assert send("haproxy", "GET", f"{path}?hash={content_hash}&wait=2s")[0] == 200
 
 
 def test_haproxy_closes_the_blocking_queries_of_a_frozen_server(servers):
