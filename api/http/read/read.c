@@ -368,6 +368,11 @@ static bool read_tries_barrier(struct request *r)
     return tries && !read_barrier_open(a, false) && read_barrier_try(r, false, &type) == 0;
 }
 
+bool read_needs_leader(const struct request *r)
+{
+    return !r->read.stale && (r->read.consistent || (r->pub.endpoint->flags & API_META) != 0);
+}
+
 static void read_pass_barrier(struct request *r)
 {
     static const struct wait_type type = {.resume = on_read_barrier,
@@ -378,8 +383,7 @@ static void read_pass_barrier(struct request *r)
     if (read_tries_barrier(r)) {
         return;
     }
-    if (((r->pub.endpoint->flags & API_META) == 0 && !o->consistent) || o->stale ||
-        read_barrier_open(r->loop, o->consistent)) {
+    if (!read_needs_leader(r) || read_barrier_open(r->loop, o->consistent)) {
         read_answer_or_park(r);
     } else {
         read_barrier_wait(r, o->consistent, &type);

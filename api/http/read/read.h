@@ -42,6 +42,11 @@ enum { READ_AHEAD_CHECKS = 2 };
 /* Answers the queries of READ_INDEX_AHEAD whose index the store lacks after it has caught up. Call
  * it once a second. */
 void read_recheck_ahead(struct api_loop *a);
+/* Ends all blocking queries, once per outage, after the hold timeout without contact with a leader.
+ * They would miss changes at a partitioned or stalled server. Call it once a second. */
+void read_recheck_leader(struct api_loop *a);
+/* Returns true if the read @r fails without a leader. */
+bool read_needs_leader(const struct request *r);
 /* Evaluate parked reads that a change has touched, answer woken and overdue ones; a bounded number.
  */
 void read_wake_turn(struct api_loop *a);

@@ -132,7 +132,7 @@ static void parked_resume(struct api_loop *a, struct exchange *x, struct request
     r->exchange = x;
     x->ops->waits(x, false);
     /* On a client agent, the evaluation decides: read_client.h. */
-    if (a->server->client == NULL && !r->read.stale && !loop_moment(a)->known_leader) {
+    if (a->server->client == NULL && read_needs_leader(r) && !loop_moment(a)->known_leader) {
         request_fail(r, 500, "No cluster leader");
     } else if (r->pub.who == NULL || authorize_endpoint(r)) {
         read_answer_or_park(r);
@@ -220,6 +220,29 @@ void read_recheck_ahead(struct api_loop *a)
     }
     a->has_waiters_ahead = false;
     blocking_hurry(a->blocking, parked_index_may_be_valid, a);
+}
+
+static bool parked_stop_waiting(void *arg, struct waiter *w)
+{
+    (void)arg;
+    (void)w;
+    return false;
+}
+
+void read_recheck_leader(struct api_loop *a)
+{
+    const uint64_t now_ms = uv_now(a->uv);
+    if (a->server->client != NULL ||
+        reg_proposer_status(a->server->proposer).contact.state == REG_CONTACT_OK) {
+        a->leader_missing_at_ms = 0;
+        a->woke_without_leader = false;
+    } else if (a->leader_missing_at_ms == 0) {
+        a->leader_missing_at_ms = now_ms;
+    } else if (!a->woke_without_leader &&
+               now_ms - a->leader_missing_at_ms >= reg_hold_limit_ms(a->server->hold_ms)) {
+        a->woke_without_leader = true;
+        blocking_hurry(a->blocking, parked_stop_waiting, NULL);
+    }
 }
 
 /* False while so many answers wait to be sent that no further group may be evaluated. */

@@ -185,6 +185,7 @@ static void on_tick(uv_timer_t *timer)
     list_cache_expire(a->lists);
     capacity_look(a);
     read_recheck_ahead(a);
+    read_recheck_leader(a);
     conn_tick(a, uv_now(a->uv) / 1000);
     measure_levels(a->measure, blocking_count(a->blocking), a->stats.connections);
     metrics_roll(clock_mono_ms(), clock_wall_ns());

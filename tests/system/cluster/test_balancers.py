@@ -183,6 +183,23 @@ def count_successes(sockets):
     return sum(connection.recv(4096).startswith(b"HTTP/1.1 200") for connection in sockets)
 
 
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_watches_of_other_clients_leave_a_partitioned_server(network, servers, role):
+    leader, (follower, other) = servers.leader(), servers.followers()
+    leader.put("/v1/kv/watched")
+    path = f"/v1/kv/watched?raw&wait=10m&index={leader.get('/v1/kv/watched')[0]['ModifyIndex']}"
+
+    def watch(name, mode):
+        return any(send(name, "GET", path + mode) == (200, b"changed") for _ in range(2))
+
+    with ThreadPoolExecutor(24) as pool:
+        watches = [pool.submit(watch, name, mode) for name in PORTS for mode in ["", "&stale"] * 6]
+        repeat(1, lambda: None)  # the queries reach the servers
+        network.isolate(leader if role == "leader" else follower)
+        until("a write", lambda: other.request("PUT", "/v1/kv/watched", "changed").status == 200)
+        assert all(future.result() for future in watches)
+
+
 def test_haproxy_does_not_interrupt_a_blocking_agent_read(servers):
     servers.leader().put("/v1/agent/service/register", {"Name": "web", "Address": CLIENT})
     path = "/v1/agent/service/web"
@@ -190,11 +207,11 @@ def test_haproxy_does_not_interrupt_a_blocking_agent_read(servers):
     assert send("haproxy", "GET", f"{path}?hash={content_hash}&wait=2s")[0] == 200
 
 
-def test_haproxy_closes_the_blocking_queries_of_a_frozen_server(servers):
+def test_haproxy_moves_the_blocking_queries_of_a_frozen_server(servers):
     leader, (follower, _) = servers.leader(), servers.followers()
     with blocking_queries(leader) as queries, stopped(follower):
         leader.put("/v1/kv/watched", "changed")
-        assert count_successes(queries) == 2
+        assert count_successes(queries) == 3
 
 
 @pytest.mark.parametrize(

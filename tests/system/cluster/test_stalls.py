@@ -6,6 +6,7 @@ A sleep in these tests is the length of the stall. A longer stall must give the 
 import contextlib
 import http.client
 import os
+import select
 import signal
 import struct
 import time
@@ -101,6 +102,49 @@ def holder(node):
 def register_ttl_check(node, ttl):
     node.put("/v1/agent/check/register", {"Name": "beat", "TTL": ttl, "Status": "passing"})
     node.put("/v1/agent/check/pass/beat")
+
+
+def watch(node, path):
+    """Start a blocking query for the current result of path. Return the connection."""
+    headers = node.request("GET", path).headers
+    content_hash = headers["X-Consul-ContentHash"]
+    version = f"hash={content_hash}" if content_hash else f"index={headers['X-Consul-Index']}"
+    connection = node.connect()
+    connection.request("GET", f"{path}&{version}&wait=10m")
+    return connection
+
+
+def test_blocking_queries_end_once_in_each_outage(server):
+    leader = server()
+    join = {"bootstrap_expect": 0, "read_replica": True, "retry_join": [leader.server_address]}
+    replica = server(config=SHORT_HOLD | join)
+    replica.put("/v1/agent/service/register", {"Name": "web"})
+    expected = {
+        "/v1/kv/flush?": 500,
+        "/v1/kv/flush?consistent": 500,
+        "/v1/kv/flush?stale": 200,
+        "/v1/agent/service/web?": 200,
+        "/v1/event/list?": 200,
+    }
+    for _ in range(2):
+        flush(replica)
+        queries = {path: watch(replica, path) for path in expected}
+        assert not select.select([query.sock for query in queries.values()], [], [], 1.5)[0]
+        with stopped(leader):
+            assert {path: status_of(query) for path, query in queries.items()} == expected
+            with contextlib.closing(watch(replica, "/v1/kv/flush?stale")) as query:
+                assert not select.select([query.sock], [], [], 1.5)[0]
+
+
+def test_blocking_query_ends_at_a_follower_with_a_stalled_disk(cluster, shim):
+    nodes = cluster(start=False, config=SHORT_HOLD)
+    for node in nodes:
+        preload(node, shim)
+    nodes.start()
+    follower = nodes.followers()[0]
+    query = watch(follower, "/v1/kv/missing?stale")
+    with stalled_disk(follower):
+        assert status_of(query) == 404
 
 
 def test_renewed_session_survives_recovery_of_former_leaders_disk(cluster, shim):
