@@ -37,7 +37,11 @@ def unsynced(agent):
 
 def wait_connected(agent, connected=True):
     def state():
-        return agent.get("/v1/agent/self")["Stats"]["rollcall"]["connected"]
+        response = agent.request("GET", "/v1/agent/self")
+        if response.status == 500 and "this agent has not cached the token" in response.text:
+            return None  # it needs a server to resolve the token
+        assert response.status == 200, response.text
+        return response.json()["Stats"]["rollcall"]["connected"]
 
     until(f"connected to be {connected}", lambda: state() == str(connected).lower())
 
