@@ -42,7 +42,7 @@ enum { READ_AHEAD_CHECKS = 2 };
 /* Answers the queries of READ_INDEX_AHEAD whose index the store lacks after it has caught up. Call
  * it once a second. */
 void read_recheck_ahead(struct api_loop *a);
-/* Ends all blocking queries, once per outage, after the hold timeout without contact with a leader.
+/* Ends all blocking queries after each hold timeout without contact with a leader.
  * They would miss changes at a partitioned or stalled server. Call it once a second. */
 void read_recheck_leader(struct api_loop *a);
 /* Returns true if the read @r fails without a leader. */

@@ -235,12 +235,10 @@ void read_recheck_leader(struct api_loop *a)
     if (a->server->client != NULL ||
         reg_proposer_status(a->server->proposer).contact.state == REG_CONTACT_OK) {
         a->leader_missing_at_ms = 0;
-        a->woke_without_leader = false;
     } else if (a->leader_missing_at_ms == 0) {
         a->leader_missing_at_ms = now_ms;
-    } else if (!a->woke_without_leader &&
-               now_ms - a->leader_missing_at_ms >= reg_hold_limit_ms(a->server->hold_ms)) {
-        a->woke_without_leader = true;
+    } else if (now_ms - a->leader_missing_at_ms >= reg_hold_limit_ms(a->server->hold_ms)) {
+        a->leader_missing_at_ms = now_ms;
         blocking_hurry(a->blocking, parked_stop_waiting, NULL);
     }
 }

@@ -114,7 +114,7 @@ def watch(node, path):
     return connection
 
 
-def test_blocking_queries_end_once_in_each_outage(server):
+def test_blocking_queries_end_throughout_each_outage(server):
     leader = server()
     join = {"bootstrap_expect": 0, "read_replica": True, "retry_join": [leader.server_address]}
     replica = server(config=SHORT_HOLD | join)
@@ -132,8 +132,7 @@ def test_blocking_queries_end_once_in_each_outage(server):
         assert not select.select([query.sock for query in queries.values()], [], [], 1.5)[0]
         with stopped(leader):
             assert {path: status_of(query) for path, query in queries.items()} == expected
-            with contextlib.closing(watch(replica, "/v1/kv/flush?stale")) as query:
-                assert not select.select([query.sock], [], [], 1.5)[0]
+            assert status_of(watch(replica, "/v1/kv/flush?stale")) == 200
 
 
 def test_blocking_query_ends_at_a_follower_with_a_stalled_disk(cluster, shim):
