@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import json
 import signal
 import socket
 import uuid
@@ -154,11 +155,18 @@ def test_agent_reads_are_current_while_a_partition_begins(network, servers, isol
         assert all(node.get("/v1/catalog/service/web") for node in followers)
         for node in [leader] if isolated == "leader" else followers:
             network.isolate(node)
-    paths = ["/v1/agent/health/service/id/a%3Fb?format=text", "/v1/agent/service/a%3Fb"]
+    health = "/v1/agent/health/service/id/a%3Fb?format=text"
+    paths = [health, "/v1/agent/service/a%3Fb"]
     requests, pending = [(name, "GET", path) for name in PORTS for path in paths] * 3, []
     with ThreadPoolExecutor(200) as pool:
         repeat(3, lambda: pending.extend((r, pool.submit(send, *r)) for r in requests))
-    assert not {(r, future.result()) for r, future in pending if future.result()[0] != 200}
+    for (name, _, path), future in pending:
+        status, text = future.result()
+        assert status == 200, f"{name}: {path}: {status} {text!r}"
+        if path == health:
+            assert text == b"passing", name
+        else:
+            assert json.loads(text)["ID"] == "a?b", name
 
 
 @contextlib.contextmanager
