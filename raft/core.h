@@ -571,6 +571,8 @@ bool install_sending(void *arg); /* machine_options.sending */
 void view_cluster(struct reg_cluster *self, struct reg_cluster_view *out); /* any thread */
 void view_publish(struct repl *repl);
 void view_rebuild(struct repl *repl); /* the cluster view: with every beat and change */
+/* Rebuilds the view if the leader or the number of servers has changed. */
+void view_step(struct repl *repl);
 /* With every beat: while there is no leader, log now and then what this server waits for. */
 void view_tell_waiting(struct repl *repl);
 

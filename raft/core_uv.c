@@ -178,6 +178,7 @@ void core_step(struct repl *repl)
         install_step(repl);
         upgrade_step(repl);
         propose_step(repl);
+        view_step(repl); /* a request may read the view directly after its barrier */
         reads_step(repl);
         ping_step(repl);
         relay_step(repl);

@@ -263,6 +263,15 @@ void view_rebuild(struct repl *repl)
     free(view);
 }
 
+void view_step(struct repl *repl)
+{
+    const char *address;
+    if (view_leader(repl, &address) != repl->view.leader_id ||
+        repl->raft.configuration.n != repl->info.peers) {
+        view_rebuild(repl);
+    }
+}
+
 /* ---- having no leader ---- */
 
 static unsigned view_list_waiting(const struct repl *repl, struct waiting_server out[PEERS_MAX])

@@ -55,6 +55,16 @@ const struct reg_cluster_view *handler_cluster(struct api_req *r)
     return v;
 }
 
+bool handler_awaits_leader(struct api_req *r, api_call_fn then)
+{
+    if (r->repeats > 0 || api_flag(r, "stale") || api_is_fresh(r)) {
+        return false;
+    }
+    r->repeats++;
+    api_try_fresh(r, then);
+    return true;
+}
+
 const struct reg_server *handler_self(const struct reg_cluster_view *v)
 {
     for (unsigned i = 0; i < v->n; i++) {

@@ -152,6 +152,9 @@ static void state_server(struct json *j, struct reg_reader *rd, const struct reg
 
 void operator_autopilot_state(struct api_req *r)
 {
+    if (handler_awaits_leader(r, operator_autopilot_state)) {
+        return;
+    }
     const struct reg_cluster_view *v = handler_cluster(r);
     struct json j = json_to(api_buf(r));
     const char *leader = "";

@@ -16,6 +16,9 @@ static void render_server(struct json *j, const struct reg_server *s)
 
 void operator_raft_configuration(struct api_req *r)
 {
+    if (handler_awaits_leader(r, operator_raft_configuration)) {
+        return;
+    }
     const struct reg_cluster_view *v = handler_cluster(r);
     struct json j = json_to(api_buf(r));
     json_emit(&j, "{Servers:[");
@@ -115,6 +118,9 @@ static void remove_peer(struct api_req *r, bool by_id, struct slice what)
 
 void operator_raft_peer_delete(struct api_req *r)
 {
+    if (handler_awaits_leader(r, operator_raft_peer_delete)) {
+        return;
+    }
     struct slice id = {NULL, 0};
     struct slice address = {NULL, 0};
     bool by_id = api_param(r, "id", &id);
@@ -154,6 +160,9 @@ static void on_transferred(struct api_req *r, const struct reg_cluster_req *q)
 
 void operator_raft_transfer(struct api_req *r)
 {
+    if (handler_awaits_leader(r, operator_raft_transfer)) {
+        return;
+    }
     struct slice id = {NULL, 0};
     (void)api_param(r, "id", &id);
     if (r->server->cluster == NULL) {

@@ -163,6 +163,9 @@ static void on_finalized(struct api_req *r, const struct reg_cluster_req *q)
 
 void operator_upgrade_finalize(struct api_req *r)
 {
+    if (handler_awaits_leader(r, operator_upgrade_finalize)) {
+        return;
+    }
     const struct reg_cluster_view *view = handler_cluster(r);
     if (r->server->cluster == NULL ||
         reg_feature_version(r->server->store) == upgrade_newest_version(view)) {
