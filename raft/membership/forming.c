@@ -264,7 +264,10 @@ static bool steward_wants(enum steward_act act,
         case STEWARD_CATCH_UP:
             return server->role == STEWARD_SPARE && stays;
         case STEWARD_ADD:
-            return server->role == STEWARD_ABSENT && stays && server->known && !server->dismissed;
+            /* A crashed server stays alive for some seconds, and only the leader that removed it
+             * knows that it is dismissed. */
+            return server->role == STEWARD_ABSENT && stays && server->known && server->here &&
+                   !server->dismissed;
     }
     return false;
 }

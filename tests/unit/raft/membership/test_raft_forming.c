@@ -290,6 +290,9 @@ static void a_newcomer_goes_from_spare_to_standby_to_voter(void **state)
     s[1].dismissed = true;
     expect(STEWARD_NOTHING, 0, &rules, &leader, s, 2);
     s[1].dismissed = false;
+    s[1].here = false; /* it has crashed, but is not yet failed */
+    expect(STEWARD_NOTHING, 0, &rules, &leader, s, 2);
+    s[1].here = true;
     expect(STEWARD_ADD, 2, &rules, &leader, s, 2);
     s[1].role = STEWARD_SPARE;
     s[1].last_index = 0;
