@@ -150,7 +150,7 @@ const char *wan_name(const struct reg_wan_server *server, char out[WAN_NAME_SIZE
 /* What there is to be said of the servers now; in the request's memory. */
 const struct reg_cluster_view *handler_cluster(struct api_req *r);
 /* Returns true if the leader or the servers of handler_cluster() may be outdated and the request
- * lacks ?stale. @then then runs after api_try_fresh(). */
+ * lacks ?stale. @then then runs after api_try_fresh(), or api_await_fresh() with ?consistent. */
 bool handler_awaits_leader(struct api_req *r, api_call_fn then);
 /* This server among them; NULL: it is not listed. */
 const struct reg_server *handler_self(const struct reg_cluster_view *v);

@@ -57,11 +57,16 @@ const struct reg_cluster_view *handler_cluster(struct api_req *r)
 
 bool handler_awaits_leader(struct api_req *r, api_call_fn then)
 {
-    if (r->repeats > 0 || api_flag(r, "stale") || api_is_fresh(r)) {
+    const bool consistent = api_flag(r, "consistent");
+    if (r->repeats > 0 || api_flag(r, "stale") || (!consistent && api_is_fresh(r))) {
         return false;
     }
     r->repeats++;
-    api_try_fresh(r, then);
+    if (consistent) {
+        api_await_fresh(r, true, then);
+    } else {
+        api_try_fresh(r, then);
+    }
     return true;
 }
 

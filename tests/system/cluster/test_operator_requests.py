@@ -1,4 +1,4 @@
-"""Operator requests work at every server directly after a leadership transfer."""
+"""Operator requests directly after a leadership transfer, and without a quorum."""
 
 from tests.system.health.heartbeats import wait_settled
 
@@ -39,3 +39,16 @@ def test_requests_follow_a_transfer_without_a_pause(cluster):
     change(follower, "DELETE", "peer", old_leader)
     names = {peer["Node"] for peer in follower.get(CONFIGURATION)["Servers"]}
     assert names == {leader.name, follower.name}
+
+
+def test_only_consistent_reads_need_a_quorum(cluster):
+    servers = cluster(config={"performance": {"rpc_hold_timeout": "1s", "raft_multiplier": 3}})
+    wait_settled(servers)
+    leader, (survivor, other) = servers.leader(), servers.followers()
+    assert len(survivor.get(CONFIGURATION + "?consistent")["Servers"]) == 3
+    other.kill()
+    leader.kill()
+    response = survivor.request("GET", CONFIGURATION + "?consistent")
+    assert (response.status, response.text) == (500, "No cluster leader")
+    for mode in ("", "?stale"):
+        assert len(survivor.get(CONFIGURATION + mode)["Servers"]) == 3
