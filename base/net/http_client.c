@@ -693,7 +693,7 @@ const char *http_cure(struct http_answer *a)
          ": the token does not exist or has expired; check CONSUL_HTTP_TOKEN and -token"},
         {500, "No cluster leader",
          ": a quorum of the servers must be running and able to reach each other; list them with "
-         "rollcall members. Until then, only reads with -stale work"},
+         "rollcall members. Until then, only -stale reads work, at servers that have joined"},
         {500, "No path to datacenter",
          ": the datacenter is unknown or unreachable; check its name with rollcall catalog "
          "datacenters, and its servers with rollcall members -wan"},

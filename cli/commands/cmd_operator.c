@@ -22,7 +22,7 @@ static void operator_add_peer(struct table *t, const json_t *server, long long l
     table_add_all(t, object_str(server, "Node"), object_str(server, "ID"),
                   object_str(server, "Address"), leader ? "leader" : "follower",
                   bool_text(server, "Voter"), object_str(server, "ProtocolVersion"));
-    table_printf(t, "%lld", object_int(server, "LastIndex"));
+    table_printf(t, "%lld", leader ? leader_index : leader_index - lag);
     if (leader) {
         table_add_str(t, "-");
     } else {
