@@ -93,7 +93,11 @@ enum {
 
     FEATURE_FILE_VERSIONS = 13, /* a data directory records the version, and excludes older ones */
 
-    FEATURE_VERSION = 13 /* of this program: the highest value above */
+    FEATURE_REGISTRATION_INDEX = 14,  /* a registration cancels an automatic deregistration */
+    FEATURE_CHECK_FOLLOWS_NAME = 14,  /* checks follow the name and tags of their instance */
+    FEATURE_MAINTENANCE_PERIODS = 14, /* an instance or node has several maintenance periods */
+
+    FEATURE_VERSION = 14 /* of this program: the highest value above */
 };
 
 /* Returns true if a cluster with the version @active waits for a finalization. A new cluster has no
