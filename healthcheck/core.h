@@ -32,6 +32,7 @@
 #include "healthcheck/probes/probe.h"
 #include "healthcheck/threshold.h"
 #include "healthcheck/ttl.h"
+#include "registry/core/registered.h"
 #include "registry/query/query.h"
 #include "registry/remote_probe.h"
 
@@ -167,6 +168,7 @@ struct hc {
     struct queue requests;
     struct queue replies;
     struct reg_reader *reader;
+    struct reg_check_listener registrations;
     struct reg_sub sub;          /* REG_W_AGENT of our node */
     struct reg_sub sub_statuses; /* REG_W_NODE_CHECKS of our node, until hc_status_applied() */
     bool touched;                /* the set of checks changed since it was read */
@@ -213,6 +215,7 @@ struct hc {
     struct hc_timer reap;     /* on a client agent it is set only while a deregistration timer runs */
     bool has_reap_timers;     /* the current round of reaping has found such a timer */
     uint64_t reap_term;       /* the term in which the current round of reaping decides */
+    uint64_t reap_index;      /* that round knows all registrations up to this registry index */
     uint64_t reap_stalled_ns; /* hc_stalled_ns() at the last round */
     bool has_reaped;          /* a round of reaping has run since the start */
     struct hc_timer uptime;   /* set while a deregistration timer runs */
@@ -292,6 +295,8 @@ int hc_follow_one(struct hc *hc, struct slice id, struct hc_check **out);
 /* Bring one check in line with its record, in a read bracket. NULL without memory, which is
  * logged. */
 struct hc_check *hc_check_merge(struct hc *hc, const struct reg_check *rec);
+/* Restarts the timers of the checks that were registered again since the last call. */
+void hc_follow_registrations(struct hc *hc);
 /* The store said that something changed: read it when it is time. */
 void hc_touched(struct hc *hc);
 /* Reports that a status proposal of this process was applied at the registry index @index. A status
@@ -310,6 +315,9 @@ void hc_on_follow(struct hc_timer *timer, uint64_t now_ns);
 
 /* Begin to work on a check that is new or has a new definition. */
 void hc_check_start(struct hc_check *check);
+/* Restarts the TTL and the deregistration timer. Probes keep their schedule and thresholds, so that
+ * frequent registrations cannot hide a failure. */
+void hc_check_restart_timers(struct hc_check *check);
 /* Undo hc_check_start(): timer, place in the queue for a run, watch. */
 void hc_check_stop(struct hc_check *check);
 /* Give idle runs to the checks that wait. */
@@ -364,7 +372,7 @@ void hc_reap_start(struct hc_check *check);
 /* Stops the timer, and discards an inherited one. */
 void hc_reap_reset(struct hc_check *check);
 /* Continues the timer of a check that this server finds in the store after it @restarted, or that
- * it takes over. */
+ * it takes over. Call it in a read transaction. */
 void hc_reap_inherit(struct hc_check *check, const struct reg_check *stored, bool restarted);
 /* Deregisters the instance of @check, whose failure is confirmed, if its timer is still expired. */
 void hc_reap_confirmed(struct hc_check *check);

@@ -173,6 +173,23 @@ void hc_follow(struct hc *hc)
     hc_proposals_next(hc);
 }
 
+void hc_follow_registrations(struct hc *hc)
+{
+    struct buf checks;
+    if (!reg_check_listener_take(hc->options.store, &hc->registrations, &checks)) {
+        hc_checks_each(hc, hc_check_restart_timers);
+        buf_reset(&checks);
+    }
+    for (struct rd in = rd_of(buf_slice(&checks)); rd_left(&in) > 0;) {
+        const struct slice node = rd_bytes(&in);
+        struct hc_check *check = hc_check_find(hc, node, rd_bytes(&in));
+        if (check != NULL) { /* otherwise its timers start when it is read from the store */
+            hc_check_restart_timers(check);
+        }
+    }
+    buf_fini(&checks);
+}
+
 int hc_follow_one(struct hc *hc, struct slice id, struct hc_check **out)
 {
     reg_reader_sync(hc->reader); /* may touch */

@@ -2,8 +2,9 @@
  *
  * The timer of a check runs on the monotonic clock, and excludes the stalls of this server. A check
  * that was already critical when this server started or took it over has an inherited timer as
- * well: the uptime of the cluster since the last status change (registry/catalog/uptime.h).
- * A client agent has no log that measures uptime, so its timers start again after a restart. */
+ * well: the uptime of the cluster (registry/catalog/uptime.h) since the last status change or
+ * registration. Timers start again instead if that time is unknown: on a client agent, and before
+ * FEATURE_REGISTRATION_INDEX. */
 #include "base/log/log.h"
 #include "healthcheck/core.h"
 #include "registry/catalog/uptime.h"
@@ -26,20 +27,45 @@ static uint64_t timer_length_ns(const struct hc_check *check)
     return (uint64_t)(check->deregister_after_ns > min_ns ? check->deregister_after_ns : min_ns);
 }
 
-static bool inherited_timer_expired(const struct hc_check *check)
+static bool store_records_registrations(const struct hc *hc)
+{
+    return !hc_is_client_agent(hc) &&
+           reg_feature_version(hc->options.store) >= FEATURE_REGISTRATION_INDEX;
+}
+
+/* Returns how long the stored @check has certainly been failing. Call it in a read transaction. */
+static uint64_t inherited_timer_ms(const struct hc_check *check)
 {
     struct reg_reader *reader = check->hc->reader;
-    const uint64_t length_ns = timer_length_ns(check);
     struct reg_check stored;
+    struct reg_service service;
+    if (!reg_check_find(reader, check->node, check->id, &stored) ||
+        reg_status_of(stored.status) != REG_CRITICAL || reg_since_of(&stored).index == 0 ||
+        !reg_service_find(reader, check->node, check->service_id, &service)) {
+        return 0;
+    }
+    const uint64_t changed = reg_since_of(&stored).index;
+    const uint64_t registered = reg_registered_index(reader, &service);
+    if (registered <= changed) {
+        return reg_uptime_since_ms(reader, changed);
+    }
+    /* The timer started with the first result after the registration. */
+    const uint64_t uptime_ms = reg_uptime_since_ms(reader, registered);
+    const uint64_t delay_ms =
+        (check->kind == REG_PROBE_TTL ? check->ttl.ttl_ns : (uint64_t)check->interval_ns) /
+        NS_PER_MS;
+    return uptime_ms > delay_ms ? uptime_ms - delay_ms : 0;
+}
+
+static bool inherited_timer_expired(const struct hc_check *check)
+{
+    const uint64_t length_ns = timer_length_ns(check);
     if (!check->inherited || length_ns == 0) {
         return false;
     }
-    reg_read_begin(reader);
-    const bool critical = reg_check_find(reader, check->node, check->id, &stored) &&
-                          reg_status_of(stored.status) == REG_CRITICAL;
-    const uint64_t index = critical ? reg_since_of(&stored).index : 0;
-    const bool expired = index != 0 && reg_uptime_since_ms(reader, index) > length_ns / NS_PER_MS;
-    reg_read_end(reader);
+    reg_read_begin(check->hc->reader);
+    const bool expired = inherited_timer_ms(check) > length_ns / NS_PER_MS;
+    reg_read_end(check->hc->reader);
     return expired;
 }
 
@@ -79,8 +105,11 @@ static bool check_is_still_critical(const struct hc_check *check)
 /* Proposes the deregistration. If that fails, the next round of reaping tries again. */
 static void deregister(const struct hc_check *check, uint64_t term)
 {
-    const struct reg_deregister deregistration = {.node = check->node,
-                                                  .service_id = check->service_id};
+    struct reg_deregister deregistration = {.node = check->node, .service_id = check->service_id};
+    if (hc_is_client_agent(check->hc) || store_records_registrations(check->hc)) {
+        deregistration.check_id = check->id;
+        deregistration.decided_index = check->hc->reap_index;
+    }
     struct buf command = BUF_INIT;
     reg_command_deregister(&command, &deregistration);
     if (hc_propose(check->hc, &command, term, 0)) {
@@ -102,6 +131,7 @@ static void reap_check(struct hc_check *check)
 void hc_reap_confirmed(struct hc_check *check)
 {
     const struct reg_proposer_status status = reg_proposer_status(check->hc->options.proposer);
+    hc_follow_registrations(check->hc);
     if (!status.lags && timer_expired(check)) {
         deregister(check, status.term);
     }
@@ -118,6 +148,9 @@ void hc_on_reap(struct hc_timer *timer, uint64_t now_ns)
     hc->reap_stalled_ns = stalled_ns;
     hc->reap_term = status.term;
     if (current && status.term != 0) {
+        hc->reap_index = reg_published_index(hc->options.store);
+        hc_follow(hc);
+        hc_follow_registrations(hc);
         hc->has_reaped = true;
         hc->has_reap_timers = false;
         hc_checks_each(hc, reap_check);
@@ -162,11 +195,19 @@ void hc_reap_reset(struct hc_check *check)
 
 void hc_reap_inherit(struct hc_check *check, const struct reg_check *stored, bool restarted)
 {
-    check->inherited = (restarted || check->moved) && reg_status_of(stored->status) == REG_CRITICAL;
+    struct reg_reader *reader = check->hc->reader;
+    struct reg_service service;
+    check->inherited = (restarted || check->moved) &&
+                       reg_status_of(stored->status) == REG_CRITICAL &&
+                       store_records_registrations(check->hc);
     /* A TTL check has no result until a heartbeat arrives or a whole TTL has passed. If it failed
-     * before the restart, its timer continues at once. */
-    const bool failed = stored->output.len > 0 || reg_since_of(stored).index > stored->create_index;
-    if (check->inherited && restarted && check->kind == REG_PROBE_TTL && failed) {
+     * before the restart and after its last registration, its timer continues at once. */
+    const uint64_t changed = reg_since_of(stored).index;
+    const bool failed = stored->output.len > 0 || changed > stored->create_index;
+    if (check->inherited && restarted && check->kind == REG_PROBE_TTL && failed &&
+        check->service_id.len > 0 &&
+        reg_service_find(reader, check->node, check->service_id, &service) &&
+        reg_registered_index(reader, &service) <= changed) {
         hc_reap_start(check);
     }
 }

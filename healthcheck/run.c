@@ -378,6 +378,22 @@ void hc_check_start(struct hc_check *check)
     }
 }
 
+void hc_check_restart_timers(struct hc_check *check)
+{
+    const bool was_running = check->critical_since_ns != 0;
+    hc_reap_reset(check); /* as in Consul, the next critical result starts the timer */
+    if (check->kind == REG_PROBE_TTL) {
+        const bool expired = check->ttl.due_ns == HC_NEVER;
+        const bool has_heartbeat = check->ttl.noted && !expired;
+        hc_schedule_clear(&check->hc->loop.schedule, &check->timer);
+        check_start_ttl(check);
+        check->ttl.noted = has_heartbeat;
+        check->output_due = check->output_due || expired;
+    } else if (was_running && (check->kind == REG_PROBE_ALIAS || check->denied)) {
+        hc_reap_start(check); /* these checks have no periodic result */
+    }
+}
+
 void hc_check_stop(struct hc_check *check)
 {
     hc_schedule_clear(&check->hc->loop.schedule, &check->timer);

@@ -191,6 +191,8 @@ int hc_state_open(struct hc *hc, void (*wake)(void *hc), struct errmsg *e)
         reg_reader_close(hc->reader);
         return err_set(e, rc, "watch: %s", err_text(rc));
     }
+    hc->registrations = (struct reg_check_listener){.node = hc->node, .wake = wake, .wake_arg = hc};
+    reg_check_listener_start(hc->options.store, &hc->registrations);
     hc_sessions_init(hc);
     hc->spread = rng_next(&hc->loop.rng);
     hc_timer_init(&hc->follow, hc_on_follow);
@@ -215,6 +217,7 @@ void hc_state_close(struct hc *hc)
     assert(hc_is_quiet(hc));
     hc_runs_free(hc);
     hc_external_unwatch(hc);
+    reg_check_listener_stop(hc->options.store, &hc->registrations);
     state_unsubscribe(hc);
     reg_reader_close(hc->reader);
     hash_table_fini(&hc->checks);
@@ -267,6 +270,7 @@ void hc_state_turn(struct hc *hc)
         return;
     }
     reg_reader_sync(hc->reader);
+    hc_follow_registrations(hc);
     hc_sessions_lead(hc);
     hc_requests_run(hc);
     hc_remote_run(hc);

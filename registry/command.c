@@ -143,7 +143,9 @@ COMMAND_CODEC(reg_deregister,
               REG_CMD_DEREGISTER,
               BYTES(node),
               BYTES(service_id),
-              BYTES(check_id));
+              BYTES(check_id),
+              DEFAULT(decided_index, 0),
+              OPTIONAL(m->decided_index != 0, U64(decided_index), CHECK(m->decided_index != 0)));
 
 /* Older logs have no modify_index. */
 COMMAND_CODEC(reg_check_status,

@@ -149,6 +149,10 @@ struct reg_deregister {
     struct slice node;
     struct slice service_id;
     struct slice check_id;
+    /* If not 0, the timer of @check_id had expired at this registry index. The instance stays if it
+     * was registered later, or if that check is no longer critical. A server may set this from
+     * FEATURE_REGISTRATION_INDEX on. */
+    uint64_t decided_index;
 };
 void reg_command_deregister(struct buf *out, const struct reg_deregister *message);
 int reg_deregister_decode(struct slice in, struct reg_deregister *message);

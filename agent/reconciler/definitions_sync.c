@@ -46,6 +46,9 @@ static bool sync_check_is_stored(const struct sync *s, const struct reg_check *c
     if (!reg_check_find(s->reader, s->node, c->check_id, &was)) {
         return false;
     }
+    if (c->probe.deregister_after_ns > 0 && reg_status_of(was.status) == REG_CRITICAL) {
+        return false; /* as in Consul, a reload restarts the deregistration timer */
+    }
     now.node = was.node;
     now.status = was.status;
     now.output = was.output;

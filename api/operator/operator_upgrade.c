@@ -28,6 +28,7 @@ static const struct {
     {FEATURE_RESTORE_RECOVERY, "Corrections to snapshot restores"},
     {FEATURE_WAN_KEYRING, "Key changes and identity checks across datacenters"},
     {FEATURE_CONSUL_TOPOLOGY, "Safety checks for a migration from Consul"},
+    {FEATURE_REGISTRATION_INDEX, "Deregistration timers that continue on another server"},
 };
 
 /* Returns the release whose feature version is @version, or "". */

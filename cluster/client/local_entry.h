@@ -60,6 +60,7 @@ struct local_entry {
     uint64_t sequence;         /* of the last change of the definition */
     uint64_t status_sequence;  /* of the last change of the status */
     uint64_t removal_sequence; /* of the decision to deregister a record that is not local */
+    uint64_t registered_index; /* the index of the cache at the last (de)registration */
     struct local_retry retry;
     struct local_retry status_retry;
     uint64_t retained_until_ms; /* 0: an earlier process has retained the record */

@@ -167,6 +167,7 @@ static void change_complete(struct local_node *node, struct local_change *change
         request->is_status ? local_slice(entry->token) : request->proposal->token;
     if (!request->is_status) {
         change_record_definition(entry, record.len > 0, request->sequence);
+        entry->registered_index = request->proposal->result.index;
     }
     if (record.len == 0) {
         local_undo_retain(node, entry);
@@ -327,6 +328,17 @@ static int request_add_foreign_removal(struct local_node *node,
     return 0;
 }
 
+/* Returns true if the reason for the automatic @removal of @service no longer applies. */
+static bool request_is_outdated(const struct local_node *node,
+                                const struct reg_deregister *removal,
+                                const struct local_entry *service)
+{
+    const struct local_entry *check = request_find_local(node, LOCAL_CHECK, removal->check_id);
+    return service == NULL || check == NULL ||
+           MAX(service->registered_index, check->registered_index) > removal->decided_index ||
+           reg_status_of(local_check_of(check->record).status) != REG_CRITICAL;
+}
+
 static int request_add_deregistration(struct local_node *node,
                                       struct local_request *request,
                                       struct slice body,
@@ -341,6 +353,9 @@ static int request_add_deregistration(struct local_node *node,
                                      ? (struct local_key){LOCAL_SERVICE, removal.service_id}
                                      : (struct local_key){LOCAL_CHECK, removal.check_id};
     struct local_entry *entry = request_find_local(node, key.kind, key.id);
+    if (removal.decided_index != 0 && request_is_outdated(node, &removal, entry)) {
+        return E_EOF;
+    }
     if (entry == NULL) {
         return local_records_is_foreign(node, key)
                    ? request_add_foreign_removal(node, request, key, e)

@@ -413,6 +413,9 @@ static int vet_deregister(struct vetting *v, const struct reg_deregister *c)
     if (c->service_id.len == 0 && c->check_id.len == 0) {
         return vet_forbid(v, "deregister its node; it must leave the cluster");
     }
+    if (c->decided_index != 0) {
+        return vet_forbid(v, "send a deregistration with a condition");
+    }
     if (!vet_find_origin(v->context, c->service_id, c->check_id, &origin)) {
         return 0;
     }

@@ -197,6 +197,7 @@ void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_resul
         return;
     }
     if (c->type == REG_CMD_DEREGISTER) {
+        c->dereg.decided_index = 0; /* the caller has checked it against the local indexes */
         apply_deregister(r, &c->dereg, out);
     } else if (c->type == REG_CMD_CHECK_STATUS) {
         cache_local_check_status(r, &c->status, out);

@@ -23,6 +23,7 @@
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
 #include "registry/core/index.h"
+#include "registry/core/registered.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/deferred_index.h"
 #include "registry/gc/resume_cursor.h"
@@ -152,7 +153,9 @@ void catalog_drop_service(struct reg *r, struct slice node, struct slice id)
         }
         owner_forget_service(r, &s);
         departed_note(r, &s);
-        superseded_forget(r, &s);
+        if (s.origin == REG_ORIGIN_CLUSTER || r->feature_version >= FEATURE_REGISTRATION_INDEX) {
+            registered_index_delete(r, &s);
+        }
         rows_drop_service(r, &s);
         announce_service(r, s.name, reg_list_count(s.tags) > 0, false);
         index_bump(r, REG_W_NODE, node);
@@ -440,6 +443,39 @@ static void write_check(struct reg *r, const struct reg_check *stated, const str
     }
 }
 
+/* Returns true if @c restarts the timers of the existing @check. A catalog write does so only for
+ * an external check. A client agent registers the separate checks of its files at every reload,
+ * which must not keep a dead TTL check passing. */
+static bool restarts_timers(const struct reg *r,
+                            const struct reg_register *c,
+                            const struct reg_check *check)
+{
+    if (r->command_type != REG_CMD_REGISTER) {
+        return false;
+    }
+    if ((c->flags & REG_REG_KEEP_STATUS) == 0) {
+        return check->origin == REG_ORIGIN_CATALOG;
+    }
+    return check->origin != REG_ORIGIN_FILE || (c->flags & REG_REG_SERVICE) != 0 ||
+           reg_status_of(check->status) == REG_CRITICAL;
+}
+
+/* Restarts the timers of @check, which replaces @was. The stored index serves a deregistration that
+ * is already proposed, and a server that continues the timer. Client agents need neither. */
+static void restart_timers(struct reg *r, const struct reg_check *check, const struct reg_check *was)
+{
+    struct reg_service s;
+    if (was->probe.kind != REG_PROBE_NONE) {
+        registered_notify(r, check);
+    }
+    if (r->feature_version >= FEATURE_REGISTRATION_INDEX &&
+        (check->probe.deregister_after_ns > 0 || was->probe.deregister_after_ns > 0) &&
+        check->service_id.len > 0 && !handover_is_client_node(r, check->node) &&
+        rows_find_service(r, check->node, check->service_id, &s)) {
+        registered_index_put(r, &s);
+    }
+}
+
 static void register_check(struct reg *r, const struct reg_register *c, const struct reg_check *in)
 {
     struct buf keep = BUF_INIT;
@@ -472,6 +508,9 @@ static void register_check(struct reg *r, const struct reg_register *c, const st
     if (!had || !reg_check_same(&check, &was)) {
         check.modify_index = r->state.index;
         write_check(r, &check, had ? &was : NULL);
+    }
+    if (had && restarts_timers(r, c, &check)) {
+        restart_timers(r, &check, &was);
     }
     buf_fini(&keep_service);
     buf_fini(&keep);
@@ -533,14 +572,32 @@ void apply_register(struct reg *r, const struct reg_register *c, struct reg_resu
     buf_fini(&host);
 }
 
+/* Returns true if @c is an automatic deregistration of @s whose reason no longer applies. */
+static bool deregistration_is_outdated(struct reg *r,
+                                       const struct reg_deregister *c,
+                                       const struct reg_service *s)
+{
+    struct reg_check check;
+    if (c->decided_index == 0) {
+        return false;
+    }
+    return s->modify_index > c->decided_index ||
+           registered_index_get(r->tx, s) > c->decided_index ||
+           !rows_find_check(r, c->node, c->check_id, &check) ||
+           check.create_index > c->decided_index || reg_status_of(check.status) != REG_CRITICAL;
+}
+
 void apply_deregister(struct reg *r, const struct reg_deregister *c, struct reg_result *out)
 {
     struct reg_service service;
     struct reg_check check;
     struct reg_node node;
     if (c->service_id.len > 0) {
-        out->ok = rows_find_service(r, c->node, c->service_id, &service);
-        catalog_drop_service(r, c->node, c->service_id);
+        out->ok = rows_find_service(r, c->node, c->service_id, &service) &&
+                  !deregistration_is_outdated(r, c, &service);
+        if (out->ok) {
+            catalog_drop_service(r, c->node, c->service_id);
+        }
     } else if (c->check_id.len > 0) {
         out->ok = rows_find_check(r, c->node, c->check_id, &check);
         delete_check(r, c->node, c->check_id);

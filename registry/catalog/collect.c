@@ -7,6 +7,7 @@
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/core/index.h"
+#include "registry/core/registered.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/deferred_index.h"
 #include "registry/gc/gc_rows.h"
@@ -50,6 +51,9 @@ void catalog_collect_service(struct reg *r,
     deferred_index_find(r->tx, s.node, &n);
     owner_forget_service(r, &s);
     departed_note(r, &s);
+    if (r->feature_version >= FEATURE_REGISTRATION_INDEX) {
+        registered_index_delete(r, &s);
+    }
     if (gc_defers_derived_data(r)) {
         routes_note_service(r, &s, NULL);
     }

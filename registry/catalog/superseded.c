@@ -1,14 +1,5 @@
-/* The rows in T_META are:
- *
- *     "registered", CreateIndex, ID -> u64 index of the latest repeated registration
- *
- * A server that ran an older version for a while may have other rows than its peers. A command's
- * result depends only on rows that are newer than its decision, which all servers have. */
+/* The entries with one ID are found on each server's node, by that ID and by the prefix "ID@". */
 #include "registry/catalog/superseded.h"
-
-#include <endian.h>
-#include <inttypes.h>
-#include <stdio.h>
 
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/departed.h"
@@ -133,38 +124,10 @@ static void siblings_find(struct reg *r,
 
 /* ---- the latest registration ---- */
 
-static struct slice registered_key(struct key *k, const struct reg_service *s)
-{
-    char created[21];
-    (void)snprintf(created, sizeof created, "%" PRIu64, s->create_index); /* at most 20 digits */
-    key_reset(k);
-    key_id(k, SLICE_LIT("registered"));
-    key_id(k, slice_str(created));
-    key_id(k, s->id);
-    return key_slice(k);
-}
-
-static uint64_t registered_index(struct tx *tx, const struct reg_service *s)
-{
-    struct key k;
-    struct slice value;
-    if (!tx_get(tx, T_META, registered_key(&k, s), &value)) {
-        return s->create_index;
-    }
-    struct rd in = rd_of(value);
-    return rd_u64(&in);
-}
-
-uint64_t reg_registered_index(struct reg_reader *rd, const struct reg_service *s)
-{
-    return registered_index(rd->tx, s);
-}
-
 void superseded_note_registration(struct reg *r, struct slice node, struct slice id)
 {
     struct reg_service s;
     struct siblings found;
-    struct key k;
     if (r->feature_version < FEATURE_SUPERSEDED_INSTANCES || r->command_type != REG_CMD_REGISTER ||
         !rows_find_service(r, node, id, &s) || s.origin != REG_ORIGIN_CLUSTER ||
         s.create_index == r->state.index) {
@@ -172,18 +135,9 @@ void superseded_note_registration(struct reg *r, struct slice node, struct slice
     }
     siblings_find(r, &s, 1, &found);
     if (found.count > 0) {
-        const uint64_t index = htole64(r->state.index);
-        tx_put(r->tx, T_META, registered_key(&k, &s), slice_of((const char *)&index, sizeof index));
+        registered_index_put(r, &s);
     }
     buf_fini(&found.entries);
-}
-
-void superseded_forget(struct reg *r, const struct reg_service *s)
-{
-    struct key k;
-    if (s->origin == REG_ORIGIN_CLUSTER) {
-        (void)tx_del(r->tx, T_META, registered_key(&k, s)); /* most instances have no row */
-    }
 }
 
 /* ---- removal by the leader ---- */
@@ -192,7 +146,7 @@ static bool changed_after(struct reg *r, const struct reg_service *s, uint64_t i
 {
     struct buf ids = BUF_INIT;
     struct reg_check check;
-    bool changed = s->modify_index > index || registered_index(r->tx, s) > index;
+    bool changed = s->modify_index > index || registered_index_get(r->tx, s) > index;
     rows_instance_check_ids(r, s->node, s->id, &ids);
     for (struct rd it = rd_of(buf_slice(&ids)); !changed && rd_left(&it) > 0;) {
         changed = rows_find_check(r, s->node, rd_bytes(&it), &check) && check.modify_index > index;

@@ -8,11 +8,11 @@
  *   (agent/reconciler/stale_entries.h).
  * - A registration with REG_REG_UNIQUE_ID replaces it in the same command.
  *
- * Entries are ordered by their latest registration. Repeating a registration changes no record, so
- * for a shared ID its index is kept in a row of T_META. Snapshots do not contain these rows. */
+ * Entries are ordered by their latest registration (registry/core/registered.h). */
 #ifndef REGISTRY_SUPERSEDED_H_
 #define REGISTRY_SUPERSEDED_H_
 
+#include "registry/core/registered.h"
 #include "registry/query/query.h"
 
 enum { REG_REPLACED_MAX = 128 }; /* entries that one registration command replaces */
@@ -42,9 +42,6 @@ void reg_each_replaced(struct reg_reader *rd,
                        void (*visit)(void *arg, const struct reg_service *old),
                        void *arg);
 
-/* Returns the registry index of the latest registration of @s. Call it in a read transaction. */
-uint64_t reg_registered_index(struct reg_reader *rd, const struct reg_service *s);
-
 /* ---- for the state machine only ---- */
 
 void apply_supersede(struct reg *r, const struct reg_supersede *c, struct reg_result *out);
@@ -57,7 +54,5 @@ bool superseded_by(const struct reg *r,
 bool superseded_replace(struct reg *r, const struct reg_register *c, struct reg_result *out);
 /* Records that a client has registered the instance @id on @node in this command. */
 void superseded_note_registration(struct reg *r, struct slice node, struct slice id);
-/* Deletes the record of @s, which is being removed. */
-void superseded_forget(struct reg *r, const struct reg_service *s);
 
 #endif

@@ -117,8 +117,9 @@ struct reg {
     pthread_mutex_t hash_lock;                    /* protects the next two fields */
     struct state_mark hash_marks[REG_HASH_MARKS]; /* as of the last commit */
     uint64_t hash_proposed;                       /* the highest mark proposed or seen in the log */
-    pthread_mutex_t readers_lock;                 /* protects the next field */
+    pthread_mutex_t readers_lock;                 /* protects the next two fields */
     struct list readers;
+    struct list check_listeners; /* registered.h */
 };
 
 /* ---- store.c: transactions ---- */

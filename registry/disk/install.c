@@ -20,6 +20,7 @@
 #include "base/log/log.h"
 #include "registry/catalog/catalog_state.h"
 #include "registry/core/reader_state.h"
+#include "registry/core/registered.h"
 #include "registry/disk/checkpoint.h"
 #include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
@@ -148,6 +149,7 @@ static int install_settle(struct reg *r, struct fresh *f, const struct state *s,
     }
     int rc = checkpoint_store(r->dir, &f->c, e);
     if (rc == 0) {
+        registered_notify_unknown(r);
         store_reset_recent(r);
         switch_over(r, f, s);
         store_commit_recent(r);

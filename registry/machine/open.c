@@ -126,6 +126,7 @@ int reg_open(struct reg **out, const struct reg_options *o, struct errmsg *e)
     }
     r->hooks = &hooks;
     list_init(&r->readers);
+    list_init(&r->check_listeners);
     pthread_mutex_init(&r->readers_lock, NULL);
     pthread_mutex_init(&r->tables_lock, NULL);
     pthread_mutex_init(&r->hash_lock, NULL);

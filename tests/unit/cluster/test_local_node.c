@@ -119,6 +119,28 @@ static void a_reply_waits_for_the_servers_for_one_second(void **state)
     assert_true(answered);
 }
 
+static void deregister_automatically(const char *id, uint64_t decided_index)
+{
+    reg_command_deregister(&proposal.cmd, &(struct reg_deregister){.node = slice_str(host.name),
+                                                                   .service_id = slice_str(id),
+                                                                   .check_id = slice_str(id),
+                                                                   .decided_index = decided_index});
+    propose("");
+    assert_int_equal(finish(), 0);
+}
+
+static void an_automatic_deregistration_spares_a_later_registration(void **state)
+{
+    (void)state;
+    register_service("a", 1);
+    const uint64_t decided_index = reg_published_index(host.cache.reg);
+    register_service("a", 1);
+    deregister_automatically("a", decided_index);
+    assert_int_equal(host_port(&host, &catalog.store, "a"), 1);
+    deregister_automatically("a", reg_published_index(host.cache.reg));
+    assert_int_equal(host_port(&host, &catalog.store, "a"), 0);
+}
+
 static void a_rejection_restores_the_previous_definition(void **state)
 {
     (void)state;
@@ -326,6 +348,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(the_sync_overlaps_the_call_and_the_reply_waits_for_both),
         TEST(a_reply_waits_for_the_servers_for_one_second),
+        TEST(an_automatic_deregistration_spares_a_later_registration),
         TEST(a_rejection_restores_the_previous_definition),
         TEST(a_later_rejection_is_retried_with_backoff_and_for_new_tokens),
         TEST(a_status_does_not_wait_for_a_disk_that_hangs),

@@ -132,7 +132,7 @@ static int vet_removal(const char *node, const char *service, const char *check_
 {
     struct buf command = BUF_INIT;
     reg_command_deregister(&command, &(struct reg_deregister){slice_str(node), slice_str(service),
-                                                              slice_str(check_id)});
+                                                              slice_str(check_id), 0});
     return vet(&command, SECRET);
 }
 

@@ -1,0 +1,57 @@
+/* Repeated registrations.
+ *
+ * A registration that equals the stored records changes no row and wakes no blocking query, but it
+ * shows that the instance has a new process. Two mechanisms preserve that fact:
+ *
+ * - A listener receives the checks that were registered again. It exists only in memory, so it
+ *   works at every feature version and on client agents.
+ * - The state has the index of an instance's latest registration, if the instance shares its ID or
+ *   has a deregistration timer. Snapshots do not contain these indexes. */
+#ifndef REGISTRY_CORE_REGISTERED_H_
+#define REGISTRY_CORE_REGISTERED_H_
+
+#include "base/list.h"
+#include "registry/model.h"
+
+struct reg;
+struct reg_reader;
+struct tx;
+
+enum { REG_LISTENER_BYTES_MAX = 8 * 1024 * 1024 };
+
+/* Receives the checks of one node, and all external checks. The caller embeds it, zeroed. */
+struct reg_check_listener {
+    struct slice node;
+    void (*wake)(void *arg); /* called on the writer's thread; it must not use the store */
+    void *wake_arg;
+    /* Private, and protected by the store's readers_lock. */
+    struct list link;
+    struct buf checks;
+    bool incomplete;
+};
+
+/* Any thread may call these three functions. */
+void reg_check_listener_start(struct reg *r, struct reg_check_listener *listener);
+void reg_check_listener_stop(struct reg *r, struct reg_check_listener *listener);
+/* Moves the received checks to @out, which the caller frees. Each has a node and a check ID, for
+ * rd_bytes(). They include all registrations up to reg_published_index(). Returns false if some are
+ * missing, because they exceeded REG_LISTENER_BYTES_MAX or a state transfer skipped them. */
+bool reg_check_listener_take(struct reg *r, struct reg_check_listener *listener, struct buf *out);
+
+/* Returns the index of the latest registration of @s, or else its CreateIndex. Call it in a read
+ * transaction. */
+uint64_t reg_registered_index(struct reg_reader *rd, const struct reg_service *s);
+
+/* ---- for registry/ only ---- */
+
+/* Reports to the listeners that @check was registered again. */
+void registered_notify(struct reg *r, const struct reg_check *check);
+/* Reports to the listeners that any check may have been registered again. */
+void registered_notify_unknown(struct reg *r);
+
+/* These read the index of @s, set it to that of the current command, and delete it. */
+uint64_t registered_index_get(struct tx *tx, const struct reg_service *s);
+void registered_index_put(struct reg *r, const struct reg_service *s);
+void registered_index_delete(struct reg *r, const struct reg_service *s);
+
+#endif
