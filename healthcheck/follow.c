@@ -65,6 +65,22 @@ static void follow_take_written(struct hc_check *check, const struct reg_check *
     }
 }
 
+/* Starts @check again with @definition, which is that of @rec and passes to the check. */
+static void follow_redefine(struct hc_check *check,
+                            struct buf *definition,
+                            const struct reg_check *rec)
+{
+    const struct hc_threshold previous = check->threshold;
+    const bool had_probes = hc_probe_runs(check->kind);
+    hc_check_redefine(check, definition, rec);
+    check->denied = check_is_denied(check->hc, rec);
+    hc_stored(check, reg_status_of(rec->status), rec->output);
+    hc_check_start(check);
+    if (had_probes) {
+        hc_threshold_continue(&check->threshold, &previous, check->status);
+    }
+}
+
 static struct hc_check *follow_merge(struct hc *hc, const struct reg_check *rec)
 {
     struct hc_check *check = hc_check_find(hc, rec->node, rec->check_id);
@@ -83,16 +99,11 @@ static struct hc_check *follow_merge(struct hc *hc, const struct reg_check *rec)
         if (!buf_ok(&hc->scratch)) {
             return NULL;
         }
-        bool same = slice_eq(buf_slice(&hc->scratch), buf_slice(&check->def));
-        if (!same) {
-            hc_check_redefine(check, &hc->scratch, rec);
-            check->denied = check_is_denied(hc, rec);
-        } else {
+        if (slice_eq(buf_slice(&hc->scratch), buf_slice(&check->def))) {
             follow_take_written(check, rec);
-        }
-        hc_stored(check, reg_status_of(rec->status), rec->output);
-        if (!same) {
-            hc_check_start(check);
+            hc_stored(check, reg_status_of(rec->status), rec->output);
+        } else {
+            follow_redefine(check, &hc->scratch, rec);
         }
     }
     if (check != NULL) {

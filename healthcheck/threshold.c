@@ -26,6 +26,18 @@ void hc_threshold_hold(struct hc_threshold *threshold, enum reg_status held)
     }
 }
 
+void hc_threshold_continue(struct hc_threshold *threshold,
+                           const struct hc_threshold *previous,
+                           enum reg_status held)
+{
+    if (held != REG_CRITICAL && previous->failures > threshold->failures) {
+        threshold->failures = previous->failures;
+    }
+    if (held != REG_PASSING && previous->successes > threshold->successes) {
+        threshold->successes = previous->successes;
+    }
+}
+
 bool hc_threshold_step(struct hc_threshold *threshold, enum reg_status in, enum reg_status *out)
 {
     if (in == REG_PASSING || in == REG_WARNING) {

@@ -25,6 +25,12 @@ void hc_threshold_init(struct hc_threshold *threshold, const struct reg_probe *p
  * results in a row as the limits say change it. */
 void hc_threshold_hold(struct hc_threshold *threshold, enum reg_status held);
 
+/* Continues the count of @previous, which belonged to an earlier definition of a check with the
+ * status @held. Otherwise frequent changes of the definition would prevent a status change. */
+void hc_threshold_continue(struct hc_threshold *threshold,
+                           const struct hc_threshold *previous,
+                           enum reg_status held);
+
 /* Count the result @in (REG_PASSING, REG_WARNING, REG_CRITICAL). True: publish *@out with the
  * result's output. False: not enough in a row yet; the old status and output stay. */
 bool hc_threshold_step(struct hc_threshold *threshold, enum reg_status in, enum reg_status *out);

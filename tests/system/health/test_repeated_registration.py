@@ -3,6 +3,7 @@
 The tests compare only lower limits of times, which a busy machine cannot violate.
 """
 
+import itertools
 import time
 
 import pytest
@@ -151,3 +152,16 @@ def test_reload_restarts_only_deregistration_timers(path):
 
     until("the TTLs to expire", expired_despite_a_reload)
     assert_whole_timers(node, node.reload)
+
+
+@pytest.mark.parametrize("step", [0, 1], ids=["unchanged", "changed"])
+def test_frequent_registrations_hide_no_failure(server, step):
+    node = server()
+    check = refused_check(Status="passing", FailuresBeforeCritical=3)
+    timeouts = itertools.count(1000, step)
+
+    def critical_after_a_registration():
+        register(node, "web", {**check, "Timeout": f"{next(timeouts)}ms"})
+        return statuses(node)["web"] == "critical"
+
+    until("the third failure", critical_after_a_registration, interval_s=0.5)
