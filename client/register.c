@@ -37,6 +37,7 @@ struct rollcall_registration {
     char note[NOTE_SIZE];
     char own[INET6_ADDRSTRLEN]; /* the address found for a service without one */
     bool refused;
+    bool first_beat; /* the registration has had no heartbeat yet */
     struct rollcall_error trouble; /* the last one, until it is registered */
     uint64_t leave_by_ms;
     uint64_t request_time_ms; /* when the request under way was sent */
@@ -185,7 +186,8 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
         }
     } else if (unknown && r->state == PRESENT) {
         r->state = ABSENT;
-        t->due_ms = now_ms;
+        /* The pause prevents a busy loop if every heartbeat fails in this way. */
+        t->due_ms = now_ms + (r->first_beat ? MIN(beat_ms(r), (uint32_t)RETRY_MAX_MS) : 0);
         loop_log(t->loop, "%s is missing from the registry, registering it again", r->service.id);
     } else if (a->http.status != 200) {
         t->due_ms = now_ms + REFUSED_MS;
@@ -195,6 +197,10 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
         r->state = PRESENT;
         r->ttl_until_ms = r->request_time_ms + r->service.ttl_ms;
         r->refused = false;
+        r->first_beat = news && r->service.ttl_ms != 0;
+        if (r->first_beat) {
+            t->due_ms = now_ms; /* a check that already existed has kept its previous status */
+        }
         if (news) {
             loop_log(t->loop, "registered %s", r->service.id);
             log_warnings(r, a);

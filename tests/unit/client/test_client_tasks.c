@@ -233,17 +233,18 @@ static void a_service_is_registered_beaten_and_deregistered(void **state)
     struct rollcall_registration *r;
     assert_int_equal(rollcall_register(c, &web, &r, NULL), 0);
     assert_int_equal(rollcall_registered(r, WAIT_S * 1000, NULL), 0);
+    wait_trace(g, "register beat");
     char note[300] = "disk \"\xff\" is nearly full"; /* invalid, and truncated in a character */
     memset(note + strlen(note), '.', 254 - strlen(note));
     strcpy(note + 254, "\xc3\xa9");
     rollcall_report(r, ROLLCALL_WARNING, note);
     wait_trace(g, "warn");
     rollcall_report(r, ROLLCALL_PASSING, NULL);
-    wait_trace(g, "beat");
+    wait_trace(g, "warn beat");
     rollcall_release(NULL); /* the result of a failed rollcall_pick() */
     rollcall_release_all(NULL);
     rollcall_free(c);
-    expect_trace(g, "register warn beat deregister ");
+    expect_trace(g, "register beat warn beat deregister ");
     registry_free(g);
 }
 
@@ -262,15 +263,16 @@ static void a_service_that_the_registry_has_lost_comes_back(void **state)
         struct rollcall_registration *r;
         assert_int_equal(rollcall_register(c, &web, &r, NULL), 0);
         assert_int_equal(rollcall_registered(r, WAIT_S * 1000, NULL), 0);
+        wait_trace(g, "register beat");
         (void)pthread_mutex_lock(&g->lock);
         g->forgets = rows[i].text;
         g->forgets_status = rows[i].status;
         (void)pthread_mutex_unlock(&g->lock);
         rollcall_report(r, ROLLCALL_PASSING, NULL);
-        wait_trace(g, "register beat register");
+        wait_trace(g, "register beat beat register beat");
         rollcall_deregister(r);
         rollcall_free(c);
-        expect_trace(g, "register beat register deregister ");
+        expect_trace(g, "register beat beat register beat deregister ");
         registry_free(g);
     }
 }
