@@ -40,7 +40,7 @@ static const char *upgrade_release_of(uint8_t version)
     if (version == FEATURE_MIGRATION) {
         return "0.1.0, revision 8d10c126";
     }
-    return version == FEATURE_FILE_VERSIONS ? "0.2.0, revision 0d5caf42" : "";
+    return version == FEATURE_FILE_VERSIONS ? "0.2.0" : "";
 }
 
 static void upgrade_put_features(struct json *j, uint8_t active)
