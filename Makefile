@@ -224,21 +224,24 @@ test-ci: quick-deps
 test-long: quick-deps
 	@tests/run $(or $(PART:%=long-%),long)
 
-# The previous release, from the git history, for the test of a mixed cluster. A source archive has no history.
-PREVIOUS_RELEASE := 8d10c126
+# Earlier releases, from the git history, for the tests of mixed clusters. A source archive has no history.
+PREVIOUS_RELEASE := 0d5caf42
+OLDER_RELEASE    := 8d10c126
 release_arguments = -C $(B)/releases/$(1) WARN= LAST_CFLAGS='-O0 -g0 -U_FORTIFY_SOURCE' \
                     REVISION="$$(git log -1 --abbrev=8 --format='%h %cI' $(1))"
-.PHONY: previous-release previous-deb
+.PHONY: previous-release older-release older-deb
 previous-release: $(if $(wildcard .git),$(B)/releases/$(PREVIOUS_RELEASE)/build/rollcall)
 	$(if $<,$(Q)cp -f $< $(B)/releases/previous)
+older-release: $(if $(wildcard .git),$(B)/releases/$(OLDER_RELEASE)/build/rollcall)
+	$(if $<,$(Q)cp -f $< $(B)/releases/older)
 $(B)/releases/%/build/rollcall:
 	@mkdir -p $(@D)
 	$(Q)git archive $* | tar -x -C $(@D)/.. --exclude=tests/*/*
 	$(Q)$(MAKE) $(call release_arguments,$*) B=build
 # `make deb` changes B in the environment, which a B on the command line would override.
-previous-deb: previous-release
-	$(Q)MAKEFLAGS= B=build $(MAKE) $(call release_arguments,$(PREVIOUS_RELEASE)) deb LINTIAN=
-	$(Q)cp -f $(B)/releases/$(PREVIOUS_RELEASE)/build/deb/rollcall_*.deb $(B)/releases/previous.deb
+older-deb: older-release
+	$(Q)MAKEFLAGS= B=build $(MAKE) $(call release_arguments,$(OLDER_RELEASE)) deb LINTIAN=
+	$(Q)cp -f $(B)/releases/$(OLDER_RELEASE)/build/deb/rollcall_*.deb $(B)/releases/older.deb
 
 ## make coverage        report line and branch coverage of `make test` by directory; ARGS="quick ci" selects suites
 .PHONY: coverage

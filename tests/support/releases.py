@@ -8,7 +8,8 @@ from tests.support.harness import until
 STATUS = "/v1/operator/upgrade"
 FINALIZE = "/v1/operator/upgrade/finalize"
 ARCHIVES = Path(__file__).parents[1] / "system/storage/data"
-PREVIOUS_VERSION = 12  # the feature version of the previous release
+PREVIOUS_VERSION = 13  # the feature version of previous_binary
+OLDER_VERSION = 12  # that of older_binary
 
 
 def unpack(archive, directory):
@@ -17,7 +18,7 @@ def unpack(archive, directory):
 
 
 def start_upgraded(server, **options):
-    """Start a server on a data directory of the previous release. server is the fixture."""
+    """Start a server on a data directory with OLDER_VERSION. server is the fixture."""
     node = server(start=False, name="node1", **options)
     unpack(ARCHIVES / "format-3-ended.tar.xz", node.data_dir)
     node.start()

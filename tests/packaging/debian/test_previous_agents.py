@@ -9,23 +9,23 @@ from tests.system.client_agents.watches import Requests, assert_woken, watch_pat
 pytestmark = pytest.mark.ci
 
 
-def test_consumers_are_incomplete_with_an_old_agent(cluster, client_agent, binary, previous_binary):
+def test_consumers_are_incomplete_with_an_old_agent(cluster, client_agent, binary, older_binary):
     servers = cluster()
-    agent = client_agent(servers, binary=previous_binary)
+    agent = client_agent(servers, binary=older_binary)
 
     def completeness():
         return {each.get("/v1/x/list/readers")["Lookups"]["Complete"] for each in servers}
 
-    for program, complete in ((previous_binary, False), (binary, True)):
+    for program, complete in ((older_binary, False), (binary, True)):
         agent.binary = str(program)
         agent.restart()
         until("the scope", lambda expected=complete: completeness() == {expected})
     assert not agent.logged("Ignoring the saved servers")
 
 
-def test_agent_refuses_an_old_server_of_another_cluster(server, client_agent, previous_binary):
+def test_agent_refuses_an_old_server_of_another_cluster(server, client_agent, older_binary):
     node = server(start=False)
-    node.binary = str(previous_binary)
+    node.binary = str(older_binary)
     node.start()
     agent = client_agent([], start=False)
     agent.start(wait=False)
@@ -45,11 +45,11 @@ def test_agent_refuses_an_old_server_of_another_cluster(server, client_agent, pr
 
 
 def test_connected_agent_gets_the_new_features_after_the_upgrade(
-    cluster, client_agent, binary, previous_binary
+    cluster, client_agent, binary, older_binary
 ):
     servers = cluster(start=False)
     old, new = servers[0], servers[1]
-    old.binary = str(previous_binary)
+    old.binary = str(older_binary)
     servers.start()
     agent = client_agent(new)
     agent.put("/v1/agent/service/register", {"Name": "web"})

@@ -10,7 +10,14 @@ import pytest
 from tests.packaging.debian.mixed_cluster import HASH_INTERVAL, LARGE_VALUE, make_leader
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.support.pki import Pki
-from tests.support.releases import FINALIZE, PREVIOUS_VERSION, STATUS, finalize, switch
+from tests.support.releases import (
+    FINALIZE,
+    OLDER_VERSION,
+    PREVIOUS_VERSION,
+    STATUS,
+    finalize,
+    switch,
+)
 from tests.system.client_agents.registrations import wait_synced
 from tests.system.datacenters import federation
 
@@ -18,6 +25,7 @@ pytestmark = pytest.mark.ci
 
 VERIFY = {"verify_incoming": True, "verify_server_hostname": True}
 REMOTE = {"X-Forwarded-For": "10.0.0.9"}
+TTL = {"TTL": "1h", "Status": "passing"}
 HEALTH = "/v1/operator/autopilot/health"
 # A server that logs one of these has lost data, or has computed another state than its leader.
 FAULTS = ["corrupt", "cannot be read", "cannot be decoded", "Ignoring the saved", "Discarding"]
@@ -96,7 +104,11 @@ class Site:
         name = f"service-{self.steps}"
         for instance in (name, "removed"):
             service = {"Name": instance, "Port": 80, "Meta": {"route-x": f"/{instance}"}}
-            node.put("/v1/agent/service/register", {**service, "Check": {"TTL": "1h"}})
+            service["Check"] = {"TTL": "1h", "DeregisterCriticalServiceAfter": "1h"}
+            node.put("/v1/agent/service/register", {**service, "Name": "renamed", "ID": instance})
+            node.put("/v1/agent/check/register", {"Name": instance, "ServiceID": instance, **TTL})
+            for _ in range(2):
+                node.put("/v1/agent/service/register", service)
         node.put(f"/v1/agent/check/pass/service:{name}")
         node.put("/v1/agent/service/maintenance/removed?enable=true")
         node.put("/v1/agent/service/deregister/removed")
@@ -143,12 +155,19 @@ def assert_refuses_to_start(node, program):
     node.binary = own_program
 
 
+@pytest.fixture(params=[PREVIOUS_VERSION, OLDER_VERSION])
+def earlier(request, previous_binary, older_binary):
+    """The program and the feature version of an earlier release."""
+    return previous_binary if request.param == PREVIOUS_VERSION else older_binary, request.param
+
+
 @pytest.mark.parametrize("rounds", [1, pytest.param(5, marks=pytest.mark.long)])
 def test_rollback_in_any_order(
-    cluster, client_agent, binary, previous_binary, release_binary, tmp_path, seed, rounds
+    cluster, client_agent, binary, earlier, release_binary, tmp_path, seed, rounds
 ):
+    old_binary, old_version = earlier
     generator = random.Random(seed)
-    site = Site(cluster, client_agent, previous_binary, Pki(release_binary, tmp_path))
+    site = Site(cluster, client_agent, old_binary, Pki(release_binary, tmp_path))
     writer = Writer(site.nodes)
     writer.start()
 
@@ -163,8 +182,8 @@ def test_rollback_in_any_order(
     try:
         for _ in range(rounds):
             switch_all(binary)
-            assert site.agents[0].get(STATUS)["ActiveFeatureVersion"] == PREVIOUS_VERSION
-            switch_all(previous_binary)
+            assert site.agents[0].get(STATUS)["ActiveFeatureVersion"] == old_version
+            switch_all(old_binary)
         switch_all(binary)
         finalize(generator.choice(site.nodes))
         writer.wait_for_progress()
@@ -175,13 +194,13 @@ def test_rollback_in_any_order(
 
     for agent in site.agents:
         state = agent.data_dir / "local-state.bin"
-        until("the agent's version", lambda state=state: state.read_bytes()[8] > 1)
+        until("the agent's version", lambda state=state: state.read_bytes()[8] > old_version)
     for node in site.nodes:
         if generator.random() < 0.5:
             node.kill()
         else:
             node.stop()
-        assert_refuses_to_start(node, previous_binary)
+        assert_refuses_to_start(node, old_binary)
         node.start()
         site.wait_settled()
     site.check(writer.acknowledged)
@@ -217,11 +236,11 @@ def test_state_transfer_keeps_the_period_open(cluster, binary, previous_binary):
     assert_refuses_to_start(receiver, previous_binary)
 
 
-def test_previous_release_before_and_after_the_finalization(
-    cluster, client_agent, binary, previous_binary
+def test_older_release_before_and_after_the_finalization(
+    cluster, client_agent, binary, older_binary
 ):
-    servers = cluster(binary=previous_binary)
-    agent = client_agent(servers, binary=previous_binary)
+    servers = cluster(binary=older_binary)
+    agent = client_agent(servers, binary=older_binary)
     old, *upgraded = servers
     for node in upgraded:
         switch(node, binary)
@@ -244,12 +263,22 @@ def test_previous_release_before_and_after_the_finalization(
 
     old.kill()
     old.wipe()
-    old.binary = str(previous_binary)
+    old.binary = str(older_binary)
     old.start(wait=False)
     old.wait_logged("but the cluster uses version", "install Rollcall")
     old.wait_listening()
     assert old.get("/v1/status/leader") == ""
     assert servers.leader(among=upgraded).get(STATUS)["Finalized"]
+
+
+def test_previous_agent_restarts_in_a_finalized_cluster(server, client_agent, previous_binary):
+    node = server()
+    agent = client_agent(node, binary=previous_binary)
+    agent.put("/v1/agent/service/register", {"Name": "web", "Check": TTL})
+    agent.restart()
+    until("the instance", lambda: node.get("/v1/health/service/web?passing"))
+    agent.put("/v1/agent/check/fail/service:web")
+    until("the failure", lambda: not node.get("/v1/health/service/web?passing"))
 
 
 def test_datacenters_roll_back_and_finalize_separately(server, binary, previous_binary):

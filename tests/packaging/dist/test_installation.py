@@ -25,7 +25,7 @@ INSTALL = {
 }
 REINSTALL = {"deb": INSTALL["deb"], "rpm": "rpm --reinstall --nodeps /opt/static.rpm"}
 REMOVE = {"deb": "dpkg --purge rollcall", "rpm": "rpm -e rollcall"}
-INSTALL_PREVIOUS = "dpkg -i /opt/previous.deb"
+INSTALL_PREVIOUS = "dpkg -i /opt/older.deb"
 AGENT_CONFIG = {
     "node_name": "host",
     "bind_addr": "127.0.0.1",
@@ -51,10 +51,10 @@ def disk(dist):
 
 
 @pytest.fixture(scope="module")
-def previous_deb(disk, previous_binary):
+def older_deb(disk, older_binary):
     """Put the package that `make deb` built in the previous release in /opt."""
-    run("make", "-s", "previous-deb", cwd=ROOT)
-    shutil.copy(previous_binary.with_suffix(".deb"), disk / "opt")
+    run("make", "-s", "older-deb", cwd=ROOT)
+    shutil.copy(older_binary.with_suffix(".deb"), disk / "opt")
 
 
 @pytest.fixture
@@ -131,7 +131,7 @@ def test_removal_stops_the_units_and_keeps_the_data(machine, kind):
     wait_output(machine, "rollcall kv get color", "red")
 
 
-@pytest.mark.usefixtures("previous_deb")
+@pytest.mark.usefixtures("older_deb")
 def test_upgrade_from_the_previous_package_and_rollback(machine):
     machine.output(INSTALL_PREVIOUS)
     assert state(machine, SERVER) == ("enabled", "active")
@@ -149,7 +149,7 @@ def test_upgrade_from_the_previous_package_and_rollback(machine):
         wait_output(machine, "rollcall kv get color; rollcall kv get step", f"red\n{number}\n")
 
 
-@pytest.mark.usefixtures("previous_deb")
+@pytest.mark.usefixtures("older_deb")
 def test_previous_package_starts_no_server_when_it_replaces_this_one(machine):
     machine.output(f"{INSTALL['deb']}; {INSTALL_PREVIOUS}")
     assert state(machine, SERVER) == state(machine, AGENT) == OFF

@@ -164,8 +164,8 @@ def test_followers_client_agents_and_a_secondary_datacenter(plane, cluster, serv
     assert log_in(remote, add_method(remote, plane.config), plane.web) == (200, "web")
 
 
-def test_upgrade_and_rollback_of_one_server(plane, cluster, binary, previous_binary):
-    servers = cluster(binary=previous_binary, acl=True)
+def test_upgrade_and_rollback_of_one_server(plane, cluster, binary, older_binary):
+    servers = cluster(binary=older_binary, acl=True)
     first, second = servers[:2]
     stored, without_keys = add_method(first, plane.config), add_method(first, {})
     incomplete = add_method(first, {"Host": plane.url})
@@ -176,7 +176,7 @@ def test_upgrade_and_rollback_of_one_server(plane, cluster, binary, previous_bin
     assert_refused(log_in(second, stored, plane.web), 403)
 
     created = add_method(first, plane.config)
-    switch(first, previous_binary)
+    switch(first, older_binary)
     assert first.get(f"/v1/acl/auth-method/{created}")["Config"] == plane.config
     switch(first, binary)
     assert log_in(first, created, plane.web) == (200, "web")

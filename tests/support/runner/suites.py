@@ -50,10 +50,16 @@ BUILDS = {
     "sim": "{sim}",
     "replay": "replay-bins UNIT_TREE={tree_name}",
     "previous": "previous-release",
+    "older": "older-release",
     "tsan": "tsan-bins",
     "fuzz": "fuzz-bins",
 }
-FIXTURE_BUILDS = {"tsan_binary": "tsan", "replay_programs": "replay", "previous_binary": "previous"}
+FIXTURE_BUILDS = {
+    "tsan_binary": "tsan",
+    "replay_programs": "replay",
+    "previous_binary": "previous",
+    "older_binary": "older",
+}
 
 
 def tree_variables(name="asan"):

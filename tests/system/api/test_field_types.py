@@ -92,8 +92,8 @@ def test_a_snapshot_with_a_wrong_type_is_rejected(node):
 
 
 @pytest.mark.ci
-def test_wrong_types_from_the_previous_release_are_corrected(
-    server, client_agent, binary, previous_binary
+def test_wrong_types_from_an_older_release_are_corrected(
+    server, client_agent, binary, older_binary
 ):
     def assert_corrected(service, prefix=""):
         assert service[f"{prefix}Locality"] == {"Region": "eu"}
@@ -106,10 +106,10 @@ def test_wrong_types_from_the_previous_release_are_corrected(
 
     wrong = {"Locality": {"region": "eu", "Zone": 1}, "Connect": {"Native": "yes"}}
     wrong["Proxy"] = {"Upstreams": {"LocalBindPort": 1, "Config": 2}}
-    leader = server(binary=previous_binary)
+    leader = server(binary=older_binary)
     leader.put(CATALOG, {**NODE, "Locality": 7, "Service": {"Service": "shop", **wrong}})
     upgrade(leader)
-    agent = client_agent(leader, binary=previous_binary, config={"leave_on_terminate": False})
+    agent = client_agent(leader, binary=older_binary, config={"leave_on_terminate": False})
     agent.put(AGENT, {"Name": "shop", **wrong})
     until("both instances", lambda: len(leader.get("/v1/health/service/shop")) == 2)
     upgrade(agent)

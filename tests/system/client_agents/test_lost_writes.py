@@ -17,8 +17,8 @@ LOOKUPS = [
 
 
 @pytest.fixture(params=["current", "previous"])
-def program(request, binary, previous_binary):
-    return binary if request.param == "current" else previous_binary
+def program(request, binary, older_binary):
+    return binary if request.param == "current" else older_binary
 
 
 def register_remote(node, name, port):

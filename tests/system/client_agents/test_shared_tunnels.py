@@ -115,11 +115,11 @@ def test_watches_of_another_datacenter_share_one_connection(server, client_agent
 
 @pytest.mark.ci
 @pytest.mark.parametrize("older", ["server", "agent"])
-def test_the_previous_release_uses_a_connection_for_each_query(
-    server, client_agent, binary, previous_binary, older
+def test_an_older_release_uses_a_connection_for_each_query(
+    server, client_agent, binary, older_binary, older
 ):
-    node = server(binary=previous_binary if older == "server" else binary, config=COMMON)
-    host = client_agent(node, binary=previous_binary if older == "agent" else binary, config=COMMON)
+    node = server(binary=older_binary if older == "server" else binary, config=COMMON)
+    host = client_agent(node, binary=older_binary if older == "agent" else binary, config=COMMON)
     paths = watch_paths(host, OLD_LIMIT + 1)
     with Requests(host, paths[:-1]) as watches:
         wait_blocked(node, OLD_LIMIT)

@@ -131,10 +131,10 @@ def test_move_is_no_deregistration(leader, client_agent):
 
 
 @pytest.mark.ci
-def test_agent_of_the_previous_release_has_no_undo(leader, agent, previous_binary):
+def test_agent_of_an_older_release_has_no_undo(leader, agent, older_binary):
     agent.stop()
     (agent.data_dir / "local-state.bin").unlink()
-    agent.binary = previous_binary
+    agent.binary = older_binary
     start(agent)
     for name in ("web", "old"):
         register(agent, name)
@@ -346,9 +346,9 @@ def test_lookups_omit_a_rejected_check(leader, agent, service_id):
 
 
 @pytest.mark.ci
-def test_agent_of_a_previous_server(server, client_agent, previous_binary):
+def test_agent_of_a_previous_server(server, client_agent, older_binary):
     old = server(start=False)
-    old.binary = previous_binary
+    old.binary = older_binary
     old.start()
     agent = client_agent(old)
     register(agent, "web")

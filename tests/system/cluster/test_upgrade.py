@@ -13,7 +13,7 @@ import pytest
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.support.releases import (
     FINALIZE,
-    PREVIOUS_VERSION,
+    OLDER_VERSION,
     STATUS,
     finalize,
     start_upgraded,
@@ -50,7 +50,7 @@ def test_new_cluster_is_finalized(server, client_agent):
     agent = client_agent(node)
     status = agent.get(STATUS)
     assert status["Finalized"] and not status["RollbackPossible"] and not status["WaitingFeatures"]
-    assert checkpoint_version(node) == status["ActiveFeatureVersion"] > PREVIOUS_VERSION
+    assert checkpoint_version(node) == status["ActiveFeatureVersion"] > OLDER_VERSION
     assert status["ClientAgents"] == [{"Release": release_of(node), "Count": 1}]
     assert "is finalized" in agent.output("operator", "upgrade", "finalize")
     assert not node.logged("upgrade is")
@@ -67,9 +67,9 @@ def test_upgrade_waits_for_the_operator(server):
     node.put("/v1/kv/key", "value")
     node.restart()
     status = node.get(STATUS)
-    assert (status["ActiveFeatureVersion"], status["RollbackPossible"]) == (PREVIOUS_VERSION, True)
+    assert (status["ActiveFeatureVersion"], status["RollbackPossible"]) == (OLDER_VERSION, True)
     assert status["AutoFinalize"].startswith(("72h", "71h")) and status["WaitingFeatures"]
-    assert gauges(node) == {"active_feature_version": PREVIOUS_VERSION, "pending": 1}
+    assert gauges(node) == {"active_feature_version": OLDER_VERSION, "pending": 1}
     assert checkpoint_version(node) == 1
     assert node.get("/v1/status/cluster")["UpgradePending"]
     assert node.logged("The upgrade is not finalized")
@@ -131,11 +131,11 @@ def test_server_below_the_active_version_is_refused(server):
         with peer.Connection.to(node) as connection:
             return connection.exchange(peer.hello(peer.STREAM, feature_version=version))
 
-    kind, reason = response(PREVIOUS_VERSION - 1)
+    kind, reason = response(OLDER_VERSION - 1)
     assert kind == peer.REFUSED and b"runs an earlier release" in reason
-    assert response(PREVIOUS_VERSION)[0] == peer.WELCOME
+    assert response(OLDER_VERSION)[0] == peer.WELCOME
     finalize(node)
-    assert response(PREVIOUS_VERSION)[0] == peer.REFUSED
+    assert response(OLDER_VERSION)[0] == peer.REFUSED
 
 
 def test_changed_delay_starts_again(server):

@@ -82,8 +82,8 @@ def test_only_a_stopped_gateway_becomes_outdated(watch):
 
 
 @pytest.mark.ci
-def test_previous_release_accepts_the_reports(server, binary, previous_binary, tmp_path):
-    node = server(binary=previous_binary)
+def test_older_release_accepts_the_reports(server, binary, older_binary, tmp_path):
+    node = server(binary=older_binary)
     publish(node, "/kept")
     node.binary = str(binary)  # only the command is new
     for start in watcher_factory(node, tmp_path):

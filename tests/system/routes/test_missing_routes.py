@@ -63,8 +63,8 @@ def deny(kind):
 
 
 @pytest.mark.parametrize("kind", ["service", "node"])
-def test_previous_release(server, start, previous_binary, kind):
-    node = populate(server(acl=True, binary=previous_binary))
+def test_older_release(server, start, older_binary, kind):
+    node = populate(server(acl=True, binary=older_binary))
     grant = Grant(node, ALL, "")
     gateways = start(node, grant.secret)
     grant.update("policy", Rules=deny(kind))
