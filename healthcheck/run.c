@@ -220,7 +220,7 @@ static void run_start(struct hc_run *run, struct hc_check *check)
     run->check = check;
     check->run = run;
     run->probe.resting = check->resting;
-    run->probe.again_ns = run->began_ns + (uint64_t)check->interval_ns;
+    run->probe.again_ns = 0; /* an idle connection blocks a single-threaded target */
     check->resting = NULL;
     hc_probe_start(&run->probe, &run->view.probe, (size_t)check->output_max);
 }

@@ -124,7 +124,7 @@ struct hc_probe {
     bool canceled;
     char why[HC_WHY_SIZE]; /* of the status, for the log: hc_probe_note(); empty without debug */
     /* For kinds that can use a connection again (HTTP). `again_ns`, set before each run: when the
-     * next run of the same definition will be; 0: there will be none. `resting`: the connection
+     * next run of the same definition will be; 0: keep no connection. `resting`: the connection
      * that the last run left open, which the probe takes over. After done() it is the one that this
      * run left open, for the caller to keep or to close. */
     uint64_t again_ns;

@@ -5,11 +5,10 @@
  *                          ▲                                            │
  *                          └─ on_conn_closed ◄─ http_follow_redirect ◄──┘
  *
- * Unlike in Consul, a connection that the target leaves open serves the next run, too, but none
- * after that: only a new one shows that the target still accepts connections, that its name leads
- * to it, and that its certificate holds. So the truth is told two intervals later at most. The
- * target may close it at the very moment when we write; then the request is sent once more on a new
- * connection. So only requests that may be repeated go out on a used one: GET and HEAD without a
+ * A probe closes its connection, unless the caller sets `again_ns`. The connection then serves one
+ * more run. Only a new one shows that the target still accepts connections, that its name resolves
+ * and that its certificate is valid. If the target closes a reused connection during the request,
+ * the request is sent again on a new one. Reuse is therefore limited to GET and HEAD without a
  * body.
  *
  * http_head.c parses the headers, and http_response.h only finds the end of the body.

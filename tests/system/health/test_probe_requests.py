@@ -1,6 +1,7 @@
 """Checks send the host names that Consul sends, hide passwords and reload the system's CAs."""
 
 import socket
+from types import SimpleNamespace
 
 import pytest
 
@@ -159,3 +160,36 @@ def test_reload_reads_system_cas(server, start, certificate, tmp_path):
     replacement.replace(bundle)
     node.reload()
     until("the check passes", lambda: result(node, "web")[0] == "passing")
+
+
+def keep_alive(connection, target):
+    while request := connection.recv(65536):
+        target.requests.append(request)
+        connection.sendall(b"HTTP/1.1 204 No Content\r\n\r\n")
+
+
+def test_each_probe_closes_its_connection(node, start, certificate):
+    h2 = http2([(":status", "200")], b"")
+    cases = [
+        ("HTTP", "http://localhost:{}/", keep_alive, []),
+        ("HTTP", "https://localhost:{}/", keep_alive, [certificate, ["http/1.1"]]),
+        ("HTTP", "https://localhost:{}/", h2, [certificate]),
+        ("TCP", "localhost:{}", keep_alive, []),
+        ("GRPC", "localhost:{}", grpc(SERVING), []),
+        ("H2PING", "localhost:{}", h2, [certificate]),
+    ]
+    request_counts = {}  # of each target's first connection, once the probe has closed it
+    for i, (kind, address, handler, tls) in enumerate(cases):
+
+        def serve(connection, _, i=i, handler=handler):
+            seen = SimpleNamespace(requests=[])
+            try:
+                handler(connection, seen)
+            finally:
+                request_counts.setdefault(i, len(seen.requests))
+
+        register(node, f"closes-{i}", {kind: address.format(start(serve, *tls).port)})
+    until("the connections are closed", lambda: len(request_counts) == len(cases))
+    for i, case in enumerate(cases):
+        assert result(node, f"closes-{i}")[0] == "passing", case
+        assert request_counts[i] <= 1, case
