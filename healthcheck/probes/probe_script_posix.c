@@ -162,14 +162,15 @@ static void script_finish(struct hc_probe *probe)
         duration_format(&probe->output,
                         probe->def->timeout_ns > 0 ? probe->def->timeout_ns : SCRIPT_TIMEOUT_NS);
         buf_add_str(&probe->output, ") running check");
+        buf_add_str(&probe->output, script->written > 0 ? "\n\n" : "");
     } else {
         hc_probe_note(probe, "exit status %d", code);
-        if (script->written > probe->output_max) {
-            buf_printf(&probe->output, "Captured %zu of %llu bytes\n...\n", probe->output_max,
-                       (unsigned long long)script->written);
-        }
-        hc_tail_write(&probe->tail, &probe->output);
     }
+    if (script->written > probe->output_max) {
+        buf_printf(&probe->output, "Captured %zu of %llu bytes\n...\n", probe->output_max,
+                   (unsigned long long)script->written);
+    }
+    hc_tail_write(&probe->tail, &probe->output);
     hc_probe_finish(probe, script->timed_out ? REG_CRITICAL
                            : code == 0       ? REG_PASSING
                            : code == 1       ? REG_WARNING

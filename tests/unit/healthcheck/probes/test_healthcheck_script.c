@@ -158,7 +158,10 @@ static void endless_output_ends_with_the_time_out(void **state)
 {
     (void)state;
     shell("while :; do echo yes; done", SHORT_NS);
-    expect(REG_CRITICAL, "Timed out (100ms) running check");
+    assert_int_equal(probe.status, REG_CRITICAL);
+    assert_true(
+        slice_starts(buf_slice(&probe.output), SLICE_LIT("Timed out (100ms) running check")));
+    assert_in_range(probe.output.len, 1, OUTPUT_MAX + 100);
 }
 
 /* The process @pid is gone, or only waits to be reaped by whoever inherited it. */
@@ -185,13 +188,13 @@ static void a_time_out_ends_the_whole_group(void **state)
     int pid = 0;
     int fd = mkstemp(path);
     assert_true(fd >= 0);
-    (void)snprintf(text, sizeof text, "sleep 1000 & trap '' TERM; echo $! >%s; wait", path);
+    (void)snprintf(text, sizeof text, "sleep 1000 & trap '' TERM; echo hi; echo $! >%s; wait", path);
     begin((const char *const[]){"/bin/sh", "-c", text, NULL}, SHORT_NS * 5);
     for (char first; pread(fd, &first, 1, 0) == 0;) {
         (void)usleep(1000); /* the timeout cannot fire before finish() runs the loop */
     }
     finish();
-    expect(REG_CRITICAL, "Timed out (500ms) running check");
+    expect(REG_CRITICAL, "Timed out (500ms) running check\n\nhi\n");
     FILE *f = fdopen(fd, "r");
     assert_non_null(f);
     assert_int_equal(fscanf(f, "%d", &pid), 1);
