@@ -2,7 +2,7 @@
  *
  * Signals are blocked before any thread starts and taken by the main thread alone: TERM and INT
  * stop in order, a second one at once; HUP reads the configuration again for what can change while
- * running. */
+ * running. CHLD makes it reap the orphans that the process adopts as PID 1. */
 #include "agent/process.h"
 
 #include <errno.h>
@@ -29,6 +29,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/log_copy.h"
+#include "base/process/spawn.h"
 
 enum { STOP_SECONDS = 20, SAME_ORDER_MS = 500, REFRESH_SECONDS = 5 };
 
@@ -268,6 +269,22 @@ static int process_replace_node_id(struct running *run, struct errmsg *e)
                    : rc;
 }
 
+/* Returns the next signal other than SIGCHLD, or -1 after REFRESH_SECONDS. */
+static int process_next_signal(const sigset_t *set)
+{
+    const uint64_t end_ms = clock_mono_ms() + (uint64_t)REFRESH_SECONDS * 1000;
+    for (uint64_t now_ms; (now_ms = clock_mono_ms()) < end_ms;) {
+        const long left_ms = (long)(end_ms - now_ms);
+        const struct timespec left = {left_ms / 1000, left_ms % 1000 * 1000000};
+        spawn_reap_orphans();
+        const int sig = sigtimedwait(set, NULL, &left);
+        if (sig != SIGCHLD) {
+            return sig;
+        }
+    }
+    return -1;
+}
+
 /* Returns the signal that ended the wait, or an error. Between signals certificates are looked
  * after. */
 static int wait_for_end(const struct config_sources *from,
@@ -275,9 +292,8 @@ static int wait_for_end(const struct config_sources *from,
                         const sigset_t *set,
                         struct errmsg *e)
 {
-    const struct timespec pause = {.tv_sec = REFRESH_SECONDS};
     for (;;) {
-        const int sig = sigtimedwait(set, NULL, &pause);
+        const int sig = process_next_signal(set);
         if (sig < 0) {
             daemon_refresh(run->daemon);
             continue;
@@ -341,6 +357,8 @@ static int process_serve(const struct config_sources *from,
     (void)sigaddset(&set, SIGTERM);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGHUP);
+    (void)sigaddset(&set, SIGCHLD);
+    (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, scripts have no exit status */
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
     banner_print(c, &run.id);
     banner_log_warnings(c, true); /* before the start, because a warning can explain its failure */

@@ -53,13 +53,21 @@ int child_start(const struct child *c, pid_t *pid, struct errmsg *e)
                                               .input_fd = c->input,
                                               .output_fd = c->output > 0 ? c->output : -1,
                                               .default_signals = default_signals,
-                                              .new_group = c->group};
+                                              .new_group = c->group,
+                                              .keep_other_fds = true};
+        (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, waitpid() reports no exit */
         int sys = spawn_process(&options, pid);
         rc = sys == 0 ? 0 : err_set(e, err_from_errno(sys), "%s: %s", args[0], strerror(sys));
     }
     free(args);
     buf_fini(&line);
     return rc;
+}
+
+void child_reap_orphans(void)
+{
+    (void)signal(SIGCHLD, SIG_IGN); /* the kernel then reaps the processes that exit later */
+    spawn_reap_orphans();
 }
 
 /* ---- with a bound ---- */
@@ -157,7 +165,6 @@ int child_run(const struct child *asked, unsigned limit_s, struct buf *said, str
         c.output = ends[1];
     }
     c.group = isatty(STDIN_FILENO) == 0;
-    (void)signal(SIGCHLD, SIG_DFL); /* whoever started us may have left it ignored */
     child_signals_hold(&before);
     int rc = child_start(&c, &pid, e);
     if (ends[1] >= 0) {
@@ -173,6 +180,7 @@ int child_run(const struct child *asked, unsigned limit_s, struct buf *said, str
     if (ends[0] >= 0) {
         (void)close(ends[0]); /* only read from */
     }
+    child_reap_orphans();
     child_signals_let(&before);
     return rc;
 }

@@ -40,6 +40,10 @@ int child_run(const struct child *c, unsigned limit_s, struct buf *said, struct 
 void child_signals_hold(sigset_t *before);
 void child_signals_let(const sigset_t *before);
 
+/* Reaps the processes that this one adopts as PID 1, until the next child_start(). Call it after
+ * waiting for the child. child_run() does so itself. */
+void child_reap_orphans(void);
+
 /* What waitpid() told, in Go's words: "exit status 3", "signal: terminated"; "" for success. */
 void child_result(int status, char text[64]);
 

@@ -19,13 +19,19 @@ struct spawn_options {
     /* The signals that the child must not ignore, then 0; NULL: all signals. A child of a command
      * keeps ignoring the others, so that `nohup` applies to it. */
     const int *default_signals;
-    bool new_group;       /* the child leads a new process group */
-    bool close_other_fds; /* also close the descriptors above 2 that lack FD_CLOEXEC */
+    bool new_group; /* the child leads a new process group */
+    /* The child also receives the descriptors above 2 that lack FD_CLOEXEC. A command uses this to
+     * pass on its caller's redirections. The agent must not, because LMDB omits that flag. */
+    bool keep_other_fds;
 };
 
 /* Starts the program with no signal blocked, and stores its process ID in *@pid. The descriptors
  * stay open in the caller. Returns 0 or a positive errno value, so that each caller can report the
  * error in Consul's words. Any thread may call it. */
 int spawn_process(const struct spawn_options *options, pid_t *pid);
+
+/* Reaps the exited children of the calling thread. As PID 1, the main thread adopts all orphans, so
+ * it must call this when it needs no exit status. Children of other threads are not affected. */
+void spawn_reap_orphans(void);
 
 #endif

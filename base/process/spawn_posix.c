@@ -8,6 +8,7 @@
 #include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 /* Returns the environment with @variable (may be NULL) set, or NULL without memory. The caller
@@ -48,7 +49,7 @@ static int add_file_actions(posix_spawn_file_actions_t *actions,
     if (rc == 0 && options->error_fd > 0) {
         rc = posix_spawn_file_actions_adddup2(actions, options->error_fd, STDERR_FILENO);
     }
-    if (rc == 0 && options->close_other_fds) {
+    if (rc == 0 && !options->keep_other_fds) {
         rc = posix_spawn_file_actions_addclosefrom_np(actions, STDERR_FILENO + 1);
     }
     return rc;
@@ -129,4 +130,11 @@ int spawn_process(const struct spawn_options *options, pid_t *pid)
     const int rc = spawn_with_options(&with_pipe, pid);
     (void)close(empty[0]); /* only read from */
     return rc;
+}
+
+void spawn_reap_orphans(void)
+{
+    while (waitpid(-1, NULL, WNOHANG | __WNOTHREAD) > 0) {
+        /* Each iteration removes one process. */
+    }
 }

@@ -149,9 +149,11 @@ static int handle_result(struct cli_call *call, bool shell, uint64_t index, stru
         return cli_error("Error starting handler: %s", e.text);
     }
     handler_pid = pid;
-    while (waitpid(pid, &status, 0) < 0 && errno == EINTR) {
+    for (pid_t exited = 0; exited >= 0 && exited != pid;) {
+        exited = (pid_t)TEMP_FAILURE_RETRY(waitpid(-1, &status, 0)); /* PID 1 also has orphans */
     }
     handler_pid = 0;
+    child_reap_orphans();
     child_result(status, why);
     return why[0] == '\0' ? 0 : cli_error("Error executing handler: %s", why);
 }

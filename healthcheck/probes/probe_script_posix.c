@@ -286,8 +286,7 @@ static void script_start(struct hc_probe *probe)
         const struct spawn_options options = {.argv = (const char *const *)argv,
                                               .input_fd = -1,
                                               .output_fd = fds[1],
-                                              .new_group = true,
-                                              .close_other_fds = true};
+                                              .new_group = true};
         int rc = spawn_process(&options, &script->pid);
         (void)close(fds[1]);
         script->out_fd = fds[0];

@@ -56,8 +56,7 @@ static int command_start(struct command *command, const struct discovery_entry *
                                               .input_fd = -1,
                                               .output_fd = output[1],
                                               .error_fd = errors[1],
-                                              .new_group = true,
-                                              .close_other_fds = true};
+                                              .new_group = true};
         rc = spawn_process(&options, &command->pid);
     }
     command_close_fd(&output[1]);

@@ -68,8 +68,8 @@ static void other_descriptors_are_closed_on_request(void **state)
     (void)state;
     static const char script[] = "[ -e /proc/$$/fd/77 ] && echo open";
     assert_int_equal(dup2(STDERR_FILENO, 77), 77);
-    assert_output((struct spawn_options){.close_other_fds = false}, script, "open\n");
-    assert_output((struct spawn_options){.close_other_fds = true}, script, "");
+    assert_output((struct spawn_options){.keep_other_fds = true}, script, "open\n");
+    assert_output((struct spawn_options){.keep_other_fds = false}, script, "");
     assert_int_equal(close(77), 0);
 }
 
