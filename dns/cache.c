@@ -35,6 +35,7 @@ struct entry {
     bool used;              /* since it was the oldest, or ever */
     struct entry_sub *subs; /* behind this struct, then the name */
     uint8_t *wire;
+    struct slice scope; /* stored after the name */
 };
 
 struct dns_cache {
@@ -52,7 +53,8 @@ static uint64_t ask_hash(const struct dns_cache *cache, const struct dns_ask *as
 {
     struct slice name = slice_of((const char *)ask->wire, ask->wire_len);
     const uint64_t zone = (uint64_t)ask->zone_key << 32;
-    return hash64(cache->seed ^ zone ^ ask->type ^ (ask->plain ? 1u << 16 : 0u), name);
+    const uint64_t seed = ask->scope.len > 0 ? hash64(cache->seed, ask->scope) : cache->seed;
+    return hash64(seed ^ zone ^ ask->type ^ (ask->plain ? 1u << 16 : 0u), name);
 }
 
 static void entry_unsubscribe(struct entry *entry)
@@ -133,7 +135,8 @@ static struct entry *entry_find(struct dns_cache *cache, const struct dns_ask *a
         struct entry *entry = container_of(node, struct entry, node);
         if (entry->type == ask->type && entry->plain == ask->plain &&
             entry->zone_key == ask->zone_key && entry->wire_len == ask->wire_len &&
-            memcmp(entry->wire, ask->wire, ask->wire_len) == 0) {
+            memcmp(entry->wire, ask->wire, ask->wire_len) == 0 &&
+            slice_eq(entry->scope, ask->scope)) {
             return entry;
         }
     }
@@ -187,7 +190,7 @@ static struct entry *cache_entry_new(struct dns_cache *cache,
                                      const struct dns_deps *deps)
 {
     size_t subs_size = deps->n * sizeof(struct entry_sub);
-    size_t size = sizeof(struct entry) + subs_size + ask->wire_len;
+    size_t size = sizeof(struct entry) + subs_size + ask->wire_len + ask->scope.len;
     char *p = calloc(1, size);
     if (p == NULL) {
         return NULL;
@@ -204,6 +207,11 @@ static struct entry *cache_entry_new(struct dns_cache *cache,
     entry->wire = (uint8_t *)p + sizeof(*entry) + subs_size;
     entry->wire_len = (uint8_t)ask->wire_len;
     memcpy(entry->wire, ask->wire, ask->wire_len);
+    if (ask->scope.len > 0) {
+        char *scope = p + size - ask->scope.len;
+        memcpy(scope, ask->scope.p, ask->scope.len);
+        entry->scope = slice_of(scope, ask->scope.len);
+    }
     list_init(&entry->age);
     return entry;
 }
@@ -226,13 +234,6 @@ static bool entry_subscribe(struct entry *entry, const struct dns_deps *deps)
         }
     }
     return true;
-}
-
-struct dns_plan *dns_cache_lend(struct dns_cache *cache, struct dns_plan *plan)
-{
-    dns_plan_free(cache->loose);
-    cache->loose = plan;
-    return plan;
 }
 
 /* A full cache admits every 16th plan of a missing name. A flood of random names then evicts few

@@ -47,9 +47,6 @@ struct dns_plan *dns_cache_put(struct dns_cache *cache,
                                struct dns_plan *plan,
                                const struct dns_deps *deps);
 
-/* Takes ownership of @plan without caching it, and returns it, borrowed as above. */
-struct dns_plan *dns_cache_lend(struct dns_cache *cache, struct dns_plan *plan);
-
 /* Forget all plans. */
 void dns_cache_clear(struct dns_cache *cache);
 size_t dns_cache_entries(const struct dns_cache *cache);

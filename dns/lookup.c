@@ -217,7 +217,7 @@ static bool instance_units(struct lookup *lookup, const struct instance *in, uns
 static bool update_is_possible(const struct lookup *lookup)
 {
     const struct dns_deps *deps = lookup->deps;
-    bool same = lookup->editor != NULL && !deps->asker && !deps->any_change;
+    bool same = lookup->editor != NULL && !deps->asker && !deps->any_change && !deps->by_agent;
     for (unsigned i = 0; same && i < deps->n; i++) {
         const struct slice name = slice_of(deps->dep[i].name, deps->dep[i].len);
         same = reg_index(lookup->rd, deps->dep[i].kind, name) <= lookup->editor->index;
@@ -387,6 +387,7 @@ static void lookup_near_begin(struct lookup *lookup, struct slice near, struct r
     }
     if (slice_is(near, "_agent")) {
         const char *agent = lookup->ask->agent;
+        lookup->deps->by_agent = agent != NULL;
         near = slice_str(agent != NULL ? agent : lookup->zone->options.node);
     } else if (slice_is(near, "_ip")) {
         near = node_of_asker(lookup);
@@ -432,6 +433,8 @@ static void plan_query(struct lookup *lookup)
         /* As in Consul, where the order of the instances may depend on the client. */
         lookup->builder->head.for_subnet = lookup->builder->head.rcode == DNS_RCODE_NOERROR;
     } else {
+        /* The scope of a forwarded query does not cover the permission to list queries. */
+        lookup->deps->asker = lookup->ask->agent != NULL;
         lookup_absent(lookup, query_is_below(lookup));
     }
     reg_prepared_end(&run);
@@ -731,6 +734,7 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     deps->asker = false;
     deps->gap = DNS_GAP_NONE;
     deps->by_zone = false;
+    deps->by_agent = false;
     if (ask->type == DNS_TYPE_AXFR || ask->type == DNS_TYPE_IXFR) {
         dns_plan_begin(context->builder, DNS_RCODE_NOTIMP);
         return dns_plan_end(context->builder);
@@ -756,7 +760,7 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
     if (lookup.builder == lookup.editor) {
         return context->outdated;
     }
-    if (lookup.builder->edits_left >= EDITABLE_MIN && !deps->asker) {
+    if (lookup.builder->edits_left >= EDITABLE_MIN && !deps->asker && !deps->by_agent) {
         return dns_plan_end_editable(lookup.builder, context->editable_size_max);
     }
     return dns_plan_end(lookup.builder);

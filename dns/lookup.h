@@ -25,6 +25,7 @@ struct dns_deps {
     bool any_change; /* on more than keys can say: it is good until the registry changes at all */
     bool asker;      /* on the client, or the moment: it is good for one answer */
     bool by_zone;    /* on the client's availability zone */
+    bool by_agent;   /* on the client agent that forwarded the query */
     enum dns_gap gap;
     struct slice missing_service; /* with DNS_GAP_SERVICE; points into `dep` */
     struct {

@@ -163,6 +163,7 @@ void dns_ask_init(struct dns_ask *ask, const uint8_t *name, size_t len, uint16_t
     ask->definition = NULL;
     ask->translates = false;
     ask->zone_key = 0;
+    ask->scope = slice_of(NULL, 0);
     ask->wire_len = len;
     for (size_t i = 0; i < len; i++) {
         ask->wire[i] = (uint8_t)slice_lower((char)name[i]); /* lengths are below 'A' */

@@ -89,14 +89,15 @@ struct dns_ask {
     struct slice caller_zone;   /* the client's availability zone; may be empty */
     const char *agent;          /* the client agent that forwarded the query, or NULL */
     uint16_t zone_key;          /* in the cache key: its zone ID + 1, or 0 for all clients */
+    struct slice scope;         /* in the cache key: the other inputs of a forwarded query */
     uint8_t wire[DNS_NAME_MAX]; /* the name in lower case */
     size_t wire_len;
     char text[DNS_NAME_MAX];
 };
 
 /* Put the wire name @name of @len bytes (as dns_name_len() measured) into @ask, in lower case, with
- * @type. These two, @ask->plain and @ask->zone_key, which are 0 then, are the key of the cache.
- * The other fields are set by dns_ask_parse(). */
+ * @type. These two, @ask->plain, @ask->zone_key and @ask->scope, which are 0 then, are the key of
+ * the cache. The other fields are set by dns_ask_parse(). */
 void dns_ask_init(struct dns_ask *ask, const uint8_t *name, size_t len, uint16_t type);
 
 /* Parse the name in @ask, which dns_ask_init() has set. */

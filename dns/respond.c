@@ -23,6 +23,7 @@
 #include "registry/lookups/demand.h"
 #include "registry/port.h"
 #include "registry/prepared/prepared.h"
+#include "registry/query/visibility.h"
 #include "registry/zones/zone.h"
 
 static unsigned respond_metric(enum metric_kind kind,
@@ -95,6 +96,7 @@ void dns_responder_fini(struct dns_responder *responder)
     dns_last_responses_fini(&responder->last_responses);
     assert(owner_is_here(&responder->owner));
     dns_plan_builder_fini(&responder->builder);
+    buf_fini(&responder->scope);
     dns_cache_free(responder->cache);
     dns_hosts_free(responder->hosts);
     dns_rights_fini(&responder->rights);
@@ -264,23 +266,24 @@ static struct dns_plan *respond_plan_make(struct dns_responder *responder, const
 {
     uint64_t began_ns = clock_mono_ns();
     bool may = dns_planning_may(&responder->planning, began_ns);
-    const bool cached = responder->ask.agent == NULL;
     const struct dns_lookup_context context = {
         .zone = &responder->zone,
         .rd = responder->rd,
         .as = as,
         .builder = &responder->builder,
         .instances_max = may ? UINT_MAX : DNS_PLAN_FREE_INSTANCES,
-        .outdated = cached ? dns_cache_find_outdated(responder->cache, &responder->ask) : NULL,
-        .editable_size_max = cached ? dns_cache_plan_size_max(responder->cache) : 0,
+        .outdated = dns_cache_find_outdated(responder->cache, &responder->ask),
+        .editable_size_max = dns_cache_plan_size_max(responder->cache),
     };
     struct dns_plan *plan = dns_lookup(&context, &responder->ask, &responder->deps);
-    dns_planning_took(&responder->planning, clock_mono_ns() - began_ns);
+    if (may || plan != NULL) { /* otherwise retries could keep the budget exhausted */
+        dns_planning_took(&responder->planning, clock_mono_ns() - began_ns);
+    }
     if (!responder->deps.by_zone) {
         responder->ask.zone_key = 0; /* all zones share the plan */
     }
-    if (!cached) {
-        return plan == NULL ? NULL : dns_cache_lend(responder->cache, plan);
+    if (responder->deps.by_agent) {
+        responder->ask.scope = buf_slice(&responder->scope);
     }
     if (plan != NULL) {
         return dns_cache_put(responder->cache, &responder->ask, plan, &responder->deps);
@@ -357,8 +360,55 @@ static void respond_set_agent_zone(struct dns_responder *responder, char room[DN
     reg_read_end(responder->rd);
 }
 
-/* As respond_plan_find(), for a forwarded query. The plan depends on the sender's token and
- * node, so it is not cached. */
+/* Encodes the inputs of a forwarded query's plan, other than the question. @who may be NULL. */
+static void respond_encode_scope(struct buf *scope,
+                                 const struct dns_ask *ask,
+                                 const struct acl *as,
+                                 const struct acl_who *who,
+                                 struct slice definition)
+{
+    /* Agents usually have a token each. They share plans if those can read the whole catalog. */
+    const bool reads_all = reg_instances_are_all_visible(as);
+    buf_put_u8(scope, reads_all);
+    buf_put_u64(scope, reads_all || who == NULL ? 0 : who->view);
+    buf_put_u8(scope, ask->translates);
+    buf_put_bytes(scope, ask->caller_zone);
+    buf_put_u8(scope, ask->definition != NULL);
+    if (ask->definition != NULL) {
+        unsigned char hash[REG_ACL_HASH]; /* the definition can contain a token */
+        acl_secret_hash(SLICE_LIT(""), definition, hash);
+        buf_add(scope, hash, sizeof hash);
+    }
+}
+
+/* Returns the plan of a forwarded query: the one that all agents share, the one for this agent, or
+ * the result of respond_plan_make(). */
+static struct dns_plan *respond_plan_in_scope(struct dns_responder *responder,
+                                              const struct acl *as,
+                                              const struct acl_who *who,
+                                              struct slice definition)
+{
+    struct dns_ask *ask = &responder->ask;
+    struct buf *scope = &responder->scope;
+    buf_reset(scope);
+    respond_encode_scope(scope, ask, as, who, definition);
+    const size_t shared_size = scope->len;
+    buf_put_bytes(scope, slice_str(ask->agent));
+    if (!buf_ok(scope)) {
+        return NULL;
+    }
+    ask->scope = buf_slice(scope);
+    struct dns_plan *plan = dns_cache_find(responder->cache, ask);
+    ask->scope.len = shared_size;
+    plan = plan != NULL ? plan : dns_cache_find(responder->cache, ask);
+    if (plan == NULL) {
+        return respond_plan_make(responder, as);
+    }
+    responder->stats.answers_cached++;
+    return plan;
+}
+
+/* As respond_plan_find(), for a query from a client agent or another datacenter. */
 static bool respond_plan_for_agent(struct dns_responder *responder,
                                    const struct dns_query *query,
                                    const struct dns_request *request,
@@ -386,7 +436,7 @@ static bool respond_plan_for_agent(struct dns_responder *responder,
         responder->ask.kind = DNS_ASK_QUERY;
         responder->ask.definition = &definition;
     }
-    *plan = respond_plan_make(responder, as);
+    *plan = respond_plan_in_scope(responder, as, who, request->definition);
     responder->ask.definition = NULL;
     acl_who_unref(who);
     responder->ask.caller_zone = slice_of(NULL, 0);

@@ -57,6 +57,7 @@ struct dns_responder {
     struct dns_plan_builder builder;
     struct dns_renderer renderer;
     struct dns_ask ask;
+    struct buf scope; /* the memory of ask.scope, followed by the name of the agent */
     struct dns_deps deps;
     struct dns_planning planning;
     unsigned metric_domain, metric_ptr, metric_relayed, metric_shed, metric_limited; /* series */

@@ -134,3 +134,29 @@ def test_unknown_address_goes_to_the_recursor_of_the_agent(server, client_agent)
         assert summary(agent.query(known, "PTR"))[1] == ["empty.node.dc1.consul."]
         assert summary(agent.query(unknown, "PTR"))[1] == ["outside."]
         thread.join()
+
+
+def one_host_rules(number):
+    return f'service_prefix "" {{ policy = "read" }} node "host-{number}" {{ policy = "read" }}'
+
+
+def test_forwarded_lookups_follow_tokens_and_changes(server, client_agent):
+    node = server(acl=True, config={"serving_threads": 1})
+    populate(node)
+    agent = client_agent(node, acl=True)
+
+    def hosts():
+        return "".join(address[-1] for address in lookup(agent, "nearby.query.consul")[1])
+
+    for rules, expected in (READ_ALL, "123456"), (one_host_rules(1), "1"), (one_host_rules(2), "2"):
+        secret = node.create_token(rules)
+        agent.put("/v1/agent/token/dns", {"Token": secret})
+        assert hosts() == hosts() == expected
+    token = node.get("/v1/acl/token/self", token=secret)
+    policy = token["Policies"][0]
+    node.put(f"/v1/acl/policy/{policy['ID']}", {**policy, "Rules": READ_ALL})
+    assert hosts() == "123456"
+    node.put("/v1/catalog/deregister", {"Node": "host-1"})
+    assert hosts() == "23456"
+    node.delete(f"/v1/acl/token/{token['AccessorID']}")
+    assert hosts() == ""

@@ -201,6 +201,7 @@ def test_a_template_fails_over_with_its_filters_and_translation(world):
     assert lookup(world.agent, "geo_only-3_blue.query.consul") == ("NOERROR", ["10.3.0.1"])
     assert lookup(world.agent, "geo_only-3_red.query.consul") == ("NXDOMAIN", [])
     assert lookup(world.translator, "geo_edge.query.consul") == ("NOERROR", ["203.0.113.2"])
+    assert lookup(world.agent, "geo_edge.query.consul") == ("NOERROR", ["10.2.0.2"])
     for node, address in [(world.translator, "203.0.113.2"), (world.agent, "10.2.0.2")]:
         result = node.get("/v1/query/geo_edge/execute?pretty")
         assert result["Nodes"][0]["Node"]["Address"] == address

@@ -12,6 +12,7 @@
 
 #include "dns/respond.h"
 #include "registry/catalog/coord.h"
+#include "registry/client_agent.h"
 #include "registry/prepared/prepared.h"
 #include "tests/support/dnsmsg.h"
 #include "tests/support/store.h"
@@ -20,6 +21,8 @@ enum { NODES = 10, ANSWERS = 3, ROUNDS = 60, A = 1, A_SIZE = 16 /* of a record, 
 
 struct world {
     const struct sockaddr_storage *from; /* the asker; NULL: unknown */
+    const struct reg_tunnel *tunnel;     /* NULL: the query is not forwarded */
+    struct slice definition;
     struct test_store store;
     struct dns_responder r;
     uint8_t out[DNS_MESSAGE_MAX];
@@ -86,8 +89,13 @@ static void ask(struct world *w, const char *name, const char *ecs, uint8_t node
     size_t question = n;
     struct dnsmsg_counts c;
     dns_responder_sync(&w->r);
-    const struct dns_request request = {
-        .msg = packet, .n = n, .transport = DNS_UDP, .now = 1, .from = w->from};
+    const struct dns_request request = {.msg = packet,
+                                        .n = n,
+                                        .transport = DNS_UDP,
+                                        .now = 1,
+                                        .from = w->from,
+                                        .tunnel = w->tunnel,
+                                        .definition = w->definition};
     assert_int_equal(dns_respond(&w->r, &request, w->out, &n), DNS_ANSWERED);
     assert_true(dnsmsg_show(w->out, n, NULL, &c));
     assert_int_equal(c.answers, ANSWERS);
@@ -137,6 +145,49 @@ static void near_may_be_the_server_or_the_asker(void **state)
     world_free(w);
 }
 
+static void agents_share_a_cached_plan_unless_it_depends_on_their_node(void **state)
+{
+    (void)state;
+    static const struct reg_tunnel agents[] = {{.node = "n2"}, {.node = "n9"}};
+    struct world *w = world_new();
+    uint8_t n[ANSWERS];
+    query_put(w, "agent", "_agent");
+    query_put(w, "four", "n4");
+    ask(w, "agent", NULL, n);
+    for (unsigned i = 0; i < 4; i++) {
+        w->tunnel = &agents[i % 2];
+        ask(w, "agent", NULL, n);
+        assert_int_equal(n[0], i % 2 == 0 ? 2 : 9);
+        ask(w, "four", NULL, n);
+        assert_int_equal(n[0], 4);
+    }
+    assert_int_equal(w->r.stats.answers_cached, 2 + 3);
+    world_free(w);
+}
+
+static void failovers_are_cached_by_their_definition(void **state)
+{
+    (void)state;
+    static const struct reg_tunnel datacenter = {.node = ""};
+    struct world *w = world_new();
+    uint8_t n[ANSWERS];
+    w->tunnel = &datacenter;
+    query_put(w, "four", "n4");
+    ask(w, "four", NULL, n);
+    for (unsigned i = 0; i < 4; i++) {
+        const struct reg_prepared query = {.service = SLICE_LIT("web"),
+                                           .near = slice_str(i % 2 == 0 ? "n2" : "n9")};
+        struct buf definition = BUF_INIT;
+        reg_prepared_encode(&definition, &query);
+        w->definition = buf_slice(&definition);
+        ask(w, "four", NULL, n);
+        assert_int_equal(n[0], i % 2 == 0 ? 2 : 9);
+        buf_fini(&definition);
+    }
+    assert_int_equal(w->r.stats.answers_cached, 2);
+    world_free(w);
+}
+
 static void a_node_that_moves_changes_the_order(void **state)
 {
     (void)state;
@@ -178,6 +229,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_nearest_come_first_and_equals_take_turns),
         cmocka_unit_test(near_may_be_the_server_or_the_asker),
+        cmocka_unit_test(agents_share_a_cached_plan_unless_it_depends_on_their_node),
+        cmocka_unit_test(failovers_are_cached_by_their_definition),
         cmocka_unit_test(a_node_that_moves_changes_the_order),
         cmocka_unit_test(without_a_coordinate_any_order_will_do),
     };
