@@ -376,16 +376,20 @@ static void chased_alias(struct lookup *lookup,
     }
 }
 
+/* Adds the instances that @prepared selects, or those that @ask names if it is NULL. */
 static void chase_service(struct lookup *lookup,
                           enum dns_part part,
                           const struct dns_ask *ask,
+                          const struct reg_prepared *prepared,
                           unsigned depth)
 {
     struct instances is;
     struct instance in;
     struct slice alias = slice_of(NULL, 0);
     uint32_t from = dns_plan_rrs(lookup->builder);
-    instances_begin(lookup, &is, ask->name, ask->tag);
+    instances_begin(lookup, &is, prepared != NULL ? prepared->service : ask->name,
+                    prepared != NULL ? slice_of(NULL, 0) : ask->tag);
+    is.prepared = prepared;
     while (lookup->chased < CHASED_MAX && instances_next(&is, &in)) {
         struct dns_place places[DNS_PLACES_MAX];
         unsigned n =
@@ -401,6 +405,22 @@ static void chase_service(struct lookup *lookup,
     if (dns_plan_rrs(lookup->builder) == from && alias.len != 0) {
         chased_alias(lookup, part, alias, depth);
     }
+}
+
+static void chase_query(struct lookup *lookup,
+                        enum dns_part part,
+                        const struct dns_ask *ask,
+                        unsigned depth)
+{
+    struct reg_prepared_run run;
+    lookup_dep_add(lookup, REG_W_QUERIES, slice_of(NULL, 0));
+    if (reg_prepared_begin(&run, lookup->rd, ask->name, NULL) == 0) {
+        const struct reg_prepared *outer = lookup->authorizing_query;
+        lookup_read_as_query(lookup, &run.q);
+        chase_service(lookup, part, ask, &run.q, depth);
+        lookup_read_as_query(lookup, outer); /* the reader may have evicted its compiled rules */
+    }
+    reg_prepared_end(&run);
 }
 
 static void chase_node(struct lookup *lookup,
@@ -433,11 +453,13 @@ void alias_chase(struct lookup *lookup, enum dns_part part, struct slice host, u
     struct dns_ask ask;
     dns_ask_init(&ask, wire, n + 1, DNS_TYPE_ANY);
     dns_ask_parse(&ask, lookup->zone);
-    if (ask.kind == DNS_ASK_SERVICE || ask.kind == DNS_ASK_NODE) {
+    if (ask.kind == DNS_ASK_SERVICE || ask.kind == DNS_ASK_QUERY || ask.kind == DNS_ASK_NODE) {
         lookup->builder->inexact = true; /* the unit depends on other records */
     }
     if (ask.kind == DNS_ASK_SERVICE) {
-        chase_service(lookup, part, &ask, depth - 1);
+        chase_service(lookup, part, &ask, NULL, depth - 1);
+    } else if (ask.kind == DNS_ASK_QUERY) {
+        chase_query(lookup, part, &ask, depth - 1);
     } else if (ask.kind == DNS_ASK_NODE) {
         chase_node(lookup, part, &ask, depth - 1);
     } else if (ask.kind == DNS_ASK_ADDR) {

@@ -5,18 +5,14 @@
 
 #include <assert.h>
 
-#include "base/clock.h"
 #include "base/duration.h"
 #include "base/rand.h"
 #include "base/vector.h"
 #include "dns/instances.h"
-#include "registry/acl/acl_grant.h"
-#include "registry/acl/acl_mode.h"
 #include "registry/cache/cache.h"
 #include "registry/catalog/service_names.h"
 #include "registry/lookups/demand.h"
 #include "registry/prepared/prepared_failover.h"
-#include "registry/prepared/prepared_token.h"
 #include "registry/query/instance_changes.h"
 #include "registry/query/visibility.h"
 
@@ -338,31 +334,6 @@ static uint32_t prepared_ttl(const struct lookup *lookup, const struct reg_prepa
     return seconds > INT32_MAX ? INT32_MAX : (uint32_t)seconds; /* RFC 2181 8 */
 }
 
-/* A prepared query that was stored with a token finds what that token may read. */
-static void lookup_read_as_query(struct lookup *lookup, const struct reg_prepared *prepared)
-{
-    const struct acl_config *config = lookup->zone->options.acl;
-    const struct acl_mode mode =
-        config == NULL ? (struct acl_mode){0} : acl_mode(lookup->rd, config);
-    if (!mode.on || prepared->token.len == 0) {
-        return;
-    }
-    lookup_dep_add(lookup, REG_W_ACL_TOKENS, slice_of(NULL, 0));
-    lookup_dep_add(lookup, REG_W_ACL_POLICIES, slice_of(NULL, 0));
-    lookup_dep_add(lookup, REG_W_ACL_ROLES, slice_of(NULL, 0));
-    struct reg_acl token;
-    const struct slice accessor = prepared_token_accessor(lookup->rd, config, prepared);
-    if (reg_acl_find(lookup->rd, REG_ACL_TOKEN, accessor, &token) && token.expires_ns != 0) {
-        lookup->deps->asker = true; /* nothing tells when it expires */
-    }
-    const struct acl *acl =
-        acl_of_accessor(lookup->rd, accessor, slice_str(lookup->zone->options.datacenter),
-                        mode.allow, clock_wall_ns());
-    if (acl != NULL) {
-        (void)reg_read_as(lookup->rd, acl);
-    }
-}
-
 /* The name of the node that has the client's address; empty: there is none. */
 static struct slice node_of_asker(struct lookup *lookup)
 {
@@ -423,12 +394,10 @@ static void plan_query(struct lookup *lookup)
     if (given != NULL || reg_prepared_begin(&run, lookup->rd, lookup->ask->name, NULL) == 0) {
         lookup->prepared = &run.q;
         lookup->ttl = prepared_ttl(lookup, &run.q);
-        const struct acl *own = reg_read_as(lookup->rd, NULL);
-        (void)reg_read_as(lookup->rd, own);
         lookup_read_as_query(lookup, &run.q);
         lookup_near_begin(lookup, run.q.near, &from);
         plan_service(lookup);
-        (void)reg_read_as(lookup->rd, own);
+        lookup_read_as_query(lookup, NULL);
         lookup->prepared = NULL;
         /* As in Consul, where the order of the instances may depend on the client. */
         lookup->builder->head.for_subnet = lookup->builder->head.rcode == DNS_RCODE_NOERROR;
@@ -724,6 +693,7 @@ struct dns_plan *dns_lookup(const struct dns_lookup_context *context,
 {
     struct lookup lookup = {.zone = context->zone,
                             .rd = context->rd,
+                            .as = context->as,
                             .builder = context->builder,
                             .editor = dns_plan_editor(context->outdated),
                             .ask = ask,

@@ -3,7 +3,11 @@
 
 #include <assert.h>
 
+#include "base/clock.h"
 #include "base/encoding.h"
+#include "registry/acl/acl_grant.h"
+#include "registry/acl/acl_mode.h"
+#include "registry/prepared/prepared_token.h"
 #include "registry/wan_address.h"
 
 void lookup_dep_add(struct lookup *lookup, enum reg_watch_kind kind, struct slice name)
@@ -35,6 +39,35 @@ bool lookup_may_search(struct lookup *lookup)
     }
     lookup->instances_left--;
     return true;
+}
+
+void lookup_read_as_query(struct lookup *lookup, const struct reg_prepared *prepared)
+{
+    lookup->authorizing_query = prepared;
+    (void)reg_read_as(lookup->rd, lookup->as);
+    if (prepared == NULL || prepared->token.len == 0) {
+        return;
+    }
+    const struct acl_config *config = lookup->zone->options.acl;
+    const struct acl_mode mode =
+        config == NULL ? (struct acl_mode){0} : acl_mode(lookup->rd, config);
+    if (!mode.on) {
+        return;
+    }
+    lookup_dep_add(lookup, REG_W_ACL_TOKENS, slice_of(NULL, 0));
+    lookup_dep_add(lookup, REG_W_ACL_POLICIES, slice_of(NULL, 0));
+    lookup_dep_add(lookup, REG_W_ACL_ROLES, slice_of(NULL, 0));
+    struct reg_acl token;
+    const struct slice accessor = prepared_token_accessor(lookup->rd, config, prepared);
+    if (reg_acl_find(lookup->rd, REG_ACL_TOKEN, accessor, &token) && token.expires_ns != 0) {
+        lookup->deps->asker = true; /* nothing tells when it expires */
+    }
+    const struct acl *acl =
+        acl_of_accessor(lookup->rd, accessor, slice_str(lookup->zone->options.datacenter),
+                        mode.allow, clock_wall_ns());
+    if (acl != NULL) {
+        (void)reg_read_as(lookup->rd, acl);
+    }
 }
 
 /* ---- names ---- */

@@ -13,6 +13,8 @@
 struct lookup {
     const struct dns_zone *zone;
     struct reg_reader *rd;
+    const struct acl *as;                         /* the permissions of the DNS token */
+    const struct reg_prepared *authorizing_query; /* set by lookup_read_as_query() */
     struct dns_plan_builder *builder;
     struct dns_plan_builder *editor; /* of the outdated plan; NULL if there is none to update */
     const struct dns_ask *ask;
@@ -45,6 +47,10 @@ void lookup_dep_add(struct lookup *lookup, enum reg_watch_kind kind, struct slic
  * an instance. False: there is no time for that now; the name is taken for one without others below
  * it, for this one answer. */
 bool lookup_may_search(struct lookup *lookup);
+
+/* Applies the token that is stored in @prepared to the following reads. If @prepared is NULL or has
+ * no token, applies the DNS token. @prepared is borrowed until the next call. */
+void lookup_read_as_query(struct lookup *lookup, const struct reg_prepared *prepared);
 
 /* Dotted @text in front of @suffix. False if that is no DNS name. */
 bool lookup_name_ref(struct lookup *lookup,

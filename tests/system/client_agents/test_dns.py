@@ -160,3 +160,48 @@ def test_forwarded_lookups_follow_tokens_and_changes(server, client_agent):
     assert hosts() == "23456"
     node.delete(f"/v1/acl/token/{token['AccessorID']}")
     assert hosts() == ""
+
+
+def register_alias(node, service, query):
+    instance = {"ID": query, "Service": service, "Address": f"{query}.query.consul"}
+    node.put("/v1/catalog/register", {"Node": "host-6", "Address": "10.0.0.6", "Service": instance})
+
+
+def test_alias_of_a_prepared_query_has_its_addresses(server, client_agent):
+    node = server(config={"serving_threads": 1})
+    populate(node)
+    agent = client_agent(node)
+    register_alias(node, "db", "primary")
+
+    def expect(*addresses):
+        for each in node, agent:
+            assert lookup(each, "db.service.consul")[1] == [*addresses, "primary.query.consul."]
+
+    expect()
+    query = {"Name": "primary", "Service": {"Service": "web", "Tags": ["v1"]}}
+    path = "/v1/query/" + node.call("POST", "/v1/query", query)["ID"]
+    expect("10.0.0.1")
+    node.put("/v1/catalog/deregister", {"Node": "host-1"})
+    expect()
+    node.put(path, {**query, "Service": {"Service": "db"}})  # a loop
+    assert set(lookup(agent, "db.service.consul")[1]) <= {"10.0.0.6", "primary.query.consul."}
+
+
+def test_each_query_behind_an_alias_uses_its_own_token(server):
+    node = server(acl=True)
+    populate(node)
+
+    def create_query(name, service, host):
+        token = node.create_token(one_host_rules(host)) if host else ""
+        query = {"Name": name, "Token": token, "Service": {"Service": service}}
+        node.call("POST", "/v1/query", query)
+
+    create_query("outer", "db", 6)
+    hosts = {f"inner-{i}": i % 5 for i in range(15)}  # more tokens than a reader keeps compiled
+    for name, host in hosts.items():
+        create_query(name, "web", host)
+        register_alias(node, "db", name)
+    response = node.query("outer.query.consul", "SRV", tcp=True)
+    assert len(summary(response)[1]) == len(hosts)
+    found = {str(each.name): list(map(str, each)) for each in response.additional}
+    assert found == {f"{name}.query.consul.": [f"10.0.0.{n}"] for name, n in hosts.items() if n}
