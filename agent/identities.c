@@ -10,6 +10,7 @@
 #include "base/err.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/tls/check_verify.h"
 #include "base/tls/tls_expiry.h"
 
 enum {
@@ -41,6 +42,7 @@ static struct tls_settings checks_settings(const struct config *c)
     s.peer_name = NULL;
     s.verify_outgoing = true;
     s.any_cipher = true;
+    s.verify = check_verify_chain;
     return s;
 }
 

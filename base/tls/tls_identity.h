@@ -12,6 +12,8 @@
 #include "base/err.h"
 #include "base/tls/tls.h"
 
+struct x509_store_ctx_st;
+
 /* Files are PEM. Texts may be NULL or "": none. Those of authorities may hold lists of revoked
  * certificates (CRLs), too: what an authority's newest list names is refused, also when the list is
  * past its date; an authority without one has revoked nothing. */
@@ -35,6 +37,8 @@ struct tls_settings {
      * tls_peer_verify(). */
     bool request_incoming;
     bool automatic; /* this process writes cert_file and key_file, which may not exist yet */
+    /* Replaces OpenSSL's verification of the peer's chain, unless it is NULL (check_verify.h). */
+    int (*verify)(struct x509_store_ctx_st *context, void *unused);
 };
 
 struct ssl_st;

@@ -351,7 +351,9 @@ static void set_rules(SSL_CTX *ctx, const struct tls_settings *s)
     const bool asks = s->verify_incoming || s->request_incoming;
     (void)SSL_CTX_set_num_tickets(ctx, asks ? 0 : 1);
     SSL_CTX_set_options(ctx, asks ? SSL_OP_NO_TICKET : 0);
-    if (s->request_incoming) {
+    if (s->verify != NULL) {
+        SSL_CTX_set_cert_verify_callback(ctx, s->verify, NULL);
+    } else if (s->request_incoming) {
         SSL_CTX_set_cert_verify_callback(ctx, record_verification, NULL);
     }
     (void)SSL_CTX_set_session_id_context(ctx, id, sizeof id - 1);

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/list.h"
+#include "base/tls/check_verify.h"
 #include "healthcheck/probes/resolve_uv.h"
 
 uint64_t hc_loop_now(void)
@@ -68,7 +69,8 @@ void hc_loop_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buf)
 struct tls_identity *hc_loop_tls(struct hc_loop *loop)
 {
     /* Without a store of authorities verification fails, and the check's output then says so. */
-    const struct tls_settings settings = {.verify_outgoing = true, .any_cipher = true};
+    const struct tls_settings settings = {
+        .verify_outgoing = true, .any_cipher = true, .verify = check_verify_chain};
     if (atomic_exchange(&loop->own_tls_stale, false) && loop->own_tls != NULL) {
         (void)tls_identity_set(loop->own_tls, &settings, NULL); /* a failure keeps the old CAs */
     }

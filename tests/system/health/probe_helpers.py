@@ -57,6 +57,7 @@ class Target:
         self.requests, self.server_names = [], []
         if certificate:
             self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+            self.context.set_ciphers("DEFAULT:@SECLEVEL=1")  # allows RSA-1024
             self.context.load_cert_chain(certificate)
             self.context.set_alpn_protocols(alpn)
             self.context.sni_callback = lambda _, name, __: self.server_names.append(name)
