@@ -24,6 +24,22 @@ function rehearse(act, body) {
   });
   return me;
 }
+/** @param {any} period */
+const describe = (period) =>
+  `${period.Reason} (${count(period.Instances, 'instance')}, until ${period.Until ? minute(+new Date(period.Until)) : 'disabled'})`;
+/** Lists the current maintenance periods. @param {any} dry @param {string} continues */
+const periods = (dry, continues) =>
+  html`${(dry.Periods ?? []).map((/** @type {any} */ p) => html`<p><b>${p.Ends ? 'Ends' : continues}:</b> ${describe(p)}</p>`)}${
+    dry.MorePeriods && html`<p>More maintenance periods exist than this list shows.</p>`
+  }`;
+/** Offers the periods that the action can end, if there are several. @param {any[]} all @param {string} chosen @param {{ period: string }} me */
+function periodChoice(all, chosen, me) {
+  const labels = new Map(all.map((p) => [p.Period, names(all.filter((q) => q.Period === p.Period).map((q) => q.Reason))]));
+  return html`<fieldset class="choice"><legend>Period to end</legend>${[...labels.set('all', 'All periods')].map(
+    ([value, text]) =>
+      html`<label><input type="radio" name="period" value=${value} checked=${chosen === value} @change=${typed((v) => (me.period = v))}> <span>${text}</span></label>`,
+  )}</fieldset>`;
+}
 /** @param {any} dry @param {string} error @param {boolean} back */
 function preview(dry, error, back) {
   if (error) return html`<div class="preview risky"><p>${error}</p></div>`;
@@ -31,7 +47,7 @@ function preview(dry, error, back) {
   if (dry.filtered) return preview(null, 'This action also changes instances that your token cannot read.', back);
   const readers = [...new Set(dry.Readers)];
   const left = dry.HealthyAfter;
-  if (back) return html`<div class="preview"><p>${count(dry.Changes, 'instance')} will leave maintenance mode.</p></div>`;
+  if (back) return html`<div class="preview"><p>Healthy instances: <b>${dry.HealthyNow} → ${left}</b></p>${periods(dry, 'Continues')}</div>`;
   const healthy = dry.HealthyNow
     ? html`Healthy instances: <b>${dry.HealthyNow} → ${left}</b>`
     : 'The service has no healthy instances, so query results do not change.';
@@ -39,6 +55,7 @@ function preview(dry, error, back) {
   const hurt = `${left ? 'Consumers that will use the remaining instances' : 'Consumers left without an instance'}: ${names(readers.slice(0, 4), readers.length)}`;
   return html`<div class="preview ${dry.Risky ? 'risky' : ''}">
     <p>${healthy}</p>
+    ${periods(dry, 'Existing maintenance continues')}
     ${readers.length > 0 ? html`<p>${hurt}${routes}.</p>` : left > 0 && html`<p>Clients will use the remaining instances.</p>`}
     ${lookupScope(dry.Lookups)}
   </div>`;
@@ -57,9 +74,13 @@ const ENDS = [
 ];
 /** @param {Aim} aim */
 function maintenance({ service, ids, node, held = false }) {
-  const me = own('maintenance', () => ({ reason: '', minutes: '60', sure: '' }));
+  const me = own('maintenance', () => ({ reason: '', minutes: '60', sure: '', period: '' }));
   const what = ids?.length === 1 ? ids[0] : `all instances of ${service}`;
-  const body = { Service: service, IDs: ids, Node: node, Enable: !held };
+  const selection = { Service: service, IDs: ids, Node: node, Enable: !held, Period: '' };
+  /** @type {any[]} */
+  const current = held ? (rehearse('maintenance', selection).dry?.Periods ?? []).filter((/** @type {any} */ p) => p.Period) : [];
+  // The request names its period, so that it cannot end one that started after the preview.
+  const body = { ...selection, Period: me.period || current.find((p) => p.Ends)?.Period || '' };
   const { dry, error } = rehearse('maintenance', body);
   const risky = !held && dry?.Risky;
   const verb = held ? 'End maintenance' : 'Start maintenance';
@@ -67,9 +88,9 @@ function maintenance({ service, ids, node, held = false }) {
     const until = !held && me.minutes ? Date.now() + +me.minutes * MINUTE : 0;
     closeDialog();
     const a = await request('PUT', 'x/maintenance', { ...body, Reason: me.reason, Until: until ? iso(until) : '' });
-    const said = `Maintenance ${held ? 'ended' : 'started'} for ${what}${until ? `, until ${minute(until)}` : ''}.`;
+    const said = `Maintenance ${held ? 'period ended' : 'started'} for ${what}${until ? `, until ${minute(until)}` : ''}.`;
     const undo = async () => {
-      const reverse = { ...body, Enable: held, Reason: me.reason, Undo: true, Since: a.undoIndex };
+      const reverse = { ...body, Enable: held, Reason: me.reason, Undo: true, Since: a.undoIndex, Period: a.body?.Period ?? body.Period };
       told(await request('PUT', 'x/maintenance', reverse), 'Maintenance change reverted.');
       stir();
     };
@@ -84,7 +105,7 @@ function maintenance({ service, ids, node, held = false }) {
   return dialog(
     `${verb} for ${what}`,
     html`<form @submit=${submit(send)}>
-      ${!held && why}${preview(dry, error, held)}
+      ${!held && why}${current.length > 1 && periodChoice(current, body.Period, me)}${preview(dry, error, held)}
       ${risky && sureField('No healthy instance will remain.', service, me)}
       <footer>
         ${cancel()}

@@ -20,6 +20,7 @@ static const struct decode_field request_fields[] = {
     DECODE_FIELD("Enable", BOOL, struct bulk_request, enable),
     DECODE_FIELD("Reason", TEXT, struct bulk_request, reason),
     DECODE_FIELD("Until", STR, struct bulk_request, until),
+    DECODE_FIELD("Period", STR, struct bulk_request, period),
     DECODE_FIELD("Undo", BOOL, struct bulk_request, undo),
     DECODE_FIELD("Since", STR, struct bulk_request, since),
 };
@@ -37,6 +38,9 @@ static void reply_applied(struct api_req *r)
     json_obj(&j);
     if (bulk->list_name != NULL) {
         json_put_array(&j, bulk->list_name, &bulk->listed);
+    }
+    if (bulk->started_period.len > 0) {
+        json_emit(&j, "Period:?", J(bulk->started_period));
     }
     json_obj_end(&j);
     api_reply_json(r, buf_slice(out));
@@ -230,6 +234,9 @@ static void render_preview(struct api_req *r, struct buf *out)
     write_consumers(r, &j, bulk->in.service);
     json_put_u64(&j, "Routes", healthy_after > 0 ? 0 : service_routes(r, bulk->in.service));
     json_put_bool(&j, "Risky", healthy_now > 0 && healthy_after == 0);
+    if (bulk->extend_preview != NULL) {
+        bulk->extend_preview(r, &j);
+    }
     if (bulk->effect == NULL) {
         json_put_array(&j, "Instances", &bulk->listed);
     }

@@ -15,6 +15,7 @@ struct bulk_request {
     struct slice node;   /* empty: all nodes. An ID is unique only within a node */
     bool enable;
     struct slice reason, until;
+    struct slice period; /* limits the end of maintenance, or an undo, to this period */
     bool undo;
     struct slice since; /* with @undo: reverts only the changes after this time or index */
 };
@@ -29,6 +30,7 @@ struct bulk {
     const struct api_server *server;
     struct slice *ids; /* of the request, sorted */
     unsigned n_ids;
+    char selection[11]; /* "-", a hash of IDs and Node, and "-"; part of the ID of a period */
     int64_t until_ns;
     uint64_t since_index;
     bool dry_run;
@@ -40,6 +42,8 @@ struct bulk {
     const char *list_name;
     uint64_t n_restored_healthy;
     bulk_effect_fn effect;
+    void (*extend_preview)(struct api_req *r, struct json *j); /* may be NULL */
+    struct slice started_period;
     bool preview_filtered;
 };
 

@@ -1,14 +1,25 @@
 /* PUT /v1/x/maintenance: enables or disables maintenance mode for instances of a service.
  *
- * It writes the same check as /v1/agent/service/maintenance, also for instances without an agent.
- * Either endpoint, and `rollcall maint`, can therefore disable it. On the node of a client agent
- * a new check belongs to the catalog, because the agent removes agent checks that it does not know.
- */
+ * Each request that enables maintenance starts a period of its own
+ * (registry/catalog/maintenance.h). The period's ID is INDEX-SELECTION-RANDOM. The first two parts
+ * find it for a client that sends only the X-Rollcall-Undo-Index, or only the same IDs and Node
+ * again.
+ *
+ * On the node of a client agent a new check belongs to the catalog, because the agent removes agent
+ * checks that it does not know. */
 #include "registry/catalog/maintenance.h"
+
+#include <inttypes.h>
+#include <stdio.h>
 
 #include "api/console/bulk.h"
 #include "api/console/handlers.h"
+#include "api/endpoints/common.h"
 #include "base/clock.h"
+#include "base/hash.h"
+#include "base/rand.h"
+#include "base/text/json_emit.h"
+#include "registry/catalog/condition.h"
 #include "registry/history/changelog.h"
 #include "registry/query/members.h"
 #include "registry/query/visibility.h"
@@ -17,38 +28,88 @@
     "Maintenance mode is enabled for this service, but no reason was provided. This is a default " \
     "message."
 
-/* Returns the ID of the maintenance check of @s. It lives as long as @r. */
-static struct slice maintenance_check_id(struct api_req *r, const struct reg_service *s)
+enum {
+    PREVIEW_PERIODS_MAX = 32,
+    RESUME_CHANGES_MAX = 256,                 /* that an undo examines for each check ID */
+    INSTANCE_IDS = REG_MAINTENANCE_SLOTS + 1, /* the slots, and the maintenance of its host */
+};
+
+static bool has_periods(const struct api_req *r)
 {
-    struct buf *id = api_buf(r);
-    buf_add_str(id, "_service_maintenance:");
-    buf_add_slice(id, s->id);
-    return buf_slice(id);
+    return reg_feature_version(r->server->store) >= FEATURE_MAINTENANCE_PERIODS;
 }
 
-static void plan_check(struct api_req *r, const struct reg_check *check, bool visible)
+static bool matches_period(const struct bulk *bulk, const struct reg_check *check)
+{
+    return bulk->in.period.len == 0 || slice_is(bulk->in.period, "all") ||
+           slice_eq(bulk->in.period, reg_maintenance_selector(check));
+}
+
+static bool since_is_index(const struct bulk *bulk)
+{
+    uint64_t index;
+    return slice_to_u64(bulk->in.since, UINT64_MAX, &index);
+}
+
+static void plan_check(struct api_req *r, const struct reg_check *check, bool counted)
 {
     struct bulk *bulk = bulk_of(r);
+    const bool may_replace = bulk->in.undo && !has_periods(r);
     struct reg_txn_op op = {
-        .kind = REG_TXN_CHECK, .verb = bulk->in.undo ? REG_TXN_CAS : REG_TXN_SET, .check = *check};
+        .kind = REG_TXN_CHECK, .verb = may_replace ? REG_TXN_CAS : REG_TXN_SET, .check = *check};
     op.check.modify_index = bulk_replaced_check(bulk, r->reader, check);
-    bulk->write.growth += op.check.modify_index == 0 ? (int64_t)check->notes.len : 0;
-    write_plan_add(&bulk->write.plan, &op, 1, visible);
+    if (op.check.modify_index == 0 || has_periods(r)) {
+        bulk->write.growth += (int64_t)check->notes.len;
+    }
+    write_plan_add(&bulk->write.plan, &op, 1, counted);
 }
+
+/* Refuses the write if @added would displace a period, unless it only renews that period. */
+static void require_slot(struct api_req *r, const struct reg_check *added)
+{
+    struct reg_iter it;
+    struct reg_check old;
+    unsigned kept = 0;
+    reg_instance_checks(r->reader, &it, added->node, added->service_id);
+    while (reg_checks_next(&it, &old)) {
+        kept += reg_maintenance_period(&old).len > 0 &&
+                (!slice_eq(old.notes, added->notes) ||
+                 reg_maintenance_ends_before(reg_maintenance_until(added),
+                                             reg_maintenance_until(&old)));
+    }
+    reg_iter_end(&it);
+    if (kept >= REG_MAINTENANCE_PERIODS_MAX) {
+        stepped_write_refuse(&bulk_of(r)->write, 409,
+                             "An instance already has %d maintenance periods: end one first",
+                             REG_MAINTENANCE_PERIODS_MAX);
+    }
+}
+
+/* ---- starting ---- */
 
 static bool plan_enable(struct api_req *r, const struct reg_service *s, bool visible)
 {
     struct bulk *bulk = bulk_of(r);
-    struct buf *definition = api_buf(r);
-    if (bulk->until_ns != 0) {
-        reg_maintenance_define(definition, bulk->until_ns);
+    if (bulk->n_matched == 0 && has_periods(r)) {
+        uint32_t random;
+        rand_bytes(&random, sizeof random);
+        bulk->started_period = slice_str(
+            handler_printf(r, "%" PRIu64 "%s%08" PRIx32, bulk->index, bulk->selection, random));
     }
-    const struct slice id = maintenance_check_id(r, s);
+    struct buf *definition = api_buf(r);
+    reg_maintenance_define(definition, bulk->until_ns, bulk->started_period);
+    const struct slice id = reg_maintenance_id(api_buf(r), s->id, 0);
     struct reg_check old;
-    const bool by_agent =
-        reg_node_is_client_agent(r->reader, s->node)
-            ? reg_check_find(r->reader, s->node, id, &old) && reg_origin_is_agent(old.origin)
-            : reg_origin_is_agent(s->origin);
+    /* Until an upgrade is finalized an instance has one check, which keeps the later end. */
+    const bool replaces =
+        bulk->started_period.len == 0 && reg_check_find(r->reader, s->node, id, &old);
+    if (replaces && slice_eq(old.service_id, s->id) && slice_is(old.status, "critical") &&
+        !reg_maintenance_ends_before(reg_maintenance_until(&old), bulk->until_ns)) {
+        return true;
+    }
+    const bool by_agent = reg_node_is_client_agent(r->reader, s->node)
+                              ? replaces && reg_origin_is_agent(old.origin)
+                              : reg_origin_is_agent(s->origin);
     const struct reg_check check = {
         .node = s->node,
         .check_id = id,
@@ -59,58 +120,193 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
         .definition = buf_slice(definition),
         .service_id = s->id,
         .origin = by_agent ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG};
+    require_slot(r, &check);
     plan_check(r, &check, visible);
-    if (check.check_id.len <= s->id.len || !buf_ok(definition)) {
+    if (!buf_ok(definition)) {
         stepped_write_refuse(&bulk->write, 503, "Out of memory while planning the maintenance");
     }
     return true;
 }
 
-/* Returns whether @s has an ended maintenance that an undo resumes, and plans that unless this is a
- * dry run. Maintenance that is active again stays as it is, but also counts as resumed. */
+/* ---- resuming ---- */
+
+/* Opens the history of the check ID @number of @s. The ID is kept in @id. */
+static struct reg_changelog *open_history(struct api_req *r,
+                                          const struct reg_service *s,
+                                          unsigned number,
+                                          struct buf *id)
+{
+    if (number < REG_MAINTENANCE_SLOTS) {
+        (void)reg_maintenance_id(id, s->id, number); /* it returns the content of @id */
+    } else {
+        buf_reset(id);
+        buf_printf(id, "_node_maintenance:%.*s", SLICE_ARGS(s->id));
+    }
+    return reg_changelog_of(r->reader, REG_KIND_CHECK, s->node, buf_slice(id));
+}
+
+static bool maintenance_has_expired(const struct reg_check *check, int64_t now_ns)
+{
+    return reg_maintenance_ends_before(reg_maintenance_until(check), now_ns + 1);
+}
+
+/* Returns the index of the change in @log that the undo refers to, or 0. With an index in Since,
+ * that is the end of the period that existed then. Otherwise it is the latest change. */
+static uint64_t find_undone_change(const struct bulk *bulk, struct reg_changelog *log)
+{
+    struct reg_change change;
+    for (unsigned n = 0; n < RESUME_CHANGES_MAX && reg_changelog_next(log, &change) &&
+                         change.index > bulk->since_index;
+         n++) {
+        const struct reg_check *check = change.exists ? &change.after.check : &change.before.check;
+        if (matches_period(bulk, check) &&
+            (!since_is_index(bulk) || (!change.exists && check->create_index <= bulk->since_index &&
+                                       !maintenance_has_expired(check, change.ms * 1000000)))) {
+            return change.index;
+        }
+    }
+    return 0;
+}
+
+/* Plans to write the deleted @check again. Returns false if it no longer applies to @s. */
+static bool resume_check(struct api_req *r,
+                         const struct reg_service *s,
+                         struct reg_check check,
+                         bool counted)
+{
+    if (!slice_eq(check.service_id, s->id) || maintenance_has_expired(&check, clock_wall_ns())) {
+        return false;
+    }
+    struct reg_check current;
+    const bool is_period = reg_maintenance_period(&check).len > 0;
+    const bool is_active = !is_period &&
+                           reg_check_find(r->reader, s->node, check.check_id, &current) &&
+                           reg_maintenance_period(&current).len == 0 &&
+                           !reg_maintenance_ends_before(reg_maintenance_until(&current),
+                                                        reg_maintenance_until(&check));
+    if (is_active || bulk_of(r)->dry_run) {
+        return true;
+    }
+    if (reg_node_is_client_agent(r->reader, s->node)) {
+        check.origin = REG_ORIGIN_CATALOG;
+    }
+    if (is_period) {
+        require_slot(r, &check);
+    }
+    plan_check(r, &check, counted);
+    return true;
+}
+
+/* Returns whether @s has ended periods that an undo resumes, and plans that unless this is a dry
+ * run. Maintenance that is active again stays as it is, but also counts as resumed. */
 static bool plan_resume(struct api_req *r, const struct reg_service *s, bool visible)
 {
     const struct bulk *bulk = bulk_of(r);
-    struct reg_change change;
-    struct reg_changelog *log =
-        reg_changelog_of(r->reader, REG_KIND_CHECK, s->node, maintenance_check_id(r, s));
-    bool resumes = reg_changelog_next(log, &change) && change.index > bulk->since_index;
-    if (resumes && !change.exists) {
-        const int64_t until_ns = reg_maintenance_until(&change.before.check);
-        resumes = slice_eq(change.before.check.service_id, s->id) &&
-                  (until_ns == 0 || until_ns > clock_wall_ns());
-        if (reg_node_is_client_agent(r->reader, s->node)) {
-            change.before.check.origin = REG_ORIGIN_CATALOG;
-        }
-        if (resumes && !bulk->dry_run) {
-            plan_check(r, &change.before.check, visible);
+    struct buf id = BUF_INIT;
+    uint64_t found[INSTANCE_IDS];
+    uint64_t undone = 0; /* one request ends the periods of an instance in one change */
+    for (unsigned i = 0; i < INSTANCE_IDS; i++) {
+        struct reg_changelog *log = open_history(r, s, i, &id);
+        found[i] = find_undone_change(bulk, log);
+        reg_changelog_end(log);
+        if (found[i] != 0 && (undone == 0 || (found[i] < undone) == since_is_index(bulk))) {
+            undone = found[i];
         }
     }
-    reg_changelog_end(log);
+    bool resumes = false;
+    for (unsigned i = 0; i < INSTANCE_IDS; i++) {
+        if (found[i] == 0 || (found[i] != undone && (has_periods(r) || !since_is_index(bulk)))) {
+            continue;
+        }
+        struct reg_change change;
+        struct reg_changelog *log = open_history(r, s, i, &id);
+        while (reg_changelog_next(log, &change) && change.index >= found[i]) {
+            resumes |=
+                change.index == found[i] &&
+                (change.exists || resume_check(r, s, change.before.check, visible && !resumes));
+        }
+        reg_changelog_end(log);
+    }
+    buf_fini(&id);
     return resumes;
 }
 
+/* ---- ending ---- */
+
+/* A request ends those periods of an instance that match it best. */
+enum match { MATCH_NONE, MATCH_ANY, MATCH_SELECTION };
+
 /* An agent's own maintenance check can have another ID, so callers examine all checks. */
-static bool is_disabled_by_request(const struct api_req *r, const struct reg_check *check)
+static enum match match_of(const struct api_req *r, const struct reg_check *check)
 {
-    return reg_is_maintenance(check) && check->create_index > bulk_of(r)->since_index &&
-           reg_check_is_visible_on_any_node(r->acl, check);
+    const struct bulk *bulk = bulk_of(r);
+    if (!reg_is_maintenance(check) || !reg_check_is_visible_on_any_node(r->acl, check) ||
+        !matches_period(bulk, check)) {
+        return MATCH_NONE;
+    }
+    if (bulk->in.period.len > 0) {
+        return MATCH_ANY;
+    }
+    if (!has_periods(r)) {
+        return check->create_index > bulk->since_index ? MATCH_ANY : MATCH_NONE;
+    }
+    const struct slice period = reg_maintenance_period(check);
+    const struct slice digits = slice_digits(period);
+    const uint64_t index = slice_to_u64_or(digits, UINT64_MAX, 0);
+    if (bulk->in.undo && (index == 0 || index < bulk->since_index ||
+                          (since_is_index(bulk) && index != bulk->since_index))) {
+        return MATCH_NONE;
+    }
+    return slice_starts(slice_from(period, digits.len), slice_str(bulk->selection))
+               ? MATCH_SELECTION
+               : MATCH_ANY;
+}
+
+/* Returns the match of the periods of @s that the request ends, which is never MATCH_NONE. */
+static enum match best_match(const struct api_req *r, const struct reg_service *s)
+{
+    struct reg_iter it;
+    struct reg_check check;
+    enum match best = MATCH_ANY;
+    reg_instance_checks(r->reader, &it, s->node, s->id);
+    while (reg_checks_next(&it, &check)) {
+        best = match_of(r, &check) == MATCH_SELECTION ? MATCH_SELECTION : best;
+    }
+    reg_iter_end(&it);
+    return best;
 }
 
 static bool plan_disable(struct api_req *r, const struct reg_service *s, bool visible)
 {
+    struct bulk *bulk = bulk_of(r);
+    const enum match ended = best_match(r, s);
     struct reg_iter it;
     struct reg_txn_op op = {.kind = REG_TXN_CHECK, .verb = REG_TXN_DELETE};
+    struct reg_txn_op group[INSTANCE_IDS];
+    unsigned n = 0;
     reg_instance_checks(r->reader, &it, s->node, s->id);
     while (reg_checks_next(&it, &op.check)) {
-        if (is_disabled_by_request(r, &op.check)) {
+        if (match_of(r, &op.check) != ended) {
+            continue;
+        }
+        if (has_periods(r) && n < INSTANCE_IDS) {
+            group[n++] = reg_maintenance_end_op(&op.check);
+        } else {
             op.check.notes = slice_of(NULL, 0); /* it can be long, and a deletion ignores it */
             bulk_plan_delete(r, &op, visible);
         }
     }
+    if (n > 1 && bulk->in.undo && bulk->in.period.len == 0) {
+        stepped_write_refuse(&bulk->write, 409,
+                             "Several maintenance periods match the undo: select one with Period");
+    } else if (n > 0) {
+        write_plan_add(&bulk->write.plan, group, n, visible);
+    }
     reg_iter_end(&it);
     return true;
 }
+
+/* ---- previews ---- */
 
 static enum bulk_effect maintenance_effect(struct api_req *r, const struct reg_service *s)
 {
@@ -120,15 +316,103 @@ static enum bulk_effect maintenance_effect(struct api_req *r, const struct reg_s
     if (bulk->in.enable) {
         return !bulk->in.undo || plan_resume(r, s, true) ? BULK_MAKES_UNHEALTHY : BULK_UNCHANGED;
     }
+    const enum match ended = best_match(r, s);
     reg_host_checks(r->reader, &it, s);
     bool healthy = !reg_checks_bar(&it, false);
     reg_instance_checks(r->reader, &it, s->node, s->id);
     while (healthy && reg_checks_next(&it, &check)) {
-        healthy = is_disabled_by_request(r, &check) ||
-                  !reg_status_bars(reg_status_of(check.status), false);
+        healthy =
+            match_of(r, &check) == ended || !reg_status_bars(reg_status_of(check.status), false);
     }
     reg_iter_end(&it);
     return healthy ? BULK_MAKES_HEALTHY : BULK_MAKES_UNHEALTHY;
+}
+
+struct period_list {
+    struct period_row {
+        struct slice name, reason;
+        int64_t until_ns;
+        bool ends;
+        unsigned instances;
+    } rows[PREVIEW_PERIODS_MAX];
+    unsigned n;
+    bool truncated;
+};
+
+static void list_period(struct period_list *list, const struct reg_check *check, bool ends)
+{
+    const struct period_row added = {
+        .name = check->service_id.len > 0 ? reg_maintenance_selector(check) : SLICE_LIT(""),
+        .reason = reg_check_line(check),
+        .until_ns = reg_maintenance_until(check),
+        .ends = ends,
+        .instances = 1};
+    for (struct period_row *row = list->rows; row < list->rows + list->n; row++) {
+        if (slice_eq(row->name, added.name) && slice_eq(row->reason, added.reason) &&
+            row->until_ns == added.until_ns && row->ends == ends) {
+            row->instances++;
+            return;
+        }
+    }
+    if (list->n < PREVIEW_PERIODS_MAX) {
+        list->rows[list->n++] = added;
+    } else {
+        list->truncated = true;
+    }
+}
+
+static void list_periods_of(struct api_req *r,
+                            const struct reg_service *s,
+                            struct period_list *list)
+{
+    const enum match ended = best_match(r, s);
+    struct reg_iter its[2];
+    struct reg_check check;
+    reg_host_checks(r->reader, &its[0], s);
+    reg_instance_checks(r->reader, &its[1], s->node, s->id);
+    for (unsigned i = 0; i < 2; i++) {
+        while (reg_checks_next(&its[i], &check)) {
+            if (reg_is_maintenance(&check)) {
+                list_period(list, &check,
+                            !bulk_of(r)->in.enable && check.service_id.len > 0 &&
+                                match_of(r, &check) == ended);
+            }
+        }
+        reg_iter_end(&its[i]);
+    }
+}
+
+/* Writes the current periods of the selected instances. */
+static void write_periods(struct api_req *r, struct json *j)
+{
+    struct period_list list = {.n = 0};
+    struct reg_iter it;
+    struct reg_service s;
+    reg_instances(r->reader, &it, bulk_of(r)->in.service);
+    while (reg_instances_next(&it, &s)) {
+        if (bulk_selects(bulk_of(r), &s)) {
+            list_periods_of(r, &s, &list);
+        }
+    }
+    json_arr_member(j, "Periods");
+    for (const struct period_row *row = list.rows; row < list.rows + list.n; row++) {
+        json_emit(j, "{Period:?,Reason:?,Until:?,Instances:?,Ends:?}", J(row->name), J(row->reason),
+                  J_TIME_MS(row->until_ns / 1000000), J(row->instances), J_BOOL(row->ends));
+    }
+    json_arr_end(j);
+    json_put_optional_bool(j, "MorePeriods", list.truncated);
+    reg_iter_end(&it);
+}
+
+/* ---- the request ---- */
+
+static void hash_selection(struct bulk *bulk)
+{
+    uint64_t hash = hash64(HASH64_INIT, bulk->in.node);
+    for (unsigned i = 0; i < bulk->n_ids; i++) {
+        hash = hash64(hash64_step(hash, 0), bulk->ids[i]);
+    }
+    (void)snprintf(bulk->selection, sizeof bulk->selection, "-%08" PRIx32 "-", (uint32_t)hash);
 }
 
 static void change_maintenance(struct api_req *r)
@@ -146,11 +430,15 @@ static void change_maintenance(struct api_req *r)
 
 void maintenance_put(struct api_req *r)
 {
-    const struct bulk *bulk = bulk_begin(r);
+    struct bulk *bulk = bulk_begin(r);
     if (bulk == NULL) {
         return;
     }
-    if (bulk->dry_run) {
+    hash_selection(bulk);
+    if (bulk->in.period.len > 0 && bulk->in.enable && !bulk->in.undo) {
+        api_reply_error(r, 400, "Invalid Period: omit it, because the server names a new period");
+    } else if (bulk->dry_run) {
+        bulk->extend_preview = write_periods;
         bulk_parse_since(r);
         bulk_preview(r, maintenance_effect);
     } else if (bulk->in.enable && bulk->until_ns != 0 && bulk->until_ns <= clock_wall_ns()) {

@@ -33,6 +33,7 @@ struct wish {
     const char *name;     /* of the check */
     const char *otherwise; /* the reason if none was given */
     bool enable;
+    bool warned;
     bool of_host;   /* for all instances of the caller's host: @service is one of them ... */
     struct rd rest; /* ... and these come next, each id behind its length */
 };
@@ -86,11 +87,32 @@ static void maintenance_put(struct api_req *r, struct reg_check *c, struct slice
 }
 
 /* Returns true if enabling maintenance must replace @check, which has its ID. A restored Consul
- * snapshot has such checks without an owner, and `services import` first registers a TTL check. */
+ * snapshot has such checks without an owner, and `services import` first registers a TTL check.
+ * A period of x/maintenance can end earlier, and the state machine moves it to another ID. */
 static bool maintenance_is_placeholder(const struct reg_check *check)
 {
-    return check->probe.kind == REG_PROBE_TTL ||
-           (check->origin == REG_ORIGIN_CATALOG && reg_maintenance_until(check) == 0);
+    return check->probe.kind == REG_PROBE_TTL || check->origin == REG_ORIGIN_CATALOG ||
+           reg_maintenance_until(check) != 0 || reg_maintenance_period(check).len > 0;
+}
+
+/* Adds a warning if the instance stays in maintenance without the check @ended. */
+static void maintenance_warn_of_others(struct api_req *r,
+                                       struct slice host,
+                                       const struct reg_check *ended)
+{
+    struct wish *w = r->user;
+    struct reg_iter it;
+    struct reg_check other;
+    reg_instance_checks(r->reader, &it, host, ended->service_id);
+    while (!w->warned && reg_checks_next(&it, &other)) {
+        if (reg_maintenance_period(&other).len > 0 && !slice_eq(other.check_id, ended->check_id)) {
+            w->warned = true;
+            api_set_header(r, "X-Definition-Warnings",
+                           SLICE_LIT("the instance stays in maintenance, because it has another "
+                                     "period: end that in the console or with /v1/x/maintenance"));
+        }
+    }
+    reg_iter_end(&it);
 }
 
 /* Make the check exist or not, on this node or where its service lives. False: the request is under
@@ -117,6 +139,9 @@ static bool maintenance_is_set(struct api_req *r, const struct wish *w)
     reg_read_begin(r->reader);
     bool is = reg_check_find(r->reader, host, c.check_id, &was) &&
               !(w->enable && maintenance_is_placeholder(&was));
+    if (!w->enable) {
+        maintenance_warn_of_others(r, host, &c);
+    }
     reg_read_end(r->reader);
     if (is == w->enable) {
         return true;

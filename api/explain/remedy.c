@@ -8,6 +8,7 @@
 #include "base/net/url.h"
 #include "base/text/json.h"
 #include "base/text/shell.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/query/members.h"
 
 enum { BASE_URL_MAX = 600 }; /* bytes of ?here */
@@ -283,11 +284,11 @@ static void fix_maintenance(struct api_req *r,
 {
     if (check->service_id.len > 0) {
         out->fix = "Disable maintenance mode for the instance.";
-        out->command =
-            curl_put(r, "/v1/x/maintenance",
-                     handler_printf(r, "{\"Service\":%s,\"IDs\":[%s],\"Node\":%s,\"Enable\":false}",
-                                    json_quote(r, check->service_name),
-                                    json_quote(r, check->service_id), json_quote(r, check->node)));
+        const char *body = handler_printf(
+            r, "{\"Service\":%s,\"IDs\":[%s],\"Node\":%s,\"Period\":%s,\"Enable\":false}",
+            json_quote(r, check->service_name), json_quote(r, check->service_id),
+            json_quote(r, check->node), json_quote(r, reg_maintenance_selector(check)));
+        out->command = curl_put(r, "/v1/x/maintenance", body);
     } else if (check->origin == REG_ORIGIN_CATALOG) {
         out->fix = "Disable maintenance mode for the node.";
         out->command =

@@ -123,6 +123,9 @@ static int maint_run(struct cli_call *call)
                   service ? "service" : "node")) {
         return 1;
     }
+    if (q->response.warnings[0] != '\0') {
+        (void)cli_error("Warning: %s", q->response.warnings);
+    }
     const char *state = v->enable ? "enabled" : "disabled";
     return service ? cli_println("Service maintenance is now %s for \"%s\"", state, v->service)
                    : cli_println("Node maintenance is now %s", state);
@@ -137,6 +140,8 @@ const struct cli_command cli_maint = {
         "service instance. Maintenance mode adds a critical check, so queries for healthy "
         "instances no longer return the affected instances. Without flags, the command lists the "
         "nodes and instances in the cluster that are in maintenance mode.\n\n"
+        "An instance returns when its last maintenance period ends. -disable prints a warning if "
+        "a period from the console remains.\n\n"
         "Node maintenance does not affect instances that have their own address, because the "
         "cluster owns them. To drain such an instance, use -service.",
     .example =

@@ -317,7 +317,8 @@ static int vet_check(const struct vetting *v, struct reg_check *check)
     if (slice_ieq(check->check_id, SLICE_LIT("serfHealth"))) {
         return vet_forbid(v, "change serfHealth");
     }
-    const bool has_expiry = reg_maintenance_until(check) != 0;
+    const bool is_period =
+        reg_maintenance_until(check) != 0 || reg_maintenance_period(check).len > 0;
     *check = (struct reg_check){
         .node = v->context->node,
         .check_id = check->check_id,
@@ -330,7 +331,7 @@ static int vet_check(const struct vetting *v, struct reg_check *check)
         .interval = check->interval,
         .timeout = check->timeout,
         .exposed_port = check->exposed_port,
-        .definition = has_expiry ? check->definition : slice_of(NULL, 0),
+        .definition = is_period ? check->definition : slice_of(NULL, 0),
         .origin = check->origin,
     };
     return check->status.len == 0 ? 0 : vet_status(v, check->status);

@@ -16,6 +16,7 @@
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/coord.h"
 #include "registry/catalog/handover.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/restore_pending.h"
@@ -516,6 +517,28 @@ static void register_check(struct reg *r, const struct reg_register *c, const st
     buf_fini(&keep);
 }
 
+/* Registers a maintenance check without replacing another period (maintenance.h). */
+static void register_maintenance(struct reg *r,
+                                 const struct reg_register *c,
+                                 const struct reg_check *in)
+{
+    struct buf id = BUF_INIT;
+    struct buf keep = BUF_INIT;
+    struct reg_check check = *in;
+    struct reg_check moved;
+    check.node = c->node.name;
+    /* A check without a period needs slot 0. The catalog cannot replace an owned check there. */
+    if (!maintenance_assign_slot(r, &check, 0, &id) && reg_maintenance_slot(&check) == 0 &&
+        rows_keep_check(r, check.node, check.check_id, &keep, &moved) &&
+        (check.origin != REG_ORIGIN_CATALOG || moved.origin == REG_ORIGIN_CATALOG) &&
+        maintenance_assign_slot(r, &moved, 1, &id)) {
+        register_check(r, c, &moved);
+    }
+    register_check(r, c, &check);
+    buf_fini(&keep);
+    buf_fini(&id);
+}
+
 /* Returns true if a client registers a cluster-owned instance for another host. A restore also
  * registers instances, but on behalf of their original owners. */
 static bool is_from_registrar(const struct reg *r, const struct reg_register *c)
@@ -553,7 +576,11 @@ static void register_all(struct reg *r, const struct reg_register *c, struct reg
         }
     }
     for (unsigned i = 0; i < c->n_checks; i++) {
-        register_check(r, c, &c->checks[i]);
+        if (reg_is_maintenance(&c->checks[i])) {
+            register_maintenance(r, c, &c->checks[i]);
+        } else {
+            register_check(r, c, &c->checks[i]);
+        }
     }
     if (r->command_type == REG_CMD_REGISTER) {
         rejoin_restore_maintenance(r, c);

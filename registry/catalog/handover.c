@@ -60,7 +60,10 @@ static bool handover_adapt_check(const struct handover *h, struct reg_check *che
         return check->origin == REG_ORIGIN_CATALOG;
     }
     const char *colon = memchr(check->check_id.p, ':', check->check_id.len);
-    if (colon != NULL) { /* the instance's ID follows */
+    const unsigned slot = reg_maintenance_slot(check);
+    if (slot < REG_MAINTENANCE_SLOTS && h->r->feature_version >= FEATURE_MAINTENANCE_PERIODS) {
+        check->check_id = reg_maintenance_id(id, h->command->service.id, slot);
+    } else if (colon != NULL) { /* the instance's ID follows */
         buf_add(id, check->check_id.p, (size_t)(colon + 1 - check->check_id.p));
         buf_add_slice(id, h->command->service.id);
         stored_must(buf_ok(id) ? 0 : E_NOMEM, "ID of a check");

@@ -4,15 +4,22 @@
 #include <stdlib.h>
 
 #include "base/date.h"
-#include "registry/command.h"
+#include "base/text/json_emit.h"
+#include "registry/catalog/agent_marks.h"
+#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/handover.h"
+#include "registry/catalog/rows.h"
 #include "registry/query/members.h"
 #include "registry/routes/route_json.h"
+
+#define SERVICE_PREFIX "_service_maintenance:"
+#define SLOT_SUFFIX "#period-"
 
 bool reg_is_maintenance(const struct reg_check *c)
 {
     return slice_is(c->check_id, "_node_maintenance") ||
            slice_starts(c->check_id, SLICE_LIT("_node_maintenance:")) ||
-           slice_starts(c->check_id, SLICE_LIT("_service_maintenance:"));
+           slice_starts(c->check_id, SLICE_LIT(SERVICE_PREFIX));
 }
 
 bool reg_check_is_local(struct reg_reader *rd, const struct reg_check *check)
@@ -29,30 +36,184 @@ bool reg_check_is_local(struct reg_reader *rd, const struct reg_check *check)
     return local;
 }
 
-void reg_maintenance_define(struct buf *b, int64_t until_ns)
+void reg_maintenance_define(struct buf *b, int64_t until_ns, struct slice period)
 {
-    buf_add_str(b, "{\"Until\":\"");
-    date_format(b, until_ns);
-    buf_add_str(b, "\"}");
+    if (until_ns == 0 && period.len == 0) {
+        return;
+    }
+    struct json j = json_to(b);
+    json_obj(&j);
+    if (until_ns != 0) {
+        json_emit(&j, "Until:?", J_DATE(until_ns));
+    }
+    if (period.len > 0) {
+        json_emit(&j, "Period:?", J(period));
+    }
+    json_obj_end(&j);
+}
+
+static struct slice maintenance_field(const struct reg_check *c, const char *name)
+{
+    struct rj_value v;
+    struct slice key;
+    if (c->definition.len == 0 || !reg_is_maintenance(c) || !rj_parse(c->definition, &v) ||
+        v.type != RJ_OBJECT) {
+        return SLICE_LIT("");
+    }
+    struct rj_iter it = rj_iter(&v);
+    while (rj_next(&it, &key, &v)) {
+        if (slice_is(key, name) && v.type == RJ_STRING) {
+            return slice_of(v.raw.p + 1, v.raw.len - 2);
+        }
+    }
+    return SLICE_LIT("");
 }
 
 int64_t reg_maintenance_until(const struct reg_check *c)
 {
-    struct rj_value v;
-    struct slice key;
     int64_t ns;
-    if (c->definition.len == 0 || !reg_is_maintenance(c) || !rj_parse(c->definition, &v) ||
-        v.type != RJ_OBJECT) {
-        return 0;
+    const struct slice text = maintenance_field(c, "Until");
+    return text.len > 0 && date_parse(text, &ns) == 0 ? ns : 0;
+}
+
+struct slice reg_maintenance_period(const struct reg_check *c)
+{
+    return maintenance_field(c, "Period");
+}
+
+struct slice reg_maintenance_selector(const struct reg_check *check)
+{
+    const struct slice period = reg_maintenance_period(check);
+    if (period.len > 0) {
+        return period;
     }
-    struct rj_iter it = rj_iter(&v);
-    while (rj_next(&it, &key, &v)) {
-        if (slice_is(key, "Until") && v.type == RJ_STRING &&
-            date_parse(slice_of(v.raw.p + 1, v.raw.len - 2), &ns) == 0) {
-            return ns;
+    return slice_str(slice_starts(check->check_id, SLICE_LIT("_node")) ? "node" : "agent");
+}
+
+bool reg_maintenance_ends_before(int64_t a_ns, int64_t b_ns)
+{
+    return a_ns != 0 && (b_ns == 0 || a_ns < b_ns);
+}
+
+/* ---- slots ---- */
+
+struct slice reg_maintenance_id(struct buf *id, struct slice service_id, unsigned slot)
+{
+    buf_reset(id);
+    buf_add_str(id, SERVICE_PREFIX);
+    buf_add_slice(id, service_id);
+    if (slot > 0) {
+        buf_printf(id, SLOT_SUFFIX "%u", slot);
+    }
+    stored_must(buf_ok(id) ? 0 : E_NOMEM, "ID of a check");
+    return buf_slice(id);
+}
+
+unsigned reg_maintenance_slot(const struct reg_check *c)
+{
+    if (c->service_id.len == 0 || !slice_starts(c->check_id, SLICE_LIT(SERVICE_PREFIX))) {
+        return REG_MAINTENANCE_SLOTS;
+    }
+    struct buf id = BUF_INIT;
+    unsigned slot = 0;
+    while (slot < REG_MAINTENANCE_SLOTS &&
+           !slice_eq(c->check_id, reg_maintenance_id(&id, c->service_id, slot))) {
+        slot++;
+    }
+    buf_fini(&id);
+    return slot;
+}
+
+/* The uses of a slot for a period, from worst to best. */
+enum slot_fit { FIT_NONE, FIT_OTHER_REASON, FIT_SAME_REASON, FIT_FREE, FIT_REQUESTED, FIT_SAME };
+
+static enum slot_fit maintenance_fit(const struct reg_check *check, const struct reg_check *stored)
+{
+    const struct slice period = reg_maintenance_period(stored);
+    if (period.len == 0 || !slice_eq(stored->service_id, check->service_id)) {
+        return FIT_NONE;
+    }
+    if (slice_eq(period, reg_maintenance_period(check))) {
+        return FIT_SAME;
+    }
+    return slice_eq(stored->notes, check->notes) ? FIT_SAME_REASON : FIT_OTHER_REASON;
+}
+
+bool maintenance_assign_slot(struct reg *r, struct reg_check *check, unsigned first, struct buf *id)
+{
+    if (r->feature_version < FEATURE_MAINTENANCE_PERIODS ||
+        reg_maintenance_period(check).len == 0 ||
+        reg_maintenance_slot(check) == REG_MAINTENANCE_SLOTS) {
+        return false;
+    }
+    enum slot_fit fits[REG_MAINTENANCE_SLOTS];
+    int64_t ends_ns[REG_MAINTENANCE_SLOTS] = {0};
+    unsigned n_periods = 0;
+    for (unsigned slot = first; slot < REG_MAINTENANCE_SLOTS; slot++) {
+        struct reg_check stored;
+        const struct slice slot_id = reg_maintenance_id(id, check->service_id, slot);
+        fits[slot] = slice_eq(slot_id, check->check_id) ? FIT_REQUESTED : FIT_FREE;
+        if (rows_find_check(r, check->node, slot_id, &stored)) {
+            fits[slot] = maintenance_fit(check, &stored);
+            ends_ns[slot] = reg_maintenance_until(&stored);
+            n_periods += fits[slot] != FIT_NONE;
         }
     }
-    return 0;
+    unsigned best = first;
+    for (unsigned slot = first; slot < REG_MAINTENANCE_SLOTS; slot++) {
+        if (n_periods >= REG_MAINTENANCE_PERIODS_MAX &&
+            (fits[slot] == FIT_FREE || fits[slot] == FIT_REQUESTED)) {
+            fits[slot] = FIT_NONE; /* the agent API needs the last slot */
+        }
+        if (fits[slot] == fits[best] ? reg_maintenance_ends_before(ends_ns[slot], ends_ns[best])
+                                     : fits[slot] > fits[best]) {
+            best = slot;
+        }
+    }
+    if (fits[best] == FIT_NONE) {
+        return false;
+    }
+    const struct slice best_id = reg_maintenance_id(id, check->service_id, best);
+    if (!slice_eq(best_id, check->check_id) && handover_is_client_node(r, check->node)) {
+        check->origin = REG_ORIGIN_CATALOG; /* the agent would remove a check that it lacks */
+    }
+    check->check_id = best_id;
+    return true;
+}
+
+/* ---- ending a period ---- */
+
+struct reg_txn_op reg_maintenance_end_op(const struct reg_check *c)
+{
+    /* The origin distinguishes it from the operations of /v1/txn. */
+    return (struct reg_txn_op){.kind = REG_TXN_CHECK,
+                               .verb = REG_TXN_DELETE,
+                               .check = {.node = c->node,
+                                         .check_id = c->check_id,
+                                         .service_id = c->service_id,
+                                         .definition = c->definition,
+                                         .origin = REG_ORIGIN_AGENT}};
+}
+
+bool maintenance_apply_end(struct reg *r, const struct reg_txn_op *op)
+{
+    if (r->feature_version < FEATURE_MAINTENANCE_PERIODS || op->kind != REG_TXN_CHECK ||
+        op->check.origin != REG_ORIGIN_AGENT || !reg_is_maintenance(&op->check)) {
+        return false;
+    }
+    struct buf id = BUF_INIT;
+    struct reg_check check = op->check;
+    struct reg_check stored;
+    (void)maintenance_assign_slot(r, &check, 0, &id); /* other checks never change their ID */
+    if (rows_find_check(r, check.node, check.check_id, &stored) &&
+        slice_eq(stored.definition, check.definition)) {
+        const struct reg_deregister entry = {.node = check.node, .check_id = check.check_id};
+        struct reg_result unused = {.ok = true};
+        agent_marks_add(r, &entry, REG_MARK_DEREGISTERED);
+        apply_deregister(r, &entry, &unused);
+    }
+    buf_fini(&id);
+    return true;
 }
 
 /* Is it time to look at them? */
@@ -102,7 +263,11 @@ bool reg_maintenance_over(struct reg_reader *rd,
     struct reg_txn_op *ops =
         maintenance_is_due(rd, m, now_ns) ? calloc(REG_TXN_OPS_MAX, sizeof *ops) : NULL;
     const unsigned n = ops == NULL ? 0 : maintenance_find(rd, now_ns, ops, &m->next_ns);
-    if (n > 0 && ops[0].check.origin != REG_ORIGIN_CATALOG &&
+    const bool has_periods = reg_reader_feature_version(rd) >= FEATURE_MAINTENANCE_PERIODS;
+    for (unsigned i = 0; has_periods && i < n; i++) {
+        ops[i] = reg_maintenance_end_op(&ops[i].check);
+    }
+    if (n > 0 && !has_periods && ops[0].check.origin != REG_ORIGIN_CATALOG &&
         !reg_node_is_client_agent(rd, ops[0].check.node)) {
         reg_command_deregister(cmd, &(struct reg_deregister){.node = ops[0].check.node,
                                                              .check_id = ops[0].check.check_id});

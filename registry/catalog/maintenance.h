@@ -1,11 +1,17 @@
-/* Maintenance that ends by itself.
+/* Maintenance periods and their expiry.
  *
- * Maintenance is a critical check that nobody probes (docs/internals/consul.md 3.5). One that has an end says
- * so in its definition, {"Until": "2026-01-31T14:00:00Z"}, which all servers have: so whoever leads
- * by then takes it away. Times are those of the leader's clock. */
+ * Each period is a critical check without a probe (docs/internals/consul.md 3.5), so an instance
+ * returns when its last period ends. The check's definition can have two fields. "Until" is the
+ * time at which the leader removes the check. "Period" identifies the x/maintenance request that
+ * started it. The agent API has one period for each instance, with neither field.
+ *
+ * An instance has a fixed number of slots, each with its own check ID. Slot 0 has Consul's ID,
+ * which is the only one that the agent API writes and deletes. From FEATURE_MAINTENANCE_PERIODS on,
+ * the state machine chooses the slot, so that concurrent requests cannot overwrite each other. */
 #ifndef REGISTRY_MAINTENANCE_H_
 #define REGISTRY_MAINTENANCE_H_
 
+#include "registry/command.h"
 #include "registry/query/query.h"
 
 /* Is @c the maintenance of a node, or of an instance? */
@@ -16,8 +22,26 @@ bool reg_is_maintenance(const struct reg_check *c);
 bool reg_check_is_local(struct reg_reader *rd, const struct reg_check *check);
 /* When it ends, in Unix ns; 0: when somebody ends it. */
 int64_t reg_maintenance_until(const struct reg_check *c);
-/* Append the definition that says so; @until_ns is not 0. */
-void reg_maintenance_define(struct buf *b, int64_t until_ns);
+/* Returns the "Period" of @c, which may be empty. It points into the definition. */
+struct slice reg_maintenance_period(const struct reg_check *c);
+/* Returns the value of Period with which a request to x/maintenance selects @check. */
+struct slice reg_maintenance_selector(const struct reg_check *check);
+/* Appends a definition. Appends nothing if @until_ns is 0 and @period is empty. */
+void reg_maintenance_define(struct buf *b, int64_t until_ns, struct slice period);
+/* Returns true if a period that ends at @a_ns ends before one that ends at @b_ns. 0 means never. */
+bool reg_maintenance_ends_before(int64_t a_ns, int64_t b_ns);
+
+enum {
+    REG_MAINTENANCE_PERIODS_MAX = 8, /* of x/maintenance, for each instance */
+    REG_MAINTENANCE_SLOTS = REG_MAINTENANCE_PERIODS_MAX + 1
+};
+/* Replaces the content of @id with the check ID of @slot, and returns it. */
+struct slice reg_maintenance_id(struct buf *id, struct slice service_id, unsigned slot);
+/* Returns the slot of @c, or REG_MAINTENANCE_SLOTS if its ID is not that of a slot. */
+unsigned reg_maintenance_slot(const struct reg_check *c);
+/* Returns an operation that ends the period of @c in any slot and for any owner, and never another
+ * period. It borrows from @c, and requires FEATURE_MAINTENANCE_PERIODS. */
+struct reg_txn_op reg_maintenance_end_op(const struct reg_check *c);
 
 /* For the leader: what it knows of ends, zeroed at first. */
 struct reg_maintenance {
@@ -30,5 +54,18 @@ bool reg_maintenance_over(struct reg_reader *rd,
                           struct reg_maintenance *m,
                           int64_t now_ns,
                           struct buf *cmd);
+
+/* ---- for the state machine only ---- */
+
+/* If @check has a "Period", gives it the slot that already has this period, or else a free slot
+ * from
+ * @first on. Without a free slot it replaces a period, preferably one with the same reason. The new
+ * check ID is kept in @id. Returns false if @check has no period or no slot. */
+bool maintenance_assign_slot(struct reg *r,
+                             struct reg_check *check,
+                             unsigned first,
+                             struct buf *id);
+/* Applies the deletion @op and returns true if it comes from reg_maintenance_end_op(). */
+bool maintenance_apply_end(struct reg *r, const struct reg_txn_op *op);
 
 #endif

@@ -148,23 +148,22 @@ uint64_t rejoin_take_index(struct reg *r, const struct reg_service *service)
     return unchanged ? saved : r->state.index;
 }
 
-/* Restores the check whose ID is @prefix and @service_id, unless it has expired or exists. */
+/* Restores the check @id, unless it has expired or would replace a check. */
 static void rejoin_restore_check(struct reg *r,
                                  struct slice node,
-                                 const char *prefix,
+                                 struct slice id,
                                  struct slice service_id)
 {
-    struct buf id = BUF_INIT;
     struct buf record = BUF_INIT;
     struct reg_check check;
-    buf_add_str(&id, prefix);
-    buf_add_slice(&id, service_id);
-    stored_must(buf_ok(&id) ? 0 : E_NOMEM, "ID of a check");
-    if (rejoin_take(r, &rejoin_checks, node, buf_slice(&id), &record) &&
-        !rows_find_check(r, node, buf_slice(&id), &check)) {
+    if (rejoin_take(r, &rejoin_checks, node, id, &record)) {
+        const bool exists = rows_find_check(r, node, id, &check);
         stored_must(reg_check_decode(buf_slice(&record), &check), "check");
+        const bool gets_own_slot = r->feature_version >= FEATURE_MAINTENANCE_PERIODS &&
+                                   reg_maintenance_period(&check).len > 0;
         const int64_t until_ns = reg_maintenance_until(&check);
-        if (slice_eq(check.service_id, service_id) && (until_ns == 0 || until_ns > r->wall_ns)) {
+        if ((!exists || gets_own_slot) && slice_eq(check.service_id, service_id) &&
+            (until_ns == 0 || until_ns > r->wall_ns)) {
             struct reg_result unused = {.ok = true};
             apply_register(
                 r, &(struct reg_register){.node.name = node, .checks = &check, .n_checks = 1},
@@ -172,17 +171,31 @@ static void rejoin_restore_check(struct reg *r,
         }
     }
     buf_fini(&record);
+}
+
+static void rejoin_restore_instance(struct reg *r, struct slice node, struct slice service_id)
+{
+    const unsigned slots =
+        r->feature_version >= FEATURE_MAINTENANCE_PERIODS ? REG_MAINTENANCE_SLOTS : 1;
+    struct buf id = BUF_INIT;
+    for (unsigned slot = 0; slot < slots; slot++) {
+        rejoin_restore_check(r, node, reg_maintenance_id(&id, service_id, slot), service_id);
+    }
+    buf_reset(&id);
+    buf_add_str(&id, "_node_maintenance:");
+    buf_add_slice(&id, service_id);
+    stored_must(buf_ok(&id) ? 0 : E_NOMEM, "ID of a check");
+    rejoin_restore_check(r, node, buf_slice(&id), service_id);
     buf_fini(&id);
 }
 
 void rejoin_restore_maintenance(struct reg *r, const struct reg_register *c)
 {
     if (c->n_checks > 0 && c->checks[0].origin == REG_ORIGIN_SYSTEM) { /* serfHealth */
-        rejoin_restore_check(r, c->node.name, "_node_maintenance", SLICE_LIT(""));
+        rejoin_restore_check(r, c->node.name, SLICE_LIT("_node_maintenance"), SLICE_LIT(""));
     }
     if ((c->flags & REG_REG_SERVICE) != 0 && rejoin_is_from_agent(&c->service)) {
-        rejoin_restore_check(r, c->node.name, "_service_maintenance:", c->service.id);
-        rejoin_restore_check(r, c->node.name, "_node_maintenance:", c->service.id);
+        rejoin_restore_instance(r, c->node.name, c->service.id);
     }
 }
 

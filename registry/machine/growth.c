@@ -153,7 +153,7 @@ static uint64_t check_size(struct estimate *e, struct reg_check check)
 }
 
 /* Returns true for the maintenance checks that the API creates, of which each node has one and each
- * instance at most two. */
+ * instance a limited number. */
 static bool is_maintenance(const struct reg_check *check)
 {
     if (!reg_is_maintenance(check) || check->probe.kind != REG_PROBE_NONE) {
@@ -162,7 +162,8 @@ static bool is_maintenance(const struct reg_check *check)
     const struct slice id = check->check_id;
     const char *colon = memchr(id.p, ':', id.len);
     const size_t at = colon == NULL ? id.len : (size_t)(colon - id.p) + 1;
-    return slice_eq(slice_of(id.p + at, id.len - at), check->service_id);
+    return slice_eq(slice_of(id.p + at, id.len - at), check->service_id) ||
+           reg_maintenance_slot(check) < REG_MAINTENANCE_SLOTS;
 }
 
 static void count_check(struct estimate *e,

@@ -1,5 +1,5 @@
-/* Transactions on nodes, services and checks (docs/internals/consul.md 4.4): each is the command of the
- * same meaning behind a look at the index, so what registering announces is told in one place.
+/* Transactions on nodes, services and checks (docs/internals/consul.md 4.4): each is the command of
+ * the same meaning behind a look at the index, so what registering announces is told in one place.
  *
  * Consul's rule for cas is one for all three: index 0 wants that there is none, another one that
  * there is one of that index; delete-cas of what is not there fails. */
@@ -9,6 +9,7 @@
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/apply_owned.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rows.h"
 #include "registry/core/index.h"
@@ -217,7 +218,9 @@ static void txn_catalog_run(struct txn *t, const struct reg_txn_op *op, struct r
             drop(t->r, op);
             return;
         case REG_TXN_DELETE:
-            drop(t->r, op);
+            if (!maintenance_apply_end(t->r, op)) {
+                drop(t->r, op);
+            }
             return;
         default:
             result_fail(out, E_PROTO, "unknown %s verb \"%.*s\"", kinds[op->kind - REG_TXN_NODE],

@@ -1,5 +1,7 @@
 """Permissions and responses of x/maintenance and x/deregister."""
 
+from unittest.mock import ANY
+
 import pytest
 
 pytestmark = pytest.mark.ci
@@ -48,7 +50,7 @@ def test_action_changes_all_instances_and_reports_visible_ones(node, action, rul
     assert (response.status, passing(node)) == (200, [])
 
     assert (plan.json()["Changes"], plan.json()["HealthyNow"]) == (len(visible), len(visible))
-    assert response.json() == ({"Removed": visible} if action == "deregister" else {})
+    assert response.json() == ({"Removed": visible} if action == "deregister" else {"Period": ANY})
     assert plan.headers.get_all(FILTERED) == response.headers.get_all(FILTERED) == ["true"]
 
 

@@ -90,6 +90,29 @@ def test_maintenance_is_previewed_confirmed_and_undone(ui, browser):
     ui.assert_no_errors()
 
 
+def test_one_of_several_maintenance_periods_is_ended(ui, browser):
+    ui.load("#/service/db")
+    if ui.refuses("Maintenance"):
+        return
+    start = {"Service": "db", "Enable": True}
+    ui.server.put("/v1/x/maintenance", {**start, "IDs": ["db-2"], "Reason": "bad disk"})
+    ui.wait_element("[data-maintenance]")
+    browser.key("m")
+    ui.wait_text("Existing maintenance continues: bad disk (1 instance", "dialog")
+    browser.key("Escape")
+    period = ui.server.put("/v1/x/maintenance", {**start, "Reason": "move"})["Period"]
+    ui.wait_text("End maintenance", "[data-maintenance]")
+    browser.key("m")
+    ui.wait_text("Continues: bad disk", "dialog")
+    for value, text in (("all", "Ends: bad disk"), (period, "0 → 2")):
+        browser.run(element(f'dialog [value="{value}"]') + ".click()")
+        ui.wait_text(text, "dialog")
+    ui.click("End maintenance", "dialog footer")
+    ui.wait_notice("Maintenance period ended")
+    assert len(unhealthy_nodes(ui.server, "db")) == 1
+    ui.assert_no_errors()
+
+
 def test_deregistration_is_undone(ui):
     def instances():
         entries = ui.server.get("/v1/catalog/service/db")
