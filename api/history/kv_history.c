@@ -1,16 +1,83 @@
-/* GET /v1/x/kv-history/KEY: the versions of a key, newest first, each with its author and note. */
+/* GET /v1/x/kv-history/KEY: the versions of a key, newest first, each with its author and note.
+ * With ?keys: the keys below a prefix that exist or have history, for a recursive purge. */
 
 #include "api/endpoints/common.h"
 #include "api/history/author_name.h"
 #include "api/history/handlers.h"
+#include "base/hash.h"
+#include "base/hash_map.h"
+#include "base/rand.h"
 #include "base/text/json_emit.h"
+#include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history_purge.h"
 
 enum { VERSIONS_DEFAULT = 100, VERSIONS_MAX = 1000, RESPONSE_BYTES_MAX = 4 * 1024 * 1024 };
+enum { KEYS_MAX = 100000, KEYS_BYTES_MAX = 16 * 1024 * 1024 };
+
+/* A filtered list would make a purge miss keys, so the caller must be allowed to purge them all. */
+static void find_keys(struct api_req *r, struct api_resource *res)
+{
+    const bool allowed = r->acl == NULL || acl_check_tree(r->acl, r->tail);
+    if (api_find_allowed(res, allowed ? NULL : api_denial_tree(r, r->tail))) {
+        handler_depend(r, res, REG_W_PREFIX, r->tail);
+        res->is_long = true;
+    }
+}
+
+struct key_list {
+    struct json json;
+    struct hash_map seen;
+    uint64_t seed; /* random, so that no choice of names makes their hashes collide */
+    size_t bytes;
+    bool complete;
+};
+
+static void kv_history_list_key(struct key_list *list, struct slice key)
+{
+    const uint64_t hash = hash64(list->seed, key);
+    if (hash_map_find(&list->seen, hash) != NULL) {
+        return;
+    }
+    (void)hash_map_put(&list->seen, hash, 0); /* it sets `failed` */
+    list->bytes += key.len;
+    list->complete =
+        !list->seen.failed && list->seen.len <= KEYS_MAX && list->bytes <= KEYS_BYTES_MAX;
+    if (list->complete) {
+        json_base64(&list->json, key); /* a JSON string cannot hold every name */
+    }
+}
+
+static void kv_history_render_keys(struct api_req *r, struct buf *out)
+{
+    struct key_list list = {.json = json_to(out), .complete = true};
+    struct reg_iter it;
+    struct reg_kv kv;
+    struct reg_change change;
+    rand_bytes(&list.seed, sizeof list.seed);
+    json_emit(&list.json, "{Keys:[");
+    reg_kvs(r->reader, &it, r->tail, slice_of(NULL, 0));
+    while (list.complete && reg_kvs_next(&it, &kv)) {
+        kv_history_list_key(&list, kv.key);
+    }
+    reg_iter_end(&it);
+    struct reg_changelog *log = reg_changelog_backward(r->reader, reg_read_index(r->reader));
+    reg_changelog_filter_kinds(log, 1 << REG_KIND_KV);
+    reg_changelog_filter_prefix(log, r->tail);
+    while (list.complete && reg_changelog_next(log, &change)) {
+        kv_history_list_key(&list, change.exists ? change.after.kv.key : change.before.kv.key);
+    }
+    reg_changelog_end(log);
+    json_emit(&list.json, "],Complete:?}", J_BOOL(list.complete));
+    hash_map_fini(&list.seen);
+}
 
 void kv_history_find(struct api_req *r, struct api_resource *res)
 {
+    if (api_flag(r, "keys")) {
+        find_keys(r, res);
+        return;
+    }
     uint64_t limit;
     if (handler_params_ok(res, handler_limit(r, VERSIONS_DEFAULT, VERSIONS_MAX, &limit)) &&
         api_find_allowed(res, api_denial(r, ACL_KEY, r->tail, ACL_READ))) {
@@ -39,6 +106,10 @@ static void write_version(struct api_req *r, const struct reg_change *change, st
 
 void kv_history_render(struct api_req *r, struct buf *out)
 {
+    if (api_flag(r, "keys")) {
+        kv_history_render_keys(r, out);
+        return;
+    }
     struct json j = json_to(out);
     struct reg_change change;
     uint64_t limit;

@@ -1,11 +1,13 @@
 /* The command `kv purge`. It deletes and purges each key, then follows the erasure of the servers'
  * files. The erasure for the last key also covers the earlier ones. */
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/escape.h"
+#include "cli/input.h"
 #include "cli/kv/kv.h"
 
 enum { POLL_MS = 100, PROGRESS_DELAY_MS = 2000, PROGRESS_INTERVAL_MS = 10000 };
@@ -13,9 +15,16 @@ enum { POLL_MS = 100, PROGRESS_DELAY_MS = 2000, PROGRESS_INTERVAL_MS = 10000 };
 
 struct purge_values {
     const char *timeout;
+    bool recurse, allow_missing;
 };
 
 static const struct flag purge_flags[] = {
+    {"allow-missing", FLAG_BOOL, offsetof(struct purge_values, allow_missing), NULL,
+     "Succeed even if a key has no value and no history. Use it to repeat a purge after the "
+     "history has expired, or if history is disabled."},
+    {"recurse", FLAG_BOOL, offsetof(struct purge_values, recurse), NULL,
+     "Purge all keys that start with each KEY, including deleted keys in the server's history. "
+     "This requires write permission for the whole prefix."},
     {"timeout", FLAG_STRING, offsetof(struct purge_values, timeout), "duration",
      "How long to wait for the servers to erase their files. The default is 10m. The erasure "
      "continues after the timeout."},
@@ -104,13 +113,154 @@ static int finish_purge(struct cli_call *call, int64_t timeout_ns, const json_t 
             return 1;
         }
     }
-    if (!object_bool(erasure, "Complete")) {
-        return report_incomplete(erasure);
+    return object_bool(erasure, "Complete") ? 0 : report_incomplete(erasure);
+}
+
+struct purge {
+    struct cli_call *call;
+    size_t mark;           /* later resources belong to the latest key */
+    const json_t *erasure; /* of the latest key */
+    bool overwritten;      /* another client wrote a key during its purge */
+};
+
+/* One argument of the command. */
+struct purge_target {
+    const json_t *keys; /* with -recurse, in base64 */
+    size_t n_purged;
+};
+
+static struct cli_request *key_request(struct cli_call *call,
+                                       const char *method,
+                                       bool history,
+                                       struct slice key)
+{
+    struct cli_request *q = cli_request(call, method, history ? "/v1/x/kv-history/" : "/v1/kv/");
+    cli_path_add(q, key);
+    return q;
+}
+
+/* Deletes and purges @key, and counts it if it had a value or has history. Versions that are
+ * already purged also count, so that a purge can be repeated. Returns false after an error. */
+static bool purge_key(struct purge *purge, struct purge_target *target, struct slice key)
+{
+    struct cli_call *call = purge->call;
+    cli_release(call, purge->mark);
+    bool existed = json_array_size(target->keys) > 0;
+    if (!existed) { /* a server without history reports no versions */
+        struct cli_request *read = key_request(call, "GET", false, key);
+        existed = cli_try(read);
     }
-    for (int i = 0; i < call->n_args; i++) {
-        escape_line(&call->out, "Success! Purged key and its history: %s", kv_key_arg(call, i));
+    struct cli_request *deletion = key_request(call, "DELETE", false, key);
+    struct cli_request *history = key_request(call, "DELETE", true, key);
+    if (!cli_send(deletion, "Error! Failed purging %.*s", SLICE_ARGS(key)) ||
+        !cli_send(history, "Error! Deleted %.*s, but failed purging its history",
+                  SLICE_ARGS(key))) {
+        return false;
+    }
+    const json_t *response = cli_json(history);
+    purge->erasure = json_object_get(response, "Erasure");
+    target->n_purged += existed || object_int(response, "Erased") > 0;
+    if (object_bool(response, "KeyExists")) {
+        purge->overwritten = true;
+        (void)cli_error(
+            "Error! Another client wrote %.*s during the purge. Its current value "
+            "was kept, even if it equals a purged value. Stop that client, "
+            "then run this command again.",
+            SLICE_ARGS(key));
+    }
+    return true;
+}
+
+static bool purge_target(struct purge *purge, struct purge_target *target, const char *name)
+{
+    if (json_array_size(target->keys) == 0) {
+        /* A prefix without keys also needs an erasure, because files can hold expired versions. */
+        return purge_key(purge, target, slice_str(name));
+    }
+    struct buf key = BUF_INIT;
+    bool ok = true;
+    for (size_t i = 0; ok && i < json_array_size(target->keys); i++) {
+        const json_t *encoded = json_array_get(target->keys, i);
+        buf_reset(&key);
+        buf_add_slice(&key, slice_of(json_string_value(encoded), json_string_length(encoded)));
+        if (input_base64(&key) != 0 || !slice_starts(buf_slice(&key), slice_str(name))) {
+            (void)cli_error("Error! The server listed an invalid key for the prefix %s", name);
+            ok = false;
+        } else {
+            ok = purge_key(purge, target, buf_slice(&key));
+        }
+    }
+    buf_fini(&key);
+    return ok;
+}
+
+/* Returns the current and deleted keys below @prefix, or NULL after it has printed an error. */
+static const json_t *list_keys(struct cli_call *call, const char *prefix)
+{
+    struct cli_request *q = cli_get(call, "/v1/x/kv-history/%s", prefix);
+    cli_param_if(q, true, "keys");
+    if (!cli_send(q, "Error! Nothing was purged. Failed listing %s", prefix)) {
+        return NULL;
+    }
+    const json_t *keys = json_object_get(q->json, "Keys");
+    if (keys == NULL) {
+        (void)cli_error("Error! Nothing was purged. Upgrade the server to use -recurse.");
+    } else if (!object_bool(q->json, "Complete")) {
+        (void)cli_error("Error! Nothing was purged. %s has too many keys: use longer prefixes.",
+                        prefix);
+        return NULL;
+    }
+    return keys;
+}
+
+/* Prints the result for one argument after the erasure, and returns the exit status. */
+static int report_target(struct cli_call *call, const struct purge_target *target, const char *name)
+{
+    const struct purge_values *values = call->values;
+    if (!values->recurse && name[strlen(name) - 1] == '/') {
+        (void)cli_error("Warning: the keys below %s were not purged. Use -recurse for them.", name);
+    }
+    if (target->n_purged == 0 && !values->allow_missing) {
+        return cli_error(
+            "Error! Nothing was purged for %s: it has no value and no history. Check "
+            "the name, or use -allow-missing if its history has expired.",
+            name);
+    }
+    if (target->n_purged == 0) {
+        escape_line(&call->out, "Success! No value or history remains: %s", name);
+    } else if (values->recurse) {
+        escape_line(&call->out, "Success! Purged %zu %s with prefix: %s", target->n_purged,
+                    target->n_purged == 1 ? "key and its history" : "keys and their history", name);
+    } else {
+        escape_line(&call->out, "Success! Purged key and its history: %s", name);
     }
     return cli_flush(call);
+}
+
+static int purge_arguments(struct cli_call *call, int64_t timeout_ns)
+{
+    const struct purge_values *values = call->values;
+    struct purge_target *targets = cli_alloc(call, (size_t)call->n_args * sizeof *targets, free);
+    for (int i = 0; values->recurse && i < call->n_args; i++) {
+        targets[i].keys = list_keys(call, kv_key_arg(call, i));
+        if (targets[i].keys == NULL) {
+            return 1;
+        }
+    }
+    struct purge purge = {.call = call, .mark = cli_mark(call)};
+    for (int i = 0; i < call->n_args; i++) {
+        if (!purge_target(&purge, &targets[i], kv_key_arg(call, i))) {
+            return 1;
+        }
+    }
+    if (purge.overwritten || finish_purge(call, timeout_ns, purge.erasure) != 0) {
+        return 1;
+    }
+    int status = 0;
+    for (int i = 0; i < call->n_args; i++) {
+        status |= report_target(call, &targets[i], kv_key_arg(call, i));
+    }
+    return status;
 }
 
 static int kv_purge_run(struct cli_call *call)
@@ -132,29 +282,7 @@ static int kv_purge_run(struct cli_call *call)
         return cli_usage_error(call, "Error! Invalid -timeout \"%s\": use a duration such as 30s",
                                values->timeout);
     }
-    const size_t mark = cli_mark(call);
-    const json_t *response = NULL;
-    int status = 0;
-    for (int i = 0; i < call->n_args; i++) {
-        const char *key = kv_key_arg(call, i);
-        cli_release(call, mark);
-        struct cli_request *deletion = cli_request(call, "DELETE", "/v1/kv/%s", key);
-        struct cli_request *purge = cli_request(call, "DELETE", "/v1/x/kv-history/%s", key);
-        if (!cli_send(deletion, "Error! Failed purging %s", key) ||
-            !cli_send(purge, "Error! Deleted %s, but failed purging its history", key)) {
-            return 1;
-        }
-        response = cli_json(purge);
-        if (object_bool(response, "KeyExists")) {
-            status = cli_error(
-                "Error! Another client wrote %s during the purge. Its current value "
-                "was kept, even if it equals a purged value. Stop that client, "
-                "then run this command again.",
-                key);
-        }
-    }
-    return status == 0 ? finish_purge(call, timeout_ns, json_object_get(response, "Erasure"))
-                       : status;
+    return purge_arguments(call, timeout_ns);
 }
 
 const struct cli_command cli_kv_purge = {
@@ -170,10 +298,11 @@ const struct cli_command cli_kv_purge = {
         "earlier restores. Name several keys in one command to share that work.\n\n"
         "Exits with 0 when all servers have finished. Exits with 1 if a server is unreachable, "
         "lacks disk space or runs an older release. An unreachable server erases its files when "
-        "it returns.\n\n"
+        "it returns. Also exits with 1 if a key has no value and no history. Purged versions "
+        "are still history, so you can repeat a purge.\n\n"
         "The values remain in snapshots and backups that were saved earlier, so replace a leaked "
         "secret as well.",
-    .example = "rollcall kv purge app/password",
+    .example = "rollcall kv purge app/password\nrollcall kv purge -recurse secrets/",
     .flags = purge_flags,
     .values_size = sizeof(struct purge_values),
     .api = CLI_AGENT_API,

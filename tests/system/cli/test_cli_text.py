@@ -196,6 +196,7 @@ def test_examples_run(server, binary, examples, tmp_path):
             if source == name:
                 env[variable] = re.search(rf"^{label}: +(\S+)", output, flags=re.MULTILINE)[1]
     env["INDEX"] = str(node.get("/v1/kv/app/limit")[0]["ModifyIndex"])
+    shell("rollcall kv put app/password old; rollcall kv put secrets/token old")
     assert examples.keys() >= NOT_RUN
     for name in [*sorted(examples.keys() - {*NOT_RUN, *RUN_FIRST, *RUN_LAST}), *RUN_LAST]:
         shell(examples[name])

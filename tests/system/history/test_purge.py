@@ -349,4 +349,50 @@ def test_invalid_arguments_delete_nothing(server):
     assert "must precede" in node.output("kv", "purge", "key", "-timeout=1s", status=1)
     assert node.request("GET", "/v1/kv/key").status == 200
     assert node.request("GET", "/v1/x/erasure/next").status == 400
-    node.output("kv", "purge", "routes/" + "s" * 3000 + "/id")
+    node.output("kv", "purge", "-allow-missing", "routes/" + "s" * 3000 + "/id")
+
+
+@pytest.mark.parametrize("history", [{}, {"max_size": 0}], ids=["history", "no-history"])
+@pytest.mark.parametrize("flags", [[], ["-recurse"]], ids=["key", "prefix"])
+def test_purge_fails_for_each_name_without_values(server, secret, history, flags):
+    node = server(config={"history": history})
+    node.put("/v1/kv/app/password", secret)
+    assert "Use -recurse" in node.output("kv", "purge", "app/", status=1)
+    output = node.output("kv", "purge", *flags, "typo", "app/password", status=1)
+    assert "Nothing was purged for typo" in output and files_with([node], secret) == []
+    assert "Nothing was purged for app" not in output
+    node.output("kv", "purge", *flags, *(["-allow-missing"] if history else []), "app/password")
+
+
+def test_recursive_purge_includes_deleted_keys(cluster, client_agent, secret):
+    nodes = cluster()
+    node = nodes.followers()[0]
+    names = ["", "live", "deleted", "tree/a", "%FF%20%3F%25", "long" * 200, "long" * 201]
+    for name in names:
+        node.put(f"/v1/kv/app/{name}", secret)
+    for value in ("old", "new"):
+        node.put("/v1/kv/apple", value)
+    for path in ("deleted", "tree/?recurse", "long?recurse"):
+        node.delete(f"/v1/kv/app/{path}")
+    output = client_agent(node).output("kv", "purge", "-recurse", "app/")
+    assert f"Purged {len(names)} keys" in output
+    assert files_with(nodes, secret) == [] and node.get("/v1/kv/?keys") == ["apple"]
+    assert [each["Value"] for each in node.get("/v1/x/kv-history/apple")] == ["new", "old"]
+
+    fill(node, "large/", 5000)
+    node.delete("/v1/kv/large/?recurse")  # most rows are collected later
+    assert len(node.get("/v1/x/kv-history/large/?keys")["Keys"]) == 5000
+
+
+def test_recursive_purge_needs_write_permission_for_every_prefix(server):
+    node = server(acl=True)
+    token = node.create_token('key_prefix "" { policy = "write" } key "b/x" { policy = "deny" }')
+    for key in ("a/x", "b/x", "b/y"):
+        node.put(f"/v1/kv/{key}", "value")
+    node.delete("/v1/kv/b/x")
+    assert len(node.get("/v1/x/kv-history/b/?keys")["Keys"]) == 2
+    assert "403" in node.output("kv", "purge", "-recurse", "a/", "b/", token=token, status=1)
+    assert "Missing KEY" in node.output("kv", "purge", "-recurse", "/", status=1)
+    assert node.get("/v1/kv/?keys") == ["a/x", "b/y"]
+    node.output("kv", "purge", "-recurse", "a/", token=token)
+    assert node.get("/v1/kv/?keys") == ["b/y"]
