@@ -81,6 +81,11 @@ static const struct decode_field token_fields[] = {
     F("ExpirationTime", STR, expiration),
     F("AuthMethod", STR, method),
     DECODE_SKIP("CreateTime"),
+    DECODE_SKIP("ExpandedPolicies"),
+    DECODE_SKIP("ExpandedRoles"),
+    DECODE_SKIP("AgentACLDefaultPolicy"),
+    DECODE_SKIP("AgentACLDownPolicy"),
+    DECODE_SKIP("ResolvedByAgent"),
     DECODE_SKIP("Hash"),
     INDEXES,
 };

@@ -34,6 +34,9 @@ static const struct decode_field kv_fields[] = {
     DECODE_FIELD("Flags", U64, struct kv_op, flags),
     DECODE_FIELD("Index", U64, struct kv_op, index),
     DECODE_FIELD("Session", STR, struct kv_op, session),
+    DECODE_SKIP("LockIndex"),
+    DECODE_SKIP("CreateIndex"),
+    DECODE_SKIP("ModifyIndex"),
     DECODE_SKIP("Namespace"),
     DECODE_SKIP("Partition"),
 };

@@ -60,6 +60,7 @@ struct define_service {
     const struct define_weights *weights;
     struct slice proxy, connect, locality, routes; /* JSON */
     struct slice peer;
+    struct slice returned_name; /* "Service" in define_service_request; the default of @name */
     const struct define_check *check;
     struct decode_array checks; /* of struct define_check */
     uint64_t modify_index;      /* transactions: the expected one */
@@ -70,6 +71,7 @@ struct define_catalog_probe {
     int64_t interval_ns, timeout_ns, deregister_after_ns, ttl_ns;
     struct slice http, tls_server_name, method, body, tcp, udp, h2ping, os_service, docker_id,
         shell, grpc, alias_node, alias_service, session_name;
+    struct slice until, period; /* of a maintenance check */
     struct reg_list header, args;
     int32_t output_max;
     int8_t h2ping_use_tls, grpc_use_tls;
@@ -107,6 +109,7 @@ struct define_check_update {
 };
 
 extern const struct decode_object define_service_body;      /* struct define_service */
+extern const struct decode_object define_service_request;   /* also has the fields of responses */
 extern const struct decode_object define_check_body;        /* struct define_check */
 extern const struct decode_object define_register_body;     /* struct define_register */
 extern const struct decode_object define_deregister_body;   /* struct define_deregister */

@@ -105,23 +105,36 @@ static const struct decode_object named_port = {
         DECODE_FIELD("Locality", JSON, struct define_service, locality),                     \
         DECODE_FIELD("Routes", JSON, struct define_service, routes), DECODE_SKIP("AI")
 
-static const struct decode_field service_fields[] = {
-    SERVICE_FIELDS,
-    DECODE_FIELD("Name", STR, struct define_service, name),
-    DECODE_FIELD("Token", STR, struct define_service, token),
-    DECODE_FIELD("enable_tag_override", BOOL, struct define_service, enable_tag_override),
-    DECODE_FIELD("tagged_addresses", ADDRS, struct define_service, tagged),
-    DECODE_SUB("Check", OBJECT, struct define_service, check, &service_check),
-    DECODE_SUB("Checks", OBJECTS, struct define_service, checks, &service_check),
+/* The read-only fields of a returned instance, other than ModifyIndex. */
+#define SERVICE_READ_ONLY \
+    DECODE_SKIP("CreateIndex"), DECODE_SKIP("ContentHash"), DECODE_SKIP("Datacenter")
+
+#define AGENT_SERVICE_FIELDS                                                                   \
+    SERVICE_FIELDS, DECODE_FIELD("Name", STR, struct define_service, name),                    \
+        DECODE_FIELD("Token", STR, struct define_service, token),                              \
+        DECODE_FIELD("enable_tag_override", BOOL, struct define_service, enable_tag_override), \
+        DECODE_FIELD("tagged_addresses", ADDRS, struct define_service, tagged),                \
+        DECODE_SUB("Check", OBJECT, struct define_service, check, &service_check),             \
+        DECODE_SUB("Checks", OBJECTS, struct define_service, checks, &service_check)
+
+static const struct decode_field request_fields[] = {
+    AGENT_SERVICE_FIELDS,
+    SERVICE_READ_ONLY,
+    DECODE_SKIP("ModifyIndex"),
+    DECODE_FIELD("Service", STR, struct define_service, returned_name),
 };
+const struct decode_object define_service_request = {
+    "", sizeof(struct define_service), request_fields, COUNT(request_fields), true, false};
+
+static const struct decode_field service_fields[] = {AGENT_SERVICE_FIELDS};
 const struct decode_object define_service_body = {
     "", sizeof(struct define_service), service_fields, COUNT(service_fields), true, false};
 
 static const struct decode_field node_service_fields[] = {
     SERVICE_FIELDS,
+    SERVICE_READ_ONLY,
     DECODE_FIELD("Service", STR, struct define_service, name),
     DECODE_FIELD("PeerName", STR, struct define_service, peer),
-    DECODE_SKIP("CreateIndex"),
     DECODE_SKIP("ModifyIndex"),
 };
 static const struct decode_object node_service = {"NodeService",
@@ -133,11 +146,9 @@ static const struct decode_object node_service = {"NodeService",
 
 static const struct decode_field txn_service_fields[] = {
     SERVICE_FIELDS,
+    SERVICE_READ_ONLY,
     DECODE_FIELD("Service", STR, struct define_service, name),
     DECODE_FIELD("ModifyIndex", U64, struct define_service, modify_index),
-    DECODE_SKIP("CreateIndex"),
-    DECODE_SKIP("ContentHash"),
-    DECODE_SKIP("Datacenter"),
     DECODE_FIELD("PeerName", STR, struct define_service, peer),
 };
 const struct decode_object define_txn_service = {"AgentService",
@@ -192,6 +203,8 @@ static const struct decode_field probe_fields[] = {
     DECODE_FIELD("AliasNode", STR, struct define_catalog_probe, alias_node),
     DECODE_FIELD("AliasService", STR, struct define_catalog_probe, alias_service),
     DECODE_FIELD("SessionName", STR, struct define_catalog_probe, session_name),
+    DECODE_FIELD("Until", STR, struct define_catalog_probe, until),
+    DECODE_FIELD("Period", STR, struct define_catalog_probe, period),
 };
 static const struct decode_object catalog_probe = {
     "", sizeof(struct define_catalog_probe), probe_fields, COUNT(probe_fields), true, true};
@@ -212,6 +225,7 @@ static const struct decode_field catalog_check_fields[] = {
     DECODE_FIELD("ExposedPort", INT, struct define_catalog_check, exposed_port),
     DECODE_SUB("Definition", OBJECT, struct define_catalog_check, definition, &catalog_probe),
     DECODE_FIELD("PeerName", STR, struct define_catalog_check, peer),
+    DECODE_SKIP("LastChange"),
     DECODE_SKIP("CreateIndex"),
     DECODE_FIELD("ModifyIndex", U64, struct define_catalog_check, modify_index),
 };

@@ -5,6 +5,8 @@
 
 #include "api/json/objects.h"
 #include "api/json/registration_parts.h"
+#include "base/date.h"
+#include "registry/catalog/maintenance.h"
 
 int define_peer_check(struct slice peer, const char *verb, struct define_error *e)
 {
@@ -146,6 +148,28 @@ void define_check_definition(const struct decode_memory *m,
     }
 }
 
+/* Keeps the end and the identity of a maintenance period that a client writes back. */
+static int define_period(const struct decode_memory *m,
+                         const struct define_catalog_probe *d,
+                         struct reg_check *c,
+                         struct define_error *e)
+{
+    enum { PERIOD_MAX = 64 };
+    int64_t until_ns = 0;
+    if (d->until.len > 0 && date_parse(d->until, &until_ns) != 0) {
+        return define_refuse(
+            e, 400, "Invalid Definition.Until: must be a time such as 2026-01-31T14:00:00Z");
+    }
+    if (d->period.len > PERIOD_MAX || slice_trim(d->period, "0123456789abcdef-").len > 0) {
+        return define_refuse(e, 400,
+                             "Invalid Definition.Period: use the value of the stored check");
+    }
+    struct buf b = BUF_INIT;
+    reg_maintenance_define(&b, until_ns, d->period);
+    c->definition = define_keep(m, &b);
+    return 0;
+}
+
 int define_catalog_check(const struct decode_memory *m,
                          const struct define_catalog_check *d,
                          struct slice node,
@@ -188,6 +212,9 @@ int define_catalog_check(const struct decode_memory *m,
         .origin = REG_ORIGIN_CATALOG,
     };
     if (d->definition != NULL) {
+        if (reg_is_maintenance(c) && d->definition->until.len + d->definition->period.len > 0) {
+            return define_period(m, d->definition, c, e);
+        }
         define_check_definition(m, d->definition, c);
     }
     return 0;
