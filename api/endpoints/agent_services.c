@@ -124,10 +124,11 @@ void agent_service_register(struct api_req *r)
 {
     struct define_service *d = api_alloc(r, sizeof *d);
     struct advice a = {.reap_min_ns = r->server->reap_min_ns};
-    if (handler_refuse_duplicate_name(r) || !handler_decode(r, &define_service_body, d) ||
+    if (handler_refuse_duplicate_name(r) || !handler_decode(r, &define_service_request, d) ||
         !client_address_fill(r, d, &a)) {
         return;
     }
+    d->name = d->name.len > 0 ? d->name : d->returned_name;
     struct decode_memory m = handler_memory(r);
     struct define_rules rules = {.scripts = r->server->scripts_remote};
     struct define_error e;
