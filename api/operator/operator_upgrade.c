@@ -29,6 +29,8 @@ static const struct {
     {FEATURE_WAN_KEYRING, "Key changes and identity checks across datacenters"},
     {FEATURE_CONSUL_TOPOLOGY, "Safety checks for a migration from Consul"},
     {FEATURE_REGISTRATION_INDEX, "Deregistration timers that continue on another server"},
+    {FEATURE_CHECK_FOLLOWS_NAME, "Checks that follow the name and tags of their instance"},
+    {FEATURE_MAINTENANCE_PERIODS, "Overlapping maintenance periods"},
 };
 
 /* Returns the release whose feature version is @version, or "". */
