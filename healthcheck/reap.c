@@ -236,7 +236,7 @@ void hc_on_uptime(struct hc_timer *timer, uint64_t now_ns)
     uint64_t step_ns = hc->shortest_timer_ns / UPTIME_STEPS;
     step_ns = step_ns < UPTIME_STEP_MIN_NS ? UPTIME_STEP_MIN_NS : step_ns;
     step_ns = step_ns > UPTIME_STEP_MAX_NS ? UPTIME_STEP_MAX_NS : step_ns;
-    if (reg_feature_version(hc->options.store) >= FEATURE_UPTIME) {
+    if (store_records_registrations(hc)) { /* other time must not count after a finalization */
         struct buf command = BUF_INIT;
         reg_command_uptime(&command, (uint32_t)(2 * step_ns / NS_PER_MS));
         /* A missing mark only makes inherited timers longer. */

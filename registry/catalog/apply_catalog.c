@@ -445,8 +445,8 @@ static void write_check(struct reg *r, const struct reg_check *stated, const str
 }
 
 /* Returns true if @c restarts the timers of the existing @check. A catalog write does so only for
- * an external check. A client agent registers the separate checks of its files at every reload,
- * which must not keep a dead TTL check passing. */
+ * an external check. A reload can register unchanged checks of files, which must not keep a dead
+ * TTL check passing. */
 static bool restarts_timers(const struct reg *r,
                             const struct reg_register *c,
                             const struct reg_check *check)
@@ -457,23 +457,29 @@ static bool restarts_timers(const struct reg *r,
     if ((c->flags & REG_REG_KEEP_STATUS) == 0) {
         return check->origin == REG_ORIGIN_CATALOG;
     }
-    return check->origin != REG_ORIGIN_FILE || (c->flags & REG_REG_SERVICE) != 0 ||
-           reg_status_of(check->status) == REG_CRITICAL;
+    return check->origin != REG_ORIGIN_FILE || reg_status_of(check->status) == REG_CRITICAL;
 }
 
-/* Restarts the timers of @check, which replaces @was. The stored index serves a deregistration that
- * is already proposed, and a server that continues the timer. Client agents need neither. */
-static void restart_timers(struct reg *r, const struct reg_check *check, const struct reg_check *was)
+/* Records that the existing instance @id was registered again, for a deregistration that is already
+ * proposed and for a server that continues a timer. Client agents need neither. */
+static void record_registration(struct reg *r, struct slice node, struct slice id)
 {
     struct reg_service s;
+    if (r->feature_version >= FEATURE_REGISTRATION_INDEX && id.len > 0 &&
+        rows_find_service(r, node, id, &s) && s.create_index != r->state.index &&
+        !handover_is_client_node(r, node)) {
+        registered_index_put(r, &s);
+    }
+}
+
+/* Restarts the timers of @check, which replaces @was. */
+static void restart_timers(struct reg *r, const struct reg_check *check, const struct reg_check *was)
+{
     if (was->probe.kind != REG_PROBE_NONE) {
         registered_notify(r, check);
     }
-    if (r->feature_version >= FEATURE_REGISTRATION_INDEX &&
-        (check->probe.deregister_after_ns > 0 || was->probe.deregister_after_ns > 0) &&
-        check->service_id.len > 0 && !handover_is_client_node(r, check->node) &&
-        rows_find_service(r, check->node, check->service_id, &s)) {
-        registered_index_put(r, &s);
+    if (check->probe.deregister_after_ns > 0 || was->probe.deregister_after_ns > 0) {
+        record_registration(r, check->node, check->service_id);
     }
 }
 
@@ -567,6 +573,9 @@ static void register_all(struct reg *r, const struct reg_register *c, struct reg
         }
         register_service(r, c->node.name, &c->service);
         superseded_note_registration(r, c->node.name, c->service.id);
+        if (r->command_type == REG_CMD_REGISTER && reg_origin_is_agent(c->service.origin)) {
+            record_registration(r, c->node.name, c->service.id); /* for its separate checks */
+        }
         pending_on_register(r, c->node.name, c->service.id);
         if (is_from_registrar(r, c)) {
             departed_note_registrar(r, c->service.id);

@@ -142,13 +142,13 @@ def test_reload_restarts_only_deregistration_timers(path):
     ttl = {"ttl": "1s", "status": "passing"}
     node.config["services"] = [
         {"name": "web", "check": refused_check(**TIMER)},
-        {"name": "dead", "check": ttl},
+        {"name": "dead", "checks": [ttl, refused_check(DeregisterCriticalServiceAfter="1h")]},
     ]
     node.config["checks"] = [{"name": "separate", "service_id": "dead", **ttl}]
 
     def expired_despite_a_reload():
         node.reload()
-        return [check["Status"] for check in node.get("/v1/health/checks/dead")] == ["critical"] * 2
+        return [check["Status"] for check in node.get("/v1/health/checks/dead")] == ["critical"] * 3
 
     until("the TTLs to expire", expired_despite_a_reload)
     assert_whole_timers(node, node.reload)

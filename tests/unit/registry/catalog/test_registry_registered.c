@@ -92,6 +92,7 @@ static void a_later_registration_cancels_the_deregistration(void **state)
         {"unchanged", "ttl", 1, REG_REG_SERVICE, false},
         {"only the check", "ttl", 1, 0, false},
         {"without the timer", "ttl", 0, REG_REG_SERVICE, false},
+        {"without the check", "second", 0, REG_REG_SERVICE, false},
         {"another check", "other", 1, REG_REG_SERVICE | REG_REG_REPLACE_CHECKS, false},
         {"after a deregistration", "ttl", 1, REG_REG_SERVICE, true},
     };
