@@ -80,7 +80,7 @@ function maintenance({ service, ids, node, held = false }) {
   /** @type {any[]} */
   const current = held ? (rehearse('maintenance', selection).dry?.Periods ?? []).filter((/** @type {any} */ p) => p.Period) : [];
   // The request names its period, so that it cannot end one that started after the preview.
-  const body = { ...selection, Period: me.period || current.find((p) => p.Ends)?.Period || '' };
+  const body = { ...selection, Period: me.period || (current.find((p) => p.Ends) ?? current[0])?.Period || '' };
   const { dry, error } = rehearse('maintenance', body);
   const risky = !held && dry?.Risky;
   const verb = held ? 'End maintenance' : 'Start maintenance';

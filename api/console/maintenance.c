@@ -262,18 +262,45 @@ static enum match match_of(const struct api_req *r, const struct reg_check *chec
                : MATCH_ANY;
 }
 
-/* Returns the match of the periods of @s that the request ends, which is never MATCH_NONE. */
-static enum match best_match(const struct api_req *r, const struct reg_service *s)
+/* Returns true if history has a period of @s with the request's selection that ended after @index.
+ */
+static bool own_period_ended(struct api_req *r, const struct reg_service *s, uint64_t index)
+{
+    struct buf id = BUF_INIT;
+    bool found = false;
+    for (unsigned slot = 0; !found && slot < REG_MAINTENANCE_SLOTS; slot++) {
+        struct reg_change change;
+        struct reg_changelog *log = open_history(r, s, slot, &id);
+        for (unsigned n = 0; !found && n < RESUME_CHANGES_MAX && reg_changelog_next(log, &change) &&
+                             change.index > index;
+             n++) {
+            found = !change.exists && match_of(r, &change.before.check) == MATCH_SELECTION;
+        }
+        reg_changelog_end(log);
+    }
+    buf_fini(&id);
+    return found;
+}
+
+/* Returns the match of the periods of @s that the request ends, which is never MATCH_NONE. A
+ * request that is late or repeated must not end the periods that overlapped with its own. */
+static enum match best_match(struct api_req *r, const struct reg_service *s)
 {
     struct reg_iter it;
     struct reg_check check;
-    enum match best = MATCH_ANY;
+    bool has_own = false;
+    uint64_t oldest = UINT64_MAX;
     reg_instance_checks(r->reader, &it, s->node, s->id);
     while (reg_checks_next(&it, &check)) {
-        best = match_of(r, &check) == MATCH_SELECTION ? MATCH_SELECTION : best;
+        const enum match match = match_of(r, &check);
+        has_own = has_own || match == MATCH_SELECTION;
+        if (match == MATCH_ANY && check.create_index < oldest) {
+            oldest = check.create_index;
+        }
     }
     reg_iter_end(&it);
-    return best;
+    const bool ends_others = oldest != UINT64_MAX && bulk_of(r)->in.period.len == 0;
+    return has_own || (ends_others && own_period_ended(r, s, oldest)) ? MATCH_SELECTION : MATCH_ANY;
 }
 
 static bool plan_disable(struct api_req *r, const struct reg_service *s, bool visible)

@@ -217,6 +217,24 @@ def test_previews_and_commands_name_other_periods(server):
     assert preview(Period="all") == {"disk": (1, True), "kernel": (2, False)}
 
 
+@pytest.mark.parametrize("own_is_first", [True, False])
+def test_late_or_repeated_end_keeps_other_periods(server, own_is_first):
+    node = server()
+    for name in "ab":
+        node.put(REGISTER, {"Name": "web", "ID": name})
+    if own_is_first:
+        send(node, Enable=True, Reason="deployment")
+    switch(node, "a", True)
+    send(node, IDs=["b"], Enable=True, Reason="disk")
+    if not own_is_first:
+        send(node, Enable=True, Reason="deployment")
+    for fields in ({}, {}, {"Undo": True}):
+        node.request("PUT", PATH, {"Service": "web", **fields})
+        assert reasons(node) == {"a": ["agent"], "b": ["disk"]}
+    send(node, Period="all")
+    assert reasons(node) == {"a": [], "b": []}
+
+
 def test_limit_allows_renewals_and_the_agent_api(server):
     node = server()
     node.put(REGISTER, {"Name": "web"})
