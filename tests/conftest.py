@@ -12,6 +12,7 @@ import pytest
 
 from tests.support.harness import ROOT, Cluster, Server, client_options
 from tests.support.kubernetes import ControlPlane, kubernetes_programs
+from tests.support.mounts import make_root_a_mount_point
 from tests.support.network import Network, enter_network_namespace, enter_user_namespace
 from tests.support.ports import free_subnet
 from tests.support.runner.suites import (
@@ -39,6 +40,7 @@ def pytest_addoption(parser):
 
 
 def pytest_configure(config):
+    make_root_a_mount_point()
     # Like Ctrl-C, a time limit must let the fixtures clean up.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     os.environ["PROGRAM_UNDER_TEST"] = config.option.rollcall or ""  # for support/shims.py

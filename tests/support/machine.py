@@ -108,7 +108,9 @@ class Machine:
         if line != "ready\n":
             raise OSError((line + self.outer.stdout.read()).strip())
         self.init_pid = child_of(self.outer.pid)
-        self.enter = ["nsenter", f"--target={self.init_pid}", *NAMESPACES, "env", "-i"]
+        # In a chroot, the root of the mount namespace is the host's, and not the machine's.
+        self.enter = ["nsenter", f"--target={self.init_pid}", *NAMESPACES, "--root", "--wd"]
+        self.enter += ["env", "-i"]
         self.enter += ["--default-signal=INT"]  # a background job inherits an ignored Ctrl-C
         self.enter += ["HOME=/root", "TERM=dumb", "LANG=C.UTF-8", f"PATH={PATH}"]
 

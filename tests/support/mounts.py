@@ -2,9 +2,31 @@
 
 import contextlib
 import ctypes
+import os
 import subprocess
+from pathlib import Path
 
 CLONE_NEWNS = 0x20000
+MS_BIND, MS_REC, MS_PRIVATE = 0x1000, 0x4000, 0x40000
+
+
+def make_root_a_mount_point():
+    """In a plain chroot, move this process to a private copy of its root. Call it before threads.
+
+    `unshare --mount` makes the root private, which fails unless the root is a mount point. Without
+    that step, any mount could propagate to the host, even a bind mount of the root onto itself.
+    /proc is a mount point and can be made private, so the copy is attached there. The copy has the
+    original /proc. The function has no effect without the privilege to mount.
+    """
+    mounts = Path("/proc/self/mountinfo").read_bytes().splitlines()
+    libc, directory = ctypes.CDLL(None), os.getcwd()
+    if any(line.split()[4] == b"/" for line in mounts) or libc.unshare(CLONE_NEWNS) != 0:
+        return
+    for source, flag in [(None, MS_PRIVATE), (b"/", MS_BIND), (None, MS_PRIVATE)]:
+        if libc.mount(source, b"/proc", None, ctypes.c_ulong(flag | MS_REC), None) != 0:
+            return
+    os.chroot("/proc")
+    os.chdir(directory)
 
 
 def enter_mount_namespace():

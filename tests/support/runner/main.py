@@ -8,6 +8,7 @@ import sys
 import time
 from pathlib import Path
 
+from tests.support.mounts import make_root_a_mount_point
 from tests.support.runner.execution import Run
 from tests.support.runner.suites import (
     CI,
@@ -116,6 +117,7 @@ def main():
             level = f"{LONG}-{suite.part}" if suite.level == LONG else suite.level
             print(f"{level:16}{suite.name:36} {suite.command.format(**variables)}")
         return 0
+    make_root_a_mount_point()
     seed = choose_seed(args.names)
     for name in ("MAKEFLAGS", "PYTHONDONTWRITEBYTECODE"):
         os.environ.pop(name, None)

@@ -18,6 +18,7 @@ import pytest
 
 from tests.support.availability import repeating, request_once
 from tests.support.harness import until
+from tests.support.mounts import enter_mount_namespace
 
 pytestmark = [pytest.mark.long, pytest.mark.release]
 
@@ -207,7 +208,7 @@ def small_disk(tmp_path_factory):
     os.truncate(image, 700 * MIB)
     commands = (["mkfs.ext4", "-q", "-F", image], ["mount", "-o", "loop", image, mount_point])
     try:
-        if os.geteuid() != 0 or any(subprocess.call(command) != 0 for command in commands):
+        if not enter_mount_namespace() or any(map(subprocess.call, commands)):
             pytest.skip("cannot mount a loop device")
         yield mount_point
         subprocess.run(["umount", mount_point], check=True)

@@ -39,7 +39,8 @@ def mounted_image(image):
 def volume(disk_path):
     """The mount point of the volume. Its image has the same path with the suffix .img."""
     # Another test's mount namespace would copy shared mounts, and keep the file systems busy.
-    enter_mount_namespace()
+    if not enter_mount_namespace():
+        pytest.skip("cannot create a volume: it needs a mount namespace")
     with contextlib.ExitStack() as mounts:
         try:
             image = create_image(disk_path / "xfs.img", 4096, "mkfs.xfs", "-q")
