@@ -24,7 +24,7 @@ TEST_PACKAGES := libcmocka-dev python3-pytest python3-pytest-xdist python3-dnspy
 CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox e2fsprogs mount jq victoria-metrics nginx libnginx-mod-http-lua \
                  lua-cjson knot-dnsutils ldnsutils haproxy socat prometheus caddy xfsprogs clang mmdebstrap
 LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base \
-                 knot chromium buildah rpm qemu-user iptables
+                 knot chromium buildah rpm qemu-user iptables python3-grpcio
 
 WARN := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes \
         -Wold-style-definition -Wimplicit-fallthrough -Wformat=2 -Wcast-qual -Wwrite-strings \
