@@ -63,9 +63,10 @@ static enum verdict judge(struct api_req *r,
             live_apply(r, live, &c);
             enum verdict v = verdict_of(&c);
             worst = v > worst ? v : worst;
-            if (own == 0 || reg_check_is_visible_on_any_node(r->acl, &c)) {
-                render_agent_health_check(&j, &c);
+            if (own == 1 && !reg_check_is_visible_on_any_node(r->acl, &c)) {
+                reg_check_redact(&c, s->name);
             }
+            render_agent_health_check(&j, &c);
         }
         reg_iter_end(&it);
     }

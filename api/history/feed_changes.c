@@ -38,7 +38,7 @@ static bool end_command(struct feed_writer *w)
     return has_space;
 }
 
-/* Writes a line for @t alone, based only on the checks that it can read. */
+/* Writes a line for @t alone, with the checks that it cannot read redacted. */
 static void write_filtered(struct feed_writer *w, struct feed_target *t, struct feed_object o)
 {
     struct buf object = BUF_INIT;
@@ -61,7 +61,7 @@ static void write_object(struct feed_writer *w, struct feed_object o)
         if (w->object.len == 0) {
             condition = feed_format(&w->object, w->rd, o);
         }
-        /* A check keeps its service name when another service reuses the instance ID. */
+        /* A check can keep its service name when another service reuses the instance ID. */
         if (condition.checked && !reg_check_is_visible(t->acl, &condition.by)) {
             write_filtered(w, t, o);
         } else {

@@ -142,7 +142,7 @@ void cache_put_check(struct reg *r, const struct reg_check *check)
         struct reg_check adopted = old;
         char room[CACHE_STAMP_SIZE];
         cache_adopt_check(&adopted, check, room);
-        /* A local registration does not rewrite the instance's other checks, but its sync does. */
+        /* A local registration can leave outdated copies in a check, which its sync replaces. */
         if (slice_eq(old.service_id, check->service_id) &&
             slice_eq(cache_instance_name(r, &old), check->service_name)) {
             adopted.service_name = check->service_name;

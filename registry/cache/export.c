@@ -159,7 +159,7 @@ static void export_host(struct reading *reading, struct slice name, uint64_t con
     export_inventory(reading, &inventory);
 }
 
-/* A check keeps its service name when its instance is renamed. health/checks lists it under that
+/* A check can keep its service name when its instance is renamed. health/checks lists it under that
  * name, although the instance belongs to another service. */
 static void export_detached_checks(struct reading *reading, struct slice service)
 {

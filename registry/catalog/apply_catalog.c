@@ -78,6 +78,30 @@ void catalog_announce_status(struct reg *r, struct slice status)
     }
 }
 
+/* Returns true if checks follow their instance. A client agent's store is not replicated, so it
+ * needs no feature version. */
+static bool checks_follow_instance(const struct reg *r)
+{
+    return r->feature_version >= FEATURE_CHECK_FOLLOWS_NAME || r->cache != NULL;
+}
+
+/* Notifies the service of the instance of @c, if @c has an outdated service name. Earlier feature
+ * versions must not store an index for it, so they only invalidate the cached responses. */
+static void announce_renamed_instance(struct reg *r, const struct reg_check *c)
+{
+    struct buf copy = BUF_INIT;
+    struct reg_service s;
+    if (!rows_find_service(r, c->node, c->service_id, &s) || slice_ieq(s.name, c->service_name)) {
+        return;
+    }
+    if (!checks_follow_instance(r)) {
+        index_notify(r, REG_W_SERVICE, s.name);
+    } else if (rows_keep_service(r, c->node, c->service_id, &copy, &s)) {
+        index_bump(r, REG_W_SERVICE, s.name);
+    }
+    buf_fini(&copy);
+}
+
 /* @c changed, came or went, and the tables already show it. */
 static void announce_check(struct reg *r, const struct reg_check *c)
 {
@@ -96,6 +120,7 @@ static void announce_check(struct reg *r, const struct reg_check *c)
     if (rows_any_instance(r, c->service_name)) {
         index_bump(r, REG_W_SERVICE, c->service_name);
     }
+    announce_renamed_instance(r, c);
 }
 
 /* An instance of @name changed, came or went, and the tables already show it. The name's index goes
@@ -596,7 +621,7 @@ static void register_all(struct reg *r, const struct reg_register *c, struct reg
     }
 }
 
-void apply_register(struct reg *r, const struct reg_register *c, struct reg_result *out)
+void catalog_write_records(struct reg *r, const struct reg_register *c, struct reg_result *out)
 {
     struct buf host = BUF_INIT;
     struct reg_register moved = *c;
@@ -606,6 +631,67 @@ void apply_register(struct reg *r, const struct reg_register *c, struct reg_resu
     }
     register_all(r, &moved, out);
     buf_fini(&host);
+}
+
+/* Stores the check @was with the name and tags of its instance @s, if they differ. */
+static void refresh_check(struct reg *r, const struct reg_service *s, const struct reg_check *was)
+{
+    char since_storage[REG_SINCE_SIZE];
+    struct reg_check now = *was;
+    now.service_name = s->name;
+    now.service_tags = reg_check_tags(s->tags);
+    if (reg_check_same(&now, was) || !txn_goes_on(r, STEPS_DELETE)) {
+        return;
+    }
+    if (r->cache == NULL) { /* a client agent shows the servers' index */
+        const struct reg_since since = reg_since_of(was);
+        now.modify_index = r->state.index;
+        if (since.index != 0) {
+            reg_since_set(&now, since, since_storage);
+        }
+    }
+    rows_unindex_check(r, was, &now);
+    rows_put_check(r, &now);
+    announce_check(r, &now);
+    if (!slice_ieq(was->service_name, now.service_name)) {
+        announce_check(r, was);
+    }
+}
+
+void catalog_refresh_checks(struct reg *r, struct slice node, const struct reg_service *registered)
+{
+    struct buf host = BUF_INIT;
+    struct buf service_copy = BUF_INIT;
+    struct buf check_copy = BUF_INIT;
+    struct buf ids = BUF_INIT;
+    struct reg_service s;
+    struct reg_check check;
+    if (!checks_follow_instance(r)) {
+        return;
+    }
+    node = owned_has_moved(r, node, registered, &host) ? buf_slice(&host) : node;
+    if (rows_keep_service(r, node, registered->id, &service_copy, &s)) {
+        rows_first_instance_check_ids(r, &s, REG_CHECKS_MAX, &ids);
+    }
+    for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
+        /* A client agent changes only its own checks. The servers send the others. */
+        if (rows_keep_check(r, node, rd_bytes(&it), &check_copy, &check) &&
+            (r->cache == NULL || reg_origin_is_agent(check.origin))) {
+            refresh_check(r, &s, &check);
+        }
+    }
+    buf_fini(&ids);
+    buf_fini(&check_copy);
+    buf_fini(&service_copy);
+    buf_fini(&host);
+}
+
+void apply_register(struct reg *r, const struct reg_register *c, struct reg_result *out)
+{
+    catalog_write_records(r, c, out);
+    if ((c->flags & REG_REG_SERVICE) != 0 && out->status == 0) {
+        catalog_refresh_checks(r, c->node.name, &c->service);
+    }
 }
 
 /* Returns true if @c is an automatic deregistration of @s whose reason no longer applies. */

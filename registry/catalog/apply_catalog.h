@@ -9,6 +9,13 @@ void apply_register(struct reg *r, const struct reg_register *c, struct reg_resu
 void apply_deregister(struct reg *r, const struct reg_deregister *c, struct reg_result *out);
 void apply_check_status(struct reg *r, const struct reg_check_status *c, struct reg_result *out);
 
+/* The first step of apply_register(): writes the records of @c. */
+void catalog_write_records(struct reg *r, const struct reg_register *c, struct reg_result *out);
+/* The second step: copies the instance's name and tags to its other checks. It stops after
+ * REG_CHECKS_MAX checks, or at the work limit of a transaction. Lookups are also correct with
+ * outdated copies, which all versions before FEATURE_CHECK_FOLLOWS_NAME leave. */
+void catalog_refresh_checks(struct reg *r, struct slice node, const struct reg_service *registered);
+
 /* Deletes an instance and its checks, if it exists. */
 void catalog_drop_service(struct reg *r, struct slice node, struct slice id);
 /* Notifies the watchers of @status, after a check has entered or left it in the tables. */

@@ -43,11 +43,8 @@ struct slice index_value(uint64_t v, char p[8])
     return slice_of(p, 8);
 }
 
-void index_touch(struct reg *r, enum reg_watch_kind kind, struct slice name)
+static void index_add_change(struct reg *r, uint64_t h)
 {
-    r->touches++;
-    uint64_t h = reg_watch_key(kind, name);
-    state_hash_touch(&r->state.hash, h); /* before repeats of this commit are left out */
     size_t n = r->hashes.len / sizeof h;
     for (size_t i = n > 8 ? n - 8 : 0; i < n; i++) { /* the common repeats: same table, same name */
         uint64_t seen;
@@ -61,6 +58,19 @@ void index_touch(struct reg *r, enum reg_watch_kind kind, struct slice name)
         return;
     }
     buf_add(&r->hashes, &h, sizeof h);
+}
+
+void index_touch(struct reg *r, enum reg_watch_kind kind, struct slice name)
+{
+    r->touches++;
+    uint64_t h = reg_watch_key(kind, name);
+    state_hash_touch(&r->state.hash, h); /* before repeats of this commit are left out */
+    index_add_change(r, h);
+}
+
+void index_notify(struct reg *r, enum reg_watch_kind kind, struct slice name)
+{
+    index_add_change(r, reg_watch_key(kind, name));
 }
 
 void index_touch_key(struct reg *r, struct slice kv_key)

@@ -14,6 +14,9 @@ void index_drop(struct reg *r, enum reg_watch_kind kind, struct slice name);
 /* These only notify the watchers: of a resource that has no index, and of a KV key. */
 void index_touch(struct reg *r, enum reg_watch_kind kind, struct slice name);
 void index_touch_key(struct reg *r, struct slice kv_key);
+/* Notifies the watchers on this server only. It changes neither the state nor its hash, so it needs
+ * no feature version. */
+void index_notify(struct reg *r, enum reg_watch_kind kind, struct slice name);
 
 /* Returns the index in the row of a resource, or 0 if it has no row. */
 uint64_t index_stored(struct tx *tx, enum reg_watch_kind kind, struct slice name);

@@ -84,7 +84,7 @@ static void scope_instance(struct scope_walk *walk,
     }
 }
 
-/* A check keeps its service name when its instance is renamed. Either name permits a change. */
+/* A check can keep its service name when its instance is renamed. Either name permits a change. */
 static void scope_check(struct scope_walk *walk,
                         struct slice node,
                         struct slice id,

@@ -30,7 +30,7 @@ void instance_log_record(struct reg *r, const struct reg_service *instance)
     instance_log_add(r, INSTANCE_LOG_RECORD, instance);
 }
 
-/* The service name in a check is outdated after its instance was renamed. */
+/* The service name in a check can be outdated after its instance was renamed. */
 void instance_log_check(struct reg *r, const struct reg_check *check)
 {
     if (check->service_id.len == 0) {

@@ -403,6 +403,32 @@ void reg_all_checks(struct reg_reader *rd, struct reg_iter *it)
     range_all(rd, it, T_CHECKS);
 }
 
+void reg_check_redact(struct reg_check *c, struct slice service)
+{
+    *c = (struct reg_check){.node = c->node,
+                            .check_id = c->check_id,
+                            .name = c->check_id,
+                            .status = c->status,
+                            .service_id = c->service_id,
+                            .service_name = service,
+                            .type = c->type,
+                            .origin = c->origin,
+                            .since = c->since,
+                            .create_index = c->create_index,
+                            .modify_index = c->modify_index};
+}
+
+/* Redacts the hidden check @c, and returns true if its instance or node is visible. */
+static bool check_redact_for_owner(struct reg_reader *rd, struct reg_check *c)
+{
+    struct reg_service instance = {.name = {NULL, 0}};
+    if (c->service_id.len > 0 && !reg_service_find(rd, c->node, c->service_id, &instance)) {
+        return false;
+    }
+    reg_check_redact(c, instance.name);
+    return reg_check_is_visible(rd->as, c);
+}
+
 bool reg_checks_next(struct reg_iter *it, struct reg_check *out)
 {
     struct slice v;
@@ -416,7 +442,8 @@ bool reg_checks_next(struct reg_iter *it, struct reg_check *out)
             !it->rd->reg->cache_hooks->lookup_check(it->rd, out)) {
             continue;
         }
-        if (passes_filter(it->rd, reg_check_is_visible(it->rd->as, out))) {
+        if (passes_filter(it->rd, reg_check_is_visible(it->rd->as, out)) ||
+            (it->table == T_BY_INSTANCE && check_redact_for_owner(it->rd, out))) {
             return true;
         }
     }

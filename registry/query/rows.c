@@ -299,6 +299,16 @@ void rows_instance_check_ids(struct reg *r,
     collect(r, T_BY_INSTANCE, &k, out, pick_indexed_check_id);
 }
 
+void rows_first_instance_check_ids(struct reg *r,
+                                   const struct reg_service *instance,
+                                   size_t max,
+                                   struct buf *out)
+{
+    struct key k;
+    rows_entry_key(&k, instance->node, instance->id);
+    collect_some(r, T_BY_INSTANCE, &k, max, out, pick_indexed_check_id);
+}
+
 void rows_mirror_ids(struct reg *r,
                      struct slice node,
                      struct slice name,

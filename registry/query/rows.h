@@ -56,6 +56,11 @@ void rows_instance_check_ids(struct reg *r,
                              struct slice node,
                              struct slice service_id,
                              struct buf *out);
+/* Lists up to @max checks of @instance. */
+void rows_first_instance_check_ids(struct reg *r,
+                                   const struct reg_service *instance,
+                                   size_t max,
+                                   struct buf *out);
 
 /* Lists up to @max checks of type "session" that monitor the session @name. */
 void rows_mirror_ids(struct reg *r,

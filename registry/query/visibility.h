@@ -33,6 +33,11 @@ static inline bool reg_check_is_visible(const struct acl *acl, const struct reg_
                                    : acl_may(acl, ACL_NODE, c->node, ACL_READ);
 }
 
+/* Reduce @c to its identity and status. A check can have another service name than its instance:
+ * an outdated one, or any name in a node check. A token that cannot read that service gets this
+ * form, so that the instance's health does not depend on the token. @service replaces the name. */
+void reg_check_redact(struct reg_check *c, struct slice service);
+
 /* Return true if the token can list the keys that start with @prefix, which may be a whole key.
  * @list_policy is acl.enable_key_list_policy. Each listed key also requires key:read. */
 static inline bool reg_keys_are_listable(const struct acl *acl,

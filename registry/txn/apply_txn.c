@@ -3,6 +3,7 @@
  * all errors are told; then everything is undone, announcements too. */
 #include <stdlib.h>
 
+#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/catalog_state.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
@@ -220,6 +221,18 @@ static bool is_bounded(const struct reg *r, const struct reg_txn *c)
            !(deletes && r->feature_version >= FEATURE_UNLIMITED_DELETE);
 }
 
+/* Refreshes the checks of the written instances. This follows all operations, because it changes
+ * the ModifyIndex that a check-and-set among them can expect. */
+static void txn_refresh_checks(const struct txn *t, const struct reg_txn *c)
+{
+    for (unsigned i = 0; t->errors.len == 0 && i < c->n; i++) {
+        const struct reg_txn_op *op = &c->ops[i];
+        if (op->kind == REG_TXN_SERVICE && (op->verb == REG_TXN_SET || op->verb == REG_TXN_CAS)) {
+            catalog_refresh_checks(t->r, op->service.node, &op->service);
+        }
+    }
+}
+
 void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
 {
     struct txn t = {.r = r,
@@ -243,6 +256,7 @@ void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
         r->in_txn = is_bounded(r, c);
         r->txn_steps = 0;
         txn_run(&t, c);
+        txn_refresh_checks(&t, c);
         r->in_txn = false;
     }
     txn_end(&t, out);

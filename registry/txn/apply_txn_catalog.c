@@ -146,7 +146,7 @@ static void set(struct reg *r, const struct reg_txn_op *op, struct reg_result *o
     }
     c.flags |=
         op->free_ids && r->feature_version >= FEATURE_TXN_FREE_IDS ? (uint32_t)REG_REG_FREE_IDS : 0;
-    apply_register(r, &c, out);
+    catalog_write_records(r, &c, out);
     unwrap(out);
 }
 

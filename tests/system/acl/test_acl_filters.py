@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.releases import start_upgraded
 from tests.system.acl.acl_feed import Feed
 
 pytestmark = pytest.mark.ci
@@ -91,13 +92,14 @@ def test_reused_id_does_not_inherit_the_history_of_a_hidden_service(node):
     assert [state for _, state, *_ in row["History"]] == [0]
 
 
-def test_check_left_behind_by_a_hidden_service_stays_hidden(node):
+def test_check_left_behind_by_a_hidden_service_shows_only_its_status(server):
+    node = start_upgraded(server, acl=True)  # later feature versions rename the check
     register(node, "open", "db", "shared", "critical", output="hidden-output")
     token = node.create_token(WEB_ON_OPEN)
     feed = Feed(node, "/v1/x/feed?service=web", token)
     register(node, "open", "web", "shared", status=None)
     (line,) = (o for o in feed.objects_to(current_index(node)) if "Kind" in o)
-    assert (line["ID"], line["State"], line.get("Why")) == ("shared", "passing", None)
+    assert (line["ID"], line["State"], line.get("Why")) == ("shared", "critical", "shared")
     for path in ("health/service/web", "x/overview", "x/service/web", "x/list/nodes"):
         response = node.request("GET", f"/v1/{path}", token=token)
         assert response.status == 200
@@ -105,7 +107,8 @@ def test_check_left_behind_by_a_hidden_service_stays_hidden(node):
 
 
 @pytest.mark.parametrize("path", ["id/shared", "name/web"])
-def test_agent_health_omits_a_check_left_behind_by_a_hidden_service(node, path):
+def test_agent_health_redacts_a_check_left_behind_by_a_hidden_service(server, path):
+    node = start_upgraded(server, acl=True)
     check = {"CheckID": "old", "TTL": "1h"}
     node.put("/v1/agent/service/register", {"Name": "db", "ID": "shared", "Check": check})
     node.put("/v1/agent/check/update/old", {"Status": "critical", "Output": "hidden-output"})
@@ -114,6 +117,7 @@ def test_agent_health_omits_a_check_left_behind_by_a_hidden_service(node, path):
     assert "hidden-output" in node.request("GET", path).text
     response = node.request("GET", path, token=node.create_token(WEB_ON_OPEN))
     assert (response.status, "hidden-output" in response.text) == (503, False)
+    assert '"CheckID":"old"' in response.text
 
 
 def test_usage_and_name_suggestions_need_no_node_permission(node):

@@ -688,13 +688,14 @@ static void move_by_archive(struct side *d)
 static void sweep_out(bool older)
 {
     struct buf cmd = BUF_INIT;
-    lazy.rules = older ? 2 + seed % 2 : FEATURE_VERSION;
+    const uint8_t version = lazy.rules;
+    lazy.rules = older ? 2 + seed % 2 : version;
     for (unsigned i = 0; reg_gc_due(lazy.s.reg, &cmd); i++) {
         assert_true(i < (older ? 1 : 10000));
         apply_both(&cmd, 1, 0);
         compare("sweeping");
     }
-    lazy.rules = FEATURE_VERSION;
+    lazy.rules = version;
     buf_fini(&cmd);
 }
 
@@ -909,8 +910,11 @@ static void run_round(void (*end)(struct rng *rng))
 {
     struct rng rng;
     rng_seed(&rng, seed);
-    lazy = (struct side){.rules = FEATURE_VERSION};
-    plain = (struct side){.rules = 2};
+    /* Both sides must agree on whether checks follow a renamed instance. In the current version,
+     * the default budget lets the plain side apply these small commands at once. */
+    const bool is_current = seed % 3 == 0;
+    lazy = (struct side){.rules = is_current ? FEATURE_VERSION : FEATURE_CHECK_FOLLOWS_NAME - 1};
+    plain = (struct side){.rules = is_current ? FEATURE_VERSION : 2};
     test_store_open(&lazy.s);
     test_store_open(&plain.s);
     play(&rng);
