@@ -320,6 +320,9 @@ static int service_checks(const struct decode_memory *m,
     for (unsigned i = 0; i < n; i++) {
         struct reg_check c = {0};
         define_check_fill(m, all[i], &c);
+        /* Consul shows an unset duration as "0s" only in a separately registered check. */
+        c.interval.len = all[i]->interval_ns != 0 ? c.interval.len : 0;
+        c.timeout.len = all[i]->timeout_ns != 0 ? c.timeout.len : 0;
         c.check_id = check_id_of(m, all[i], s->id, i + 1, n);
         c.name = all[i]->name.len > 0
                      ? all[i]->name

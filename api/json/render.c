@@ -73,7 +73,7 @@ static const struct schema_field agent_health_check_schema[] = {
     SCHEMA_FIELD("Output", TEXT, output, 0),
     SCHEMA_FIELD("ServiceID", TEXT, service_id, 0),
     SCHEMA_FIELD("ServiceName", TEXT, service_name, 0),
-    SCHEMA_CONSTANT("ServiceTags", "null"),
+    SCHEMA_FIELD("ServiceTags", STRINGS, service_tags, SCHEMA_NULL_IF_ABSENT),
     SCHEMA_CONSTANT("Type", "\"\""),
     SCHEMA_CONSTANT("ExposedPort", "0"),
     SCHEMA_CONSTANT("Definition",

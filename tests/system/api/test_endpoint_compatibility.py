@@ -287,3 +287,14 @@ def test_agent_reports_its_check_counts_and_metadata(node, node_check):
     [leader] = node.get("/v1/operator/autopilot/state")["Servers"].values()
     assert agent["Meta"]
     assert leader["Meta"] == agent["Meta"]
+
+
+def test_checks_show_tags_and_unset_durations_as_in_consul(server):
+    node = server()
+    node.put("/v1/agent/service/register", {"Name": "web", "Tags": ["a"], "Check": {"TTL": "1h"}})
+    node.put("/v1/agent/check/register", {"Name": "separate", "TTL": "1h"})
+    checks = node.get("/v1/agent/checks")
+    durations = {name: (check["Interval"], check["Timeout"]) for name, check in checks.items()}
+    assert durations == {"service:web": ("", ""), "separate": ("0s", "0s")}
+    health = node.request("GET", "/v1/agent/health/service/id/web").json()
+    assert [check["ServiceTags"] for check in health["Checks"]] == [None, ["a"]]
