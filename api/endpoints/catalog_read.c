@@ -50,6 +50,7 @@ void catalog_nodes_render(struct api_req *r, struct buf *out)
     struct near near;
     near_begin(&near, r);
     json_arr(&j);
+    handler_select_nodes(r);
     reg_nodes(r->reader, &it);
     while (reg_nodes_next(&it, &n.node)) {
         if (handler_node_meta(r, n.node.meta) && (f == NULL || filter_match(f, &n))) {
@@ -146,6 +147,7 @@ static void gather_selected(struct api_req *r, const struct filter *f, struct ga
     struct row_node row = {.known = false};
     struct filter_service_node view = {.datacenter = handler_datacenter(r)};
     struct reg_iter it;
+    handler_select_nodes(r);
     reg_all_instances(r->reader, &it);
     while (reg_instances_next_on_any_node(&it, &view.service)) {
         if (!row_node(r, &row, view.service.node)->passes) {

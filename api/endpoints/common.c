@@ -265,11 +265,29 @@ const char *handler_limit(const struct api_req *r, uint64_t fallback, uint64_t m
     return NULL;
 }
 
+static bool selects_node(void *r, struct slice node, const struct reg_service *instance)
+{
+    (void)instance;
+    return handler_node_passes(r, node);
+}
+
+void handler_select_nodes(struct api_req *r)
+{
+    reg_read_select(r->reader, selects_node, r);
+}
+
+/* As in Consul, ?filter= is not part of the selection: it could reveal any hidden field. */
+static bool selects_instance(void *r, struct slice node, const struct reg_service *instance)
+{
+    return (instance == NULL || handler_tags(r, instance->tags)) && handler_node_passes(r, node);
+}
+
 void handler_service_resource(struct api_req *r, struct api_resource *res)
 {
     struct reg_iter it;
     struct reg_service any;
     handler_resource(r, res, REG_W_SERVICE, r->tail);
+    reg_read_select(r->reader, selects_instance, r);
     reg_instances(r->reader, &it, r->tail);
     if (!reg_instances_next_on_any_node(&it, &any)) {
         handler_signal(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
@@ -346,6 +364,7 @@ void handler_query_meta(struct api_req *r, struct json *j, uint64_t index)
     json_emit(j, "Index:?,LastContact:?,KnownLeader:?", J(index),
               J(level == API_STALE ? last_contact_ms * 1000000 : 0), J_BOOL(known));
     json_emit(j, "ConsistencyLevel:?,NotModified:false,Backend:0", J(levels[level]));
+    json_emit(j, "ResultsFilteredByACLs:?", J_BOOL(reg_read_hid(r->reader) && !r->who->anonymous));
 }
 
 struct slice handler_datacenter(const struct api_req *r)

@@ -122,6 +122,9 @@ const struct filter *handler_filter(struct api_req *r,
 /* For find: false when the filter is bad, and @res says so. */
 bool handler_filter_ok(struct api_req *r, struct api_resource *res, const struct filter_type *type);
 
+/* Makes X-Consul-Results-Filtered-By-ACLs ignore the records that ?node-meta= excludes. */
+void handler_select_nodes(struct api_req *r);
+
 struct json;
 /* For a read: what Consul puts into some bodies too (QueryMeta), as members of the open object. */
 void handler_query_meta(struct api_req *r, struct json *j, uint64_t index);

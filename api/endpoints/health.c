@@ -19,6 +19,9 @@ static void render_checks(struct api_req *r, struct reg_iter *it, bool many, str
     struct json j = json_to(out);
     struct reg_check c;
     struct near near;
+    if (many) {
+        handler_select_nodes(r);
+    }
     near_begin(&near, r);
     json_arr(&j);
     while (reg_checks_next(it, &c)) {

@@ -30,14 +30,22 @@ void own_services(struct api_req *r, struct own_services *own)
     }
 }
 
+static bool own_selects(void *arg, struct slice node, const struct reg_service *s)
+{
+    const struct own_services *own = arg;
+    (void)node;
+    return own->host.len > 0 ? s->origin == REG_ORIGIN_CLUSTER : reg_origin_is_agent(s->origin);
+}
+
 bool own_services_next(struct own_services *own, struct reg_service *s)
 {
-    while (reg_instances_next_on_any_node(&own->it, s)) {
-        if (own->host.len > 0 ? s->origin == REG_ORIGIN_CLUSTER : reg_origin_is_agent(s->origin)) {
-            return true;
-        }
+    bool found = false;
+    reg_read_select(own->it.rd, own_selects, own);
+    while (!found && reg_instances_next_on_any_node(&own->it, s)) {
+        found = own_selects(own, s->node, s);
     }
-    return false;
+    reg_read_select(own->it.rd, NULL, NULL);
+    return found;
 }
 
 struct slice own_said(const struct own_services *own, struct slice id)

@@ -17,6 +17,7 @@
 #include "registry/catalog/coord.h"
 #include "registry/prepared/prepared_run.h"
 #include "registry/prepared/prepared_token.h"
+#include "registry/query/visibility.h"
 #include "registry/wan_address.h"
 #include "registry/zones/zone.h"
 #include "registry/zones/zone_rule.h"
@@ -389,6 +390,20 @@ static void render_row(struct api_req *r, struct json *j, const struct row *row)
     json_emit(j, "]}");
 }
 
+struct query_selection {
+    struct reg_reader *reader;
+    const struct reg_prepared *query;
+};
+
+static bool query_selects(void *arg, struct slice node, const struct reg_service *instance)
+{
+    const struct query_selection *selection = arg;
+    struct reg_node unused;
+    (void)node;
+    return instance != NULL &&
+           reg_prepared_takes(selection->reader, selection->query, instance, &unused);
+}
+
 static void render_execute(struct api_req *r, struct reg_prepared *q, struct buf *out)
 {
     const struct found *f = r->user;
@@ -399,10 +414,13 @@ static void render_execute(struct api_req *r, struct reg_prepared *q, struct buf
     if (api_param(r, "connect", &connect) && handler_bool(connect, &mesh)) {
         q->connect = q->connect || mesh;
     }
+    struct query_selection selection = {r->reader, q};
     read_as_query(r, q);
+    reg_read_select(r->reader, query_selects, &selection);
     size_t n = gather(r, q, &rows);
     struct row *p = (struct row *)(void *)rows.p;
     sort_near(r, q, p, n);
+    reg_read_select(r->reader, NULL, NULL);
     json_emit(&j, "{Service:?,Nodes:[", J(q->service));
     for (size_t i = 0; i < n && (f->limit <= 0 || i < (uint64_t)f->limit); i++) {
         render_row(r, &j, &p[i]);
@@ -513,6 +531,17 @@ static bool query_check_session(struct api_req *r, const struct reg_prepared *q)
     return found;
 }
 
+/* Returns true if the caller may write a query with the name of @q. Otherwise it replies. As in
+ * Consul, this denial takes precedence over an invalid definition and a missing query. */
+static bool query_check_name(struct api_req *r, const struct reg_prepared *q)
+{
+    const char *denied = query_denial(r, q, ACL_WRITE, false);
+    if (denied != NULL) {
+        api_reply_denied(r, denied);
+    }
+    return denied == NULL;
+}
+
 static void on_created(struct api_req *r, int status, const struct reg_result *result)
 {
     if (status != 0 || result->status != 0) {
@@ -537,13 +566,11 @@ static void create(struct api_req *r)
         api_reply_error(r, 500, "ID must be empty when creating a new prepared query");
         return;
     }
-    if (prepared_check(body, &op.q, &e) != 0) {
-        api_reply_error(r, 500, "%s", e.text);
+    if (!query_check_name(r, &op.q)) {
         return;
     }
-    const char *denied = query_denial(r, &op.q, ACL_WRITE, false);
-    if (denied != NULL) {
-        api_reply_denied(r, denied);
+    if (prepared_check(body, &op.q, &e) != 0) {
+        api_reply_error(r, 500, "%s", e.text);
         return;
     }
     char *uuid = api_alloc(r, UUID_LEN + 1);
@@ -613,18 +640,13 @@ static void update(struct api_req *r)
     struct reg_prepared_op op = {.verb = REG_PREPARED_UPDATE};
     struct errmsg e;
     const void *body = take_body(r, true, &op.q); /* as Consul; so its lack is the query's fault */
-    if (body == NULL || !exists(r)) {
+    if (body == NULL || !query_check_name(r, &op.q) || !exists(r)) {
         return;
     }
     op.q.id = r->tail; /* the path's id counts, not the body's */
     const bool keeps_token = query_keep_hidden_token(r, &op.q);
     if (prepared_check(body, &op.q, &e) != 0) {
         api_reply_error(r, 500, "%s", e.text);
-        return;
-    }
-    const char *denied = query_denial(r, &op.q, ACL_WRITE, false); /* by its new name, too */
-    if (denied != NULL) {
-        api_reply_denied(r, denied);
     } else if (keeps_token || take_token(r, &op.q)) {
         propose(r, &op, handler_on_empty);
     }

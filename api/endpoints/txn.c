@@ -77,6 +77,7 @@ struct txn {
     struct reg_txn_op *ops; /* room for one for each element of the body */
     unsigned n;
     bool writes;
+    bool filtered;        /* ACLs have removed a result */
     bool behind;          /* what it writes to may have moved, and this store not know */
     unsigned sent;        /* commands before this one: handler_deletes_more() */
     struct slice results; /* as struct reg_result says */
@@ -122,6 +123,7 @@ static void close_results(struct api_req *r, const struct txn *t, bool looked, s
         json_emit(j, "Index:?,LastContact:?,KnownLeader:?", J(looked ? 1 : 0),
                   J(contact_ms * 1000000) /* a Go duration */, J_BOOL(known_leader));
         json_emit(j, "ConsistencyLevel:'',NotModified:false,Backend:0");
+        json_emit(j, "ResultsFilteredByACLs:?", J_BOOL(t->filtered && !r->who->anonymous));
         (void)snprintf(digits, sizeof digits, "%" PRIu64, contact_ms);
         api_set_header(r, "X-Consul-Knownleader", slice_str(known_leader ? "true" : "false"));
         api_set_header(r, "X-Consul-Lastcontact", slice_str(digits));
@@ -176,7 +178,7 @@ static void render_result(struct api_req *r, struct json *j, uint8_t kind, struc
 
 static void render_done(struct api_req *r, struct buf *out)
 {
-    const struct txn *t = r->user;
+    struct txn *t = r->user;
     struct json j = json_to(out);
     struct rd it = rd_of(t->results);
     open_results(&j);
@@ -186,6 +188,8 @@ static void render_done(struct api_req *r, struct buf *out)
         struct slice record = rd_bytes(&it);
         if (rd_ok(&it) && authorize_shows(r, kind, record)) {
             render_result(r, &j, kind, record);
+        } else if (r->acl != NULL) {
+            t->filtered = true;
         }
     }
     json_emit(&j, "],Errors:null");
@@ -217,12 +221,26 @@ static void on_applied(struct api_req *r, int status, const struct reg_result *r
     }
 }
 
+/* Returns true if @t has a get-tree of an unreadable prefix. Its result always counts as filtered,
+ * so that the response does not reveal whether such keys exist. */
+static bool reads_hidden_tree(const struct api_req *r, const struct txn *t)
+{
+    for (const struct reg_txn_op *op = t->ops; op < t->ops + t->n; op++) {
+        if (op->kind == REG_TXN_KV && op->kv.verb == REG_KV_GET_TREE &&
+            !acl_may(r->acl, ACL_KEY, op->kv.key, ACL_READ)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* One that only reads is evaluated and answered from one state of the store. */
 static void render_read(struct api_req *r, struct buf *out)
 {
     struct txn *t = r->user;
     struct reg_result result;
     reg_txn_read(r->reader, &(struct reg_txn){.ops = t->ops, .n = t->n}, &result);
+    t->filtered = result.ok && reads_hidden_tree(r, t);
     r->status = result.ok ? 200 : 409;
     t->results = slice_of(result.payload, result.payload_len);
     if (result.ok) {

@@ -55,5 +55,5 @@ void operator_usage_render(struct api_req *r, struct buf *out)
     }
     json_emit(&j, "},BillableServiceInstances:?}}", J(u.billable));
     handler_query_meta(r, &j, res.index);
-    json_emit(&j, "ResultsFilteredByACLs:false}");
+    json_obj_end(&j);
 }

@@ -205,6 +205,7 @@ void reg_read_begin(struct reg_reader *rd)
     rd->cut = false;
     rd->as = NULL;
     rd->hid = false;
+    rd->selects = NULL;
     tx_read_begin(rd->tx);
     struct slice v;
     if (tx_get(rd->tx, T_META, state_key, &v)) {

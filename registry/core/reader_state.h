@@ -29,6 +29,9 @@ struct reg_reader {
     bool cut;
     const struct acl *as; /* reg_read_as() */
     bool hid;
+    /* reg_read_select() */
+    bool (*selects)(void *arg, struct slice node, const struct reg_service *instance);
+    void *selects_arg;
     uint64_t stays_at; /* reg_reader_stay() */
     struct reader_rights rights[READER_RIGHTS];
     unsigned next_rights; /* the place to be used next */

@@ -26,11 +26,40 @@ static bool get(struct reg_reader *rd, enum table t, const struct key *k, struct
     return live_get(rd->tx, t, key_slice(k), v);
 }
 
-/* Return @visible, and record for reg_read_hid() that a record was filtered out. */
-static bool passes_filter(struct reg_reader *rd, bool visible)
+void reg_read_select(struct reg_reader *rd, reg_selects_fn *selects, void *arg)
 {
-    rd->hid = rd->hid || !visible;
+    rd->selects = selects;
+    rd->selects_arg = arg;
+}
+
+/* Return @visible, and record for reg_read_hid() that a selected record was filtered out. */
+static bool passes_filter(struct reg_reader *rd,
+                          bool visible,
+                          struct slice node,
+                          const struct reg_service *instance)
+{
+    if (!visible && !rd->hid) {
+        const struct acl *caller = rd->as;
+        rd->as = NULL;
+        rd->hid = rd->selects == NULL || rd->selects(rd->selects_arg, node, instance);
+        rd->as = caller;
+    }
     return visible;
+}
+
+static bool shows_node(struct reg_reader *rd, const struct reg_node *n)
+{
+    return passes_filter(rd, acl_may(rd->as, ACL_NODE, n->name, ACL_READ), n->name, NULL);
+}
+
+static bool shows_instance(struct reg_reader *rd, const struct reg_service *s)
+{
+    return passes_filter(rd, reg_instance_is_visible(rd->as, s->name, s->node), s->node, s);
+}
+
+static bool shows_check(struct reg_reader *rd, const struct reg_check *c)
+{
+    return passes_filter(rd, reg_check_is_visible(rd->as, c), c->node, NULL);
 }
 
 bool reg_node_find(struct reg_reader *rd, struct slice name, struct reg_node *out)
@@ -43,7 +72,7 @@ bool reg_node_find(struct reg_reader *rd, struct slice name, struct reg_node *ou
         return false;
     }
     stored_must(reg_node_decode(v, out), "node");
-    return shows(rd, ACL_NODE, out->name);
+    return shows_node(rd, out);
 }
 
 bool reg_node_find_id(struct reg_reader *rd, struct slice uuid, struct reg_node *out)
@@ -57,7 +86,7 @@ bool reg_node_find_id(struct reg_reader *rd, struct slice uuid, struct reg_node 
         return false;
     }
     stored_must(reg_node_decode(v, out), "node");
-    return shows(rd, ACL_NODE, out->name);
+    return shows_node(rd, out);
 }
 
 bool reg_node_find_either(struct reg_reader *rd, struct slice name_or_id, struct reg_node *out)
@@ -77,7 +106,7 @@ bool reg_service_find(struct reg_reader *rd,
         return false;
     }
     stored_must(reg_service_decode(v, out), "service");
-    return passes_filter(rd, reg_instance_is_visible(rd->as, out->name, out->node));
+    return shows_instance(rd, out);
 }
 
 bool reg_check_find(struct reg_reader *rd,
@@ -92,7 +121,7 @@ bool reg_check_find(struct reg_reader *rd,
         return false;
     }
     stored_must(reg_check_decode(v, out), "check");
-    return passes_filter(rd, reg_check_is_visible(rd->as, out));
+    return shows_check(rd, out);
 }
 
 bool reg_kv_find(struct reg_reader *rd, struct slice key, struct reg_kv *out)
@@ -224,7 +253,7 @@ bool reg_nodes_next(struct reg_iter *it, struct reg_node *out)
     struct slice v;
     while (step_record(it, T_NODES, &v)) {
         stored_must(reg_node_decode(v, out), "node");
-        if (shows(it->rd, ACL_NODE, out->name)) {
+        if (shows_node(it->rd, out)) {
             return true;
         }
     }
@@ -292,7 +321,7 @@ bool reg_instances_next(struct reg_iter *it, struct reg_service *out)
             !it->rd->reg->cache_hooks->lookup_instance(it->rd, out)) {
             continue;
         }
-        if (passes_filter(it->rd, reg_instance_is_visible(it->rd->as, out->name, out->node))) {
+        if (shows_instance(it->rd, out)) {
             return true;
         }
     }
@@ -318,7 +347,7 @@ bool reg_instances_next_with_id(struct reg_iter *it,
         stored_must(tx_get(it->rd->tx, T_SERVICES, at, &record) ? 0 : E_CORRUPT, "index row");
         stored_must(reg_service_decode(record, out), "service");
         if (bsearch(&out->id, ids, n, sizeof *ids, slice_order) != NULL &&
-            passes_filter(it->rd, reg_instance_is_visible(it->rd->as, out->name, out->node))) {
+            shows_instance(it->rd, out)) {
             return true;
         }
     }
@@ -330,7 +359,8 @@ bool reg_instances_next_on_any_node(struct reg_iter *it, struct reg_service *out
     struct slice v;
     while (step_record(it, T_SERVICES, &v)) {
         stored_must(reg_service_decode(v, out), "service");
-        if (shows(it->rd, ACL_SERVICE, out->name)) {
+        const bool visible = acl_may(it->rd->as, ACL_SERVICE, out->name, ACL_READ);
+        if (passes_filter(it->rd, visible, out->node, out)) {
             return true;
         }
     }
@@ -442,7 +472,7 @@ bool reg_checks_next(struct reg_iter *it, struct reg_check *out)
             !it->rd->reg->cache_hooks->lookup_check(it->rd, out)) {
             continue;
         }
-        if (passes_filter(it->rd, reg_check_is_visible(it->rd->as, out)) ||
+        if (shows_check(it->rd, out) ||
             (it->table == T_BY_INSTANCE && check_redact_for_owner(it->rd, out))) {
             return true;
         }

@@ -38,6 +38,14 @@ static inline bool reg_check_is_visible(const struct acl *acl, const struct reg_
  * form, so that the instance's health does not depend on the token. @service replaces the name. */
 void reg_check_redact(struct reg_check *c, struct slice service);
 
+/* Return true if a query would list a record of @node. @instance is NULL for a node or a check. The
+ * reader has no ACL filter during the call. */
+typedef bool reg_selects_fn(void *arg, struct slice node, const struct reg_service *instance);
+
+/* Make reg_read_hid() ignore the hidden nodes, instances and checks that @selects rejects. This
+ * lasts until the next call or the end of the read transaction. A NULL @selects rejects none. */
+void reg_read_select(struct reg_reader *rd, reg_selects_fn *selects, void *arg);
+
 /* Return true if the token can list the keys that start with @prefix, which may be a whole key.
  * @list_policy is acl.enable_key_list_policy. Each listed key also requires key:read. */
 static inline bool reg_keys_are_listable(const struct acl *acl,
