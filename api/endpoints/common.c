@@ -291,6 +291,8 @@ void handler_service_resource(struct api_req *r, struct api_resource *res)
     reg_instances(r->reader, &it, r->tail);
     if (!reg_instances_next_on_any_node(&it, &any)) {
         handler_signal(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
+        /* The last key is no signal if handler_watch() had to widen it. */
+        res->watch[res->n_watch - 1].index_only = res->watch[res->n_watch - 1].signal;
     }
     reg_iter_end(&it);
 }

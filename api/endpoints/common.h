@@ -80,8 +80,8 @@ void handler_resource(struct api_req *r,
                       struct api_resource *res,
                       enum reg_watch_kind kind,
                       struct slice name);
-/* The resource is the service that the path ends with. As in Consul, a client that waits for one
- * without instances hears of every change of a service. */
+/* The resource is the service that the path ends with. A service without instances has the index of
+ * all instances, but its blocking queries wait for a change of the service itself. */
 void handler_service_resource(struct api_req *r, struct api_resource *res);
 /* Every ?node-meta=key:value is in @meta. */
 bool handler_node_meta(const struct api_req *r, struct reg_list meta);

@@ -323,6 +323,7 @@ struct api_resource {
         enum reg_watch_kind kind;
         struct slice name;
         bool signal;        /* the key does not affect the body, but clients rely on the wake-up */
+        bool index_only;    /* the key affects only the index, and wakes no blocking query */
     } watch[API_WATCH_MAX]; /* the read is evaluated again if a write touches one of these */
     bool is_long;           /* the body is large, so it is rendered on a thread at once */
     bool bare;              /* a status other than 200 is sent without the index headers */

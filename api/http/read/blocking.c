@@ -310,7 +310,8 @@ void group_subscribe(struct group *g, const struct api_resource *res)
         g->signals |= res->watch[i].signal ? 1u << i : 0;
         list_init(&g->subs[i].link);
         g->n_subs = i + 1;
-        if (reg_watch_add(g->blocking->watch, &g->subs[i], res->watch[i].kind,
+        if (!res->watch[i].index_only &&
+            reg_watch_add(g->blocking->watch, &g->subs[i], res->watch[i].kind,
                           res->watch[i].name) != 0) {
             mark_dirty(g);
         }

@@ -49,10 +49,10 @@ CASES = {
         "/v1/kv/config/orders/?recurse",
         key("a", "2"),
     ),
-    "new-service-wakes-an-absent-service": (
+    "first-instance-wakes-an-absent-service": (
         [instance("pay")],
         "/v1/health/service/absent",
-        instance("web", port=2),
+        instance("absent"),
     ),
     "other-check-wakes-the-checks-of-a-service": (
         [instance("pay")],
@@ -72,3 +72,16 @@ def test_write_wakes_the_blocking_query(server, case):
         queries.block()
         assert trigger.send(node).status == 200
         assert not queries.still_blocked({path}, WAKE_S)
+
+
+def test_query_for_an_absent_service_waits_while_other_services_change(server):
+    node = server()
+    paths = {"/v1/health/service/absent", "/v1/catalog/service/absent"}
+    with Queries(node, paths) as queries:
+        queries.block()
+        queries.wait_until_blocked(node)
+        removal = Write("PUT", "/v1/catalog/deregister", {"Node": "s1", "ServiceID": "other"})
+        for write in (instance("other"), removal, instance("absent")):
+            assert write.send(node).status == 200
+        assert not queries.still_blocked(paths, WAKE_S)
+        assert all(b'"absent"' in result.body for result in queries.results.values())
