@@ -108,14 +108,18 @@ static const char *authorize_kv(struct api_req *r, struct reg_kv_op *op)
     return NULL;
 }
 
-/* Is the service of @c registered by one of the operations before it? */
-static bool brings_service(const struct reg_txn_op *ops, unsigned n, const struct reg_check *c)
+/* Is the service of @c registered by an earlier operation, under a name that @acl may write? */
+static bool brings_service(const struct acl *acl,
+                           const struct reg_txn_op *ops,
+                           unsigned n,
+                           const struct reg_check *c)
 {
     for (unsigned i = 0; i < n; i++) {
         const struct reg_service *s = &ops[i].service;
         if (ops[i].kind == REG_TXN_SERVICE &&
             (ops[i].verb == REG_TXN_SET || ops[i].verb == REG_TXN_CAS) &&
-            slice_ieq(s->node, c->node) && slice_eq(s->id, c->service_id)) {
+            slice_ieq(s->node, c->node) && slice_eq(s->id, c->service_id) &&
+            acl_may(acl, ACL_SERVICE, s->name, ACL_WRITE)) {
             return true;
         }
     }
@@ -156,7 +160,7 @@ static const char *authorize_op(struct api_req *r, struct reg_txn_op *ops, unsig
                                                              .service_id = op->service.id})
                            : catalog_acl_service(&caller, op->service.node, &op->service);
         case REG_TXN_CHECK:
-            if (!deletes && brings_service(ops, n - 1, &op->check)) {
+            if (!deletes && brings_service(r->acl, ops, n - 1, &op->check)) {
                 return catalog_acl_replace_check(&caller, op->check.node, op->check.check_id);
             }
             return deletes ? authorize_deregister(

@@ -67,3 +67,10 @@ def test_a_denied_query_name_takes_precedence_over_other_errors(node, token):
     for request in (missing, ("POST", "/v1/query", {"Name": "no-service"})):
         assert node.request(*request, token=token).status == 403
         assert node.request(*request).status == 500
+
+
+def test_a_denied_transaction_also_names_the_check_of_a_denied_instance(node, token):
+    service = {"Verb": "set", "Node": "open", "Service": {"ID": "new", "Service": "db"}}
+    check = {"Verb": "set", "Check": {"Node": "open", "Name": "new", "ServiceID": "new"}}
+    response = node.request("PUT", "/v1/txn", [{"Service": service}, {"Check": check}], token=token)
+    assert [error["OpIndex"] for error in response.json()["Errors"]] == [0, 1]
