@@ -27,6 +27,7 @@ PARTS = {
     "clients": "clients-* e2e-* gateways-* conformance-* client-*",
     "agents": "client_agents-* datacenters-*",
     "migration": "migration-*",
+    "timelines": "timelines-*",
     "limits": "abuse-* thresholds-* dns-* bench-*",
     "deploy": "deploy-* docs-*",
     "kubernetes": "kubernetes-*",
