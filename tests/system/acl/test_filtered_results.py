@@ -74,3 +74,14 @@ def test_a_denied_transaction_also_names_the_check_of_a_denied_instance(node, to
     check = {"Verb": "set", "Check": {"Node": "open", "Name": "new", "ServiceID": "new"}}
     response = node.request("PUT", "/v1/txn", [{"Service": service}, {"Check": check}], token=token)
     assert [error["OpIndex"] for error in response.json()["Errors"]] == [0, 1]
+
+
+def test_filtering_reveals_neither_keys_nor_node_metadata(node, token):
+    operations = [{"KV": {"Verb": "get-tree", "Key": "missing/"}}]
+    assert node.put("/v1/txn", operations, token=token)["ResultsFilteredByACLs"]
+    assert node.get("/v1/catalog/services?node-meta=k:closed", token=token) == {}
+
+
+def test_cas_of_a_check_needs_its_node(node):
+    check = {"Verb": "cas", "Check": {"Node": "missing", "CheckID": "up", "Name": "up"}}
+    assert node.request("PUT", "/v1/txn", [{"Check": check}]).status == 409
