@@ -109,6 +109,9 @@ void local_records_replace(struct local_node *node, struct local_entry *entry, s
 /* Writes the check @entry to the cache as a new record, without a commit. The probe thread then
  * starts the check again, and the cache rejects the results of earlier probes. */
 void local_records_recreate(struct local_node *node, struct local_entry *entry);
+/* Writes the servers' maintenance period to the cache again, if the removed local @check had hidden
+ * one. Connected servers move such a period to another ID instead. */
+void local_records_restore_period(struct local_node *node, const struct local_entry *check);
 /* Sets whether lookups show the remote record of a service in place of the local one. */
 void local_records_set_rejected(struct local_node *node, struct local_entry *entry, bool rejected);
 /* Returns true if the cache has a record for @key that was registered through the catalog. */

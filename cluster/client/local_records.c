@@ -5,6 +5,7 @@
 #include "base/log/log.h"
 #include "registry/cache/cache.h"
 #include "registry/cache/rejected.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/machine/commands.h"
 #include "registry/query/query.h"
 
@@ -124,6 +125,17 @@ static void records_adopt_indexes(struct local_node *node, const struct local_en
         reg_since_set(&item.check, entry->remote_since, since);
     }
     reg_cache_adopt_indexes(node->options.store, &item);
+}
+
+void local_records_restore_period(struct local_node *node, const struct local_entry *check)
+{
+    if (check->remote.len == 0) {
+        return;
+    }
+    const struct reg_check remote = local_check_of(check->remote);
+    if (remote.origin == REG_ORIGIN_CATALOG && reg_maintenance_period(&remote).len > 0) {
+        records_adopt_indexes(node, check);
+    }
 }
 
 static void records_update_cache(struct local_node *node, struct local_entry *entry)

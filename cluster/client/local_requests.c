@@ -37,6 +37,7 @@ struct local_request {
      * servers can do that, so the request changes nothing here and fails without them. */
     bool is_foreign;
     bool is_status;
+    bool removes_check;
     bool failed;
     uint64_t sequence;
     uint64_t durable_at; /* the sequence number that must be synced before the reply */
@@ -363,6 +364,7 @@ static int request_add_deregistration(struct local_node *node,
     }
     change_add(request, entry, true);
     change_add_checks(request, entry);
+    request->removes_check = key.kind == LOCAL_CHECK;
     return 0;
 }
 
@@ -411,6 +413,11 @@ static void request_apply(struct local_node *node, struct local_request *request
     struct reg_proposal *proposal = request->proposal;
     const size_t size_before = node->table.size;
     reg_cache_apply_local(node->options.store, buf_slice(&proposal->cmd), &proposal->result);
+    if (request->removes_check && proposal->result.status == 0) {
+        const struct local_change *change =
+            container_of(request->changes.next, struct local_change, in_request);
+        local_records_restore_period(node, change->entry);
+    }
     reg_commit(node->options.store);
     if (proposal->result.status != 0) {
         change_free_all(node, request);

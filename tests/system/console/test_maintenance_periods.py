@@ -305,3 +305,13 @@ def test_periods_that_change_while_an_agent_is_disconnected(server, client_agent
     for enable in (True, False):
         switch(agent, "web", enable)
     expect("disk")
+
+    send(leader, Period="all")
+    send(leader, Enable=True, Reason="fan")
+    expect("fan")
+    leader.stop()
+    for enable in (True, False):
+        switch(agent, "web", enable)
+    assert agent.request("GET", "/v1/agent/health/service/id/web").status == 503
+    leader.start()
+    expect("fan")
