@@ -30,6 +30,7 @@ struct bulk {
     const struct api_server *server;
     struct slice *ids; /* of the request, sorted */
     unsigned n_ids;
+    char caller[9];     /* a hash of the token's accessor ID and the client's address */
     char selection[11]; /* "-", a hash of IDs and Node, and "-"; part of the ID of a period */
     int64_t until_ns;
     uint64_t since_index;

@@ -1,9 +1,9 @@
 /* PUT /v1/x/maintenance: enables or disables maintenance mode for instances of a service.
  *
  * Each request that enables maintenance starts a period of its own
- * (registry/catalog/maintenance.h). The period's ID is INDEX-SELECTION-RANDOM. The first two parts
- * find it for a client that sends only the X-Rollcall-Undo-Index, or only the same IDs and Node
- * again.
+ * (registry/catalog/maintenance.h). The period's ID is INDEX-SELECTION-CALLER-RANDOM. The first
+ * three parts find it for a client that sends only the X-Rollcall-Undo-Index, or only the same IDs
+ * and Node again.
  *
  * On the node of a client agent a new check belongs to the catalog, because the agent removes agent
  * checks that it does not know. */
@@ -93,8 +93,8 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
     if (bulk->n_matched == 0 && has_periods(r)) {
         uint32_t random;
         rand_bytes(&random, sizeof random);
-        bulk->started_period = slice_str(
-            handler_printf(r, "%" PRIu64 "%s%08" PRIx32, bulk->index, bulk->selection, random));
+        bulk->started_period = slice_str(handler_printf(
+            r, "%" PRIu64 "%s%s-%08" PRIx32, bulk->index, bulk->selection, bulk->caller, random));
     }
     struct buf *definition = api_buf(r);
     reg_maintenance_define(definition, bulk->until_ns, bulk->started_period);
@@ -234,7 +234,7 @@ static bool plan_resume(struct api_req *r, const struct reg_service *s, bool vis
 /* ---- ending ---- */
 
 /* A request ends those periods of an instance that match it best. */
-enum match { MATCH_NONE, MATCH_ANY, MATCH_SELECTION };
+enum match { MATCH_NONE, MATCH_ANY, MATCH_SELECTION, MATCH_CALLER };
 
 /* An agent's own maintenance check can have another ID, so callers examine all checks. */
 static enum match match_of(const struct api_req *r, const struct reg_check *check)
@@ -257,13 +257,17 @@ static enum match match_of(const struct api_req *r, const struct reg_check *chec
                           (since_is_index(bulk) && index != bulk->since_index))) {
         return MATCH_NONE;
     }
-    return slice_starts(slice_from(period, digits.len), slice_str(bulk->selection))
-               ? MATCH_SELECTION
-               : MATCH_ANY;
+    const struct slice rest = slice_from(period, digits.len);
+    const struct slice selection = slice_str(bulk->selection);
+    if (!slice_starts(rest, selection)) {
+        return MATCH_ANY;
+    }
+    return slice_starts(slice_from(rest, selection.len), slice_str(bulk->caller)) ? MATCH_CALLER
+                                                                                  : MATCH_SELECTION;
 }
 
-/* Returns true if history has a period of @s with the request's selection that ended after @index.
- */
+/* Returns true if history has a period of @s with the request's selection and caller that ended
+ * after @index. */
 static bool own_period_ended(struct api_req *r, const struct reg_service *s, uint64_t index)
 {
     struct buf id = BUF_INIT;
@@ -274,7 +278,7 @@ static bool own_period_ended(struct api_req *r, const struct reg_service *s, uin
         for (unsigned n = 0; !found && n < RESUME_CHANGES_MAX && reg_changelog_next(log, &change) &&
                              change.index > index;
              n++) {
-            found = !change.exists && match_of(r, &change.before.check) == MATCH_SELECTION;
+            found = !change.exists && match_of(r, &change.before.check) == MATCH_CALLER;
         }
         reg_changelog_end(log);
     }
@@ -288,19 +292,20 @@ static enum match best_match(struct api_req *r, const struct reg_service *s)
 {
     struct reg_iter it;
     struct reg_check check;
-    bool has_own = false;
+    enum match best = MATCH_ANY;
     uint64_t oldest = UINT64_MAX;
     reg_instance_checks(r->reader, &it, s->node, s->id);
     while (reg_checks_next(&it, &check)) {
         const enum match match = match_of(r, &check);
-        has_own = has_own || match == MATCH_SELECTION;
-        if (match == MATCH_ANY && check.create_index < oldest) {
+        best = match > best ? match : best;
+        if (match != MATCH_NONE && check.create_index < oldest) {
             oldest = check.create_index;
         }
     }
     reg_iter_end(&it);
-    const bool ends_others = oldest != UINT64_MAX && bulk_of(r)->in.period.len == 0;
-    return has_own || (ends_others && own_period_ended(r, s, oldest)) ? MATCH_SELECTION : MATCH_ANY;
+    const bool ends_others =
+        best != MATCH_CALLER && oldest != UINT64_MAX && bulk_of(r)->in.period.len == 0;
+    return ends_others && own_period_ended(r, s, oldest) ? MATCH_CALLER : best;
 }
 
 static bool plan_disable(struct api_req *r, const struct reg_service *s, bool visible)
@@ -442,6 +447,12 @@ static void hash_selection(struct bulk *bulk)
     (void)snprintf(bulk->selection, sizeof bulk->selection, "-%08" PRIx32 "-", (uint32_t)hash);
 }
 
+static void hash_caller(struct bulk *bulk, struct reg_author author)
+{
+    const uint64_t hash = hash64(hash64(HASH64_INIT, author.accessor), author.address);
+    (void)snprintf(bulk->caller, sizeof bulk->caller, "%08" PRIx32, (uint32_t)hash);
+}
+
 static void change_maintenance(struct api_req *r)
 {
     const struct bulk_request *in = &bulk_of(r)->in;
@@ -462,6 +473,7 @@ void maintenance_put(struct api_req *r)
         return;
     }
     hash_selection(bulk);
+    hash_caller(bulk, api_author(r));
     if (bulk->in.period.len > 0 && bulk->in.enable && !bulk->in.undo) {
         api_reply_error(r, 400, "Invalid Period: omit it, because the server names a new period");
     } else if (bulk->dry_run) {

@@ -95,7 +95,8 @@ static bool maintenance_is_placeholder(const struct reg_check *check)
            reg_maintenance_until(check) != 0 || reg_maintenance_period(check).len > 0;
 }
 
-/* Adds a warning if the instance stays in maintenance without the check @ended. */
+/* Adds a warning if the instance stays in maintenance without the check @ended, or else if that
+ * check is a period of x/maintenance. */
 static void maintenance_warn_of_others(struct api_req *r,
                                        struct slice host,
                                        const struct reg_check *ended)
@@ -113,6 +114,13 @@ static void maintenance_warn_of_others(struct api_req *r,
         }
     }
     reg_iter_end(&it);
+    if (!w->warned && reg_check_find(r->reader, host, ended->check_id, &other) &&
+        reg_maintenance_period(&other).len > 0) {
+        w->warned = true;
+        api_set_header(r, "X-Definition-Warnings",
+                       SLICE_LIT("this ends a maintenance period that was started in the console or "
+                                 "with /v1/x/maintenance"));
+    }
 }
 
 /* Make the check exist or not, on this node or where its service lives. False: the request is under

@@ -235,6 +235,18 @@ def test_late_or_repeated_end_keeps_other_periods(server, own_is_first):
     assert reasons(node) == {"a": [], "b": []}
 
 
+def test_operators_with_the_same_selection_end_their_own_periods(server):
+    node = server(acl=True)
+    node.put(REGISTER, {"Name": "web"})
+    send(node, Enable=True, Reason="disk")
+    token = node.create_token('service "web" { policy = "write" }')
+    for enable in (True, False, False):
+        node.put(PATH, {"Service": "web", "Enable": enable}, token=token)
+    assert reasons(node) == {"web": ["disk"]}
+    assert b"started in the console" in node.cli("maint", "-disable", "-service=web").stderr
+    assert reasons(node) == {"web": []}
+
+
 def test_limit_allows_renewals_and_the_agent_api(server):
     node = server()
     node.put(REGISTER, {"Name": "web"})
