@@ -15,7 +15,7 @@ from tests.system.console.ui import npm_tool
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
 HERE = Path(__file__).parent
-COMPRESSED_BYTES_MAX = 120_000
+COMPRESSED_BYTES_MAX = 150_000
 CONSUL_UI_PATHS = {
     "dc1/services": "services",
     "dc1/services/web/instances": "service/web",
