@@ -165,7 +165,7 @@ void calls_receive(void *arg,
     assert(owner_is_here(&repl->owner));
     const bool is_listed = kind < sizeof call_types / sizeof *call_types;
     const struct call_type *type = &call_types[is_listed ? kind : 0];
-    if (repl->closed || atomic_load(&repl->stopping) ||
+    if (repl->closed || atomic_load(&repl->stopping) || admission_excludes(repl, from) ||
         ((type->flags & REFUSE_AFTER_STALL) != 0 && status_is_draining(repl))) {
         peers_answer(peer, E_NOTLEADER, slice_of(NULL, 0));
     } else if (kind == CALL_PROPOSE) {

@@ -41,6 +41,7 @@
 #include "raft/guard/guard.h"
 #include "raft/log/io_uv.h"
 #include "raft/machine.h"
+#include "raft/membership/admission.h"
 #include "raft/membership/forming.h"
 #include "raft/membership/upgrade.h"
 #include "raft/net/peers_uv.h"
@@ -204,6 +205,7 @@ struct told {
 
 struct members {
     uint64_t proposal; /* forming.h; 0: none */
+    uint64_t found_ms; /* since when enough servers for a bootstrap are known; 0: they are not */
     struct raft_change change;
     bool changing; /* a change of the configuration is under way */
     struct told told;
@@ -310,6 +312,7 @@ struct repl {
     struct install install;
     struct own_keys own_keys;
     struct upgrade upgrade;
+    struct admission admission;
     uint64_t server_key_warn_ms; /* server_key.c: the time of the next warning */
     /* Shared, under the lock. */
     pthread_mutex_t lock;

@@ -31,7 +31,7 @@ void core_wake(void *arg)
 
 bool core_leads(const struct repl *repl)
 {
-    return repl->running && repl->guard.ready;
+    return repl->running && repl->guard.ready && repl->admission.overruled_since_ms == 0;
 }
 
 uint64_t core_leader(const struct repl *repl)
@@ -177,6 +177,7 @@ void core_step(struct repl *repl)
     } else {
         install_step(repl);
         upgrade_step(repl);
+        admission_step(repl);
         propose_step(repl);
         view_step(repl); /* a request may read the view directly after its barrier */
         reads_step(repl);
@@ -260,7 +261,8 @@ void core_on_message(void *arg, struct raft_message *message)
         begin_adopt_cluster(repl, message->server_id);
     }
     if (!repl->running || repl->closed || atomic_load(&repl->stopping) ||
-        !vetting_message(repl, message) || !upgrade_admits(repl, message)) {
+        !admission_accepts(repl, message) || !vetting_message(repl, message) ||
+        !upgrade_admits(repl, message)) {
         wire_message_free(message);
     } else if (message->type == RAFT_IO_INSTALL_SNAPSHOT) {
         install_message(repl, message);

@@ -42,6 +42,8 @@ static void install_deliver(struct repl *repl)
     s->busy = false;
     repl->guard.fetching = false;
     m.server_address = s->address;
+    admission_on_transfer(repl, m.server_id, m.install_snapshot.last_index,
+                          m.install_snapshot.last_term);
     io_deliver(&repl->io, &m);
 }
 
@@ -156,6 +158,8 @@ static void install_place(struct repl *repl)
     struct errmsg e;
     assert(s->message.install_snapshot.conf.n <= SNAPSHOT_SERVERS_MAX); /* by the decoder */
     install_make_meta(&s->message.install_snapshot, servers, &meta);
+    admission_on_transfer(repl, s->message.server_id, s->fetch.raft_index, s->fetch.raft_term);
+    admission_on_transfer(repl, s->message.server_id, meta.index, meta.term);
     if (installing_note(repl->io.ops, repl->dir, &meta, &e) != 0) {
         log_fatal("raft", "Cannot record the state transfer on disk, exiting: error=\"%s\"",
                   e.text);
@@ -171,6 +175,9 @@ static void install_end_fetch(struct repl *repl)
     struct install *s = &repl->install;
     s->fetching = false;
     int status = s->fetch.status;
+    if (status == 0 && admission_excludes(repl, s->message.server_id)) {
+        status = err_set(&s->fetch.why, E_DENIED, "the sender has a different history");
+    }
     if (status == 0) {
         install_place(repl);
     } else {

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/log/log.h"
 #include "raft/log/logstore.h"
@@ -29,6 +30,13 @@ void installing_clear(const struct file_ops *ops, const char *dir)
     if (n > 0 && (size_t)n < sizeof path) {
         (void)ops->unlink(path);
     }
+}
+
+bool installing_is_noted(const char *dir)
+{
+    char path[4096];
+    int n = snprintf(path, sizeof path, "%s/%s", dir, NOTE_NAME);
+    return n > 0 && (size_t)n < sizeof path && access(path, F_OK) == 0;
 }
 
 static int skip(void *arg, uint64_t index, uint64_t term, uint16_t type, struct slice payload)

@@ -26,5 +26,7 @@ int installing_finish(const struct file_ops *ops,
                       uint64_t applied,
                       bool *behind,
                       struct errmsg *e);
+/* Returns true if the note exists. The store may then be ahead of the log. */
+bool installing_is_noted(const char *dir);
 
 #endif

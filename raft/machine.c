@@ -80,6 +80,7 @@ static int on_fsm_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], uns
         raft_free(token);
         return RAFT_BUSY;
     }
+    machine->options.on_snapshot(machine->options.arg);
     snapshot_token_encode(token, &machine->last_command);
     (*bufs)[0] = (struct raft_buffer){token, SNAPSHOT_TOKEN};
     *n_bufs = 1;

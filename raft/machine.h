@@ -36,6 +36,7 @@ struct machine {
          * the log, wait for up to MACHINE_PATIENCE times as much log. The state is made durable
          * meanwhile by reclaim.h. */
         bool (*sending)(void *arg);
+        void (*on_snapshot)(void *arg); /* the log is about to be trimmed */
         void *arg;
     } options;
     struct snapshot_token last_command; /* the newest one in the ring */

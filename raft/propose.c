@@ -223,8 +223,8 @@ static void on_hash_proposed(struct reg_reply *reply)
     propose->hash_busy = false;
 }
 
-/* Now and then the leader writes the hash of its state into the log. A server whose own state has a
- * different hash finds out by that, and stops. */
+/* Now and then the leader writes the hash of its state into the log. Servers of releases before
+ * FEATURE_ADMISSION compare their states only in this way. */
 static void propose_hash(struct repl *repl)
 {
     struct propose *propose = &repl->propose;
@@ -316,7 +316,8 @@ static void propose_as_leader(struct repl *repl)
     struct propose *propose = &repl->propose;
     bool leaving = atomic_load(&repl->members.handover) == HANDOVER_WANTED ||
                    repl->members.draining || repl->members.transferring;
-    if (propose->flight.busy || !repl->guard.ready || leaving || fsm_full(&repl->machine.fsm)) {
+    if (propose->flight.busy || !repl->guard.ready || leaving || fsm_full(&repl->machine.fsm) ||
+        repl->admission.overruled_since_ms != 0) {
         return;
     }
     /* After a restart, the store has the cluster feature version only when it has applied the log.

@@ -190,6 +190,12 @@ static void reads_track_filled(struct repl *repl)
     struct reads *reads = &repl->reads;
     uint64_t leader = core_leader(repl);
     const struct peer *peer = leader == 0 ? NULL : peers_find(repl->peers, leader);
+    const struct admission *admission = &repl->admission;
+    if (admission->overruled_since_ms != 0 ||
+        (admission->has_conflict && admission->quorum_ms == 0)) {
+        atomic_store_explicit(&reads->filled, false, memory_order_release);
+        return;
+    }
     if (atomic_load_explicit(&reads->filled, memory_order_relaxed)) {
         return;
     }

@@ -21,6 +21,7 @@
 #include "base/log/metrics.h"
 #include "base/thread.h"
 #include "base/version.h"
+#include "raft/admission/files.h"
 #include "raft/installing.h"
 #include "raft/membership/identity.h"
 #include "registry/disk/disk.h"
@@ -93,12 +94,14 @@ static int repl_start_peers(struct repl *repl, struct errmsg *e)
                .changed = core_on_peers_changed,
                .died = core_on_peer_died,
                .stream = core_on_stream,
-               .agent = repl_on_agent},
+               .agent = repl_on_agent,
+               .put_report = admission_put_report,
+               .report = admission_on_report},
         .arg = repl,
     };
     int rc = peers_start(&repl->peers, &po, e);
     if (rc == 0) {
-        repl->io.transport = peers_transport(repl->peers);
+        repl->io.transport = &repl->admission.transport;
     }
     return rc;
 }
@@ -164,6 +167,7 @@ static int repl_init_raft(struct repl *repl, struct errmsg *e)
         .trailing_bytes = repl->options.trailing_bytes,
         .claim = propose_claim,
         .sending = install_sending,
+        .on_snapshot = admission_on_snapshot,
         .arg = repl,
     };
     machine_init(&repl->machine, &mo);
@@ -343,6 +347,7 @@ static void repl_free(struct repl *repl)
     reads_fini(repl);
     calls_fini(repl);
     members_fini(repl);
+    admission_fini(repl);
     pthread_mutex_destroy(&repl->lock);
     pthread_cond_destroy(&repl->changed);
     if (repl->lock_fd >= 0) {
@@ -436,6 +441,7 @@ static int repl_open_files(struct repl *repl, uint64_t applied, struct errmsg *e
     };
     bool behind = false;
     int rc = repl_open_dir(repl, e);
+    rc = rc != 0 ? rc : diverged_file_check(repl->dir, e);
     if (rc != 0) {
         return rc;
     }
@@ -461,6 +467,7 @@ static int repl_replay(struct repl *repl, uint64_t *applied, struct errmsg *e)
         return rc;
     }
     replay_shown(repl);
+    admission_init(repl);
     reg_applied(options->store, applied, &term);
     return options->on_replayed == NULL ? 0 : options->on_replayed(options->on_replayed_arg, e);
 }

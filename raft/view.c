@@ -155,6 +155,8 @@ static void view_fill_server(struct repl *repl,
             atomic_load(&repl->members.leaving) ? REG_SERVER_LEAVING : REG_SERVER_ALIVE;
         server->unavailable = repl->ping.unavailable;
         server->finalize_wait_s = upgrade_wait_s(repl);
+        server->has_report = true;
+        server->required_version = repl->upgrade.recorded;
     } else if (peer != NULL) {
         if (peer->has_hello) {
             view_fill_hello(server, &peer->hello);
@@ -162,8 +164,13 @@ static void view_fill_server(struct repl *repl,
         if (peer->address[0] != '\0') {
             view_copy_text(server->address, sizeof server->address, peer->address);
         }
-        server->status =
-            peer->state == PEER_UNKNOWN ? REG_SERVER_FAILED : (enum reg_server_status)peer->state;
+        const bool is_excluded = peer->state == PEER_ALIVE && admission_excludes(repl, member->id);
+        const struct peer_report *report = admission_report(repl, peer);
+        server->status = peer->state == PEER_UNKNOWN || is_excluded
+                             ? REG_SERVER_FAILED
+                             : (enum reg_server_status)peer->state;
+        server->has_report = report != NULL;
+        server->required_version = report != NULL ? report->required_version : 0;
         server->idle = peer->status.idle || peer->status.pristine;
         server->disk_low = peer->has_status && peer->status.disk_low;
         server->last_contact_ms =
@@ -256,6 +263,7 @@ void view_rebuild(struct repl *repl)
                                                 .serves = repl->members.serves});
     disk_judge(view);
     certificates_judge(repl, view);
+    divergence_judge(repl, view);
     upgrade_judge(view);
     pthread_mutex_lock(&repl->lock);
     repl->view = *view;
@@ -279,11 +287,13 @@ static unsigned view_list_waiting(const struct repl *repl, struct waiting_server
     unsigned n = 0;
     const struct peer *peer;
     while (n < PEERS_MAX && (peer = peers_at(repl->peers, n)) != NULL) {
+        const bool is_excluded =
+            peer->state == PEER_ALIVE && admission_excludes(repl, peer->raft_id);
         out[n++] = (struct waiting_server){
             .name = peer->hello.name,
             .address = peer->address,
-            .why = peer->why,
-            .alive = peer->state == PEER_ALIVE,
+            .why = is_excluded ? "it has a different history" : peer->why,
+            .alive = peer->state == PEER_ALIVE && !is_excluded,
             .voter = view_is_voter(repl, peer->raft_id),
             .member = peer->has_hello && !identity_is_none(peer->hello.cluster),
             .expect = peer->hello.expect,
@@ -307,7 +317,10 @@ void view_tell_waiting(struct repl *repl)
     repl->waiting_ms = now + WAITING_MS;
     struct waiting_server servers[PEERS_MAX];
     uint64_t voters[FOLLOWERS_MAX];
+    const struct refusal *refusal = peers_refusal(repl->peers);
     const struct waiting waiting = {.has_log = repl->running,
+                                    .refused_by = refusal != NULL ? refusal->address : NULL,
+                                    .refusal = refusal != NULL ? refusal->cause : NULL,
                                     .voter = view_is_voter(repl, repl->options.id),
                                     .n_voters = core_voters(repl, voters),
                                     .name = repl->self.name,

@@ -62,6 +62,8 @@ struct reg_server {
     uint8_t feature_version; /* the highest that it supports; 0: unknown */
     /* The time until it permits an automatic finalization, or REG_FINALIZE_NEVER. */
     uint32_t finalize_wait_s;
+    bool has_report;          /* @required_version is known */
+    uint8_t required_version; /* releases with a lower feature version cannot open its data */
 };
 
 struct reg_cluster_view {

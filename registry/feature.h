@@ -8,7 +8,7 @@
  *
  * The values are stored in the log, so they never change. To add a feature, give it the next
  * version, raise FEATURE_VERSION, and describe it in api/operator/operator_upgrade.c and
- * docs/guides/upgrades.md. */
+ * docs/reference/feature-versions.md. */
 #ifndef REGISTRY_FEATURE_H_
 #define REGISTRY_FEATURE_H_
 
@@ -96,6 +96,7 @@ enum {
     FEATURE_REGISTRATION_INDEX = 14,  /* a registration cancels an automatic deregistration */
     FEATURE_CHECK_FOLLOWS_NAME = 14,  /* checks follow the name and tags of their instance */
     FEATURE_MAINTENANCE_PERIODS = 14, /* an instance or node has several maintenance periods */
+    FEATURE_ADMISSION = 14,           /* servers compare their histories (raft/admission/) */
 
     FEATURE_VERSION = 14 /* of this program: the highest value above */
 };

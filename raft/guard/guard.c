@@ -374,6 +374,16 @@ static void on_append(struct raft_io_append *req, int status)
     guard_step(g);
 }
 
+/* Writes the ID of this leader's term into a barrier (raft/admission/lineage.h). libraft ignores
+ * the contents, and sends them from the same buffer afterwards. */
+static void guard_identify_term(struct guard *g, const struct raft_entry *entry)
+{
+    unsigned char *bytes = entry->buf.base;
+    for (size_t i = 0; entry->type == RAFT_BARRIER && i < entry->buf.len; i++) {
+        bytes[i] = (unsigned char)g->low->random(g->low, 0, UINT8_MAX + 1);
+    }
+}
+
 static int guard_append(struct raft_io *io,
                         struct raft_io_append *req,
                         const struct raft_entry entries[],
@@ -388,6 +398,9 @@ static int guard_append(struct raft_io *io,
     bool follower = raft_state(g->raft) == RAFT_FOLLOWER;
     if (follower && g->in_recv) {
         guard_accept_message(g);
+    }
+    if (raft_state(g->raft) == RAFT_LEADER && n > 0) {
+        guard_identify_term(g, &entries[0]);
     }
     req->cb = cb;
     *a = (struct guard_append){.upper = req, .guard = g, .follower = follower};

@@ -5,7 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/buf.h"
 #include "base/err.h"
+#include "raft/log/compat.h"
 
 void entrymap_init(struct entrymap *m, uint64_t first)
 {
@@ -57,7 +59,7 @@ static int add_term(struct entrymap *m, uint64_t term)
         m->terms = terms;
         m->cap_terms = cap;
     }
-    m->terms[m->n_terms++] = (struct entrymap_term){m->next, term};
+    m->terms[m->n_terms++] = (struct entrymap_term){m->next, term, TERM_ID_UNKNOWN};
     return 0;
 }
 
@@ -75,6 +77,17 @@ int entrymap_add(struct entrymap *m, uint64_t term, uint64_t size)
     *slot(m, m->next - 1) = (uint32_t)size;
     m->bytes += size;
     return 0;
+}
+
+void entrymap_identify(struct entrymap *m, unsigned type, struct slice payload)
+{
+    struct entrymap_term *last = &m->terms[m->n_terms - 1];
+    if (last->first != m->next - 1) {
+        return;
+    }
+    struct rd in = rd_of(payload);
+    const uint64_t id = type == RAFT_BARRIER ? rd_u64(&in) : 0;
+    last->id = type == RAFT_CHANGE ? TERM_ID_CONFIGURATION : id > TERM_ID_NONE ? id : TERM_ID_NONE;
 }
 
 /* Those from @first to before @next go. */

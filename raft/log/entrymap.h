@@ -3,28 +3,39 @@
  * Needed to steer snapshots by bytes and to tell the term of an entry that is applied; the library
  * shows neither in a way that lasts between its versions. Pure; core thread only.
  *
- * Bounded by the log itself: 4 bytes an entry, 16 bytes a change of term. */
+ * Bounded by the log itself: 4 bytes an entry, 24 bytes a change of term. */
 #ifndef RAFT_LOG_ENTRYMAP_H_
 #define RAFT_LOG_ENTRYMAP_H_
 
 #include <stddef.h>
 #include <stdint.h>
 
+#include "base/slice.h"
+
+/* The ID of a term comes from its first entry (raft/admission/lineage.h). Higher values than these
+ * are the random contents of a barrier. */
+enum {
+    TERM_ID_UNKNOWN,       /* the entry is no longer in the log */
+    TERM_ID_CONFIGURATION, /* the bootstrap or a forced recovery; the term has no leader */
+    TERM_ID_NONE           /* a leader of an earlier release */
+};
+
 struct entrymap_term {
     uint64_t first;
     uint64_t term;
+    uint64_t id;
 };
 
 struct entrymap {
     uint64_t first; /* index of the oldest entry known */
     uint64_t next;
     uint64_t bytes; /* of all that are known */
+    struct entrymap_term *terms;
+    size_t n_terms;
     /* Private: sizes is a ring of cap (a power of two) numbers, that of `first` at head. */
     uint32_t *sizes;
     size_t cap;
     size_t head;
-    struct entrymap_term *terms;
-    size_t n_terms;
     size_t cap_terms;
 };
 
@@ -34,6 +45,8 @@ void entrymap_fini(struct entrymap *m);
 
 /* The entry m->next. Returns 0 or E_NOMEM. */
 int entrymap_add(struct entrymap *m, uint64_t term, uint64_t size);
+/* Sets the ID of the last term if the entry that was just added, of libraft's @type, starts it. */
+void entrymap_identify(struct entrymap *m, unsigned type, struct slice payload);
 /* Forget @index and what follows. */
 void entrymap_truncate(struct entrymap *m, uint64_t index);
 /* Forget what is before @first. */

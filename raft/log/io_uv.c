@@ -47,6 +47,7 @@ static int io_keep_entry(struct io *io, uint64_t term, uint16_t type, struct sli
         raft_free(copy);
         return E_NOMEM;
     }
+    entrymap_identify(&io->entries, type, payload);
     if (payload.len > 0) {
         memcpy(copy, payload.p, payload.len);
     }
@@ -395,6 +396,7 @@ static int io_append(struct raft_io *raft,
         if (entrymap_add(&io->entries, en->term, record_size(en->buf.len)) != 0) {
             (void)io_must(NULL);
         }
+        entrymap_identify(&io->entries, en->type, slice_of(en->buf.base, en->buf.len));
     }
     req->cb = cb;
     append->req = req;

@@ -177,13 +177,17 @@ static bool begin_has_waited(struct repl *repl, enum peers_outcome worst, uint64
     return since != 0 && core_now_ms(repl) >= since + wait_ms;
 }
 
-/* Returns whether a server with bootstrap_expect 1 may assume that there is no cluster to join. An
- * address that does not respond may belong to a stopped server with data, so a strict server waits
- * for it without a limit. */
+/* Returns whether the join addresses have had time to reveal an existing cluster. Several servers
+ * ask each address once. A single server waits, because an address that does not respond may belong
+ * to a stopped server with data. A strict server waits without a limit. */
 static bool begin_has_asked(struct repl *repl, const struct forming *forming)
 {
-    if (repl->options.expect != 1 ||
-        begin_has_waited(repl, PEERS_RESPONDED, forming->n > 1 ? 0 : ALONE_MS)) {
+    if (repl->options.expect != 1) {
+        uint64_t *found_ms = &repl->members.found_ms;
+        *found_ms = forming->n == 0 ? 0 : *found_ms != 0 ? *found_ms : core_now_ms(repl);
+        return *found_ms != 0 && peers_asked_since(repl->peers, *found_ms);
+    }
+    if (begin_has_waited(repl, PEERS_RESPONDED, forming->n > 1 ? 0 : ALONE_MS)) {
         return true;
     }
     return !repl->options.strict && (begin_has_waited(repl, PEERS_ABSENT, ABSENT_MS) ||
@@ -221,7 +225,7 @@ void begin_form_cluster(struct repl *repl)
     struct raft_configuration conf;
     uint8_t cluster[WIRE_CLUSTER_ID];
     begin_decide(repl, &forming);
-    if (!begin_has_asked(repl, &forming)) {
+    if (!begin_has_asked(repl, &forming) || peers_refusal(repl->peers) != NULL) {
         forming = (struct forming){0};
     }
     repl->members.proposal = forming.proposal;

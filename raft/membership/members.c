@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "registry/feature.h"
 #include "registry/operator/autopilot.h"
 
 /* RULES_MS is well below the second for which `ready -settled` waits before its final request. */
@@ -138,10 +139,15 @@ static enum steward_role members_role_of(int role)
                                   : STEWARD_SPARE;
 }
 
-static void members_fill_peer(struct steward_server *server, const struct peer *peer, uint64_t now)
+static void members_fill_peer(const struct repl *repl,
+                              struct steward_server *server,
+                              const struct peer *peer)
 {
-    server->known = peer->has_hello;
-    server->alive = peer->state == PEER_ALIVE && peer->has_status;
+    const uint64_t now = core_now_ms(repl);
+    server->known = peer->has_hello &&
+                    (peer->hello.rules < FEATURE_ADMISSION || admission_report(repl, peer) != NULL);
+    server->alive =
+        peer->state == PEER_ALIVE && peer->has_status && !admission_excludes(repl, peer->raft_id);
     server->left = peer->state == PEER_LEFT || peer->state == PEER_LEAVING;
     server->stopping = peer->has_status && peer->status.stopping;
     server->departs = peer->status.departs;
@@ -175,7 +181,7 @@ unsigned members_list(struct repl *repl, struct steward_server out[FORMING_SERVE
             server->term = repl->raft.current_term;
             server->state_since_ms = repl->members.leading_since_ms;
         } else if (peer != NULL) {
-            members_fill_peer(server, peer, core_now_ms(repl));
+            members_fill_peer(repl, server, peer);
         } else {
             server->state_since_ms = repl->members.leading_since_ms;
         }
@@ -193,7 +199,7 @@ unsigned members_list(struct repl *repl, struct steward_server out[FORMING_SERVE
             out[n] = (struct steward_server){.id = peer->raft_id,
                                              .role = STEWARD_ABSENT,
                                              .dismissed = members_is_dismissed(repl, peer)};
-            members_fill_peer(&out[n], peer, core_now_ms(repl));
+            members_fill_peer(repl, &out[n], peer);
             for (unsigned k = 0; out[n].alive && repl->running && k < conf->n && k < n; k++) {
                 out[k].replaced |= strcmp(conf->servers[k].address, peer->address) == 0;
             }

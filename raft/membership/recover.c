@@ -1,9 +1,9 @@
 /* First the term, then the entry: a crash between the two leaves a server that voted for nobody in
  * a term that nobody else has seen, which is harmless.
  *
- * The new term. Alone, one more than all that was seen will do. With other survivors it must not
- * happen that two of them write an entry of the same index and term behind logs that differ: to
- * Raft the logs would be equal up to there. So it is
+ * The new term must be one that the lost servers have never used. Also, two survivors must not
+ * write an entry of the same index and term after logs that differ, because Raft would consider
+ * those logs equal. So the term is
  *
  *     (epoch + 1) << 32 | low half of the last term
  *
@@ -18,6 +18,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft/admission/files.h"
+#include "raft/installing.h"
 #include "raft/log/compat.h"
 #include "raft/log/logstore.h"
 #include "raft/log/votefile.h"
@@ -113,6 +115,7 @@ static int open_files(struct files *f,
         return rc;
     }
     s->term = f->vote.now.term;
+    s->is_diverged = diverged_file_check(dir, NULL) != 0;
     if (state.has_snapshot) {
         keep_snapshot(s, &state.snapshot);
     }
@@ -187,16 +190,16 @@ static int encode(const struct recover_server *servers, unsigned n, struct raft_
     return rc == 0 ? 0 : E_NOMEM; /* what else can be wrong was checked */
 }
 
-static uint64_t new_term(const struct recover_state *s, unsigned n)
+uint64_t recover_term(uint64_t current_term, uint64_t last_term)
 {
-    uint64_t high = s->term > s->last_term ? s->term : s->last_term;
-    return n == 1 ? high + 1 : ((high >> 32) + 1) << 32 | (s->last_term & UINT32_MAX);
+    const uint64_t highest = current_term > last_term ? current_term : last_term;
+    return (lineage_epoch(highest) + 1) << 32 | (last_term & UINT32_MAX);
 }
 
 static int append(struct files *f, uint64_t term, const struct raft_buffer *buf, struct errmsg *e)
 {
     const struct segment_entry en = {term, RAFT_CHANGE, (uint32_t)buf->len, buf->base};
-    int rc = votefile_set(&f->vote, term, 0, e);
+    int rc = votefile_set(&f->vote, term + RECOVER_TERM_GAP, 0, e);
     rc = rc == 0 ? logstore_append(f->log, &en, 1, e) : rc;
     return rc == 0 ? logstore_sync(f->log, e) : rc;
 }
@@ -210,6 +213,12 @@ int recover_apply(const char *dir,
 {
     struct files f = {.log = NULL};
     struct raft_buffer buf;
+    if (installing_is_noted(dir)) { /* the store would skip the new entries as applied */
+        return err_set(e, E_BUSY,
+                       "this server stopped during a state transfer, so its log may be incomplete. "
+                       "Recover another survivor. If there is none, start this server, run "
+                       "`rollcall snapshot save -stale`, and restore that into a new cluster");
+    }
     int rc = check(id, servers, n, e);
     rc = rc == 0 ? open_files(&f, dir, id, now, e) : rc;
     if (rc != 0) {
@@ -219,10 +228,13 @@ int recover_apply(const char *dir,
     if (rc != 0) {
         (void)err_set(e, rc, "%s", err_text(rc));
     } else {
-        rc = append(&f, new_term(now, n), &buf, e);
+        rc = append(&f, recover_term(now->term, now->last_term), &buf, e);
         raft_free(buf.base);
     }
     close_files(&f);
+    if (rc == 0) {
+        diverged_file_remove(dir); /* the operator has chosen this history */
+    }
     return rc == 0 ? recover_look(dir, id, now, e) : rc;
 }
 
@@ -238,5 +250,5 @@ bool recover_is_done(const struct recover_state *state,
                     strcmp(s->address, servers[i].address) == 0;
         }
     }
-    return same == n && state->n_servers == n;
+    return same == n && state->n_servers == n && !state->is_diverged;
 }

@@ -20,6 +20,9 @@
 #include "base/err.h"
 
 enum { RECOVER_SERVERS_MAX = 64, RECOVER_ADDRESS = 128 };
+/* The current term exceeds that of the new entry by this much, so that no election among the
+ * survivors uses the term of another survivor's entry. */
+enum { RECOVER_TERM_GAP = 65536 };
 
 struct recover_server {
     uint64_t id;
@@ -34,6 +37,7 @@ struct recover_state {
     uint64_t term; /* the vote's, which may be above last_term */
     uint64_t snapshot_index;
     uint64_t configuration_index; /* of the newest configuration, committed or not */
+    bool is_diverged;             /* it has the marker of raft/admission/files.h */
     unsigned n_servers;
     struct recover_server servers[RECOVER_SERVERS_MAX];
 };
@@ -54,7 +58,10 @@ int recover_apply(const char *dir,
                   struct recover_state *now,
                   struct errmsg *e);
 
-/* Is this the configuration that @state ends with already? */
+/* Returns the term of the entry that recover_apply() appends. Pure. */
+uint64_t recover_term(uint64_t current_term, uint64_t last_term);
+
+/* Is this the configuration that @state ends with already? Never for a diverged server. */
 bool recover_is_done(const struct recover_state *state,
                      const struct recover_server *servers,
                      unsigned n);

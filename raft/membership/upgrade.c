@@ -255,11 +255,12 @@ static void upgrade_step_delay(struct repl *repl)
 static void upgrade_log(struct upgrade *upgrade, uint8_t active)
 {
     if (feature_upgrade_is_pending(active) && upgrade->recorded < FEATURE_VERSION) {
-        log_info("raft",
-                 "The upgrade is not finalized, so a rollback is possible and new features are "
-                 "off. See `rollcall operator upgrade status`: active_version=%u "
-                 "supported_version=%u",
-                 active, FEATURE_VERSION);
+        log_info(
+            "raft",
+            "The upgrade is not finalized, so new features are off. `rollcall operator upgrade "
+            "status` shows whether a rollback is possible: active_version=%u "
+            "supported_version=%u",
+            active, FEATURE_VERSION);
     } else if (active == FEATURE_VERSION && feature_upgrade_is_pending(upgrade->logged)) {
         log_info("raft", "The upgrade is finalized: active_version=%u", active);
     }

@@ -162,6 +162,13 @@ void waiting_tell(struct buf *out, const struct waiting *w)
                     " to add this server\" hint=\"check that the cluster has a leader (rollcall "
                     "operator raft list-peers); to bootstrap a new cluster instead, stop its "
                     "servers and restart this server\"");
+    } else if (w->refused_by != NULL) {
+        buf_printf(out,
+                   " waiting_for=\"%s to accept this server, because it may belong to an existing "
+                   "cluster: %s\" hint=\"give all servers the same encrypt key, CA and release; to "
+                   "bootstrap a separate cluster, remove that address from retry_join and "
+                   "restart\"",
+                   w->refused_by, w->refusal);
     } else if (w->expect > 1 && count(w, shares_name) > 0) {
         buf_add_str(out, " waiting_for=\"unique node names; another server has the same name as ");
         put_servers(out, w, shares_name, false);

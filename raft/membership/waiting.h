@@ -28,6 +28,8 @@ struct waiting {
     uint32_t expect;
     const struct waiting_server *servers;
     unsigned n;
+    const char *refused_by; /* a join address that has refused this server, or NULL */
+    const char *refusal;    /* the cause */
 };
 
 /* Append `peers="..." waiting_for="..." hint="..."`. */

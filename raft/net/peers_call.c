@@ -42,7 +42,8 @@ static void transport_send(struct repl_transport *t,
     s->done = done;
     s->arg = arg;
     struct row *r = row_find(p, m->server_id);
-    if (r != NULL && r->pub.connected && send_message(r->out, m) == 0) {
+    if (r != NULL && r->pub.connected && peers_send_report(r->out) &&
+        send_message(r->out, m) == 0) {
         s->end = r->out->link.queued;
         list_push(&r->out->sends, &s->later.node);
     } else {
@@ -132,7 +133,7 @@ void peers_call(struct peers *p,
                           .done = done,
                           .arg = arg};
     struct row *r = row_find(p, raft_id);
-    struct conn *c = r != NULL && r->pub.connected ? r->out : NULL;
+    struct conn *c = r != NULL && r->pub.connected && peers_send_report(r->out) ? r->out : NULL;
     call->begin = c != NULL ? c->link.queued : 0;
     if (p->closing) {
         call_end(p, call, E_CANCELED);

@@ -43,6 +43,7 @@ static void on_asked(void *arg, int status, const char *text)
 static void census_ask_address(struct peers *p, const char *address)
 {
     p->census.asked++;
+    refusal_renew(&p->census, address);
     peers_join(p, address, on_asked, p);
 }
 
@@ -86,6 +87,7 @@ static void on_census_resolved(uv_getaddrinfo_t *req, int status, struct addrinf
         struct address a;
         int rc = address_parse(p, census->names[census->next++], &a);
         if (status != 0 || rc != 0 || all == NULL) {
+            refusal_renew_all(census);
             census_note(census, status == UV_EAI_NONAME ? PEERS_ABSENT : PEERS_UNREACHABLE);
         } else {
             census_ask(p, all, a.port);
@@ -104,6 +106,8 @@ static void census_end_round(struct census *census)
     for (unsigned i = census->worst; i < PEERS_OCCUPIED; i++) {
         census->since_ms[i] = census->since_ms[i] == 0 ? now_ms : census->since_ms[i];
     }
+    census->round++;
+    census->completed_ms = census->began_ms;
     census->next = 0;
     census->sources_asked = false;
     census->worst = PEERS_RESPONDED;
@@ -121,6 +125,7 @@ static void census_go_on(struct peers *p)
     }
     if (!census->sources_asked) {
         census->sources_asked = true;
+        census->began_ms = clock_mono_ms();
         sources_ask(p, census_ask_address);
         if (census->asked > 0) {
             return;
@@ -156,4 +161,13 @@ uint64_t peers_asked_all(struct peers *p, enum peers_outcome worst)
         census_go_on(p);
     }
     return census->since_ms[worst];
+}
+
+bool peers_asked_since(struct peers *p, uint64_t since_ms)
+{
+    assert(owner_is_here(&p->owner));
+    if (p->census.completed_ms < since_ms || clock_mono_ms() >= p->census.due_ms) {
+        census_go_on(p);
+    }
+    return p->census.completed_ms >= since_ms;
 }

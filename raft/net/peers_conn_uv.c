@@ -76,6 +76,13 @@ void peers_conn_failed(struct conn *c, int status, const char *text)
     if (r != NULL && !list_empty(&r->joins) && outgoing && c->state != CONN_DIALING && !was_open) {
         census_note(&p->census, PEERS_OCCUPIED);
     }
+    const bool is_tls_error = status == E_PROTO && c->link.why.text[0] != '\0';
+    if (r != NULL && outgoing && c->is_unrelated) {
+        refusal_remove(&p->census, c->target);
+    } else if (r != NULL && outgoing && !was_open && sys == 0 &&
+               (status == E_DENIED || is_tls_error)) {
+        refusal_add(&p->census, c->target, text);
+    }
     peers_conn_close(c);
     if (r != NULL && was_open) {
         log_info("raft", "Connection to a server closed: name=%s address=%s error=\"%s\"",
@@ -151,6 +158,7 @@ int peers_conn_dial(struct peers *p,
         peers_conn_close(c);
         return err_set(e, rc, "dial tcp %s: %s", r->pub.address, why);
     }
+    link_sockaddr_text(to, c->target, sizeof c->target);
     c->row = r;
     r->out = c;
     return 0;
@@ -201,6 +209,10 @@ static int on_open_frame(struct conn *c, enum frame_type type, struct slice payl
             return c->outgoing ? E_PROTO : calls_on_raft(c, payload);
         case FRAME_CALL:
             return c->outgoing ? E_PROTO : calls_on_call(c, payload);
+        case FRAME_REPORT:
+            return c->outgoing               ? E_PROTO
+                   : c->p->on.report == NULL ? 0
+                                             : c->p->on.report(c->p->arg, c->row->pub.raft_id, payload);
         case FRAME_ANSWER:
             return c->outgoing ? calls_on_answer(c, payload) : E_PROTO;
         case FRAME_REFUSED:

@@ -222,6 +222,9 @@ void greet_stranger(struct conn *c, int status)
     log_refusal(c->p, key, from, "", c->link.why.text);
     if (status == E_DENIED && c->link.stream.tls == NULL) {
         greet_refuse(c, WIRE_NO_TLS, "this server accepts only TLS connections (verify_incoming)");
+    } else if (status == E_PROTO && c->link.stream.tls == NULL) {
+        /* The caller's handshake fails on this frame, so it sees a refusal instead of an outage. */
+        greet_refuse(c, WIRE_NO_TLS, "this server has no certificate");
     } else {
         peers_conn_close(c);
     }
@@ -298,6 +301,10 @@ static int accept_hello(struct conn *c, const struct wire_hello *h)
         return 0;
     }
     int why = greet_foreign(p, h, &text);
+    if (why == WIRE_OLD_RELEASE && is_zero(h->cluster) && h->expect > 1) {
+        /* Earlier releases ignore a refusal when they bootstrap, but not a known cluster ID. */
+        (void)greet_send(c, FRAME_WELCOME);
+    }
     if (why != 0) {
         refuse_logged(c, h, (enum wire_refusal)why, text.text);
         return 0;
@@ -463,6 +470,7 @@ int greet_on_welcome(struct conn *c, struct slice payload)
     if ((!c->proven && trust_asks(&p->trust, false)) || !trust_is_sufficient(&p->trust, &c->talk)) {
         return turn_away(c, trust_mismatch(&p->trust, &c->talk, true));
     }
+    refusal_remove(&p->census, c->target);
     if (is_ourselves(p, &h)) {
         char at[WIRE_ADDRESS];
         link_remote_text(&c->link, at, sizeof at);
@@ -486,6 +494,7 @@ int greet_on_welcome(struct conn *c, struct slice payload)
     peers_conn_open_as(c, r);
     (void)row_introduced(p, r, &h, clock_mono_ms()); /* we have just reached it where it is */
     compare(p, &h);
+    refusal_remove(&p->census, r->pub.address); /* a connected server is not asked there again */
     dial_done(p, r);
     peers_send_status(p, c);
     return 0;
@@ -507,6 +516,7 @@ int greet_on_refused(struct conn *c, struct slice payload)
         log_refusal(c->p, c->row->pub.address, c->row->pub.address, c->row->pub.hello.name,
                     text.text);
     }
+    c->is_unrelated = why == WIRE_OTHER_DATACENTER || why == WIRE_SOLE;
     peers_conn_failed(c, why == WIRE_BUSY ? E_BUSY : E_DENIED, text.text);
     return 0;
 }

@@ -32,6 +32,7 @@ enum {
     PEERS_NAME_ADDRESSES = 16, /* of one name are looked at */
     PEERS_REFUSING_MS = 1000,  /* for the other side to read why */
     PEERS_STOOD_MS = 1000,     /* a connection that stood so long was a good one */
+    PEERS_REFUSALS_MAX = 16,
     PEERS_LOGGED = 64,         /* addresses that were logged lately */
     PEERS_LOGGED_MS = 60 * 1000,
     PEERS_TOLD_MAX = 64 /* differences that are told in that time */
@@ -83,10 +84,13 @@ struct conn {
     struct list node; /* in peers.conns */
     enum conn_state state;
     bool outgoing;
+    bool has_reported;    /* outgoing: the current report is sent */
+    bool is_unrelated;    /* outgoing: a server of another datacenter, or with -dev, refused it */
     bool reopen;          /* resume reading is under way */
     struct row *row;      /* whom it belongs to; NULL: nobody yet, or no longer */
     uint64_t deadline_ms; /* while it is neither open nor closed */
     uint64_t opened_ms;
+    char target[WIRE_ADDRESS]; /* outgoing: the IP address and port */
     struct wire_hello hello;  /* incoming: what it said */
     struct keyring_talk talk; /* about the join secret */
     bool proven;              /* the other side knows it */
@@ -128,6 +132,10 @@ struct census {
     enum peers_outcome worst;          /* in this round so far */
     uint64_t since_ms[PEERS_OCCUPIED]; /* the results of peers_asked_all() */
     uint64_t due_ms;                   /* when the next round begins */
+    uint64_t round;                    /* the number of completed rounds */
+    uint64_t began_ms;                 /* the start of this round */
+    uint64_t completed_ms;             /* the start of the last completed round */
+    struct refusal refusals[PEERS_REFUSALS_MAX];
     uv_getaddrinfo_t req;
 };
 
@@ -190,12 +198,14 @@ void peers_changed(struct peers *p);
 /* A handle or look-up is closed; when it was the last one of a closing @p, that is freed. */
 void peers_released(struct peers *p);
 /* May something of @kind about @address be logged (each once a minute)? */
-enum { PEERS_LOG_REFUSAL, PEERS_LOG_DIAL, PEERS_LOG_BUSY, PEERS_LOG_SETTING };
+enum { PEERS_LOG_REFUSAL, PEERS_LOG_DIAL, PEERS_LOG_BUSY, PEERS_LOG_SETTING, PEERS_LOG_DIVERGED };
 bool peers_may_log(struct peers *p, unsigned kind, const char *address, uint64_t now_ms);
 /* @memory; ends the process when it is NULL: for what cannot fail by contract. */
 void *peers_must(void *memory);
 /* Send our status on @c alone. */
 void peers_send_status(struct peers *p, struct conn *c);
+/* Sends the report on the open connection @c if it is due. Returns false if the queue is full. */
+bool peers_send_report(struct conn *c);
 
 /* ---- peers_address.c ---- */
 
@@ -208,6 +218,15 @@ struct address {
 int address_parse(const struct peers *p, const char *text, struct address *out);
 /* "host:port", "[v6]:port"; false when it does not fit. */
 bool address_text(const char *host, uint16_t port, char out[WIRE_ADDRESS]);
+
+/* ---- peers_refusals.c ---- */
+
+void refusal_add(struct census *census, const char *address, const char *cause);
+/* Notes that @address is still a join address. */
+void refusal_renew(struct census *census, const char *address);
+/* Keeps all refusals after a failed lookup, which shows nothing about the addresses. */
+void refusal_renew_all(struct census *census);
+void refusal_remove(struct census *census, const char *address);
 
 /* ---- peers_table.c ---- */
 

@@ -13,6 +13,7 @@
 #include "base/hash.h"
 #include "base/log/log.h"
 #include "raft/net/peers_parts.h"
+#include "registry/feature.h"
 #include "transport/discovery/entry.h"
 
 enum { STATUS_MS = 250, FAIL_MS = 2000, STALL_MS = 5000, ACCEPTS_MAX = 64 };
@@ -87,7 +88,36 @@ bool peers_may_log(struct peers *p, unsigned kind, const char *address, uint64_t
     return true;
 }
 
+bool peers_may_log_divergence(struct peers *p, const struct peer *peer)
+{
+    return peers_may_log(p, PEERS_LOG_DIVERGED, peer->address, clock_mono_ms());
+}
+
 /* ---- status ---- */
+
+bool peers_send_report(struct conn *c)
+{
+    const struct peers *p = c->p;
+    if (c->has_reported || !c->outgoing || p->on.put_report == NULL ||
+        c->row->pub.hello.rules < FEATURE_ADMISSION) {
+        return true;
+    }
+    size_t at;
+    p->on.put_report(p->arg, link_frame_begin(&c->link, FRAME_REPORT, &at));
+    c->has_reported = link_frame_end(&c->link, at) == 0;
+    return c->has_reported;
+}
+
+void peers_resend_report(struct peers *p)
+{
+    for (struct list *l = p->conns.next; l != &p->conns; l = l->next) {
+        struct conn *c = container_of(l, struct conn, node);
+        c->has_reported = false;
+        if (c->state == CONN_OPEN) {
+            (void)peers_send_report(c); /* the next status tries again */
+        }
+    }
+}
 
 /* What goes out now, as a frame; empty when there is no memory for it. */
 static struct slice status_frame(struct peers *p)
@@ -102,6 +132,7 @@ static struct slice status_frame(struct peers *p)
 
 void peers_send_status(struct peers *p, struct conn *c)
 {
+    (void)peers_send_report(c);
     (void)link_send(&c->link, status_frame(p)); /* the next one will say the same */
 }
 
@@ -111,6 +142,7 @@ static void send_status_to_all(struct peers *p)
     for (struct list *l = p->conns.next; l != &p->conns; l = l->next) {
         struct conn *c = container_of(l, struct conn, node);
         if (c->state == CONN_OPEN) {
+            (void)peers_send_report(c);
             (void)link_send(&c->link, frame); /* a full queue is reported by link_check() */
         }
     }

@@ -91,6 +91,10 @@ struct peers_events {
     /* A client agent has connected. The callee owns @fd, from which nothing was read. If this is
      * NULL, such connections are closed. */
     void (*agent)(void *arg, int fd);
+    /* Appends this server's report, which precedes the messages and calls on each connection. */
+    void (*put_report)(void *arg, struct buf *out);
+    /* Receives a report. An error closes the connection. Tests may leave both functions NULL. */
+    int (*report)(void *arg, uint64_t from, struct slice payload);
 };
 
 struct peers_options {
@@ -147,6 +151,18 @@ enum peers_outcome {
  * or 0 if one has. @worst is not PEERS_OCCUPIED. The addresses are asked in rounds, which calls of
  * this function start. */
 uint64_t peers_asked_all(struct peers *p, enum peers_outcome worst);
+/* Returns true if every join address was asked at or after @since_ms, whatever the outcome.
+ * Otherwise it starts such a round. */
+bool peers_asked_since(struct peers *p, uint64_t since_ms);
+
+struct refusal {
+    char address[WIRE_ADDRESS];
+    char cause[PEER_WHY];
+    uint64_t round; /* private: the last round that asked the address */
+};
+/* Returns a join address that has refused this server and not accepted it since, or NULL. */
+const struct refusal *peers_refusal(const struct peers *p);
+
 /* It has left for good: PEER_LEFT if it is not alive; @prune: out of the table, too. False: no such
  * server, or it is alive. If it is never heard again, that only seemed so: then this counts as soon
  * as it has failed, as servers do not notice a death at the same time. */
@@ -171,6 +187,11 @@ void peers_require_version(struct peers *p, uint8_t version);
 /* What the next statuses say; n_known is filled in here. Sent at once when `leader`, `forming` or a
  * truth value changed. */
 void peers_set_status(struct peers *p, const struct wire_status *s);
+
+/* Sends a new report to all servers, before any further message or call. */
+void peers_resend_report(struct peers *p);
+/* Returns true once a minute for each server. */
+bool peers_may_log_divergence(struct peers *p, const struct peer *peer);
 
 /* The servers known, without ourselves; NULL at the end. */
 const struct peer *peers_at(const struct peers *p, unsigned i);

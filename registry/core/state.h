@@ -109,15 +109,15 @@ struct reg {
     uint64_t purge_index; /* the index of a purge that requests an erasure, or 0 */
 
     /* For other threads. */
-    atomic_uint_fast64_t published;               /* reg_published_index() */
-    atomic_uint_fast64_t published_acls;          /* reg_acl_change_index() */
-    atomic_uint_fast8_t published_version;        /* reg_feature_version() */
-    atomic_bool published_lag;                    /* state_lags() as of the last commit */
-    atomic_uint_fast64_t measured_size;           /* capacity_last_measured() */
-    pthread_mutex_t hash_lock;                    /* protects the next two fields */
-    struct state_mark hash_marks[REG_HASH_MARKS]; /* as of the last commit */
-    uint64_t hash_proposed;                       /* the highest mark proposed or seen in the log */
-    pthread_mutex_t readers_lock;                 /* protects the next two fields */
+    atomic_uint_fast64_t published;          /* reg_published_index() */
+    atomic_uint_fast64_t published_acls;     /* reg_acl_change_index() */
+    atomic_uint_fast8_t published_version;   /* reg_feature_version() */
+    atomic_bool published_lag;               /* state_lags() as of the last commit */
+    atomic_uint_fast64_t measured_size;      /* capacity_last_measured() */
+    pthread_mutex_t hash_lock;               /* protects the next two fields */
+    struct reg_state_marks hashes_published; /* reg_state_marks() */
+    uint64_t hash_proposed;                  /* the highest mark proposed or seen in the log */
+    pthread_mutex_t readers_lock;            /* protects the next two fields */
     struct list readers;
     struct list check_listeners; /* registered.h */
 };

@@ -103,16 +103,21 @@ static void put_command(struct buf *cmd, const struct state_mark *m)
     reg_command_end(cmd, at);
 }
 
-static void compare(const struct state_hash *h, uint64_t raft_index, uint64_t theirs)
+/* A mismatch does not show which server is wrong, so raft/ lets the majority decide. */
+static void compare(struct reg *r, struct state_mark leader)
 {
     for (int i = 0; i < REG_HASH_MARKS; i++) {
-        const struct state_mark *m = &h->marks[i];
-        if (m->raft_index == raft_index && m->hash != 0 && theirs != 0 && m->hash != theirs) {
-            log_fatal("registry",
-                      "The state of this server differs from the leader's, exiting. Delete this "
-                      "server's data directory so that it rejoins the cluster: raft_index=%" PRIu64
-                      " local_hash=%016" PRIx64 " leader_hash=%016" PRIx64,
-                      raft_index, m->hash, theirs);
+        const struct state_mark *m = &r->state.hash.marks[i];
+        if (m->raft_index == leader.raft_index && m->hash != 0 && leader.hash != 0 &&
+            m->hash != leader.hash) {
+            log_warn("registry",
+                     "The state hash differs from the one that the leader recorded: "
+                     "raft_index=%" PRIu64 " local_hash=%016" PRIx64 " leader_hash=%016" PRIx64,
+                     leader.raft_index, m->hash, leader.hash);
+            pthread_mutex_lock(&r->hash_lock);
+            r->hashes_published.mismatch = leader;
+            r->hashes_published.mismatch_after = r->state.raft_index;
+            pthread_mutex_unlock(&r->hash_lock);
         }
     }
 }
@@ -128,10 +133,10 @@ int state_claim_decode(struct slice body, struct state_claim *c)
 
 void apply_state_hash(struct reg *r, const struct state_claim *c, struct reg_result *out)
 {
-    (void)out; /* a difference exits the process */
+    (void)out; /* the result must be equal on all servers */
     struct state_hash *h = &r->state.hash;
     if (c->version == REG_HASH_VERSION) {
-        compare(h, c->mark.raft_index, c->mark.hash);
+        compare(r, c->mark);
     }
     h->checked = c->mark.raft_index > h->checked ? c->mark.raft_index : h->checked;
 }
@@ -139,19 +144,19 @@ void apply_state_hash(struct reg *r, const struct state_claim *c, struct reg_res
 void state_hash_publish(struct reg *r)
 {
     pthread_mutex_lock(&r->hash_lock);
-    memcpy(r->hash_marks, r->state.hash.marks, sizeof r->hash_marks);
+    memcpy(r->hashes_published.marks, r->state.hash.marks, sizeof r->state.hash.marks);
     if (r->state.hash.checked > r->hash_proposed) {
         r->hash_proposed = r->state.hash.checked;
     }
     pthread_mutex_unlock(&r->hash_lock);
 }
 
-void reg_state_hash(struct reg *r, uint64_t *raft_index, uint64_t *hash)
+void reg_state_marks(struct reg *r, struct reg_state_marks *out)
 {
     pthread_mutex_lock(&r->hash_lock);
-    *raft_index = r->hash_marks[REG_HASH_MARKS - 1].raft_index;
-    *hash = r->hash_marks[REG_HASH_MARKS - 1].hash;
+    *out = r->hashes_published;
     pthread_mutex_unlock(&r->hash_lock);
+    out->version = REG_HASH_VERSION;
 }
 
 bool reg_state_hash_due(struct reg *r, struct buf *cmd)
@@ -159,7 +164,7 @@ bool reg_state_hash_due(struct reg *r, struct buf *cmd)
     bool due = false;
     pthread_mutex_lock(&r->hash_lock);
     for (int i = 0; i < REG_HASH_MARKS && !due; i++) {
-        const struct state_mark *m = &r->hash_marks[i];
+        const struct state_mark *m = &r->hashes_published.marks[i];
         due = m->hash != 0 && m->raft_index > r->hash_proposed;
         if (due) {
             put_command(cmd, m);

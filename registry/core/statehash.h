@@ -3,9 +3,8 @@
  *
  * While entries are applied a chain is kept over them and over what they did: type, result, the
  * registry index and every announcement of each command. It begins anew behind each multiple of
- * REG_HASH_EVERY in the Raft index, and its value there is remembered as a mark. The leader
- * proposes its marks; whoever applies one and remembers another ends: a server whose state differs
- * must not answer.
+ * REG_HASH_EVERY in the Raft index, and its value there is remembered as a mark. The servers
+ * compare their marks (raft/membership/divergence.c). The leader also writes its marks to the log.
  *
  * It depends on the entries alone: not on how they are grouped into commits, nor on restarts; it is
  * stored with the state. What commands touch, and reg_watch_key(), is part of it: a change there
@@ -19,13 +18,9 @@
 
 #include "base/buf.h"
 #include "registry/command.h"
+#include "registry/core/store.h"
 
-enum { REG_HASH_VERSION = 7, REG_HASH_MARKS = 4 };
-
-struct state_mark {
-    uint64_t raft_index; /* a multiple of REG_HASH_EVERY: all entries below it; 0: none */
-    uint64_t hash;       /* 0: not known, as the chain did not begin with the window */
-};
+enum { REG_HASH_VERSION = 7 };
 
 struct state_hash {
     uint64_t chain;
@@ -60,9 +55,9 @@ struct state_claim {
     struct state_mark mark;
 };
 int state_claim_decode(struct slice body, struct state_claim *c); /* 0 or E_CORRUPT */
-/* Ends the process when the state is not the proposer's. */
+/* Records a mismatch for reg_state_marks(). */
 void apply_state_hash(struct reg *r, const struct state_claim *c, struct reg_result *out);
-/* Let reg_state_hash() see what was committed. */
+/* Let reg_state_marks() see what was committed. */
 void state_hash_publish(struct reg *r);
 
 #endif

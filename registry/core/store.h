@@ -34,9 +34,22 @@ uint8_t reg_feature_version(const struct reg *r);
 
 enum { REG_HASH_EVERY = 1024 }; /* the log entries that one state hash covers */
 
-/* Gets the newest state hash, and the log entry before which it ends. Both are 0 if there is none
- * yet. Otherwise a @hash of 0 is unknown. */
-void reg_state_hash(struct reg *r, uint64_t *raft_index, uint64_t *hash);
+enum { REG_HASH_MARKS = 4 };
+
+struct state_mark {
+    uint64_t raft_index; /* a multiple of REG_HASH_EVERY, before which the hash ends; 0: none */
+    uint64_t hash;       /* 0: unknown */
+};
+
+struct reg_state_marks {
+    uint8_t version;                         /* hashes of different versions are not comparable */
+    struct state_mark marks[REG_HASH_MARKS]; /* as of the last commit; the newest is last */
+    struct state_mark mismatch; /* the latest hash in the log that differs from this server's */
+    uint64_t mismatch_after;    /* the entry that was applied before it */
+};
+
+/* Gets the latest state hashes. */
+void reg_state_marks(struct reg *r, struct reg_state_marks *out);
 /* Appends a command for the oldest hash that was not proposed yet, which all servers compare with
  * their own. Returns false if there is none. The leader calls it until then, and again after each
  * REG_HASH_EVERY entries. */

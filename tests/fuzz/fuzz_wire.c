@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "raft/admission/report.h"
 #include "raft/net/wire.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
@@ -53,6 +54,18 @@ static void try_status(struct slice in)
     assert(same(&once, buf_slice(&twice)));
     buf_fini(&once);
     buf_fini(&twice);
+}
+
+static void try_report(struct slice in)
+{
+    static struct peer_report report;
+    if (report_decode(in, &report) != 0) {
+        return;
+    }
+    struct buf again = BUF_INIT;
+    report_encode(&again, &report);
+    assert(again.len <= in.len && !reports_conflict(&report, &report));
+    buf_fini(&again);
 }
 
 static void try_message(struct slice in)
@@ -172,6 +185,8 @@ static void try_frames(char *p, size_t n)
             try_hello(payload);
         } else if (type == FRAME_STATUS) {
             try_status(payload);
+        } else if (type == FRAME_REPORT) {
+            try_report(payload);
         } else if (type == FRAME_RAFT) {
             try_message(payload);
         } else if (type == FRAME_CHALLENGE || type == FRAME_PROOF || type == FRAME_CALL) {

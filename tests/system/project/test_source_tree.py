@@ -29,6 +29,7 @@ LAYERS = [
     ["raft/log"],
     ["raft/net"],
     ["raft/guard"],
+    ["raft/admission"],
     ["raft", "raft/membership"],
     ["cluster/certificates"],
     ["cluster"],

@@ -132,7 +132,7 @@ static void a_snapshot_tells_what_the_log_no_longer_holds(void **state)
     assert_string_equal(s.servers[0].address, "127.0.0.1:9");
     apply(sub("raft"), A, alone, 1, &s);
     assert_int_equal(s.last_index, 91);
-    assert_int_equal(s.last_term, 8);
+    assert_int_equal(s.last_term, (uint64_t)1 << 32 | 5);
     assert_int_equal(s.configuration_index, 91);
     assert_true(recover_is_done(&s, alone, 1));
 }
@@ -144,7 +144,7 @@ static void the_new_term_is_above_log_and_vote(void **state)
     (void)state;
     static const struct {
         uint64_t last_term, term, wanted;
-    } rows[] = {{3, 3, 4}, {3, 9, 10}, {1, 1, 2}};
+    } rows[] = {{3, 3, 0x100000003}, {3, 9, 0x100000003}, {1, 0x100000007, 0x200000001}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct recover_state s;
         char where[80];
@@ -152,10 +152,22 @@ static void the_new_term_is_above_log_and_vote(void **state)
         raftlog_write(where, A, 2, rows[i].last_term, rows[i].term);
         apply(where, A, alone, 1, &s);
         assert_int_equal(s.last_term, rows[i].wanted);
-        assert_int_equal(s.term, rows[i].wanted);
+        assert_int_equal(s.term, rows[i].wanted + RECOVER_TERM_GAP);
         assert_int_equal(s.last_index, 4);
         assert_true(recover_is_done(&s, alone, 1));
     }
+}
+
+static void an_incomplete_state_transfer_prevents_the_recovery(void **state)
+{
+    (void)state;
+    struct errmsg e;
+    struct recover_state s;
+    raftlog_write(sub("raft"), A, 2, 3, 3);
+    assert_int_equal(file_replace(&file_ops_posix, sub("raft"), "installing", "x", 1, &e), 0);
+    assert_int_equal(recover_apply(sub("raft"), A, alone, 1, &s, &e), E_BUSY);
+    assert_int_equal(recover_look(sub("raft"), A, &s, &e), 0);
+    assert_int_equal(s.last_index, 3);
 }
 
 static void sets_that_cannot_work_change_nothing(void **state)
@@ -324,6 +336,7 @@ int main(void)
         T(an_empty_directory_has_nothing_to_recover),
         T(a_snapshot_tells_what_the_log_no_longer_holds),
         T(the_new_term_is_above_log_and_vote),
+        T(an_incomplete_state_transfer_prevents_the_recovery),
         T(sets_that_cannot_work_change_nothing),
         T(survivors_stay_in_the_order_of_their_logs),
         T(a_recovered_server_leads_alone_with_all_that_its_log_holds),

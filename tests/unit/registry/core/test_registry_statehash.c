@@ -5,8 +5,6 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <sys/wait.h>
-#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -17,7 +15,7 @@
 #include "registry/machine/machine.h"
 #include "tests/support/store.h"
 
-enum { EVERY = REG_HASH_EVERY, FATAL = 70 };
+enum { EVERY = REG_HASH_EVERY };
 
 static struct test_store A;
 static struct test_store B;
@@ -104,11 +102,11 @@ static void run_log(struct test_store *s, uint64_t last, unsigned group)
 
 static uint64_t mark_of(struct test_store *s, uint64_t raft_index)
 {
-    uint64_t at;
-    uint64_t hash;
-    reg_state_hash(s->reg, &at, &hash);
-    assert_int_equal(at, raft_index);
-    return hash;
+    struct reg_state_marks marks;
+    reg_state_marks(s->reg, &marks);
+    assert_int_equal(marks.marks[REG_HASH_MARKS - 1].raft_index, raft_index);
+    assert_int_equal(marks.mismatch.raft_index, 0);
+    return marks.marks[REG_HASH_MARKS - 1].hash;
 }
 
 static void a_short_log_has_no_hash(void **state)
@@ -222,8 +220,7 @@ static void each_hash_is_proposed_once_the_oldest_first(void **state)
     buf_fini(&again);
 }
 
-/* In a process of its own: the log up to the end of a window, but for one entry, and then the hash
- * of the leader, A. Returns only if that is the same. */
+/* Applies the log up to the end of a window, with one entry replaced, and then the hash of A. */
 static void follow(uint64_t bad_index, void (*make_bad)(struct buf *entry), const struct buf *cmd)
 {
     struct buf entry = BUF_INIT;
@@ -240,21 +237,6 @@ static void follow(uint64_t bad_index, void (*make_bad)(struct buf *entry), cons
     buf_fini(&copy);
 }
 
-/* A process must not use LMDB across fork(). */
-static void close_b(void)
-{
-    reg_reader_close(B.rd);
-    reg_close(B.reg, false);
-}
-
-static void open_b(void)
-{
-    const struct reg_options o = {.dir = B.dir, .map_size = (uint64_t)1 << 30};
-    if (reg_open(&B.reg, &o, NULL) != 0 || reg_reader_open(B.reg, NULL, NULL, &B.rd) != 0) {
-        abort();
-    }
-}
-
 static void other_value(struct buf *entry)
 {
     reg_batch_begin(entry, 0);
@@ -262,7 +244,7 @@ static void other_value(struct buf *entry)
     reg_batch_end(entry, 1);
 }
 
-static void a_server_with_another_entry_ends(void **state)
+static void another_entry_is_recorded_as_a_mismatch(void **state)
 {
     (void)state;
     struct buf cmd = BUF_INIT;
@@ -272,29 +254,21 @@ static void a_server_with_another_entry_ends(void **state)
         const char *name;
         uint64_t index;
         void (*bad)(struct buf *entry);
-        int status;
+        uint64_t mismatch;
     } cases[] = {
         {"the same log", 10, NULL, 0},
-        {"another entry early", 1, other_value, FATAL},
-        {"another entry late", EVERY - 1, other_value, FATAL},
+        {"another entry early", 1, other_value, EVERY},
+        {"another entry late", EVERY - 1, other_value, EVERY},
         {"another entry, of the next window", EVERY + 2, other_value, 0},
     };
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        close_b();
-        pid_t pid = fork();
-        assert_true(pid >= 0);
-        if (pid == 0) {
-            open_b();
-            follow(cases[i].index, cases[i].bad, &cmd);
-            _exit(0);
+        struct reg_state_marks marks;
+        follow(cases[i].index, cases[i].bad, &cmd);
+        reg_state_marks(B.reg, &marks);
+        if (marks.mismatch.raft_index != cases[i].mismatch) {
+            fail_msg("%s", cases[i].name);
         }
-        int status;
-        assert_int_equal(waitpid(pid, &status, 0), pid);
-        if (!WIFEXITED(status) || WEXITSTATUS(status) != cases[i].status) {
-            fail_msg("%s: %d", cases[i].name, status);
-        }
-        open_b();
-        test_store_close(&B); /* what the child wrote goes */
+        test_store_close(&B);
         test_store_open(&B);
     }
     buf_fini(&cmd);
@@ -323,6 +297,7 @@ static void what_cannot_be_compared_is_passed_over(void **state)
     assert_int_equal(test_store_apply(&A, &cmd, 0).status, 0);
     put_hash(&cmd, REG_HASH_VERSION, EVERY, hash);
     assert_int_equal(test_store_apply(&A, &cmd, 0).status, 0);
+    assert_int_equal(mark_of(&A, EVERY), hash);
     buf_fini(&cmd);
 }
 
@@ -404,7 +379,7 @@ int main(void)
         T(restarts_change_nothing),
         T(an_installed_state_brings_its_hash),
         T(each_hash_is_proposed_once_the_oldest_first),
-        T(a_server_with_another_entry_ends),
+        T(another_entry_is_recorded_as_a_mismatch),
         T(what_cannot_be_compared_is_passed_over),
         cmocka_unit_test(a_row_of_before_there_was_a_hash_is_read),
         cmocka_unit_test(a_row_comes_back_as_it_was_and_never_when_cut),

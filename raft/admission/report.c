@@ -1,0 +1,153 @@
+/* The encoding has the fields of struct peer_report in their order, with both booleans in one byte.
+ */
+#include "raft/admission/report.h"
+
+#include <sys/param.h>
+
+enum { FLAG_LEADS = 1, FLAG_SOLE_VOTER = 2 };
+enum { SERVING_MARGIN_MS = 1000 }; /* so that two groups never both appear to have served longer */
+
+static uint64_t report_commit_term(const struct peer_report *report)
+{
+    return lineage_term_at(&report->lineage, report->commit);
+}
+
+bool report_update(struct peer_report *report,
+                   const struct lineage *base,
+                   const struct entrymap *log,
+                   uint64_t term,
+                   uint64_t commit)
+{
+    const uint64_t old_term = report->term;
+    const uint64_t old_commit_term = report_commit_term(report);
+    const bool has_changed = lineage_update(&report->lineage, base, log);
+    report->term = MAX(term, lineage_last_term(&report->lineage).term);
+    report->commit = MAX(report->commit, MAX(commit, base->last));
+    report->commit = MIN(report->commit, report->lineage.last);
+    return has_changed || report->term != old_term || report_commit_term(report) != old_commit_term;
+}
+
+void report_encode(struct buf *out, const struct peer_report *report)
+{
+    buf_put_u64(out, report->term);
+    buf_put_u64(out, report->commit);
+    buf_put_u64(out, report->serving_ms);
+    buf_put_u8(out, (uint8_t)((report->leads ? FLAG_LEADS : 0) |
+                              (report->is_sole_voter ? FLAG_SOLE_VOTER : 0)));
+    buf_put_u8(out, report->required_version);
+    buf_put_u8(out, report->hash_version);
+    buf_put_u8(out, report->n_marks);
+    for (unsigned i = 0; i < report->n_marks; i++) {
+        buf_put_u64(out, report->marks[i].raft_index);
+        buf_put_u64(out, report->marks[i].hash);
+    }
+    lineage_encode(out, &report->lineage);
+}
+
+int report_decode(struct slice payload, struct peer_report *report)
+{
+    struct rd in = rd_of(payload);
+    report->term = rd_u64(&in);
+    report->commit = rd_u64(&in);
+    report->serving_ms = rd_u64(&in);
+    const uint8_t flags = rd_u8(&in);
+    report->leads = (flags & FLAG_LEADS) != 0;
+    report->is_sole_voter = (flags & FLAG_SOLE_VOTER) != 0;
+    report->required_version = rd_u8(&in);
+    report->hash_version = rd_u8(&in);
+    report->n_marks = rd_u8(&in);
+    if (report->n_marks > REPORT_MARKS_MAX) {
+        return E_PROTO;
+    }
+    for (unsigned i = 0; i < report->n_marks; i++) {
+        report->marks[i].raft_index = rd_u64(&in);
+        report->marks[i].hash = rd_u64(&in);
+    }
+    const bool is_valid = lineage_decode(&in, &report->lineage);
+    return is_valid && report->commit <= report->lineage.last ? 0 : E_PROTO;
+}
+
+/* ---- Two servers ---- */
+
+static uint64_t report_log_epoch(const struct peer_report *report)
+{
+    return lineage_epoch(lineage_last_term(&report->lineage).term);
+}
+
+/* Returns true if @a contradicts what @b has committed. Uncommitted entries of @a normally do not
+ * matter, because a leader replaces them. They do if they come from a leader that @b would follow,
+ * because such a leader must have all committed entries (Raft thesis 3.6). */
+static bool report_contradicts(const struct peer_report *a, const struct peer_report *b)
+{
+    const struct entrymap_term last = lineage_last_term(&a->lineage);
+    const bool is_current =
+        last.term > b->term || (last.term == b->term && last.id != TERM_ID_CONFIGURATION);
+    return lineage_excludes(&a->lineage, is_current ? a->lineage.last : a->commit, b->commit,
+                            report_commit_term(b));
+}
+
+bool reports_conflict(const struct peer_report *a, const struct peer_report *b)
+{
+    return report_contradicts(a, b) || report_contradicts(b, a) ||
+           lineage_reuses_term(&a->lineage, &b->lineage);
+}
+
+/* Returns true if @a was recovered although @b still has a quorum. The higher term of @a would
+ * depose the leader of @b, and could remove its latest writes. */
+static bool report_would_depose(const struct peer_report *a, const struct peer_report *b)
+{
+    return b->serving_ms > 0 && report_log_epoch(a) > lineage_epoch(b->term);
+}
+
+bool reports_admit(const struct peer_report *a, const struct peer_report *b)
+{
+    return !report_would_depose(a, b) && !report_would_depose(b, a) && !reports_conflict(a, b);
+}
+
+/* ---- Two groups of servers ---- */
+
+/* Returns the longest time for which a server with the history of @member has been serving. */
+static uint64_t reports_serving_ms(const struct peer_report *member,
+                                   const struct peer_report *const others[],
+                                   unsigned n)
+{
+    uint64_t serving_ms = member->serving_ms;
+    for (unsigned i = 0; i < n; i++) {
+        if (report_log_epoch(others[i]) == report_log_epoch(member) &&
+            !reports_conflict(others[i], member)) {
+            serving_ms = MAX(serving_ms, others[i]->serving_ms);
+        }
+    }
+    return serving_ms;
+}
+
+static bool report_has_precedence(const struct peer_report *leader, const struct peer_report *own)
+{
+    const uint64_t leader_epoch = lineage_epoch(report_commit_term(leader));
+    const uint64_t own_epoch = lineage_epoch(report_commit_term(own));
+    if (leader->is_sole_voter == own->is_sole_voter) {
+        return leader_epoch >= own_epoch;
+    }
+    return own->is_sole_voter || leader_epoch > own_epoch;
+}
+
+struct report_verdict reports_judge(const struct peer_report *own,
+                                    const struct peer_report *const others[],
+                                    unsigned n)
+{
+    struct report_verdict verdict = {.winner = NULL};
+    const uint64_t own_ms = reports_serving_ms(own, others, n);
+    for (unsigned i = 0; i < n; i++) {
+        const struct peer_report *leader = others[i];
+        if (!leader->leads) {
+            continue;
+        }
+        if (reports_conflict(own, leader) && report_has_precedence(leader, own) &&
+            (own_ms == 0 || reports_serving_ms(leader, others, n) > own_ms + SERVING_MARGIN_MS)) {
+            return (struct report_verdict){.winner = leader, .abstains = true};
+        }
+        /* Lost servers that return together must not elect a leader before they catch up. */
+        verdict.abstains |= own_ms == 0 && report_log_epoch(leader) > report_log_epoch(own);
+    }
+    return verdict;
+}

@@ -1,0 +1,70 @@
+/* Keeps servers with different histories apart, and stops this server if it has diverged. For raft/
+ * only. The functions run on the core thread, or before it starts.
+ *
+ * Invariant: a server's current report precedes its Raft messages and calls on each connection. */
+#ifndef RAFT_MEMBERSHIP_ADMISSION_H_
+#define RAFT_MEMBERSHIP_ADMISSION_H_
+
+#include "raft/admission/report.h"
+#include "raft/net/peers_uv.h"
+#include "registry/cluster.h"
+
+struct repl;
+
+struct admission_peer {
+    uint64_t raft_id; /* 0: this slot is free */
+    struct peer_report *report;
+    uint64_t serving_at_ms; /* the time that report->serving_ms refers to */
+};
+
+struct admission {
+    struct repl_transport transport; /* updates the report, then sends through the peers */
+    struct peer_report own;
+    struct lineage base;        /* covers the entries that are not in the log */
+    struct entrymap_term saved; /* the last term in the file */
+    bool is_outdated;           /* the other servers have not been sent @own */
+    struct admission_peer peers[PEERS_MAX];
+    uint64_t step_ms;            /* the time of the next comparison */
+    uint64_t resend_ms;          /* the next report for a server with a different history */
+    uint64_t serving_since_ms;   /* the start of own.serving_ms */
+    uint64_t quorum_ms;          /* the last contact with a leader; 0: none since the start */
+    uint64_t overruled_since_ms; /* 0: not overruled. An overruled server serves no requests */
+    uint64_t disputed_index;     /* of a state hash that differs from another server's, or 0 */
+    uint64_t dispute_id;         /* a server that serves different data, or 0 */
+    bool has_conflict;           /* a reachable server has a different history */
+    bool has_state_dispute; /* a reachable server has a different state hash */
+    bool abstains;
+    unsigned metric;
+};
+
+/* ---- admission.c ---- */
+
+/* Loads the lineage, after the log and the store are open. */
+void admission_init(struct repl *repl);
+void admission_fini(struct repl *repl);
+/* Sends the report if it has changed, and compares it with the others once a beat. */
+void admission_step(struct repl *repl);
+
+/* These implement peers_events.put_report and report. @arg is the struct repl. */
+void admission_put_report(void *arg, struct buf *out);
+int admission_on_report(void *arg, uint64_t from, struct slice payload);
+/* Returns the latest report of @peer, which may be NULL. Returns NULL if there is none. */
+const struct peer_report *admission_report(const struct repl *repl, const struct peer *peer);
+/* Returns true if this server must not work with the server @id. */
+bool admission_excludes(const struct repl *repl, uint64_t id);
+/* Returns true if libraft may receive @message. */
+bool admission_accepts(struct repl *repl, const struct raft_message *message);
+
+/* Stores the lineage up to the last applied entry, before a snapshot trims the log. */
+void admission_on_snapshot(void *arg);
+/* Stores the lineage of @from up to the entry @index of @term, before its state is installed. */
+void admission_on_transfer(struct repl *repl, uint64_t from, uint64_t index, uint64_t term);
+
+/* ---- divergence.c ---- */
+
+/* Compares this server with the reachable ones. Exits the process if this server has diverged. */
+void divergence_check(struct repl *repl);
+/* Sets `not_settled` and `not_ready` of @view. Call it after ready_judge(). */
+void divergence_judge(const struct repl *repl, struct reg_cluster_view *view);
+
+#endif
