@@ -95,7 +95,7 @@ static void grow_chains(void)
 uint64_t check_chain(raft_index index, raft_term term)
 {
     const struct chain *c = chain_slot(index, term);
-    if (c->chain == 0) {
+    if (c->chain == 0 && !w.forked) {
         violated("a snapshot ends with entry %llu of term %llu, which never was", index, term);
     }
     return c->chain;
@@ -138,11 +138,12 @@ uint64_t check_append(struct server *s,
         if (2 * ++seen.used > seen.n_chains) {
             grow_chains();
         }
-    } else if (c->chain != h) {
+    } else if (c->chain != h && !w.forked) {
         violated("log matching: two logs differ up to entry %llu of term %llu", index, term);
     }
     known_set(s, index, term, h);
     (void)must(entrymap_add(&s->entries, term, len) == 0 ? s : NULL);
+    entrymap_identify(&s->entries, type, slice_of(data, len));
     return h;
 }
 
@@ -224,6 +225,10 @@ void check_server(struct server *s)
     if (r->current_term != s->disk.term || r->voted_for != s->disk.vote) {
         violated("term %llu and vote s%llu are not what is stored", r->current_term, r->voted_for);
     }
+    if (w.forked) { /* disasters.c has the remaining invariants */
+        s->seen_commit = r->commit_index;
+        return;
+    }
     if (r->state == RAFT_LEADER &&
         (s->seen_state != RAFT_LEADER || s->seen_term != r->current_term)) {
         check_leader(s);
@@ -251,7 +256,7 @@ void check_server(struct server *s)
 
 void check_state(const struct kv *kv, const char *what)
 {
-    if (kv->applied == 0) {
+    if (kv->applied == 0 || w.forked) {
         return;
     }
     seen.states = grown(seen.states, &seen.n_states, kv->applied, sizeof seen.states[0]);
@@ -265,7 +270,7 @@ void check_state(const struct kv *kv, const char *what)
 
 void check_acked(const struct server *s, raft_index index, uint64_t id)
 {
-    if (index >= seen.n_states || seen.states[index].last != id) {
+    if (!w.forked && (index >= seen.n_states || seen.states[index].last != id)) {
         violated("durability: command %" PRIu64 " is acknowledged, and not what is at %llu", id,
                  index);
     }
@@ -285,7 +290,7 @@ raft_index check_last_acked(void)
 
 void check_read(const struct server *s, uint64_t floor)
 {
-    if (server_applied(s) < floor) {
+    if (server_applied(s) < floor && !w.forked) {
         violated("linearizable reads: sees %llu, and %" PRIu64 " was known before",
                  server_applied(s), floor);
     }

@@ -71,6 +71,22 @@ static void log_add(struct stored_log *l, const struct stored *e)
     memcpy(l->entries[l->n++].data, e->data, e->len);
 }
 
+void disk_append_offline(struct disk *d, const struct stored *entry)
+{
+    log_add(&d->log, entry);
+}
+
+void disk_copy(struct disk *to, const struct disk *from)
+{
+    *to = *from;
+    list_init(&to->pending);
+    list_init(&to->syncing);
+    to->log = (struct stored_log){.first = from->log.first};
+    for (size_t i = 0; i < from->log.n; i++) {
+        log_add(&to->log, &from->log.entries[i]);
+    }
+}
+
 bool disk_has(const struct disk *d, raft_index index, uint64_t chain)
 {
     if (index <= d->snapshot.index) {

@@ -259,7 +259,7 @@ static void on_supervise(struct event *e, bool alive)
     let_go();
     for (unsigned i = 0; i < w.n_servers; i++) {
         struct server *s = w.servers[i];
-        if (!s->up && !s->gone && s->start_at <= w.now) {
+        if (!s->up && !s->gone && !s->diverged && s->start_at <= w.now) {
             server_start(s);
         }
     }

@@ -21,6 +21,8 @@ static void deliver(struct server *s)
     struct raft_message m = s->held;
     s->held.type = 0;
     s->guard.fetching = false;
+    admit_set_base(s, w.servers[m.server_id - 1], m.install_snapshot.last_index,
+                   m.install_snapshot.last_term);
     low_recv(s, &m);
 }
 
@@ -44,7 +46,8 @@ static void on_copied(struct event *e, bool alive)
     }
     unsigned from = (unsigned)done.from->id - 1;
     unsigned to = (unsigned)s->id - 1;
-    if (!done.from->up || net_is_cut(from, to) || net_is_cut(to, from)) {
+    if (!done.from->up || net_is_cut(from, to) || net_is_cut(to, from) ||
+        !admit_packet(s, from, s->reports[from])) {
         install_forget(s);
         return;
     }
@@ -53,6 +56,7 @@ static void on_copied(struct event *e, bool alive)
     }
     trace(s, "fetched the state of %llu", (raft_index)done.state.applied);
     if (done.state.applied > s->disk.fetched.applied) {
+        admit_set_base(s, done.from, done.state.applied, done.state.term);
         s->disk.fetched = done.state;
     }
     if (s->disk.live.applied >= s->held_token && s->disk.checkpoint.applied < s->held_token) {

@@ -99,7 +99,9 @@ static int on_load(struct raft_io *io,
         memcpy(to->buf.base, from->data, from->len);
         known_set(s, log->first + i, from->term, from->chain);
         (void)must(entrymap_add(&s->entries, from->term, from->len) == 0 ? s : NULL);
+        entrymap_identify(&s->entries, from->type, slice_of(to->buf.base, from->len));
     }
+    admit_load(s);
     return 0;
 }
 

@@ -5,6 +5,8 @@
  *     --without-guard S1                take a rule of the guard away (all: the bare library)
  *     --sessions                        add sessions, a lock and stalled disks (sessions.c); its
  *                                       rules TERM, STALL and HOLD can be taken away, too
+ *     --disasters                       add forced recoveries and restored disks (disasters.c);
+ *                                       its rule is ADMISSION
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -19,9 +21,11 @@
 enum { STUCK_S = 120 /* real seconds for one seed */ };
 
 static const char *const rule_names[RULES] = {"S1",  "S2", "S3", "S4",  "S5",   "S7",    "S14",
-                                              "S16", "L2", "L3", "all", "TERM", "STALL", "HOLD"};
+                                              "S16", "L2", "L3", "all", "TERM", "STALL", "HOLD",
+                                              "ADMISSION"};
 
 static bool with_sessions;
+static bool with_disasters;
 
 /* ---- one seed ---- */
 
@@ -64,14 +68,21 @@ static void show_servers(void)
 static void settle(void)
 {
     faults_heal();
+    if (w.forked) {
+        disasters_repair();
+    }
+    const unsigned acked = w.acked;
     raft_index before = check_last_acked();
     uint64_t until = w.now + 60 * SECOND;
     uint64_t next = w.now;
     for (;;) {
         (void)world_step(until);
         const struct server *leader = leader_now();
-        if (leader != NULL && check_last_acked() > before && all_have(leader, check_last_acked()) &&
-            sessions_all_expired()) {
+        if (w.forked && leader != NULL && w.acked > acked && disasters_have_converged(leader)) {
+            return;
+        }
+        if (!w.forked && leader != NULL && check_last_acked() > before &&
+            all_have(leader, check_last_acked()) && sessions_all_expired()) {
             check_end(leader);
             return;
         }
@@ -106,6 +117,10 @@ static void run(uint64_t seed, bool trace_it, unsigned without_rules)
     if (with_sessions) {
         sessions_start();
     }
+    w.disasters = with_disasters;
+    if (with_disasters) {
+        disasters_start();
+    }
     while (world_step(until)) {
     }
     settle();
@@ -128,9 +143,10 @@ static void summary(uint64_t seed)
 {
     printf("seed %" PRIu64
            " ok: servers=%u acked=%u reads=%u elections=%u crashes=%u installs=%u changes=%u "
-           "transfers=%u lost=%u renewed=%u expired=%u seconds=%.1f\n",
+           "transfers=%u lost=%u renewed=%u expired=%u diverged=%u seconds=%.1f\n",
            seed, w.n_servers, w.acked, w.reads, w.elections, w.crashes, w.installs, w.changes,
-           w.transfers, w.lost, w.renewed, w.expired, (double)(w.now - 10 * SECOND) / 1e6);
+           w.transfers, w.lost, w.renewed, w.expired, w.diverged,
+           (double)(w.now - 10 * SECOND) / 1e6);
 }
 
 /* Returns whether it held. */
@@ -175,6 +191,8 @@ int main(int argc, char **argv)
             verbose = true;
         } else if (strcmp(argv[i], "--sessions") == 0) {
             with_sessions = true;
+        } else if (strcmp(argv[i], "--disasters") == 0) {
+            with_disasters = true;
         } else if (strcmp(argv[i], "--seed") == 0 || strcmp(argv[i], "--from") == 0) {
             from = strtoull(value, NULL, 10);
             i++;
@@ -187,7 +205,7 @@ int main(int argc, char **argv)
         } else {
             (void)fprintf(stderr,
                           "usage: sim [--seed N [--trace]] [--from N --count M [--verbose]]"
-                          " [--sessions] [--without-guard RULE]...\n");
+                          " [--sessions | --disasters] [--without-guard RULE]...\n");
             return 2;
         }
     }

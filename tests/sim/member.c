@@ -72,7 +72,7 @@ static enum steward_role role_of(const struct server *s, raft_id id)
  * same: so votes are taken and given back, whatever else happens. */
 static bool says_it_stops(unsigned i, uint64_t now)
 {
-    return w.seed % 2 == 1 && (now / STOPS_MS + i) % 5 < 3;
+    return w.seed % 2 == 1 && !(w.forked && w.healing) && (now / STOPS_MS + i) % 5 < 3;
 }
 
 static struct steward_step decide(struct server *s, uint64_t now)

@@ -16,6 +16,7 @@ struct packet {
     unsigned from;
     unsigned to;
     enum packet_kind kind;
+    const struct peer_report *report;
     uint64_t due;
     char *bytes;
     size_t len;
@@ -57,7 +58,9 @@ static void packet_free(struct packet *p)
 /* Runs inside the receiver. */
 static void packet_arrive(struct packet *p)
 {
-    server_receive(w.servers[p->to], p->from, p->kind, p->bytes, p->len);
+    if (admit_packet(w.servers[p->to], p->from, p->report)) {
+        server_receive(w.servers[p->to], p->from, p->kind, p->bytes, p->len);
+    }
     packet_free(p);
 }
 
@@ -120,6 +123,7 @@ bool net_send(struct server *from, unsigned to, enum packet_kind kind, char *byt
     }
     struct packet *p = must(calloc(1, sizeof *p));
     *p = (struct packet){.from = f, .to = to, .kind = kind, .bytes = bytes, .len = len};
+    p->report = admit_publish(from);
     uint64_t due = w.now + between(l->typical / 2, 2 * l->typical);
     p->due = due > l->last_due ? due : l->last_due;
     l->last_due = p->due;

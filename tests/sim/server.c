@@ -101,7 +101,11 @@ static int on_apply(struct raft_fsm *fsm, const struct raft_buffer *buf, void **
     if (index <= kv->applied) {
         return 0; /* it is in the store already */
     }
+    const uint64_t previous_id = kv->last;
     kv_apply(kv, index, term, buf->base, buf->len);
+    if (w.disasters) {
+        disasters_check_apply(previous_id, kv);
+    }
     check_state(kv, "applies");
     sessions_check(kv);
     return 0;
@@ -114,6 +118,8 @@ static int on_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[], unsigne
     if (!allowed || s->disk.live.applied > raft_last_applied(&s->raft)) {
         return RAFT_BUSY;
     }
+    const raft_index index = raft_last_applied(&s->raft);
+    admit_set_base(s, s, index, raft_compat_term(&s->raft, index));
     *bufs = must(raft_malloc(sizeof **bufs));
     (*bufs)[0] = (struct raft_buffer){must(raft_malloc(8)), 8};
     memcpy((*bufs)[0].base, &s->disk.live.applied, 8);
@@ -133,6 +139,9 @@ static int on_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
             violated("the log was cut at %llu, the store has %llu and a copy of %llu",
                      (raft_index)token, (raft_index)d->live.applied,
                      (raft_index)d->fetched.applied);
+        }
+        if (w.disasters) {
+            disasters_check_successor(&d->live, &d->fetched);
         }
         d->live = d->fetched;
         check_state(&d->live, "restores");
@@ -267,7 +276,7 @@ void server_run(struct server *s, struct event *e)
 static void on_refused(void *arg, uint64_t from, const char *why)
 {
     (void)arg;
-    if (w.without == 0) {
+    if (w.without == 0 && !w.forked) {
         violated("the guard refuses a message of %" PRIu64 ": %s", from, why);
     }
 }
@@ -289,6 +298,7 @@ static void on_tick(struct event *e, bool alive)
         return;
     }
     plan(e, s, HEARTBEAT_MS * MS * 1000000 / (uint64_t)(1000000 + s->skew_ppm), on_tick);
+    admit_tick(s);
     low_tick(s);
     member_tick(s);
 }
@@ -384,6 +394,13 @@ void server_receive(struct server *s,
     }
     m.server_id = w.servers[from]->id;
     m.server_address = w.servers[from]->address;
+    if (s->abstains && (m.type == RAFT_IO_REQUEST_VOTE || m.type == RAFT_IO_REQUEST_VOTE_RESULT)) {
+        return;
+    }
+    if (m.type == RAFT_IO_REQUEST_VOTE_RESULT && m.request_vote_result.vote_granted &&
+        w.without == 0 && !lineage_is_in_log(&s->base, &s->entries)) {
+        return;
+    }
     if (m.type == RAFT_IO_INSTALL_SNAPSHOT) {
         install_hold(s, &m);
     } else {

@@ -13,11 +13,13 @@
 #include <setjmp.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <sys/param.h>
 
 #include "base/list.h"
 #include "base/rand.h"
 #include "base/slice.h"
 #include "healthcheck/lease.h"
+#include "raft/admission/report.h"
 #include "raft/guard/guard.h"
 #include "raft/log/compat.h"
 #include "raft/log/entrymap.h"
@@ -86,6 +88,7 @@ enum rule {
     RULE_TERM,  /* a leader's decision is valid only in its term */
     RULE_STALL, /* a stall of the leader extends the leases */
     RULE_HOLD,  /* a command waits no longer than the hold timeout */
+    RULE_ADMISSION, /* with --disasters: servers compare their histories */
     RULES
 };
 
@@ -97,6 +100,8 @@ struct world {
     unsigned without; /* bits of enum rule */
     unsigned faults;  /* bits of enum fault */
     bool sessions;    /* sessions.c runs, too */
+    bool disasters;   /* disasters.c runs, too */
+    bool forked;      /* one of its events has happened */
     bool healing;     /* no faults any more */
     jmp_buf died;     /* where a server goes that ends in the middle of something */
     struct server *running;
@@ -104,6 +109,7 @@ struct world {
     struct server *servers[SERVERS_MAX];
     /* Counts for the summary: that something happened at all. */
     unsigned acked, reads, elections, crashes, installs, changes, transfers, lost, renewed, expired;
+    unsigned diverged;
 };
 extern struct world w;
 
@@ -195,6 +201,7 @@ struct disk {
     raft_id vote;
     struct stored_log log;
     struct stored_snapshot snapshot;
+    struct lineage lineage;
     struct kv checkpoint;
     struct kv fetched; /* a copy of another server's state, not in use yet */
     struct kv live;    /* survives the process, not a loss of power */
@@ -214,6 +221,9 @@ void disk_append(struct server *s,
                  struct raft_io_append *req,
                  const struct raft_entry *entries,
                  unsigned n);
+/* Copies the durable contents of @from. */
+void disk_copy(struct disk *to, const struct disk *from);
+void disk_append_offline(struct disk *d, const struct stored *entry);
 void disk_truncate(struct server *s, raft_index index);
 /* Store @snapshot behind what was written before; @discard the log. */
 void disk_put(struct server *s,
@@ -280,6 +290,7 @@ struct server {
     bool up;
     bool gone;    /* for good, its disk too */
     bool leaving; /* it says so */
+    bool diverged; /* it has exited for that reason, and does not start again */
     bool founder; /* begins with the first configuration */
     unsigned life;
     uint64_t asleep_until; /* the core does not run until then */
@@ -326,6 +337,15 @@ struct server {
     uint64_t heard_ms[SERVERS_MAX];
     bool alive[SERVERS_MAX];
     uint64_t since_ms[SERVERS_MAX];
+    /* admission.c */
+    struct lineage base;
+    struct peer_report report;
+    struct peer_report *published; /* NULL: outdated */
+    const struct peer_report *reports[SERVERS_MAX];
+    uint64_t reported_ms[SERVERS_MAX];
+    uint64_t quorum_ms;
+    uint64_t overruled_since_ms;
+    bool abstains;
     /* What the checks saw last. */
     int seen_state;
     raft_term seen_term;
@@ -386,6 +406,24 @@ const struct raft_server *member_of(const struct server *s, raft_id id); /* NULL
 
 void faults_start(uint64_t until);
 void faults_heal(void);
+
+/* admission.c */
+const struct kv *newest_state(const struct disk *d);
+void admit_load(struct server *s);
+const struct peer_report *admit_publish(struct server *s);
+/* Returns true if @s accepts a packet that follows this @report. */
+bool admit_packet(struct server *s, unsigned from, const struct peer_report *report);
+/* Stores the lineage of @source up to the given entry. */
+void admit_set_base(struct server *s, const struct server *source, uint64_t index, uint64_t term);
+void admit_tick(struct server *s);
+
+/* disasters.c */
+void disasters_start(void);
+void disasters_check_apply(uint64_t previous_id, const struct kv *state);
+void disasters_check_successor(const struct kv *old, const struct kv *new);
+/* Follows the manual until there is a leader that admits all servers. */
+void disasters_repair(void);
+bool disasters_have_converged(const struct server *leader);
 
 /* sessions.c */
 void sessions_start(void);
