@@ -10,7 +10,7 @@ import { html } from './view.js';
 export function upgradeBanner() {
   if (!cluster?.UpgradePending) return null;
   return html`<div class="banner upgrade" role="status">
-    <p>The upgrade is not finalized. A rollback is possible, and new features are off. <a href=${to(['servers'])}>View upgrade</a></p></div>`;
+    <p>The upgrade is not finalized. New features are off. <a href=${to(['servers'])}>View upgrade</a></p></div>`;
 }
 
 const finalize = () =>
@@ -33,12 +33,18 @@ function automaticFinalization({ AutoFinalize, BlockedBy }) {
   return `In ${delay}${BlockedBy ? ' or later' : ''}`;
 }
 
+/** @param {any} status */
+function rollback({ RollbackPossible, RollbackTo, RollbackBlockedBy }) {
+  if (RollbackBlockedBy) return `Blocked: ${RollbackBlockedBy}`;
+  return RollbackPossible ? `Possible${RollbackTo ? `, to ${RollbackTo}` : ''}` : 'Not possible';
+}
+
 /** @param {any} status @returns {[string, unknown][]} */
 function statusRows(status) {
   const agents = status.ClientAgents.map((/** @type {any} */ { Release, Count }) => `${amount(Count)} on ${Release || 'an unknown release'}`);
   return [
     ['Finalized', status.Finalized ? 'Yes' : 'No'],
-    ['Rollback', status.RollbackPossible ? `Possible${status.RollbackTo ? `, to ${status.RollbackTo}` : ''}` : 'Not possible'],
+    ['Rollback', rollback(status)],
     ['Feature version', `${status.ActiveFeatureVersion} active, ${status.SupportedFeatureVersion} supported`],
     ['Client agents', agents.join(', ')],
     ['Finalization blocked', status.BlockedBy],
@@ -55,5 +61,5 @@ export function upgradeSection() {
   return html`<section id="upgrade"><h2>Upgrade</h2>
     ${data && facts(statusRows(data))}${trouble(error)}
     <p class="dim">Command line: ${copy('rollcall operator upgrade status')}</p>
-    ${data?.RollbackPossible && html`<div class="acts">${button('Finalize…', finalize, writeBlocked('operator') || data.BlockedBy)}</div>`}</section>`;
+    ${data?.AutoFinalize && html`<div class="acts">${button('Finalize…', finalize, writeBlocked('operator') || data.BlockedBy)}</div>`}</section>`;
 }

@@ -12,7 +12,7 @@
 
 enum { RELEASES_MAX = 16 }; /* agents of further releases are counted as unknown */
 
-/* The features that a finalization enables. docs/guides/upgrades.md has the details. */
+/* The features that a finalization enables. docs/reference/feature-versions.md has the details. */
 static const struct {
     uint8_t version;
     const char *text;
@@ -31,6 +31,7 @@ static const struct {
     {FEATURE_REGISTRATION_INDEX, "Deregistration timers that continue on another server"},
     {FEATURE_CHECK_FOLLOWS_NAME, "Checks that follow the name and tags of their instance"},
     {FEATURE_MAINTENANCE_PERIODS, "Overlapping maintenance periods"},
+    {FEATURE_ADMISSION, "Detection of diverged servers beyond the retained log"},
 };
 
 /* Returns the release whose feature version is @version, or "". */
@@ -121,18 +122,54 @@ static uint8_t upgrade_newest_version(const struct reg_cluster_view *view)
     return MAX(view->feature_version, (uint8_t)FEATURE_VERSION);
 }
 
+/* Returns true if every server is known to be able to return to the release of @active. A leader
+ * records the new version before the others receive it, so a silent server may have done so. */
+static bool upgrade_can_roll_back(const struct reg_cluster_view *view,
+                                  uint8_t active,
+                                  struct errmsg *obstacle)
+{
+    int rc = 0;
+    for (unsigned i = 0; i < view->n; i++) {
+        const struct reg_server *server = &view->servers[i];
+        const char *name = server->name[0] != '\0' ? server->name : server->address;
+        const bool is_older = server->feature_version != 0 && server->feature_version <= active;
+        const bool is_current =
+            server->stopping || (server->status == REG_SERVER_ALIVE && !server->indirect);
+        if (!reg_server_is_expected(view, server) || is_older) {
+            continue;
+        }
+        if (server->required_version > active) {
+            (void)err_set(obstacle, E_INVAL,
+                          "%s has started the finalization; complete it with `rollcall operator "
+                          "upgrade finalize`",
+                          name);
+            return false;
+        }
+        if (!server->has_report || !is_current) {
+            rc = err_set(obstacle, E_UNKNOWN,
+                         "cannot confirm that %s has not started the finalization; check that it "
+                         "is reachable",
+                         name);
+        }
+    }
+    return rc == 0;
+}
+
 void operator_upgrade_get(struct api_req *r)
 {
     const struct reg_cluster_view *view = handler_cluster(r);
     const uint8_t active = reg_feature_version(r->server->store);
     const uint8_t newest = upgrade_newest_version(view);
     const bool is_pending = active >= FEATURE_HISTORY && active < newest;
+    struct errmsg obstacle = {""};
+    const bool can_roll_back = is_pending && upgrade_can_roll_back(view, active, &obstacle);
     struct json j = json_to(api_buf(r));
     json_emit(&j, "{ActiveFeatureVersion:?,SupportedFeatureVersion:?,Finalized:?", J(active),
               J(newest), J_BOOL(active == newest));
-    json_put_bool(&j, "RollbackPossible", is_pending);
+    json_put_bool(&j, "RollbackPossible", can_roll_back);
+    json_put_optional_str(&j, "RollbackBlockedBy", slice_str(obstacle.text));
     json_put_optional_str(&j, "RollbackTo",
-                          slice_str(is_pending ? upgrade_release_of(active) : ""));
+                          slice_str(can_roll_back ? upgrade_release_of(active) : ""));
     json_put_bool(&j, "KnownLeader", view->leader_id != 0);
     json_put_cstr(&j, "BlockedBy", active == newest ? "" : view->not_finalizable);
     if (is_pending && view->finalize_wait_s == REG_FINALIZE_NEVER) {

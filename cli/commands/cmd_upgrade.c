@@ -25,6 +25,7 @@ static void upgrade_add_summary(struct buf *out, const json_t *status)
     const bool is_finalized = object_bool(status, "Finalized");
     const bool can_roll_back = object_bool(status, "RollbackPossible");
     const char *release = object_str(status, "RollbackTo");
+    const char *obstacle = object_str(status, "RollbackBlockedBy");
     const char *blocked_by = object_str(status, "BlockedBy");
     const char *delay = object_str(status, "AutoFinalize");
     struct table table;
@@ -35,11 +36,13 @@ static void upgrade_add_summary(struct buf *out, const json_t *status)
     }
     table_add_all(&table, "Finalized:", is_finalized ? "yes" : "no");
     table_add_str(&table, "Rollback:");
-    table_printf(&table,
-                 !can_roll_back       ? "not possible"
-                 : release[0] != '\0' ? "possible, to %.64s"
-                                      : "possible",
-                 release);
+    if (obstacle[0] != '\0') {
+        table_printf(&table, "blocked: %.240s", obstacle);
+    } else if (can_roll_back && release[0] != '\0') {
+        table_printf(&table, "possible, to %.64s", release);
+    } else {
+        table_add_str(&table, can_roll_back ? "possible" : "not possible");
+    }
     table_add_str(&table, "Feature version:");
     table_printf(&table, "%lld active, %lld supported", object_int(status, "ActiveFeatureVersion"),
                  object_int(status, "SupportedFeatureVersion"));

@@ -5,6 +5,7 @@ tests/packaging/debian/test_rollback.py runs the previous release itself.
 
 import json
 import re
+import signal
 import struct
 import time
 
@@ -122,6 +123,36 @@ def test_failed_server_prevents_the_finalization_until_it_has_left(server):
     finalize(second)
     until("the follower's version", lambda: second.get(STATUS)["Finalized"])
     assert checkpoint_version(second) == checkpoint_version(first) > 1
+
+
+@pytest.mark.long
+def test_rollback_is_possible_only_if_every_server_can_roll_back(server):
+    slow = {"performance": {"raft_multiplier": 6}, "autopilot": {"server_stabilization_time": "0s"}}
+    first = start_upgraded(server, config=slow)
+    others = [join(server, first, name, **slow) for name in ("second", "third")]
+    until("three voters", lambda: len(first.get("/v1/status/peers")) == 3)
+    until("a settled cluster", lambda: first.request("GET", "/v1/status/settled").status == 200)
+    assert all(node.get(STATUS)["RollbackPossible"] for node in (first, *others))
+    for node in others:
+        node.signal(signal.SIGSTOP)
+    assert "do not roll back" in first.request("POST", FINALIZE).text
+    first.kill()
+    for node in others:
+        node.kill()  # discards the entry in its socket
+    for node in others:
+        node.start(wait=False)
+    others[0].wait_ready()
+    status = others[0].get(STATUS)
+    assert not status["RollbackPossible"] and "cannot confirm" in status["RollbackBlockedBy"]
+    first.start()
+    for node in (first, *others):
+        until(
+            f"the status at {node.name}",
+            lambda node=node: "node1 has started" in node.output("operator", "upgrade", "status"),
+        )
+        assert not node.get(STATUS)["RollbackPossible"]
+    finalize(others[0])
+    until("the finalization", lambda: "RollbackBlockedBy" not in first.get(STATUS))
 
 
 def test_server_below_the_active_version_is_refused(server):
