@@ -146,6 +146,7 @@ def check_state_hashes(servers):
     write(leader, "hashed", "1")
     wait_same_keys(servers)
     assert all(node.running for node in servers), "a server has exited"
+    assert not any(node.logged("state hash") for node in servers)
 
 
 def check_snapshot_transfer(servers, leader, receiver):
