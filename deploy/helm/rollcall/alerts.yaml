@@ -38,6 +38,12 @@ groups:
         annotations:
           summary: The Rollcall servers form {{ $value }} separate clusters
           description: Clients of one cluster cannot see registrations in another. A server has bootstrapped a new cluster, for example after it lost its data. Stop that server, empty its data directory and let it rejoin.
+      - alert: RollcallServerDiverged
+        expr: sum by (job) (increase(rollcall_raft_divergences_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A Rollcall server has different data than the others
+          description: This follows a forced recovery, a restored disk or a damaged state. The logs of the servers name the affected one. Back up its data directory, empty it and let the server rejoin.
       - alert: RollcallNoFaultTolerance
         expr: max by (job) (consul_autopilot_failure_tolerance) == 0 and on (job) max by (job) (consul_members_servers) > 1 and on (job) max by (job) (consul_server_isLeader) == 1
         for: 5m

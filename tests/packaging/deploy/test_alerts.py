@@ -20,6 +20,7 @@ from tests.support.harness import until
 from tests.support.machine import IS_ROOT
 from tests.support.ports import free_ports
 from tests.support.programs import require
+from tests.system.cluster import histories
 from tests.system.datacenters.federation import secondary, settings
 from tests.system.migration.consul_stand_in import ConsulStandIn
 from tests.system.migration.following import follow
@@ -147,6 +148,18 @@ def test_server_bootstraps_a_second_cluster(metrics, servers):
     node.start(wait=False)
     until("a second leader", lambda: node.get("/v1/status/leader") == node.server_address)
     wait_last_server_demoted(servers)
+    metrics.record_faulty(*servers)
+    metrics.check_alerts()
+
+
+@fires("ServerDiverged", "ServerDown", "ServerMissing", "NoFaultTolerance")
+def test_server_has_another_history(metrics, servers):
+    node = servers[2]
+    node.kill()
+    wait_last_server_demoted(servers)
+    histories.recover([node])
+    node.start(wait=False)
+    assert node.wait_exit() == 1
     metrics.record_faulty(*servers)
     metrics.check_alerts()
 
