@@ -586,6 +586,8 @@ void daemon_refresh(struct daemon *d)
     agent_trust_refresh(d->trust);
     if (!d->config->server) {
         (void)daemon_import_registrations(d, NULL); /* it logs its errors */
+    } else if (!d->config->dev) {
+        datadir_require_state(d->dir);
     }
     health_cache_expire(d->pictures, clock_mono_ms());
 }

@@ -15,6 +15,7 @@
 
 #include "base/durable.h"
 #include "base/log/log.h"
+#include "raft/log/file.h"
 
 #define CLIENT_MARK "client-agent"
 
@@ -158,6 +159,13 @@ static bool datadir_has_entries(const char *path)
     }
     (void)closedir(dir); /* only read from */
     return found;
+}
+
+void datadir_require_state(const struct datadir *d)
+{
+    if (!datadir_has_entries(d->state)) {
+        file_exit_lost(d->state, "the directory is missing or empty");
+    }
 }
 
 /* Verifies that the other role has not used the directory, and creates the entries of @role. */

@@ -41,6 +41,9 @@ int datadir_open(struct datadir *d, const char *path, enum datadir_role role, st
 /* Give the lock back; remove the directory if it is temporary. */
 void datadir_close(struct datadir *d);
 
+/* Exits if the files of a running server's store have disappeared. The Raft log checks its own. */
+void datadir_require_state(const struct datadir *d);
+
 /* Removes the files of a client agent's cache, which must be closed. */
 int datadir_clear_cache(const struct datadir *d, struct errmsg *e);
 

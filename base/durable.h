@@ -60,6 +60,11 @@ int durable_sync_parent(const char *path);
  * terminal or a device. */
 int durable_sync_file(int fd, const char *path);
 
+/* Verifies that @path still names the file or directory that is open as @fd. Writes and syncs of a
+ * deleted, moved or unmounted file succeed, but the next start would not find them. Sets errno to
+ * ESTALE if @path names another file. */
+int durable_verify_path(int fd, const char *path);
+
 /* Creates the directory @path and syncs its parent. Succeeds if @path already exists. */
 int durable_mkdir(const char *path, mode_t mode);
 

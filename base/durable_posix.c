@@ -77,6 +77,20 @@ int durable_sync_file(int fd, const char *path)
     return fsync(fd) == 0 ? durable_sync_parent(path) : -1;
 }
 
+int durable_verify_path(int fd, const char *path)
+{
+    struct stat opened;
+    struct stat named;
+    if (fstat(fd, &opened) != 0 || stat(path, &named) != 0) {
+        return -1;
+    }
+    if (opened.st_dev != named.st_dev || opened.st_ino != named.st_ino) {
+        errno = ESTALE;
+        return -1;
+    }
+    return 0;
+}
+
 int durable_mkdir(const char *path, mode_t mode)
 {
     if (mkdir(path, mode) != 0) {

@@ -75,6 +75,7 @@ void disk_step(struct repl *repl)
         return;
     }
     disk->check_ms = now_ms + DISK_CHECK_MS;
+    votefile_require_in_place(&repl->io.vote); /* an idle server has no write that would check */
     /* The transfer follows the previous measurement. Other disks that filled at the same time are
      * known by now. */
     const bool was_low = disk->low;

@@ -32,6 +32,12 @@ struct file_ops {
 
 extern const struct file_ops file_ops_posix;
 
+/* Logs that @path has disappeared from the data directory, and exits with status 1. Service
+ * managers do not restart after that status, so a single server does not come back empty. */
+_Noreturn void file_exit_lost(const char *path, const char *cause);
+/* Calls file_exit_lost() unless @path still names the open file @fd. Any thread. */
+void file_require_in_place(int fd, const char *path);
+
 /* Write all @n parts at @at, whatever pwritev() takes at a time. Changes @iov. Returns 0;
  * E_NOSPACE, E_IO, ...: an unknown part was written. *@sys (may be NULL) gets errno. */
 int file_write_all(const struct file_ops *ops,

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/durable.h"
+#include "base/log/log.h"
 
 static int posix_open(const char *path, int flags, mode_t mode)
 {
@@ -55,6 +56,25 @@ const struct file_ops file_ops_posix = {
     .unlink = unlink,
     .sync_dir = durable_sync_dir,
 };
+
+void file_exit_lost(const char *path, const char *cause)
+{
+    log_error("raft",
+              "The data directory was deleted, replaced or unmounted, exiting: path=%s "
+              "error=\"%s\" hint=\"mount the directory or move it back, then start the server. If "
+              "the data is lost, start with an empty directory: the server rejoins its cluster, or "
+              "needs `rollcall snapshot restore` if no other server has the data\"",
+              path, cause);
+    _exit(EXIT_FAILURE);
+}
+
+void file_require_in_place(int fd, const char *path)
+{
+    /* A lack of memory and a failing disk are no evidence of a lost directory. */
+    if (durable_verify_path(fd, path) != 0 && errno != ENOMEM && errno != EIO) {
+        file_exit_lost(path, errno == ESTALE ? "the path leads to another file" : strerror(errno));
+    }
+}
 
 /* Drop @done bytes from the front of the parts; returns how many parts are used up. */
 static int iov_advance(struct iovec *iov, int n, size_t done)

@@ -170,7 +170,7 @@ int io_start(struct io *io, uv_loop_t *loop)
 {
     io->loop = loop;
     (void)uv_timer_init(loop, &io->timer); /* cannot fail */
-    int rc = writer_start(&io->writer, io->store, &io->done);
+    int rc = writer_start(&io->writer, io->store, &io->vote, &io->done);
     io->writing = rc == 0;
     return rc;
 }
@@ -298,6 +298,7 @@ static void io_write_vote(struct io *io, uint64_t term, uint64_t voted_for)
     if (votefile_set(&io->vote, term, voted_for, &e) != 0) {
         log_fatal("raft", "Cannot write the vote file, exiting: error=\"%s\"", e.text);
     }
+    votefile_require_in_place(&io->vote);
 }
 
 static int io_set_term(struct raft_io *raft, raft_term term)

@@ -394,6 +394,14 @@ int logstore_sync(struct logstore *store, struct errmsg *e)
     return 0;
 }
 
+void logstore_require_in_place(const struct logstore *store)
+{
+    const struct segment *seg = logstore_last(store);
+    if (store->sync && seg != NULL && seg->fd >= 0) {
+        file_require_in_place(seg->fd, seg->path);
+    }
+}
+
 /* Begin a new last segment with room for a record of @bytes. The group so far is synced first, so
  * that only the last segment can ever be torn. */
 static int logstore_begin_segment(struct logstore *store, uint64_t bytes, struct errmsg *e)

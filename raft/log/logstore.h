@@ -63,6 +63,8 @@ int logstore_append(struct logstore *store,
                     struct errmsg *e);
 /* Make all that was appended durable. */
 int logstore_sync(struct logstore *store, struct errmsg *e);
+/* Calls file_require_in_place() for the open segment, unless the store does not sync. */
+void logstore_require_in_place(const struct logstore *store);
 /* Drop @index and all behind it, durably. It may be one past the last. */
 int logstore_truncate(struct logstore *store, uint64_t index, struct errmsg *e);
 

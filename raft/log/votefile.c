@@ -140,3 +140,10 @@ int votefile_set(struct votefile *v, uint64_t term, uint64_t voted_for, struct e
     }
     return 0;
 }
+
+void votefile_require_in_place(const struct votefile *v)
+{
+    if (v->sync) {
+        file_require_in_place(v->fd, v->path);
+    }
+}

@@ -35,4 +35,8 @@ void votefile_close(struct votefile *v);
 /* Store both numbers durably. After an error what is stored is unknown: end the process. */
 int votefile_set(struct votefile *v, uint64_t term, uint64_t voted_for, struct errmsg *e);
 
+/* Calls file_require_in_place(), unless the file is not synced. The file stays open and is never
+ * replaced, so it identifies the directory. Any thread. */
+void votefile_require_in_place(const struct votefile *v);
+
 #endif

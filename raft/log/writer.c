@@ -57,7 +57,12 @@ static void *writer_thread(void *arg)
     while (queue_wait(&writer->jobs, &jobs) > 0) {
         struct errmsg e = {""};
         owner_take(owner);
-        if (writer_run_batch(writer, &jobs, &e) != 0) {
+        const int rc = writer_run_batch(writer, &jobs, &e);
+        /* The checks follow the sync, so that they cover a loss during it. The segment alone could
+         * have been created in a directory that has replaced ours. */
+        votefile_require_in_place(writer->vote);
+        logstore_require_in_place(writer->store);
+        if (rc != 0) {
             log_fatal("raft", "Cannot write the Raft log, exiting: error=\"%s\"", e.text);
         }
         struct list *link;
@@ -69,9 +74,13 @@ static void *writer_thread(void *arg)
     return NULL;
 }
 
-int writer_start(struct writer *writer, struct logstore *store, struct queue *done)
+int writer_start(struct writer *writer,
+                 struct logstore *store,
+                 const struct votefile *vote,
+                 struct queue *done)
 {
     writer->store = store;
+    writer->vote = vote;
     writer->done = done;
     writer->metric_sync = metrics_declare(&(struct metric_spec){
         .kind = METRIC_SUMMARY,

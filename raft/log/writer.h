@@ -13,6 +13,7 @@
 #include "base/list.h"
 #include "base/queue.h"
 #include "raft/log/logstore.h"
+#include "raft/log/votefile.h"
 
 enum writer_kind { WRITER_APPEND, WRITER_TRUNCATE, WRITER_SNAPSHOT, WRITER_ERASE };
 
@@ -39,6 +40,7 @@ struct writer {
     struct queue jobs;
     struct queue *done;
     struct logstore *store;
+    const struct votefile *vote;
     pthread_t thread;
     unsigned metric_sync;
 };
@@ -47,8 +49,11 @@ struct writer {
  * for its answers; beyond that something is broken. */
 enum { WRITER_JOBS_MAX = 4096 };
 
-/* Borrows @store and @done. Returns 0 or E_NOMEM. */
-int writer_start(struct writer *writer, struct logstore *store, struct queue *done);
+/* Borrows @store, @vote and @done. Returns 0 or E_NOMEM. */
+int writer_start(struct writer *writer,
+                 struct logstore *store,
+                 const struct votefile *vote,
+                 struct queue *done);
 /* Finish what waits, end the thread. */
 void writer_stop(struct writer *writer);
 
