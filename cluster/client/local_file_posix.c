@@ -84,7 +84,7 @@ int local_file_append(struct local_file *file, struct slice bytes, struct errmsg
     if (file->fd < 0) {
         file->fd = open(file->path, O_WRONLY | O_APPEND | O_CLOEXEC);
     }
-    if (file->fd < 0) {
+    if (file->fd < 0 || durable_verify_path(file->fd, file->path) != 0) {
         return local_file_error(file, "open", e);
     }
     while (bytes.len > 0) {
