@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "agent/reconciler/raft_id.h"
@@ -179,7 +180,10 @@ int recovery_peers_json(const struct datadir *d, uint64_t id, const char *addres
     (void)snprintf(path, sizeof path, "%s/%s", d->raft, NAME); /* fits */
     int rc = file_slurp(&file_ops_posix, d->raft, NAME, FILE_MAX, &text, &len, e);
     if (rc == E_NOTFOUND) {
-        return 0;
+        struct stat link;
+        return lstat(path, &link) != 0
+                   ? 0
+                   : err_set(e, E_INVAL, "%s is a broken symbolic link; fix or delete it", path);
     }
     rc = rc == 0 ? recovery_apply(d, text, len, id, address, e) : rc;
     free(text);

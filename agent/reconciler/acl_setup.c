@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "agent/reconciler/propose.h"
@@ -81,14 +82,21 @@ static uint64_t acl_setup_reset(void *arg, bool used)
         return 0;
     }
     FILE *f = fopen(s->reset, "re");
-    if (f == NULL) {
-        return 0;
-    }
-    if (fscanf(f, "%llu", &index) != 1) {
+    const bool has_index = f != NULL && fscanf(f, "%llu", &index) == 1;
+    const int error = errno;
+    struct stat link;
+    if (f == NULL ? error != ENOENT || lstat(s->reset, &link) == 0 : ferror(f) != 0) {
+        log_error("acl",
+                  "Cannot read the ACL bootstrap reset file. Make it a file that the server's user "
+                  "can read, and bootstrap again: path=%s error=\"%s\"",
+                  s->reset, strerror(error));
+    } else if (f != NULL && !has_index) {
         log_warn("acl", "The ACL bootstrap reset file does not contain an index: path=%s",
                  s->reset);
     }
-    (void)fclose(f); /* nothing was written */
+    if (f != NULL) {
+        (void)fclose(f); /* nothing was written */
+    }
     return index;
 }
 

@@ -2,8 +2,10 @@
  * the output of directory_encode(). A server works without it, so errors are only logged. */
 #include "cluster/federation/federation_private.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/durable.h"
 #include "base/hash.h"
@@ -37,6 +39,10 @@ void known_servers_load(struct federation *federation)
     known_servers_path(federation, path);
     FILE *in = fopen(path, "re");
     if (in == NULL) {
+        if (errno != ENOENT) {
+            log_warn(WAN_LOG, "Cannot read the saved WAN members: path=%s error=\"%s\"", path,
+                     strerror(errno));
+        }
         return;
     }
     char *bytes = malloc(FILE_SIZE_MAX);

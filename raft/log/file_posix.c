@@ -184,6 +184,7 @@ int file_slurp(const struct file_ops *ops,
         rc = E_NOMEM;
     } else if ((rc = file_read(ops, fd, *p, (size_t)size, 0, n)) != 0) {
         free(*p);
+        *p = NULL;
     }
     (void)ops->close(fd); /* read only */
     return rc == 0 ? 0 : err_set(e, rc, "cannot read %s: %s", path, err_text(rc));

@@ -1,8 +1,10 @@
 /* The whole file is read and replaced at once. */
 #include "cluster/client/dial/server_file.h"
 
+#include <errno.h>
 #include <limits.h>
 #include <stdio.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/durable.h"
@@ -21,6 +23,10 @@ void server_file_load(const struct server_file *file, struct server_list *list)
     server_file_path(file, path);
     FILE *in = fopen(path, "re");
     if (in == NULL) {
+        if (errno != ENOENT) {
+            log_warn("agent.client", "Cannot read the saved servers: path=%s error=\"%s\"", path,
+                     strerror(errno));
+        }
         return;
     }
     char *bytes = malloc(SERVER_FILE_MAX);
