@@ -6,6 +6,7 @@
 #include "base/process/static_link.h"
 #include "base/text/json_memory.h"
 #include "cli/command.h"
+#include "cli/interrupt.h"
 #include "cli/main/args.h"
 #include "cli/main/dispatch.h"
 
@@ -15,6 +16,7 @@ enum { SECRETS_SIZE = 8 * 1024 * 1024, SECRET_MIN = 64 };
 
 int main(int argc, char **argv)
 {
+    cli_interrupt_init();
     /* Core dumps omit this memory. If it is unavailable, keys and tokens use the normal heap. */
     (void)CRYPTO_secure_malloc_init(SECRETS_SIZE, SECRET_MIN);
     struct errmsg e;
