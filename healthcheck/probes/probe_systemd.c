@@ -6,7 +6,10 @@
  * and says why.
  *
  * The request is sent in one piece. The response is collected in probe->scratch, and decoded again
- * after each read until it is complete. */
+ * after each read until it is complete.
+ *
+ * systemd leaves the bus during `systemctl daemon-reexec`, which says nothing about the unit. The
+ * probe then connects again, until its timeout. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,6 +22,11 @@
 #include "healthcheck/probes/probe.h"
 
 #define SYSTEM_BUS_ADDRESS "unix:path=/run/dbus/system_bus_socket"
+
+enum { SYSTEMD_RETRY_NS = 100 * 1000 * 1000 };
+
+static void systemd_start(struct hc_probe *probe);
+static void systemd_release(struct hc_probe *probe);
 
 /* Returns the precision with which printf() prints at most 200 bytes of @text. */
 static int systemd_precision(struct slice text)
@@ -76,13 +84,67 @@ static void systemd_report(struct hc_probe *probe, const struct hc_dbus_unit *un
     hc_probe_finish(probe, REG_CRITICAL);
 }
 
+/* Returns true if @error comes from the bus, and means that systemd is not connected to it. */
+static bool systemd_is_absent(struct slice error)
+{
+    return slice_is(error, "org.freedesktop.DBus.Error.NoReply") ||
+           slice_is(error, "org.freedesktop.DBus.Error.ServiceUnknown") ||
+           slice_is(error, "org.freedesktop.DBus.Error.NameHasNoOwner") ||
+           slice_starts(error, SLICE_LIT("org.freedesktop.DBus.Error.Spawn."));
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct hc_probe *probe = container_of(handle, struct hc_probe, systemd.poll);
+    if (probe->state != HC_PROBE_RUNNING) {
+        hc_probe_stopped(probe);
+        return;
+    }
+    systemd_release(probe);
+    buf_reset(&probe->text);
+    buf_reset(&probe->scratch);
+    systemd_start(probe);
+}
+
+static void systemd_stop(struct hc_probe *probe)
+{
+    uv_handle_t *poll = (uv_handle_t *)&probe->systemd.poll;
+    if (!probe->systemd.live) {
+        hc_probe_stopped_soon(probe);
+    } else if (!uv_is_closing(poll)) {
+        uv_close(poll, on_closed);
+    }
+}
+
+static void on_retry(struct hc_timer *timer, uint64_t now_ns)
+{
+    (void)now_ns;
+    systemd_stop(container_of(timer, struct hc_probe, timer));
+}
+
+/* Schedules another attempt. Returns false if the timeout leaves no time for it. */
+static bool systemd_retry(struct hc_probe *probe)
+{
+    const uint64_t at_ns = hc_loop_now() + SYSTEMD_RETRY_NS;
+    if (at_ns + SYSTEMD_RETRY_NS > probe->deadline_ns) {
+        return false;
+    }
+    (void)uv_poll_stop(&probe->systemd.poll); /* it cannot fail */
+    hc_schedule_clear(&probe->loop->schedule, &probe->timer);
+    hc_timer_init(&probe->timer, on_retry);
+    hc_schedule_set(&probe->loop->schedule, &probe->timer, at_ns);
+    return true;
+}
+
 /* Finishes the probe, unless the response is incomplete. */
 static void systemd_decode(struct hc_probe *probe)
 {
     struct hc_dbus_unit unit;
     const int rc = hc_dbus_response_decode(buf_slice(&probe->scratch), &unit);
     if (rc == 0 && unit.error_name.len > 0) {
-        systemd_fail_with(probe, unit.error_name, unit.error_text);
+        if (!systemd_is_absent(unit.error_name) || !systemd_retry(probe)) {
+            systemd_fail_with(probe, unit.error_name, unit.error_text);
+        }
     } else if (rc == 0) {
         systemd_report(probe, &unit);
     } else if (rc == E_DENIED) {
@@ -167,20 +229,6 @@ static void systemd_start(struct hc_probe *probe)
         if (error != 0) {
             systemd_fail(probe, "D-Bus", error);
         }
-    }
-}
-
-static void on_closed(uv_handle_t *handle)
-{
-    hc_probe_stopped(container_of(handle, struct hc_probe, systemd.poll));
-}
-
-static void systemd_stop(struct hc_probe *probe)
-{
-    if (probe->systemd.live) {
-        uv_close((uv_handle_t *)&probe->systemd.poll, on_closed);
-    } else {
-        hc_probe_stopped_soon(probe);
     }
 }
 

@@ -16,6 +16,7 @@ static struct fake {
     const char *states[3]; /* load, active, sub; NULL: the call is refused */
     char asked[64];        /* the unit */
     bool silent;
+    unsigned absences; /* calls that fail as if systemd had left the bus */
 } fake;
 
 static int answer_hello(sd_bus_message *call)
@@ -30,6 +31,11 @@ static int answer_units(sd_bus_message *call)
     assert_true(sd_bus_message_enter_container(call, 'a', "s") > 0);
     assert_true(sd_bus_message_read(call, "s", &unit) > 0);
     (void)snprintf(fake.asked, sizeof fake.asked, "%s", unit);
+    if (fake.absences > 0) {
+        const bool odd = fake.absences-- % 2 != 0;
+        return sd_bus_reply_method_errorf(
+            call, odd ? SD_BUS_ERROR_SERVICE_UNKNOWN : SD_BUS_ERROR_NO_REPLY, "absent");
+    }
     if (fake.states[0] == NULL) {
         return sd_bus_reply_method_errorf(call, SD_BUS_ERROR_ACCESS_DENIED, "no");
     }
@@ -187,6 +193,18 @@ static void without_a_bus_the_check_says_so(void **state)
            "Cannot query systemd for \"web\": D-Bus: No such file or directory");
 }
 
+static void an_absent_systemd_is_queried_until_the_timeout(void **state)
+{
+    (void)state;
+    struct reg_probe def = {.kind = REG_PROBE_OS_SERVICE, .target = SLICE_LIT("web")};
+    fake.absences = 2;
+    expect(&def, REG_PASSING, "Service \"web\" is healthy");
+    assert_string_equal(fake.asked, "web.service");
+    fake.absences = 1000;
+    def.timeout_ns = 350000000;
+    expect(&def, REG_CRITICAL, "Cannot query systemd for \"web\": *");
+}
+
 #define U(name) cmocka_unit_test_setup_teardown(name, open_bus, close_bus)
 
 int main(void)
@@ -196,6 +214,7 @@ int main(void)
         U(other_units_are_named_in_full),
         U(a_bus_that_says_nothing_times_out),
         U(without_a_bus_the_check_says_so),
+        U(an_absent_systemd_is_queried_until_the_timeout),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
