@@ -13,8 +13,10 @@
 #include "base/worker.h"
 #include "registry/snapshot/snapshot.h"
 #include "registry/snapshot/snapshot_file.h"
+#include "registry/snapshot/snapshot_schedule.h"
 
 #define TASK "snapshot"
+#define DIRECTORY_TASK "snapshot_directory" /* fails while it belongs to another cluster */
 
 enum { POLL_MS = 1000, RETRY_MAX_MS = 5 * 60 * 1000, MS_NS = 1000000 };
 
@@ -58,7 +60,7 @@ static bool backups_note(struct backups *b, struct reg_snapshot *s)
     return !stopping;
 }
 
-static int backups_save(struct backups *b, const char *path, struct errmsg *e)
+static int backups_save(struct backups *b, struct scheduled_snapshot *file, struct errmsg *e)
 {
     struct backup one = {.of = b};
     struct reg_snapshot *s = NULL;
@@ -67,7 +69,7 @@ static int backups_save(struct backups *b, const char *path, struct errmsg *e)
     const struct reg_snapshot_by by = {.server_id = b->options.node_id,
                                        .server_address = b->options.address,
                                        .wall_ns = clock_wall_ns()};
-    int rc = snapshot_file_open(&one.file, path, e);
+    int rc = snapshot_file_open(&one.file, file->path, e);
     rc = rc == 0 ? reg_snapshot_open(b->options.store, &s, e) : rc;
     if (rc == 0 && b->options.history && !reg_snapshot_with_past(s)) {
         log_warn("agent", "Scheduled snapshots contain no history, because history.max_size is 0");
@@ -82,29 +84,26 @@ static int backups_save(struct backups *b, const char *path, struct errmsg *e)
         snapshot_file_drop(one.file);
         return rc;
     }
-    return snapshot_file_keep(one.file, &meta, e);
+    rc = snapshot_file_keep(one.file, &meta, e);
+    return rc == 0 ? snapshot_schedule_finish(file, &meta, e) : rc;
 }
 
 /* Save one, and let old ones go. Returns when to look again, in ms. */
 static uint64_t backups_run(struct backups *b)
 {
-    struct buf path = BUF_INIT;
     struct errmsg e = {""};
-    unsigned removed = 0;
     const uint64_t began_ms = clock_mono_ms();
     const uint64_t interval_ms = (uint64_t)(b->options.interval_ns / MS_NS);
-    const int64_t date_ns = clock_wall_ns();
-    snapshot_folder_name(&path, b->options.dir, date_ns);
-    int rc = buf_ok(&path) ? snapshot_folder_make(b->options.dir, &e)
-                           : err_set(&e, E_NOMEM, "%s", err_text(E_NOMEM));
-    rc = rc == 0 ? backups_save(b, path.p, &e) : rc;
+    struct scheduled_snapshot file = {
+        .dir = b->options.dir, .date_ns = clock_wall_ns(), .retain = b->options.retain};
+    int rc = snapshot_schedule_begin(&file, &e);
+    rc = rc == 0 ? backups_save(b, &file, &e) : rc;
     if (rc == 0) {
         metrics_gauge_set(b->metric_saved, (double)(clock_wall_ns() / 1000000000));
-        log_info("agent", "Saved a scheduled snapshot: path=%s took_ms=%" PRIu64, path.p,
+        log_info("agent", "Saved a scheduled snapshot: path=%s took_ms=%" PRIu64, file.path,
                  clock_mono_ms() - began_ms);
-        rc = snapshot_folder_tidy(b->options.dir, date_ns, b->options.retain, &removed, &e);
+        task_set_failing(DIRECTORY_TASK, file.diverted);
     }
-    buf_fini(&path);
     if (rc == E_CANCELED) {
         return UINT64_MAX;
     }
@@ -135,6 +134,7 @@ static uint64_t backups_step(struct worker *worker)
         b->leads = info.leader;
         b->next_ms = b->leads ? backups_first_due(b) : 0;
         task_set_failing(TASK, false);
+        task_set_failing(DIRECTORY_TASK, false);
     } else if (b->leads && clock_mono_ms() >= b->next_ms) {
         b->next_ms = backups_run(b);
     }

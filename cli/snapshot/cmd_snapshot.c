@@ -115,10 +115,7 @@ int cli_snapshot_fetch(struct cli_call *call,
     if (rc == 0) {
         rc = snapshot_file_keep(d.file, meta, e);
         if (rc == 0 && options->history && !cli_snapshot_has_history(path)) {
-            rc = err_set(
-                e, E_UNSUPPORTED,
-                "Saved without history, because the server's version does not support -history: %s",
-                path);
+            rc = err_set(e, E_UNSUPPORTED, SNAPSHOT_LACKS_HISTORY, path);
         }
     } else {
         snapshot_file_drop(d.file);

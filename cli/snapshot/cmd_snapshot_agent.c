@@ -3,12 +3,14 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
 #include "base/log/log.h"
 #include "cli/snapshot/snapshot.h"
 #include "registry/snapshot/snapshot_file.h"
+#include "registry/snapshot/snapshot_schedule.h"
 
 enum { RETAIN = 30, RETRY_MAX_MS = 5 * 60 * 1000, MS_NS = 1000000 };
 
@@ -63,17 +65,18 @@ static bool schedule_parse(struct schedule *s, const struct agent_values *v)
 static int schedule_save(const struct schedule *s, struct errmsg *e)
 {
     const size_t mark = cli_mark(s->call);
-    struct buf *path = cli_buf(s->call);
-    struct archive_meta meta;
-    unsigned removed;
-    int rc = snapshot_folder_make(s->dir, e);
-    const int64_t date_ns = clock_wall_ns();
-    snapshot_folder_name(path, s->dir, date_ns);
-    rc = rc == 0 ? cli_snapshot_fetch(s->call, cli_string(path), &s->options, &meta, e) : rc;
-    if (rc == 0) {
-        log_info("snapshot", "Saved snapshot: path=%s index=%" PRIu64 " mb=%" PRIu64, path->p,
+    struct scheduled_snapshot file = {
+        .dir = s->dir, .date_ns = clock_wall_ns(), .retain = s->retain};
+    struct archive_meta meta = {0};
+    int rc = snapshot_schedule_begin(&file, e);
+    rc = rc == 0 ? cli_snapshot_fetch(s->call, file.path, &s->options, &meta, e) : rc;
+    const bool lacks_history = rc == E_UNSUPPORTED && access(file.path, F_OK) == 0;
+    rc = rc == 0 || lacks_history ? snapshot_schedule_finish(&file, &meta, e) : rc;
+    if (rc == 0 && lacks_history) {
+        rc = err_set(e, E_UNSUPPORTED, SNAPSHOT_LACKS_HISTORY, file.path);
+    } else if (rc == 0) {
+        log_info("snapshot", "Saved snapshot: path=%s index=%" PRIu64 " mb=%" PRIu64, file.path,
                  meta.index, meta.size >> 20);
-        rc = snapshot_folder_tidy(s->dir, date_ns, s->retain, &removed, e);
     }
     cli_release(s->call, mark);
     return rc;

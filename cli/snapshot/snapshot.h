@@ -39,6 +39,8 @@ int cli_snapshot_print(struct cli_call *call, const struct snapshot_options *opt
 
 /* Returns true if the valid archive @path contains history. */
 bool cli_snapshot_has_history(const char *path);
+#define SNAPSHOT_LACKS_HISTORY \
+    "Saved without history, because the server's version does not support -history: %s"
 
 /* Opens the archive @path, or a seekable copy of standard input for "-". The caller closes it.
  * Returns NULL and sets errno after an error. */

@@ -19,7 +19,8 @@ struct archive_meta {
     char id[ARCHIVE_ID_MAX + 1]; /* "term-index-ms" */
     uint64_t index;              /* of Raft */
     uint64_t term;
-    uint64_t size; /* of state.bin */
+    uint64_t size;          /* of state.bin */
+    uint64_t restore_index; /* the registry index of the cluster's last restore, or 0 */
 };
 
 /* ---- writing ---- */

@@ -363,6 +363,7 @@ static int read_meta(const struct archive_reader *r, struct archive_meta *meta, 
     meta->index = number_of(root, "Index");
     meta->term = number_of(root, "Term");
     meta->size = number_of(root, "Size");
+    meta->restore_index = number_of(root, "RestoreIndex");
     bool good = number_of(root, "Version") == 1 && meta->size == r->state_size && id != NULL &&
                 strlen(id) <= ARCHIVE_ID_MAX;
     if (good) {

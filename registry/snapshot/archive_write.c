@@ -172,7 +172,11 @@ void archive_writer_meta(struct archive_writer *w,
                   "ID", meta->id, "Index", (json_int_t)meta->index, "Term", (json_int_t)meta->term,
                   "Peers", "Configuration", "Servers", "Suffrage", 0, "ID", server_id, "Address",
                   server_address, "ConfigurationIndex", 1, "Size", (json_int_t)meta->size);
-    char *text = root == NULL ? NULL : json_dumps(root, JSON_COMPACT);
+    const bool failed =
+        root == NULL || (meta->restore_index != 0 &&
+                         json_object_set_new(root, "RestoreIndex",
+                                             json_integer((json_int_t)meta->restore_index)) != 0);
+    char *text = failed ? NULL : json_dumps(root, JSON_COMPACT);
     json_decref(root);
     if (text == NULL) {
         w->status = E_NOMEM;

@@ -18,6 +18,7 @@
 #include "registry/storage/pages.h"
 
 enum { PIECE = 64 * 1024 }; /* bytes of state.bin gathered before they are compressed */
+enum { FEATURE_RESTORE_INDEX = 14 }; /* meta.json has RestoreIndex */
 
 bool table_is_data(enum table t)
 {
@@ -45,6 +46,7 @@ static void fill_header(const struct state *s, bool past, struct state_header *h
 struct reg_snapshot {
     struct tx *tx;
     struct state state;
+    uint64_t restore_index;
     bool past;                 /* is in it, too */
     atomic_uint_fast64_t done; /* reg_snapshot_progress() */
     atomic_uint_fast64_t size;
@@ -115,6 +117,7 @@ static int write_archive(struct writing *wr, const struct reg_snapshot_by *by)
     struct buf end = BUF_INIT;
     state_put_end(&end, wr->rows);
     struct archive_meta meta = {.index = of->state.raft_index, .term = of->state.raft_term};
+    meta.restore_index = of->restore_index;
     meta.size = wr->piece.len + wr->size + end.len;
     atomic_store(&of->size, meta.size);
     (void)snprintf(meta.id, sizeof meta.id, "%" PRIu64 "-%" PRIu64 "-%" PRId64, meta.term,
@@ -146,6 +149,11 @@ int reg_snapshot_open(struct reg *r, struct reg_snapshot **out, struct errmsg *e
     if (tx_get(s->tx, T_META, state_key, &v)) {
         stored_must(state_decode(v, &s->state), "state row");
         tx_set_lag(s->tx, state_lags(&s->state));
+    }
+    if (reg_feature_version(r) >= FEATURE_RESTORE_INDEX &&
+        tx_get(s->tx, T_META, restored_key, &v)) {
+        struct rd restored = rd_of(v);
+        s->restore_index = rd_u64(&restored);
     }
     *out = s;
     return 0;

@@ -30,6 +30,10 @@ int snapshot_folder_make(const char *dir, struct errmsg *e);
 /* Returns the time in the name of the newest complete snapshot that is not dated after @now_ns, or
  * 0 if there is none. */
 int64_t snapshot_folder_newest(const char *dir, int64_t now_ns);
+/* Returns the time of the oldest complete snapshot after @after_ns, or 0 if there is none. */
+int64_t snapshot_folder_next(const char *dir, int64_t after_ns);
+/* The suffix of a scheduled snapshot whose directory is not chosen yet. It counts as unfinished. */
+#define SNAPSHOT_PENDING ".pending"
 enum { SNAPSHOT_RETAIN_MAX = 1000 };
 /* Applies retention after the snapshot dated @saved_ns has been saved. It keeps that snapshot and
  * the @retain - 1 before it (0: all), and deletes unfinished files from before it.

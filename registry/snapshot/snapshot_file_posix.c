@@ -156,7 +156,8 @@ static bool parse_name(const char *name, int64_t *at_ns, bool *whole)
         return false;
     }
     *whole = name[end] == '\0';
-    return *whole || strcmp(name + end, SUFFIX) == 0;
+    return *whole || strcmp(name + end, SUFFIX) == 0 || strcmp(name + end, SNAPSHOT_PENDING) == 0 ||
+           strcmp(name + end, SNAPSHOT_PENDING SUFFIX) == 0;
 }
 
 /* The newest whole one that was begun before @limit; INT64_MIN: none. */
@@ -190,6 +191,25 @@ int64_t snapshot_folder_newest(const char *dir, int64_t now_ns)
         (void)closedir(d); /* only read from */
     }
     return newest < 0 ? 0 : newest;
+}
+
+int64_t snapshot_folder_next(const char *dir, int64_t after_ns)
+{
+    DIR *d = opendir(dir);
+    if (d == NULL) {
+        return 0;
+    }
+    int64_t next = 0;
+    int64_t at;
+    bool whole;
+    for (const struct dirent *de; (de = readdir(d)) != NULL;) {
+        if (parse_name(de->d_name, &at, &whole) && whole && at > after_ns &&
+            (next == 0 || at < next)) {
+            next = at;
+        }
+    }
+    (void)closedir(d); /* only read from */
+    return next;
 }
 
 /* Returns the date of the @count-th newest snapshot before @limit, or INT64_MIN if there is none.

@@ -58,3 +58,100 @@ def test_snapshot_agent_saves_and_rotates_snapshots(server, tmp_path):
     assert len(snapshots(directory)) in (3, 4)
     for flag in ("-interval=often", "-retain=many", "-retain=-1"):
         node.output("snapshot", "agent", flag, status=1, cwd=tmp_path)
+
+
+def save(node, directory, count=1, status=0):
+    flags = (f"-local-path={directory}", "-interval=0", "-retain=2")
+    return [node.output("snapshot", "agent", *flags, status=status) for _ in range(count)][-1]
+
+
+def write_keys(node, count):
+    for i in range(count):
+        node.put(f"/v1/kv/key-{i}", "value")
+
+
+def lose_all_data(node):
+    node.kill()
+    node.wipe()
+    node.start()
+
+
+@pytest.mark.parametrize("node_id", [None, "11111111-1111-1111-1111-111111111111"])
+def test_new_cluster_displaces_nothing_until_it_is_restored(server, tmp_path, node_id):
+    node, directory = server(config={"node_id": node_id}), tmp_path / "backups"
+    for _ in range(2):
+        write_keys(node, 5)
+        save(node, directory)
+    good = snapshots(directory)
+
+    lose_all_data(node)
+    write_keys(node, 30)  # its index passes that of the lost cluster
+    assert "snapshots of another cluster" in save(node, directory, 3)
+    second = snapshots(directory / "new-cluster-1")
+    lose_all_data(node)
+    save(node, directory, 3)
+    assert snapshots(directory) == good
+    assert snapshots(directory / "new-cluster-1") == second
+
+    node.output("snapshot", "restore", good[0])
+    assert "another cluster" not in save(node, directory, 3)
+    assert not set(snapshots(directory)) & set(good)
+    assert len(list(directory.rglob("consul-*"))) == 3 * 2
+
+
+def test_server_of_a_new_cluster_uses_a_subdirectory(server, tmp_path):
+    def wait_metric(value):
+        line = f'rollcall_task_failing{{task="snapshot_directory"}} {value}'
+        until(line, lambda: line in node.request("GET", "/v1/agent/metrics?format=prometheus").text)
+
+    directory = tmp_path / "backups"
+    save(server(), directory)
+    [good] = snapshots(directory)
+    schedule = {
+        "local_storage": {"path": str(directory)},
+        "snapshot": {"interval": "1s", "retain": 1},
+    }
+    node = server(config={"snapshot_agent": schedule})
+    node.wait_logged("Saved a scheduled snapshot")
+    assert snapshots(directory) == [good]
+    wait_metric(1)
+    good.unlink()
+    wait_metric(0)
+    assert snapshots(directory)
+
+
+def test_mixed_and_damaged_files_do_not_end_the_protection(server, tmp_path):
+    """Release 0.2.0 saves the snapshots of both clusters in one directory."""
+    lost, new, directory = server(), server(), tmp_path / "backups"
+    directory.mkdir()
+    lost.output("snapshot", "save", directory / "consul-2.snap")
+    new.output("snapshot", "save", directory / "consul-3.snap")
+    for name in ("consul-1.snap", "consul-4.snap"):
+        (directory / name).write_text("damaged")
+    before = snapshots(directory)
+    save(new, directory, 2)
+    assert snapshots(directory) == before
+
+
+def test_number_of_subdirectories_is_limited(server, tmp_path):
+    directory = tmp_path / "backups"
+    save(server(), directory)
+    [good] = snapshots(directory)
+    for number in range(1, 9):
+        (directory / f"new-cluster-{number}").mkdir()
+        (directory / f"new-cluster-{number}" / good.name).hardlink_to(good)
+    assert "delete the new-cluster-*" in save(server(), directory, status=1)
+    assert len(list(directory.rglob("consul-*"))) == 9
+
+
+@pytest.mark.long
+def test_cluster_keeps_its_directory_when_all_servers_are_replaced(cluster, tmp_path):
+    servers, directory = cluster(), tmp_path / "backups"
+    save(servers.leader(), directory, 2)
+    for node in servers:
+        lose_all_data(node)
+        until("a settled cluster", lambda n=node: n.cli("ready", "-settled").returncode == 0)
+    save(servers.leader(), directory)
+    servers.leader().output("snapshot", "restore", snapshots(directory)[0])
+    save(servers.leader(), directory, 2)
+    assert len(list(directory.iterdir())) == 2
