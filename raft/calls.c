@@ -43,6 +43,7 @@ static const struct call_type {
     [CALL_RELAY] = {relay_serve, 0, 0, REFUSE_AFTER_STALL},
     [CALL_PEER] = {relay_serve_peer, RELAY_SILENT_MS, 0, 0},
     [CALL_LOOKUPS] = {lookup_merge_serve, LOOKUPS_TIMEOUT_MS, RELAYS_MAX, 0},
+    [CALL_CLOCK] = {clock_offset_serve, CORE_ASK_MS, 0, 0},
     [CALL_MEMBERSHIP] = {leader_calls_serve, 3000, 0, 0},
 };
 
@@ -67,6 +68,7 @@ void calls_init(struct repl *repl)
     list_init(&repl->renewals);
     remote_probe_init(repl);
     lookup_merge_init(repl);
+    clock_offset_init(repl);
     leader_calls_init(repl);
 }
 

@@ -31,6 +31,7 @@ enum call_kind {
     CALL_RELAY = 20,     /* u64 raft id, u8 kind, u32 timeout in ms, body => its response */
     CALL_PEER = 21,      /* u64 raft id => u32 ms since it was heard, bytes hello, status */
     CALL_LOOKUPS = 24,   /* => report, as in registry/lookups/lookup_report.h */
+    CALL_CLOCK = 26,     /* => u64 Unix time in ns */
     CALL_MEMBERSHIP = 28 /* request => response, as in cluster/server/membership_protocol.h */
 };
 

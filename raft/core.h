@@ -126,6 +126,15 @@ struct disk {
     uint64_t transfer_ms; /* earliest time of the next leadership transfer */
 };
 
+struct clock_offset {
+    double samples_s[PEERS_MAX]; /* of this round, in the order of their absolute values */
+    unsigned n_samples;
+    unsigned n_pending; /* calls of this round */
+    uint64_t round_ms;  /* time of the next round */
+    uint64_t warn_ms;   /* time of the next warning; 0: the clock agrees */
+    unsigned metric;
+};
+
 struct certificates {
     bool expired;      /* the chain for connections between servers */
     uint64_t check_ms; /* time of the next check */
@@ -300,6 +309,7 @@ struct repl {
     struct disk disk;
     struct erasure erasure;
     struct certificates certificates;
+    struct clock_offset clock_offset;
     struct reads reads;
     struct calls calls;
     struct list renewals; /* renew.c: heartbeats that wait for their next call */
@@ -399,6 +409,12 @@ bool status_is_overdue(const struct repl *repl, uint64_t submitted_ms);
 
 void freshness_step(struct repl *repl);
 struct reg_freshness freshness_read(struct reg_read_barrier *self); /* any thread */
+
+/* ---- clock_offset.c ---- */
+
+void clock_offset_init(struct repl *repl);
+void clock_offset_step(struct repl *repl);
+int clock_offset_serve(struct repl *repl, struct incoming_call *call);
 
 /* ---- certificates.c ---- */
 

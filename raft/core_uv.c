@@ -182,6 +182,7 @@ void core_step(struct repl *repl)
         view_step(repl); /* a request may read the view directly after its barrier */
         reads_step(repl);
         ping_step(repl);
+        clock_offset_step(repl);
         relay_step(repl);
         leader_calls_publish(repl);
         calls_step(repl);

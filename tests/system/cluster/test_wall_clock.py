@@ -134,3 +134,28 @@ def test_undo_to_a_relative_time_after_a_correction(server, clocks):
     assert node.request("GET", "/v1/kv/key?raw&at=-40s").text == "good"
     node.put("/v1/x/kv-undo/key?to=-40s")
     assert node.request("GET", "/v1/kv/key?raw").text == "good"
+
+
+@pytest.mark.parametrize(
+    ("leads", "wrong_s"), [(True, 7200), pytest.param(False, -7200, marks=pytest.mark.long)]
+)
+def test_only_the_server_with_the_wrong_clock_reports_it(cluster, leads, wrong_s):
+    def offset_hours(node):
+        gauges = {g["Name"]: g["Value"] for g in node.get("/v1/agent/metrics")["Gauges"]}
+        return round(gauges["rollcall.clock.offset_seconds"] / 3600)
+
+    servers = cluster(start=False)
+    clocks = {node: Clocks(node.directory) for node in servers}
+    for node in servers:
+        node.env = clocks[node].env
+    servers.start()
+    wrong = servers.leader() if leads else servers.followers()[0]
+    assert offset_hours(wrong) == 0
+    clocks[wrong].shift(wall_s=wrong_s)
+    wrong.wait_logged("The clock of this server differs")
+    expected = [wrong_s // 3600 if node is wrong else 0 for node in servers]
+    until("the metrics", lambda: [offset_hours(node) for node in servers] == expected)
+    if not leads:
+        clocks[wrong].shift()
+        wrong.wait_logged("The clock of this server agrees")
+        assert [node for node in servers if node.logged("The clock of this server")] == [wrong]
