@@ -132,6 +132,13 @@ groups:
         annotations:
           summary: Rollcall server {{ $labels.instance }} is dropping DNS queries
           description: Queries arrive faster than the server can respond. Set dns_config.service_ttl so that resolvers cache responses, or add servers.
+      - alert: RollcallClockOffset
+        expr: abs(rollcall_clock_offset_seconds) > 30
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The clock of Rollcall server {{ $labels.instance }} differs from the other servers
+          description: The server can reject valid tokens and certificates, or accept expired ones. Check NTP on all servers.
       - alert: RollcallTaskFails
         expr: rollcall_task_failing{task!="snapshot"} == 1
         for: 5m

@@ -16,6 +16,7 @@ import pytest
 
 from tests.packaging.deploy.alert_check import RULES, Recording
 from tests.packaging.deploy.shipped import run
+from tests.support.clock_shim import Clocks
 from tests.support.harness import until
 from tests.support.machine import IS_ROOT
 from tests.support.ports import free_ports
@@ -215,6 +216,19 @@ def test_definition_is_rejected(metrics, server):
     node.write_config()
     node.output("reload", status=1)
     metrics.record_faulty(node)
+    metrics.check_alerts()
+
+
+@fires("ClockOffset")
+def test_clock_is_behind(metrics, cluster, tmp_path):
+    clocks, servers = Clocks(tmp_path), cluster(own_addresses=True, start=False)
+    servers[0].env = clocks.env
+    servers.start()
+    wait_healthy(servers)
+    metrics.record_healthy(*servers)
+    clocks.shift(wall_s=-7200)
+    servers[0].wait_logged("The clock of this server differs")
+    metrics.record_faulty(*servers)
     metrics.check_alerts()
 
 
