@@ -300,6 +300,7 @@ struct repl {
     bool running;        /* the library was started: there is a log, or a leader that sends one */
     bool stepping;       /* in core_step() */
     bool led;            /* what on_leader() was told last */
+    uint64_t reach_ms;   /* time of the next reach_inspect() */
     uint64_t waiting_ms; /* when it says next that there is no leader; 0: there is one */
     bool closed;         /* raft_close() was called */
     struct propose propose;

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "raft/net/reach.h"
 #include "registry/cluster.h"
 #include "registry/core/store.h"
 #include "registry/port.h"
@@ -133,6 +134,7 @@ struct repl_info {
     uint64_t snapshot_index;
     uint64_t entries, commands, syncs; /* since start: log entries, commands in them, fdatasyncs */
     unsigned peers;                    /* servers in the configuration */
+    struct reach reach;
 };
 void repl_info(struct repl *repl, struct repl_info *out);
 

@@ -271,9 +271,23 @@ void view_rebuild(struct repl *repl)
     free(view);
 }
 
+static void view_publish_reach(struct repl *repl)
+{
+    enum { REACH_MS = 500 };
+    if (repl->peers == NULL || core_now_ms(repl) < repl->reach_ms) {
+        return;
+    }
+    repl->reach_ms = core_now_ms(repl) + REACH_MS;
+    const struct reach reach = reach_inspect(repl->peers);
+    pthread_mutex_lock(&repl->lock);
+    repl->info.reach = reach;
+    pthread_mutex_unlock(&repl->lock);
+}
+
 void view_step(struct repl *repl)
 {
     const char *address;
+    view_publish_reach(repl);
     if (view_leader(repl, &address) != repl->view.leader_id ||
         repl->raft.configuration.n != repl->info.peers) {
         view_rebuild(repl);
@@ -294,6 +308,8 @@ static unsigned view_list_waiting(const struct repl *repl, struct waiting_server
             .address = peer->address,
             .why = is_excluded ? "it has a different history" : peer->why,
             .alive = peer->state == PEER_ALIVE && !is_excluded,
+            .no_inbound = peer->one_way,
+            .no_outbound = !peer->connected,
             .voter = view_is_voter(repl, peer->raft_id),
             .member = peer->has_hello && !identity_is_none(peer->hello.cluster),
             .expect = peer->hello.expect,

@@ -21,6 +21,12 @@ static bool is_lost_voter(const struct waiting *w, const struct waiting_server *
     return s->voter && !s->alive;
 }
 
+static bool is_one_way(const struct waiting *w, const struct waiting_server *s)
+{
+    (void)w;
+    return s->alive && (s->no_inbound || s->no_outbound);
+}
+
 static bool is_member(const struct waiting *w, const struct waiting_server *s)
 {
     (void)w;
@@ -76,6 +82,9 @@ static void put_servers(struct buf *out, const struct waiting *w, waiting_fn whi
         put_name(out, s);
         if (how && w->has_log && is_empty(w, s)) {
             buf_add_str(out, " is running without data");
+        } else if (how && is_one_way(w, s)) {
+            buf_add_str(out, s->no_inbound ? " does not connect to this server"
+                                           : " is running, but unreachable at this address");
         } else if (how && s->alive) {
             buf_add_str(out, " is reachable");
         } else if (how) {
@@ -153,7 +162,13 @@ void waiting_tell(struct buf *out, const struct waiting *w)
     buf_add_str(out, "peers=\"");
     put_servers(out, w, is_any, true);
     buf_add_str(out, w->n == 0 ? "none\"" : "\"");
-    if (w->has_log) {
+    if (count(w, is_one_way) > 0) {
+        buf_add_str(out, " waiting_for=\"connections in both directions with ");
+        put_servers(out, w, is_one_way, false);
+        buf_add_str(out,
+                    "\" hint=\"check that each server advertises an address that the others can "
+                    "use (bind_addr, advertise_addr), and that no firewall blocks ports.server\"");
+    } else if (w->has_log) {
         tell_votes(out, w);
     } else if (count(w, is_member) > 0) {
         buf_add_str(out, " waiting_for=\"the leader of the cluster of ");

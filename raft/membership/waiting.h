@@ -18,6 +18,8 @@ struct waiting_server {
     bool member; /* it belongs to a cluster */
     uint32_t expect;
     bool empty; /* it is alive and has no data */
+    bool no_inbound;  /* it does not connect to this server */
+    bool no_outbound; /* this server has no connection to it */
 };
 
 struct waiting {

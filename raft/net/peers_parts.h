@@ -66,6 +66,7 @@ struct row {
     bool hidden;        /* pruned: remembered, so that rumours do not bring it back */
     uint64_t forget_ms; /* peers_forget() came while it seemed to be alive ... */
     bool forget_hides;  /* ... with prune */
+    uint64_t one_way_ms; /* since when only one direction is connected, or 0 */
 };
 
 enum conn_state {
@@ -198,7 +199,14 @@ void peers_changed(struct peers *p);
 /* A handle or look-up is closed; when it was the last one of a closing @p, that is freed. */
 void peers_released(struct peers *p);
 /* May something of @kind about @address be logged (each once a minute)? */
-enum { PEERS_LOG_REFUSAL, PEERS_LOG_DIAL, PEERS_LOG_BUSY, PEERS_LOG_SETTING, PEERS_LOG_DIVERGED };
+enum {
+    PEERS_LOG_REFUSAL,
+    PEERS_LOG_DIAL,
+    PEERS_LOG_BUSY,
+    PEERS_LOG_SETTING,
+    PEERS_LOG_DIVERGED,
+    PEERS_LOG_ONE_WAY
+};
 bool peers_may_log(struct peers *p, unsigned kind, const char *address, uint64_t now_ms);
 /* @memory; ends the process when it is NULL: for what cannot fail by contract. */
 void *peers_must(void *memory);

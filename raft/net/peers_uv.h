@@ -64,6 +64,7 @@ struct peer {
     struct wire_status status; /* n_known is 0: that is used up inside */
     uint64_t stopping_ms;      /* clock_mono_ms() when it began to say that it stops */
     uint64_t answered_ms;      /* ... when a frame last arrived on our outgoing connection */
+    bool one_way;              /* it accepts our connection, but opens none to us: reach.h */
     bool indirect;             /* it is alive only through peers_heard_indirectly() */
     bool refuses;              /* it has refused a connection since it was last heard */
     bool dial_failed;          /* the last attempt did not even establish a TCP connection */
