@@ -51,6 +51,10 @@ int daemon_identify(struct daemon_identity *id,
                     const struct datadir *d,
                     struct errmsg *e);
 
+/* Returns true if a server should restart with the advertised address @out, because the address
+ * that it detected at its start is wrong. A literal address in the configuration never changes. */
+bool daemon_find_better_address(const struct daemon *d, char out[ADDRESS_SIZE]);
+
 /* Start everything; returns when requests are answered. A server that leads at once (a cluster of
  * one) has its own entries in the catalog by then; any other answers "No cluster leader" until
  * there is one. All arguments are borrowed until daemon_stop(). On an error nothing runs, and @e is

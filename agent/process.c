@@ -244,7 +244,7 @@ static enum daemon_exit process_exit_mode(const struct config *c, int sig)
 
 /* The arguments and the result of daemon_start(). */
 struct running {
-    const struct config *config;
+    struct config *config;
     const struct datadir *dir;
     struct daemon_identity id;
     struct daemon_hooks hooks;
@@ -265,6 +265,23 @@ static int process_replace_node_id(struct running *run, struct errmsg *e)
     run->daemon = NULL;
     atomic_store(&new_id_asked, false);
     const int rc = datadir_node_id(run->dir, id, run->id.node_id, e);
+    return rc == 0 ? daemon_start(&run->daemon, run->config, run->dir, &run->id, &run->hooks, e)
+                   : rc;
+}
+
+/* Restarts all parts with the advertised @address, which they too read without a lock. */
+static int process_replace_address(struct running *run, const char *address, struct errmsg *e)
+{
+    log_warn("agent",
+             "The address that was detected at the start is outdated or unreachable for the other "
+             "servers. Restarting with a new one; set bind_addr to avoid this: old=%s new=%s",
+             run->id.address, address);
+    daemon_stop(run->daemon);
+    run->daemon = NULL;
+    const char *configured = run->config->advertise_addr;
+    run->config->advertise_addr = address;
+    const int rc = daemon_identify(&run->id, run->config, run->dir, e);
+    run->config->advertise_addr = configured;
     return rc == 0 ? daemon_start(&run->daemon, run->config, run->dir, &run->id, &run->hooks, e)
                    : rc;
 }
@@ -294,17 +311,20 @@ static int wait_for_end(const struct config_sources *from,
 {
     for (;;) {
         const int sig = process_next_signal(set);
-        if (sig < 0) {
+        char address[ADDRESS_SIZE];
+        if (sig < 0 && !daemon_find_better_address(run->daemon, address)) {
             daemon_refresh(run->daemon);
             continue;
         }
-        if (sig != SIGHUP) {
+        if (sig > 0 && sig != SIGHUP) {
             log_info("agent", "Caught signal: signal=%s",
                      sig == SIGINT ? "interrupt" : "terminated");
             log_info("agent", "Gracefully shutting down agent...");
             return sig;
         }
-        const int rc = atomic_load(&new_id_asked) ? process_replace_node_id(run, e) : 0;
+        const int rc = sig < 0                      ? process_replace_address(run, address, e)
+                       : atomic_load(&new_id_asked) ? process_replace_node_id(run, e)
+                                                    : 0;
         if (rc != 0) {
             return rc;
         }

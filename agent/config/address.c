@@ -41,6 +41,12 @@ static bool is_beyond_link(struct ip ip)
            ip.bytes[0] != 0xff /* multicast */ && !ip_is_unspecified(ip);
 }
 
+bool address_is_candidate(const char *text)
+{
+    struct ip ip;
+    return ip_parse(slice_str(text), &ip) && (is_private(ip) || is_beyond_link(ip));
+}
+
 /* What an interface list has of one family; @text is the first of @n. */
 struct address_count {
     char text[ADDRESS_SIZE];

@@ -30,4 +30,7 @@ const char *address_from_here(const struct addresses *at);
  * beyond the link. E_NOADDR: none; E_EXISTS: several. */
 int address_private(char out[ADDRESS_SIZE], struct errmsg *e);
 
+/* Returns true if address_private() considers addresses of the kind of @text. */
+bool address_is_candidate(const char *text);
+
 #endif
