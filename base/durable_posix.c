@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 /* Copies the directory part of @path to @out. */
@@ -77,11 +78,24 @@ int durable_sync_file(int fd, const char *path)
     return fsync(fd) == 0 ? durable_sync_parent(path) : -1;
 }
 
+/* Fills only st_dev and st_ino. Since Linux 6.13, a query of a file's times makes its next write
+ * update the inode, which slows the following sync. Some sandboxes forbid statx(). */
+static int identify_file(int fd, const char *path, struct stat *out)
+{
+    struct statx found;
+    if (statx(fd, path, AT_EMPTY_PATH, STATX_INO, &found) != 0) {
+        return fstatat(fd, path, out, AT_EMPTY_PATH);
+    }
+    out->st_dev = makedev(found.stx_dev_major, found.stx_dev_minor);
+    out->st_ino = found.stx_ino;
+    return 0;
+}
+
 int durable_verify_path(int fd, const char *path)
 {
     struct stat opened;
     struct stat named;
-    if (fstat(fd, &opened) != 0 || stat(path, &named) != 0) {
+    if (identify_file(fd, "", &opened) != 0 || identify_file(AT_FDCWD, path, &named) != 0) {
         return -1;
     }
     if (opened.st_dev != named.st_dev || opened.st_ino != named.st_ino) {
