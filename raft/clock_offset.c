@@ -11,7 +11,6 @@
 #include "raft/core.h"
 
 enum {
-    FEATURE_CLOCK_CALL = 14,
     CLOCK_ROUND_MS = 5000,
     CLOCK_WARN_MS = 5 * 60 * 1000,
     CLOCK_OFFSET_MAX_S = 30 /* as in the alert RollcallClockOffset */

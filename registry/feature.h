@@ -97,6 +97,8 @@ enum {
     FEATURE_CHECK_FOLLOWS_NAME = 14,  /* checks follow the name and tags of their instance */
     FEATURE_MAINTENANCE_PERIODS = 14, /* an instance or node has several maintenance periods */
     FEATURE_ADMISSION = 14,           /* servers compare their histories (raft/admission/) */
+    FEATURE_CLOCK_CALL = 14,          /* servers compare their wall clocks */
+    FEATURE_RESTORE_INDEX = 14,       /* the metadata of a snapshot has RestoreIndex */
 
     FEATURE_VERSION = 14 /* of this program: the highest value above */
 };

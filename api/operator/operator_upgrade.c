@@ -32,6 +32,7 @@ static const struct {
     {FEATURE_CHECK_FOLLOWS_NAME, "Checks that follow the name and tags of their instance"},
     {FEATURE_MAINTENANCE_PERIODS, "Overlapping maintenance periods"},
     {FEATURE_ADMISSION, "Detection of diverged servers beyond the retained log"},
+    {FEATURE_CLOCK_CALL, "Comparison of the servers' clocks"},
 };
 
 /* Returns the release whose feature version is @version, or "". */

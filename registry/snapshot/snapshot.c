@@ -18,7 +18,6 @@
 #include "registry/storage/pages.h"
 
 enum { PIECE = 64 * 1024 }; /* bytes of state.bin gathered before they are compressed */
-enum { FEATURE_RESTORE_INDEX = 14 }; /* meta.json has RestoreIndex */
 
 bool table_is_data(enum table t)
 {
