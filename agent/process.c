@@ -169,7 +169,7 @@ static int process_load_again(const struct config_sources *from,
                               enum log_level *level,
                               struct errmsg *e)
 {
-    int rc = config_sources_load(c, from, e);
+    int rc = config_sources_reload(c, from, e);
     if (rc != 0) {
         return rc;
     }

@@ -6,6 +6,7 @@
 
 #include <ctype.h>
 #include <openssl/crypto.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -81,6 +82,16 @@ int config_list_add(struct config *c, struct config_list *l, const char *value)
     l->items = config_grown(c, l->items, l->n, sizeof l->items[0]);
     l->items[l->n++] = config_strdup(c, value);
     return 0;
+}
+
+void config_warn(struct config *c, const char *fmt, ...)
+{
+    char text[1024];
+    va_list ap;
+    va_start(ap, fmt);
+    (void)vsnprintf(text, sizeof text, fmt, ap); /* a longer message is truncated */
+    va_end(ap);
+    (void)config_list_add(c, &c->warnings, text); /* a full list has enough warnings */
 }
 
 int config_map_set(struct config *c, struct config_map *m, const char *key, const char *value)

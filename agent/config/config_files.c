@@ -9,11 +9,15 @@
 #include <strings.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/sysmacros.h>
 #include <sys/vfs.h>
+#include <unistd.h>
 
-#include "agent/config/config.h"
+#include "agent/config/config_load.h"
 #include "base/buf.h"
 #include "base/text.h"
+
+enum { DIRECTORY_FILES_MAX = 65536 };
 
 static bool has_suffix(const char *path, const char *suffix)
 {
@@ -117,40 +121,127 @@ int config_load_file(struct config *c, const char *path, const char *format, str
     return rc;
 }
 
-static int config_is_file(const struct dirent *d)
+/* Reports errno, and the target of @path if it is a symbolic link. */
+static int config_unreadable(const char *path, struct errmsg *e)
 {
-    return has_suffix(d->d_name, ".json") || has_suffix(d->d_name, ".hcl");
+    const int cause = errno;
+    char target[256];
+    const ssize_t length = readlink(path, target, sizeof target);
+    return length > 0
+               ? err_set(e, err_from_errno(cause), "cannot read %s: %s (it is a link to %.*s)",
+                         path, strerror(cause), (int)length, target)
+               : err_set(e, err_from_errno(cause), "cannot read %s: %s", path, strerror(cause));
+}
+
+/* A link to /dev/null is the usual way to disable a file. */
+static bool config_is_null_device(const struct stat *st)
+{
+    return S_ISCHR(st->st_mode) && st->st_rdev == makedev(1, 3);
+}
+
+/* Returns true for a file that is common in a configuration directory and has no settings. */
+static bool config_is_auxiliary(const char *name)
+{
+    static const char *const suffixes[] = {".pem", ".crt", ".key", ".env", ".sh", "~"};
+    bool found = name[0] == '.';
+    for (size_t i = 0; !found && i < sizeof suffixes / sizeof suffixes[0]; i++) {
+        found = has_suffix(name, suffixes[i]);
+    }
+    return found;
+}
+
+/* Appends the entry @name of @directory to @files if it is a configuration file. */
+static int config_list_entry(struct config *c,
+                             const char *directory,
+                             const char *name,
+                             bool any_name,
+                             struct config_list *files,
+                             struct errmsg *e)
+{
+    char path[PATH_MAX];
+    const int length = snprintf(path, sizeof path, "%s/%s", directory, name);
+    if (length < 0 || (size_t)length >= sizeof path) {
+        return err_set(e, E_INVAL, "%s: path too long", directory);
+    }
+    const bool has_extension = has_suffix(name, ".json") || has_suffix(name, ".hcl");
+    struct stat st;
+    const bool found = stat(path, &st) == 0;
+    if (found && S_ISDIR(st.st_mode)) {
+        if (has_extension) { /* Docker creates one if the source of a mounted file is missing */
+            config_warn(c, "%s is not read: it is a directory", path);
+        }
+        return 0;
+    }
+    if (!has_extension && !any_name) {
+        if (!config_is_auxiliary(name)) {
+            config_warn(c, "%s is not read: its name does not end in .hcl or .json", path);
+        }
+        return 0;
+    }
+    if (!found) {
+        const bool is_emacs_lock = errno == ENOENT && strncmp(name, ".#", 2) == 0;
+        return is_emacs_lock ? 0 : config_unreadable(path, e);
+    }
+    if (config_is_null_device(&st)) {
+        return 0;
+    }
+    if (!S_ISREG(st.st_mode)) {
+        return err_set(e, E_INVAL, "cannot read %s: not a regular file", path);
+    }
+    if (files->n == DIRECTORY_FILES_MAX) {
+        return err_set(e, E_TOOBIG, "%s: more than %d files", directory, DIRECTORY_FILES_MAX);
+    }
+    files->items = config_grown(c, files->items, files->n, sizeof files->items[0]);
+    files->items[files->n++] = config_strdup(c, path);
+    return 0;
+}
+
+int config_list_directory(struct config *c,
+                          const char *path,
+                          bool any_name,
+                          struct config_list *files,
+                          struct errmsg *e)
+{
+    struct dirent **names;
+    const int n = scandir(path, &names, NULL, alphasort); /* also fails if readdir() does */
+    if (n < 0) {
+        return config_unreadable(path, e);
+    }
+    int rc = 0;
+    for (int i = 0; i < n; i++) {
+        rc = rc == 0 ? config_list_entry(c, path, names[i]->d_name, any_name, files, e) : rc;
+        free(names[i]);
+    }
+    free(names);
+    return rc;
 }
 
 int config_load_path(struct config *c, const char *path, const char *format, struct errmsg *e)
 {
     struct stat st;
     if (stat(path, &st) != 0) {
-        return err_set(e, err_from_errno(errno), "cannot read %s: %s", path, strerror(errno));
+        return config_unreadable(path, e);
     }
     if (!S_ISDIR(st.st_mode)) {
         return config_load_file(c, path, format, e);
     }
+    struct config_list files = {0};
     int rc = config_check_mode(path, &st, e);
-    if (rc != 0) {
-        return rc;
+    rc = rc == 0 ? config_list_directory(c, path, format[0] != '\0', &files, e) : rc;
+    for (size_t i = 0; rc == 0 && i < files.n; i++) {
+        rc = config_load_file(c, files.items[i], format, e);
     }
-    struct dirent **names;
-    int n = scandir(path, &names, config_is_file, alphasort);
-    if (n < 0) {
-        return err_set(e, err_from_errno(errno), "cannot read %s: %s", path, strerror(errno));
-    }
-    for (int i = 0; i < n; i++) {
-        char file[PATH_MAX];
-        int len = snprintf(file, sizeof file, "%s/%s", path, names[i]->d_name);
-        if (rc == 0 && (len < 0 || (size_t)len >= sizeof file)) {
-            rc = err_set(e, E_INVAL, "%s: path too long", path);
-        }
-        if (rc == 0 && stat(file, &st) == 0 && S_ISREG(st.st_mode)) {
-            rc = config_load_file(c, file, format, e);
-        }
-        free(names[i]);
-    }
-    free(names);
     return rc;
+}
+
+int config_check_rereadable(const char *path, struct errmsg *e)
+{
+    struct stat st;
+    if (stat(path, &st) != 0) {
+        return config_unreadable(path, e);
+    }
+    return S_ISREG(st.st_mode) || S_ISDIR(st.st_mode) || config_is_null_device(&st)
+               ? 0
+               : err_set(e, E_INVAL, "cannot read %s again: not a regular file; restart the agent",
+                         path);
 }

@@ -177,12 +177,10 @@ static int load_invalid_json(struct config *c,
                              const char *origin,
                              struct errmsg *e)
 {
-    char warning[512];
-    (void)snprintf(warning, sizeof warning,
-                   "%.300s: line %u is not valid UTF-8, and the invalid bytes were replaced with "
-                   "U+FFFD; save the file as UTF-8",
-                   origin, line); /* it fits */
-    (void)config_list_add(c, &c->warnings, warning); /* dropped if the list is full */
+    config_warn(c,
+                "%.300s: line %u is not valid UTF-8, and the invalid bytes were replaced with "
+                "U+FFFD; save the file as UTF-8",
+                origin, line);
     struct buf valid = BUF_INIT;
     text_file_replace_invalid(&valid, text);
     const int rc = buf_ok(&valid) ? load_json(c, buf_slice(&valid), origin, e)

@@ -49,6 +49,9 @@ const char *config_secret(struct config *c, const char *s);
  * made; the items may move. */
 void *config_grown(struct config *c, void *items, size_t n, size_t size);
 
+/* Adds a message to c->warnings. It must not contain a secret. */
+void config_warn(struct config *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
+
 /* Append a copy of @value. E_TOOBIG above CONFIG_ITEMS_MAX. */
 int config_list_add(struct config *c, struct config_list *l, const char *value);
 /* Set @key to a copy of @value. E_TOOBIG above CONFIG_ITEMS_MAX. */

@@ -93,3 +93,15 @@ int config_sources_load(struct config *c, const struct config_sources *from, str
     c->server = c->server || (from->server && has_server_settings(c));
     return config_finish(c, e);
 }
+
+int config_sources_reload(struct config *c, const struct config_sources *from, struct errmsg *e)
+{
+    for (size_t i = 0; i < from->files.n; i++) {
+        const int rc = config_check_rereadable(from->files.items[i], e);
+        if (rc != 0) {
+            config_init(c, from->dev);
+            return rc;
+        }
+    }
+    return config_sources_load(c, from, e);
+}

@@ -26,5 +26,7 @@ struct config_sources {
 /* Read all sources into @c and finish it. E_INVAL and whatever loading a file ends with: @e is what
  * to show. @c is for config_fini() also then. */
 int config_sources_load(struct config *c, const struct config_sources *from, struct errmsg *e);
+/* Like config_sources_load(), but fails if a source can be read only once. */
+int config_sources_reload(struct config *c, const struct config_sources *from, struct errmsg *e);
 
 #endif

@@ -1,10 +1,7 @@
 /* services register and services deregister. The definitions come from flags or from files. The
  * agent's configuration parser reads the files, and validates but ignores their other settings. */
-#include <dirent.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
 #include <sys/stat.h>
 
 #include "agent/config/config.h"
@@ -51,6 +48,13 @@ static const struct flag deregister_flags[] = {
 
 /* ---- files ---- */
 
+static void services_print_warnings(const struct config *c)
+{
+    for (size_t i = 0; i < c->warnings.n; i++) {
+        (void)cli_error("Warning: %s", c->warnings.items[i]);
+    }
+}
+
 /* Appends the service definitions of the file @path to @list. */
 static int definitions_of_file(struct cli_call *call,
                                json_t *list,
@@ -73,15 +77,10 @@ static int definitions_of_file(struct cli_call *call,
             rc = err_set(e, E_NOMEM, "%s: %s", path, err_text(E_NOMEM));
         }
     }
+    services_print_warnings(&c);
     config_fini(&c);
     buf_fini(text);
     return rc;
-}
-
-static int is_definition(const struct dirent *d)
-{
-    const char *dot = strrchr(d->d_name, '.');
-    return dot != NULL && (strcasecmp(dot, ".json") == 0 || strcasecmp(dot, ".hcl") == 0);
 }
 
 /* Reads a file, or the files of a directory that an agent would read, in the same order. */
@@ -91,23 +90,17 @@ static int definitions_of_path(struct cli_call *call,
                                struct errmsg *e)
 {
     struct stat st;
-    struct dirent **names;
     if (strcmp(path, "-") == 0 || stat(path, &st) != 0 || !S_ISDIR(st.st_mode)) {
         return definitions_of_file(call, list, path, e);
     }
-    int n = scandir(path, &names, is_definition, alphasort);
-    if (n < 0) {
-        return err_set(e, err_from_errno(errno), "cannot read %s: %s", path, strerror(errno));
+    static struct config c; /* too large for the stack */
+    struct config_list files = {0};
+    config_init(&c, true);
+    int rc = config_list_directory(&c, path, false, &files, e);
+    for (size_t i = 0; rc == 0 && i < files.n; i++) {
+        rc = definitions_of_file(call, list, files.items[i], e);
     }
-    int rc = 0;
-    for (int i = 0; i < n; i++) {
-        const char *file = cli_sprintf(call, "%s/%s", path, names[i]->d_name);
-        if (rc == 0 && stat(file, &st) == 0 && S_ISREG(st.st_mode)) {
-            rc = definitions_of_file(call, list, file, e);
-        }
-        free(names[i]);
-    }
-    free(names);
+    config_fini(&c);
     return rc;
 }
 
