@@ -14,7 +14,7 @@
 int keyring_file_read(const char *path, struct keyring_keys *keys, struct errmsg *e)
 {
     json_error_t why;
-    if (access(path, F_OK) != 0) {
+    if (access(path, R_OK) != 0) {
         return errno == ENOENT
                    ? E_NOTFOUND
                    : err_set(e, err_from_errno(errno), "cannot read %s: %s", path, strerror(errno));

@@ -5,6 +5,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <limits.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <openssl/x509v3.h>
@@ -128,13 +129,26 @@ static int add_directory(SSL_CTX *ctx, const char *path, struct errmsg *e)
     }
     int rc = 0;
     int n = 0;
-    const struct dirent *entry;
-    while (rc == 0 && (entry = readdir(dir)) != NULL) {
-        char file[4096];
+    while (rc == 0) {
+        errno = 0;
+        const struct dirent *entry = readdir(dir);
+        if (entry == NULL) {
+            rc =
+                errno == 0 ? 0 : err_set(e, err_from_errno(errno), "%s: %s", path, strerror(errno));
+            break;
+        }
+        if (entry->d_name[0] == '.') {
+            continue;
+        }
+        char file[PATH_MAX + NAME_MAX + 1];
         struct stat st;
-        int len = snprintf(file, sizeof file, "%s/%s", path, entry->d_name);
-        if (entry->d_name[0] == '.' || len < 0 || (size_t)len >= sizeof file ||
-            stat(file, &st) != 0 || !S_ISREG(st.st_mode)) {
+        (void)snprintf(file, sizeof file, "%s/%s", path, entry->d_name); /* it fits */
+        if (stat(file, &st) != 0) { /* the file may have a CRL, so it must not be skipped */
+            rc = err_set(e, err_from_errno(errno), "%s: %s", file, strerror(errno));
+            break;
+        }
+        if (!S_ISREG(st.st_mode)) {
+            rc = S_ISDIR(st.st_mode) ? 0 : err_set(e, E_INVAL, "%s: not a regular file", file);
             continue;
         }
         rc = ++n > CA_FILES_MAX ? err_set(e, E_TOOBIG, "%s: more than %d files", path, CA_FILES_MAX)
