@@ -158,10 +158,20 @@ static const char *json_remedy(const char *why)
     return strstr(why, "near '\'") != NULL ? "; JSON strings need \"double quotes\"" : "";
 }
 
+static void config_warn_of_repeated_key(struct config *c, const char *origin, unsigned line)
+{
+    config_warn(c, "%s: line %u repeats a key, and only its last value applies; remove the others",
+                origin, line);
+}
+
 static int load_json(struct config *c, struct slice text, const char *origin, struct errmsg *e)
 {
     json_error_t why;
-    json_t *root = json_loadb(text.p, text.len, JSON_DECODE_ANY, &why);
+    json_t *root = json_loadb(text.p, text.len, JSON_DECODE_ANY | JSON_REJECT_DUPLICATES, &why);
+    if (root == NULL && json_error_code(&why) == json_error_duplicate_key) {
+        config_warn_of_repeated_key(c, origin, (unsigned)why.line);
+        root = json_loadb(text.p, text.len, JSON_DECODE_ANY, &why);
+    }
     if (root == NULL) {
         return err_set(e, E_INVAL, "%s: line %d, column %d: %s%s", origin, why.line, why.column,
                        why.text, json_remedy(why.text));
@@ -214,7 +224,11 @@ int config_load_hcl(struct config *c, struct slice text, const char *origin, str
     if (at < text.len && text.p[at] == '{') { /* HCL takes JSON too, and tells it by its brace */
         return config_load_text(c, text.p, text.len, origin, e);
     }
-    int rc = hcl_parse_file(text, origin, &root, e);
+    unsigned replaced_line;
+    int rc = hcl_parse_file(text, origin, &root, &replaced_line, e);
+    if (replaced_line != 0) {
+        config_warn_of_repeated_key(c, origin, replaced_line);
+    }
     return rc == 0 ? place_root(c, root, origin, text, e) : rc;
 }
 

@@ -347,6 +347,20 @@ const char *hcl_ordered_key(void *iterator)
     return strchr(json_object_iter_key(iterator), ':') + 1;
 }
 
+static bool hcl_is_nested(const json_t *v)
+{
+    return json_is_array(v) || json_is_object(v);
+}
+
+/* Appends the list or block @v to the list or block @old, which is stored at @key. Releases @v. */
+static int hcl_concatenate(json_t *object, const char *key, json_t *old, json_t *v)
+{
+    json_t *list = json_is_array(old) ? json_incref(old) : json_pack("[O]", old);
+    const int rc = json_is_array(v) ? json_array_extend(list, v) : json_array_append(list, v);
+    json_decref(v);
+    return json_object_set_new(object, key, list) == 0 && rc == 0 ? 0 : E_NOMEM;
+}
+
 /* Put @v, which is taken over, under @key: blocks of one name become a list. */
 static int put_member(struct hcl *h, json_t *object, const char *key, json_t *v)
 {
@@ -354,17 +368,15 @@ static int put_member(struct hcl *h, json_t *object, const char *key, json_t *v)
         return hcl_put_ordered(h, object, key, v);
     }
     json_t *old = json_object_get(object, key);
-    if (json_is_object(v) && json_is_array(old) && json_array_size(old) > 0 &&
-        json_is_object(json_array_get(old, 0))) {
-        return json_array_append_new(old, v) == 0 ? 0 : E_NOMEM;
+    const bool is_repeated_block =
+        json_is_object(v) && (json_is_object(old) || json_is_object(json_array_get(old, 0)));
+    if (is_repeated_block || (h->file && hcl_is_nested(old) && hcl_is_nested(v))) {
+        return hcl_concatenate(object, key, old, v);
     }
-    if (!json_is_object(v) || !json_is_object(old)) {
-        return json_object_set_new(object, key, v) == 0 ? 0 : hcl_bad(h, "key is not valid UTF-8");
+    if (h->replaced_line != NULL && *h->replaced_line == 0 && old != NULL && !json_equal(old, v)) {
+        *h->replaced_line = h->line;
     }
-    json_t *both = json_array();
-    bool ok = both != NULL && json_array_append(both, old) == 0;
-    ok = json_array_append_new(both, v) == 0 && ok;
-    return json_object_set_new(object, key, both) == 0 && ok ? 0 : E_NOMEM;
+    return json_object_set_new(object, key, v) == 0 ? 0 : hcl_bad(h, "key is not valid UTF-8");
 }
 
 /* Is this the path? Where that one names no index, any will do. */
@@ -560,12 +572,20 @@ int hcl_parse(struct slice text, const char *origin, json_t **root, struct errms
     return parse(text, (struct hcl){.origin = origin, .e = e}, root);
 }
 
-int hcl_parse_file(struct slice text, const char *origin, json_t **root, struct errmsg *e)
+int hcl_parse_file(struct slice text,
+                   const char *origin,
+                   json_t **root,
+                   unsigned *replaced_line,
+                   struct errmsg *e)
 {
+    const struct hcl h = {.origin = origin, .e = e, .file = true, .replaced_line = replaced_line};
+    if (replaced_line != NULL) {
+        *replaced_line = 0;
+    }
     struct buf unified = BUF_INIT;
     text_file_unify_newlines(&unified, text);
     *root = NULL;
-    const int rc = buf_ok(&unified) ? hcl_parse(buf_slice(&unified), origin, root, e)
+    const int rc = buf_ok(&unified) ? parse(buf_slice(&unified), h, root)
                                     : err_set(e, E_NOMEM, "%s: %s", origin, err_text(E_NOMEM));
     text_file_wipe(&unified);
     return rc;

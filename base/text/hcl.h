@@ -23,9 +23,16 @@ enum {
 /* Parse @text into *@root, an object that the caller releases with json_decref(). @origin names the
  * text in messages. E_INVAL: @e names origin, line and what was expected; E_NOMEM. */
 int hcl_parse(struct slice text, const char *origin, json_t **root, struct errmsg *e);
-/* Like hcl_parse(), but CRLF and a single CR are read as LF, also in heredocs. Stored ACL rules
- * must not be parsed this way: all server versions have to agree on where a comment ends. */
-int hcl_parse_file(struct slice text, const char *origin, json_t **root, struct errmsg *e);
+/* Like hcl_parse(), with the rules of configuration files: CRLF and a single CR are read as LF,
+ * repeated lists and blocks are concatenated, and the end of any heredoc may be indented. Stored
+ * ACL rules must not be parsed this way, because all server versions have to agree on them.
+ * Unless NULL, @replaced_line gets the first line on which a repeated key replaces a different
+ * value, or 0. */
+int hcl_parse_file(struct slice text,
+                   const char *origin,
+                   json_t **root,
+                   unsigned *replaced_line,
+                   struct errmsg *e);
 /* Like hcl_parse(), but E_INVAL also when a key is given a value twice in one object, or when text
  * follows a single CR in a line comment. */
 int hcl_parse_strict(struct slice text, const char *origin, json_t **root, struct errmsg *e);

@@ -17,12 +17,14 @@ struct hcl {
     bool json;       /* ":" between key and value */
     bool strict;     /* no key twice */
     bool ordered;    /* see hcl_parse_ordered() */
+    bool file;       /* see hcl_parse_file() */
     bool assigned;   /* the last member was key = value, no block */
     unsigned labels; /* of the last block */
     struct buf path; /* where we are; kept only while looking for @wanted */
     struct slice wanted;
     json_t *objects; /* how many there have been, by their path */
     unsigned found;  /* the line of @wanted */
+    unsigned *replaced_line; /* see hcl_parse_file() */
 };
 
 /* E_INVAL with origin and line before @what. */

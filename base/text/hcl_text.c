@@ -189,12 +189,16 @@ int hcl_take_heredoc(struct hcl *h, struct buf *out)
     for (const char *p = body; p < h->end; h->line++) {
         const char *end = line_end(h, p);
         const char *word = p;
-        while ((indented || h->ordered) && word < end && (*word == ' ' || *word == '\t')) {
+        while ((indented || h->ordered || h->file) && word < end && (*word == ' ' || *word == '\t')) {
             word++;
         }
         const char *stop = end > word && end[-1] == '\r' ? end - 1 : end;
         if (slice_eq(slice_of(word, (size_t)(stop - word)), name)) {
-            put_lines(out, slice_of(body, (size_t)(p - body)), slice_of(p, (size_t)(word - p)));
+            if (h->file && !indented) { /* as in Consul, the marker's indentation is text */
+                buf_add(out, body, (size_t)(word - body));
+            } else {
+                put_lines(out, slice_of(body, (size_t)(p - body)), slice_of(p, (size_t)(word - p)));
+            }
             h->p = end;
             return 0;
         }

@@ -156,7 +156,7 @@ static int add_template_file(struct cli_call *call, json_t *o, const char *key, 
     }
     text_to_utf8(text);
     json_t *root = json_loadb(cli_string(text), text->len, 0, NULL);
-    if (root == NULL && hcl_parse_file(buf_slice(text), path, &root, &e) != 0) {
+    if (root == NULL && hcl_parse_file(buf_slice(text), path, &root, NULL, &e) != 0) {
         return cli_error("%s", e.text);
     }
     json_t *blocks = json_member(root, "TemplatedPolicy");

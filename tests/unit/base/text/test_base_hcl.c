@@ -155,7 +155,7 @@ static void a_single_cr_ends_a_comment_only_in_files(void **state)
     assert_int_equal(json_object_size(root), 1);
     json_decref(root);
 
-    assert_int_equal(hcl_parse_file(text, "f", &root, &e), 0);
+    assert_int_equal(hcl_parse_file(text, "f", &root, NULL, &e), 0);
     assert_int_equal(json_integer_value(json_object_get(root, "b")), 2);
     json_decref(root);
 
