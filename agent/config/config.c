@@ -16,6 +16,7 @@
 #include "agent/config/config_cluster.h"
 #include "agent/config/config_limits.h"
 #include "agent/config/config_load.h"
+#include "agent/config/config_precedence.h"
 #include "agent/config/config_recursors.h"
 #include "agent/config/config_tls.h"
 #include "agent/config/config_unused.h"
@@ -615,6 +616,7 @@ int config_finish(struct config *c, struct errmsg *e)
         c->data_dir = NULL;
     }
     c->server = c->server_said == CONFIG_UNSET ? c->server : c->server_said == CONFIG_ON;
+    config_warn_of_conflicts(c);
     int rc = config_log_level(c, &level, e);
     for (size_t i = 0; rc == 0 && i < sizeof finishers / sizeof finishers[0]; i++) {
         rc = finishers[i](c, e);

@@ -254,7 +254,7 @@ struct config {
     bool acl_replace_with_primary;
     bool acl_keep_tokens;
     bool acl_readable;                       /* secrets of tokens are sealed, else only hashed */
-    const char *acl_management, *acl_master; /* the same, by its names of now and of old */
+    const char *acl_management;
     const char *acl_token_default, *acl_token_agent, *acl_token_recovery, *acl_token_replication,
         *acl_token_registration, *acl_token_dns;
     bool disable_hostname; /* gauges are not named by the machine */
@@ -272,6 +272,11 @@ struct config {
     struct config_settings given; /* each setting once for each of its sources */
     /* What works, but hardly as meant: one sentence each, for the log. */
     struct config_list warnings;
+
+    /* Private: the state of loading, for config_precedence.c. */
+    struct config_assignment *assignments;
+    unsigned source_count; /* each file and each flag is one source */
+    bool reading_flags;
 
     /* Private: every string and array above lives here. */
     struct config_block *blocks;

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent/config/config_precedence.h"
 #include "agent/config/config_unused.h"
 #include "base/text/flags.h"
 #include "base/text/hcl.h"
@@ -99,8 +100,7 @@ static int place_value(const struct place *p, const char *path, json_t *v, unsig
     if (k->type == CONFIG_SINK) {
         return place_sink(p, k->path, v, depth);
     }
-    void *at = k->effect == CONFIG_USED ? (char *)p->c + k->at : NULL;
-    return config_read_value(p, k, v, at);
+    return k->effect == CONFIG_USED ? config_assign(p, k, v) : config_read_value(p, k, v, NULL);
 }
 
 static int place_object(const struct place *p, const char *prefix, json_t *object, unsigned depth)
@@ -132,6 +132,7 @@ static int place_root(struct config *c,
                       struct errmsg *e)
 {
     const struct place p = {c, origin, text, e};
+    c->source_count++;
     int rc = json_is_null(root)     ? 0
              : json_is_object(root) ? place_object(&p, "", root, 0)
                                     : err_set(e, E_INVAL, "%s: expected an object, got %s", origin,
@@ -279,6 +280,7 @@ int config_set_text(struct config *c,
         return err_set(e, E_INVAL, "%s: \"%s\" is not valid UTF-8", origin,
                        strchr(text, '=') != NULL ? "[hidden]" : text); /* as in a join entry */
     }
+    c->source_count++;
     int rc = place_value(&p, k->path, v, 0);
     json_decref(v);
     return rc;

@@ -164,6 +164,12 @@ bool config_is_repeated(const json_t *v)
     return json_is_array(v) && json_array_size(v) > 0 && json_is_object(json_array_get(v, 0));
 }
 
+static void read_warn_of_entry(const struct place *p, const char *path, const char *key)
+{
+    config_warn(p->c, "%s overrides the entry \"%.128s\" of %s; remove one of them", p->origin, key,
+                path);
+}
+
 static int read_map(const struct place *p, const char *path, json_t *v, struct config_map *to)
 {
     int all = 0;
@@ -185,6 +191,12 @@ static int read_map(const struct place *p, const char *path, json_t *v, struct c
         }
         if (!json_is_string(item)) {
             return place_wrong_type(p, path, "an object of strings", item);
+        }
+        for (size_t i = 0; p->c->reading_flags && i < to->n; i++) {
+            if (strcmp(to->items[i].key, key) == 0 &&
+                strcmp(to->items[i].value, json_string_value(item)) != 0) {
+                read_warn_of_entry(p, path, key);
+            }
         }
         int rc = place_count(p, path, config_map_set(p->c, to, key, json_string_value(item)));
         if (rc != 0) {
@@ -215,6 +227,11 @@ static int read_ttls(const struct place *p, const char *path, json_t *v, struct 
         }
         int64_t ns = 0;
         int rc = read_duration(p, path, item, &ns);
+        for (size_t i = 0; p->c->reading_flags && i < to->n; i++) {
+            if (strcmp(to->items[i].name, key) == 0 && to->items[i].ns != ns) {
+                read_warn_of_entry(p, path, key);
+            }
+        }
         rc = rc == 0 ? place_count(p, path, config_ttl_set(p->c, to, key, ns)) : rc;
         if (rc != 0) {
             return rc;

@@ -9,6 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/config/config_load.h"
+
 /* Variables that may hold secrets. They are taken out of the environment, where programs that this
  * one starts, and core files, would have them. */
 struct variable {
@@ -33,10 +35,18 @@ static const char *variable_take(struct variable *v)
     return v->kept;
 }
 
-static int load_flags(struct config *c, const struct config_sources *from, struct errmsg *e)
+/* Loads either the flags that append to a list, or the other flags. */
+static int load_flags(struct config *c,
+                      const struct config_sources *from,
+                      bool lists,
+                      struct errmsg *e)
 {
     for (size_t i = 0; i < from->flags.n; i++) {
         const struct flag_note *n = &from->flags.items[i];
+        const struct config_key *key = config_key_find(from->key_of_flag(n->flag));
+        if ((key != NULL && key->type == CONFIG_STRINGS) != lists) {
+            continue;
+        }
         char origin[64];
         (void)snprintf(origin, sizeof origin, "-%s", n->flag); /* names are short literals */
         int rc = config_set_text(c, from->key_of_flag(n->flag), n->value, origin, e);
@@ -63,7 +73,8 @@ static int load_in_order(struct config *c, const struct config_sources *from, st
     int rc = local == NULL || local[0] == '\0'
                  ? 0
                  : config_load_text(c, local, strlen(local), variable_config.name, e);
-    rc = rc == 0 ? load_flags(c, from, e) : rc;
+    c->reading_flags = true;
+    rc = rc == 0 ? load_flags(c, from, false, e) : rc;
     for (size_t i = 0; rc == 0 && i < from->hcl.n; i++) {
         rc = config_load_hcl(c, slice_str(from->hcl.items[i]), "-hcl", e);
     }
@@ -80,13 +91,17 @@ static bool has_server_settings(const struct config *c)
 int config_sources_load(struct config *c, const struct config_sources *from, struct errmsg *e)
 {
     config_init(c, from->dev);
-    int rc = load_in_order(c, from, e);
+    int rc = load_flags(c, from, true, e); /* as in Consul, -recursor precedes those of files */
+    rc = rc == 0 ? load_in_order(c, from, e) : rc;
     const char *secret =
         variable_take(&variable_encrypt); /* also after an error: it must not stay there */
     if (rc != 0) {
         return rc;
     }
     c->encrypt = c->encrypt == NULL ? secret : c->encrypt;
+    if (secret != NULL && secret[0] != '\0' && strcmp(secret, c->encrypt) != 0) {
+        config_warn(c, "encrypt overrides %s; remove one of them", variable_encrypt.name);
+    }
     if ((c->data_dir == NULL || c->data_dir[0] == '\0') && from->data_dir != NULL) {
         c->data_dir = from->data_dir;
     }

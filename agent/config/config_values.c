@@ -26,10 +26,8 @@ static void put_ttls(struct buf *b, const struct config_ttls *t)
     }
 }
 
-/* The value of @k, for people where it is one value, else for comparing only. */
-static void put_value(struct buf *b, const struct config_key *k, const struct config *c)
+void config_value_format(struct buf *b, const struct config_key *k, const void *at)
 {
-    const void *at = (const char *)c + k->at;
     switch (k->type) {
         case CONFIG_STRING:
         case CONFIG_SINK: {
@@ -79,21 +77,21 @@ static void put_value(struct buf *b, const struct config_key *k, const struct co
     }
 }
 
-static const char *secret_of(const struct config_key *k, const struct config *c)
+static const char *secret_of(const void *at)
 {
-    const char *text = *(const char *const *)((const char *)c + k->at);
+    const char *text = *(const char *const *)at;
     return text == NULL ? "" : text;
 }
 
-static bool is_same(const struct config_key *k, const struct config *a, const struct config *b)
+bool config_value_equal(const struct config_key *k, const void *a, const void *b)
 {
     if (k->type == CONFIG_SECRET) {
-        return strcmp(secret_of(k, a), secret_of(k, b)) == 0;
+        return strcmp(secret_of(a), secret_of(b)) == 0;
     }
     struct buf x = BUF_INIT;
     struct buf y = BUF_INIT;
-    put_value(&x, k, a);
-    put_value(&y, k, b);
+    config_value_format(&x, k, a);
+    config_value_format(&y, k, b);
     bool same = slice_eq(buf_slice(&x), buf_slice(&y));
     buf_fini(&x);
     buf_fini(&y);
@@ -116,7 +114,7 @@ unsigned config_waiting(struct buf *out, const struct config *now, const struct 
     for (size_t i = 0; i < config_keys_count; i++) {
         const struct config_key *k = &config_keys[i];
         if (k->effect == CONFIG_USED && k->change != CONFIG_RELOADS && is_first(k) &&
-            !is_same(k, now, fresh)) {
+            !config_value_equal(k, (const char *)now + k->at, (const char *)fresh + k->at)) {
             buf_add_str(out, n++ > 0 ? ", " : "");
             buf_add_str(out, k->path);
         }
@@ -130,7 +128,7 @@ void config_shared(struct buf *out, const struct config *c)
         const struct config_key *k = &config_keys[i];
         struct buf value = BUF_INIT;
         if (k->change == CONFIG_COMMON) {
-            put_value(&value, k, c);
+            config_value_format(&value, k, (const char *)c + k->at);
         }
         /* What is longer, or would break the lines of the text, is no name of a domain, either. */
         if (buf_ok(&value) && value.len > 0 && value.len < VALUE_MAX &&

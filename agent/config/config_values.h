@@ -8,6 +8,14 @@
 #include "agent/config/config.h"
 #include "base/buf.h"
 
+struct config_key;
+
+/* Appends the value at @at, which has the type of @k. Lists and maps are encoded for comparison
+ * only, and a secret appends nothing. */
+void config_value_format(struct buf *b, const struct config_key *k, const void *at);
+/* Compares two values that have the type of @k. */
+bool config_value_equal(const struct config_key *k, const void *a, const void *b);
+
 /* Append the names of keys whose values in @fresh differ from those in @now and count only after a
  * restart, with ", " between them. Both are finished. Returns how many. */
 unsigned config_waiting(struct buf *out, const struct config *now, const struct config *fresh);

@@ -120,8 +120,7 @@ int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg 
 /* Returns acl.tokens.initial_management, or NULL. */
 static const char *acl_setup_management_secret(const struct config *c)
 {
-    const bool has_old_name = c->acl_master != NULL && c->acl_master[0] != '\0';
-    const char *secret = has_old_name ? c->acl_master : c->acl_management;
+    const char *secret = c->acl_management;
     return c->acl_enabled == CONFIG_ON && secret != NULL && secret[0] != '\0' ? secret : NULL;
 }
 

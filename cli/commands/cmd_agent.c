@@ -115,10 +115,10 @@
     X("server-port", "ports.server", NOTE, "port",                                                 \
       "Port on which servers accept other servers and client agents. The default is 8300.")        \
     X("syslog", "enable_syslog", NOTE_BOOL, NULL, "Also write the log to syslog.")                 \
-    X("ui", "ui", NOTE_BOOL, NULL, "Serve the web console.")                                       \
-    X("ui-content-path", "ui_content_path", NOTE, "path",                                          \
+    X("ui", "ui_config.enabled", NOTE_BOOL, NULL, "Serve the web console.")                        \
+    X("ui-content-path", "ui_config.content_path", NOTE, "path",                                   \
       "URL path of the web console. The default is /ui/.")                                         \
-    X("ui-dir", "ui_dir", NOTE, "path", "Accepted for Consul compatibility; has no effect.")
+    X("ui-dir", "ui_config.dir", NOTE, "path", "Accepted for Consul compatibility; has no effect.")
 
 #define NOTE_ROW(name, key, kind, value, help) \
     {name, FLAG_##kind, offsetof(struct config_sources, flags), value, help},

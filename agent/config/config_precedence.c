@@ -1,0 +1,312 @@
+/* The names of a setting share one field of struct config. Each field has a record of the name and
+ * the source of its value, and the table of aliases decides whether a new value replaces it. */
+#include "agent/config/config_precedence.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "agent/config/config_values.h"
+
+struct config_assignment {
+    struct config_assignment *next;
+    const struct config_key *key;
+    const char *origin;
+    unsigned source; /* the value of c->source_count */
+    bool is_flag;
+};
+
+/* Whether an alias overrides the current name of an earlier source. In one source it never does. */
+enum alias_rule { ALIAS_OVERRIDES, ALIAS_UNLESS_WEAKER, ALIAS_NEVER };
+
+/* The current name of an alias is the other key with its field in config_keys.c. If one source has
+ * two aliases of a setting, the earlier row takes precedence. */
+static const struct config_alias {
+    const char *path;
+    enum alias_rule rule;
+} config_aliases[] = {
+    {"acl.tokens.master", ALIAS_OVERRIDES},
+    {"acl.tokens.agent_master", ALIAS_OVERRIDES},
+    {"acl_master_token", ALIAS_OVERRIDES},
+    {"acl_agent_master_token", ALIAS_OVERRIDES},
+    {"acl_agent_token", ALIAS_OVERRIDES},
+    {"acl_replication_token", ALIAS_OVERRIDES},
+    {"acl_token", ALIAS_OVERRIDES},
+    {"ca_file", ALIAS_OVERRIDES},
+    {"ca_path", ALIAS_OVERRIDES},
+    {"cert_file", ALIAS_OVERRIDES},
+    {"key_file", ALIAS_OVERRIDES},
+    {"tls_cipher_suites", ALIAS_OVERRIDES},
+    {"non_voting_server", ALIAS_OVERRIDES},
+    {"acl_default_policy", ALIAS_UNLESS_WEAKER},
+    {"acl_down_policy", ALIAS_UNLESS_WEAKER},
+    {"acl_enable_key_list_policy", ALIAS_UNLESS_WEAKER},
+    {"tls_min_version", ALIAS_UNLESS_WEAKER},
+    {"verify_incoming", ALIAS_UNLESS_WEAKER},
+    {"verify_incoming_https", ALIAS_UNLESS_WEAKER},
+    {"verify_incoming_rpc", ALIAS_UNLESS_WEAKER},
+    {"verify_outgoing", ALIAS_UNLESS_WEAKER},
+    {"verify_server_hostname", ALIAS_UNLESS_WEAKER},
+    {"ui", ALIAS_NEVER},
+    {"ui_dir", ALIAS_NEVER},
+    {"ui_content_path", ALIAS_NEVER},
+    {"advertise_addr_ipv4", ALIAS_NEVER},
+    {"advertise_addr_wan_ipv4", ALIAS_NEVER},
+};
+
+union config_scalar {
+    const char *text;
+    bool truth;
+    enum config_switch choice;
+    int64_t number;
+    double real;
+};
+
+/* Returns the size of the field of @k, or 0 if its values are merged instead of replaced. */
+static size_t precedence_scalar_size(const struct config_key *k)
+{
+    switch (k->type) {
+        case CONFIG_STRING:
+        case CONFIG_SECRET:
+            return sizeof(const char *);
+        case CONFIG_BOOL:
+            return sizeof(bool);
+        case CONFIG_SWITCH:
+            return sizeof(enum config_switch);
+        case CONFIG_INT:
+        case CONFIG_DURATION:
+        case CONFIG_SECONDS:
+            return sizeof(int64_t);
+        case CONFIG_NUMBER:
+            return sizeof(double);
+        default:
+            return 0;
+    }
+}
+
+static const struct config_alias *precedence_find_alias(const struct config_key *k)
+{
+    for (size_t i = 0; i < sizeof config_aliases / sizeof config_aliases[0]; i++) {
+        if (strcmp(config_aliases[i].path, k->path) == 0) {
+            return &config_aliases[i];
+        }
+    }
+    return NULL;
+}
+
+/* Returns the record of the field that @path names, or NULL if no source has set it. */
+static struct config_assignment *precedence_find(const struct config *c, const char *path)
+{
+    const size_t at = config_key_find(path)->at;
+    struct config_assignment *a = c->assignments;
+    while (a != NULL && a->key->at != at) {
+        a = a->next;
+    }
+    return a;
+}
+
+/* Returns true for the most restrictive value of a setting with ALIAS_UNLESS_WEAKER. */
+static bool precedence_is_strict(const struct config_key *k, const union config_scalar *v)
+{
+    if (k->type == CONFIG_STRING) {
+        return strcasecmp(v->text, "deny") == 0 || strcmp(v->text, "TLSv1_3") == 0 ||
+               strcmp(v->text, "tls13") == 0;
+    }
+    return k->type == CONFIG_BOOL ? v->truth : v->choice == CONFIG_ON;
+}
+
+/* A value with its name and source. */
+struct config_candidate {
+    struct config_assignment from;
+    union config_scalar value;
+};
+
+static bool precedence_is_empty(const struct config_candidate *x)
+{
+    return x->from.key->type == CONFIG_STRING && x->value.text[0] == '\0';
+}
+
+static bool precedence_keeps_earlier(const struct config_candidate *earlier,
+                                     const struct config_candidate *later)
+{
+    const struct config_alias *earlier_alias = precedence_find_alias(earlier->from.key);
+    const struct config_alias *alias = precedence_find_alias(later->from.key);
+    const bool is_same_source = earlier->from.source == later->from.source;
+    if (earlier_alias != NULL && alias != NULL) {
+        return is_same_source && earlier_alias < alias;
+    }
+    /* Templates write "" for an unset variable, which must not discard a policy or an address. */
+    if (alias == NULL) {
+        return earlier_alias != NULL && earlier_alias->rule != ALIAS_OVERRIDES &&
+               precedence_is_empty(later);
+    }
+    if (alias->rule != ALIAS_OVERRIDES && precedence_is_empty(earlier)) {
+        return false;
+    }
+    return is_same_source || alias->rule == ALIAS_NEVER ||
+           (alias->rule == ALIAS_UNLESS_WEAKER &&
+            precedence_is_strict(earlier->from.key, &earlier->value));
+}
+
+/* Appends a text such as `data_dir = "/srv" from a.hcl`. */
+static void precedence_describe(struct buf *out, const struct config_candidate *x)
+{
+    const struct config_key *k = x->from.key;
+    buf_add_str(out, k->path);
+    if (k->type == CONFIG_STRING) {
+        buf_printf(out, " = \"%.128s\"", x->value.text);
+    } else if (k->type != CONFIG_SECRET) {
+        buf_add_str(out, " = ");
+        config_value_format(out, k, &x->value);
+    }
+    buf_printf(out, " from %.256s", x->from.origin);
+}
+
+/* Warns about a discarded value, except that a file may override the same key of another file, and
+ * a flag that of another flag. */
+static void precedence_report(struct config *c,
+                              const struct config_candidate *applied,
+                              const struct config_candidate *discarded)
+{
+    const struct config_assignment *a = &applied->from;
+    const struct config_assignment *b = &discarded->from;
+    if ((a->key == b->key && a->source != b->source && a->is_flag == b->is_flag) ||
+        config_value_equal(a->key, &applied->value, &discarded->value)) {
+        return;
+    }
+    struct buf text = BUF_INIT;
+    precedence_describe(&text, applied);
+    buf_add_str(&text, " overrides ");
+    precedence_describe(&text, discarded);
+    if (buf_ok(&text)) {
+        config_warn(c, "%.*s; remove one of them", (int)text.len, text.p);
+    }
+    buf_fini(&text);
+}
+
+int config_assign(const struct place *p, const struct config_key *k, json_t *v)
+{
+    struct config *c = p->c;
+    void *field = (char *)c + k->at;
+    const size_t size = precedence_scalar_size(k);
+    if (size == 0) {
+        return config_read_value(p, k, v, field);
+    }
+    struct config_candidate later = {.from = {.key = k,
+                                              .origin = config_strdup(c, p->origin),
+                                              .source = c->source_count,
+                                              .is_flag = c->reading_flags}};
+    const int rc = config_read_value(p, k, v, &later.value);
+    if (rc != 0) {
+        return rc;
+    }
+    struct config_assignment *record = precedence_find(c, k->path);
+    if (record == NULL) {
+        record = config_alloc(c, sizeof *record);
+        record->next = c->assignments;
+        c->assignments = record;
+    } else {
+        struct config_candidate earlier = {.from = *record};
+        memcpy(&earlier.value, field, size);
+        if (precedence_keeps_earlier(&earlier, &later)) {
+            precedence_report(c, &earlier, &later);
+            return 0;
+        }
+        precedence_report(c, &later, &earlier);
+    }
+    later.from.next = record->next;
+    *record = later.from;
+    memcpy(field, &later.value, size);
+    return 0;
+}
+
+/* ---- conflicts between different settings ---- */
+
+/* Reports that the setting @applied overrides the setting @discarded, if both were given. */
+static void precedence_report_pair(struct config *c, const char *applied, const char *discarded)
+{
+    const struct config_assignment *a = precedence_find(c, applied);
+    const struct config_assignment *b = precedence_find(c, discarded);
+    if (a != NULL && b != NULL) {
+        config_warn(c, "%s from %s overrides %s from %s; remove one of them", a->key->path,
+                    a->origin, b->key->path, b->origin);
+    }
+}
+
+static void precedence_check_acl_datacenter(struct config *c)
+{
+    if (c->acl_datacenter == NULL) {
+        return;
+    }
+    if (c->acl_datacenter[0] == '\0') {
+        if (c->acl_enabled != CONFIG_ON) {
+            config_warn(c,
+                        "an empty acl_datacenter does not enable ACLs, although it does in Consul; "
+                        "replace it with acl.enabled");
+        }
+        return;
+    }
+    if (c->acl_enabled == CONFIG_OFF) {
+        precedence_report_pair(c, "acl_datacenter", "acl.enabled");
+    }
+    if (c->primary_datacenter != NULL && c->primary_datacenter[0] != '\0' &&
+        strcasecmp(c->primary_datacenter, c->acl_datacenter) != 0) {
+        precedence_report_pair(c, "primary_datacenter", "acl_datacenter");
+    }
+}
+
+/* The alias of a port's setting takes precedence over tls.defaults, as that setting does. */
+static void precedence_check_tls_default(struct config *c, const char *alias, const char *general)
+{
+    const struct config_assignment *own = precedence_find(c, alias);
+    const struct config_assignment *shared = precedence_find(c, general);
+    if (own != NULL && shared != NULL && precedence_find_alias(own->key) != NULL &&
+        precedence_find_alias(shared->key) == NULL &&
+        !config_value_equal(own->key, (char *)c + own->key->at, (char *)c + shared->key->at)) {
+        precedence_report_pair(c, alias, general);
+    }
+}
+
+/* Warns if the values of @block come from several sources. */
+static void precedence_check_merged_block(struct config *c, const char *block)
+{
+    const struct config_assignment *other = NULL;
+    for (const struct config_assignment *a = c->assignments; a != NULL; a = a->next) {
+        if (strncmp(a->key->path, block, strlen(block)) != 0) {
+            continue;
+        }
+        if (other != NULL && other->source != a->source) {
+            config_warn(c,
+                        "%s is merged from %s and %s, although Consul uses only the last block; "
+                        "combine the blocks",
+                        block, a->origin, other->origin);
+            return;
+        }
+        other = a;
+    }
+}
+
+/* Warns if the address @path has the value of its alias for IPv4. */
+static void precedence_check_address(struct config *c, const char *path, const char *value)
+{
+    const struct config_assignment *a = precedence_find(c, path);
+    if (a != NULL && precedence_find_alias(a->key) != NULL && value[0] != '\0') {
+        config_warn(c, "%s from %s sets %s, although Consul sets only a tagged address; use %s",
+                    a->key->path, a->origin, path, path);
+    }
+}
+
+void config_warn_of_conflicts(struct config *c)
+{
+    precedence_check_acl_datacenter(c);
+    precedence_check_tls_default(c, "verify_incoming_https", "tls.defaults.verify_incoming");
+    precedence_check_tls_default(c, "verify_incoming_rpc", "tls.defaults.verify_incoming");
+    precedence_check_tls_default(c, "verify_server_hostname",
+                                 "tls.defaults.verify_server_hostname");
+    precedence_check_merged_block(c, "dns_config.soa");
+    precedence_check_merged_block(c, "locality");
+    precedence_check_address(c, "advertise_addr", c->advertise_addr);
+    precedence_check_address(c, "advertise_addr_wan", c->advertise_addr_wan);
+    if (c->enable_script_checks && !c->enable_local_script_checks) {
+        precedence_report_pair(c, "enable_script_checks", "enable_local_script_checks");
+    }
+}
