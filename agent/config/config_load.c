@@ -125,6 +125,22 @@ static int place_object(const struct place *p, const char *prefix, json_t *objec
     return 0;
 }
 
+/* Moves the member @key, if there is one, to the end of @root. Returns false without memory. */
+static bool place_last(json_t *root, const char *key)
+{
+    json_t *v = json_incref(json_object_get(root, key));
+    (void)json_object_del(root, key); /* it may be missing */
+    return v == NULL || json_object_set_new(root, key, v) == 0;
+}
+
+/* As in Consul, `service` and `check` replace list items with their ID, wherever they stand. */
+static int place_settings(const struct place *p, json_t *root)
+{
+    return place_last(root, "service") && place_last(root, "check")
+               ? place_object(p, "", root, 0)
+               : err_set(p->e, E_NOMEM, "%s: %s", p->origin, err_text(E_NOMEM));
+}
+
 static int place_root(struct config *c,
                       json_t *root,
                       const char *origin,
@@ -134,7 +150,7 @@ static int place_root(struct config *c,
     const struct place p = {c, origin, text, e};
     c->source_count++;
     int rc = json_is_null(root)     ? 0
-             : json_is_object(root) ? place_object(&p, "", root, 0)
+             : json_is_object(root) ? place_settings(&p, root)
                                     : err_set(e, E_INVAL, "%s: expected an object, got %s", origin,
                                               config_type_name(root));
     json_decref(root);

@@ -348,6 +348,21 @@ static json_t *objects_value(const struct place *p,
     return out;
 }
 
+/* In a file, an omitted weight is 1, as in Consul. `passing = 0` alone still selects defaults. */
+static json_t *definition_complete_weights(json_t *weights)
+{
+    const json_t *passing = json_object_get(weights, "Passing");
+    if (weights == NULL || (passing != NULL && json_integer_value(passing) == 0)) {
+        return weights;
+    }
+    if (json_object_update_missing_new(weights, json_pack("{sisi}", "Passing", 1, "Warning", 1)) !=
+        0) {
+        json_decref(weights);
+        return NULL;
+    }
+    return weights;
+}
+
 static json_t *value_of(const struct place *p,
                         const char *path,
                         json_t *v,
@@ -362,7 +377,8 @@ static json_t *value_of(const struct place *p,
         case DECODE_STRS_NIL:
             return strings_value(p, path, v);
         case DECODE_OBJECT:
-            return definition_json(p, path, config_single(v), f->object);
+            v = definition_json(p, path, config_single(v), f->object);
+            return strcmp(f->name, "Weights") == 0 ? definition_complete_weights(v) : v;
         case DECODE_OBJECTS:
             return objects_value(p, path, v, f->object);
         case DECODE_JSON:
@@ -403,6 +419,27 @@ static void definition_record_field(const struct place *p,
     }
 }
 
+/* Returns true if @from also has the field @f under its documented name, which @key is not. */
+static bool definition_is_superseded(const struct place *p,
+                                     const char *path,
+                                     const json_t *from,
+                                     const char *key,
+                                     const struct decode_field *f)
+{
+    char current[NAME_MAX_LEN];
+    const bool is_args = strcmp(f->name, "ScriptArgs") == 0;
+    snake(is_args ? "Args" : strcmp(f->name, "CheckID") == 0 ? "ID" : f->name, current);
+    const json_t *value = json_object_get(from, current);
+    if (value == NULL || json_is_null(value) || strcmp(key, current) == 0) {
+        return false;
+    }
+    if (!json_equal(value, json_object_get(from, key))) {
+        config_warn(p->c, "%s: %s.%s overrides %s; remove one of them", p->origin, path, current,
+                    key);
+    }
+    return true;
+}
+
 json_t *definition_json(const struct place *p,
                         const char *path,
                         json_t *from,
@@ -427,7 +464,7 @@ json_t *definition_json(const struct place *p,
         }
         if (f == NULL) {
             (void)definition_unknown_key(p, inner, o);
-        } else if (!json_is_null(v)) {
+        } else if (!json_is_null(v) && !definition_is_superseded(p, path, from, key, f)) {
             value = value_of(p, inner, v, f);
             definition_record_field(p, o, f, value);
         } else {

@@ -4,6 +4,7 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "agent/config/definition_json.h"
 #include "api/json/advice.h"
@@ -27,6 +28,25 @@ static const char *origin_of(const struct place *p, const char *key)
     char text[512];
     (void)snprintf(text, sizeof text, "%s: %s", p->origin, key); /* cut when it does not fit */
     return config_strdup(p->c, text);
+}
+
+/* Generated check IDs end in the position of the check. Clients of TTL checks depend on them. */
+static void definition_warn_of_numbering(const struct place *p, const struct define_service *s)
+{
+    if (s->check == NULL || s->checks.n == 0) {
+        return;
+    }
+    const struct define_check *checks = s->checks.items;
+    bool is_numbered = s->check->id.len == 0;
+    for (unsigned i = 0; i < s->checks.n; i++) {
+        is_numbered = is_numbered || checks[i].id.len == 0;
+    }
+    if (is_numbered) {
+        config_warn(p->c,
+                    "%s: service \"%.*s\": generated check IDs number check before checks, "
+                    "although Consul numbers it last; give each check an id",
+                    p->origin, SLICE_ARGS(s->name));
+    }
 }
 
 static int definition_add(const struct place *p,
@@ -57,6 +77,9 @@ static int definition_add(const struct place *p,
     struct decode_memory m = memory_of(c);
     if (decode_body(&m, slice_str(kept), o, body, &why) != 0) {
         return err_set(p->e, E_INVAL, "%s: %s: %s", p->origin, key, why.text);
+    }
+    if (service) {
+        definition_warn_of_numbering(p, body);
     }
     all->items = config_grown(c, all->items, all->n, sizeof all->items[0]);
     all->items[all->n++] = (struct definition){.origin = origin_of(p, key),
@@ -193,6 +216,34 @@ static void definition_warn_of_unknown_service(struct config *c, const struct de
     (void)config_list_add(c, &c->warnings, text); /* a full list has enough warnings */
 }
 
+static struct slice definition_id(const struct definition *d)
+{
+    return d->service_body != NULL ? d->service.id : d->checks[0].check_id;
+}
+
+const struct definition *definitions_find_replacement(const struct definitions *all, size_t index)
+{
+    const struct definition *d = &all->items[index];
+    for (const struct definition *later = &all->items[all->n - 1]; later > d; later--) {
+        if ((later->service_body != NULL) == (d->service_body != NULL) &&
+            slice_eq(definition_id(later), definition_id(d))) {
+            return later;
+        }
+    }
+    return NULL;
+}
+
+static void definition_warn_of_replacement(struct config *c, size_t index)
+{
+    const struct definition *d = &c->definitions.items[index];
+    const struct definition *later = definitions_find_replacement(&c->definitions, index);
+    if (later != NULL && strcmp(later->text, d->text) != 0) {
+        config_warn(c, "%s \"%.*s\" is replaced by a definition with the same ID (%s); "
+                    "remove it or change its id",
+                    d->origin, SLICE_ARGS(definition_id(d)), later->origin);
+    }
+}
+
 int definitions_finish(struct config *c, struct errmsg *e)
 {
     const struct define_rules rules = {
@@ -203,6 +254,7 @@ int definitions_finish(struct config *c, struct errmsg *e)
     }
     for (size_t i = 0; rc == 0 && i < c->definitions.n; i++) {
         definition_warn_of_unknown_service(c, &c->definitions.items[i]);
+        definition_warn_of_replacement(c, i);
     }
     return rc;
 }

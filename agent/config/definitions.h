@@ -42,6 +42,9 @@ int definitions_add(const struct place *p, const char *key, json_t *v, bool serv
 /* Returns true if a finished definition is the service @id. */
 bool definitions_have_service(const struct definitions *all, struct slice id);
 
+/* Returns the later finished definition that has the ID of item @index and replaces it, or NULL. */
+const struct definition *definitions_find_replacement(const struct definitions *all, size_t index);
+
 /* Check all and fill in the records. E_INVAL: @e names file and definition. */
 int definitions_finish(struct config *c, struct errmsg *e);
 

@@ -128,19 +128,7 @@ static int sync_write(const struct sync *s, const struct definition *d)
 /* Does a later definition have the same id as the one at @at? Then the later one wins. */
 static bool sync_is_overridden(const struct definitions *all, size_t at)
 {
-    const struct definition *d = &all->items[at];
-    for (size_t i = at + 1; i < all->n; i++) {
-        const struct definition *o = &all->items[i];
-        if (d->service_body != NULL && o->service_body != NULL &&
-            slice_eq(d->service.id, o->service.id)) {
-            return true;
-        }
-        if (d->check_body != NULL && o->check_body != NULL &&
-            slice_eq(d->checks[0].check_id, o->checks[0].check_id)) {
-            return true;
-        }
-    }
-    return false;
+    return definitions_find_replacement(all, at) != NULL;
 }
 
 static void sync_write_all(struct sync *s, bool services)
