@@ -236,6 +236,17 @@ int config_log_level(const struct config *c, enum log_level *out, struct errmsg 
     return 0;
 }
 
+/* Returns a copy of @text without leading and trailing white space. */
+static const char *config_trimmed(struct config *c, const char *text)
+{
+    text += strspn(text, " \t\r\n");
+    size_t n = strlen(text);
+    while (n > 0 && isspace((unsigned char)text[n - 1])) {
+        n--;
+    }
+    return memcpy(config_alloc(c, n + 1), text, n);
+}
+
 static int finish_names(struct config *c, struct errmsg *e)
 {
     if (c->node_name == NULL || c->node_name[0] == '\0') {
@@ -246,6 +257,7 @@ static int finish_names(struct config *c, struct errmsg *e)
         host[sizeof host - 1] = '\0';
         c->node_name = config_strdup(c, host);
     }
+    c->node_name = config_trimmed(c, c->node_name); /* as in Consul */
     size_t n = strlen(c->node_name);
     if (n == 0 || n > 128) {
         return err_set(e, E_INVAL,
