@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "agent/config/config_precedence.h"
 #include "agent/config/config_unused.h"
@@ -128,9 +129,19 @@ static int place_object(const struct place *p, const char *prefix, json_t *objec
 /* Moves the member @key, if there is one, to the end of @root. Returns false without memory. */
 static bool place_last(json_t *root, const char *key)
 {
-    json_t *v = json_incref(json_object_get(root, key));
-    (void)json_object_del(root, key); /* it may be missing */
-    return v == NULL || json_object_set_new(root, key, v) == 0;
+    const char *name;
+    json_t *v;
+    json_object_foreach(root, name, v)
+    {
+        if (strcasecmp(name, key) == 0) {
+            char spelling[PATH_MAX_LEN];
+            (void)snprintf(spelling, sizeof spelling, "%s", name); /* it fits */
+            json_incref(v);
+            (void)json_object_del(root, spelling); /* it exists */
+            return json_object_set_new(root, spelling, v) == 0;
+        }
+    }
+    return true;
 }
 
 /* As in Consul, `service` and `check` replace list items with their ID, wherever they stand. */
@@ -169,6 +180,9 @@ static bool config_is_blank(struct slice text)
 /* What is wrong with the token that the parser stumbled over, if that is a common mistake. */
 static const char *json_remedy(const char *why)
 {
+    if (strstr(why, "or '}' expected near '}'") != NULL || strstr(why, "token near ']'") != NULL) {
+        return "; JSON does not allow a comma after the last item";
+    }
     if (strstr(why, "near '#") != NULL || strstr(why, "near '/") != NULL) {
         return "; JSON does not allow comments: remove the comment, or use HCL in a .hcl file";
     }
@@ -188,6 +202,10 @@ static int load_json(struct config *c, struct slice text, const char *origin, st
     if (root == NULL && json_error_code(&why) == json_error_duplicate_key) {
         config_warn_of_repeated_key(c, origin, (unsigned)why.line);
         root = json_loadb(text.p, text.len, JSON_DECODE_ANY, &why);
+    }
+    if (root == NULL && json_error_code(&why) == json_error_null_character) {
+        return err_set(e, E_INVAL, "%s: line %d: a string must not contain \\u0000", origin,
+                       why.line);
     }
     if (root == NULL) {
         return err_set(e, E_INVAL, "%s: line %d, column %d: %s%s", origin, why.line, why.column,
@@ -231,6 +249,20 @@ int config_load_text(struct config *c,
                              : load_invalid_json(c, json, invalid_line, origin, e);
 }
 
+/* Returns true if a line that may have a comment ends in a single CR. */
+static bool config_has_cr_comment(struct slice text)
+{
+    bool in_comment = false;
+    for (size_t i = 0; i + 1 < text.len; i++) {
+        const char *p = text.p + i;
+        if (in_comment && p[0] == '\r' && p[1] != '\n' && p[1] != '\r') {
+            return true;
+        }
+        in_comment = p[0] != '\n' && (in_comment || p[0] == '#' || (p[0] == '/' && p[1] == '/'));
+    }
+    return false;
+}
+
 int config_load_hcl(struct config *c, struct slice text, const char *origin, struct errmsg *e)
 {
     json_t *root;
@@ -240,6 +272,9 @@ int config_load_hcl(struct config *c, struct slice text, const char *origin, str
     }
     if (at < text.len && text.p[at] == '{') { /* HCL takes JSON too, and tells it by its brace */
         return config_load_text(c, text.p, text.len, origin, e);
+    }
+    if (config_has_cr_comment(text)) {
+        config_warn(c, "%s: a single CR ends a comment, unlike in Consul; use LF or CRLF", origin);
     }
     unsigned replaced_line;
     int rc = hcl_parse_file(text, origin, &root, &replaced_line, e);

@@ -186,7 +186,7 @@ static int hcl_take_list(struct hcl *h, json_t *list)
             h->p++;
             return 0;
         }
-        if (h->ordered && hcl_at(h, ',')) {
+        if ((h->ordered || h->file) && hcl_at(h, ',')) {
             h->p++;
             continue;
         }

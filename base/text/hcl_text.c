@@ -86,7 +86,8 @@ static int take_escape(struct hcl *h, struct buf *out)
     }
     bool hex = hcl_at(h, 'x');
     h->p += hex;
-    if (!take_digits(h, hex ? 2 : 3, hex ? 16 : 8, &c) || c == 0 || c > (h->ordered ? 0xffu : 0x7fu)) {
+    if (!take_digits(h, hex ? 2 : 3, hex ? 16 : 8, &c) || c == 0 ||
+        c > (h->ordered || h->file ? 0xffu : 0x7fu)) {
         return hcl_bad(h, "invalid escape in a string");
     }
     buf_add_char(out, (char)c);
