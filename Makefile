@@ -129,6 +129,8 @@ $(B)/$(1)/rollcall: $(B)/$(1)/cli/main/main.o $(B)/$(1)/libserver.a
 # In the simulation, a fatal error ends one simulated server instead of the process.
 $(B)/$(1)/sim: $(patsubst %.c,$(B)/$(1)/%.o,$(sort $(wildcard tests/sim/*.c))) $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) -Wl,--wrap=log_fatal -o $$@ $$^ $$(LIBS)
+$(B)/$(1)/print-config: $(B)/$(1)/tests/system/config/print_config.o $(B)/$(1)/cli/main/main.o $(B)/$(1)/libserver.a
+	$$(Q)$(2) $(3) -Wl,--wrap=process_run -o $$@ $$^ $$(LIBS)
 $(B)/$(1)/tests/fuzz/replay_%: $(B)/$(1)/tests/fuzz/fuzz_%.o $(B)/$(1)/tests/fuzz/replay.o \
 		$(B)/$(1)/libsupport.a $(B)/$(1)/librollcall.a $(B)/$(1)/libserver.a
 	$$(Q)$(2) $(3) $$(FAST_LINK) -o $$@ $$^ $$(LIBS) -lcmocka

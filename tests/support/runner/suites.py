@@ -28,6 +28,7 @@ PARTS = {
     "agents": "client_agents-* datacenters-*",
     "migration": "migration-*",
     "timelines": "timelines-*",
+    "config": "config-*",
     "limits": "abuse-* thresholds-* dns-* bench-*",
     "deploy": "deploy-* docs-*",
     "kubernetes": "kubernetes-*",
@@ -50,6 +51,7 @@ BUILDS = {
     "optimized-unit": f"unit-bins UNIT_TREE=obj TEST='{' '.join(sorted(LARGE_SUITES))}'",
     "sim": "{sim}",
     "replay": "replay-bins UNIT_TREE={tree_name}",
+    "print-config": "{tree}/print-config",
     "previous": "previous-release",
     "older": "older-release",
     "tsan": "tsan-bins",
@@ -58,6 +60,7 @@ BUILDS = {
 FIXTURE_BUILDS = {
     "tsan_binary": "tsan",
     "replay_programs": "replay",
+    "config_printer": "print-config",
     "previous_binary": "previous",
     "older_binary": "older",
 }
