@@ -45,6 +45,11 @@ static void admission_update_role(struct repl *repl, uint64_t now_ms)
 static void admission_publish(struct repl *repl)
 {
     struct admission *admission = &repl->admission;
+    /* A restored server can receive an old configuration in which it needs no votes. */
+    if (repl->running && raft_state(&repl->raft) == RAFT_LEADER &&
+        !lineage_is_in_log(&admission->base, &repl->io.entries)) {
+        divergence_exit(repl, "it elected itself during a state transfer", "none");
+    }
     admission_update(repl);
     if (admission->is_outdated) {
         admission->is_outdated = false;

@@ -32,7 +32,7 @@ struct admission {
     uint64_t disputed_index;     /* of a state hash that differs from another server's, or 0 */
     uint64_t dispute_id;         /* a server that serves different data, or 0 */
     bool has_conflict;           /* a reachable server has a different history */
-    bool has_state_dispute; /* a reachable server has a different state hash */
+    bool has_state_dispute;      /* a reachable server has a different state hash */
     bool abstains;
     unsigned metric;
 };
@@ -62,6 +62,8 @@ void admission_on_transfer(struct repl *repl, uint64_t from, uint64_t index, uin
 
 /* ---- divergence.c ---- */
 
+/* Logs that this server has diverged, writes the marker, and exits at once with status 1. */
+_Noreturn void divergence_exit(struct repl *repl, const char *cause, const char *other_server);
 /* Compares this server with the reachable ones. Exits the process if this server has diverged. */
 void divergence_check(struct repl *repl);
 /* Sets `not_settled` and `not_ready` of @view. Call it after ready_judge(). */

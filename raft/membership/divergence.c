@@ -21,15 +21,13 @@ static bool divergence_is_reachable(const struct repl *repl, const struct peer *
            core_now_ms(repl) < peer->heard_ms + SILENT_MS;
 }
 
-/* Exits at once, because a graceful shutdown would serve further requests. Status 1 tells the
- * supervisor that a restart does not help. */
-static _Noreturn void divergence_exit(struct repl *repl,
-                                      const char *cause,
-                                      const struct peer *other)
+/* A graceful shutdown would serve further requests. Status 1 tells the supervisor that a restart
+ * does not help. */
+void divergence_exit(struct repl *repl, const char *cause, const char *other_server)
 {
     struct errmsg details;
-    (void)err_set(&details, 0, "cause=\"%s\" other_server=%s address=%s applied_index=%" PRIu64,
-                  cause, other->hello.name, other->address, fsm_committed(&repl->machine.fsm));
+    (void)err_set(&details, 0, "cause=\"%s\" other_server=%s applied_index=%" PRIu64, cause,
+                  other_server, fsm_committed(&repl->machine.fsm));
     log_error("raft",
               "This server's data has diverged from the cluster, exiting. It may contain writes "
               "that the cluster lacks. To rejoin, back up the data directory, empty it and start "
@@ -103,7 +101,7 @@ static void divergence_check_histories(struct repl *repl)
             divergence_exit(repl,
                             "the leader has a different history, as after a forced recovery or a "
                             "restored disk",
-                            peer);
+                            peer->hello.name);
         }
         if (divergence_is_reachable(repl, peer) && admission_excludes(repl, peer->raft_id) &&
             (report == NULL || reports_conflict(&admission->own, report))) {
@@ -185,7 +183,8 @@ static void divergence_check_state(struct repl *repl,
             continue;
         }
         if (divergence_has_majority(repl, store, (struct state_mark){own->raft_index, hash})) {
-            divergence_exit(repl, "a majority of the voters has a different state hash", peer);
+            divergence_exit(repl, "a majority of the voters has a different state hash",
+                            peer->hello.name);
         }
         admission->has_state_dispute = true;
         admission->disputed_index = own->raft_index;
@@ -193,7 +192,7 @@ static void divergence_check_state(struct repl *repl,
         divergence_log(repl, peer,
                        "Another server has a different state hash. The server that differs from "
                        "the majority exits. If neither does with all voters running, compare their "
-"data, and empty the wrong one's data directory");
+                       "data, and empty the wrong one's data directory");
     }
 }
 

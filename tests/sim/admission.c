@@ -31,8 +31,27 @@ static void admit_update(struct server *s)
     }
 }
 
+static void admit_exit(struct server *s)
+{
+    if (!w.forked) {
+        violated("it exits as diverged, although all servers have kept their disks");
+    }
+    s->diverged = true;
+    w.diverged++;
+    server_end("it has diverged");
+}
+
+void admit_check_leader(struct server *s)
+{
+    if (w.without == 0 && s->raft.state == RAFT_LEADER &&
+        !lineage_is_in_log(&s->base, &s->entries)) {
+        admit_exit(s);
+    }
+}
+
 const struct peer_report *admit_publish(struct server *s)
 {
+    admit_check_leader(s);
     admit_update(s);
     if (s->published == NULL) { /* it lives as long as the process of this seed */
         struct buf payload = BUF_INIT;
@@ -104,8 +123,6 @@ void admit_tick(struct server *s)
     } else if (s->overruled_since_ms == 0) {
         s->overruled_since_ms = now_ms;
     } else if (now_ms >= s->overruled_since_ms + (uint64_t)REPORT_EXIT_TIMEOUTS * ELECTION_MS) {
-        s->diverged = true;
-        w.diverged++;
-        server_end("it has diverged");
+        admit_exit(s);
     }
 }

@@ -249,6 +249,7 @@ static uint64_t term_of(void *arg, uint64_t index)
 /* After whatever happened inside of @s. */
 static void settle(struct server *s)
 {
+    admit_check_leader(s);
     if (!without(RULE_ALL)) {
         guard_tell_commit(&s->guard, term_of, s);
     }

@@ -415,6 +415,7 @@ const struct peer_report *admit_publish(struct server *s);
 bool admit_packet(struct server *s, unsigned from, const struct peer_report *report);
 /* Stores the lineage of @source up to the given entry. */
 void admit_set_base(struct server *s, const struct server *source, uint64_t index, uint64_t term);
+void admit_check_leader(struct server *s); /* after each event */
 void admit_tick(struct server *s);
 
 /* disasters.c */
