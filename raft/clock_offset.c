@@ -27,7 +27,7 @@ static void clock_offset_report(struct clock_offset *state, uint64_t now_ms)
 {
     const double offset_s =
         state->n_samples == 0 ? 0 : state->samples_s[(state->n_samples - 1) / 2];
-    const bool is_wrong = fabs(offset_s) > CLOCK_OFFSET_MAX_S;
+    const bool is_wrong = fabs(offset_s) > (double)CLOCK_OFFSET_MAX_S;
     metrics_gauge_set(state->metric, offset_s);
     if (is_wrong && now_ms >= state->warn_ms) {
         state->warn_ms = now_ms + CLOCK_WARN_MS;

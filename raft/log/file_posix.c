@@ -70,8 +70,9 @@ void file_exit_lost(const char *path, const char *cause)
 
 void file_require_in_place(int fd, const char *path)
 {
-    /* A lack of memory and a failing disk are no evidence of a lost directory. */
-    if (durable_verify_path(fd, path) != 0 && errno != ENOMEM && errno != EIO) {
+    /* Other errors, such as a timeout of network storage, are no evidence of a lost directory. */
+    if (durable_verify_path(fd, path) != 0 &&
+        (errno == ENOENT || errno == ENOTDIR || errno == ESTALE)) {
         file_exit_lost(path, errno == ESTALE ? "the path leads to another file" : strerror(errno));
     }
 }

@@ -14,7 +14,7 @@
 
 #define RECOVERED ((uint64_t)1 << 32)
 
-enum { ID_A = 100, ID_B, ID_C, CONFIG = TERM_ID_CONFIGURATION };
+enum { ID_A = 100, ID_B = 101, ID_C = 102, CONFIG = TERM_ID_CONFIGURATION };
 
 struct history {
     uint64_t commit;
