@@ -289,17 +289,16 @@ void config_fini(struct config *c);
 /* Read one file. @format is "" (go by the suffix), "json" or "hcl".
  * E_INVAL, E_UNSUPPORTED, E_NOTFOUND and the like: @e names file, line and key. */
 int config_load_file(struct config *c, const char *path, const char *format, struct errmsg *e);
-/* Appends the .json and .hcl files of the directory @path, or with @any_name all its files, to
- * @files in name order. @c owns the paths and gets warnings about skipped entries. Fails if one of
- * the files is unreachable or is not a regular file. */
+/* Appends the .json and .hcl files of the directory @path to @files in name order. @c owns the
+ * paths and gets warnings about skipped entries. Fails if one of the files is unreachable or is not
+ * a regular file. */
 int config_list_directory(struct config *c,
                           const char *path,
-                          bool any_name,
                           struct config_list *files,
                           struct errmsg *e);
 /* Fails if a reload cannot read @path. A pipe would block, or appear to be an empty file. */
 int config_check_rereadable(const char *path, struct errmsg *e);
-/* Reads one file, or the files of config_list_directory(): with a @format, those of any name. */
+/* Reads one file, or the files of config_list_directory(). */
 int config_load_path(struct config *c, const char *path, const char *format, struct errmsg *e);
 /* Take JSON text; @origin names it in messages. */
 int config_load_text(struct config *c,

@@ -154,7 +154,6 @@ static bool config_is_auxiliary(const char *name)
 static int config_list_entry(struct config *c,
                              const char *directory,
                              const char *name,
-                             bool any_name,
                              struct config_list *files,
                              struct errmsg *e)
 {
@@ -172,7 +171,7 @@ static int config_list_entry(struct config *c,
         }
         return 0;
     }
-    if (!has_extension && !any_name) {
+    if (!has_extension) {
         if (!config_is_auxiliary(name)) {
             config_warn(c, "%s is not read: its name does not end in .hcl or .json", path);
         }
@@ -198,7 +197,6 @@ static int config_list_entry(struct config *c,
 
 int config_list_directory(struct config *c,
                           const char *path,
-                          bool any_name,
                           struct config_list *files,
                           struct errmsg *e)
 {
@@ -209,7 +207,7 @@ int config_list_directory(struct config *c,
     }
     int rc = 0;
     for (int i = 0; i < n; i++) {
-        rc = rc == 0 ? config_list_entry(c, path, names[i]->d_name, any_name, files, e) : rc;
+        rc = rc == 0 ? config_list_entry(c, path, names[i]->d_name, files, e) : rc;
         free(names[i]);
     }
     free(names);
@@ -227,7 +225,7 @@ int config_load_path(struct config *c, const char *path, const char *format, str
     }
     struct config_list files = {0};
     int rc = config_check_mode(path, &st, e);
-    rc = rc == 0 ? config_list_directory(c, path, format[0] != '\0', &files, e) : rc;
+    rc = rc == 0 ? config_list_directory(c, path, &files, e) : rc;
     for (size_t i = 0; rc == 0 && i < files.n; i++) {
         rc = config_load_file(c, files.items[i], format, e);
     }

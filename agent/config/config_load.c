@@ -191,7 +191,9 @@ static const char *json_remedy(const char *why)
 
 static void config_warn_of_repeated_key(struct config *c, const char *origin, unsigned line)
 {
-    config_warn(c, "%s: line %u repeats a key, and only its last value applies; remove the others",
+    config_warn(c,
+                "%s: line %u repeats a key; keep only one. HCL lists are concatenated, and "
+                "otherwise the last value applies",
                 origin, line);
 }
 

@@ -131,6 +131,11 @@ static bool precedence_keeps_earlier(const struct config_candidate *earlier,
     const struct config_alias *earlier_alias = precedence_find_alias(earlier->from.key);
     const struct config_alias *alias = precedence_find_alias(later->from.key);
     const bool is_same_source = earlier->from.source == later->from.source;
+    /* Without a management token, anyone could bootstrap the ACLs of a new cluster. */
+    if (later->from.key->at == offsetof(struct config, acl_management) && alias != earlier_alias &&
+        (earlier->value.text[0] == '\0' || later->value.text[0] == '\0')) {
+        return later->value.text[0] == '\0';
+    }
     if (earlier_alias != NULL && alias != NULL) {
         return is_same_source && earlier_alias < alias;
     }

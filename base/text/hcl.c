@@ -370,11 +370,13 @@ static int put_member(struct hcl *h, json_t *object, const char *key, json_t *v)
     json_t *old = json_object_get(object, key);
     const bool is_repeated_block =
         json_is_object(v) && (json_is_object(old) || json_is_object(json_array_get(old, 0)));
+    const bool adds_blocks = is_repeated_block || json_is_object(json_array_get(v, 0));
+    if (h->replaced_line != NULL && *h->replaced_line == 0 && old != NULL && !adds_blocks &&
+        !json_equal(old, v)) {
+        *h->replaced_line = h->line;
+    }
     if (is_repeated_block || (h->file && hcl_is_nested(old) && hcl_is_nested(v))) {
         return hcl_concatenate(object, key, old, v);
-    }
-    if (h->replaced_line != NULL && *h->replaced_line == 0 && old != NULL && !json_equal(old, v)) {
-        *h->replaced_line = h->line;
     }
     return json_object_set_new(object, key, v) == 0 ? 0 : hcl_bad(h, "key is not valid UTF-8");
 }

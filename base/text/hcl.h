@@ -26,8 +26,8 @@ int hcl_parse(struct slice text, const char *origin, json_t **root, struct errms
 /* Like hcl_parse(), with the rules of configuration files: CRLF and a single CR are read as LF,
  * repeated lists and blocks are concatenated, and the end of any heredoc may be indented. Stored
  * ACL rules must not be parsed this way, because all server versions have to agree on them.
- * Unless NULL, @replaced_line gets the first line on which a repeated key replaces a different
- * value, or 0. */
+ * Unless NULL, @replaced_line gets the first line on which a repeated key replaces or extends a
+ * different value, except with blocks, or 0. */
 int hcl_parse_file(struct slice text,
                    const char *origin,
                    json_t **root,

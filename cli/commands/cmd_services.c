@@ -96,7 +96,7 @@ static int definitions_of_path(struct cli_call *call,
     static struct config c; /* too large for the stack */
     struct config_list files = {0};
     config_init(&c, true);
-    int rc = config_list_directory(&c, path, false, &files, e);
+    int rc = config_list_directory(&c, path, &files, e);
     for (size_t i = 0; rc == 0 && i < files.n; i++) {
         rc = definitions_of_file(call, list, files.items[i], e);
     }

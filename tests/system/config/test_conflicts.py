@@ -20,6 +20,17 @@ CONFLICTS = [
     (['acl_token = "SECRET1" acl { tokens { default = "SECRET2" } }'], [], "overrides acl_token"),
     (['acl_token = "SECRET1"\nacl_token = "SECRET2"'], [], "0.hcl: line 2 repeats a key"),
     (['{"acl": {"enabled": true},\n"acl": {}}'], [], "0.hcl: line 2 repeats a key"),
+    (['recursors = ["10.0.0.1"]\nrecursors = ["10.0.0.2"]'], [], "0.hcl: line 2 repeats a key"),
+    (
+        ['acl tokens { initial_management = "11111111-2222-3333-4444-555555555555" }', 'acl_master_token = ""'],
+        [],
+        "overrides acl_master_token",
+    ),
+    (
+        ['acl tokens { initial_management = "" } acl_master_token = "11111111-2222-3333-4444-555555555555"'],
+        [],
+        "overrides acl.tokens.initial_management",
+    ),
     (["acl { enabled = true } acl { enabled = false }"], [], "overrides acl.enabled = true"),
     (['acl_datacenter = "dc1"', "acl { enabled = false }"], [], "overrides acl.enabled from 1.hcl"),
     (['primary_datacenter = "dc1"', 'acl_datacenter = "b"'], [], "overrides acl_datacenter"),

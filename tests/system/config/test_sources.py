@@ -88,9 +88,9 @@ def test_directory_may_have_links_and_other_files(server, directory):
     assert node.log().count(" is not read: ") == 3
 
 
-def test_config_format_selects_all_files_of_a_directory(server, directory):
-    write_service(directory / "web.conf", "web")
-    wait_for_services(server(args=[f"-config-dir={directory}", "-config-format=json"]), "web")
+def test_config_format_does_not_select_backup_copies(binary, directory):
+    (directory / "acl.json.bak").write_text("invalid")
+    assert "acl.json.bak is not read" in validate(binary, "-dev", "-config-format=json", directory)
 
 
 def test_pipe_is_read_at_the_start_but_fails_a_reload(server, directory):
