@@ -120,7 +120,7 @@ static uint64_t backups_run(struct backups *b)
 static uint64_t backups_first_due(const struct backups *b)
 {
     const int64_t now_ns = clock_wall_ns();
-    int64_t age_ns = now_ns - snapshot_folder_newest(b->options.dir, now_ns);
+    int64_t age_ns = now_ns - snapshot_schedule_newest(b->options.dir, now_ns);
     bool rests = age_ns >= 0 && age_ns < b->options.interval_ns;
     return clock_mono_ms() + (rests ? (uint64_t)((b->options.interval_ns - age_ns) / MS_NS) : 0);
 }

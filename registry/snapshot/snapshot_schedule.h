@@ -1,8 +1,8 @@
 /* Stores scheduled snapshots so that a new cluster never displaces those of a lost one.
  *
- * A directory belongs to the cluster whose snapshots it holds, and passes to a cluster that has
- * restored one of them. Any other cluster uses a subdirectory new-cluster-N, with its own
- * retention. The newest file in the directory therefore stays the one to restore.
+ * A directory belongs to the cluster whose snapshots it holds. Any other cluster uses a
+ * subdirectory cluster-N, with its own retention. The newest file in the directory therefore stays
+ * the one to restore. After a restore, a cluster moves the files to a subdirectory and takes over.
  *
  * Only the contents of the snapshots decide, so schedulers keep no state, and the files of earlier
  * releases are protected too. */
@@ -22,6 +22,8 @@ struct scheduled_snapshot {
     bool diverted; /* it is in a subdirectory */
 };
 
+/* Like snapshot_folder_newest(), but includes the subdirectories. */
+int64_t snapshot_schedule_newest(const char *dir, int64_t now_ns);
 /* Creates the directory, and sets s->path to a temporary name, under which the caller saves. */
 int snapshot_schedule_begin(struct scheduled_snapshot *s, struct errmsg *e);
 /* Moves the saved file to its final s->path, and applies retention there. A file that cannot be

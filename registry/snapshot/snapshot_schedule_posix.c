@@ -4,7 +4,10 @@
  * if the older one lacks a stamp although it has reached that stamp's index.
  *
  * Files are read only up to the end of the checks, which precede the keys. */
+#include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -122,7 +125,8 @@ static int summary_read(struct summary *summary, const char *path, struct errmsg
     if (rc == 0 || rc == E_CANCELED) {
         summary->kind = SUMMARY_READ;
     }
-    return rc == E_NOMEM ? err_set(e, rc, "cannot read %s: %s", path, err_text(rc)) : 0;
+    return rc == E_NOMEM || rc == E_IO ? err_set(e, rc, "cannot read %s: %s", path, err_text(rc))
+                                       : 0;
 }
 
 /* Summarizes the newest or the oldest undamaged snapshot in @dir, and compares it with @saved. */
@@ -165,7 +169,34 @@ static bool summary_continues(const struct summary *saved, const struct summary 
 static void schedule_directory(const char *dir, int number, char out[DIR_SIZE])
 {
     /* snapshot_schedule_begin() has checked the length. */
-    (void)snprintf(out, DIR_SIZE, number == 0 ? "%s" : "%s/new-cluster-%d", dir, number);
+    (void)snprintf(out, DIR_SIZE, number == 0 ? "%s" : "%s/cluster-%d", dir, number);
+}
+
+/* Moves the snapshots of @dir to its subdirectory @number. */
+static int schedule_set_aside(const char *dir, int number, struct errmsg *e)
+{
+    char target[DIR_SIZE];
+    schedule_directory(dir, number, target);
+    DIR *files = durable_mkdir(target, 0700) == 0 ? opendir(dir) : NULL;
+    int error = files == NULL ? errno : 0;
+    for (const struct dirent *file;
+         files != NULL && error == 0 && (file = readdir(files)) != NULL;) {
+        char path[PATH_MAX];
+        if (fnmatch("consul-*.snap", file->d_name, 0) == 0 &&
+            snprintf(path, sizeof path, "%s/%s", target, file->d_name) < PATH_MAX &&
+            renameat(dirfd(files), file->d_name, AT_FDCWD, path) != 0) {
+            error = errno;
+        }
+    }
+    if (files != NULL) {
+        (void)closedir(files); /* it was only read */
+    }
+    if (error != 0 || durable_sync_dir(target) != 0) {
+        return err_set(e, E_IO, "cannot move the earlier snapshots to %s: %s", target,
+                       strerror(error != 0 ? error : errno));
+    }
+    log_info("snapshot", "Moved the snapshots from before the restore: directory=%s", target);
+    return 0;
 }
 
 /* Returns the number of the directory for the saved snapshot, or an error. */
@@ -174,10 +205,10 @@ static int schedule_choose(const struct scheduled_snapshot *s,
                            struct errmsg *e)
 {
     struct summary saved = {.saved = NULL};
+    struct summary previous = {.kind = SUMMARY_NONE}; /* the newest in the chosen directory */
     int rc = summary_read(&saved, s->path, e);
     int chosen = -1;
     int unused = -1;
-    int64_t chosen_ns = 0;
     for (int number = 0; number <= SUBDIRECTORIES_MAX; number++) {
         char dir[DIR_SIZE];
         struct summary oldest;
@@ -188,28 +219,44 @@ static int schedule_choose(const struct scheduled_snapshot *s,
         if (rc != 0) {
             return rc;
         }
-        /* A restore raises the index above that of its snapshot. */
-        if (number == 0 && (newest.kind == SUMMARY_NONE || restore_index > oldest.index)) {
-            return 0;
-        }
         /* An earlier release may have added this cluster's files to those of another cluster. */
         const bool matches = summary_continues(&saved, &newest) &&
-                             (restore_index != 0 || summary_continues(&saved, &oldest));
+                             summary_continues(&saved, &oldest) &&
+                             (newest.shares_stamp || restore_index <= newest.index);
+        if (number == 0 && (newest.kind == SUMMARY_NONE || (matches && newest.shares_stamp))) {
+            return 0;
+        }
         if (newest.kind == SUMMARY_NONE) {
             unused = unused < 0 ? number : unused;
-        } else if (matches && newest.shares_stamp) {
-            return number;
-        } else if (matches && newest.date_ns > chosen_ns) {
+        } else if (matches &&
+                   (newest.shares_stamp == previous.shares_stamp ? newest.date_ns > previous.date_ns
+                                                                 : newest.shares_stamp)) {
             chosen = number; /* without proof, the cluster that saved last is the likely one */
-            chosen_ns = newest.date_ns;
+            previous = newest;
         }
+    }
+    /* The restore may have used an unrelated snapshot, so the earlier files must not expire. */
+    if (chosen != 0 && unused > 0 && restore_index > previous.index) {
+        return schedule_set_aside(s->dir, unused, e);
     }
     chosen = chosen < 0 ? unused : chosen;
     return chosen >= 0 ? chosen
                        : err_set(e, E_FULL,
                                  "%s holds the snapshots of %d other clusters; delete the "
-                                 "new-cluster-* subdirectories that you do not need",
+                                 "cluster-* subdirectories that you do not need",
                                  s->dir, SUBDIRECTORIES_MAX + 1);
+}
+
+int64_t snapshot_schedule_newest(const char *dir, int64_t now_ns)
+{
+    int64_t newest_ns = 0;
+    for (int number = 0; number <= SUBDIRECTORIES_MAX; number++) {
+        char path[DIR_SIZE];
+        schedule_directory(dir, number, path);
+        const int64_t date_ns = snapshot_folder_newest(path, now_ns);
+        newest_ns = date_ns > newest_ns ? date_ns : newest_ns;
+    }
+    return newest_ns;
 }
 
 int snapshot_schedule_begin(struct scheduled_snapshot *s, struct errmsg *e)
@@ -251,7 +298,8 @@ int snapshot_schedule_finish(struct scheduled_snapshot *s,
         log_warn(
             "snapshot",
             "The snapshot directory holds snapshots of another cluster, or unreadable ones, so "
-            "this cluster uses a subdirectory. Restore one of them, or move them away: "
+            "this cluster uses a subdirectory. If it replaces a lost cluster, restore the newest. "
+            "Otherwise, move them away: "
             "directory=%s subdirectory=%s",
             s->dir, dir);
         rc = snapshot_folder_tidy(s->dir, s->date_ns, 0, &removed, e); /* only unfinished files */

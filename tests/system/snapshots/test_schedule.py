@@ -87,16 +87,29 @@ def test_new_cluster_displaces_nothing_until_it_is_restored(server, tmp_path, no
     lose_all_data(node)
     write_keys(node, 30)  # its index passes that of the lost cluster
     assert "snapshots of another cluster" in save(node, directory, 3)
-    second = snapshots(directory / "new-cluster-1")
+    second = snapshots(directory / "cluster-1")
     lose_all_data(node)
     save(node, directory, 3)
     assert snapshots(directory) == good
-    assert snapshots(directory / "new-cluster-1") == second
+    assert snapshots(directory / "cluster-1") == second
 
     node.output("snapshot", "restore", good[0])
     assert "another cluster" not in save(node, directory, 3)
     assert not set(snapshots(directory)) & set(good)
-    assert len(list(directory.rglob("consul-*"))) == 3 * 2
+    assert [path.name for path in snapshots(directory / "cluster-3")] == [p.name for p in good]
+    assert len(list(directory.rglob("consul-*"))) == 4 * 2
+
+
+def test_restore_of_an_unrelated_snapshot_deletes_nothing(server, tmp_path):
+    first, second, directory = server(), server(), tmp_path / "backups"
+    save(first, directory)
+    [good] = snapshots(directory)
+    write_keys(second, 30)
+    save(second, directory)
+    second.output("snapshot", "restore", *snapshots(directory / "cluster-1"))
+    save(second, directory, 3)
+    assert (directory / "cluster-2" / good.name).exists()
+    assert "cluster-2" in save(first, directory)
 
 
 def test_server_of_a_new_cluster_uses_a_subdirectory(server, tmp_path):
@@ -138,9 +151,9 @@ def test_number_of_subdirectories_is_limited(server, tmp_path):
     save(server(), directory)
     [good] = snapshots(directory)
     for number in range(1, 9):
-        (directory / f"new-cluster-{number}").mkdir()
-        (directory / f"new-cluster-{number}" / good.name).hardlink_to(good)
-    assert "delete the new-cluster-*" in save(server(), directory, status=1)
+        (directory / f"cluster-{number}").mkdir()
+        (directory / f"cluster-{number}" / good.name).hardlink_to(good)
+    assert "delete the cluster-*" in save(server(), directory, status=1)
     assert len(list(directory.rglob("consul-*"))) == 9
 
 
