@@ -54,7 +54,9 @@ struct verdict {
 static struct verdict reconcile_judge(const struct reg_server *s, uint64_t led_ms)
 {
     if (s == NULL) {
-        return (struct verdict){led_ms >= RECONCILE_UNKNOWN_MS, RECONCILE_REMOVE, "unknown"};
+        const bool is_gone = led_ms >= RECONCILE_UNKNOWN_MS;
+        return (struct verdict){led_ms >= RECONCILE_UNHEARD_MS,
+                                is_gone ? RECONCILE_REMOVE : RECONCILE_CRITICAL, "unknown"};
     }
     if (s->self) {
         return (struct verdict){true, RECONCILE_PASSING, "self"};

@@ -609,8 +609,8 @@ static void servers_that_nobody_knows_are_given_time(void **state)
     } rows[] = {
         {0, 0},
         {RECONCILE_UNHEARD_MS - 1, 0},
-        {RECONCILE_UNHEARD_MS, 1},
-        {RECONCILE_UNKNOWN_MS - 1, 1},
+        {RECONCILE_UNHEARD_MS, 2},
+        {RECONCILE_UNKNOWN_MS - 1, 2},
         {RECONCILE_UNKNOWN_MS, 2},
     };
     enum { ROWS = sizeof rows / sizeof rows[0] };
