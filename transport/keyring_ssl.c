@@ -93,7 +93,8 @@ static void tell_which_counts(const struct keyring *k, struct slice configured)
     if (key_parse(configured, &key) && keys_find(&k->keys, &key) < 0) {
         log_warn("raft",
                  "Ignoring the encrypt setting because its key is not in the keyring file, which "
-                 "takes precedence. To use the setting instead, delete the file: path=%s",
+                 "takes precedence. Update the setting after a key rotation. If the file is "
+                 "outdated instead, and other servers refuse this agent, delete the file: path=%s",
                  k->path);
     }
     OPENSSL_cleanse(&key, sizeof key);

@@ -74,11 +74,12 @@ int diverged_file_check(const char *dir, struct errmsg *e)
     if (access(diverged_path(dir, path), F_OK) != 0) {
         return 0;
     }
-    return err_set(e, E_CORRUPT,
-                   "this server's data has diverged from the cluster. To rejoin, back up the data "
-                   "directory, empty it and start again. To keep this data instead, stop the "
-                   "servers that have the other data, and delete %s",
-                   path);
+    return err_set(
+        e, E_CORRUPT,
+        "this server's data has diverged from the cluster. To rejoin, back up the data "
+        "directory, empty it and start again. To keep this data instead, stop and empty the "
+        "other servers, and run `rollcall operator recover`. The cause is in %s",
+        path);
 }
 
 void diverged_file_remove(const char *dir)

@@ -5,7 +5,6 @@
 #include <sys/param.h>
 
 enum { FLAG_LEADS = 1, FLAG_SOLE_VOTER = 2 };
-enum { SERVING_MARGIN_MS = 1000 }; /* so that two groups never both appear to have served longer */
 
 static uint64_t report_commit_term(const struct peer_report *report)
 {
@@ -121,14 +120,28 @@ static uint64_t reports_serving_ms(const struct peer_report *member,
     return serving_ms;
 }
 
-static bool report_has_precedence(const struct peer_report *leader, const struct peer_report *own)
+/* Returns true if a server was recovered alone, and has not been restarted since. */
+static bool report_is_newly_recovered(const struct peer_report *report)
+{
+    const struct lineage *lineage = &report->lineage;
+    return report->is_sole_voter && report_log_epoch(report) > 0 && lineage->n >= 2 &&
+           lineage->terms[lineage->n - 2].id == TERM_ID_CONFIGURATION;
+}
+
+bool report_has_precedence(const struct peer_report *leader,
+                           const struct peer_report *other,
+                           uint64_t other_ms)
 {
     const uint64_t leader_epoch = lineage_epoch(report_commit_term(leader));
-    const uint64_t own_epoch = lineage_epoch(report_commit_term(own));
-    if (leader->is_sole_voter == own->is_sole_voter) {
-        return leader_epoch >= own_epoch;
+    const uint64_t other_epoch = lineage_epoch(report_commit_term(other));
+    const bool is_starting = other_ms < REPORT_STARTING_MS;
+    if (report_is_newly_recovered(other)) {
+        return !leader->is_sole_voter || leader_epoch >= other_epoch;
     }
-    return own->is_sole_voter || leader_epoch > own_epoch;
+    if (leader_epoch > other_epoch) {
+        return is_starting || !leader->is_sole_voter;
+    }
+    return leader_epoch == other_epoch && is_starting && !leader->is_sole_voter;
 }
 
 struct report_verdict reports_judge(const struct peer_report *own,
@@ -142,8 +155,8 @@ struct report_verdict reports_judge(const struct peer_report *own,
         if (!leader->leads) {
             continue;
         }
-        if (reports_conflict(own, leader) && report_has_precedence(leader, own) &&
-            (own_ms == 0 || reports_serving_ms(leader, others, n) > own_ms + SERVING_MARGIN_MS)) {
+        if (reports_conflict(own, leader) && report_has_precedence(leader, own, own_ms) &&
+            (own_ms == 0 || reports_serving_ms(leader, others, n) > own_ms + REPORT_MARGIN_MS)) {
             return (struct report_verdict){.winner = leader, .abstains = true};
         }
         /* Lost servers that return together must not elect a leader before they catch up. */

@@ -8,6 +8,8 @@
 
 enum {
     REPORT_MARKS_MAX = 16,
+    REPORT_MARGIN_MS = 1000,    /* so that two groups never both appear to have served longer */
+    REPORT_STARTING_MS = 60000, /* a group that has served for less is starting */
     /* In election timeouts: */
     REPORT_SERVING_TIMEOUTS = 10, /* a server counts as serving for this long without a leader */
     REPORT_EXIT_TIMEOUTS = 4      /* a server exits when it has been overruled for this long */
@@ -16,7 +18,7 @@ enum {
 struct peer_report {
     uint64_t term;       /* the current term */
     uint64_t commit;     /* the highest index that is known to be committed */
-    uint64_t serving_ms; /* for how long it has been part of a quorum; 0 if it is not */
+    uint64_t serving_ms; /* for how long its group has had a quorum; 0 if it has none */
     bool leads;
     bool is_sole_voter;
     uint8_t required_version; /* the feature version that its data directory requires */
@@ -43,6 +45,11 @@ int report_decode(struct slice payload, struct peer_report *report);
 bool reports_conflict(const struct peer_report *a, const struct peer_report *b);
 /* Returns true if the two servers may exchange Raft messages and calls. */
 bool reports_admit(const struct peer_report *a, const struct peer_report *b);
+
+/* Returns true if the history of @leader may stop a server whose group has served for @other_ms. */
+bool report_has_precedence(const struct peer_report *leader,
+                           const struct peer_report *other,
+                           uint64_t other_ms);
 
 struct report_verdict {
     const struct peer_report *winner; /* a leader whose history overrules this server's, or NULL */

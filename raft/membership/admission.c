@@ -33,10 +33,9 @@ static void admission_update_role(struct repl *repl, uint64_t now_ms)
     admission->is_outdated |= leads != own->leads || is_sole_voter != own->is_sole_voter ||
                               serves != (own->serving_ms > 0) ||
                               repl->upgrade.recorded != own->required_version;
-    if (own->serving_ms == 0) {
-        admission->serving_since_ms = now_ms;
-    }
-    own->serving_ms = serves ? now_ms - admission->serving_since_ms + 1 : 0;
+    const uint64_t passed_ms = own->serving_ms == 0 ? 1 : now_ms - admission->serving_at_ms;
+    admission->serving_at_ms = now_ms;
+    own->serving_ms = serves ? own->serving_ms + passed_ms : 0;
     own->leads = leads;
     own->is_sole_voter = is_sole_voter;
     own->required_version = repl->upgrade.recorded;
@@ -207,6 +206,20 @@ bool admission_excludes(const struct repl *repl, uint64_t id)
     return peer != NULL && peer->has_status && admission_missed_recovery(own, &peer->status);
 }
 
+/* A leader of an earlier release sends no report. The guard does not protect all applied entries
+ * from it, because libraft forgets the commit index at a restart. */
+static bool admission_would_overwrite(const struct peer_report *own,
+                                      const struct raft_append_entries *append)
+{
+    bool differs = false;
+    for (unsigned i = 0; append->term >= own->term && i < append->n_entries && !differs; i++) {
+        const uint64_t index = append->prev_log_index + 1 + i;
+        differs = index <= own->commit &&
+                  lineage_excludes(&own->lineage, own->commit, index, append->entries[i].term);
+    }
+    return differs;
+}
+
 bool admission_accepts(struct repl *repl, const struct raft_message *message)
 {
     const bool is_vote =
@@ -216,7 +229,28 @@ bool admission_accepts(struct repl *repl, const struct raft_message *message)
         return false; /* as leader, it would reuse indexes that its store has applied */
     }
     admission_update(repl);
-    return !(is_vote && repl->admission.abstains) && !admission_excludes(repl, message->server_id);
+    if ((is_vote && repl->admission.abstains) || admission_excludes(repl, message->server_id)) {
+        return false;
+    }
+    if (message->type == RAFT_IO_APPEND_ENTRIES &&
+        admission_would_overwrite(&repl->admission.own, &message->append_entries)) {
+        vetting_refuse(repl, message->server_id,
+                       "the leader has a different history; to rejoin, back up and empty this "
+                       "server's data directory");
+        return false;
+    }
+    return true;
+}
+
+/* Servers of one term share the longest serving time, so a rolling restart does not reset it. */
+static void admission_inherit_time(struct admission *admission, const struct peer_report *other)
+{
+    struct peer_report *own = &admission->own;
+    if (own->serving_ms > 0 && other->serving_ms > own->serving_ms + REPORT_MARGIN_MS &&
+        other->term == own->term && reports_admit(own, other)) {
+        own->serving_ms = other->serving_ms;
+        admission->is_outdated = true;
+    }
 }
 
 /* Frees the reports of removed servers, and advances the serving times of the others. */
@@ -230,6 +264,7 @@ static void admission_age_reports(struct repl *repl, uint64_t now_ms)
         } else if (peer->report->serving_ms > 0) {
             peer->report->serving_ms += now_ms - peer->serving_at_ms;
             peer->serving_at_ms = now_ms;
+            admission_inherit_time(&repl->admission, peer->report);
         }
     }
 }

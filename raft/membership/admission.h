@@ -26,7 +26,7 @@ struct admission {
     struct admission_peer peers[PEERS_MAX];
     uint64_t step_ms;            /* the time of the next comparison */
     uint64_t resend_ms;          /* the next report for a server with a different history */
-    uint64_t serving_since_ms;   /* the start of own.serving_ms */
+    uint64_t serving_at_ms;      /* the time that own.serving_ms refers to */
     uint64_t quorum_ms;          /* the last contact with a leader; 0: none since the start */
     uint64_t overruled_since_ms; /* 0: not overruled. An overruled server serves no requests */
     uint64_t disputed_index;     /* of a state hash that differs from another server's, or 0 */

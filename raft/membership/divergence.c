@@ -54,6 +54,10 @@ static void divergence_note_conflict(struct repl *repl, const struct peer *peer)
 {
     struct admission *admission = &repl->admission;
     const bool has_leader = peer->has_status && peer->status.leader != 0;
+    const struct peer_report *report = admission_report(repl, peer);
+    const bool prevails = admission->own.serving_ms > 0 && !has_leader &&
+                          (report == NULL || (!report->is_sole_voter && report->serving_ms == 0 &&
+                                              report_has_precedence(&admission->own, report, 0)));
     admission->has_conflict = true;
     if (admission->own.serving_ms > 0 && has_leader) {
         admission->dispute_id = peer->raft_id;
@@ -67,11 +71,10 @@ static void divergence_note_conflict(struct repl *repl, const struct peer *peer)
     }
     divergence_log(
         repl, peer,
-        admission->own.serving_ms > 0 && !has_leader
-            ? "Another server has a different history and is not admitted. Stop it, "
-              "back up its data directory, empty it and start it again"
-            : "Another server has a different history. Choose the servers whose data "
-              "you keep. Stop the others, then back up and empty their data directories");
+        prevails ? "Another server has a different history and is not admitted. Stop it, "
+                   "back up its data directory, empty it and start it again"
+                 : "Another server has a different history. Choose the servers whose data "
+                   "you keep. Stop the others, then back up and empty their data directories");
 }
 
 static void divergence_check_histories(struct repl *repl)

@@ -62,6 +62,7 @@ static int keep_configuration(struct recover_state *s, uint64_t index, struct sl
 static int visit(void *arg, uint64_t index, uint64_t term, uint16_t type, struct slice payload)
 {
     struct recover_state *s = arg;
+    s->previous_term = s->last_term;
     s->last_index = index;
     s->last_term = term;
     return type == RAFT_CHANGE ? keep_configuration(s, index, payload) : 0;
@@ -71,6 +72,7 @@ static int visit(void *arg, uint64_t index, uint64_t term, uint16_t type, struct
 static void keep_snapshot(struct recover_state *s, const struct snapshot_meta *m)
 {
     s->snapshot_index = m->index;
+    s->previous_term = m->term > s->previous_term ? m->term : s->previous_term;
     if (s->last_index < m->index) {
         s->last_index = m->index;
         s->last_term = m->term;
@@ -196,10 +198,19 @@ uint64_t recover_term(uint64_t current_term, uint64_t last_term)
     return (lineage_epoch(highest) + 1) << 32 | (last_term & UINT32_MAX);
 }
 
-static int append(struct files *f, uint64_t term, const struct raft_buffer *buf, struct errmsg *e)
+/* A recovery that has not elected a leader yet is replaced. Otherwise, repeating the command on one
+ * survivor would put its log ahead of all others. */
+static int append(struct files *f,
+                  const struct recover_state *s,
+                  const struct raft_buffer *buf,
+                  struct errmsg *e)
 {
+    const bool repeats = s->configuration_index == s->last_index &&
+                         lineage_epoch(s->last_term) > lineage_epoch(s->previous_term);
+    const uint64_t term = repeats ? s->last_term : recover_term(s->term, s->last_term);
     const struct segment_entry en = {term, RAFT_CHANGE, (uint32_t)buf->len, buf->base};
-    int rc = votefile_set(&f->vote, term + RECOVER_TERM_GAP, 0, e);
+    int rc = repeats ? logstore_truncate(f->log, s->last_index, e)
+                     : votefile_set(&f->vote, term + RECOVER_TERM_GAP, 0, e);
     rc = rc == 0 ? logstore_append(f->log, &en, 1, e) : rc;
     return rc == 0 ? logstore_sync(f->log, e) : rc;
 }
@@ -228,7 +239,7 @@ int recover_apply(const char *dir,
     if (rc != 0) {
         (void)err_set(e, rc, "%s", err_text(rc));
     } else {
-        rc = append(&f, recover_term(now->term, now->last_term), &buf, e);
+        rc = append(&f, now, &buf, e);
         raft_free(buf.base);
     }
     close_files(&f);

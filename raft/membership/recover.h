@@ -34,6 +34,7 @@ struct recover_server {
 struct recover_state {
     uint64_t last_index;
     uint64_t last_term;
+    uint64_t previous_term; /* of the entry before the last, or of the snapshot if that is higher */
     uint64_t term; /* the vote's, which may be above last_term */
     uint64_t snapshot_index;
     uint64_t configuration_index; /* of the newest configuration, committed or not */

@@ -180,7 +180,8 @@ void waiting_tell(struct buf *out, const struct waiting *w)
     } else if (w->refused_by != NULL) {
         buf_printf(out,
                    " waiting_for=\"%s to accept this server, because it may belong to an existing "
-                   "cluster: %s\" hint=\"give all servers the same encrypt key, CA and release; to "
+                   "cluster: %s\" hint=\"give all servers the same CA, release and encrypt key "
+                   "(delete an outdated serf/local.keyring); to "
                    "bootstrap a separate cluster, remove that address from retry_join and "
                    "restart\"",
                    w->refused_by, w->refusal);

@@ -190,6 +190,72 @@ def test_lost_servers_that_have_elected_a_leader_stop_when_they_meet_the_cluster
 
 
 @LONG
+def test_rolling_restart_does_not_let_a_mistaken_recovery_win(network):
+    first, second, mistaken = form(network.cluster)
+    network.isolate(mistaken)
+    fourth = network.server(config={"bootstrap_expect": None, "retry_join": [first.server_address]})
+    network.isolate(mistaken)
+    first.wait_logged("Server state changed", mistaken.name, "state=failed")
+    first.output("force-leave", mistaken.name)
+    kill(mistaken)
+    recover([mistaken])
+    mistaken.start()
+    write(mistaken, "minority", 2000)
+    for node in (first, second, fourth):
+        wait_members([first, second, fourth])
+        node.restart()
+    write(first, "majority")
+    network.heal()
+    assert mistaken.wait_exit() == 1
+    assert owner(first) == owner(second) == owner(fourth) == "majority"
+
+
+@LONG
+def test_restarted_recovered_server_is_not_stopped_by_the_lost_ones(cluster):
+    first, second, third = form(cluster)
+    lose_writes(first, second, third)
+    recover([first])
+    start(first)
+    write(first, "recovered")
+    until("one passing server", lambda: len(first.get("/v1/health/service/consul?passing")) == 1)
+    assert len(first.get("/v1/catalog/nodes")) == 3
+    kill(first)
+    start(second, third)
+    write(second, "split", 2000)
+    start(first)
+    for node in (first, second):
+        node.wait_logged("different history. Choose")
+    write(first, "recovered", 3000)
+    assert "different data" in first.request("GET", "/v1/status/settled").text
+    assert owner(second) == "split"
+
+
+@LONG
+def test_recovery_can_be_repeated_on_one_survivor(cluster):
+    first, second, third = form(cluster)
+    lose_writes(first, second, third)
+    recover([first])  # with the wrong members
+    recover([first, second])
+    start(first, second)
+    wait_members([first, second])
+    assert owner(first) == "lost"
+
+
+@LONG
+def test_leader_of_the_previous_release_overwrites_nothing(cluster, previous_binary, binary):
+    first, second, third = form(cluster, binary=previous_binary)
+    lose_writes(first, second, third)
+    first.binary = second.binary = str(binary)
+    recover([first])
+    first.binary = str(previous_binary)
+    start(first)
+    write(first, "recovered", 60)
+    start(second)
+    second.wait_logged("the leader has a different history")
+    assert second.request("GET", "/v1/kv/owner?consistent").status == 500
+
+
+@LONG
 def test_lost_server_of_the_previous_release_is_not_added(cluster, previous_binary, binary):
     first, second, third = form(cluster, binary=previous_binary)
     lose_writes(first, second, third)

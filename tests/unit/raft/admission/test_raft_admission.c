@@ -110,7 +110,7 @@ static void a_recovery_takes_over_only_servers_without_a_quorum(void **state)
 /* The bits of @variant select a recovery, a single voter, and one of four serving times. */
 static void describe_group(struct peer_report *report, uint64_t id, unsigned variant)
 {
-    static const uint64_t serving_ms[] = {0, 1, 500, 60000};
+    static const uint64_t serving_ms[] = {0, 500, REPORT_STARTING_MS, 600000};
     describe(report, (struct history){9, 9, {{5, (variant & 1) != 0 ? RECOVERED : 3, id}}});
     report->is_sole_voter = (variant & 2) != 0;
     report->serving_ms = serving_ms[variant / 4];
@@ -127,6 +127,8 @@ static void two_groups_never_stop_each_other(void **state)
         assert_false(stops && judge(&other, &one).winner != NULL);
         assert_false(stops && one.serving_ms >= other.serving_ms);
         assert_false(stops && other.is_sole_voter && !one.is_sole_voter && other.term <= one.term);
+        assert_false(stops && other.is_sole_voter && one.serving_ms >= REPORT_STARTING_MS);
+        assert_false(stops && other.term < one.term);
         assert_true(stops || one.leads || !other.leads || other.term <= one.term);
     }
 }

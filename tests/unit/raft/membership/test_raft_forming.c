@@ -543,11 +543,11 @@ static void no_step_takes_the_majority_away(void **state)
 static void a_server_without_a_leader_says_whom_it_waits_for(void **state)
 {
     (void)state;
-    static const struct waiting_server here = {"b", "10.0.0.2:8300", "", true, true, true, 3, false};
+    static const struct waiting_server here = {"b", "10.0.0.2:8300", "", true, true, true, 3, false, false, false};
     static const struct waiting_server gone = {"c", "10.0.0.3:8300", "refused", false, true, true,
-                                               3, false};
-    static const struct waiting_server new = {"b", "10.0.0.2:8300", "", true, false, false, 3, false};
-    static const struct waiting_server other = {"d", "10.0.0.4:8300", "", true, false, false, 5, false};
+                                               3, false, false, false};
+    static const struct waiting_server new = {"b", "10.0.0.2:8300", "", true, false, false, 3, false, false, false};
+    static const struct waiting_server other = {"d", "10.0.0.4:8300", "", true, false, false, 5, false, false, false};
     static const struct waiting_server address = {"", "10.0.0.5:8300", "no route", .alive = false};
     const struct {
         bool has_log;
@@ -612,7 +612,7 @@ static void a_server_without_a_leader_says_whom_it_waits_for(void **state)
          "it differs on d (10.0.0.4:8300)"},
         {false,
          2,
-         {{"b", "10.0.0.2:8300", "", true, false, false, 2, false}},
+         {{"b", "10.0.0.2:8300", "", true, false, false, 2, false, false, false}},
          1,
          "peers=\"b (10.0.0.2:8300) is reachable\" waiting_for=\"2 servers to agree on the initial "
          "members\" ",
