@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/config/config_defaults.h"
 #include "agent/config/config_load.h"
 
 /* Variables that may hold secrets. They are taken out of the environment, where programs that this
@@ -63,6 +64,7 @@ static int load_in_order(struct config *c, const struct config_sources *from, st
     if (format[0] != '\0' && strcmp(format, "json") != 0 && strcmp(format, "hcl") != 0) {
         return err_set(e, E_INVAL, "-config-format: '%s' is not json or hcl", format);
     }
+    const char *default_dir = c->data_dir;
     for (size_t i = 0; i < from->files.n; i++) {
         int rc = config_load_path(c, from->files.items[i], format, e);
         if (rc != 0) {
@@ -73,10 +75,14 @@ static int load_in_order(struct config *c, const struct config_sources *from, st
     int rc = local == NULL || local[0] == '\0'
                  ? 0
                  : config_load_text(c, local, strlen(local), variable_config.name, e);
+    const char *dir_before_flags = c->data_dir;
     c->reading_flags = true;
     rc = rc == 0 ? load_flags(c, from, false, e) : rc;
     for (size_t i = 0; rc == 0 && i < from->hcl.n; i++) {
         rc = config_load_hcl(c, slice_str(from->hcl.items[i]), "-hcl", e);
+    }
+    if (c->data_dir == dir_before_flags) {
+        config_defaults_keep_data(c, default_dir);
     }
     return rc;
 }
@@ -92,6 +98,7 @@ int config_sources_load(struct config *c, const struct config_sources *from, str
 {
     config_init(c, from->dev);
     int rc = load_flags(c, from, true, e); /* as in Consul, -recursor precedes those of files */
+    rc = rc == 0 ? config_defaults_load(c, &from->defaults, e) : rc;
     rc = rc == 0 ? load_in_order(c, from, e) : rc;
     const char *secret =
         variable_take(&variable_encrypt); /* also after an error: it must not stay there */

@@ -16,6 +16,7 @@ struct config_sources {
     struct flag_notes flags;                      /* those that stand for configuration keys */
     const char *(*key_of_flag)(const char *flag); /* which key that is; NULL without such flags */
     struct flag_list hcl;                         /* pieces of HCL */
+    struct flag_list defaults;                    /* KEY=VALUE; read before the files */
     const char *from_consul;                      /* the directory to import; NULL: none */
     /* What counts where no source says it, for files that are looked at without the flags of their
      * agent. NULL and false: as the agent has it. */

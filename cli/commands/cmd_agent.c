@@ -136,6 +136,8 @@
          "Directory of .json and .hcl files, which are read in name order; may be repeated."}, \
         {"config-format", FLAG_STRING, offsetof(struct config_sources, format), "format",      \
          "Parse all configuration files as hcl or json, regardless of their extension."},      \
+        {"default", FLAG_LIST, offsetof(struct config_sources, defaults), "key=value",         \
+         "Default for a setting, which files and other flags override; may be repeated."},     \
         {"from-consul", FLAG_STRING, offsetof(struct config_sources, from_consul), "path",     \
          "Import the node ID, tokens and registrations from the data directory of a stopped "  \
          "Consul agent, once. It can be the same as -data-dir."},                              \
@@ -194,8 +196,9 @@ const struct cli_command cli_agent = {
         "Without it, the agent is a client agent, which registers and checks the services of its "
         "host and serves the HTTP API and DNS there. Use -dev for a temporary server that needs "
         "no configuration. SIGHUP reloads the configuration.\n\n"
-        "Settings are read in this order, and later values take precedence: configuration files, "
-        "JSON in the environment variable ROLLCALL_LOCAL_CONFIG, other flags, -hcl.",
+        "Settings are read in this order, and later values take precedence: -default, "
+        "configuration files, JSON in the environment variable ROLLCALL_LOCAL_CONFIG, other flags, "
+        "-hcl.",
     .example =
         "# A temporary server for development\n"
         "rollcall agent -dev\n"
@@ -335,7 +338,7 @@ static int validate_run(struct cli_call *call)
     if (rc != 0) {
         return cli_error("%s", e.text);
     }
-    bool flags = from->flags.n > 0 || from->hcl.n > 0 || from->dev;
+    bool flags = from->flags.n > 0 || from->hcl.n > 0 || from->defaults.n > 0 || from->dev;
     if (from->files.n == 0 && !flags) {
         return cli_error("Must specify at least one config file or directory");
     }

@@ -9,8 +9,8 @@
 #include "base/log/log.h"
 
 /* An address may name a user with a password. */
-static const char *const secret_flags[] = {"encrypt", "hcl",    "http-addr", "install",
-                                           "remove",  "secret", "token",     "use"};
+static const char *const secret_flags[] = {"default", "encrypt", "hcl",   "http-addr", "install",
+                                           "remove",  "secret",  "token", "use"};
 
 /* Returns true if @arg is a flag with a secret value. *@value is the text after "=", or NULL. */
 static bool is_secret(char *arg, const char *next, char **value)

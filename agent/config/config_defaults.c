@@ -1,0 +1,104 @@
+/* The default data directory is used for as long as it contains data. It is then the directory that
+ * the agent used last, even if data_dir contains data too: the units and images of release 0.2.0
+ * ignore data_dir.
+ *
+ * The packaged file is recognized by its content. Under a name that sorts first, it would add
+ * bootstrap_expect = 1 to every installation whose operator has replaced rollcall.json. */
+#include "agent/config/config_defaults.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "agent/config/config_load.h"
+
+/* These must match deploy/debian/rollcall.json. */
+static const char packaged_name[] = "rollcall.json";
+static const char packaged_text[] =
+    "{\n"
+    "    \"server\": true,\n"
+    "    \"bootstrap_expect\": 1,\n"
+    "    \"bind_addr\": \"127.0.0.1\"\n"
+    "}\n";
+
+int config_defaults_load(struct config *c, const struct flag_list *defaults, struct errmsg *e)
+{
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < defaults->n; i++) {
+        const char *item = defaults->items[i];
+        const size_t key_len = strcspn(item, "=");
+        if (key_len == 0 || item[key_len] != '=') {
+            return err_set(e, E_INVAL, "-default: \"%s\" must have the form KEY=VALUE", item);
+        }
+        const char *key = memcpy(config_alloc(c, key_len + 1), item, key_len);
+        rc = config_set_text(c, key, item + key_len + 1, "-default", e);
+    }
+    c->assignments = NULL; /* any name of a setting overrides its default, without a warning */
+    return rc;
+}
+
+/* Returns true unless the file is known to be missing. */
+static bool defaults_may_exist(const char *directory, const char *name)
+{
+    char path[PATH_MAX];
+    const int len = snprintf(path, sizeof path, "%s/%s", directory, name);
+    return (size_t)len < sizeof path && (access(path, F_OK) == 0 || errno != ENOENT);
+}
+
+static bool defaults_is_same_directory(const char *first, const char *second)
+{
+    struct stat a;
+    struct stat b;
+    return stat(first, &a) == 0 && stat(second, &b) == 0 && a.st_dev == b.st_dev &&
+           a.st_ino == b.st_ino;
+}
+
+void config_defaults_keep_data(struct config *c, const char *default_dir)
+{
+    if (default_dir == NULL) {
+        return;
+    }
+    if (c->data_dir == NULL || c->data_dir[0] == '\0') {
+        c->data_dir = default_dir;
+    }
+    const bool has_data = defaults_may_exist(default_dir, "node-id") ||
+                          defaults_may_exist(default_dir, "local-state.bin");
+    if (!has_data || defaults_is_same_directory(c->data_dir, default_dir)) {
+        return;
+    }
+    config_warn(c,
+                "data_dir has no effect, because this agent's data is in %s. To use %s, finalize "
+                "any upgrade, stop the agent, and move all files there. See \"Move the data "
+                "directory\" in docs/guides/install.md",
+                default_dir, c->data_dir);
+    c->data_dir = default_dir;
+}
+
+static bool defaults_file_is_unedited(const char *directory)
+{
+    char path[PATH_MAX];
+    char text[sizeof packaged_text];
+    const int len = snprintf(path, sizeof path, "%s/%s", directory, packaged_name);
+    const int fd = (size_t)len < sizeof path ? open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC) : -1;
+    if (fd < 0) {
+        return false; /* loading the file reports the error */
+    }
+    const ssize_t size = pread(fd, text, sizeof text, 0);
+    (void)close(fd); /* nothing was written */
+    return size == (ssize_t)sizeof text - 1 && memcmp(text, packaged_text, (size_t)size) == 0;
+}
+
+void config_defaults_sort_first(const char *directory, struct dirent **names, int count)
+{
+    for (int i = 1; i < count; i++) {
+        struct dirent *entry = names[i];
+        if (strcmp(entry->d_name, packaged_name) == 0 && defaults_file_is_unedited(directory)) {
+            memmove(names + 1, names, (size_t)i * sizeof(struct dirent *));
+            names[0] = entry;
+        }
+    }
+}
