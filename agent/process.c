@@ -29,6 +29,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/log_copy.h"
+#include "base/process/reload_signal.h"
 #include "base/process/spawn.h"
 
 enum { STOP_SECONDS = 20, SAME_ORDER_MS = 500, REFRESH_SECONDS = 5 };
@@ -102,6 +103,7 @@ static void arm_second_signal(const struct config *c, const sigset_t *set)
     (void)sigaction(SIGINT, &now, NULL);
     (void)sigaction(SIGALRM, &now, NULL);
     (void)sigdelset(&more, SIGHUP);
+    (void)sigdelset(&more, RELOAD_SIGNAL);
     (void)pthread_sigmask(SIG_UNBLOCK, &more, NULL);
     (void)alarm(STOP_SECONDS + (unsigned)(c->leave_drain_ns / 1000000000));
 }
@@ -179,7 +181,7 @@ static int process_load_again(const struct config_sources *from,
 
 /* HUP: log level, node metadata, services, checks, watches, certificates and what clients may do
  * change without a restart. */
-static void process_reload(const struct config_sources *from, struct daemon *d)
+static enum reload_result process_reload(const struct config_sources *from, struct daemon *d)
 {
     struct config c;
     struct errmsg e = {""};
@@ -208,6 +210,10 @@ static void process_reload(const struct config_sources *from, struct daemon *d)
     config_fini(&c);
     reload_end(rc, &e);
     notify("READY=1");
+    if (rc != 0) {
+        return RELOAD_FAILED;
+    }
+    return e.text[0] == '\0' ? RELOAD_APPLIED : RELOAD_NEEDS_RESTART;
 }
 
 /* Why this server must not go on; written before the flag, read after it. */
@@ -287,14 +293,14 @@ static int process_replace_address(struct running *run, const char *address, str
 }
 
 /* Returns the next signal other than SIGCHLD, or -1 after REFRESH_SECONDS. */
-static int process_next_signal(const sigset_t *set)
+static int process_next_signal(const sigset_t *set, siginfo_t *info)
 {
     const uint64_t end_ms = clock_mono_ms() + (uint64_t)REFRESH_SECONDS * 1000;
     for (uint64_t now_ms; (now_ms = clock_mono_ms()) < end_ms;) {
         const long left_ms = (long)(end_ms - now_ms);
         const struct timespec left = {left_ms / 1000, left_ms % 1000 * 1000000};
         spawn_reap_orphans();
-        const int sig = sigtimedwait(set, NULL, &left);
+        const int sig = sigtimedwait(set, info, &left);
         if (sig != SIGCHLD) {
             return sig;
         }
@@ -310,13 +316,14 @@ static int wait_for_end(const struct config_sources *from,
                         struct errmsg *e)
 {
     for (;;) {
-        const int sig = process_next_signal(set);
+        siginfo_t info = {0};
+        const int sig = process_next_signal(set, &info);
         char address[ADDRESS_SIZE];
         if (sig < 0 && !daemon_find_better_address(run->daemon, address)) {
             daemon_refresh(run->daemon);
             continue;
         }
-        if (sig > 0 && sig != SIGHUP) {
+        if (sig > 0 && sig != SIGHUP && sig != RELOAD_SIGNAL) {
             log_info("agent", "Caught signal: signal=%s",
                      sig == SIGINT ? "interrupt" : "terminated");
             log_info("agent", "Gracefully shutting down agent...");
@@ -328,7 +335,8 @@ static int wait_for_end(const struct config_sources *from,
         if (rc != 0) {
             return rc;
         }
-        process_reload(from, run->daemon); /* a restarted daemon has lost the earlier reloads */
+        /* A restarted daemon reloads too, because it has lost the earlier reloads. */
+        reload_signal_reply(&info, process_reload(from, run->daemon));
     }
 }
 
@@ -377,9 +385,11 @@ static int process_serve(const struct config_sources *from,
     (void)sigaddset(&set, SIGTERM);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGHUP);
+    (void)sigaddset(&set, RELOAD_SIGNAL);
     (void)sigaddset(&set, SIGCHLD);
     (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, scripts have no exit status */
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+    reload_signal_announce();
     banner_print(c, &run.id);
     banner_log_warnings(c, true); /* before the start, because a warning can explain its failure */
     warn_of_exposure(c);

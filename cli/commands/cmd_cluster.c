@@ -1,4 +1,8 @@
 /* join, force-leave and reload. */
+#include <limits.h>
+#include <stdlib.h>
+
+#include "base/process/reload_signal.h"
 #include "cli/request.h"
 
 struct join_values {
@@ -89,8 +93,49 @@ const struct cli_command cli_force_leave = {
     .run = force_leave_run,
 };
 
+struct reload_values {
+    const char *pid;
+};
+
+static const struct flag reload_flags[] = {
+    {"pid", FLAG_STRING, offsetof(struct reload_values, pid), "number",
+     "Signal the local agent with this process ID instead of using the HTTP API, and wait for the "
+     "result. Needs no token or certificate, but must run as root or as the agent's user."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+static int reload_process(const char *pid_text)
+{
+    char *end;
+    const long pid = strtol(pid_text, &end, 10);
+    if (*end != '\0' || pid <= 0 || pid > INT_MAX) {
+        return cli_error("Error reloading: -pid: \"%s\" is not a process ID", pid_text);
+    }
+    struct errmsg e = {""};
+    enum reload_result result = RELOAD_FAILED;
+    if (reload_signal_request((pid_t)pid, &result, &e) != 0) {
+        return cli_error("Error reloading: %s", e.text);
+    }
+    switch (result) {
+        case RELOAD_APPLIED:
+            return cli_println("Configuration reloaded");
+        case RELOAD_NEEDS_RESTART:
+            return cli_println(
+                "Configuration reloaded. The agent's log names settings that require a restart");
+        case RELOAD_UNCONFIRMED:
+            return cli_println("Sent SIGHUP. This agent reports the result only in its log");
+        case RELOAD_FAILED:
+            break;
+    }
+    return cli_error("Error reloading: the agent could not apply the configuration; see its log");
+}
+
 static int reload_run(struct cli_call *call)
 {
+    const struct reload_values *v = call->values;
+    if (v->pid != NULL) {
+        return reload_process(v->pid);
+    }
     struct cli_request *q = cli_request(call, "PUT", "/v1/agent/reload");
     if (!cli_send(q, "Error reloading") || cli_println("Configuration reload triggered") != 0) {
         return 1;
@@ -105,6 +150,8 @@ const struct cli_command cli_reload = {
         "Makes the agent read its configuration again, as SIGHUP does. The command lists any "
         "changed settings that require a restart.",
     .example = "rollcall reload",
+    .flags = reload_flags,
+    .values_size = sizeof(struct reload_values),
     .api = CLI_AGENT_API,
     .run = reload_run,
 };
