@@ -207,7 +207,7 @@ spec:
             sources:
               - downwardAPI:
                   items:
-                    - {path: rollcall.json, fieldRef: {fieldPath: "metadata.annotations['rollcall/settings']"}}
+                    - {path: +defaults.json, fieldRef: {fieldPath: "metadata.annotations['rollcall/settings']"}}
   volumeClaimTemplates:
     - metadata:
         name: data

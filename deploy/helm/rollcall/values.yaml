@@ -25,6 +25,8 @@ tls:
   http: false # also serve plain HTTP on port 8500
 
 # Server settings; see docs/reference/configuration.md. They are stored in a Secret, so they can include tokens.
+# They override the chart's settings, as configSecret does. Flags of the pods fix server, bootstrap_expect,
+# bootstrap_strict, node_name, advertise_addr, client_addr and data_dir, so other values for these are rejected here.
 # See "Settings for clients" in docs/guides/kubernetes.md for these:
 #   use_client_address: true   # pods register without an address
 #   unique_service_ids: true   # pods return with the same service ID and a new address

@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.packaging.deploy.container import UNSHARE, Container
+from tests.packaging.deploy.shipped import DEPLOY
 from tests.support.machine import IS_ROOT
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
@@ -123,6 +124,24 @@ def test_compose_service_works_unchanged(container, command, health_check, data,
     if data:
         assert running.run(f"test -e {data}").returncode == 0
     assert "Running as root" not in running.log()
+
+
+@pytest.mark.parametrize(
+    ("config_dir", "data_dir"),
+    [("/etc/rollcall.d", "/tmp/data"), ("/consul/config", "/var/lib/rollcall")],
+)
+@pytest.mark.parametrize("image", ["full", "minimal"])
+def test_files_override_the_default_command(container, image, config_dir, data_dir):
+    if image == "full":
+        command = json.loads((DEPLOY / "container/Containerfile").read_text().split("\nCMD ")[1])
+    else:
+        command = json.loads((DEPLOY / "dist/image.json").read_text())["config"]["Cmd"]
+        command.append("-config-dir=/consul/config")
+    settings = json.dumps({"data_dir": "/tmp/data", "client_addr": "127.0.0.1"})
+    running = container(" ".join(command), volumes={config_dir: {"own.json": settings}})
+    running.wait_healthy("consul kv put a b")
+    assert running.run(f"test -e {data_dir}/raft").returncode == 0
+    assert running.run("curl http://10.8.0.2:8500/").returncode == 7  # connection refused
 
 
 def test_entrypoint_runs_another_program_as_root(container):

@@ -21,3 +21,16 @@
 {{- end }}
 {{- end }}
 {{- end }}
+
+{{- /* Rejects a setting that a flag of the pod would override. It takes "name", "config" and, for servers, "replicas". */}}
+{{- define "rollcall.checkSettings" }}
+{{- $fixed := dict "node_name" list "advertise_addr" list "client_addr" (list "0.0.0.0" "::") "data_dir" (list "/var/lib/rollcall") }}
+{{- with .replicas }}
+{{- $_ := merge $fixed (dict "server" (list "true") "bootstrap_strict" (list "true") "bootstrap_expect" (list (toString .))) }}
+{{- end }}
+{{- range $key, $value := .config }}
+{{- if and (hasKey $fixed $key) (not (kindIs "invalid" $value)) (not (has (toString $value) (get $fixed $key))) }}
+{{- fail (printf "%s.%s is %v, but the chart's pods set it with a flag; remove the setting" $.name $key $value) }}
+{{- end }}
+{{- end }}
+{{- end }}

@@ -1,7 +1,8 @@
 {{- /*
 Each revision of a pod template has its own settings, so a container that restarts during a faulty update reads the
 settings that its pod started with. The chart's settings are the pod's annotation rollcall/settings. The user's
-settings can include tokens, so they are in a Secret whose name has their hash.
+settings can include tokens, so they are in a Secret whose name has their hash. The name +defaults.json sorts before
+every key that a Secret can have, so the user's files take precedence.
 
 These templates take a dictionary: the context as "root", and the workload's "name", "labels", "config" and
 "configSecret".
@@ -18,7 +19,7 @@ These templates take a dictionary: the context as "root", and the workload's "na
     sources:
       - downwardAPI:
           items:
-            - {path: rollcall.json, fieldRef: {fieldPath: "metadata.annotations['rollcall/settings']"}}
+            - {path: +defaults.json, fieldRef: {fieldPath: "metadata.annotations['rollcall/settings']"}}
       {{- if .config }}
       - secret: {name: {{ include "rollcall.settingsSecretName" . }}}
       {{- end }}

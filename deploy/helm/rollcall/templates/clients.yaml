@@ -7,6 +7,7 @@
 {{- /* Another name keeps these pods out of the servers' Services. */}}
 {{- $labels := include "rollcall.labels" (list . "rollcall-client") | fromYaml }}
 {{- $userConfig := $client.config | default dict }}
+{{- include "rollcall.checkSettings" (dict "name" "client.config" "config" $userConfig) }}
 {{- $settings := dict "root" . "name" $name "labels" $labels "config" $userConfig "configSecret" $client.configSecret }}
 {{- $ownZone := or (dig "locality" "zone" "" $userConfig) (dig "node_meta" "zone" "" $userConfig) }}
 {{- if not (or $hasServers $userConfig.retry_join $client.configSecret) }}

@@ -1,5 +1,6 @@
 {{- if include "rollcall.hasServers" . }}
 {{- include "rollcall.checkVolumes" . }}
+{{- include "rollcall.checkSettings" (dict "name" "config" "config" .Values.config "replicas" .Values.replicas) }}
 {{- $labels := include "rollcall.labels" (list . "rollcall") | fromYaml }}
 {{- $name := include "rollcall.fullname" . }}
 {{- $settings := dict "root" . "name" $name "labels" $labels "config" .Values.config "configSecret" .Values.configSecret }}
