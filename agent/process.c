@@ -255,6 +255,8 @@ struct running {
     struct daemon_identity id;
     struct daemon_hooks hooks;
     struct daemon *daemon;
+    bool has_reloaded;
+    unsigned address_findings; /* consecutive checks that have found a better address */
 };
 
 /* All parts read the node ID without a lock, so they restart to get a new one. */
@@ -292,6 +294,27 @@ static int process_replace_address(struct running *run, const char *address, str
                    : rc;
 }
 
+/* One finding is not enough, because connections may be in the middle of a reconnect. */
+static int process_check_address(struct running *run, struct errmsg *e)
+{
+    enum { FINDINGS_NEEDED = 2 };
+    char address[ADDRESS_SIZE];
+    const bool is_found = daemon_find_better_address(run->daemon, address);
+    run->address_findings = is_found ? run->address_findings + 1 : 0;
+    if (run->address_findings != FINDINGS_NEEDED) {
+        return 0;
+    }
+    if (run->has_reloaded) { /* a restart within the process would undo the reload */
+        log_error("agent",
+                  "The address that was detected at the start is outdated or unreachable for the "
+                  "other servers. Set bind_addr and restart this server: old=%s new=%s",
+                  run->id.address, address);
+        return 0;
+    }
+    run->address_findings = 0;
+    return process_replace_address(run, address, e);
+}
+
 /* Returns the next signal other than SIGCHLD, or -1 after REFRESH_SECONDS. */
 static int process_next_signal(const sigset_t *set, siginfo_t *info)
 {
@@ -318,23 +341,25 @@ static int wait_for_end(const struct config_sources *from,
     for (;;) {
         siginfo_t info = {0};
         const int sig = process_next_signal(set, &info);
-        char address[ADDRESS_SIZE];
-        if (sig < 0 && !daemon_find_better_address(run->daemon, address)) {
+        if (sig < 0) {
             daemon_refresh(run->daemon);
+            const int rc = process_check_address(run, e);
+            if (rc != 0) {
+                return rc;
+            }
             continue;
         }
-        if (sig > 0 && sig != SIGHUP && sig != RELOAD_SIGNAL) {
+        if (sig != SIGHUP && sig != RELOAD_SIGNAL) {
             log_info("agent", "Caught signal: signal=%s",
                      sig == SIGINT ? "interrupt" : "terminated");
             log_info("agent", "Gracefully shutting down agent...");
             return sig;
         }
-        const int rc = sig < 0                      ? process_replace_address(run, address, e)
-                       : atomic_load(&new_id_asked) ? process_replace_node_id(run, e)
-                                                    : 0;
+        const int rc = atomic_load(&new_id_asked) ? process_replace_node_id(run, e) : 0;
         if (rc != 0) {
             return rc;
         }
+        run->has_reloaded = true;
         /* A restarted daemon reloads too, because it has lost the earlier reloads. */
         reload_signal_reply(&info, process_reload(from, run->daemon));
     }

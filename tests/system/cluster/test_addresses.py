@@ -147,3 +147,15 @@ def test_whole_cluster_moves(network):
     servers.start()
     wait_complete(servers)
     assert not any(node.logged(RESTART) for node in servers)
+
+
+@LONG
+def test_reloaded_server_reports_its_address_instead_of_restarting(network):
+    servers = create(network)
+    servers.start()
+    servers[0].stop()
+    start_before_the_lease(network, servers[0], "bridge")
+    servers[0].wait_listening()
+    servers[0].request("PUT", "/v1/agent/reload")
+    servers[0].wait_logged("Set bind_addr and restart this server")
+    assert not servers[0].logged(RESTART)
