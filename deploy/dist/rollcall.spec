@@ -23,8 +23,10 @@ server, client agent and command line. It enables and starts no service.
 cp -a %{staged}/. %{buildroot}
 
 %pre
-getent passwd rollcall >/dev/null ||
-    useradd --system --user-group --home-dir /var/lib/rollcall --no-create-home --shell /sbin/nologin rollcall
+if ! getent passwd rollcall >/dev/null; then
+    if getent group rollcall >/dev/null; then group=--gid=rollcall; else group=--user-group; fi
+    useradd --system "$group" --home-dir /var/lib/rollcall --no-create-home --shell /sbin/nologin rollcall
+fi
 
 %post
 [ ! -d /run/systemd/system ] || systemctl daemon-reload || true

@@ -82,6 +82,8 @@ def test_unit_runs_an_agent_that_keeps_its_registrations(binary):
     with Machine("host") as machine:
         machine.output(f"install {shlex.quote(str(binary))} /usr/local/bin/rollcall")
         machine.output("cat >/etc/systemd/system/rollcall-agent.service", unit)
+        prepare = (DEPLOY / "systemd/rollcall-prepare@.service").read_text()
+        machine.output("cat >/etc/systemd/system/rollcall-prepare@.service", prepare)
         machine.output("mkdir -p /etc/rollcall-agent.d; systemctl daemon-reload")
         machine.output("id rollcall || useradd --system rollcall")
         protect = "install -m 600 -o rollcall /dev/stdin /etc/rollcall-agent.d/agent.json"

@@ -92,7 +92,7 @@ fullnameOverride servers fallbackService api sync
 
 
 def replace_values(args, replacements):
-    parts = (arg.partition("=") for arg in args)
+    parts = (arg.rpartition("=") for arg in args)
     return [flag + equals + replacements.get(value, value) for flag, equals, value in parts]
 
 
@@ -207,6 +207,21 @@ def render_chart(values):
 
 def test_chart_defaults_render_the_manifests():
     assert render_chart({}) == manifests()
+
+
+def test_chart_settings_sort_before_every_file_of_a_secret():
+    volumes = {v["name"]: v for v in rendered_pod(manifests())["spec"]["volumes"]}
+    [file] = volumes["config"]["projected"]["sources"][0]["downwardAPI"]["items"]
+    assert file["path"] < min("-._0Aa")  # the kinds of character in a Secret's keys
+
+
+def test_chart_rejects_a_setting_that_its_flags_would_override():
+    render_chart({"config": {"server": True, "bootstrap_expect": 3, "client_addr": "0.0.0.0"}})
+    for key, value in {"data_dir": "/data", "bootstrap_expect": 1, "server": False}.items():
+        with pytest.raises(AssertionError, match=f"config.{key} is"):
+            render_chart({"config": {key: value}})
+    with pytest.raises(AssertionError, match=r"client\.config\.node_name is"):
+        render_chart({"client": {"enabled": True, "config": {"node_name": "a"}}})
 
 
 def test_chart_accepts_the_values_of_an_older_release():
@@ -441,9 +456,10 @@ def test_coredns_forwards_the_domain_as_documented(server, tmp_path):
 
 
 @pytest.mark.parametrize("name", ["rollcall.service", "rollcall-agent.service"])
-def test_systemd_accepts_the_unit_and_rates_it_as_hardened(tmp_path, name):
+def test_systemd_accepts_the_unit_and_rates_it_as_hardened_with_the_drop_in(tmp_path, name):
     analyze, unit = require("systemd-analyze"), tmp_path / name
     text = (DEPLOY / "systemd" / name).read_text()
+    text += (DEPLOY / "examples/hardening.conf").read_text()
     text = re.sub(r"^Documentation=.*\n", "", text, flags=re.MULTILINE)
     unit.write_text(text.replace("/usr/local/bin/rollcall", "/bin/true"))
     result = subprocess.run([analyze, "verify", unit], capture_output=True, text=True, check=False)

@@ -1,102 +1,277 @@
-"""The unit under a real systemd, on a throwaway machine."""
+"""The packages and units under the systemd of each Debian release, on throwaway machines."""
 
-import re
-import shlex
 import time
 
 import pytest
 
+from tests.packaging.deploy.hosts import INSTALL, SERVER, UNITS, Host, create_disk
 from tests.packaging.deploy.shipped import DEPLOY
 from tests.support.harness import until
-from tests.support.machine import IS_ROOT, Machine, can_boot_systemd
+from tests.support.machine import IS_ROOT, can_boot_systemd
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
-CONFIG = '{"server": true, "bootstrap_expect": 1, "bind_addr": "127.0.0.1"}'
-ADD_USER = "useradd --system --no-create-home --shell /usr/sbin/nologin rollcall"  # as the package
-NEWER_DIRECTIVES = re.compile(
-    r"^(SystemCall(Filter|ErrorNumber)|Protect(KernelLogs|Clock|Hostname|Proc)|"
-    r"RestrictNamespaces|UMask)=.*\n",
-    re.MULTILINE,
-)
-# The sleep keeps the port in use.
-OCCUPY_PORT = 'import socket, time; s = socket.create_server(("127.0.0.1", 8500)); time.sleep(600)'
+PACKAGE_KINDS = ["debian", "static", "rpm"]
 
 
-def shipped_unit():
-    return (DEPLOY / "systemd/rollcall.service").read_text().replace("/usr/local/bin/", "/usr/bin/")
-
-
-def install_unit(machine, text):
-    machine.output("cat >/etc/systemd/system/rollcall.service; systemctl daemon-reload", text)
-
-
-def wait_success(machine, script):
-    until(f"`{script}` to succeed", lambda: machine.run(script).returncode == 0, interval_s=0.2)
-
-
-def unit_property(machine, name):
-    return machine.output(f"systemctl show -P {name} rollcall").strip()
-
-
-@pytest.fixture
-def machine(binary):
-    """A machine with the program and a configuration, but without the unit and its user."""
+@pytest.fixture(scope="module", params=["bookworm", "trixie"])
+def disk(request, release_binary, previous_binary):
     if not IS_ROOT or not can_boot_systemd():
         pytest.skip("cannot create a machine: it needs root and systemd")
-    with Machine("registry") as created:
-        created.output(f"install {shlex.quote(str(binary))} /usr/bin/rollcall")
-        created.output("if id rollcall; then userdel rollcall; fi; mkdir -p /etc/rollcall.d")
-        created.output("cat >/etc/rollcall.d/rollcall.json", CONFIG)
-        yield created
+    return create_disk(request.param, release_binary, previous_binary)
 
 
 @pytest.fixture
-def installed(machine):
-    """A machine on which the service is running and has stored a key."""
-    machine.output(ADD_USER)
-    install_unit(machine, shipped_unit())
-    machine.output("systemctl start rollcall")
-    wait_success(machine, "rollcall kv put kept yes")
-    return machine
+def host(disk):
+    with Host("registry", disk) as created:
+        created.prepare()
+        yield created
+        print(created.run("journalctl | grep -Ev 'INFO|:   ' | tail -n 30").stdout)
 
 
-def test_upgrade_from_a_release_without_a_user_keeps_the_data(machine):
-    install_unit(machine, NEWER_DIRECTIVES.sub("", shipped_unit()))
-    machine.output("systemctl start rollcall")
-    wait_success(machine, "rollcall kv put kept yes")
-    machine.output(f"systemctl stop rollcall; {ADD_USER}")
-    install_unit(machine, shipped_unit())
-    machine.output("systemctl start rollcall")
-    wait_success(machine, "rollcall kv get kept")
-    assert machine.output("ps -o user= -C rollcall").strip() == "rollcall"
-    assert "not filtered" not in machine.output("journalctl -u rollcall --no-pager")
+@pytest.fixture
+def installed(host):
+    """A host with the package, on which no unit has started."""
+    host.install("static")
+    return host
+
+
+@pytest.fixture
+def running(installed):
+    installed.start()
+    return installed
 
 
 def test_service_reads_a_secret_that_other_users_cannot_read(installed):
     path, key = "/etc/rollcall.d/secret.json", installed.output("rollcall keygen").strip()
     installed.output(f"umask 077; cat >{path}; chown rollcall {path}", f'{{"encrypt": "{key}"}}')
     installed.output("systemctl restart rollcall")
-    wait_success(installed, "rollcall keyring -list")
+    installed.wait_success("rollcall keyring -list")
     assert installed.run(f"runuser -u nobody cat {path}").returncode != 0
 
 
-def test_service_is_restarted_while_its_port_is_in_use(installed):
-    installed.output("systemctl stop rollcall")
-    pid = installed.output(f"python3 -c '{OCCUPY_PORT}' >/dev/null 2>&1 & echo $!").strip()
-    wait_success(installed, "ss -ltn | grep -q :8500")
-    installed.run("systemctl start rollcall")
-    until("exit status 75", lambda: unit_property(installed, "ExecMainStatus") == "75")
-    assert unit_property(installed, "ActiveState") != "failed"
-    installed.output(f"kill {pid}")
-    wait_success(installed, "rollcall kv get kept")
+def test_service_is_restarted_while_its_port_is_in_use(running):
+    running.output("systemctl stop rollcall")
+    running.output("systemd-run -u other -p Type=notify rollcall agent -dev -server-port=7300")
+    running.run("systemctl start rollcall")
+    until("exit status 75", lambda: running.show(SERVER, "ExecMainStatus") == "75")
+    assert running.show(SERVER, "ActiveState") != "failed"
+    running.output("systemctl stop other")
+    running.assert_stored()
 
 
-def test_service_is_not_restarted_with_an_invalid_configuration(installed):
-    installed.output("cat >/etc/rollcall.d/rollcall.json", '{"server": true, "bootstrap_expct": 1}')
-    installed.run("systemctl restart rollcall")
-    until("the unit to fail", lambda: unit_property(installed, "ActiveState") == "failed")
-    assert unit_property(installed, "ExecMainStatus") == "1"
-    restarts = unit_property(installed, "NRestarts")
+def test_service_is_not_restarted_with_an_invalid_configuration(running):
+    running.configure(SERVER, bootstrap_expct=1)
+    running.run("systemctl restart rollcall")
+    until("the unit to fail", lambda: running.show(SERVER, "ActiveState") == "failed")
+    assert running.show(SERVER, "ExecMainStatus") == "1"
+    restarts = running.show(SERVER, "NRestarts")
     time.sleep(2)  # no restart may occur during this time
-    assert unit_property(installed, "NRestarts") == restarts
+    assert running.show(SERVER, "NRestarts") == restarts
+
+
+@pytest.mark.parametrize("kind", INSTALL)
+def test_installation_uses_an_existing_group(host, kind):
+    host.output("groupadd --system rollcall")
+    host.install(kind)
+    host.start()
+    assert host.output("ps -o user=,group= -C rollcall").split() == ["rollcall"] * 4
+
+
+@pytest.mark.parametrize("layout", ["mount", "link", "setting"])
+def test_data_and_logs_are_on_a_dedicated_disk(installed, layout):
+    paths = {unit: f"/var/lib/{unit}" if layout == "mount" else f"/srv/{unit}" for unit in UNITS}
+    installed.output("install -d -o rollcall /srv/logs")
+    for unit, path in paths.items():
+        installed.mount_disk(path)
+        installed.configure(unit, "log.json", log_file=f"/srv/logs/{unit}.log")
+        if layout == "link":
+            installed.output(f"ln -s {path} /var/lib/{unit}")
+        if layout == "setting":
+            installed.output(f"chown rollcall {path}")
+            installed.configure(unit, data_dir=path)
+    installed.start()
+    installed.restart()
+    installed.assert_stored()
+    for unit, path in paths.items():
+        installed.output(f"test -s {path}/node-id; grep -q . /srv/logs/{unit}*.log")
+
+
+def test_ordinary_checks_pass_without_a_drop_in(host):
+    host.install("archive")  # it creates no user
+    host.write("/etc/sudoers.d/checks", "rollcall ALL=(root) NOPASSWD: /usr/bin/head\n", 440)
+    host.output("touch /tmp/application.sock")
+    scripts = {
+        "pgrep": "pgrep -u root systemd-journal",
+        "sudo": "sudo -n head -c1 /etc/sudoers",
+        "home": 'mkdir -p "$HOME/.cache"',
+        "tmp": "test -e /tmp/application.sock",
+    }
+    checks = [{"name": name, "args": ["sh", "-c", script]} for name, script in scripts.items()]
+    checks.append({"name": "unit", "os_service": "dbus.service"})
+    checks = [{**check, "interval": "1s"} for check in checks]
+    for unit in UNITS:
+        host.configure(unit, enable_local_script_checks=True, checks=checks)
+    host.start()
+
+    def statuses():
+        return [c["Status"] for unit in UNITS for c in host.get(unit, "agent/checks").values()]
+
+    until("all checks to pass", lambda: statuses() == ["passing"] * 2 * len(checks))
+
+
+@pytest.mark.parametrize("hardened", [False, True])
+def test_processes_are_confined(installed, hardened):
+    for unit in UNITS if hardened else []:
+        installed.add_drop_in(unit, (DEPLOY / "examples/hardening.conf").read_text())
+    installed.start()
+    for unit in UNITS:
+        status = installed.output(f"cat /proc/{installed.show(unit, 'MainPID')}/status")
+        assert "NoNewPrivs:\t1" in status and "Seccomp:\t2" in status
+        assert "not filtered" not in installed.output(f"journalctl -u {unit}")
+        installed.configure(unit, log_level="loud")
+        assert installed.run(f"systemctl reload {unit}").returncode != 0
+
+
+def test_reload_reports_its_result_without_credentials_or_procps(installed):
+    installed.output("""dpkg --purge procps; mkdir /etc/tls; cd /etc/tls
+        rollcall tls ca create; rollcall tls cert create -server; chown rollcall *""")
+    key = "/etc/tls/dc1-server-consul-0-key.pem"
+    files = {"ca_file": "/etc/tls/consul-agent-ca.pem", "cert_file": key.replace("-key", "")}
+    for unit, port in zip(UNITS, [8501, 9501], strict=True):
+        installed.configure(
+            unit,
+            "secure.json",
+            bind_addr="127.0.0.1",
+            ports={"http": -1, "dns": -1, "https": port},
+            acl={"enabled": True, "default_policy": "deny"},
+            tls={"https": {**files, "key_file": key, "verify_incoming": True}},
+        )
+        installed.add_drop_in(unit, "Environment=CONSUL_HTTP_TOKEN_FILE=/missing")
+        installed.output(f"systemctl start {unit}")
+        pid = installed.show(unit, "MainPID")
+        for fault in (f"echo '{{' >/etc/{unit}.d/bad.json", f"chown root {key}"):
+            installed.output(fault)
+            assert installed.run(f"systemctl reload {unit}").returncode != 0
+            assert installed.run(f"rollcall reload -pid {pid}").returncode == 1
+            installed.output(f"rm -f /etc/{unit}.d/bad.json; chown rollcall {key}")
+            installed.output(f"systemctl reload {unit}; rollcall reload -pid {pid}")
+        assert installed.show(unit, "MainPID") == pid
+
+
+@pytest.mark.parametrize("owner", ["rollcall", "nobody"])
+def test_backup_of_the_data_directory_is_restored(running, owner):
+    running.output(f"""systemctl stop rollcall; tar -czf /root/backup.tar.gz /var/lib/rollcall
+        rm -rf /var/lib/rollcall/*; tar -C / -xzf /root/backup.tar.gz
+        chown -R {owner}: /var/lib/rollcall/; systemctl start rollcall""")
+    running.assert_stored()
+
+
+def test_scheduled_snapshots_and_recovery_work(running):
+    running.output("install -d -m 700 -o rollcall /var/backups/rollcall")
+    schedule = {"local_storage": {"path": "/var/backups/rollcall"}, "snapshot": {"interval": "1s"}}
+    running.configure(SERVER, snapshot_agent=schedule)
+    running.output("""systemctl stop rollcall; cd /var/lib/rollcall
+        rollcall operator recover -data-dir=/var/lib/rollcall -yes
+        printf '[{"id": "%s", "address": "127.0.0.1:8300"}]' $(cat node-id) >raft/peers.json
+        chown rollcall: raft/peers.json; systemctl start rollcall; test ! -e raft/peers.json""")
+    running.assert_stored()
+    running.wait_success("ls /var/backups/rollcall/*.snap")
+
+
+# Installations of release 0.2.0
+
+
+def switch(host, kind, release):
+    """Install a release over the running one, and check that both units run it on their data."""
+    name = f"before-{host.show(SERVER, 'MainPID')}"
+    host.store(name)
+    host.install(kind, release)
+    if kind not in PACKAGE_KINDS:
+        host.restart()
+    for unit in UNITS:
+        host.output(f"cmp /proc/{host.show(unit, 'MainPID')}/exe /opt/{release}/build/rollcall")
+    host.assert_stored()
+    host.assert_stored(name)
+
+
+def upgrade_and_roll_back(host, kind):
+    for release in ("new", "old", "new"):
+        switch(host, kind, release)
+
+
+@pytest.mark.parametrize("kind", INSTALL)
+def test_upgrade_and_rollback_keep_the_data_despite_an_ignored_data_dir(host, kind):
+    host.install(kind, "old")
+    edited = {"server": True, "bootstrap_expect": 1, "bind_addr": "127.0.0.1", "ui": True}
+    host.configure(SERVER, "rollcall.json", **edited)
+    for unit in UNITS:
+        host.output(f"install -d -m 777 /srv/{unit}")
+        host.configure(unit, data_dir=f"/srv/{unit}", log_file=f"/var/log/{unit}/")
+    host.start()
+    upgrade_and_roll_back(host, kind)
+    host.output("grep ui /etc/rollcall.d/rollcall.json; grep ^rollcall: /etc/passwd")
+    for unit in UNITS:
+        paths = f"/var/lib/{unit} /var/log/{unit}"
+        assert not host.output(f"ls -A /srv/{unit}; find {paths} -type l -o ! -user rollcall")
+        host.wait_logged(unit, "data_dir has no effect")
+        host.output(f"systemctl stop {unit}; mv /var/lib/{unit}/* /srv/{unit}")
+    host.restart()
+    host.assert_stored()
+    assert not host.output("ls /var/lib/rollcall; ls /var/lib/rollcall-agent")
+
+
+# The mount point of a disk, and the drop-in with which the old unit used it.
+OLD_DISKS = {
+    "private-mount": ("/var/lib/private/rollcall", ""),
+    "private-parent-mount": ("/var/lib/private", ""),
+    "bind-path": ("/srv/disk", "BindPaths=/srv/disk:/var/lib/private/rollcall"),
+    "public-bind-path": ("/srv/disk", "BindPaths=/srv/disk:/var/lib/rollcall"),
+    "plain-user": ("/var/lib/rollcall", "DynamicUser=no\nUser=rollcall"),
+    "other-user": ("/var/lib/rollcall", "DynamicUser=no\nUser=backup\nGroup=adm"),
+    "own-command": (
+        "/srv/disk",
+        "ReadWritePaths=/srv/disk\nExecStart=\n"
+        "ExecStart=/usr/bin/rollcall agent -config-dir=/etc/rollcall.d -data-dir=/srv/disk",
+    ),
+    "repeated-options": ("/var/lib/private", "DynamicUser=yes\nStateDirectory=rollcall"),
+}
+
+
+@pytest.mark.parametrize(("path", "drop_in"), OLD_DISKS.values(), ids=OLD_DISKS)
+def test_upgrade_and_rollback_keep_the_data_on_its_disk(host, path, drop_in):
+    host.install("static", "old")
+    host.mount_disk(path)
+    host.output(f"chown rollcall: {path}; install -d -m 700 -o root -g root /var/lib/private")
+    host.add_drop_in(SERVER, drop_in)
+    host.start()
+    host.output(f"find {path} -name raft | grep .")
+    upgrade_and_roll_back(host, "static")
+    host.output(f"find {path} -name raft | grep .")
+
+
+@pytest.mark.parametrize("kind", ["archive", "static"])
+def test_old_processes_keep_working_until_each_one_restarts(host, kind):
+    host.install(kind, "old")
+    host.start()
+    pids = [host.show(unit, "MainPID") for unit in UNITS]
+    host.write("/usr/sbin/policy-rc.d", "#!/bin/sh\nexit 101\n", 755)
+    host.install(kind)
+    for unit in UNITS:
+        host.output(f"systemctl start {unit} rollcall-prepare@{unit}; systemctl reload {unit}")
+        host.wait_logged(unit, "Configuration reloaded")
+    for unit, pid in zip(UNITS, pids, strict=True):
+        host.store(unit)
+        assert host.show(unit, "MainPID") == pid
+        host.output(f"test -L /var/lib/{unit}; kill -KILL {pid}")
+        host.wait_success(f"test ! -L /var/lib/{unit}; systemctl is-active {unit}")
+        host.assert_stored(unit)
+
+
+def test_interrupted_move_is_completed(host):
+    host.install("static", "old")
+    host.start()
+    host.output("systemctl stop rollcall; rm /var/lib/rollcall")
+    host.install("static")
+    host.restart()
+    host.assert_stored()
