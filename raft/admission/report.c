@@ -26,7 +26,7 @@ bool report_update(struct peer_report *report,
     return has_changed || report->term != old_term || report_commit_term(report) != old_commit_term;
 }
 
-void report_encode(struct buf *out, const struct peer_report *report)
+void peer_report_encode(struct buf *out, const struct peer_report *report)
 {
     buf_put_u64(out, report->term);
     buf_put_u64(out, report->commit);
@@ -43,7 +43,7 @@ void report_encode(struct buf *out, const struct peer_report *report)
     lineage_encode(out, &report->lineage);
 }
 
-int report_decode(struct slice payload, struct peer_report *report)
+int peer_report_decode(struct slice payload, struct peer_report *report)
 {
     struct rd in = rd_of(payload);
     report->term = rd_u64(&in);

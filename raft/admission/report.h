@@ -36,9 +36,9 @@ bool report_update(struct peer_report *report,
                    uint64_t term,
                    uint64_t commit);
 
-void report_encode(struct buf *out, const struct peer_report *report);
+void peer_report_encode(struct buf *out, const struct peer_report *report);
 /* Returns 0 or E_PROTO. Bytes after the known fields are ignored. */
-int report_decode(struct slice payload, struct peer_report *report);
+int peer_report_decode(struct slice payload, struct peer_report *report);
 
 /* Returns true if the histories differ in a way that Raft cannot repair. This never holds between
  * servers that have kept their disks, whatever the age of the reports. */

@@ -59,7 +59,7 @@ static void admission_publish(struct repl *repl)
 void admission_put_report(void *arg, struct buf *out)
 {
     const struct repl *repl = arg;
-    report_encode(out, &repl->admission.own);
+    peer_report_encode(out, &repl->admission.own);
 }
 
 /* libraft appends and sends entries in one call, so admission_step() would come too late. */
@@ -165,7 +165,7 @@ int admission_on_report(void *arg, uint64_t from, struct slice payload)
     unsigned slot = admission_slot(admission, from);
     slot = slot < PEERS_MAX ? slot : admission_slot(admission, 0);
     struct peer_report *report = slot < PEERS_MAX ? malloc(sizeof *report) : NULL;
-    const int rc = report == NULL ? E_FULL : report_decode(payload, report);
+    const int rc = report == NULL ? E_FULL : peer_report_decode(payload, report);
     if (rc != 0) {
         free(report);
         return rc;

@@ -59,11 +59,11 @@ static void try_status(struct slice in)
 static void try_report(struct slice in)
 {
     static struct peer_report report;
-    if (report_decode(in, &report) != 0) {
+    if (peer_report_decode(in, &report) != 0) {
         return;
     }
     struct buf again = BUF_INIT;
-    report_encode(&again, &report);
+    peer_report_encode(&again, &report);
     assert(again.len <= in.len && !reports_conflict(&report, &report));
     buf_fini(&again);
 }

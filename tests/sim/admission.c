@@ -56,8 +56,8 @@ const struct peer_report *admit_publish(struct server *s)
     if (s->published == NULL) { /* it lives as long as the process of this seed */
         struct buf payload = BUF_INIT;
         s->published = must(malloc(sizeof *s->published));
-        report_encode(&payload, &s->report);
-        if (report_decode(buf_slice(&payload), s->published) != 0 && w.without == 0) {
+        peer_report_encode(&payload, &s->report);
+        if (peer_report_decode(buf_slice(&payload), s->published) != 0 && w.without == 0) {
             violated("the report cannot be decoded");
         }
         buf_fini(&payload);

@@ -8,6 +8,8 @@ import pytest
 from tests.support.harness import Cluster, until
 from tests.support.pki import Pki
 
+pytestmark = pytest.mark.ci
+
 WAITING = "No cluster leader, writes are unavailable"
 
 
@@ -59,7 +61,6 @@ def test_refused_servers_of_the_previous_release_wait(server, previous_binary):
         assert node.logged("runs an earlier release") and not node.logged("ootstrapping")
 
 
-@pytest.mark.ci
 def test_bootstrap_continues_when_the_address_accepts_the_servers(server):
     shared = key()
     mistaken = server(start=False, config={"bootstrap_expect": None, **key()})
@@ -76,6 +77,5 @@ def test_bootstrap_continues_when_the_address_accepts_the_servers(server):
     mistaken.start()
 
 
-@pytest.mark.ci
 def test_server_of_another_datacenter_does_not_prevent_the_bootstrap(server):
     start_pair(server, server(config={"datacenter": "other"}))[0].wait_ready()

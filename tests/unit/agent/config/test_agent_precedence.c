@@ -110,7 +110,7 @@ static void values_in_one_file(void **state)
         {"acl_default_policy", "acl_default_policy = \"deny\" acl { default_policy = \"\" }",
          "\"deny\"", 1},
         {"recursors", "recursors = [\"a\"] recursors = [] recursors = [\"b\"]", "[\"a\", \"b\"]",
-         0},
+         1},
         {"recursors", "recursors = [, \"a\",, \"b\"]", "[\"a\", \"b\"]", 0},
         {"domain", "domain = \"\\xc3\\251\"", "\"\\u00e9\"", 0},
         {"domain", "# a\rdomain = \"b\"", "\"b\"", 1},
