@@ -57,6 +57,32 @@ static bool defaults_is_same_directory(const char *first, const char *second)
            a.st_ino == b.st_ino;
 }
 
+static bool defaults_has_data(const char *directory)
+{
+    return defaults_may_exist(directory, "node-id") ||
+           defaults_may_exist(directory, "local-state.bin");
+}
+
+/* Returns the device of @directory/@name, or that of its nearest existing parent. */
+static dev_t defaults_device(const char *directory, const char *name)
+{
+    char path[PATH_MAX];
+    struct stat st = {.st_dev = 0};
+    (void)snprintf(path, sizeof path, "%s/%s/%s", directory[0] == '/' ? "/" : ".", directory, name);
+    for (char *slash; stat(path, &st) != 0 && (slash = strrchr(path, '/')) != NULL;) {
+        *slash = '\0';
+    }
+    return st.st_dev;
+}
+
+/* In a container, new data outside of the volume would be lost when the container is replaced. */
+static bool defaults_would_miss_volume(const char *data_dir, const char *default_dir)
+{
+    return defaults_device(default_dir, ".") != defaults_device(default_dir, "..") &&
+           defaults_device(data_dir, ".") == defaults_device("/", ".") &&
+           !defaults_has_data(data_dir);
+}
+
 void config_defaults_keep_data(struct config *c, const char *default_dir)
 {
     if (default_dir == NULL) {
@@ -65,9 +91,14 @@ void config_defaults_keep_data(struct config *c, const char *default_dir)
     if (c->data_dir == NULL || c->data_dir[0] == '\0') {
         c->data_dir = default_dir;
     }
-    const bool has_data = defaults_may_exist(default_dir, "node-id") ||
-                          defaults_may_exist(default_dir, "local-state.bin");
-    if (!has_data || defaults_is_same_directory(c->data_dir, default_dir)) {
+    if (!defaults_has_data(default_dir) && defaults_would_miss_volume(c->data_dir, default_dir)) {
+        config_warn(c,
+                    "data_dir has no effect, because a volume is mounted at %s, but none at %s. "
+                    "Mount the volume there, or use -data-dir",
+                    default_dir, c->data_dir);
+        c->data_dir = default_dir;
+    }
+    if (!defaults_has_data(default_dir) || defaults_is_same_directory(c->data_dir, default_dir)) {
         return;
     }
     config_warn(c,

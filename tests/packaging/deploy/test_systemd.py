@@ -97,6 +97,13 @@ def test_data_and_logs_are_on_a_dedicated_disk(installed, layout):
         installed.output(f"test -s {path}/node-id; grep -q . /srv/logs/{unit}*.log")
 
 
+def test_link_of_the_service_user_changes_no_owner(installed):
+    installed.output("install -d -o rollcall /srv/disk; mkdir /srv/other")
+    installed.output("ln -s /srv/other /srv/disk/logs; ln -s /srv/disk/logs /var/log/rollcall")
+    installed.start()
+    assert installed.output("stat -c %U /srv/other").strip() == "root"
+
+
 def test_ordinary_checks_pass_without_a_drop_in(host):
     host.install("archive")  # it creates no user
     host.write("/etc/sudoers.d/checks", "rollcall ALL=(root) NOPASSWD: /usr/bin/head\n", 440)

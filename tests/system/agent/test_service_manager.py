@@ -63,6 +63,15 @@ def test_default_data_directory_is_used_while_it_has_data(server, tmp_path):
     node.wait_logged("data_dir has no effect", str(default), str(node.data_dir))
 
 
+def test_mounted_default_is_preferred_to_a_new_directory_without_a_volume(server, tmp_path):
+    path = tmp_path / "data.hcl"
+    path.write_text('data_dir = "/no/such/directory"')
+    node = server(start=False)
+    for default, is_kept in (("/proc", True), (tmp_path, False)):  # /proc is always a mount point
+        output = node.output("validate", "-dev", f"-default=data_dir={default}", path)
+        assert ("a volume is mounted" in output) == is_kept
+
+
 def test_each_reload_by_signal_gets_the_result(server, tmp_path):
     path = tmp_path / "more.hcl"
     path.write_text("")
