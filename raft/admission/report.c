@@ -31,6 +31,7 @@ void peer_report_encode(struct buf *out, const struct peer_report *report)
     buf_put_u64(out, report->term);
     buf_put_u64(out, report->commit);
     buf_put_u64(out, report->serving_ms);
+    buf_put_u64(out, report->ignored_epoch);
     buf_put_u8(out, (uint8_t)((report->leads ? FLAG_LEADS : 0) |
                               (report->is_sole_voter ? FLAG_SOLE_VOTER : 0)));
     buf_put_u8(out, report->required_version);
@@ -49,6 +50,7 @@ int peer_report_decode(struct slice payload, struct peer_report *report)
     report->term = rd_u64(&in);
     report->commit = rd_u64(&in);
     report->serving_ms = rd_u64(&in);
+    report->ignored_epoch = rd_u64(&in);
     const uint8_t flags = rd_u8(&in);
     report->leads = (flags & FLAG_LEADS) != 0;
     report->is_sole_voter = (flags & FLAG_SOLE_VOTER) != 0;
@@ -105,19 +107,25 @@ bool reports_admit(const struct peer_report *a, const struct peer_report *b)
 
 /* ---- Two groups of servers ---- */
 
-/* Returns the longest time for which a server with the history of @member has been serving. */
-static uint64_t reports_serving_ms(const struct peer_report *member,
-                                   const struct peer_report *const others[],
-                                   unsigned n)
+struct report_group {
+    uint64_t serving_ms;
+    uint64_t ignored_epoch;
+};
+
+/* Returns the highest values among the servers with the history of @member. */
+static struct report_group reports_group(const struct peer_report *member,
+                                         const struct peer_report *const others[],
+                                         unsigned n)
 {
-    uint64_t serving_ms = member->serving_ms;
+    struct report_group group = {member->serving_ms, member->ignored_epoch};
     for (unsigned i = 0; i < n; i++) {
         if (report_log_epoch(others[i]) == report_log_epoch(member) &&
             !reports_conflict(others[i], member)) {
-            serving_ms = MAX(serving_ms, others[i]->serving_ms);
+            group.serving_ms = MAX(group.serving_ms, others[i]->serving_ms);
+            group.ignored_epoch = MAX(group.ignored_epoch, others[i]->ignored_epoch);
         }
     }
-    return serving_ms;
+    return group;
 }
 
 /* Returns true if a server was recovered alone, and has not been restarted since. */
@@ -148,19 +156,31 @@ struct report_verdict reports_judge(const struct peer_report *own,
                                     const struct peer_report *const others[],
                                     unsigned n)
 {
-    struct report_verdict verdict = {.winner = NULL};
-    const uint64_t own_ms = reports_serving_ms(own, others, n);
+    const struct report_group group = reports_group(own, others, n);
+    const uint64_t own_ms = group.serving_ms;
+    struct report_verdict verdict = {.ignored_epoch = group.ignored_epoch};
     for (unsigned i = 0; i < n; i++) {
         const struct peer_report *leader = others[i];
+        const uint64_t epoch = report_log_epoch(leader);
+        const bool is_recovered_alone = leader->is_sole_voter && epoch > report_log_epoch(own);
         if (!leader->leads) {
             continue;
         }
-        if (reports_conflict(own, leader) && report_has_precedence(leader, own, own_ms) &&
-            (own_ms == 0 || reports_serving_ms(leader, others, n) > own_ms + REPORT_MARGIN_MS)) {
-            return (struct report_verdict){.winner = leader, .abstains = true};
+        if (reports_conflict(own, leader)) {
+            const uint64_t leader_ms = reports_group(leader, others, n).serving_ms;
+            if (is_recovered_alone && epoch <= group.ignored_epoch) {
+                continue;
+            }
+            if (report_has_precedence(leader, own, own_ms) &&
+                (own_ms == 0 || leader_ms > own_ms + REPORT_MARGIN_MS)) {
+                return (struct report_verdict){leader, true, group.ignored_epoch};
+            }
+            if (is_recovered_alone && own->leads) {
+                verdict.ignored_epoch = MAX(verdict.ignored_epoch, epoch);
+            }
         }
         /* Lost servers that return together must not elect a leader before they catch up. */
-        verdict.abstains |= own_ms == 0 && report_log_epoch(leader) > report_log_epoch(own);
+        verdict.abstains |= own_ms == 0 && epoch > report_log_epoch(own);
     }
     return verdict;
 }

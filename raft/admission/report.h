@@ -16,9 +16,10 @@ enum {
 };
 
 struct peer_report {
-    uint64_t term;       /* the current term */
-    uint64_t commit;     /* the highest index that is known to be committed */
-    uint64_t serving_ms; /* for how long its group has had a quorum; 0 if it has none */
+    uint64_t term;          /* the current term */
+    uint64_t commit;        /* the highest index that is known to be committed */
+    uint64_t serving_ms;    /* for how long its group has had a quorum; 0 if it has none */
+    uint64_t ignored_epoch; /* see struct report_verdict */
     bool leads;
     bool is_sole_voter;
     uint8_t required_version; /* the feature version that its data directory requires */
@@ -54,6 +55,9 @@ bool report_has_precedence(const struct peer_report *leader,
 struct report_verdict {
     const struct peer_report *winner; /* a leader whose history overrules this server's, or NULL */
     bool abstains;                    /* this server must take no part in elections */
+    /* The group has kept its quorum beside a single server with this many recoveries. Such a server
+     * does not stop it during a later outage either. The caller stores the value in its report. */
+    uint64_t ignored_epoch;
 };
 
 /* Compares @own with the reports of the @n servers that are reachable now. */

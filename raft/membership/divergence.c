@@ -95,6 +95,8 @@ static void divergence_check_histories(struct repl *repl)
     } else if (admission->overruled_since_ms == 0) {
         admission->overruled_since_ms = now_ms;
     }
+    admission->is_outdated |= verdict.ignored_epoch != admission->own.ignored_epoch;
+    admission->own.ignored_epoch = verdict.ignored_epoch;
     admission->abstains = verdict.abstains;
     admission->has_conflict = false;
     for (unsigned i = 0; (peer = peers_at(repl->peers, i)) != NULL; i++) {

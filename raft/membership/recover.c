@@ -198,15 +198,21 @@ uint64_t recover_term(uint64_t current_term, uint64_t last_term)
     return (lineage_epoch(highest) + 1) << 32 | (last_term & UINT32_MAX);
 }
 
-/* A recovery that has not elected a leader yet is replaced. Otherwise, repeating the command on one
- * survivor would put its log ahead of all others. */
+/* Returns true if a recovery with @n members replaces one that has not elected a leader here.
+ * Otherwise, repeating the command on one survivor would put its log ahead of all others. A server
+ * that leaves the other survivors needs a new epoch, because they may have continued without it. */
+static bool recover_repeats(const struct recover_state *s, unsigned n)
+{
+    return s->configuration_index == s->last_index && (n > 1 || s->n_servers == 1) &&
+           lineage_epoch(s->last_term) > lineage_epoch(s->previous_term);
+}
+
 static int append(struct files *f,
                   const struct recover_state *s,
+                  bool repeats,
                   const struct raft_buffer *buf,
                   struct errmsg *e)
 {
-    const bool repeats = s->configuration_index == s->last_index &&
-                         lineage_epoch(s->last_term) > lineage_epoch(s->previous_term);
     const uint64_t term = repeats ? s->last_term : recover_term(s->term, s->last_term);
     const struct segment_entry en = {term, RAFT_CHANGE, (uint32_t)buf->len, buf->base};
     int rc = repeats ? logstore_truncate(f->log, s->last_index, e)
@@ -239,7 +245,7 @@ int recover_apply(const char *dir,
     if (rc != 0) {
         (void)err_set(e, rc, "%s", err_text(rc));
     } else {
-        rc = append(&f, now, &buf, e);
+        rc = append(&f, now, recover_repeats(now, n), &buf, e);
         raft_free(buf.base);
     }
     close_files(&f);

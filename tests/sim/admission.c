@@ -117,6 +117,7 @@ void admit_tick(struct server *s)
         }
     }
     const struct report_verdict verdict = reports_judge(&s->report, reports, n);
+    s->report.ignored_epoch = verdict.ignored_epoch;
     s->abstains = verdict.abstains;
     if (verdict.winner == NULL) {
         s->overruled_since_ms = 0;

@@ -227,6 +227,9 @@ def test_restarted_recovered_server_is_not_stopped_by_the_lost_ones(cluster):
         node.wait_logged("different history. Choose")
     write(first, "recovered", 3000)
     assert "different data" in first.request("GET", "/v1/status/settled").text
+    kill(third)  # a later outage does not let the single server stop the others either
+    second.wait_logged("No cluster leader, writes are unavailable")
+    third.start()
     assert owner(second) == "split"
 
 
