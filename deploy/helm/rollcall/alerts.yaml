@@ -39,7 +39,7 @@ groups:
           summary: The Rollcall servers form {{ $value }} separate clusters
           description: Clients of one cluster cannot see registrations in another. A server has bootstrapped a new cluster, for example after it lost its data. Stop that server, empty its data directory and let it rejoin.
       - alert: RollcallServerDiverged
-        expr: sum by (job) (increase(rollcall_raft_divergences_total[15m])) > 0
+        expr: sum by (job) (increase(rollcall_raft_divergences_total[1h])) > 0
         labels: {severity: warning}
         annotations:
           summary: A Rollcall server has different data than the others
