@@ -22,12 +22,12 @@ CONFLICTS = [
     (['{"acl": {"enabled": true},\n"acl": {}}'], [], "0.hcl: line 2 repeats a key"),
     (['recursors = ["10.0.0.1"]\nrecursors = ["10.0.0.2"]'], [], "0.hcl: line 2 repeats a key"),
     (
-        ['acl tokens { initial_management = "11111111-2222-3333-4444-555555555555" }', 'acl_master_token = ""'],
+        ['acl tokens { initial_management = "SECRET" }', 'acl_master_token = ""'],
         [],
         "overrides acl_master_token",
     ),
     (
-        ['acl tokens { initial_management = "" } acl_master_token = "11111111-2222-3333-4444-555555555555"'],
+        ['acl tokens { initial_management = "" } acl_master_token = "SECRET"'],
         [],
         "overrides acl.tokens.initial_management",
     ),
