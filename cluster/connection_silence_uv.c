@@ -5,10 +5,9 @@
  *
  * TCP_USER_TIMEOUT is not used, because it also ends a connection whose peer has only stopped
  * reading. Heartbeats detect such a peer, and give it more time. */
-#include <netinet/tcp.h>
-
+#include "base/net/keepalive.h"
+#include "base/net/tcp_progress.h"
 #include "cluster/connection_parts.h"
-#include "cluster/tcp_activity.h"
 
 enum {
     SILENCE_MS = 3000,
@@ -19,8 +18,7 @@ enum {
 
 static void silence_fail(struct cluster_conn *conn)
 {
-    const struct linger reset = {.l_onoff = 1}; /* without it, closing only takes longer */
-    (void)setsockopt(stream_fd(&conn->link.stream), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
+    tcp_reset_on_close(stream_fd(&conn->link.stream));
     cluster_conn_link_failed(conn, E_TIMEOUT);
 }
 
@@ -81,29 +79,13 @@ static void silence_poll(uv_timer_t *timer)
 
 /* ---- start ---- */
 
-/* Without one of the socket options, heartbeats still detect a dead link, only later. */
-static void silence_set_option(const struct cluster_conn *conn, int level, int name, int value)
-{
-    (void)setsockopt(stream_fd(&conn->link.stream), level, name, &value, sizeof value);
-}
-
-static void silence_send_probes(const struct cluster_conn *conn,
-                                int idle_s,
-                                int interval_s,
-                                int count)
-{
-    silence_set_option(conn, SOL_SOCKET, SO_KEEPALIVE, 1);
-    silence_set_option(conn, IPPROTO_TCP, TCP_KEEPIDLE, idle_s);
-    silence_set_option(conn, IPPROTO_TCP, TCP_KEEPINTVL, interval_s);
-    silence_set_option(conn, IPPROTO_TCP, TCP_KEEPCNT, count);
-}
-
 void cluster_silence_start(struct cluster_conn *conn)
 {
+    const int fd = stream_fd(&conn->link.stream);
     if (conn->purpose != CLUSTER_CONTROL) {
-        silence_send_probes(conn, 5, 2, 3);
-    } else if (conn->accepted) {
-        silence_send_probes(conn, 1, 1, 2); /* fails after SILENCE_MS */
+        keepalive_set_times(fd, (struct keepalive){.idle_s = 5, .interval_s = 2, .count = 3});
+    } else if (conn->accepted) { /* it fails after SILENCE_MS */
+        keepalive_set_times(fd, (struct keepalive){.idle_s = 1, .interval_s = 1, .count = 2});
     } else {
         /* The call has a callback, so it succeeds. */
         (void)uv_timer_start(&conn->timer, silence_poll, POLL_MS, POLL_MS);

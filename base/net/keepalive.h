@@ -10,4 +10,13 @@
  * 15 s, as Go's servers do. A kernel that refuses leaves it without. */
 void keepalive_set(int fd);
 
+struct keepalive {
+    int idle_s;     /* of silence, until the first probe */
+    int interval_s; /* between probes without a response */
+    int count;      /* of such probes, until the connection fails with ETIMEDOUT */
+};
+
+/* Works like keepalive_set(), with other @times. */
+void keepalive_set_times(int fd, struct keepalive times);
+
 #endif
