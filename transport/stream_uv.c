@@ -24,6 +24,17 @@ int stream_fd(const struct stream *stream)
     return fd;
 }
 
+void stream_format_peer(const struct stream *stream, char text[SOCKADDR_TEXT_SIZE])
+{
+    struct sockaddr_storage peer = {.ss_family = AF_UNSPEC};
+    int size = sizeof peer;
+    text[0] = '\0';
+    if (uv_tcp_getpeername(&stream->tcp, (struct sockaddr *)&peer, &size) == 0 &&
+        (peer.ss_family == AF_INET || peer.ss_family == AF_INET6)) {
+        sockaddr_format(&peer, text);
+    }
+}
+
 static void stream_empty_buffer(const struct stream *stream, struct buf *buffer)
 {
     buf_reset(buffer);

@@ -8,6 +8,7 @@
 
 #include <uv.h>
 
+#include "base/net/ip.h"
 #include "base/tls/tls.h"
 
 struct stream;
@@ -76,6 +77,8 @@ void stream_fail(struct stream *stream, int status);
 void stream_close(struct stream *stream);
 /* Returns the socket, or -1. */
 int stream_fd(const struct stream *stream);
+/* Writes the address of the peer to @text, or an empty string if it has no IP address. */
+void stream_format_peer(const struct stream *stream, char text[SOCKADDR_TEXT_SIZE]);
 
 /* Returns the input that is not consumed. Its bytes stay valid until the current event returns. */
 static inline struct slice stream_input(const struct stream *stream)

@@ -6,6 +6,11 @@
 #include "registry/client_agent.h"
 #include "registry/federation.h"
 
+/* Its arguments are the address of the peer and the purpose of the tunnel. */
+#define TUNNEL_STALLED_WARNING                                                         \
+    "Replacing a connection that stopped making progress. If this repeats, check the " \
+    "firewalls and proxies on its path: address=%s purpose=%s"
+
 /* Exactly one of the three pointers is set. */
 struct tunnel_source {
     struct reg_client *client;         /* the tunnels lead to the server of this client agent */

@@ -5,6 +5,9 @@
  * A server closes an idle tunnel, possibly while a query is on its way. The queries of a tunnel
  * that ends are therefore sent once more, which is safe because they only read.
  *
+ * The network can also drop a tunnel without a sign. A query therefore does not use a tunnel that
+ * has received nothing since an earlier query, if that one is older than its timeout.
+ *
  * A handshake fails if its server stops or is replaced. The queries then wait for another
  * handshake, until they time out or no server is reachable.
  *
@@ -16,16 +19,21 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/log/log.h"
 #include "base/mailbox.h"
+#include "base/net/tcp_progress.h"
 #include "dns/forward/dns_frame.h"
 
 enum { ID_SIZE = 2, HEADER_SIZE = 12, ATTEMPTS_MAX = 2, REOPEN_DELAY_MS = 50 };
 enum { BACKLOG_MAX = 1024 * 1024 }; /* bytes that wait to be sent */
+enum { TUNNEL_AGE_MIN_MS = 5000 };  /* limits the handshakes at a server that is only slow */
 
 /* It is freed when its stream is closed, which can be after its replacement has opened. */
 struct dns_tunnel {
     struct stream stream;
     struct dns_forwarder *forwarder;
+    uint64_t opened_ms;
+    uint64_t asked_ms; /* of the first query since it last received bytes; 0: there is none */
 };
 
 struct dns_fetch {
@@ -146,6 +154,9 @@ static int forwarder_send_query(struct dns_forwarder *forwarder, struct dns_forw
 {
     const uint8_t id[ID_SIZE] = {(uint8_t)(wait->id >> 8), (uint8_t)wait->id};
     wait->attempts++;
+    if (forwarder->tunnel->asked_ms == 0) {
+        forwarder->tunnel->asked_ms = uv_now(forwarder->timer.loop);
+    }
     return dns_tunnel_send(forwarder->tunnel, slice_of((const char *)id, sizeof id),
                            slice_of(wait->query.p + ID_SIZE, wait->query.len - ID_SIZE));
 }
@@ -191,6 +202,22 @@ static void forwarder_drop_tunnel(struct dns_forwarder *forwarder)
     }
 }
 
+static void forwarder_drop_stalled_tunnel(struct dns_forwarder *forwarder)
+{
+    const struct dns_tunnel *tunnel = forwarder->tunnel;
+    const uint64_t now_ms = uv_now(forwarder->timer.loop);
+    if (tunnel == NULL || tunnel->asked_ms == 0 ||
+        now_ms - tunnel->asked_ms < DNS_FORWARD_TIMEOUT_MS ||
+        now_ms - tunnel->opened_ms < TUNNEL_AGE_MIN_MS) {
+        return;
+    }
+    char peer[SOCKADDR_TEXT_SIZE];
+    stream_format_peer(&tunnel->stream, peer);
+    log_warn("dns", TUNNEL_STALLED_WARNING, peer, "dns");
+    tcp_reset_on_close(stream_fd(&tunnel->stream));
+    forwarder_drop_tunnel(forwarder);
+}
+
 static void forwarder_on_opened(struct reg_reply *reply);
 static void forwarder_on_timer(uv_timer_t *timer);
 
@@ -220,9 +247,11 @@ static void forwarder_on_message(struct dns_forwarder *forwarder, struct slice m
 
 static void forwarder_on_data(struct stream *stream)
 {
+    struct dns_tunnel *tunnel = container_of(stream, struct dns_tunnel, stream);
     struct slice message;
+    tunnel->asked_ms = 0;
     while (stream->state == STREAM_OPEN && dns_frame_take(stream, UINT16_MAX, &message) == 0) {
-        forwarder_on_message(container_of(stream, struct dns_tunnel, stream)->forwarder, message);
+        forwarder_on_message(tunnel->forwarder, message);
     }
 }
 
@@ -259,7 +288,8 @@ static int forwarder_start_tunnel(struct dns_forwarder *forwarder)
         tls_conn_free(request->tls);
         return E_NOMEM;
     }
-    forwarder->tunnel->forwarder = forwarder;
+    *forwarder->tunnel =
+        (struct dns_tunnel){.forwarder = forwarder, .opened_ms = uv_now(forwarder->timer.loop)};
     stream_init(&forwarder->tunnel->stream, forwarder->timer.loop, request->tls, &type);
     const int rc = stream_open(&forwarder->tunnel->stream, request->fd);
     return rc == 0 ? forwarder_send_token(forwarder) : rc;
@@ -346,6 +376,7 @@ int dns_forwarder_send(struct dns_forwarder *forwarder,
         forwarder_token_version(forwarder) != forwarder->token_version) {
         forwarder_drop_tunnel(forwarder);
     }
+    forwarder_drop_stalled_tunnel(forwarder);
     wait->fetch = NULL;
     wait->query = query;
     wait->id = (uint16_t)(forwarder_next_id(forwarder) | id_bits);

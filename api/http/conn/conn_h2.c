@@ -11,6 +11,7 @@
 
 #include "api/http/conn/clients.h"
 #include "api/http/conn/conn_send_uv.h"
+#include "api/http/conn/options_h2.h"
 #include "api/http/conn/stream_h2.h"
 #include "api/http/request/request.h"
 #include "base/log/log.h"
@@ -221,7 +222,7 @@ static nghttp2_option *options_new(const struct api_loop *a)
     nghttp2_option_set_stream_reset_rate_limit(o, H2_RESETS_MAX, H2_RESETS_RATE);
     if (a->opts.tunnels) { /* the other end limits its callers, and has validated their headers */
         nghttp2_option_set_stream_reset_rate_limit(o, UINT32_MAX, UINT32_MAX);
-        nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(o, 1);
+        h2_set_tunnel_options(o);
     }
     nghttp2_option_set_max_continuations(o, a->opts.header_max / FRAME_SIZE + FRAMES_SPARE);
     return o;

@@ -799,9 +799,9 @@ static int conn_open(struct conn **out, struct api_loop *a, int fd, struct tls *
     return 0;
 }
 
-/* The control connection detects a dead peer. Its short TCP_USER_TIMEOUT would also end a tunnel
- * whose reader pauses for flow control. The limit on unsent bytes lets a short response overtake
- * a long one on a slow link. */
+/* The forwarding end detects a dropped tunnel (tunnel_uv.c). TCP_USER_TIMEOUT would also end a
+ * tunnel whose reader pauses for flow control. The limit on unsent bytes lets a short response
+ * overtake a long one on a slow link. */
 void conn_tune_tunnel(int fd)
 {
     const int off = 0;

@@ -8,6 +8,7 @@
 
 #include "api/http/conn/conn_h2.h"
 #include "api/http/conn/head_h2.h"
+#include "api/http/conn/options_h2.h"
 #include "base/err.h"
 
 static void tunnel_h2_encode(struct tunnel_h2 *h2)
@@ -141,7 +142,7 @@ static int tunnel_h2_create_session(struct tunnel_h2 *h2)
         nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, tunnel_h2_on_close);
         nghttp2_option_set_no_auto_window_update(options, 1);
         nghttp2_option_set_peer_max_concurrent_streams(options, H2_TUNNEL_STREAMS_MAX);
-        nghttp2_option_set_no_rfc9113_leading_and_trailing_ws_validation(options, 1);
+        h2_set_tunnel_options(options);
         nghttp2_option_set_max_send_header_block_length(options, H2_WINDOW);
         rc = nghttp2_session_client_new2(&h2->session, callbacks, h2, options);
     }
@@ -186,6 +187,12 @@ bool tunnel_h2_accepts(const struct tunnel_h2 *h2)
     return !h2->is_broken && nghttp2_session_check_request_allowed(h2->session) != 0 &&
            h2->n_streams < nghttp2_session_get_remote_settings(
                                h2->session, NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS);
+}
+
+void tunnel_h2_ping(struct tunnel_h2 *h2)
+{
+    h2->is_broken = h2->is_broken || nghttp2_submit_ping(h2->session, NGHTTP2_FLAG_NONE, NULL) != 0;
+    tunnel_h2_encode(h2);
 }
 
 void tunnel_h2_receive(struct tunnel_h2 *h2, struct slice bytes, uint64_t now_ms)

@@ -31,6 +31,8 @@ void tunnel_h2_submit(struct tunnel_h2 *h2,
                       struct tunnel_call *call,
                       struct buf *head,
                       struct slice body);
+/* Asks the server for a response that needs no handler. */
+void tunnel_h2_ping(struct tunnel_h2 *h2);
 /* Processes @bytes from the server. */
 void tunnel_h2_receive(struct tunnel_h2 *h2, struct slice bytes, uint64_t now_ms);
 /* Stops or resumes the response of @call. The server still sends the rest of its window. */

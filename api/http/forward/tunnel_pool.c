@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "base/log/log.h"
+
 enum {
     POOL_READS_MAX = 65536,  /* and as many watches */
     POOL_WRITES_MAX = 16384, /* and as many large writes and transfers */
@@ -15,6 +17,7 @@ enum {
     POOL_IDLE_MAX = 4,          /* further ones are closed after a second, except on a WAN */
     POOL_SECOND_MS = 1000,
     POOL_IDLE_MS = 60 * 1000,
+    POOL_WARNING_INTERVAL_MS = 10 * 1000,
     /* An older exclusive tunnel is not reused, so that the pool notices when it can share. */
     POOL_EXCLUSIVE_AGE_MS = 5 * 60 * 1000
 };
@@ -39,6 +42,7 @@ void tunnel_pool_init(struct tunnel_pool *pool, struct api_loop *a, struct tunne
     for (unsigned kind = 0; kind < TUNNEL_KINDS; kind++) {
         list_init(&pool->queues[kind]);
     }
+    list_init(&pool->all);
     list_init(&pool->shared);
     list_init(&pool->idle);
 }
@@ -81,9 +85,26 @@ static void tunnel_pool_unlink(struct tunnel_pool *pool, struct tunnel *tunnel)
     list_remove(&tunnel->link);
 }
 
+static void tunnel_pool_warn_stalled(struct tunnel_pool *pool, const struct tunnel *tunnel)
+{
+    static const char *const purposes[] = {[TUNNEL_FOR_WRITES] = "writes",
+                                           [TUNNEL_FOR_READS] = "reads",
+                                           [TUNNEL_FOR_LARGE_WRITES] = "large-writes",
+                                           [TUNNEL_EXCLUSIVE] = "one-request"};
+    if (pool->warned_ms == 0 ||
+        tunnel_pool_age_ms(pool, pool->warned_ms) >= POOL_WARNING_INTERVAL_MS) {
+        pool->warned_ms = uv_now(pool->loop->uv);
+        log_warn("agent.http", TUNNEL_STALLED_WARNING, tunnel->peer, purposes[tunnel->role]);
+    }
+}
+
 static void tunnel_pool_discard(struct tunnel_pool *pool, struct tunnel *tunnel)
 {
+    if (tunnel->is_stalled) {
+        tunnel_pool_warn_stalled(pool, tunnel);
+    }
     tunnel_pool_unlink(pool, tunnel);
+    list_remove(&tunnel->all_link);
     pool->n_tunnels--;
     tunnel_close(tunnel);
 }
@@ -99,6 +120,9 @@ static bool tunnel_pool_can_use(const struct tunnel_pool *pool, const struct tun
 static void on_tunnel_changed(struct tunnel *tunnel)
 {
     struct tunnel_pool *pool = tunnel->pool;
+    if (tunnel->has_received && tunnel->opened_ms > pool->newest_ms) {
+        pool->newest_ms = tunnel->opened_ms;
+    }
     if (list_empty(&tunnel->calls) && !tunnel_pool_can_use(pool, tunnel)) {
         /* A server that closes each new tunnel must not cause a loop of handshakes. */
         if (tunnel->role != TUNNEL_EXCLUSIVE && tunnel->generation == pool->generation &&
@@ -178,6 +202,18 @@ static void tunnel_pool_trim(struct tunnel_pool *pool)
     }
 }
 
+/* Failing a call may close or use other tunnels, so each is taken from a separate list. */
+static void tunnel_pool_tick_tunnels(struct tunnel_pool *pool)
+{
+    struct list unchecked;
+    list_init(&unchecked);
+    list_splice(&unchecked, &pool->all);
+    for (struct list *link; (link = list_pop(&unchecked)) != NULL;) {
+        list_push(&pool->all, link);
+        tunnel_tick(container_of(link, struct tunnel, all_link), pool->newest_ms);
+    }
+}
+
 /* ---- opening ---- */
 
 /* Returns true if the pool needs another tunnel of the shared @role. */
@@ -188,7 +224,8 @@ static bool tunnel_pool_lacks(const struct tunnel_pool *pool, enum tunnel_role r
             return true;
         }
     }
-    return tunnel_pool_keeps_shared(pool) && tunnel_pool_find_shared(pool, role, false) == NULL;
+    return tunnel_pool_keeps_shared(pool) &&
+           tunnel_pool_find_shared(pool, role, role == TUNNEL_FOR_READS) == NULL;
 }
 
 /* Returns the number of tunnels that the pool lacks. */
@@ -238,6 +275,7 @@ static void tunnel_pool_add_opened(struct tunnel_pool *pool, const struct reg_tu
     tunnel->pool = pool;
     tunnel->changed = on_tunnel_changed;
     tunnel->generation = request->generation;
+    list_push(&pool->all, &tunnel->all_link);
     pool->n_tunnels++;
     pool->failure.text[0] = '\0';
     on_tunnel_changed(tunnel);
@@ -337,12 +375,22 @@ void tunnel_pool_release(struct tunnel_pool *pool, struct tunnel_call *call)
     }
 }
 
+static void tunnel_pool_adjust(struct tunnel_pool *pool)
+{
+    if (pool->n_running[TUNNEL_WATCH] + pool->n_running[TUNNEL_READ] > 0) {
+        pool->used_ms = uv_now(pool->loop->uv);
+    }
+    tunnel_pool_trim(pool);
+    pool->backing_off = false;
+    tunnel_pool_dispatch(pool);
+}
+
 void tunnel_pool_reset(struct tunnel_pool *pool, uint64_t generation)
 {
     pool->generation = generation;
     pool->can_share = true;
     pool->failure.text[0] = '\0';
-    tunnel_pool_tick(pool);
+    tunnel_pool_adjust(pool);
 }
 
 void tunnel_pool_follow(struct tunnel_pool *pool, uint64_t generation)
@@ -354,10 +402,6 @@ void tunnel_pool_follow(struct tunnel_pool *pool, uint64_t generation)
 
 void tunnel_pool_tick(struct tunnel_pool *pool)
 {
-    if (pool->n_running[TUNNEL_WATCH] + pool->n_running[TUNNEL_READ] > 0) {
-        pool->used_ms = uv_now(pool->loop->uv);
-    }
-    tunnel_pool_trim(pool);
-    pool->backing_off = false;
-    tunnel_pool_dispatch(pool);
+    tunnel_pool_tick_tunnels(pool);
+    tunnel_pool_adjust(pool);
 }

@@ -3,7 +3,8 @@
  * Reads, writes and large writes each share one tunnel, so that no bulk data delays a session
  * renewal. Consul and older servers need an exclusive tunnel for each call.
  *
- * The pool has no deadlines: a call waits until it gets a tunnel or its owner releases it. */
+ * A call waits until it gets a tunnel or its owner releases it. The pool replaces a tunnel that
+ * stops making progress, and fails its calls. */
 #ifndef API_HTTP_FORWARD_TUNNEL_POOL_H_
 #define API_HTTP_FORWARD_TUNNEL_POOL_H_
 
@@ -20,12 +21,15 @@ struct tunnel_pool {
     struct list queues[TUNNEL_KINDS];
     unsigned n_waiting[TUNNEL_KINDS];
     unsigned n_running[TUNNEL_KINDS];
+    struct list all;
     struct list shared;
     struct list idle; /* exclusive tunnels; the most recently used one is last */
     unsigned n_idle;
     unsigned n_tunnels;
     unsigned n_opening;
-    uint64_t used_ms; /* when the pool was last known to have a call */
+    uint64_t used_ms;   /* when the pool was last known to have a call */
+    uint64_t newest_ms; /* when the newest tunnel that has received bytes was opened */
+    uint64_t warned_ms;
     bool backing_off; /* no tunnel is opened until the next tick or generation */
 };
 
@@ -36,7 +40,8 @@ void tunnel_pool_init(struct tunnel_pool *pool, struct api_loop *a, struct tunne
 void tunnel_pool_reset(struct tunnel_pool *pool, uint64_t generation);
 /* Resets the pool if @generation is new, unless the loop is stopping. */
 void tunnel_pool_follow(struct tunnel_pool *pool, uint64_t generation);
-/* Closes surplus idle tunnels and retries failed attempts. Call it once a second. */
+/* Closes stalled and surplus tunnels, and retries failed attempts. Call it once a second. The
+ * `failed` event runs inside this function. */
 void tunnel_pool_tick(struct tunnel_pool *pool);
 
 /* Returns true if the pool has reached its limit for calls of @kind. */

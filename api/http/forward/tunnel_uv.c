@@ -1,8 +1,19 @@
 /* A shared tunnel collects the frames of one loop iteration, and sends them in one write. Any event
- * may close the tunnel, whose memory stays valid until the loop iteration ends. */
+ * may close the tunnel, whose memory stays valid until the loop iteration ends.
+ *
+ * A tunnel that waits for its server has a progress deadline. A tunnel for reads sends a PING,
+ * which also passes through a TCP proxy:
+ *
+ *     quiet ──► PING ── no response ──► not ready, so the pool opens another tunnel
+ *                                           └── the new tunnel responds first ──► stalled
+ *
+ * An overloaded server delays both tunnels, so its agents do not all repeat their blocking queries.
+ * The other tunnels use tcp_progress.h, because a PING would hide the age of a write
+ * (TUNNEL_SILENCE_MS), or wait behind an upload. */
 #include "api/http/forward/tunnel_uv.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -10,6 +21,13 @@
 #include "api/http/forward/tunnel_h2.h"
 
 enum { TUNNEL_BACKLOG_MAX = 64 * 1024 * 1024 }; /* bytes; a shared tunnel with more has failed */
+/* In ticks, so that a stall of this thread does not count. */
+enum {
+    TUNNEL_PING_IDLE_TICKS = 5, /* without bytes, while only earlier calls wait */
+    TUNNEL_PING_BUSY_TICKS = 2, /* the same after a new call */
+    TUNNEL_PING_LATE_TICKS = 2,
+    TUNNEL_WRITE_TICKS = 60 /* plus the hold timeout; it is Consul's rpc_client_timeout */
+};
 
 /* Returns NULL if the tunnel has no call. */
 static struct tunnel_call *tunnel_first_call(const struct tunnel *t)
@@ -84,6 +102,10 @@ static void on_tunnel_data(struct stream *stream)
     }
     stream_consume(stream, bytes.len);
     t->active_ms = uv_now(t->loop->uv);
+    t->has_received = true;
+    t->has_new_call = false;
+    t->quiet_ticks = t->ping_ticks = 0;
+    t->ping_ms = 0;
     if (t->h2 != NULL) {
         tunnel_h2_receive(t->h2, bytes, t->active_ms);
         tunnel_schedule_flush(t);
@@ -107,8 +129,9 @@ static void on_tunnel_written(struct stream *stream, int status)
 
 static void on_tunnel_ended(struct stream *stream, int status)
 {
-    (void)status;
-    tunnel_fail(container_of(stream, struct tunnel, stream), E_CONN);
+    struct tunnel *t = container_of(stream, struct tunnel, stream);
+    t->is_stalled = status == E_CONN && stream->sys == ETIMEDOUT && !list_empty(&t->calls);
+    tunnel_fail(t, E_CONN);
 }
 
 static void on_tunnel_flush_closed(uv_handle_t *handle)
@@ -150,6 +173,7 @@ struct tunnel *tunnel_new(struct api_loop *a, int fd, struct tls *tls, enum tunn
     t->role = role;
     t->opened_ms = t->active_ms = uv_now(a->uv);
     list_init(&t->link);
+    list_init(&t->all_link);
     list_init(&t->calls);
     loop_retain(a);
     conn_tune_tunnel(fd);
@@ -160,10 +184,62 @@ struct tunnel *tunnel_new(struct api_loop *a, int fd, struct tls *tls, enum tunn
         tunnel_close(t);
         return NULL;
     }
+    stream_format_peer(&t->stream, t->peer);
     if (t->h2 != NULL) {
         tunnel_schedule_flush(t);
     }
     return t;
+}
+
+/* ---- the progress deadline ---- */
+
+static bool tunnel_ping_is_late(const struct tunnel *t)
+{
+    return t->ping_ticks >= TUNNEL_PING_LATE_TICKS;
+}
+
+static void tunnel_ping_tick(struct tunnel *t)
+{
+    if (t->ping_ms != 0) {
+        t->ping_ticks++;
+    } else if (t->quiet_ticks >=
+               (t->has_new_call ? TUNNEL_PING_BUSY_TICKS : TUNNEL_PING_IDLE_TICKS)) {
+        t->ping_ms = uv_now(t->loop->uv);
+        tunnel_h2_ping(t->h2);
+        tunnel_schedule_flush(t);
+    }
+}
+
+/* Behind a TCP proxy, only this limit ends a write whose tunnel was dropped. */
+static bool tunnel_write_is_lost(const struct tunnel *t)
+{
+    const uint64_t hold_ticks = reg_hold_limit_ms(t->loop->server->hold_ms) / 1000;
+    return t->role == TUNNEL_FOR_WRITES && t->quiet_ticks > TUNNEL_WRITE_TICKS + hold_ticks;
+}
+
+static bool tunnel_has_stalled(struct tunnel *t, uint64_t newest_ms)
+{
+    const int fd = stream_fd(&t->stream);
+    const bool waits = t->has_new_call || !list_empty(&t->calls); /* a caller may have given up */
+    t->quiet_ticks = waits ? t->quiet_ticks + 1 : 0;
+    if (t->role == TUNNEL_FOR_READS) {
+        tunnel_ping_tick(t);
+    }
+    if (!waits || (t->role == TUNNEL_FOR_READS && !tunnel_ping_is_late(t))) {
+        tcp_progress_stop(&t->progress, fd);
+        return false;
+    }
+    return (tunnel_ping_is_late(t) && newest_ms > t->ping_ms) || tunnel_write_is_lost(t) ||
+           tcp_progress_has_stalled(&t->progress, fd, uv_now(t->loop->uv));
+}
+
+void tunnel_tick(struct tunnel *t, uint64_t newest_ms)
+{
+    if (tunnel_has_stalled(t, newest_ms)) {
+        t->is_stalled = true;
+        tcp_reset_on_close(stream_fd(&t->stream));
+        tunnel_fail(t, E_CONN);
+    }
 }
 
 /* ---- calls ---- */
@@ -177,7 +253,7 @@ bool tunnel_is_usable(const struct tunnel *t)
 bool tunnel_is_ready(const struct tunnel *t)
 {
     if (t->role == TUNNEL_FOR_READS) {
-        return true;
+        return !tunnel_ping_is_late(t);
     }
     if (t->h2 != NULL && t->h2->n_streams > 0) {
         return uv_now(t->loop->uv) - t->active_ms < TUNNEL_SILENCE_MS;
@@ -190,6 +266,7 @@ void tunnel_attach(struct tunnel *t, struct tunnel_call *call)
     if (t->h2 != NULL && t->h2->n_streams == 0) {
         t->active_ms = uv_now(t->loop->uv);
     }
+    t->has_new_call = true;
     call->tunnel = t;
     list_push(&t->calls, &call->link);
     call->events->granted(call);

@@ -9,10 +9,12 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from tests.support.firewall import connections
 from tests.support.gauges import blocked_queries
 from tests.support.harness import client_options, until
 from tests.support.releases import finalize
-from tests.system.client_agents.watches import Requests, assert_woken, watch_paths
+from tests.support.slow_link import SlowLink
+from tests.system.client_agents.watches import Requests, assert_woken, watch_paths, write_keys
 from tests.system.datacenters.federation import KEY, settings, wait_federated
 
 OLD_LIMIT = 256  # blocking queries of an agent whose servers do not accept HTTP/2
@@ -90,6 +92,25 @@ def test_queries_end_with_their_callers(leader, agent):
             wait_blocked(leader, 7)
         leader.put("/v1/kv/fed/a", "x")
         assert any(b"fed/a" in line for line in lines)
+
+
+@pytest.mark.long
+def test_late_responses_of_canceled_queries_keep_the_tunnel(server, client_agent):
+    """From version 1.67, nghttp2 closes a connection with many such frames by default."""
+    limits = {"limits": {"http_max_conns_per_client": 5000}}
+    node = server(config={**COMMON, "advertise_addr": "127.0.0.2"})
+    with SlowLink(node) as link:
+        agent = client_agent(node, config={**COMMON, **limits, "retry_join": [link.address]})
+        with Requests(agent, watch_paths(node, 2500)) as watches:
+            wait_blocked(node, len(watches))
+            before = connections(agent.process, node.server_port).keys()
+            link.bytes_per_s["download"] = 2000
+            write_keys(node, len(watches), flags=2)
+            wait_blocked(node, 0)
+        agent.get("/v1/agent/self")  # by now, the agent has canceled the queries
+        link.bytes_per_s.clear()
+        assert agent.get("/v1/kv/watched/0")
+        assert connections(agent.process, node.server_port).keys() == before
 
 
 @pytest.mark.ci

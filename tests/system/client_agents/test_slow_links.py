@@ -86,6 +86,7 @@ def test_forwarded_values_do_not_fill_the_queue_of_a_router(network, method):
             command = f"tc qdisc add dev {device} root tbf rate 256kbit burst 4000 limit 300000"
             subprocess.run(command.split(), check=True)
         assert set(pool.map(transfer, range(8))) == {200}
+        assert not agent.logged("stopped making progress")
         assert not agent.logged("Lost the connection")
 
 
