@@ -22,7 +22,8 @@ TEST_PACKAGES := libcmocka-dev python3-pytest python3-pytest-xdist python3-dnspy
                  xz-utils libsystemd-dev
 # A test that lacks one of these fails, unless tests/expected-skips.txt lists it.
 CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox e2fsprogs mount jq victoria-metrics nginx libnginx-mod-http-lua \
-                 lua-cjson knot-dnsutils ldnsutils haproxy socat prometheus caddy xfsprogs clang mmdebstrap
+                 lua-cjson knot-dnsutils ldnsutils haproxy socat prometheus caddy xfsprogs clang mmdebstrap \
+                 nftables
 LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base \
                  knot chromium buildah rpm qemu-user iptables python3-grpcio
 
@@ -41,7 +42,8 @@ LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz 
 CLIENT_SRCS := $(sort $(wildcard client/*.c)) \
                $(addprefix base/,buf.c clock.c encoding.c err.c hash.c rand.c text.c thread.c utf8.c \
                                  net/credentials.c net/http_address.c net/http_environment.c \
-                                 net/http_response.c \
+                                 net/http_response.c net/keepalive_posix.c \
+                                 net/tcp_activity_posix.c net/tcp_progress_posix.c \
                                  text/text_file.c tls/pem_hint_posix.c tls/tls_identity_ssl.c \
                                  tls/tls_ssl.c)
 EXAMPLES    := $(sort $(wildcard client/examples/*.c))

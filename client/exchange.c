@@ -16,6 +16,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/net/keepalive.h"
 #include "client/exit.h"
 
 enum {
@@ -31,21 +32,13 @@ static enum exchange_state failed(struct exchange *x, const char *doing, const c
     return EXCHANGE_FAILED;
 }
 
-/* A server that vanished without a word is noticed on a parked request after 15 s. */
 static int open_socket(int family)
 {
     int fd = socket(family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
     if (fd >= 0) {
         const int on = 1;
-        const int idle_s = 6;
-        const int every_s = 3;
-        const int times = 3;
-        /* Each only makes things better. */
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-        (void)setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &on, sizeof on);
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &idle_s, sizeof idle_s);
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPINTVL, &every_s, sizeof every_s);
-        (void)setsockopt(fd, IPPROTO_TCP, TCP_KEEPCNT, &times, sizeof times);
+        (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on); /* it only saves time */
+        keepalive_set(fd);
     }
     return fd;
 }
@@ -74,6 +67,12 @@ static enum exchange_state encrypt(struct exchange *x)
     return rc == 0 ? EXCHANGE_GOING : failed(x, "tls", err_text(rc));
 }
 
+/* All exchanges check their progress at the same times, so that the thread wakes once for them. */
+static uint64_t exchange_next_check_ms(uint64_t now_ms)
+{
+    return now_ms - now_ms % TCP_PROGRESS_CHECK_MS + TCP_PROGRESS_CHECK_MS;
+}
+
 bool exchange_begin(struct exchange *x,
                     const struct server *to,
                     struct connection c,
@@ -91,6 +90,7 @@ bool exchange_begin(struct exchange *x,
     x->active_ms = now_ms;
     x->deadline_ms = now_ms + limit_ms;
     x->connect_by_ms = now_ms + CONNECT_MS;
+    x->check_ms = exchange_next_check_ms(now_ms);
     if (to->name->https && c.tls == NULL) { /* never in the clear */
         (void)failed(x, "tls", "cannot create a TLS session");
         return false;
@@ -129,6 +129,12 @@ uint64_t exchange_deadline(const struct exchange *x)
 {
     bool talking = !x->connecting && x->unsent.len == 0;
     return talking || x->deadline_ms < x->connect_by_ms ? x->deadline_ms : x->connect_by_ms;
+}
+
+uint64_t exchange_wake_ms(const struct exchange *x)
+{
+    const uint64_t deadline_ms = exchange_deadline(x);
+    return x->check_ms < deadline_ms ? x->check_ms : deadline_ms;
 }
 
 /* Returns 0 or the errno value for which the connection cannot be had. */
@@ -266,6 +272,12 @@ enum exchange_state exchange_step(struct exchange *x, short found, uint64_t now_
             return state;
         }
     }
+    if (now_ms >= x->check_ms) {
+        x->check_ms = exchange_next_check_ms(now_ms);
+        if (tcp_progress_has_stalled(&x->progress, x->connection.fd, now_ms)) {
+            return failed(x, "read", "the connection stopped making progress");
+        }
+    }
     if (now_ms < exchange_deadline(x)) {
         return EXCHANGE_GOING;
     }
@@ -278,6 +290,7 @@ struct connection exchange_take_connection(struct exchange *x)
 {
     struct connection c = NO_CONNECTION;
     if (x->sent == x->out.len && !x->more && x->answer.http.keep_alive) {
+        tcp_progress_stop(&x->progress, x->connection.fd);
         c = x->connection;
         x->connection = NO_CONNECTION;
     }

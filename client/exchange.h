@@ -8,6 +8,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/net/tcp_progress.h"
 #include "base/tls/tls.h"
 #include "client/answer.h"
 #include "client/servers.h"
@@ -43,6 +44,8 @@ struct exchange {
     size_t sent;
     uint64_t connect_by_ms;
     uint64_t deadline_ms;
+    struct tcp_progress progress;
+    uint64_t check_ms; /* of the next check of the progress */
 };
 
 /* What an exchange is before its first request. */
@@ -62,8 +65,10 @@ bool exchange_begin(struct exchange *x,
 int exchange_fd(const struct exchange *x);
 short exchange_events(const struct exchange *x);
 
-/* When to call exchange_step() at the latest. */
+/* Returns the time at which the exchange times out. */
 uint64_t exchange_deadline(const struct exchange *x);
+/* Returns the time at which to call exchange_step(), so that it finds a dropped connection. */
+uint64_t exchange_wake_ms(const struct exchange *x);
 
 /* Go on, given what poll() found (0: nothing). Does a bounded amount of work. */
 enum exchange_state exchange_step(struct exchange *x, short found, uint64_t now_ms);

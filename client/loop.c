@@ -474,7 +474,7 @@ static unsigned begin_and_collect(struct loop *l, uint64_t now_ms, uint64_t *nex
             l->polls[n++] =
                 (struct pollfd){.fd = exchange_fd(&t->x), .events = exchange_events(&t->x)};
         }
-        uint64_t at = t->busy ? exchange_deadline(&t->x) : t->due_ms;
+        uint64_t at = t->busy ? exchange_wake_ms(&t->x) : t->due_ms;
         *next_ms = at < *next_ms ? at : *next_ms;
     }
     if (l->probe.server == 0) {

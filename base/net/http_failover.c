@@ -41,8 +41,9 @@ struct attempt {
     struct http_exchange exchange;
     bool probes; /* the client sends probes, and records the IP address of its server */
     bool is_read;
-    bool is_local;      /* the request is about the agent itself, so it needs no leader */
-    bool is_stream;     /* the response has no end */
+    bool is_local;  /* the request is about the agent itself, so it needs no leader */
+    bool is_stream; /* the response has no end */
+    bool is_first;
     bool is_last;       /* no other address is left */
     bool switched;      /* another server has been selected */
     uint64_t probed_ms; /* the time of the last probe; 0: none */
@@ -312,6 +313,14 @@ static void attempt_on_error(struct attempt *attempt, bool may_repeat)
     const struct http_client *client = attempt->client;
     struct http_addresses *to = client->to;
     const bool silent = attempt->exchange.socket.silent;
+    if (attempt->exchange.socket.is_dropped) {
+        const struct http_server current = http_failover_current(client);
+        http_failover_report(client, &current, "did not respond on one connection", NULL);
+        if (may_repeat && attempt->is_first) {
+            attempt->switched = true; /* a new connection to the same server may work */
+            return;
+        }
+    }
     if (attempt->probes && silent && attempt->probed_ms == 0 && to->ip[0] != '\0') {
         attempt_switch(attempt, HTTP_SILENT, NULL);
     }
@@ -374,6 +383,8 @@ static int attempt_run(struct attempt *attempt,
     const struct http_target options = {
         .progress_s = attempt_progress_s(attempt, request->path),
         .connect_s = client->connect_s > 0 ? client->connect_s : connect_s,
+        /* A short command cannot repeat a write or a download, so it waits out an outage. */
+        .detects_drop = client->long_running || (attempt->is_read && answer->transfer == NULL),
         .idle_ms = client->idle_ms,
         .ip = client->to->ip,
         .on_idle = attempt_on_idle,
@@ -417,6 +428,7 @@ int http_failover_request(const struct http_client *client,
             .is_local = slice_starts(path, SLICE_LIT("/v1/agent/")) ||
                         slice_starts(path, SLICE_LIT("/v1/status/")),
             .is_stream = answer->transfer != NULL && answer->transfer->idle != NULL,
+            .is_first = attempts == 1,
             .is_last = tried >= client->to->n};
         const int rc = attempt_run(&attempt, request, answer, e);
         const bool may_repeat = attempt_is_repeatable(&attempt) && !attempt_is_pinned(&attempt);

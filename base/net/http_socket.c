@@ -17,6 +17,7 @@
 #include "base/net/http_address.h"
 #include "base/net/keepalive.h"
 #include "base/net/localhost.h"
+#include "base/net/tcp_progress.h"
 
 enum { CONNECT_MS = 10000, HEAD_MAX = 16384, IDLE_MS = 1000 };
 
@@ -180,6 +181,13 @@ static int dial_unix(const char *path, int *fd, struct errmsg *e)
 
 /* ---- bytes ---- */
 
+static int socket_fail(struct http_socket *s, const char *operation, int why, struct errmsg *e)
+{
+    s->is_dropped = why == ETIMEDOUT;
+    return err_set(e, E_CONN, "%s tcp: %s", operation,
+                   s->is_dropped ? "the connection stopped making progress" : strerror(why));
+}
+
 /* Waits until @s is ready for @events, which is POLLIN or POLLOUT. */
 static int socket_await(struct http_socket *s, short events, struct errmsg *e)
 {
@@ -191,6 +199,7 @@ static int socket_await(struct http_socket *s, short events, struct errmsg *e)
         p[1] = (struct pollfd){.fd = to->yield_to->fd, .events = to->yield_to->events};
     }
     s->events = events;
+    struct tcp_progress progress = {0};
     int rc = 0;
     while (rc == 0) {
         const int n = poll(p, 2, socket_limit_ms(to, to->idle_ms > 0 ? to->idle_ms : IDLE_MS));
@@ -204,6 +213,9 @@ static int socket_await(struct http_socket *s, short events, struct errmsg *e)
             rc = err_set(e, E_CONN, "%s tcp: i/o timeout", operation);
         } else if (socket_limit_ms(to, IDLE_MS) == 0) {
             rc = err_set(e, E_TIMEOUT, "%s", err_text(E_TIMEOUT));
+        } else if (to->detects_drop &&
+                   tcp_progress_has_stalled(&progress, s->fd, clock_mono_ms())) {
+            return socket_fail(s, operation, ETIMEDOUT, e);
         } else if (n == 0 && to->on_idle != NULL) {
             rc = to->on_idle(to->arg, since_ms, e);
         }
@@ -223,7 +235,7 @@ static int send_all(struct tls_pipe *p, struct slice s, struct errmsg *e)
         } else if (errno == EAGAIN || errno == EINTR) {
             rc = socket_await(to, POLLOUT, e);
         } else {
-            rc = err_set(e, E_CONN, "write tcp: %s", strerror(errno));
+            rc = socket_fail(to, "write", errno, e);
         }
     }
     return rc;
@@ -238,9 +250,9 @@ static int receive_some(struct tls_pipe *p, char *to, size_t size, struct errmsg
         if (n >= 0) {
             return (int)n;
         }
-        rc = (errno == EAGAIN || errno == EINTR) && !from->silent
-                 ? socket_await(from, POLLIN, e)
-                 : err_set(e, E_CONN, "read tcp: %s", strerror(errno));
+        const int why = from->is_dropped ? ETIMEDOUT : errno;
+        rc = (why == EAGAIN || why == EINTR) && !from->silent ? socket_await(from, POLLIN, e)
+                                                              : socket_fail(from, "read", why, e);
     }
     return rc;
 }

@@ -17,6 +17,7 @@ struct http_target {
     const char *tls_name;     /* whose certificate it must be; NULL or "": the host's */
     int progress_s;           /* without a byte; 0: for ever */
     int connect_s;            /* for each IP address; 0: 10 s, or a shorter progress_s */
+    bool detects_drop;        /* the deadline of tcp_progress.h applies too */
     uint64_t deadline_ms;     /* monotonic; waiting then fails with E_TIMEOUT; 0: none */
     /* The IP address to try first, if the host still has it. If it is silent, no other is tried.
      * May be NULL. */
@@ -35,6 +36,7 @@ struct http_socket {
     struct tls_pipe pipe;  /* to send and receive by */
     char ip[HTTP_IP_SIZE]; /* of the peer; empty for a proxy or a unix socket */
     bool silent;           /* it failed with a timeout, or because the host is unreachable */
+    bool is_dropped;       /* it failed because the connection itself made no progress */
     /* private */
     struct http_target target;
     short events; /* for which it waits */

@@ -386,6 +386,7 @@ int kube_watches_init(struct kube_watches *watches,
         watch->stopping = &watches->stopping;
         rc = kube_api_init(&watch->api, api, e);
         watch->api.client.progress_s = PROGRESS_S;
+        watch->api.client.long_running = true;
         watch->api.client.is_canceled = on_canceled;
         watch->api.client.cancel_arg = watch;
         watch->api.client.idle_ms = CANCEL_MS;
