@@ -14,9 +14,11 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/net/tcp_activity.h"
 #include "raft/net/peers_parts.h"
 
 static const struct link_events link_events;
@@ -196,6 +198,7 @@ static int on_open_frame(struct conn *c, enum frame_type type, struct slice payl
     if (c->row == NULL) {
         return E_PROTO;
     }
+    c->silent_ms = 0;
     row_heard(c->p, c->row, clock_mono_ms());
     if (c->outgoing) {
         c->row->pub.answered_ms = c->row->pub.heard_ms;
@@ -388,6 +391,23 @@ void peers_conn_accept(struct peers *p, uv_stream_t *listener)
     }
 }
 
+/* Both ends of each connection send their status. TCP_USER_TIMEOUT therefore ends a connection
+ * that the network drops, but not one that a TCP proxy still acknowledges. Returns true if @c has
+ * received nothing for stall_ms, while the other connection with that server has gone on. */
+static bool peers_conn_is_silent_alone(struct conn *c)
+{
+    const struct peers *p = c->p;
+    struct tcp_activity activity;
+    if (c->row == NULL || c->link.stream.paused) {
+        return false;
+    }
+    c->silent_ms += MIN(c->row->pub.heard_ms - c->row_heard_ms, 2ULL * p->status_ms);
+    c->row_heard_ms = c->row->pub.heard_ms;
+    /* Parts of a large frame may still arrive. */
+    return c->silent_ms >= p->stall_ms && tcp_activity_read(stream_fd(&c->link.stream), &activity) &&
+           activity.data_silent_ms >= p->stall_ms && stream_is_quiet(&c->link.stream);
+}
+
 void peers_conn_check(struct conn *c, uint64_t now_ms)
 {
     int rc = 0;
@@ -395,7 +415,7 @@ void peers_conn_check(struct conn *c, uint64_t now_ms)
         case CONN_CLOSED:
             return;
         case CONN_OPEN:
-            rc = link_check(&c->link, now_ms);
+            rc = peers_conn_is_silent_alone(c) ? E_TIMEOUT : link_check(&c->link, now_ms);
             break;
         case CONN_DIALING:
         case CONN_GREETING:

@@ -91,6 +91,8 @@ struct conn {
     struct row *row;      /* whom it belongs to; NULL: nobody yet, or no longer */
     uint64_t deadline_ms; /* while it is neither open nor closed */
     uint64_t opened_ms;
+    uint64_t row_heard_ms;     /* of its row, at the last check */
+    uint64_t silent_ms;        /* since its last frame, counting only while its row was heard */
     char target[WIRE_ADDRESS]; /* outgoing: the IP address and port */
     struct wire_hello hello;  /* incoming: what it said */
     struct keyring_talk talk; /* about the join secret */

@@ -12,7 +12,7 @@
  * What travels is a copy of the sender's state, made while it is sent (registry/disk/disk.h), at
  * STREAM_RATE at most, so that sender and disks have time for their clients. The asker reads
  * WELCOME first in any case; REFUSED may come after it, instead of DATA. A stall of STREAM_STALL_S
- * seconds ends a stream on either side.
+ * seconds ends a stream on either side, and so does the deadline of base/net/tcp_progress.h.
  *
  * When the connection breaks, the sender keeps the copy for STREAM_RETURN_S seconds, with the last
  * STREAM_KEEP bytes that it sent, and the asker comes back for the rest: HELLO names the copy, and

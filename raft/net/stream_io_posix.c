@@ -6,8 +6,10 @@
 #include <poll.h>
 #include <sys/socket.h>
 
+#include "base/clock.h"
 #include "base/err.h"
 #include "base/list.h"
+#include "base/net/tcp_progress.h"
 #include "raft/net/state_stream.h"
 #include "transport/frame.h"
 
@@ -15,6 +17,7 @@ enum { SLICE_MS = 100 };
 
 int stream_wait(const struct stream_io *io, short events)
 {
+    struct tcp_progress progress = {0};
     for (int waited = 0; waited < STREAM_STALL_S * 1000; waited += SLICE_MS) {
         if (atomic_load(io->stopping)) {
             return E_CANCELED;
@@ -26,6 +29,9 @@ int stream_wait(const struct stream_io *io, short events)
         }
         if (n < 0 && errno != EINTR) {
             return E_CONN;
+        }
+        if (tcp_progress_has_stalled(&progress, io->fd, clock_mono_ms())) {
+            break;
         }
     }
     return E_TIMEOUT;
