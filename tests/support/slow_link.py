@@ -11,11 +11,13 @@ STEPS_PER_S = 10
 class SlowLink:
     """A context manager that relays from a server's advertise_addr to its server port.
 
-    Set bytes_per_s["upload"] or bytes_per_s["download"] to limit each connection.
+    Set bytes_per_s["upload"] or bytes_per_s["download"] to limit each connection. The proxy
+    acknowledges and discards all data of a connection whose source port is in dropped_ports.
     """
 
     def __init__(self, server):
         self.bytes_per_s = {}
+        self.dropped_ports = set()
         self.target = (server.host, server.server_port)
         host = server.config["advertise_addr"]
         self.address = f"{host}:{server.server_port}"
@@ -40,10 +42,12 @@ class SlowLink:
 
     def relay(self, direction, source, sink):
         with contextlib.suppress(OSError):
+            port = (source if direction == "upload" else sink).getpeername()[1]
             while source.recv(1, socket.MSG_PEEK):
                 rate = self.bytes_per_s.get(direction)
                 data = source.recv(rate // STEPS_PER_S if rate else 65536)
-                sink.sendall(data)
+                if port not in self.dropped_ports:
+                    sink.sendall(data)
                 if rate:
                     time.sleep(len(data) / rate)  # simulates the bandwidth
         with contextlib.suppress(OSError):

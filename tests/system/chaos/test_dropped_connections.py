@@ -1,0 +1,147 @@
+"""The network drops one connection silently, in one direction, while all others work.
+
+Without a deadline, TCP needs between 150 s and 16 minutes. `pytest -s` prints the recovery times.
+"""
+
+import contextlib
+import random
+import re
+import signal
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.support import firewall
+from tests.support.firewall import INBOUND, OUTBOUND
+from tests.support.gauges import blocked_queries
+from tests.support.harness import freeze, until
+from tests.support.slow_link import SlowLink
+from tests.system.chaos.connections import COMMON, SCENARIOS, Site, lasting, requests
+from tests.system.client_agents.watches import Requests, assert_woken, watch_paths
+
+pytestmark = [pytest.mark.ci, pytest.mark.release, pytest.mark.parallel(4)]
+
+WAIT_S = 30
+WARNING = "Replacing a connection that stopped making progress"
+IN_CI = {("agent_reads", OUTBOUND), ("agent_dns", INBOUND), ("watch_command", INBOUND)}
+CASES = [
+    pytest.param(*case, marks=() if case in IN_CI else pytest.mark.long)
+    for case in ((name, direction) for name in SCENARIOS for direction in (OUTBOUND, INBOUND))
+]
+
+
+@pytest.fixture
+def site(network, server, cluster, tmp_path):
+    with contextlib.ExitStack() as stack:
+        yield Site(server, cluster, stack, tmp_path)
+
+
+@pytest.mark.parametrize(("name", "direction"), CASES)
+def test_connection_is_replaced(site, name, direction):
+    dropped, works = SCENARIOS[name](site)
+    assert dropped
+    for connection in dropped:
+        firewall.drop(connection, direction)
+    start = time.monotonic()
+    until("a successful request", works, WAIT_S)
+    succeeded = time.monotonic() - start
+    until("the replacement", lambda: not any(map(firewall.is_open, dropped)) and works())
+    replaced = time.monotonic() - start
+    print(
+        f"\n{name}, {direction}: success after {succeeded:.1f} s, replaced after {replaced:.1f} s"
+    )
+
+
+@pytest.mark.long
+def test_failed_write_is_not_delivered_later(site):
+    node, agent = site.agent()
+    (connection,), _ = requests(node, agent, "PUT", "/v1/kv/earlier", "value")
+    firewall.drop(connection, OUTBOUND)
+    response = agent.request("PUT", "/v1/kv/lost", "value")
+    assert response.status == 500 and "may have been applied" in response.text
+    agent.wait_logged(WARNING, node.server_address, "purpose=writes")
+    command = ["ss", "-Htna", f"sport = :{connection.local_port}"]
+    until("the end of all retransmissions", lambda: not subprocess.check_output(command))
+
+
+@pytest.mark.long
+def test_reads_leave_a_connection_that_a_proxy_has_dropped(server, client_agent):
+    node = server(config={**COMMON, "advertise_addr": "127.0.0.2"})
+    with SlowLink(node) as link:
+        agent = client_agent(node, config={**COMMON, "retry_join": [link.address]})
+        (connection,), _ = requests(node, agent, "GET", "/v1/catalog/nodes")
+        with Requests(agent, watch_paths(node, 5)) as watches:
+            until("the blocking queries", lambda: blocked_queries(node) == len(watches))
+            link.dropped_ports.add(connection.local_port)
+            assert_woken(agent, watches)
+        assert agent.logged(WARNING, "purpose=reads")
+
+
+@pytest.mark.long
+def test_leader_leaves_a_connection_that_a_proxy_has_dropped(server):
+    leader = server()
+    config = {"bootstrap_expect": None, "advertise_addr": "127.0.0.2"}
+    follower = server(config={**config, "retry_join": [leader.server_address]}, start=False)
+    with SlowLink(follower) as link:
+        follower.start()
+        link.dropped_ports |= {c.local_port for c in lasting(leader.process, follower.server_port)}
+        dropped = lasting(leader.process, follower.server_port)
+        until("the replacement", lambda: not any(map(firewall.is_open, dropped)), WAIT_S)
+        leader.put("/v1/kv/key", "value")
+        until("the key", lambda: follower.request("GET", "/v1/kv/key?stale").status == 200)
+
+
+@pytest.mark.long
+def test_pause_of_either_end_keeps_the_tunnels(site):
+    """A server and a caller stop reading for longer than the deadline."""
+    node, agent = site.agent()
+    for number in range(40):
+        node.put(f"/v1/kv/large/{number}", random.randbytes(400_000))
+    snapshot = agent.request("GET", "/v1/snapshot").body
+    watches = site.stack.enter_context(Requests(agent, watch_paths(node, 5)))
+    until("the blocking queries", lambda: blocked_queries(node) == len(watches))
+    download = site.stack.enter_context(contextlib.closing(agent.connect()))
+    download.request("GET", "/v1/snapshot")
+    paused = download.getresponse()
+    assert agent.put("/v1/kv/large/0", bytes(400_000))
+    freeze(node.process)
+    with ThreadPoolExecutor() as pool:
+        writes = [pool.submit(agent.request, "PUT", "/v1/kv/a", bytes(400_000)) for _ in range(20)]
+        time.sleep(9.5)  # the pause
+        node.signal(signal.SIGCONT)
+    assert not [write for write in writes if "was lost" in write.result().text]
+    assert len(paused.read()) > len(snapshot) // 2
+    assert_woken(agent, watches)
+    assert not agent.logged(WARNING)
+
+
+def traffic(network, host):
+    """Return the packets and the bytes that a host has sent and received."""
+    table = subprocess.check_output([*network.inside(host), "cat", "/proc/net/dev"], text=True)
+    numbers = [int(each) for each in re.search(r"eth0:(.*)", table)[1].split()]
+    return numbers[1] + numbers[9], numbers[0] + numbers[8]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("queries", [0, 5])
+def test_idle_traffic_stays_near_that_of_the_previous_release(network, previous_binary, queries):
+    with contextlib.ExitStack() as stack:
+        agents = []
+        for options in ({"binary": previous_binary}, {}):
+            node = network.server(config=COMMON, **options)
+            agents.append(network.client_agent(node, config=COMMON, **options))
+            paths = watch_paths(node, queries) if queries else []
+            stack.enter_context(Requests(agents[-1], paths))
+            until("the blocking queries", lambda node=node: blocked_queries(node) == queries)
+            node.disconnect()
+            agents[-1].disconnect()
+        time.sleep(3)  # the traffic of the start ends
+        before = [traffic(network, agent) for agent in agents]
+        time.sleep(60)  # a multiple of all intervals
+        after = [traffic(network, agent) for agent in agents]
+    for position, unit in enumerate(["packets", "bytes"]):
+        previous, current = (b[position] - a[position] for a, b in zip(before, after, strict=True))
+        print(f"\n{queries} blocking queries: {previous} {unit} before, {current} now")
+        assert current <= 1.5 * previous
