@@ -35,8 +35,10 @@ void mirror_record_remove(struct mirror_pass *pass, uint8_t kind, struct slice i
         reg_command_prepared(&pass->commands,
                              &(struct reg_prepared_op){.verb = REG_PREPARED_DELETE, .q.id = id});
     } else {
-        reg_command_acl(&pass->commands, &(struct reg_acl_op){.verb = REG_ACL_DELETE,
-                                                              .object = {.kind = kind, .id = id}});
+        /* Consul or the primary datacenter decides which global tokens are deleted. */
+        const struct reg_acl object = {.kind = kind, .id = id, .local = kind == REG_ACL_METHOD};
+        reg_command_acl(&pass->commands,
+                        &(struct reg_acl_op){.verb = REG_ACL_DELETE, .object = object});
     }
 }
 

@@ -133,18 +133,6 @@ const struct schema_field *acl_schema_of(enum reg_acl_kind kind)
     return kind < REG_ACL_KINDS ? tables[kind] : NULL;
 }
 
-void acl_content_hash(const struct reg_acl *a, unsigned char hash[REG_ACL_HASH])
-{
-    struct reg_acl content = *a;
-    struct buf record = BUF_INIT;
-    content.create_index = content.modify_index = 0;
-    content.secret = slice_of(NULL, 0);
-    content.config = a->kind == REG_ACL_TOKEN ? slice_of(NULL, 0) : a->config; /* a seal */
-    reg_acl_encode(&record, &content);
-    acl_secret_hash(slice_of(NULL, 0), buf_slice(&record), hash);
-    buf_fini(&record);
-}
-
 static struct reg_list acl_render_links(struct reg_reader *rd,
                                         enum reg_acl_kind kind,
                                         struct reg_list ids,

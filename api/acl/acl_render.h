@@ -3,7 +3,7 @@
 #define API_ACL_ACL_RENDER_H_
 
 #include "api/json/schema.h"
-#include "registry/acl/acl_object.h"
+#include "registry/acl/acl_replica.h"
 
 struct acl_object {
     struct reg_acl stored;
@@ -15,8 +15,5 @@ struct acl_object {
 
 /* Returns the table for a struct acl_object of @kind, or NULL if Consul has no such objects. */
 const struct schema_field *acl_schema_of(enum reg_acl_kind kind);
-
-/* Writes the hash of the content of @a. It is equal on all servers. */
-void acl_content_hash(const struct reg_acl *a, unsigned char hash[REG_ACL_HASH]);
 
 #endif

@@ -108,8 +108,10 @@ void acl_delete(struct api_req *r, enum reg_acl_kind kind, struct slice id, cons
     }
     struct buf *cmd = api_buf(r);
     r->user = (void *)(uintptr_t)missing;
-    reg_command_acl(cmd, &(struct reg_acl_op){.verb = REG_ACL_DELETE,
-                                              .object = {.kind = (uint8_t)kind, .id = id}});
+    /* See registry/acl/acl_local_deletion.h. */
+    const bool is_local = kind == REG_ACL_METHOD && acl_is_replica(r);
+    const struct reg_acl object = {.kind = (uint8_t)kind, .id = id, .local = is_local};
+    reg_command_acl(cmd, &(struct reg_acl_op){.verb = REG_ACL_DELETE, .object = object});
     api_propose(r, cmd, on_deleted);
 }
 

@@ -240,7 +240,10 @@ enum { VERSION_IS_PRESENT = 0 }; /* in the map of versions: the secondary has or
 void acl_diff_plan_add(struct acl_diff_plan *plan, enum reg_acl_verb verb, struct reg_acl object)
 {
     struct buf command = BUF_INIT;
-    reg_command_acl(&command, &(struct reg_acl_op){.verb = (uint8_t)verb, .object = object});
+    /* See registry/acl/acl_local_deletion.h. */
+    const uint64_t index = verb == REG_ACL_REPLICATE ? plan->local_index : 0;
+    reg_command_acl(&command,
+                    &(struct reg_acl_op){.verb = (uint8_t)verb, .reset = index, .object = object});
     buf_put_bytes(&plan->commands, buf_slice(&command));
     plan->commands.failed = plan->commands.failed || !buf_ok(&command);
     buf_fini(&command);
@@ -340,13 +343,15 @@ static int acl_response_decode(struct slice body,
 int acl_diff_plan(struct reg_reader *reader,
                   struct slice response,
                   int64_t now_ns,
+                  uint64_t local_index,
                   struct acl_diff_plan *out)
 {
     struct acl_response decoded;
     struct hash_map versions = {0};
     struct slice pairs;
     struct slice objects;
-    *out = (struct acl_diff_plan){.commands = BUF_INIT, .wanted = BUF_INIT};
+    *out = (struct acl_diff_plan){
+        .local_index = local_index, .commands = BUF_INIT, .wanted = BUF_INIT};
     if (acl_response_decode(response, &decoded, &pairs, &objects) != 0) {
         return E_PROTO;
     }

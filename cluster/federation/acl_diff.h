@@ -39,6 +39,7 @@ void acl_diff_put_ancestry(struct reg_reader *reader, struct buf *out);
 
 /* The work that follows from a response. */
 struct acl_diff_plan {
+    uint64_t local_index;  /* of the secondary when it sent the request */
     struct slice salt;     /* the primary's; it points into the response */
     int64_t ancestry;      /* the primary's acl_ancestry(); 0: it is unknown */
     bool primary_is_new;   /* its acl_is_new() */
@@ -49,11 +50,12 @@ struct acl_diff_plan {
     size_t deletions_size; /* in bytes; they come last, as a secret can move to another accessor */
     struct buf wanted;     /* for the next request */
 };
-/* On the secondary, compares @response with the local objects. @now_ns is that of the request.
- * Returns 0, E_PROTO or E_NOMEM. Call acl_diff_plan_fini() in any case. */
+/* On the secondary, compares @response with the local objects. @now_ns and @local_index are those
+ * of the request. Returns 0, E_PROTO or E_NOMEM. Call acl_diff_plan_fini() in any case. */
 int acl_diff_plan(struct reg_reader *reader,
                   struct slice response,
                   int64_t now_ns,
+                  uint64_t local_index,
                   struct acl_diff_plan *out);
 /* Adds a command to @plan. */
 void acl_diff_plan_add(struct acl_diff_plan *plan, enum reg_acl_verb verb, struct reg_acl object);

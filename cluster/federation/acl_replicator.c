@@ -3,7 +3,8 @@
  *     PAUSED ─ request ─► WAITING ─ response ─► APPLYING ─ all proposals have ended ─► PAUSED
  *
  * Each round compares the stores anew, so a failed round needs no repair. A restore starts a round
- * at once. */
+ * at once. So does a change of the auth methods, because below FEATURE_LOCAL_ACL_DELETION the
+ * deletion of a method also deletes replicated tokens. */
 #include "cluster/federation/federation_private.h"
 
 #include <stdio.h>
@@ -14,6 +15,7 @@
 #include "cluster/federation/acl_source.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
+#include "registry/acl/acl_local_deletion.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/operator/migration.h"
 
@@ -157,6 +159,20 @@ static void replicator_plan_revocation(struct federation *federation, struct sli
     }
 }
 
+/* Returns true if a replicated object was deleted here since the request, and has no tombstone. */
+static bool replicator_missed_deletion(struct federation *federation)
+{
+    const struct federation_state *state = &federation->options.state;
+    uint64_t digests[ACL_BUCKETS];
+    if (reg_feature_version(state->store) >= FEATURE_LOCAL_ACL_DELETION) {
+        return false;
+    }
+    reg_read_begin(state->reader);
+    acl_diff_digest(state->reader, federation->replicator.now_ns, digests);
+    reg_read_end(state->reader);
+    return memcmp(digests, federation->replicator.digests, sizeof digests) != 0;
+}
+
 void replicator_on_response(struct federation *federation, const struct agent_response *response)
 {
     struct acl_replicator *replicator = &federation->replicator;
@@ -166,6 +182,9 @@ void replicator_on_response(struct federation *federation, const struct agent_re
         return;
     }
     reg_reader_sync(reader);
+    if (response->status == 0 && replicator_missed_deletion(federation)) {
+        replicator->is_touched = true;
+    }
     if (replicator->is_touched) {
         return; /* the response is outdated, and replicator_update() starts again */
     }
@@ -182,7 +201,8 @@ void replicator_on_response(struct federation *federation, const struct agent_re
     }
     acl_diff_plan_fini(&replicator->plan);
     reg_read_begin(reader);
-    int rc = acl_diff_plan(reader, response->body, replicator->now_ns, &replicator->plan);
+    int rc = acl_diff_plan(reader, response->body, replicator->now_ns, replicator->local_index,
+                           &replicator->plan);
     if (rc == 0) {
         rc = acl_adoption_plan(reader, &federation->options.settings,
                                reg_feature_version(federation->options.state.store),
@@ -212,11 +232,13 @@ static int replicator_send(struct federation *federation, struct wan_link *link,
                                        .wanted = buf_slice(&replicator->plan.wanted)};
     struct buf body = BUF_INIT;
     const uint64_t began_ms = clock_mono_ms();
+    replicator->local_index = reg_published_index(federation->options.state.store);
     reg_read_begin(reader);
     acl_diff_digest(reader, request.now_ns, request.digests);
     reg_read_end(reader);
     replicator->scan_ms = clock_mono_ms() - began_ms;
     replicator->now_ns = request.now_ns;
+    memcpy(replicator->digests, request.digests, sizeof request.digests);
     /* Without a salt, the hash matches no token. */
     (void)acl_book_hash(federation->options.state.tokens, token, replicator->token_hash);
     acl_diff_request_encode(&body, &request);
@@ -287,6 +309,11 @@ static void replicator_on_touched(struct reg_sub *sub)
     container_of(sub, struct acl_replicator, watch)->is_touched = true;
 }
 
+static void replicator_on_methods_touched(struct reg_sub *sub)
+{
+    container_of(sub, struct acl_replicator, methods_watch)->is_touched = true;
+}
+
 int replicator_start(struct federation *federation)
 {
     struct acl_replicator *replicator = &federation->replicator;
@@ -298,6 +325,12 @@ int replicator_start(struct federation *federation)
                       REG_W_AGENT, SLICE_LIT(MIGRATION_WATCH_NAME)) != 0) {
         return E_NOMEM;
     }
+    replicator->methods_watch.touched = replicator_on_methods_touched;
+    list_init(&replicator->methods_watch.link);
+    if (replicator_is_configured(federation)) { /* a key without a name needs no memory */
+        (void)reg_watch_add(reg_reader_watch(federation->options.state.reader),
+                            &replicator->methods_watch, REG_W_ACL_METHODS, slice_of(NULL, 0));
+    }
     (void)uv_timer_init(federation->options.loop, &replicator->timer); /* it cannot fail */
     return 0;
 }
@@ -306,6 +339,8 @@ void replicator_stop(struct federation *federation)
 {
     reg_watch_remove(reg_reader_watch(federation->options.state.reader),
                      &federation->replicator.watch);
+    reg_watch_remove(reg_reader_watch(federation->options.state.reader),
+                     &federation->replicator.methods_watch);
     uv_close((uv_handle_t *)&federation->replicator.timer, NULL);
 }
 

@@ -27,6 +27,18 @@ bool acl_is_global(const struct reg_acl *object)
            (object->kind == REG_ACL_TOKEN && !object->local);
 }
 
+void acl_content_hash(const struct reg_acl *a, unsigned char hash[REG_ACL_HASH])
+{
+    struct reg_acl content = *a;
+    struct buf record = BUF_INIT;
+    content.create_index = content.modify_index = 0;
+    content.secret = slice_of(NULL, 0);
+    content.config = a->kind == REG_ACL_TOKEN ? slice_of(NULL, 0) : a->config; /* a seal */
+    reg_acl_encode(&record, &content);
+    acl_secret_hash(slice_of(NULL, 0), buf_slice(&record), hash);
+    buf_fini(&record);
+}
+
 bool acl_is_new(struct reg_reader *reader)
 {
     struct reg_acl system;

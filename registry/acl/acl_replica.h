@@ -18,6 +18,8 @@ enum acl_origin acl_origin(struct reg_reader *reader);
 enum acl_origin acl_origin_of(const struct reg_acl *system);
 /* Returns true if @object is a policy, a role or a global token. The primary owns these. */
 bool acl_is_global(const struct reg_acl *object);
+/* Writes the hash of the content of @a. It is equal on all servers of all datacenters. */
+void acl_content_hash(const struct reg_acl *a, unsigned char hash[REG_ACL_HASH]);
 /* Returns true if no token has changed since the bootstrap, and nothing was restored. Such a
  * cluster may be a rebuilt one that waits for its restore. */
 bool acl_is_new(struct reg_reader *reader);

@@ -1,5 +1,6 @@
 /* Changes of the ACLs. What must be unique is looked at here, where nobody can come in between;
  * whether rules can be parsed and names are well-formed was looked at before (api/acl_*.c). */
+#include "registry/acl/acl_local_deletion.h"
 #include "registry/acl/acl_orphans.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/acl/acl_salts.h"
@@ -239,8 +240,8 @@ static void update(struct reg *r, const struct reg_acl *asked, struct reg_result
     buf_fini(&keep);
 }
 
-/* What was made by, or is for, the auth method @name. */
-static void drop_of_method(struct reg *r, enum reg_acl_kind kind, struct slice name)
+/* Deletes the tokens or the binding rules of the auth method @name. */
+static void drop_of_method(struct reg *r, enum reg_acl_kind kind, struct slice name, bool only_local)
 {
     struct buf ids = BUF_INIT;
     struct key from;
@@ -252,7 +253,7 @@ static void drop_of_method(struct reg *r, enum reg_acl_kind kind, struct slice n
          more && slice_starts(k, key_slice(&from)); more = tx_next(c, &k, &v)) {
         struct reg_acl a;
         stored_must(reg_acl_decode(v, &a), "ACL object");
-        if (slice_ieq(a.method, name)) {
+        if (slice_ieq(a.method, name) && (a.local || !only_local)) {
             buf_put_bytes(&ids, a.id);
         }
     }
@@ -266,7 +267,7 @@ static void drop_of_method(struct reg *r, enum reg_acl_kind kind, struct slice n
 }
 
 /* All of them are looked at: where there are many that is left for later. */
-static void drop_or_leave(struct reg *r, enum reg_acl_kind kind, struct slice method)
+static void drop_or_leave(struct reg *r, enum reg_acl_kind kind, struct slice method, bool only_local)
 {
     struct key k;
     acl_id_key(&k, kind, none);
@@ -274,20 +275,29 @@ static void drop_or_leave(struct reg *r, enum reg_acl_kind kind, struct slice me
     if (max == UINT32_MAX ||
         (kind != REG_ACL_TOKEN && r->feature_version < FEATURE_LAZY_DERIVED_DATA) ||
         gc_allows_inline(r, live_count(r->tx, T_ACL, key_slice(&k), max), COST_KEY_US)) {
-        drop_of_method(r, kind, method);
+        drop_of_method(r, kind, method, only_local);
         return;
     }
-    acl_orphans_start(r, kind);
+    acl_orphans_start(r, kind, only_local ? none : method);
     index_bump(r, reg_acl_watch(kind), none);
     r->all_changed = true;
 }
 
 static void destroy(struct reg *r, const struct reg_acl *a, struct reg_result *out)
 {
+    const bool is_local = a->local && r->feature_version >= FEATURE_LOCAL_ACL_DELETION;
+    struct reg_acl stored;
+    if (is_local && (a->kind == REG_ACL_TOKEN || has_name(a->kind))) {
+        if (a->kind == REG_ACL_TOKEN && acl_get(r->tx, REG_ACL_TOKEN, a->id, &stored) &&
+            stored.local) {
+            return; /* it is not a copy of the primary's token */
+        }
+        acl_tombstone_put(r, a);
+    }
     out->ok = drop(r, (enum reg_acl_kind)a->kind, a->id);
     if (out->ok && a->kind == REG_ACL_METHOD) {
-        drop_or_leave(r, REG_ACL_TOKEN, a->id);
-        drop_or_leave(r, REG_ACL_BINDING, a->id);
+        drop_or_leave(r, REG_ACL_TOKEN, a->id, is_local);
+        drop_or_leave(r, REG_ACL_BINDING, a->id, false);
     }
 }
 
@@ -443,7 +453,9 @@ void apply_acl(struct reg *r, const struct reg_acl_op *c, struct reg_result *out
             init(r, &c->object, out);
             break;
         case REG_ACL_REPLICATE:
-            replicate(r, &c->object, out);
+            if (!acl_tombstone_is_newer(r, c)) {
+                replicate(r, &c->object, out);
+            }
             break;
     }
 }

@@ -2,6 +2,7 @@
  *
  * The commands inside a MIRROR command are applied by the usual functions, so indexes, history and
  * routes follow as for any other write. They share one registry index, like a transaction. */
+#include "registry/acl/acl_local_deletion.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/catalog/rows.h"
 #include "registry/machine/command_type.h"
@@ -133,7 +134,9 @@ static bool migration_is_replication(struct reg *r, const struct reg_acl_op *op)
         return false;
     }
     if (op->object.kind == REG_ACL_TOKEN) {
-        return acl_get(r->tx, REG_ACL_TOKEN, op->object.id, &stored) && !stored.local;
+        return acl_get(r->tx, REG_ACL_TOKEN, op->object.id, &stored)
+                   ? !stored.local
+                   : op->object.local && r->feature_version >= FEATURE_LOCAL_ACL_DELETION;
     }
     return op->object.kind == REG_ACL_POLICY || op->object.kind == REG_ACL_ROLE;
 }

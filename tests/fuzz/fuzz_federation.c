@@ -62,7 +62,7 @@ static void read_acl_response(struct test_store *store, struct slice bytes)
     struct acl_diff_plan plan;
     struct buf command = BUF_INIT;
     reg_read_begin(store->rd);
-    int rc = acl_diff_plan(store->rd, bytes, 0, &plan);
+    int rc = acl_diff_plan(store->rd, bytes, 0, 0, &plan);
     if (rc == 0) {
         const struct federation_settings settings = {.primary_datacenter = "dc1"};
         rc = acl_adoption_plan(store->rd, &settings, FEATURE_VERSION, &plan, NULL);

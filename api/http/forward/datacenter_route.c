@@ -67,7 +67,9 @@ bool datacenter_route_take(struct request *r, void (*retry)(struct request *r))
     if (name.len > 0 && r->pub.is_from_wan) {
         request_fail(r, 500, DATACENTER_UNKNOWN);
     } else if (name.len > 0) {
-        (void)datacenter_forward(r, name, NULL); /* it responds in either case */
+        if (!primary_write_is_deletion_in(r, name) || !primary_write_take(r, retry)) {
+            (void)datacenter_forward(r, name, NULL); /* it responds in either case */
+        }
     } else if (query_failover_applies(r)) {
         query_failover_arm(r);
         return false;

@@ -367,10 +367,12 @@ static void on_forward_timer(uv_timer_t *timer)
     struct forward *f = timer->data;
     if (f->is_ready == NULL) {
         forward_fail(f, "The other datacenter did not respond in time");
-    } else if (forward_now_ms(f) >= f->deadline_ms || f->is_ready(f->external)) {
-        forward_finish(f->request);
-    } else {
+    } else if (forward_now_ms(f) < f->deadline_ms && !f->is_ready(f->external)) {
         forward_poll(f, FORWARD_POLL_MS);
+    } else if (f->external->on_waited != NULL) {
+        f->external->on_waited(f->external);
+    } else {
+        forward_finish(f->request);
     }
 }
 

@@ -52,6 +52,9 @@ struct forward_external {
     /* Optional: runs in place of an error response, except during a shutdown. The forwarding has
      * been canceled. */
     void (*on_failure)(struct forward_external *external);
+    /* Optional: forward_finish_when() calls it in place of forward_finish(). It has the duties of
+     * `on_response`. */
+    void (*on_waited)(struct forward_external *external);
 };
 /* Works like forward_start(). @external may be NULL, and must live as long as @r. */
 bool forward_start_with(struct forwarder *forwarder,

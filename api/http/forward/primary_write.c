@@ -1,11 +1,25 @@
-/*     forward ─► the primary's response ─► wait for the replica ─► respond */
+/* After the primary's response, a write continues according to its kind:
+ *
+ *     creation   waits for the replica, but succeeds without it, because the response may be the
+ *                only copy of a secret
+ *     update     waits for the replica, and fails without it, because the old permissions remain
+ *     deletion   deletes the local copy, so it does not depend on replication */
 #include "api/http/forward/primary_write.h"
 
 #include "api/http/forward/datacenter_pool.h"
+#include "base/clock.h"
+#include "base/encoding.h"
+#include "base/rand.h"
+#include "registry/acl/acl_local_deletion.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/routes/route_json.h"
 
-enum { REPLICATION_WAIT_MS = 2000 };
+enum {
+    REPLICATION_WAIT_MS = 2000,
+    OUTAGE_DETECTION_MS = 5000, /* replication may report success for less than this in an outage */
+    UPDATE_WAIT_MS = 8000,
+    NS_PER_MS = 1000000
+};
 
 /* It lives in the arena of its request. */
 struct primary_write {
@@ -15,7 +29,14 @@ struct primary_write {
     struct slice id;      /* of the object */
     uint64_t local_index; /* of the store when the request arrived */
     bool deletes;
-    bool is_unknown; /* the store lacks the token, which can therefore be local or global */
+    bool updates;
+    bool is_unknown;  /* the store lacks the token, which can therefore be local or global */
+    bool is_of_login; /* the request is the logout of a token that a login has created */
+    /* From the primary's response: */
+    int status;
+    struct slice error;
+    struct slice hash; /* of the updated object, in base64 */
+    int64_t responded_ns;
 };
 
 static bool primary_write_is(const struct request *r, const char *pattern)
@@ -33,13 +54,17 @@ static bool primary_write_has_global_token(struct request *r, struct primary_wri
         const bool found = acl_find_by_secret(r->pub.reader, r->pub.token, &token);
         write->id = found ? api_copy(&r->pub, token.id) : write->id;
         write->is_unknown = !found;
+        write->is_of_login = found && token.method.len > 0;
         return found && !token.local;
     }
     if (write->id.len == 0) {
         return !forward_body_member(r->pub.body, "Local", &local) || !slice_is(local.raw, "true");
     }
     const char *slash = memchr(write->id.p, '/', write->id.len); /* of "/clone" */
-    write->id.len = slash == NULL ? write->id.len : (size_t)(slash - write->id.p);
+    if (slash != NULL && !write->deletes) {
+        write->id.len = (size_t)(slash - write->id.p);
+        write->updates = false;
+    }
     write->is_unknown = !reg_acl_find(r->pub.reader, REG_ACL_TOKEN, write->id, &token);
     return write->is_unknown || !token.local;
 }
@@ -51,7 +76,8 @@ static bool primary_write_describe(struct request *r, struct primary_write *writ
                                     .kind = REG_ACL_TOKEN,
                                     .id = r->pub.tail,
                                     .local_index = reg_published_index(r->pub.server->store),
-                                    .deletes = r->pub.method != API_PUT};
+                                    .deletes = r->pub.method != API_PUT,
+                                    .updates = r->pub.method == API_PUT && r->pub.tail.len > 0};
     if (acl_origin(r->pub.reader) == ACL_ORIGIN_OWN) {
         return false;
     }
@@ -65,23 +91,159 @@ static bool primary_write_describe(struct request *r, struct primary_write *writ
     return primary_write_is(r, "/v1/acl/bootstrap");
 }
 
-/* ---- waiting for the replica ---- */
+/* ---- the local copy ---- */
 
-static bool primary_write_is_replicated(const struct primary_write *write)
+struct local_copy {
+    bool is_replica; /* this datacenter has completed a replication */
+    bool exists;
+    bool is_changed; /* since the request arrived */
+    bool has_hash;   /* of the primary's response */
+};
+
+static struct local_copy primary_write_read_copy(const struct primary_write *write)
 {
     struct reg_reader *reader = write->request->pub.reader;
     struct reg_acl object;
+    unsigned char hash[REG_ACL_HASH];
+    char text[2 * REG_ACL_HASH];
     reg_read_begin(reader);
-    const bool found = reg_acl_find(reader, write->kind, write->id, &object);
-    const bool is_replica = acl_origin(reader) == ACL_ORIGIN_PRIMARY;
+    struct local_copy copy = {
+        .is_replica = acl_origin(reader) == ACL_ORIGIN_PRIMARY,
+        .exists = reg_acl_find(reader, write->kind, write->id, &object) && acl_is_global(&object)};
+    copy.is_changed = copy.exists && object.modify_index > write->local_index;
+    if (copy.exists && write->updates) {
+        acl_content_hash(&object, hash);
+        base64_encode(text, slice_of((const char *)hash, sizeof hash));
+        copy.has_hash = slice_eq(write->hash, slice_of(text, base64_length(sizeof hash)));
+    }
     reg_read_end(reader);
-    return !is_replica ||
-           (write->deletes ? !found : found && object.modify_index > write->local_index);
+    return copy;
 }
 
-static bool primary_write_is_ready(struct forward_external *external)
+static bool primary_write_is_created(struct forward_external *external)
 {
-    return primary_write_is_replicated(container_of(external, struct primary_write, external));
+    const struct local_copy copy =
+        primary_write_read_copy(container_of(external, struct primary_write, external));
+    return !copy.is_replica || copy.is_changed;
+}
+
+/* ---- updates ---- */
+
+static struct reg_acl_replication primary_write_replication(const struct primary_write *write)
+{
+    struct reg_federation *federation = write->request->pub.server->federation;
+    return federation->acl_replication(federation);
+}
+
+/* The hash never matches if a later write has replaced the update, or if the primary has passed
+ * the request to Consul. A replication that works well after the update then confirms it. */
+static bool primary_write_is_updated(const struct primary_write *write)
+{
+    const struct local_copy copy = primary_write_read_copy(write);
+    return copy.has_hash || (!copy.is_replica && !copy.exists) ||
+           primary_write_replication(write).last_success_ns - write->responded_ns >=
+               (int64_t)OUTAGE_DETECTION_MS * NS_PER_MS;
+}
+
+static bool primary_write_update_is_decided(struct forward_external *external)
+{
+    const struct primary_write *write = container_of(external, struct primary_write, external);
+    const struct reg_acl_replication replication = primary_write_replication(write);
+    return primary_write_is_updated(write) ||
+           (replication.last_error_ns > replication.last_success_ns &&
+            clock_wall_ns() - write->responded_ns >= (int64_t)REPLICATION_WAIT_MS * NS_PER_MS);
+}
+
+static void primary_write_finish_update(struct forward_external *external)
+{
+    const struct primary_write *write = container_of(external, struct primary_write, external);
+    struct request *r = write->request;
+    if (primary_write_is_updated(write)) {
+        forward_finish(r);
+        return;
+    }
+    forward_cancel(r);
+    api_reply_error(&r->pub, 500,
+                    "The primary datacenter has stored the change, but %s has not replicated it "
+                    "and still uses the previous permissions; see /v1/acl/replication",
+                    r->pub.server->datacenter);
+}
+
+/* ---- deletions ---- */
+
+/* Returns true if the primary has authorized the deletion, and no longer has the object. */
+static bool primary_write_is_gone(const struct primary_write *write)
+{
+    if (write->is_of_login) {
+        return write->status == 200 ||
+               (write->status == 403 && slice_is(write->error, "ACL not found"));
+    }
+    return uuid_valid(write->id) &&
+           (write->status == 200 ||
+            (write->status == 404 && write->request->pub.method == API_DELETE));
+}
+
+static bool primary_write_is_deleted(struct forward_external *external)
+{
+    return !primary_write_read_copy(container_of(external, struct primary_write, external)).exists;
+}
+
+static void primary_write_on_copy_deleted(struct api_req *r,
+                                          int status,
+                                          const struct reg_result *result)
+{
+    struct primary_write *write = r->user;
+    if (status != 0 || (result->status != 0 && !primary_write_is_deleted(&write->external))) {
+        api_reply_error(r, 500,
+                        "The primary datacenter has deleted the object, but %s could not delete "
+                        "its copy: %s; repeat the request",
+                        r->server->datacenter, status != 0 ? err_text(status) : result->text);
+    } else if (write->status == 200) {
+        api_reply_json(r, SLICE_LIT("true"));
+    } else {
+        api_reply_error(r, write->status, "%.*s", SLICE_ARGS(write->error));
+    }
+}
+
+/* The command is needed even without a copy: this server may be behind its leader, and a
+ * replication round that is in flight may contain the object. */
+static void primary_write_delete_copy(struct forward_external *external)
+{
+    struct primary_write *write = container_of(external, struct primary_write, external);
+    struct request *r = write->request;
+    struct buf *command = api_buf(&r->pub);
+    const struct reg_acl object = {.kind = (uint8_t)write->kind, .id = write->id, .local = true};
+    reg_command_acl(command, &(struct reg_acl_op){.verb = REG_ACL_DELETE, .object = object});
+    forward_cancel(r);
+    r->pub.user = write;
+    api_propose(&r->pub, command, primary_write_on_copy_deleted);
+}
+
+static void primary_write_continue_deletion(struct primary_write *write)
+{
+    struct request *r = write->request;
+    const struct local_copy copy = primary_write_read_copy(write);
+    if (!primary_write_is_gone(write) || (!copy.is_replica && !copy.exists)) {
+        forward_finish(r);
+    } else if (reg_feature_version(r->pub.server->store) >= FEATURE_LOCAL_ACL_DELETION) {
+        primary_write_delete_copy(&write->external);
+    } else { /* Without tombstones, it is safer to let replication delete the copy. */
+        write->external.on_waited = primary_write_delete_copy;
+        forward_finish_when(r, primary_write_is_deleted, REPLICATION_WAIT_MS);
+    }
+}
+
+/* ---- the primary's response ---- */
+
+/* Returns the text of a member of the JSON object @body, or an empty slice. */
+static struct slice primary_write_member(struct request *r, struct slice body, const char *name)
+{
+    struct rj_value value;
+    struct buf *text = api_buf(&r->pub);
+    if (rj_member(body, name, &value)) {
+        rj_text(&value, text);
+    }
+    return buf_slice(text);
 }
 
 static void primary_write_on_response(struct forward_external *external,
@@ -89,17 +251,25 @@ static void primary_write_on_response(struct forward_external *external,
 {
     struct primary_write *write = container_of(external, struct primary_write, external);
     struct request *r = write->request;
-    struct rj_value id;
-    if (rj_member(buf_slice(&response->http.body),
-                  write->kind == REG_ACL_TOKEN ? "AccessorID" : "ID", &id)) {
-        struct buf *text = api_buf(&r->pub);
-        rj_text(&id, text);
-        write->id = buf_slice(text);
+    const struct slice body = buf_slice(&response->http.body);
+    write->status = response->http.status;
+    write->responded_ns = clock_wall_ns();
+    if (write->deletes) {
+        write->error = api_copy(&r->pub, slice_trim(body, "\n"));
+        primary_write_continue_deletion(write);
+        return;
     }
-    if (response->http.status != 200 || write->id.len == 0) {
+    write->id = primary_write_member(r, body, write->kind == REG_ACL_TOKEN ? "AccessorID" : "ID");
+    write->hash = primary_write_member(r, body, "Hash");
+    /* A local token of the primary is never replicated. */
+    if (write->status != 200 || write->id.len == 0 ||
+        slice_is(primary_write_member(r, body, "Local"), "true")) {
         forward_finish(r);
+    } else if (write->updates) {
+        external->on_waited = primary_write_finish_update;
+        forward_finish_when(r, primary_write_update_is_decided, UPDATE_WAIT_MS);
     } else {
-        forward_finish_when(r, primary_write_is_ready, REPLICATION_WAIT_MS);
+        forward_finish_when(r, primary_write_is_created, REPLICATION_WAIT_MS);
     }
 }
 
@@ -115,6 +285,13 @@ static bool primary_write_applies(struct request *r, struct primary_write *write
     const bool applies = primary_write_describe(r, write);
     reg_read_end(r->pub.reader);
     return applies;
+}
+
+bool primary_write_is_deletion_in(const struct request *r, struct slice datacenter)
+{
+    const char *primary = r->pub.server->primary_datacenter;
+    return primary != NULL && slice_is(datacenter, primary) &&
+           (r->pub.method == API_DELETE || slice_is(r->pub.path, "/v1/acl/logout"));
 }
 
 bool primary_write_take(struct request *r, void (*retry)(struct request *r))

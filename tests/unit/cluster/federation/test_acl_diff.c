@@ -12,6 +12,9 @@
 #include "base/log/log.h"
 #include "base/rand.h"
 #include "cluster/federation/acl_diff.h"
+#include "registry/core/state.h"
+#include "registry/gc/gc_private.h"
+#include "registry/machine/machine.h"
 #include "tests/support/store.h"
 
 enum { ROUNDS_MAX = 100, NOW_NS = 1000 };
@@ -46,9 +49,10 @@ static void change(struct test_store *store,
     apply(store, verb, object);
 }
 
-/* Runs one round, in which each command is lost with a chance of @loss_percent. */
-static void run_round(unsigned loss_percent)
+/* Runs a round up to its plan. */
+static void plan_round(void)
 {
+    const uint64_t local_index = reg_published_index(secondary.reg);
     struct acl_diff_request sent = {
         .now_ns = NOW_NS, .since = plan.since, .wanted = buf_slice(&plan.wanted)};
     struct acl_diff_request received;
@@ -62,18 +66,32 @@ static void run_round(unsigned loss_percent)
     (void)acl_diff_respond(primary.rd, &received, &response); /* the plan tells the same */
     reg_read_end(primary.rd);
     acl_diff_plan_fini(&plan);
-    assert_int_equal(acl_diff_plan(secondary.rd, buf_slice(&response), NOW_NS, &plan), 0);
+    assert_int_equal(acl_diff_plan(secondary.rd, buf_slice(&response), NOW_NS, local_index, &plan),
+                     0);
     reg_read_end(secondary.rd);
     transferred_bytes += request.len + response.len;
-    for (struct rd in = rd_of(buf_slice(&plan.commands)); rd_left(&in) > 0;) {
-        buf_reset(&request);
-        buf_add_slice(&request, rd_bytes(&in));
-        if (rng_below(&rng, 100) >= loss_percent) {
-            assert_int_equal(test_store_apply(&secondary, &request, 0).status, 0);
-        }
-    }
     buf_fini(&request);
     buf_fini(&response);
+}
+
+/* Each command is lost with a chance of @loss_percent. */
+static void apply_plan(unsigned loss_percent)
+{
+    struct buf command = BUF_INIT;
+    for (struct rd in = rd_of(buf_slice(&plan.commands)); rd_left(&in) > 0;) {
+        buf_reset(&command);
+        buf_add_slice(&command, rd_bytes(&in));
+        if (rng_below(&rng, 100) >= loss_percent) {
+            assert_int_equal(test_store_apply(&secondary, &command, 0).status, 0);
+        }
+    }
+    buf_fini(&command);
+}
+
+static void run_round(unsigned loss_percent)
+{
+    plan_round();
+    apply_plan(loss_percent);
 }
 
 static void list_global_objects(struct test_store *store, struct buf *out)
@@ -173,6 +191,81 @@ static void test_only_differences_are_transferred(void **state)
     assert_true(converge() > 1);
 }
 
+static size_t count_objects(struct test_store *store, enum reg_acl_kind kind)
+{
+    struct reg_iter objects;
+    struct reg_acl object;
+    size_t count = 0;
+    reg_read_begin(store->rd);
+    for (reg_acls(store->rd, &objects, kind); reg_acls_next(&objects, &object);) {
+        count++;
+    }
+    reg_iter_end(&objects);
+    reg_read_end(store->rd);
+    return count;
+}
+
+static void test_a_round_in_flight_does_not_restore_a_deleted_object(void **state)
+{
+    (void)state;
+    (void)converge();
+    for (int kind = REG_ACL_TOKEN; kind <= REG_ACL_ROLE; kind++) {
+        const struct reg_acl object = {.kind = (uint8_t)kind};
+        const struct reg_acl copy = {.kind = (uint8_t)kind, .local = true};
+        change(&primary, REG_ACL_CREATE, object, 1, 1);
+        (void)converge();
+        /* The round has an update, an object that the secondary lacks, and one that stays. */
+        change(&primary, REG_ACL_UPDATE,
+               (struct reg_acl){.kind = object.kind, .description = SLICE_LIT("new")}, 1, 1);
+        change(&primary, REG_ACL_CREATE, object, 2, 2);
+        change(&primary, REG_ACL_CREATE, object, 3, 3);
+        plan_round();
+        for (unsigned number = 1; number <= 2; number++) {
+            change(&primary, REG_ACL_DELETE, object, number, 0);
+            change(&secondary, REG_ACL_DELETE, copy, number, 0);
+        }
+        apply_plan(0);
+        assert_int_equal(count_objects(&secondary, (enum reg_acl_kind)kind), 1);
+
+        /* A later round restores an object that the primary has again. */
+        change(&secondary, REG_ACL_DELETE, copy, 2, 0);
+        change(&primary, REG_ACL_CREATE, object, 2, 2);
+        (void)converge();
+    }
+}
+
+static void test_an_auth_method_keeps_the_global_tokens_of_other_methods(void **state)
+{
+    enum { TOKENS = 100 };
+    const struct reg_acl method = {.kind = REG_ACL_METHOD, .id = SLICE_LIT("login")};
+    const struct reg_acl other = {.kind = REG_ACL_METHOD, .id = SLICE_LIT("other")};
+    struct buf command = BUF_INIT;
+    (void)state;
+    secondary.reg->gc->inline_max_us = secondary.reg->gc->inline_rows_min = 0;
+    secondary.reg->gc->step_us = 1;
+    apply(&secondary, REG_ACL_CREATE, method);
+    for (unsigned i = 0; i < 2 * TOKENS; i++) {
+        const struct reg_acl token = {
+            .kind = REG_ACL_TOKEN, .method = method.id, .local = i < TOKENS};
+        change(&secondary, REG_ACL_CREATE, token, i, i);
+    }
+    /* The second deletion is that of a promoted secondary, in which the tokens have no method. */
+    const struct reg_acl deletions[] = {{.kind = REG_ACL_METHOD, .id = method.id, .local = true},
+                                        other};
+    apply(&secondary, REG_ACL_CREATE, other);
+    for (size_t i = 0; i < sizeof deletions / sizeof deletions[0]; i++) {
+        apply(&secondary, REG_ACL_DELETE, deletions[i]);
+        assert_true(state_lags(&secondary.reg->state));
+        assert_int_equal(count_objects(&secondary, REG_ACL_TOKEN), TOKENS);
+        for (unsigned steps = 0; reg_gc_due(secondary.reg, &command); steps++) {
+            assert_true(steps < ROUNDS_MAX);
+            (void)test_store_apply(&secondary, &command, 0);
+        }
+        assert_int_equal(count_objects(&secondary, REG_ACL_TOKEN), TOKENS);
+    }
+    buf_fini(&command);
+}
+
 static int setup(void **state)
 {
     static const char salt[REG_ACL_SALT];
@@ -204,6 +297,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_the_secondary_converges_after_any_history, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_only_differences_are_transferred, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_a_round_in_flight_does_not_restore_a_deleted_object,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_an_auth_method_keeps_the_global_tokens_of_other_methods, setup, teardown),
     };
     log_set_level(LOG_LEVEL_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);
