@@ -14,6 +14,7 @@
 #include "base/files.h"
 #include "base/log/log.h"
 #include "base/version.h"
+#include "cluster/client/dial/join_lookup.h"
 #include "registry/storage/mapping.h"
 
 /* Bodies other than KV values: far above any registration, far below what could hurt. */
@@ -43,6 +44,7 @@ struct repl_options daemon_repl_options(const struct daemon *d)
         .serf_port = daemon_port(c->port_serf_lan),
         /* The number that all have needs no port of its own: it is known to mean ports.server. */
         .side_port = c->port_serf_lan == CONFIG_SERF_LAN ? 0 : daemon_port(c->port_serf_lan),
+        .wan_port = c->port_serf_wan == JOIN_DEFAULT_WAN_PORT ? 0 : daemon_port(c->port_serf_wan),
         .http_port = daemon_port(c->port_http),
         .host = d->id->address,
         .node_id = d->id->node_id,

@@ -244,5 +244,7 @@ void stats_each(void *arg,
     stats_number(&out, "rollcall", "registry_index", reg_published_index(s->store));
     add_runtime(&out);
     add_serf(&out, "serf_lan", &view, 0, secret);
-    add_serf(&out, "serf_wan", &view, 0, secret);
+    if (s->config->port_serf_wan >= 0) {
+        add_serf(&out, "serf_wan", &view, 0, secret);
+    }
 }

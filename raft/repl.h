@@ -51,6 +51,7 @@ struct repl_options {
     uint16_t port;      /* 8300 */
     uint16_t serf_port; /* what the members list shows, and what addresses to join may say */
     uint16_t side_port; /* listened on, too, for those who join; 0: none */
+    uint16_t wan_port; /* likewise, for other datacenters */
     uint16_t http_port;
     const char *host;    /* advertised IP */
     const char *node_id; /* UUID */

@@ -84,6 +84,7 @@ static int repl_start_peers(struct repl *repl, struct errmsg *e)
         .default_port = options->port,
         .serf_port = options->serf_port,
         .side_port = options->side_port,
+        .wan_port = options->wan_port,
         .self = repl->self,
         .join = (const char *const *)repl->join,
         .n_join = options->n_join,

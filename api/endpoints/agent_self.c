@@ -89,6 +89,7 @@ struct stats {
     char open[64]; /* the section being written; empty: none */
     const struct reg_cluster_view *cluster; /* NULL on a client agent, whose pairs are complete */
     uint32_t clients, failed_clients;
+    unsigned wan_servers, failed_wan_servers, other_datacenters;
 };
 
 static unsigned count_status(const struct reg_cluster_view *v, enum reg_server_status status)
@@ -119,6 +120,24 @@ static bool pool_pair(struct stats *s, const char *section, const char *key)
     return true;
 }
 
+/* Works like pool_pair(), for the WAN pool. It lists no servers that have left. */
+static bool wan_pool_pair(struct stats *s, const char *section, const char *key)
+{
+    const bool is_pool = strcmp(section, "serf_wan") == 0;
+    if (is_pool && strcmp(key, "members") == 0) {
+        decimal_str(s->j, key, s->wan_servers);
+    } else if (is_pool && strcmp(key, "failed") == 0) {
+        decimal_str(s->j, key, s->failed_wan_servers);
+    } else if (is_pool && strcmp(key, "left") == 0) {
+        decimal_str(s->j, key, 0);
+    } else if (strcmp(section, "consul") == 0 && strcmp(key, "known_datacenters") == 0) {
+        decimal_str(s->j, key, 1 + (uint64_t)s->other_datacenters);
+    } else {
+        return false;
+    }
+    return true;
+}
+
 static void stats_pair(void *to, const char *section, const char *key, const char *value)
 {
     struct stats *s = to;
@@ -130,7 +149,7 @@ static void stats_pair(void *to, const char *section, const char *key, const cha
         json_key(s->j, section);
         json_obj(s->j);
     }
-    if (!pool_pair(s, section, key)) {
+    if (!pool_pair(s, section, key) && !wan_pool_pair(s, section, key)) {
         json_put_cstr(s->j, key, value);
     }
 }
@@ -175,6 +194,13 @@ static void stats(struct json *j, struct api_req *r, const struct reg_cluster_vi
     struct stats s = {.j = j, .open = "", .cluster = r->server->client == NULL ? v : NULL};
     if (r->server->members != NULL) {
         r->server->members->count(r->server->members, &s.clients, &s.failed_clients);
+    }
+    if (s.cluster != NULL) {
+        const struct reg_wan_member *members = wan_members(r, &s.wan_servers);
+        for (unsigned i = 0; i < s.wan_servers; i++) {
+            s.failed_wan_servers += !members[i].alive;
+        }
+        (void)wan_datacenters(r, &s.other_datacenters); /* only their number is needed */
     }
     if (r->server->stats != NULL) {
         r->server->stats(r->server->arg, stats_pair, &s);

@@ -78,25 +78,54 @@ void coordinate_node_render(struct api_req *r, struct buf *out)
     json_arr_end(&j);
 }
 
+static bool coordinate_find_lan(struct api_req *r, const char *node, struct reg_coord *out)
+{
+    struct reg_iter it;
+    reg_node_coords(r->reader, &it, slice_str(node));
+    const bool found = reg_coords_next(&it, out);
+    reg_iter_end(&it);
+    return found;
+}
+
+/* Returns the round-trip time in seconds to a server, or 0 if it is unknown. A server of this
+ * datacenter may have no WAN connection, but a LAN coordinate. */
+static double coordinate_wan_rtt(struct api_req *r, const struct reg_wan_member *member)
+{
+    struct reg_coord own;
+    struct reg_coord other;
+    if (member->rtt_ns != 0 || strcmp(member->server.datacenter, r->server->datacenter) != 0) {
+        return (double)member->rtt_ns / 1e9;
+    }
+    reg_read_begin(r->reader);
+    const bool found = coordinate_find_lan(r, r->server->node, &own) &&
+                       coordinate_find_lan(r, member->server.name, &other);
+    const double rtt = found ? reg_coord_distance(&own, &other) : 0;
+    reg_read_end(r->reader);
+    return rtt;
+}
+
 /* This server is at the origin, and the height of each other server is its round-trip time. Only
  * the distances from this server are therefore measured. */
-static void render_datacenter(struct json *j,
+static void render_datacenter(struct api_req *r,
+                              struct json *j,
                               const char *name,
                               const struct reg_wan_member *members,
                               unsigned count)
 {
+    const bool is_local = strcmp(name, r->server->datacenter) == 0;
     json_emit(j, "{Datacenter:?,AreaID:'wan',Coordinates:[", J(name));
     for (unsigned i = 0; i < count; i++) {
-        char node[WAN_NAME_SIZE];
-        struct reg_coord c;
-        if (strcmp(members[i].server.datacenter, name) != 0 || (i > 0 && members[i].rtt_ns == 0)) {
+        if (strcmp(members[i].server.datacenter, name) != 0) {
             continue;
         }
+        const double rtt = i == 0 ? 0 : coordinate_wan_rtt(r, &members[i]);
+        struct reg_coord c;
         reg_coord_origin(&c);
-        /* Consul omits the datacenter. A single datacenter keeps the form of earlier releases. */
-        c.node = slice_str(count > 1 ? members[i].server.name : wan_name(&members[i].server, node));
-        c.height = i == 0 ? c.height : (double)members[i].rtt_ns / 1e9;
-        render_coordinate(j, &c);
+        c.node = slice_str(members[i].server.name);
+        c.height = rtt > 0 ? rtt : c.height;
+        if (is_local || rtt > 0) {
+            render_coordinate(j, &c);
+        }
     }
     json_emit(j, "]}");
 }
@@ -110,9 +139,11 @@ void coordinate_datacenters(struct api_req *r)
     const struct reg_wan_member *members = wan_members(r, &n_members);
     const struct reg_datacenter *others = wan_datacenters(r, &n_others);
     json_arr(&j);
-    render_datacenter(&j, r->server->datacenter, members, n_members);
+    if (n_members > 0) {
+        render_datacenter(r, &j, r->server->datacenter, members, n_members);
+    }
     for (unsigned i = 0; i < n_others; i++) {
-        render_datacenter(&j, others[i].name, members, n_members);
+        render_datacenter(r, &j, others[i].name, members, n_members);
     }
     json_arr_end(&j);
     api_reply_json(r, buf_slice(b));

@@ -378,35 +378,47 @@ static bool members_remove_client(struct api_req *r)
     return true;
 }
 
-/* Returns true if the request names a server of another datacenter. Consul needs no ?wan for it. */
-static bool members_names_wan_server(struct api_req *r)
+/* Returns the server that the request names as "node.datacenter", or NULL. */
+static const struct reg_wan_server *members_find_wan_server(struct api_req *r)
 {
     unsigned count;
     const struct reg_wan_member *members = wan_members(r, &count);
     for (unsigned i = 0; i < count; i++) {
         char name[WAN_NAME_SIZE];
-        if (strcmp(members[i].server.datacenter, r->server->datacenter) != 0 &&
-            slice_ieq(r->tail, slice_str(wan_name(&members[i].server, name)))) {
-            return true;
+        if (slice_ieq(r->tail, slice_str(wan_name(&members[i].server, name)))) {
+            return &members[i].server;
         }
     }
-    return false;
+    return NULL;
 }
 
-/* As serf, which lets a living node refute it: who names this server changes nothing. */
-void agent_force_leave(struct api_req *r)
+/* As in Consul, a request that names this server changes nothing. */
+static void members_remove_server(struct api_req *r, struct slice name)
 {
-    if (slice_ieq(r->tail, slice_str(r->server->node))) {
+    if (slice_ieq(name, slice_str(r->server->node))) {
         api_reply_empty(r);
     } else if (r->server->cluster == NULL) {
         reply_no_node(r);
-    } else if (members_names_wan_server(r)) {
+    } else {
+        const struct reg_cluster_req q = {
+            .op = REG_CLUSTER_FORCE_LEAVE, .target = name, .prune = api_flag(r, "prune")};
+        api_cluster(r, &q, on_left);
+    }
+}
+
+/* A WAN name needs no ?wan. A server of this datacenter leaves the WAN pool with its cluster. */
+void agent_force_leave(struct api_req *r)
+{
+    const struct reg_wan_server *server = members_find_wan_server(r);
+    const bool is_local = server != NULL && strcmp(server->datacenter, r->server->datacenter) == 0;
+    const bool is_wan = api_flag(r, "wan");
+    if (server != NULL && !is_local) {
         const struct reg_cluster_req q = {
             .op = REG_CLUSTER_FORCE_LEAVE, .target = r->tail, .wan = true};
         api_cluster(r, &q, on_left);
-    } else if (!members_remove_client(r)) {
-        const struct reg_cluster_req q = {
-            .op = REG_CLUSTER_FORCE_LEAVE, .target = r->tail, .prune = api_flag(r, "prune")};
-        api_cluster(r, &q, on_left);
+    } else if (is_wan && server == NULL) {
+        reply_no_node(r);
+    } else if (is_wan || !members_remove_client(r)) {
+        members_remove_server(r, is_local ? slice_str(server->name) : r->tail);
     }
 }

@@ -110,7 +110,7 @@
     X("serf-wan-bind", "serf_wan", NOTE, "address",                                                \
       "Accepted for Consul compatibility; has no effect.")                                         \
     X("serf-wan-port", "ports.serf_wan", NOTE, "port",                                             \
-      "-1 disables WAN federation. Nothing listens on this port.")                                 \
+      "Port at which other datacenters can join this server. -1 disables WAN federation.")         \
     X("server", "server", NOTE_BOOL, NULL, "Run as a server. The default is a client agent.")      \
     X("server-port", "ports.server", NOTE, "port",                                                 \
       "Port on which servers accept other servers and client agents. The default is 8300.")        \

@@ -1,6 +1,7 @@
 /* rtt: the estimated round-trip time between two nodes. */
 #include <stdio.h>
 #include <string.h>
+#include <strings.h>
 
 #include "cli/show.h"
 #include "registry/catalog/coord.h"
@@ -34,7 +35,7 @@ static bool find_in(const json_t *list, const char *node, struct reg_coord *c)
 {
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *entry = json_array_get(list, i);
-        if (strcmp(object_str(entry, "Node"), node) == 0) {
+        if (strcasecmp(object_str(entry, "Node"), node) == 0) {
             read_coordinate(entry, c);
             return true;
         }
@@ -48,7 +49,7 @@ static bool find_node(const json_t *root, bool wan, const char *node, struct reg
     if (!wan) {
         return find_in(root, node, c);
     }
-    /* An entry is named NODE, or NODE.DATACENTER. */
+    /* An entry is named NODE. Without federation, release 0.2.0 names it NODE.DATACENTER. */
     char name[256];
     const char *dot = strrchr(node, '.');
     (void)snprintf(name, sizeof name, "%.*s", dot == NULL ? 0 : (int)(dot - node), node);
@@ -64,8 +65,15 @@ static bool find_node(const json_t *root, bool wan, const char *node, struct reg
     return false;
 }
 
-static int rtt_no_coordinate(const char *node)
+static int rtt_no_coordinate(bool wan, const char *node)
 {
+    if (wan && strchr(node, '.') == NULL) {
+        return cli_error("With -wan, specify the node \"%s\" as NODE.DATACENTER", node);
+    }
+    if (wan) {
+        return cli_error("Could not find a coordinate for node \"%s\"; see `rollcall members -wan`",
+                         node);
+    }
     return cli_error(
         "Could not find a coordinate for node \"%s\": servers and client agents measure their "
         "coordinates once a client agent has joined; set others with PUT /v1/coordinate/update",
@@ -77,10 +85,10 @@ static int print_estimate(const json_t *root, bool wan, const char *a, const cha
     struct reg_coord from;
     struct reg_coord to;
     if (!find_node(root, wan, a, &from)) {
-        return rtt_no_coordinate(a);
+        return rtt_no_coordinate(wan, a);
     }
     if (!find_node(root, wan, b, &to)) {
-        return rtt_no_coordinate(b);
+        return rtt_no_coordinate(wan, b);
     }
     return cli_println("Estimated %s <-> %s rtt: %.3f ms (using %s coordinates)", a, b,
                        reg_coord_distance(&from, &to) * 1000, wan ? "WAN" : "LAN");

@@ -126,7 +126,7 @@ static void seed_on_resolved(void *arg, const struct join_result *result)
 static struct join_ports seed_ports(const struct seed *seed)
 {
     const struct reg_wan_server *self = &seed->federation->directory.self.server;
-    return (struct join_ports){self->port, self->serf_port};
+    return (struct join_ports){.server = self->port, .serf = self->serf_port, .is_wan = true};
 }
 
 static void seed_on_discovered(void *arg, const struct discovery_result *found)

@@ -142,7 +142,7 @@ struct census {
     uv_getaddrinfo_t req;
 };
 
-enum { PEERS_DOORS = 2 };
+enum { PEERS_DOORS = 3 };
 
 struct peers {
     struct owner owner;
@@ -163,7 +163,7 @@ struct peers {
     unsigned n_incoming;
     uint64_t next_call;
 
-    uv_tcp_t doors[PEERS_DOORS]; /* listeners: of the port, and of side_port */
+    uv_tcp_t doors[PEERS_DOORS]; /* listeners: of the port, side_port and wan_port */
     unsigned n_doors;
     uv_timer_t timer;
     uint64_t due_ms;                /* when it fires; UINT64_MAX: not set */

@@ -353,19 +353,17 @@ static int open_door(struct peers *p, int fd)
 }
 
 /* Whoever has it already may be another server of this machine, which was no harm so far. */
-static void open_side_door(struct peers *p, const struct peers_options *o)
+static void open_side_door(struct peers *p, const char *bind, uint16_t port, const char *setting)
 {
     int fd;
     struct errmsg e = {""};
-    int rc = o->side_port == 0 || o->side_port == p->port
-                 ? E_NOTFOUND
-                 : link_listen(&fd, o->bind, o->side_port, &e);
+    int rc = port == 0 || port == p->port ? E_NOTFOUND : link_listen(&fd, bind, port, &e);
     if (rc == 0 && (rc = open_door(p, fd)) != 0) {
-        (void)err_set(&e, E_IO, "listen tcp %s:%u: %s", o->bind, o->side_port, uv_strerror(rc));
+        (void)err_set(&e, E_IO, "listen tcp %s:%u: %s", bind, port, uv_strerror(rc));
     }
     if (e.text[0] != '\0') {
         log_warn("raft",
-                 "Other servers can join at ports.server only, not at ports.serf_lan: error=\"%s\"",
+                 "Other servers can join at ports.server only, not at %s: error=\"%s\"", setting,
                  e.text);
     }
 }
@@ -391,7 +389,8 @@ static int begin(struct peers *p, const struct peers_options *o, int fd)
     p->port = (uint16_t)strtoul(strrchr(text, ':') + 1, NULL, 10);
     p->self.port = p->self.port != 0 ? p->self.port : p->port;
     p->default_port = o->default_port != 0 ? o->default_port : p->port;
-    open_side_door(p, o);
+    open_side_door(p, o->bind, o->side_port, "ports.serf_lan");
+    open_side_door(p, o->bind, o->wan_port, "ports.serf_wan");
     return 0;
 }
 

@@ -106,6 +106,7 @@ struct peers_options {
     uint16_t serf_port;      /* an address to join with this port means default_port: what
                               * configurations for Consul say */
     uint16_t side_port;      /* listened on as well, if it is free; 0: none */
+    uint16_t wan_port; /* likewise, for other datacenters */
     struct wire_hello self;  /* what we say of ourselves; purpose is ignored */
     const char *const *join; /* addresses to go on trying until each was reached once */
     unsigned n_join;

@@ -9,12 +9,13 @@
 #include "transport/address.h"
 #include "transport/discovery/lookup.h"
 
-enum { JOIN_RESULTS_MAX = 16 };
+enum { JOIN_RESULTS_MAX = 16, JOIN_DEFAULT_WAN_PORT = 8302 };
 
 /* This agent's own port settings, which supply the defaults of a join address. */
 struct join_ports {
     uint16_t server;
     uint16_t serf;
+    bool is_wan; /* @serf is ports.serf_wan */
 };
 
 struct join_result {

@@ -1,5 +1,7 @@
 /* Consul's join addresses name the serf port. The default one, 8301, means the server port. A
- * server also listens on any other serf port, so that port is tried as well as the server port. */
+ * server also listens on any other serf port, so that port is tried as well as the server port.
+ * In a WAN address, 8302 means the server port too, which another datacenter may have left at 8300.
+ */
 #include "base/net/localhost.h"
 #include "cluster/client/dial/join_lookup.h"
 
@@ -31,9 +33,13 @@ static void join_lookup_add_ports(struct join_result *result,
                                   uint16_t port,
                                   struct join_ports ports)
 {
-    if (port == DEFAULT_SERF_PORT || port == ports.serf) {
-        join_lookup_add(result, ip,
-                        ports.server != 0 ? ports.server : (uint16_t)DEFAULT_SERVER_PORT);
+    const uint16_t server = ports.server != 0 ? ports.server : (uint16_t)DEFAULT_SERVER_PORT;
+    const bool is_default_wan = ports.is_wan && port == JOIN_DEFAULT_WAN_PORT;
+    if (port == DEFAULT_SERF_PORT || port == ports.serf || is_default_wan) {
+        join_lookup_add(result, ip, server);
+    }
+    if (is_default_wan && server != DEFAULT_SERVER_PORT) {
+        join_lookup_add(result, ip, DEFAULT_SERVER_PORT);
     }
     if (port != DEFAULT_SERF_PORT) {
         join_lookup_add(result, ip, port);

@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.pki import Pki
-from tests.support.ports import free_subnet
+from tests.support.ports import free_ports, free_subnet
 from tests.system.datacenters.federation import (
     KEY,
     UNKNOWN,
@@ -53,11 +53,47 @@ def test_one_join_connects_all_servers_and_survives_a_restart_of_all(cluster, se
     until("dc2", lambda: first[0].request("GET", "/v1/status/leader?dc=dc2").status == 200)
 
 
-def test_a_single_datacenter_keeps_the_names_of_its_coordinates(server):
-    node = server(config=settings("dc1"))
-    [datacenter] = node.get("/v1/coordinate/datacenters")
-    assert datacenter["Coordinates"][0]["Node"] == f"{node.name}.dc1"
-    assert "using WAN coordinates" in node.output("rtt", "-wan", f"{node.name}.dc1")
+def wan_stats(node):
+    stats = node.get("/v1/agent/self")["Stats"]
+    pool = stats["serf_wan"]
+    return int(stats["consul"]["known_datacenters"]), int(pool["members"]), int(pool["failed"])
+
+
+def test_the_wan_pool_of_a_single_datacenter_has_all_its_servers(cluster, client_agent):
+    servers = cluster(config=settings("dc1", autopilot={"cleanup_dead_servers": False}))
+    wait_federated(*servers)
+    node, (other, failed) = servers.leader(), servers.followers()
+    for each in (node, client_agent(servers)):
+        assert wan_members(each) == {f"{s.name}.dc1": True for s in servers}
+        [datacenter] = each.get("/v1/coordinate/datacenters")
+        assert {entry["Node"] for entry in datacenter["Coordinates"]} == {s.name for s in servers}
+    assert "using WAN coordinates" in node.output("rtt", "-wan", f"{other.name.upper()}.dc1")
+    assert "NODE.DATACENTER" in node.output("rtt", "-wan", other.name, status=1)
+
+    failed.kill()
+    until("the failure", lambda: wan_stats(node) == (1, 3, 1))
+    assert "No node found" in node.output("force-leave", "-wan", failed.name, status=1)
+    node.output("force-leave", "-wan", f"{failed.name}.dc1")
+    wait_federated(node, other)
+    assert wan_stats(node) == (1, 2, 0)
+
+
+def test_a_server_without_a_wan_port_has_no_wan_pool(server):
+    node = server(config=settings("dc1", ports={"serf_wan": -1}))
+    assert wan_members(node) == {} and node.get("/v1/coordinate/datacenters") == []
+    assert "serf_wan" not in node.get("/v1/agent/self")["Stats"]
+
+
+def test_a_custom_wan_port_accepts_joins_if_it_is_free(server):
+    [port] = free_ports(1)
+    first = server(config=settings("dc1", ports={"serf_wan": port}))
+    second = server(config=settings("dc2", retry_join_wan=[f"127.0.0.1:{port}"]))
+    wait_federated(first, second)
+    assert wan_stats(first) == (2, 2, 0)
+
+    third = server(config=settings("dc3", ports={"serf_wan": port}))
+    assert third.logged("not at ports.serf_wan")
+    third.output("join", "-wan", first.server_address)
 
 
 def test_a_server_that_leaves_its_cluster_is_removed_everywhere(cluster, server):

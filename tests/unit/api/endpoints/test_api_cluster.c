@@ -178,7 +178,7 @@ static void members_are_all_servers_with_their_status(void **state)
     }
     json_decref(root);
     root = json_loads(test_client_ask(&t, &c, "GET /v1/agent/members?wan=1"), 0, NULL);
-    assert_int_equal(json_array_size(root), 1);
+    assert_int_equal(json_array_size(root), 3); /* without the server that has left */
     const json_t *m = json_array_get(root, 0);
     assert_string_equal(json_string_value(json_object_get(m, "Name")), "one.dc1");
     assert_int_equal(json_integer_value(json_object_get(m, "Port")), 8302);
@@ -195,7 +195,7 @@ static void each_pool(void *arg,
     each(to, "serf_lan", "failed", "-");
     each(to, "serf_lan", "left", "-");
     each(to, "serf_lan", "members", "-");
-    each(to, "serf_wan", "members", "1");
+    each(to, "serf_wan", "members", "-");
 }
 
 static void self_counts_the_members(void **state)
@@ -207,7 +207,7 @@ static void self_counts_the_members(void **state)
     assert_non_null(strstr(body,
                            "\"raft\":{\"state\":\"Leader\"},"
                            "\"serf_lan\":{\"encrypted\":\"false\",\"failed\":\"1\",\"left\":\"1\","
-                           "\"members\":\"4\"},\"serf_wan\":{\"members\":\"1\"}}"));
+                           "\"members\":\"4\"},\"serf_wan\":{\"members\":\"3\"}}"));
     assert_non_null(strstr(body, "\"Member\":{\"Name\":\"one\",\"Addr\":\"10.0.0.1\""));
     assert_non_null(strstr(body, "\"Bootstrap\":false"));
 }
