@@ -545,6 +545,7 @@ int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
         *d->config; /* a view: whatever else is new in the files waits for a restart */
     merged.node_meta = fresh->node_meta;
     merged.definitions = fresh->definitions;
+    merged.failure_timeout_ns = fresh->failure_timeout_ns;
     d->fresh = *fresh;
     *fresh = (struct config){0};
     serve_change(d->serve, change_serving, &serving);

@@ -105,6 +105,7 @@ void daemon_permit(struct daemon *d, const struct config *c)
         d->server.state_max = mapping_state_max(d->map_size, (uint64_t)c->state_max);
         d->server.live_max = (uint64_t)c->live_max;
         agent_listener_set_limits(d->listener, d->server.state_max, d->server.live_max);
+        agent_listener_set_failure_timeout(d->listener, (uint32_t)(c->failure_timeout_ns / 1000000));
     }
     d->server.dns_only_passing = c->dns_only_passing;
     d->server.dns_udp_answers = (unsigned)c->dns_udp_answer_limit;

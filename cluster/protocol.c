@@ -52,7 +52,10 @@ CODEC(agent_status,
       ENUM8(n_servers),
       EACH(agent_server, servers, n_servers),
       DEFAULT(feature_version, 0),
-      OPTIONAL(m->feature_version >= FEATURE_AGENT_VERSION, U8(feature_version)));
+      OPTIONAL(m->feature_version >= FEATURE_AGENT_VERSION, U8(feature_version)),
+      DEFAULT(failure_timeout_ms, 0),
+      WHEN(m->feature_version >= FEATURE_FAILURE_TIMEOUT,
+           OPTIONAL(m->failure_timeout_ms != 0, U32(failure_timeout_ms))));
 NESTABLE(agent_status);
 
 static void agent_subnets_pack(struct buf *out, const struct slice *subnets)

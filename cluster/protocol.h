@@ -88,6 +88,8 @@ struct agent_server {
     bool leader;
 };
 
+enum { FEATURE_FAILURE_TIMEOUT = 14 }; /* servers tell client agents their agent_failure_timeout */
+
 /* The heartbeat of a server. It is also sent as soon as @has_leader or the servers change. */
 struct agent_status {
     bool has_leader;
@@ -96,7 +98,8 @@ struct agent_status {
     uint32_t agents;        /* client agents in the datacenter, or 0 if that is unknown */
     unsigned n_servers;     /* 0: the list has not changed */
     struct agent_server servers[REG_SERVERS_MAX];
-    uint8_t feature_version; /* of the cluster; it arrives as 0 below FEATURE_AGENT_VERSION */
+    uint8_t feature_version;     /* of the cluster; it arrives as 0 below FEATURE_AGENT_VERSION */
+    uint32_t failure_timeout_ms; /* agent_failure_timeout; 0 below FEATURE_FAILURE_TIMEOUT */
 };
 void agent_status_encode(struct buf *out, const struct agent_status *message);
 int agent_status_decode(struct slice in, struct agent_status *message);

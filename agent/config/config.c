@@ -154,6 +154,7 @@ void config_init(struct config *c, bool dev)
         .audit_format = "json",
         .audit_guarantee = "best-effort",
         .dead_server_ns = 60 * SECOND,
+        .failure_timeout_ns = CONFIG_DURATION_UNSET,
         .auto_finalize = "72h",
         .autopilot =
             {

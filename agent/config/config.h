@@ -67,6 +67,7 @@ struct config_settings {
 
 enum { CONFIG_ITEMS_MAX = 4096, CONFIG_FILE_MAX = 16 * 1024 * 1024, CONFIG_SERVERS_MAX = 64 };
 enum { CONFIG_SERF_LAN = 8301 }; /* ports.serf_lan unless it is set */
+#define CONFIG_DURATION_UNSET INT64_MIN
 
 /* Initial values of what is stored in the cluster: registry/operator/autopilot.h. */
 struct config_autopilot {
@@ -135,6 +136,10 @@ struct config {
     bool skip_leave_on_interrupt; /* after config_finish() */
     int64_t reconnect_ns;         /* after which servers remove a failed client agent */
     int64_t advertise_reconnect_ns; /* a client agent's own value; 0: that of the servers */
+    /* The least time until a silent agent fails; 0: none. Before config_finish() it may be
+     * CONFIG_DURATION_UNSET. */
+    int64_t failure_timeout_ns;
+    int64_t gossip_probe_interval_ns, gossip_probe_timeout_ns, gossip_suspicion_mult; /* 0: unset */
     bool disable_coordinates;
     int64_t rpc_hold_ns;
     int64_t dead_server_ns;

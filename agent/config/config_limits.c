@@ -211,9 +211,43 @@ static void take_none(struct config *c)
     }
 }
 
+#define FAILURE_TIMEOUT_MIN_NS (5 * SECOND)
+#define FAILURE_TIMEOUT_MAX_NS (3600 * SECOND)
+
+/* Returns the time after which Consul fails a silent member of a small cluster: one probe and the
+ * shortest suspicion timeout. Returns 0 unless gossip_lan extends that time. */
+static int64_t limits_gossip_failure_ns(const struct config *c)
+{
+    const int64_t mult = c->gossip_suspicion_mult > 0 ? c->gossip_suspicion_mult : 4;
+    const int64_t interval = c->gossip_probe_interval_ns > 0 ? c->gossip_probe_interval_ns : SECOND;
+    const int64_t probe =
+        c->gossip_probe_timeout_ns > interval ? c->gossip_probe_timeout_ns : interval;
+    if (probe >= FAILURE_TIMEOUT_MAX_NS || mult > (FAILURE_TIMEOUT_MAX_NS - probe) / interval) {
+        return FAILURE_TIMEOUT_MAX_NS;
+    }
+    const int64_t total = probe + mult * interval;
+    return total > FAILURE_TIMEOUT_MIN_NS ? total : 0;
+}
+
+static int limits_finish_failure_timeout(struct config *c, struct errmsg *e)
+{
+    if (c->failure_timeout_ns == CONFIG_DURATION_UNSET) {
+        c->failure_timeout_ns = limits_gossip_failure_ns(c);
+    }
+    const int64_t ns = c->failure_timeout_ns;
+    if (ns != 0 && (ns < FAILURE_TIMEOUT_MIN_NS || ns > FAILURE_TIMEOUT_MAX_NS)) {
+        return err_set(e, E_INVAL,
+                       "agent_failure_timeout: must be between 5s and 1h, or 0s for the fastest "
+                       "detection, not %gs",
+                       (double)ns / (double)SECOND);
+    }
+    return 0;
+}
+
 int config_finish_limits(struct config *c, struct errmsg *e)
 {
     take_none(c);
     int rc = check_bounds(c, e);
+    rc = rc == 0 ? limits_finish_failure_timeout(c, e) : rc;
     return rc == 0 ? check_rates(c, e) : rc;
 }

@@ -104,6 +104,12 @@ static int place_value(const struct place *p, const char *path, json_t *v, unsig
     return k->effect == CONFIG_USED ? config_assign(p, k, v) : config_read_value(p, k, v, NULL);
 }
 
+/* Release 0.2.0 accepts any content in gossip_lan, so an error there must not prevent a start. */
+static bool place_is_lenient(const char *path)
+{
+    return slice_ieq(slice_of(path, strcspn(path, ".")), SLICE_LIT("gossip_lan"));
+}
+
 static int place_object(const struct place *p, const char *prefix, json_t *object, unsigned depth)
 {
     const char *key;
@@ -119,7 +125,9 @@ static int place_object(const struct place *p, const char *prefix, json_t *objec
             return err_set(p->e, E_INVAL, "%s: invalid config key %.100s...", p->origin, key);
         }
         int rc = place_value(p, path, v, depth);
-        if (rc != 0) {
+        if (rc == E_INVAL && place_is_lenient(path)) {
+            config_warn(p->c, "%.400s; ignoring this setting", p->e->text);
+        } else if (rc != 0) {
             return rc;
         }
     }

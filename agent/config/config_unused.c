@@ -18,7 +18,8 @@ struct unused_rule {
 /* The settings of which users expect an effect. They get a warning, and the others a note. */
 static const char unused_surprises[] =
     "ports.grpc* ui_dir ui_config.dir read_replica non_voting_server *_join_wan "
-    "snapshot_agent.local_storage.path advertise_reconnect_timeout service.connect.*";
+    "snapshot_agent.local_storage.path advertise_reconnect_timeout service.connect.* "
+    "agent_failure_timeout";
 
 void config_record_setting(const struct place *p, const char *path, bool is_on)
 {
@@ -107,6 +108,7 @@ static const char *unused_role_reason(const struct config *c, const char *path)
         {true, "service.check.token", "a check is registered with the token of its service"},
         {!c->server,
          "bootstrap_strict non_voting_server read_replica leave_after_terminate "
+         "agent_failure_timeout gossip_lan.* "
          "dead_server_timeout reconnect_timeout accept_client_agents autopilot.* upgrade.* "
          "*raft_* history.* snapshot_agent.* *_join_wan route_fallback.* route_imports "
          "registration_scope unique_service_ids external_probe session_ttl_min limits.state_max_* "

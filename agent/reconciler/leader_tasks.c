@@ -195,8 +195,11 @@ static int apply_server_step(struct task_context *c,
 int task_servers(struct task_context *c, struct errmsg *e)
 {
     struct reconcile_step steps[STEPS_MAX];
-    const uint64_t led_ms = clock_mono_ms() - c->leader_since_ms;
-    const unsigned count = reconcile_plan(c->reader, &c->view, led_ms, steps, STEPS_MAX);
+    const struct reconcile_times times = {
+        .led_ms = clock_mono_ms() - c->leader_since_ms,
+        .failure_timeout_ms = (uint64_t)(c->config.failure_timeout_ns / 1000000),
+    };
+    const unsigned count = reconcile_plan(c->reader, &c->view, times, steps, STEPS_MAX);
     const char *skipped = "";
     int error = 0;
     for (unsigned i = 0; i < count && !propose_is_unavailable(error); i++) {

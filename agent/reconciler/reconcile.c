@@ -51,6 +51,12 @@ struct verdict {
     const char *reason;
 };
 
+static uint64_t reconcile_grace_ms(struct reconcile_times times)
+{
+    return times.failure_timeout_ms > RECONCILE_SESSION_GRACE_MS ? times.failure_timeout_ms
+                                                                 : RECONCILE_SESSION_GRACE_MS;
+}
+
 static struct verdict reconcile_judge(const struct reg_server *s, uint64_t led_ms)
 {
     if (s == NULL) {
@@ -86,11 +92,16 @@ static bool reconcile_is_linked_to_health(const struct reg_session *session)
  * to its serfHealth check. */
 static bool reconcile_spares_sessions(struct reg_reader *rd,
                                       const struct reg_server *s,
-                                      struct slice node)
+                                      struct slice node,
+                                      struct reconcile_times times)
 {
-    return s != NULL && s->status == REG_SERVER_FAILED && s->last_contact_ms > 0 &&
-           s->last_contact_ms < RECONCILE_SESSION_GRACE_MS &&
-           reg_node_has_session(rd, node, reconcile_is_linked_to_health);
+    if (s == NULL || (s->status != REG_SERVER_FAILED && s->status != REG_SERVER_NONE)) {
+        return false;
+    }
+    /* A server that the leader has never heard has been silent at least since the election. */
+    const bool may_return = s->last_contact_ms > 0 ? s->last_contact_ms < reconcile_grace_ms(times)
+                                                   : times.led_ms < times.failure_timeout_ms;
+    return may_return && reg_node_has_session(rd, node, reconcile_is_linked_to_health);
 }
 
 /* Returns true if @node has cluster-owned instances or sessions. */
@@ -164,7 +175,7 @@ static void reconcile_put_passing_first(struct reconcile_step *steps, unsigned n
 
 unsigned reconcile_plan(struct reg_reader *rd,
                         const struct reg_cluster_view *view,
-                        uint64_t led_ms,
+                        struct reconcile_times times,
                         struct reconcile_step *steps,
                         unsigned max)
 {
@@ -180,8 +191,8 @@ unsigned reconcile_plan(struct reg_reader *rd,
             continue;
         }
         const struct reg_server *s = reconcile_find_server(view, raft_id_of(node.id));
-        struct verdict v = reconcile_judge(s, led_ms);
-        if (reconcile_is_unavailable(s, led_ms) && reg_owned_any(rd, node.name)) {
+        struct verdict v = reconcile_judge(s, times.led_ms);
+        if (reconcile_is_unavailable(s, times.led_ms) && reg_owned_any(rd, node.name)) {
             reconcile_add_step(&steps[n++], RECONCILE_REHOME, node.name, "unavailable");
             continue;
         }
@@ -201,7 +212,7 @@ unsigned reconcile_plan(struct reg_reader *rd,
             reconcile_add_step(&steps[n++], RECONCILE_REHOME, node.name, v.reason);
         }
         if (v.due && n < max && !reconcile_is_stored(rd, node.name, v.act) &&
-            !reconcile_spares_sessions(rd, s, node.name)) {
+            !reconcile_spares_sessions(rd, s, node.name, times)) {
             reconcile_add_step(&steps[n++], v.act, node.name, v.reason);
         }
     }

@@ -46,11 +46,16 @@ struct reconcile_step {
 /* "passing", "critical", "remove" or "rehome", for the log. */
 const char *reconcile_act_name(enum reconcile_act act);
 
+struct reconcile_times {
+    uint64_t led_ms;             /* how long this server has been the leader */
+    uint64_t failure_timeout_ms; /* agent_failure_timeout; extends RECONCILE_SESSION_GRACE_MS */
+};
+
 /* Fill @steps, at most @max, with what is to be done; returns how many. What does not fit is for
- * the next call. @led_ms: how long we have been leading. Outside a read bracket; @rd's thread. */
+ * the next call. Outside a read bracket; @rd's thread. */
 unsigned reconcile_plan(struct reg_reader *rd,
                         const struct reg_cluster_view *view,
-                        uint64_t led_ms,
+                        struct reconcile_times times,
                         struct reconcile_step *steps,
                         unsigned max);
 

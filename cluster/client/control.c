@@ -131,6 +131,7 @@ static void control_apply_status(struct control *control, const struct agent_sta
         MIN(MAX(status->heartbeat_ms, (uint32_t)HEARTBEAT_MIN_MS), (uint32_t)HEARTBEAT_MAX_MS);
     times->agents = status->agents != 0 ? status->agents : times->agents;
     control->leader_age_ms = status->leader_age_ms;
+    local_sync_set_failure_timeout(parts->local, status->failure_timeout_ms);
     if (status->n_servers > 0 && server_list_update(parts->servers, status)) {
         server_file_save(parts->file, parts->servers);
     }

@@ -23,6 +23,7 @@ struct local_sync {
     uv_timer_t timer;
     uint64_t timer_due_ms; /* by clock_boot_ms(), which includes a suspension; 0: not set */
     uint64_t touch_due_ms;
+    uint32_t failure_timeout_ms;
     bool stopping;
     uv_work_t touch; /* it reads only the path of the file */
     bool touching;
@@ -126,7 +127,9 @@ static void local_sync_start_write(struct local_sync *sync, uint64_t now_ms)
 static uint64_t local_sync_detect_pause(struct local_sync *sync)
 {
     const uint64_t boot_ms = clock_boot_ms();
-    if (sync->timer_due_ms != 0 && boot_ms > sync->timer_due_ms + LOCAL_PAUSE_MS) {
+    const uint32_t tolerated_ms =
+        sync->failure_timeout_ms > LOCAL_PAUSE_MS ? sync->failure_timeout_ms : LOCAL_PAUSE_MS;
+    if (sync->timer_due_ms != 0 && boot_ms > sync->timer_due_ms + tolerated_ms) {
         local_node_resume(sync->node, boot_ms - sync->timer_due_ms);
         sync->timer_due_ms = 0;
     }
@@ -329,6 +332,11 @@ void local_sync_set_leader(struct local_sync *sync, bool has_leader)
 {
     local_node_set_leader(sync->node, has_leader);
     mailbox_wake(&sync->mailbox);
+}
+
+void local_sync_set_failure_timeout(struct local_sync *sync, uint32_t timeout_ms)
+{
+    sync->failure_timeout_ms = timeout_ms;
 }
 
 void local_sync_tokens_changed(struct local_sync *sync)

@@ -306,6 +306,7 @@ static int listener_create_parts(struct agent_listener *listener)
         .cluster = options->cluster,
         .leader_calls = options->leader_calls,
         .reconnect_timeout_ms = options->reconnect_timeout_ms,
+        .failure_timeout_ms = &listener->failure_timeout_ms,
     });
     const bool complete = listener->acceptor != NULL && listener->publisher != NULL &&
                           listener->membership != NULL && listener_create_federation(listener);
@@ -389,6 +390,11 @@ void agent_listener_set_limits(struct agent_listener *listener,
 {
     atomic_store(&listener->state_max, state_max);
     atomic_store(&listener->live_max, live_max);
+}
+
+void agent_listener_set_failure_timeout(struct agent_listener *listener, uint32_t timeout_ms)
+{
+    atomic_store(&listener->failure_timeout_ms, timeout_ms);
 }
 
 struct reg_members *agent_listener_members(struct agent_listener *listener)

@@ -54,6 +54,8 @@ void agent_listener_add(struct agent_listener *listener, int fd);
 void agent_listener_set_limits(struct agent_listener *listener,
                                uint64_t state_max,
                                uint64_t live_max);
+/* Sets agent_failure_timeout. Any thread may call it. */
+void agent_listener_set_failure_timeout(struct agent_listener *listener, uint32_t timeout_ms);
 /* Returns the interface for agent/members and force-leave, which lives as long as @listener. */
 struct reg_members *agent_listener_members(struct agent_listener *listener);
 /* Returns the interface to the other datacenters likewise, or NULL if federation is disabled. */

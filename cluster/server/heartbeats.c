@@ -31,7 +31,7 @@ static uint32_t heartbeats_interval_ms(const struct agent_listener *listener)
 static uint64_t heartbeats_digest(const struct agent_status *status)
 {
     uint64_t digest = hash64_mix(HASH64_INIT + status->heartbeat_ms + status->has_leader);
-    digest = hash64_step(digest, status->feature_version);
+    digest = hash64_mix(hash64_step(digest, status->feature_version) + status->failure_timeout_ms);
     for (unsigned i = 0; i < status->n_servers; i++) {
         const struct agent_server *server = &status->servers[i];
         digest = hash64(hash64(hash64(digest, server->name), server->node_id), server->address);
@@ -51,6 +51,7 @@ static void heartbeats_read_status(struct agent_listener *listener)
     status->heartbeat_ms = heartbeats_interval_ms(listener);
     status->agents = membership_count(listener->membership);
     status->feature_version = reg_feature_version(listener->options.store);
+    status->failure_timeout_ms = atomic_load(&listener->failure_timeout_ms);
     status->n_servers = 0;
     for (unsigned i = 0; i < listener->view.n; i++) {
         const struct reg_server *server = &listener->view.servers[i];

@@ -92,6 +92,7 @@ struct agent_listener {
     struct loop_thread thread;
     bool stopping;
     atomic_bool stop_requested;
+    _Atomic uint32_t failure_timeout_ms;
     _Atomic uint64_t state_max;
     _Atomic uint64_t live_max;
 

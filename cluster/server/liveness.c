@@ -164,9 +164,18 @@ void tracked_set_state(struct tracker *tracker,
     }
 }
 
-static void tracked_await(struct tracker *tracker, struct tracked_agent *agent, uint64_t due_ms)
+/* Sets the deadline. The failure timeout ends at @timeout_end_ms, and can only extend it. */
+static void tracked_await(struct tracker *tracker,
+                          struct tracked_agent *agent,
+                          uint64_t grace_end_ms,
+                          uint64_t timeout_end_ms)
 {
-    heap_set(agent->leaving ? &tracker->leaving : &tracker->missing, &agent->deadline, due_ms);
+    agent->grace_end_ms = grace_end_ms;
+    if (agent->leaving) {
+        heap_set(&tracker->leaving, &agent->deadline, grace_end_ms);
+    } else {
+        heap_set(&tracker->missing, &agent->deadline, MAX(grace_end_ms, timeout_end_ms));
+    }
 }
 
 static void tracked_fail(struct tracker *tracker,
@@ -185,7 +194,7 @@ void tracked_leave(struct tracker *tracker, struct tracked_agent *agent)
     if (agent->state == TRACKED_FAILED) {
         tracked_set_state(tracker, agent, TRACKED_REMOVED);
     } else if (agent->state == TRACKED_LOST || agent->state == TRACKED_ORPHANED) {
-        tracked_await(tracker, agent, agent->deadline.due);
+        tracked_await(tracker, agent, agent->grace_end_ms, 0);
     }
 }
 
@@ -221,13 +230,19 @@ void tracked_lose(struct tracker *tracker,
         return;
     }
     uint64_t grace_ms = 0;
+    uint32_t silent_for_ms = TRACKER_NO_HEARTBEAT_FOR_MS;
     if (loss == MEMBER_CLOSED || agent->leaving) {
+        /* The failure timeout applies, because an agent or a proxy also closes a silent link. */
         grace_ms = TRACKER_CLOSED_MS;
+        silent_for_ms = 0;
     } else if (loss == MEMBER_SILENT) {
         grace_ms = TRACKER_SILENT_MS;
+        silent_for_ms = TRACKER_SILENT_FOR_MS;
     }
+    const uint32_t timeout_left_ms =
+        MAX(tracker->failure_timeout_ms, silent_for_ms) - silent_for_ms;
     tracked_set_state(tracker, agent, TRACKED_LOST);
-    tracked_await(tracker, agent, now_ms + grace_ms);
+    tracked_await(tracker, agent, now_ms + grace_ms, now_ms + timeout_left_ms);
     tracker_expect_handshakes(tracker, 1, now_ms);
 }
 
@@ -248,7 +263,7 @@ static void tracker_release_unreported(struct tracker *tracker, uint64_t now_ms)
         struct tracked_agent *agent =
             container_of(tracker->unreported.next, struct tracked_agent, unreported_link);
         tracked_set_state(tracker, agent, TRACKED_ORPHANED);
-        tracked_await(tracker, agent, due_ms);
+        tracked_await(tracker, agent, due_ms, now_ms + tracker->failure_timeout_ms);
     }
     tracker_expect_handshakes(tracker, count, now_ms);
     tracker->after_election = false;
@@ -485,6 +500,11 @@ int tracker_add_member(struct tracker *tracker,
         tracked_fail(tracker, agent, now_ms + MAX(left_ms, (uint64_t)TRACKER_ELECTION_MS), now_ms);
     }
     return 0;
+}
+
+void tracker_set_failure_timeout(struct tracker *tracker, uint32_t timeout_ms)
+{
+    tracker->failure_timeout_ms = timeout_ms;
 }
 
 void tracker_force_leave(struct tracker *tracker, struct slice node, bool prune)

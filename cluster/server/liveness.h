@@ -17,6 +17,9 @@ enum {
     TRACKER_SILENT_MS = 1500,    /* ... its host stopped responding */
     TRACKER_SERVER_MS = 5000,    /* ... its server stopped */
     TRACKER_ELECTION_MS = 10000, /* ... all servers reported to a new leader without it */
+    /* The least time for which an agent has been silent when its server reports ... */
+    TRACKER_SILENT_FOR_MS = 3000,        /* ... MEMBER_SILENT */
+    TRACKER_NO_HEARTBEAT_FOR_MS = 15000, /* ... MEMBER_NO_HEARTBEAT */
     /* A second agent with the name or ID of a connected agent is refused after this time. A dead
      * connection of the first agent is detected earlier. */
     TRACKER_CONFLICT_MS = 3500,
@@ -40,6 +43,10 @@ struct tracker_options {
 /* Returns NULL without memory. */
 struct tracker *tracker_new(const struct tracker_options *options);
 void tracker_free(struct tracker *tracker);
+
+/* Sets the least time between the last sign of an agent and its failure, which is 0 at first. It
+ * applies to later losses, but not to an agent that leaves. */
+void tracker_set_failure_timeout(struct tracker *tracker, uint32_t timeout_ms);
 
 /* Adds an agent of the catalog unless its name is tracked. A failed agent has been critical for
  * @failed_for_ms. Returns 0, E_FULL or E_NOMEM. */

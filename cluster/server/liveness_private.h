@@ -37,7 +37,8 @@ struct tracked_agent {
     uint64_t incarnation; /* 0: it has not connected in this term */
     uint64_t newest_ms;   /* when its newest connection began */
     uint64_t reconnect_timeout_ms;
-    uint64_t remove_ms; /* in TRACKED_FAILED */
+    uint64_t remove_ms;    /* in TRACKED_FAILED */
+    uint64_t grace_end_ms; /* while it is lost or orphaned: its deadline if it leaves */
     struct heap_node deadline;
     struct list connections;
     struct list unreported_link;
@@ -78,6 +79,7 @@ struct tracked_server {
 
 struct tracker {
     struct tracker_options options;
+    uint32_t failure_timeout_ms;
     void *by_name; /* tsearch() */
     void *by_id;
     uint32_t n_agents;

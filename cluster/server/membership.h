@@ -27,6 +27,7 @@ struct membership_options {
     struct reg_cluster *cluster;
     struct reg_leader_calls *leader_calls;
     uint64_t reconnect_timeout_ms;
+    const _Atomic uint32_t *failure_timeout_ms; /* a reload changes it */
 };
 
 /* Returns NULL without memory. */

@@ -155,6 +155,7 @@ static int leader_handle_report(struct membership_leader *leader,
     if (report->sequence == 0 || now_ms >= leader->view_ms + VIEW_AGE_MAX_MS) {
         leader_read_view(leader, now_ms);
     }
+    tracker_set_failure_timeout(leader->tracker, atomic_load(leader->options->failure_timeout_ms));
     const int rc = tracker_on_report(leader->tracker, call->from, report, now_ms, &verdicts);
     if (rc == 0) {
         const struct tracker_stats stats = tracker_stats(leader->tracker);
@@ -250,6 +251,7 @@ uint64_t membership_leader_step(struct membership_leader *leader, uint64_t now_m
     if (now_ms >= leader->view_ms + VIEW_AGE_MAX_MS) {
         leader_read_view(leader, now_ms);
     }
+    tracker_set_failure_timeout(leader->tracker, atomic_load(leader->options->failure_timeout_ms));
     const uint64_t tracker_ms = tracker_step(leader->tracker, now_ms);
     const uint64_t reconciler_ms = health_reconciler_step(&leader->reconciler, now_ms);
     leader_send_polls(leader, now_ms);

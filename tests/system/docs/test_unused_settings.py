@@ -142,7 +142,7 @@ def test_fields_of_definitions_are_named(unused):
 
 
 def test_the_start_logs_each_setting_once(server):
-    config = {"gossip_lan": {"key": SECRET}, "syslog_facility": "LOCAL1"}
+    config = {"gossip_wan": {"key": SECRET}, "syslog_facility": "LOCAL1"}
     node = server(config=config, args=["-retry-max=3"])
     assert len(node.logged("[WARN]", 'has no effect: key=retry_max source="-retry-max"')) == 1
     node.reload()

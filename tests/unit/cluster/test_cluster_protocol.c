@@ -102,6 +102,11 @@ static void the_messages_of_a_server_survive_encoding(void **state)
     struct buf payload = BUF_INIT;
     agent_status_encode(&payload, &status);
     assert_codec(&payload, recode_status);
+    struct agent_status patient = status;
+    patient.feature_version = FEATURE_FAILURE_TIMEOUT;
+    patient.failure_timeout_ms = 27000;
+    agent_status_encode(&payload, &patient);
+    assert_round_trip(&payload, recode_status);
     agent_welcome_encode(&payload, &(struct agent_welcome){{1}, {2}, SLICE_LIT("a"), status, {0}});
     assert_codec(&payload, recode_welcome);
     agent_refusal_encode(&payload, &(struct agent_refusal){AGENT_REFUSED_BUSY, SLICE_LIT("full"),

@@ -402,7 +402,8 @@ static void keep(void)
         (void)snprintf(v->name, sizeof v->name, "%s", s->name);
     }
     reg_reader_sync(w.store.rd);
-    unsigned n = reconcile_plan(w.store.rd, &view, (w.now - w.led_since) / MS, steps, 8);
+    const struct reconcile_times times = {.led_ms = (w.now - w.led_since) / MS};
+    unsigned n = reconcile_plan(w.store.rd, &view, times, steps, 8);
     for (unsigned i = 0; i < n; i++) {
         struct buf cmd = BUF_INIT;
         bool more = true;

@@ -679,6 +679,41 @@ static void the_development_mode_needs_nothing_else(void **state)
     config_fini(&c);
 }
 
+static void the_failure_timeout_defaults_to_a_relaxed_gossip(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *text;
+        int64_t seconds; /* -1: an error */
+    } rows[] = {
+        {"{}", 0},
+        {"{\"gossip_lan\": {\"probe_interval\": \"1s\", \"suspicion_mult\": 4}}", 0},
+        {"{\"gossip_lan\": {\"probe_interval\": \"100ms\", \"suspicion_mult\": 8}}", 0},
+        {"{\"gossip_lan\": {\"probe_interval\": \"3s\", \"suspicion_mult\": 8}}", 27},
+        {"{\"gossip_lan\": {\"probe_timeout\": \"3s\"}}", 7},
+        {"{\"gossip_lan\": {\"suspicion_mult\": 9223372036854775807}}", 3600},
+        {"{\"gossip_lan\": {\"other\": 1, \"probe_interval\": 3, \"suspicion_mult\": 8}}", 9},
+        {"{\"gossip_lan\": 1}", 0},
+        {"{\"gossip_lan\": {\"suspicion_mult\": 8}, \"agent_failure_timeout\": \"0s\"}", 0},
+        {"{\"gossip_lan\": {\"suspicion_mult\": 8}, \"agent_failure_timeout\": \"5s\"}", 5},
+        {"{\"agent_failure_timeout\": \"4s\"}", -1},
+        {"{\"agent_failure_timeout\": \"-1s\"}", -1},
+        {"{\"agent_failure_timeout\": \"61m\"}", -1},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct config c;
+        struct errmsg e = {""};
+        const int rc = load(&c, rows[i].text, &e);
+        assert_int_equal(rc, rows[i].seconds < 0 ? E_INVAL : 0);
+        if (rc == 0) {
+            assert_int_equal(c.failure_timeout_ns, rows[i].seconds * 1000000000);
+        } else {
+            assert_non_null(strstr(e.text, "agent_failure_timeout: must be between 5s and 1h"));
+        }
+        config_fini(&c);
+    }
+}
+
 static void the_soa_takes_seconds_or_durations(void **state)
 {
     (void)state;
@@ -902,6 +937,7 @@ int main(void)
         cmocka_unit_test(later_sources_win_lists_grow_and_maps_merge),
         cmocka_unit_test(flags_with_bad_values_are_named),
         cmocka_unit_test(the_development_mode_needs_nothing_else),
+        cmocka_unit_test(the_failure_timeout_defaults_to_a_relaxed_gossip),
         cmocka_unit_test(the_soa_takes_seconds_or_durations),
         cmocka_unit_test(directories_are_read_in_the_order_of_their_names),
         cmocka_unit_test(files_that_others_may_change_are_refused_and_secrets_they_see_are_named),

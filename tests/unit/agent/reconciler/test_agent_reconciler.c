@@ -458,6 +458,12 @@ static void own_instance(const char *node, const char *id)
     buf_fini(&cmd);
 }
 
+static unsigned plan_after(uint64_t led_ms, struct reconcile_step *steps, unsigned max)
+{
+    const struct reconcile_times times = {.led_ms = led_ms};
+    return reconcile_plan(w.store.rd, &w.view, times, steps, max);
+}
+
 static void instances_move_before_their_host_is_critical(void **state)
 {
     (void)state;
@@ -469,7 +475,7 @@ static void instances_move_before_their_host_is_critical(void **state)
     own_instance("b", "w2");
     assert_int_equal(cost(k), 0); /* b is alive */
     w.view.servers[1].status = REG_SERVER_FAILED;
-    assert_int_equal(reconcile_plan(w.store.rd, &w.view, 0, steps, 4), 2);
+    assert_int_equal(plan_after(0, steps, 4), 2);
     assert_int_equal(steps[0].act, RECONCILE_REHOME);
     assert_int_equal(steps[1].act, RECONCILE_CRITICAL);
     assert_int_equal(cost(k), 2);
@@ -578,7 +584,7 @@ static void short_outage_keeps_sessions_that_are_linked_to_the_server(void **sta
     others_register();
     w.view.servers[1].status = REG_SERVER_FAILED;
     w.view.servers[1].last_contact_ms = RECONCILE_SESSION_GRACE_MS - 1;
-    assert_int_equal(reconcile_plan(w.store.rd, &w.view, 0, steps, 4), 1); /* it has no sessions */
+    assert_int_equal(plan_after(0, steps, 4), 1); /* it has no sessions */
 
     reg_list_begin(&list, &checks);
     reg_list_add(&list, SLICE_LIT("serfHealth"));
@@ -587,11 +593,20 @@ static void short_outage_keeps_sessions_that_are_linked_to_the_server(void **sta
                                         .node_checks = reg_list_end(&list)};
     reg_command_session(&cmd, &(struct reg_session_op){REG_SESSION_CREATE, session});
     assert_int_equal(test_store_apply(&w.store, &cmd, 1).status, 0);
-    assert_int_equal(reconcile_plan(w.store.rd, &w.view, 0, steps, 4), 0);
+    assert_int_equal(plan_after(0, steps, 4), 0);
 
     w.view.servers[1].last_contact_ms = RECONCILE_SESSION_GRACE_MS;
-    assert_int_equal(reconcile_plan(w.store.rd, &w.view, 0, steps, 4), 1);
+    assert_int_equal(plan_after(0, steps, 4), 1);
     assert_int_equal(steps[0].act, RECONCILE_CRITICAL);
+
+    struct reconcile_times times = {.led_ms = 29999, .failure_timeout_ms = 30000};
+    assert_int_equal(reconcile_plan(w.store.rd, &w.view, times, steps, 4), 0);
+    w.view.servers[1].last_contact_ms = times.failure_timeout_ms;
+    assert_int_equal(reconcile_plan(w.store.rd, &w.view, times, steps, 4), 1);
+    w.view.servers[1].last_contact_ms = 0; /* this leader has never heard it */
+    assert_int_equal(reconcile_plan(w.store.rd, &w.view, times, steps, 4), 0);
+    times.led_ms++;
+    assert_int_equal(reconcile_plan(w.store.rd, &w.view, times, steps, 4), 1);
     buf_fini(&checks);
     buf_fini(&cmd);
 }
@@ -616,7 +631,7 @@ static void servers_that_nobody_knows_are_given_time(void **state)
     enum { ROWS = sizeof rows / sizeof rows[0] };
     for (size_t i = 0; i < 2 * (size_t)ROWS; i++) {
         w.view.servers[1].status = i < ROWS ? REG_SERVER_NONE : REG_SERVER_FAILED;
-        unsigned n = reconcile_plan(w.store.rd, &w.view, rows[i % ROWS].led_ms, steps, 4);
+        unsigned n = plan_after(rows[i % ROWS].led_ms, steps, 4);
         if (n != rows[i % ROWS].n) {
             fail_msg("after %d ms: %u steps", (int)rows[i % ROWS].led_ms, n);
         }
@@ -625,7 +640,7 @@ static void servers_that_nobody_knows_are_given_time(void **state)
     assert_string_equal(steps[0].node, "b");
     assert_int_equal(steps[1].act, RECONCILE_REMOVE);
     assert_string_equal(steps[1].node, "c");
-    assert_int_equal(reconcile_plan(w.store.rd, &w.view, RECONCILE_UNKNOWN_MS, steps, 1), 1);
+    assert_int_equal(plan_after(RECONCILE_UNKNOWN_MS, steps, 1), 1);
 }
 
 /* As after the loss of all servers: the archive has their names, but with ids that are no more. */
@@ -664,7 +679,7 @@ static void what_others_registered_as_consul_is_theirs(void **state)
     pass(k);
     (void)test_service(&w.store, "x", "consul", "consul", "10.9.9.9", 8300, NULL, "critical");
     struct reconcile_step steps[4];
-    assert_int_equal(reconcile_plan(w.store.rd, &w.view, RECONCILE_UNKNOWN_MS, steps, 4), 0);
+    assert_int_equal(plan_after(RECONCILE_UNKNOWN_MS, steps, 4), 0);
     reconciler_stop(k);
 }
 
@@ -675,7 +690,7 @@ static void a_node_that_was_renamed_is_left_to_its_server(void **state)
     others_register();
     (void)snprintf(w.view.servers[1].name, sizeof w.view.servers[1].name, "b2");
     w.view.servers[1].status = REG_SERVER_FAILED;
-    assert_int_equal(reconcile_plan(w.store.rd, &w.view, RECONCILE_UNKNOWN_MS, steps, 4), 0);
+    assert_int_equal(plan_after(RECONCILE_UNKNOWN_MS, steps, 4), 0);
 }
 
 /* ---- autopilot ---- */
@@ -802,7 +817,7 @@ static void a_returned_server_is_passing_before_it_can_receive_instances(void **
     w.view.servers[1].status = REG_SERVER_FAILED;
     w.view.servers[2].status = REG_SERVER_ALIVE;
     struct reconcile_step steps[4];
-    assert_int_equal(reconcile_plan(w.store.rd, &w.view, 0, steps, 4), 2);
+    assert_int_equal(plan_after(0, steps, 4), 2);
     assert_string_equal(steps[0].node, "c");
     assert_int_equal(steps[0].act, RECONCILE_PASSING);
     assert_string_equal(steps[1].node, "b");

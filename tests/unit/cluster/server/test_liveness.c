@@ -236,6 +236,38 @@ static void test_each_loss_has_its_grace_period(void **state)
     assert_false(f.listed[MEMBER_SERVER_STOPPING]);
 }
 
+static void test_the_failure_timeout_applies_to_each_loss(void **state)
+{
+    (void)state;
+    enum { FAILURE_MS = 20000 };
+    static const uint64_t silent_for_ms[] = {[MEMBER_SILENT] = TRACKER_SILENT_FOR_MS,
+                                             [MEMBER_NO_HEARTBEAT] = TRACKER_NO_HEARTBEAT_FOR_MS,
+                                             [MEMBER_SERVER_STOPPING] = 0};
+    tracker_set_failure_timeout(f.tracker, FAILURE_MS);
+    for (unsigned loss = 0; loss <= MEMBER_SERVER_STOPPING; loss++) {
+        lose(join(1, usual(loss)), (enum member_loss)loss);
+        expect_after(loss, TRACKER_CRITICAL, FAILURE_MS - silent_for_ms[loss]);
+    }
+    f.goals[0] = UNWRITTEN;
+    elect(1);
+    tracker_set_failure_timeout(f.tracker, FAILURE_MS);
+    expect_after(0, TRACKER_CRITICAL, FAILURE_MS);
+}
+
+static void test_the_failure_timeout_does_not_delay_a_leave(void **state)
+{
+    (void)state;
+    tracker_set_failure_timeout(f.tracker, TIMEOUT_MS);
+    struct peer *peer = join(0, usual(0));
+    reporter_leave(f.reporters[0], peer->connection, AGENT_LEAVE_UNLESS_RESTARTED);
+    lose(peer, MEMBER_CLOSED);
+    expect_after(0, TRACKER_REMOVED, TRACKER_CLOSED_MS);
+    lose(join(0, usual(1)), MEMBER_SILENT);
+    settle();
+    tracker_force_leave(f.tracker, SLICE_LIT("1"), false);
+    expect_after(1, TRACKER_REMOVED, TRACKER_SILENT_MS);
+}
+
 static void test_a_signal_removes_the_node_unless_the_agent_restarts(void **state)
 {
     (void)state;
@@ -439,6 +471,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(test_a_datacenter_without_agents_has_no_timer_and_no_report),
         TEST(test_each_loss_has_its_grace_period),
+        TEST(test_the_failure_timeout_applies_to_each_loss),
+        TEST(test_the_failure_timeout_does_not_delay_a_leave),
         TEST(test_a_signal_removes_the_node_unless_the_agent_restarts),
         TEST(test_a_leave_during_an_election_reaches_the_new_leader),
         TEST(test_a_new_leader_waits_for_every_live_server),
