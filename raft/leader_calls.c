@@ -89,8 +89,12 @@ void leader_calls_start(struct repl *repl, struct reg_reply *reply)
 void leader_calls_publish(struct repl *repl)
 {
     struct leader_calls *calls = &repl->leader_calls;
-    const struct reg_leadership current = {.term = status_term(repl),
-                                           .leads = status_leads_with_store(repl)};
+    const uint64_t term = status_term(repl);
+    /* While the store applies the first write of a term, it seems to be behind the barrier again.
+     */
+    const bool has_led = calls->leadership.leads && calls->leadership.term == term;
+    const struct reg_leadership current = {
+        .term = term, .leads = has_led ? core_leads(repl) : status_leads_with_store(repl)};
     if (current.term == calls->leadership.term && current.leads == calls->leadership.leads) {
         return;
     }
