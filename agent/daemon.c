@@ -339,12 +339,15 @@ static const struct part {
     {"store", SERVER, daemon_start_store, stop_store},
     {"cache", CLIENT, daemon_start_cache, stop_store},
     {"trust", BOTH, start_trust, stop_trust},
+    {"address monitor", BOTH, daemon_create_address_monitor, daemon_free_address_monitor},
     {"registrations", SERVER, NULL, daemon_stop_registrations}, /* noted while replication starts */
     /* The listener is freed after replication, which may call it until then. */
     {"agent listener memory", SERVER, NULL, daemon_free_listener},
     {"replication", SERVER, daemon_start_replication, daemon_stop_replication},
     {"agent listener", SERVER, daemon_create_listener, NULL},
     {"connection thread", CLIENT, daemon_start_connection, daemon_stop_connection},
+    /* It reports to replication or to the connection thread. */
+    {"address monitor thread", BOTH, daemon_start_address_monitor, daemon_stop_address_monitor},
     /* Bound now, served later: clients wait instead of being refused. */
     {"sockets", BOTH, start_sockets, NULL},
     /* Stops after the checks, which cancel the probes that it waits for. */

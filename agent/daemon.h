@@ -52,8 +52,11 @@ int daemon_identify(struct daemon_identity *id,
                     struct errmsg *e);
 
 /* Returns true if a server should restart with the advertised address @out, because the address
- * that it detected at its start is wrong. A literal address in the configuration never changes. */
+ * that it detected at its start is wrong or lost. A literal address in the configuration never changes. */
 bool daemon_find_better_address(const struct daemon *d, char out[ADDRESS_SIZE]);
+
+/* Writes the advertised address. That of a client agent can change while it runs. */
+void daemon_current_address(const struct daemon *d, char out[ADDRESS_SIZE]);
 
 /* Start everything; returns when requests are answered. A server that leads at once (a cluster of
  * one) has its own entries in the catalog by then; any other answers "No cluster leader" until

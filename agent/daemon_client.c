@@ -65,6 +65,12 @@ static void daemon_describe_node(void *arg, struct buf *out)
     client_node_encode(d->node, out);
 }
 
+static void daemon_on_server_reached(void *arg, const struct sockaddr_storage *server)
+{
+    const struct daemon *d = arg;
+    address_monitor_confirm(d->address, server);
+}
+
 static void daemon_on_same_id(void *arg)
 {
     const struct daemon *d = arg;
@@ -74,7 +80,7 @@ static void daemon_on_same_id(void *arg)
 int daemon_start_connection(struct daemon *d, struct errmsg *e)
 {
     const struct config *c = d->config;
-    d->node = client_node_new(c, d->id->node_id, d->id->address);
+    d->node = client_node_new(c, d->id->node_id, d->address);
     uint8_t host[ZONE_ADDRESS_SIZE] = {0};
     (void)access_address_parse(slice_str(d->id->address), host); /* it is an IP address */
     d->server_zones = zone_subnets_new(host);
@@ -98,6 +104,7 @@ int daemon_start_connection(struct daemon *d, struct errmsg *e)
         .trust = agent_trust_get(d->trust),
         .server_zones = d->server_zones,
         .describe_node = daemon_describe_node,
+        .on_server_reached = daemon_on_server_reached,
         .on_same_id = d->hooks.on_clone == NULL ? NULL : daemon_on_same_id,
         .arg = d,
     };

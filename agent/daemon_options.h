@@ -60,6 +60,7 @@ struct daemon {
     uint64_t map_size; /* of the state file: registry/storage/mapping.h */
     struct reg *store;
     struct agent_trust *trust;
+    struct address_monitor *address;
     struct repl *repl;               /* of a server */
     struct agent_listener *listener; /* of a server */
     struct client_node *node;        /* of a client agent */

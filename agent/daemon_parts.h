@@ -13,6 +13,13 @@ void daemon_announce_stop(struct daemon *d);
 /* Waits until performance.leave_drain_time has passed since @since_ms. */
 void daemon_drain(const struct daemon *d, uint64_t since_ms);
 
+/* ---- daemon_identify.c ---- */
+
+int daemon_create_address_monitor(struct daemon *d, struct errmsg *e);
+void daemon_free_address_monitor(struct daemon *d);
+int daemon_start_address_monitor(struct daemon *d, struct errmsg *e);
+void daemon_stop_address_monitor(struct daemon *d);
+
 /* ---- daemon_server.c ---- */
 
 int daemon_start_server_keys(struct daemon *d, struct errmsg *e);

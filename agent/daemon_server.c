@@ -146,6 +146,7 @@ int daemon_start_own_entries(struct daemon *d, struct errmsg *e)
         .config = d->config,
         .node_id = d->id->node_id,
         .address = d->id->address,
+        .address_monitor = d->address,
         .store = d->store,
         .proposer = repl_proposer(d->repl),
         .cluster = repl_cluster(d->repl),

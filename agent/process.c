@@ -269,6 +269,7 @@ static int process_replace_node_id(struct running *run, struct errmsg *e)
              "was renamed and the agent token lacks node:write on the old name; then remove that "
              "name with `rollcall force-leave`. Continuing with a new ID: old=%s new=%s",
              run->id.node_id, id);
+    daemon_current_address(run->daemon, run->id.address);
     daemon_stop(run->daemon);
     run->daemon = NULL;
     atomic_store(&new_id_asked, false);
@@ -287,9 +288,14 @@ static int process_replace_address(struct running *run, const char *address, str
     daemon_stop(run->daemon);
     run->daemon = NULL;
     const char *configured = run->config->advertise_addr;
+    const char *configured_bind = run->config->bind_addr;
+    if (strcmp(run->id.bind, run->id.address) == 0 && (configured == NULL || *configured == '\0')) {
+        run->config->bind_addr = address; /* its template may select another interface by now */
+    }
     run->config->advertise_addr = address;
     const int rc = daemon_identify(&run->id, run->config, run->dir, e);
     run->config->advertise_addr = configured;
+    run->config->bind_addr = configured_bind;
     return rc == 0 ? daemon_start(&run->daemon, run->config, run->dir, &run->id, &run->hooks, e)
                    : rc;
 }

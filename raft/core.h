@@ -241,6 +241,7 @@ struct members {
     atomic_bool leaving;  /* shared */
     atomic_bool stopping; /* shared; repl_retire() */
     atomic_bool spare;    /* shared: ... and the others can go on without this server */
+    atomic_uint_fast64_t address_lost_ms; /* shared; repl_set_address_lost() */
     uint64_t stopping_ms; /* when the core noticed */
     bool serves;          /* ready.h */
     atomic_int handover;  /* shared: enum core_handover */

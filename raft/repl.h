@@ -95,6 +95,11 @@ bool repl_await_spare(struct repl *repl, unsigned ms);
  * E_NOTLEADER: the others still count it. The last voter stays. */
 int repl_leave(struct repl *repl, unsigned ms, struct errmsg *e);
 
+/* Records that the host has lacked the advertised address since @since_ms of clock_mono_ms(), or
+ * with 0 that it has the address. Meanwhile this server is not ready, and the other servers list it
+ * as failed. Any thread. */
+void repl_set_address_lost(struct repl *repl, uint64_t since_ms);
+
 /* Replaces repl_options.auto_finalize_s. Any thread. */
 void repl_set_auto_finalize(struct repl *repl, uint32_t delay_s);
 

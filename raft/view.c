@@ -175,6 +175,11 @@ static void view_fill_server(struct repl *repl,
         server->disk_low = peer->has_status && peer->status.disk_low;
         server->last_contact_ms =
             peer->heard_ms == 0 || peer->heard_ms > now ? 0 : now - peer->heard_ms;
+        /* It may still send from another address, but it receives nothing. */
+        if (peer->has_status && peer->status.without_address_ms != 0) {
+            server->status = server->status == REG_SERVER_ALIVE ? REG_SERVER_FAILED : server->status;
+            server->last_contact_ms += peer->status.without_address_ms;
+        }
         server->unavailable = peer->has_status && peer->status.unavailable;
         server->has_leader = peer->has_status && peer->status.leader != 0;
         server->finalize_wait_s = peer->status.finalize_wait_s;
@@ -227,6 +232,17 @@ static void view_judge(struct reg_cluster_view *view)
     view->failure_tolerance = good > majority ? good - majority : 0;
 }
 
+static void view_judge_address(struct repl *repl, struct reg_cluster_view *view)
+{
+    if (atomic_load(&repl->members.address_lost_ms) != 0) {
+        (void)snprintf(view->not_ready, REG_WHY,
+                       "The host does not have this server's address %.64s. Restore it, or check "
+                       "bind_addr and advertise_addr and restart the server",
+                       repl->options.host); /* it fits */
+        memcpy(view->not_settled, view->not_ready, REG_WHY);
+    }
+}
+
 void view_rebuild(struct repl *repl)
 {
     struct steward_server list[FORMING_SERVERS_MAX];
@@ -264,6 +280,7 @@ void view_rebuild(struct repl *repl)
     disk_judge(view);
     certificates_judge(repl, view);
     divergence_judge(repl, view);
+    view_judge_address(repl, view);
     upgrade_judge(view);
     pthread_mutex_lock(&repl->lock);
     repl->view = *view;

@@ -190,6 +190,13 @@ static int apply_server_step(struct task_context *c,
     return rc;
 }
 
+static uint64_t task_without_address_ms(const struct task_context *c)
+{
+    struct address_monitor *monitor = c->options.address_monitor;
+    const uint64_t since_ms = monitor == NULL ? 0 : address_monitor_status(monitor).missing_ms;
+    return since_ms == 0 ? 0 : clock_mono_ms() - since_ms;
+}
+
 /* An error skips the remaining steps of that server, which are consecutive. Its node therefore
  * never becomes critical before its instances have moved. */
 int task_servers(struct task_context *c, struct errmsg *e)
@@ -198,7 +205,9 @@ int task_servers(struct task_context *c, struct errmsg *e)
     const struct reconcile_times times = {
         .led_ms = clock_mono_ms() - c->leader_since_ms,
         .failure_timeout_ms = (uint64_t)(c->config.failure_timeout_ns / 1000000),
+        .without_address_ms = task_without_address_ms(c),
     };
+    c->lacked_address = times.without_address_ms != 0;
     const unsigned count = reconcile_plan(c->reader, &c->view, times, steps, STEPS_MAX);
     const char *skipped = "";
     int error = 0;
@@ -214,6 +223,9 @@ int task_servers(struct task_context *c, struct errmsg *e)
 
 uint64_t task_servers_interval_ms(const struct task_context *c)
 {
+    if (c->lacked_address || task_without_address_ms(c) != 0) {
+        return FAILED_SERVER_INTERVAL_MS;
+    }
     for (unsigned i = 0; i < c->view.n; i++) {
         if (c->view.servers[i].status == REG_SERVER_FAILED || c->view.servers[i].unavailable) {
             return FAILED_SERVER_INTERVAL_MS;

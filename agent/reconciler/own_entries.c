@@ -172,6 +172,16 @@ static int own_entries_fill(struct own_entries *x, const struct own_server *own)
     return ok ? 0 : E_NOMEM;
 }
 
+static void own_log_address_change(struct reg_reader *rd, const struct reg_node *own)
+{
+    struct reg_node stored;
+    if (reg_node_find(rd, own->name, &stored) && slice_ieq(stored.id, own->id) &&
+        !slice_eq(stored.address, own->address)) {
+        log_warn("agent.address", "The node's address differs from the catalog: old=%.*s new=%.*s",
+                 SLICE_ARGS(stored.address), SLICE_ARGS(own->address));
+    }
+}
+
 /* *@differs is the first entry that the store does not hold exactly so ("node", "service",
  * "check"), whatever the status of the check; NULL: it holds all. */
 static int own_entries_compare(const struct own_entries *x, struct reg *store, const char **differs)
@@ -189,6 +199,7 @@ static int own_entries_compare(const struct own_entries *x, struct reg *store, c
     reg_read_begin(rd);
     if (!reg_node_find(rd, x->node.name, &n) || !reg_node_same(&n, &x->node)) {
         *differs = "node";
+        own_log_address_change(rd, &x->node);
     } else if (!reg_service_find(rd, x->node.name, x->service.id, &s) ||
                !reg_service_same(&s, &x->service)) {
         *differs = "service";

@@ -192,6 +192,10 @@ unsigned reconcile_plan(struct reg_reader *rd,
         }
         const struct reg_server *s = reconcile_find_server(view, raft_id_of(node.id));
         struct verdict v = reconcile_judge(s, times.led_ms);
+        /* Only a single voter stays the leader without its address. */
+        if (s != NULL && s->self && times.without_address_ms >= reconcile_grace_ms(times)) {
+            v = (struct verdict){true, RECONCILE_CRITICAL, "address"};
+        }
         if (reconcile_is_unavailable(s, times.led_ms) && reg_owned_any(rd, node.name)) {
             reconcile_add_step(&steps[n++], RECONCILE_REHOME, node.name, "unavailable");
             continue;

@@ -6,6 +6,7 @@
  *     the server            its check serfHealth
  *     is alive              passing
  *     failed                critical
+ *     has lost its address  critical
  *     left                  none: its node is deregistered
  *     is unknown, and       critical, until the other server has registered
  *     another one has its name
@@ -49,6 +50,7 @@ const char *reconcile_act_name(enum reconcile_act act);
 struct reconcile_times {
     uint64_t led_ms;             /* how long this server has been the leader */
     uint64_t failure_timeout_ms; /* agent_failure_timeout; extends RECONCILE_SESSION_GRACE_MS */
+    uint64_t without_address_ms; /* how long this server's host has lacked its address, or 0 */
 };
 
 /* Fill @steps, at most @max, with what is to be done; returns how many. What does not fit is for

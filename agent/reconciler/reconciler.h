@@ -6,6 +6,7 @@
 #ifndef AGENT_RECONCILER_RECONCILER_H_
 #define AGENT_RECONCILER_RECONCILER_H_
 
+#include "agent/address/address_monitor.h"
 #include "agent/config/config.h"
 #include "agent/reconciler/registrations.h"
 #include "base/err.h"
@@ -19,7 +20,8 @@ struct reconciler;
 struct reconciler_options {
     const struct config *config; /* its contents are borrowed until reconciler_reload() */
     const char *node_id;
-    const char *address; /* the advertised address */
+    const char *address;                     /* the advertised address */
+    struct address_monitor *address_monitor; /* NULL: the address is never lost */
     struct reg *store;
     struct reg_proposer *proposer;
     struct reg_cluster *cluster;

@@ -41,6 +41,7 @@ struct task_context {
     } definitions;
     int logged_acl_mode;
     bool autopilot_stored;
+    bool lacked_address; /* in the last run of task_servers() */
     struct {
         uint64_t leader_since_ms;
         uint64_t restored_index;

@@ -34,6 +34,8 @@ struct cluster_client_options {
     /* Appends the local node's current record, as reg_node_encode() does. It is called for each
      * HELLO, on the connection thread. */
     void (*describe_node)(void *arg, struct buf *out);
+    /* Reports on the connection thread that the first HELLO of a connection to @server follows. */
+    void (*on_server_reached)(void *arg, const struct sockaddr_storage *server);
     /* Reports on the connection thread that a live node has the same ID. It may be NULL. */
     void (*on_same_id)(void *arg);
     void *arg;
@@ -47,7 +49,7 @@ int cluster_client_start(struct cluster_client **out,
 /* Begins to dial. Waits until the agent is connected or has failed to reach every server that it
  * knows, but at most @wait_ms. */
 void cluster_client_connect(struct cluster_client *client, unsigned wait_ms);
-/* Sends the node's record and the tokens again, after a reload. */
+/* Sends the node's record and the tokens again after a change. Any thread may call it. */
 void cluster_client_announce(struct cluster_client *client);
 /* Leaves the cluster and waits a few seconds for the confirmation. The agent does not connect
  * again. Returns 0, or an error that @e explains. */
@@ -57,7 +59,15 @@ void cluster_client_stop(struct cluster_client *client);
 /* Frees a stopped client when no thread uses its interfaces any more. NULL is allowed. */
 void cluster_client_free(struct cluster_client *client);
 
+/* A connected agent is passing, so it must not be connected without its address. */
+enum client_address {
+    CLIENT_ADDRESS_PRESENT,
+    CLIENT_ADDRESS_MISSING, /* the agent keeps its connection, but opens no other */
+    CLIENT_ADDRESS_LOST     /* it also closes its connection, and is not ready */
+};
+
 /* Any thread may call these functions and use their results. */
+void cluster_client_set_address_state(struct cluster_client *client, enum client_address state);
 struct reg_client *cluster_client_port(struct cluster_client *client);
 struct reg_proposer *cluster_client_proposer(struct cluster_client *client);
 struct reg_read_barrier *cluster_client_read_barrier(struct cluster_client *client);

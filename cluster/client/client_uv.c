@@ -37,6 +37,8 @@ struct cluster_client {
     struct reg_cluster cluster;
     struct client_state state;
     atomic_uint orders; /* enum client_order */
+    _Atomic enum client_address address_state;
+    atomic_bool lacks_address; /* the thread has applied CLIENT_ADDRESS_LOST */
     struct loop_thread thread;
     /* The rest belongs to the thread. */
     uv_prepare_t prepare;
@@ -69,9 +71,13 @@ static void client_order(struct cluster_client *client, enum client_order order)
 
 /* ---- HELLO ---- */
 
-static void client_encode_hello(void *arg, uint8_t flags, struct buf *out)
+static void client_encode_hello(void *arg, const char *address, uint8_t flags, struct buf *out)
 {
     struct cluster_client *client = arg;
+    struct sockaddr_storage server;
+    if (server_list_sockaddr(address, &server)) {
+        client->options.on_server_reached(client->options.arg, &server);
+    }
     if (client->control.phase == CONTROL_CLOSED && client->shown_result == DIAL_UNTRIED) {
         client_state_set_reason(&client->state, "the agent is waiting for the servers to admit it");
     }
@@ -271,11 +277,35 @@ static void client_update_settled(struct cluster_client *client)
     }
 }
 
+/* Keeps the agent from being passing at an address that its host has lost. Servers of every release
+ * fail an agent without a connection. Returns true if the agent may dial. */
+static bool client_update_address(struct cluster_client *client)
+{
+    const enum client_address state = atomic_load(&client->address_state);
+    const bool is_lost = state == CLIENT_ADDRESS_LOST;
+    if (state != CLIENT_ADDRESS_PRESENT) {
+        dialer_cancel(client->dialer);
+    }
+    if (state != CLIENT_ADDRESS_PRESENT && (is_lost || client->control.phase == CONTROL_CLOSED)) {
+        control_disconnect(&client->control);
+        client_state_set_reason(&client->state,
+                                "the host does not have the node's address %.*s; restore it, or "
+                                "check bind_addr and advertise_addr and restart the agent",
+                                SLICE_ARGS(client_hello_address(&client->hello)));
+        client->shown_result = DIAL_UNTRIED;
+    } else if (atomic_load(&client->lacks_address)) {
+        client_state_set_reason(&client->state, "the agent is reconnecting to the servers");
+    }
+    atomic_store(&client->lacks_address, is_lost);
+    return state == CLIENT_ADDRESS_PRESENT;
+}
+
 /* Lets all parts act. Returns when they must act again, or UINT64_MAX. */
 static uint64_t client_update(struct cluster_client *client, uint64_t now_ms)
 {
     struct control *control = &client->control;
     struct client_leave *leave = &client->leave;
+    const bool has_address = leave->begun || client_update_address(client);
     uint64_t next_ms = control_update(control);
     const bool open = control->phase != CONTROL_CLOSED;
     const uint64_t tunnel_ms = tunnel_opener_update(&client->tunnels);
@@ -289,7 +319,9 @@ static uint64_t client_update(struct cluster_client *client, uint64_t now_ms)
     const uint64_t join_ms = join_requests_update(&client->joins, open ? control->address : NULL);
     client_consider_return(client, now_ms);
     client_consider_upgrade(client, now_ms);
-    client_update_dialer(client);
+    if (has_address) {
+        client_update_dialer(client);
+    }
     client_update_settled(client);
     return MIN(next_ms, join_ms);
 }
@@ -370,7 +402,8 @@ static struct reg_client_status client_status(struct reg_client *self)
 
 static bool client_may_be_rejected(struct reg_client *self)
 {
-    return client_state_may_be_rejected(&container_of(self, struct cluster_client, port)->state);
+    struct cluster_client *client = container_of(self, struct cluster_client, port);
+    return atomic_load(&client->lacks_address) || client_state_may_be_rejected(&client->state);
 }
 
 static void client_explain(struct reg_client *self, struct errmsg *out)
@@ -397,6 +430,12 @@ static int client_submit(struct reg_cluster *self, struct reg_cluster_req *req)
     }
     req->code = err_set(&req->why, E_UNSUPPORTED, "This operation is only available on a server");
     return queue_push_reply(req->reply.to, &req->reply.link) ? 0 : E_CANCELED;
+}
+
+void cluster_client_set_address_state(struct cluster_client *client, enum client_address state)
+{
+    atomic_store(&client->address_state, state);
+    mailbox_wake(&client->thread.mailbox);
 }
 
 struct reg_client *cluster_client_port(struct cluster_client *client)

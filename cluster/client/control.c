@@ -111,6 +111,13 @@ static void control_lose(struct control *control, const char *why, bool silent)
     client_state_set_servers(parts->state, parts->servers, "", control->times.agents);
 }
 
+void control_disconnect(struct control *control)
+{
+    control_drop(control);
+    client_state_set_servers(control->parts.state, control->parts.servers, "",
+                             control->times.agents);
+}
+
 void control_close(struct control *control)
 {
     control_drop(control);

@@ -79,6 +79,8 @@ int control_leave(struct control *control,
                   enum agent_leave mode,
                   server_link_done_fn *done,
                   void *arg);
+/* Closes the connection, if there is one, without a penalty for its server. */
+void control_disconnect(struct control *control);
 /* Closes the connection, if there is one, because the agent stops. */
 void control_close(struct control *control);
 

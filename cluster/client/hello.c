@@ -79,6 +79,13 @@ void client_hello_encode(struct client_hello *hello,
     OPENSSL_cleanse(secrets, sizeof secrets);
 }
 
+struct slice client_hello_address(const struct client_hello *hello)
+{
+    struct reg_node node;
+    (void)reg_node_decode(buf_slice(&hello->node), &node); /* it has been decoded before */
+    return node.address;
+}
+
 bool client_hello_tokens_changed(struct client_hello *hello)
 {
     const unsigned before = hello->tokens_version;

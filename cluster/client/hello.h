@@ -25,6 +25,8 @@ void client_hello_encode(struct client_hello *hello,
                          const uint8_t cluster[AGENT_CLUSTER_ID],
                          uint8_t flags,
                          struct buf *out);
+/* Returns the address of the last HELLO. It is valid until client_hello_encode(). */
+struct slice client_hello_address(const struct client_hello *hello);
 /* Returns true if a token has changed since the previous call. */
 bool client_hello_tokens_changed(struct client_hello *hello);
 

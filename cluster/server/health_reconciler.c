@@ -1,6 +1,7 @@
 /* Each write compares the store with the tracker's goal, so it can be repeated after any error. */
 #include "cluster/server/health_reconciler.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/log/log.h"
@@ -15,6 +16,7 @@ struct health_proposal {
     struct tracked_agent *agent; /* NULL after its tracker was detached */
     struct slice node;           /* owned by @agent */
     const char *message;         /* logged when the command has changed the catalog */
+    char details[2 * REG_MEMBER_ADDRESS_MAX + 16]; /* further fields of the message */
     enum log_level level;
     bool preliminary; /* another command follows */
 };
@@ -50,6 +52,14 @@ static enum tracker_outcome health_plan_passing(struct reg_reader *rd,
     } else {
         claim_encode_registration(rd, claim, &job->proposal.cmd);
         job->message = "Registered a client agent";
+        if (reg_node_find(rd, claim->node.name, &stored) &&
+            !slice_eq(stored.address, claim->node.address)) {
+            job->message = "Registered a client agent at another address";
+            job->level = LOG_LEVEL_WARN;
+            (void)snprintf(job->details, sizeof job->details, " old=%.*s new=%.*s",
+                           SLICE_ARGS(stored.address),
+                           SLICE_ARGS(claim->node.address)); /* may be cut */
+        }
     }
     return TRACKER_WRITTEN;
 }
@@ -101,7 +111,8 @@ static void health_finish(struct health_proposal *job)
         outcome = TRACKER_RETRY;
         job->reconciler->failed = true;
     } else if (proposal->result.changed) {
-        LOG_IF(job->level, "members", "%s: node=%.*s", job->message, SLICE_ARGS(job->node));
+        LOG_IF(job->level, "members", "%s: node=%.*s%s", job->message, SLICE_ARGS(job->node),
+               job->details);
     }
     tracker_written(job->reconciler->tracker, job->agent, outcome, proposal->result.text);
 }

@@ -27,11 +27,12 @@ struct member {
     struct list damaged_link;
     struct list waiting_link;
     uint64_t repair_ms;
-    uint8_t leave;   /* 0, or enum agent_leave */
-    bool leave_open; /* the event `left` is outstanding */
-    bool invalid;    /* its last HELLO cannot be accepted */
-    bool registered; /* according to the leader */
-    bool removed;    /* according to the leader */
+    uint8_t leave;                 /* 0, or enum agent_leave */
+    bool leave_open;               /* the event `left` is outstanding */
+    bool invalid;                  /* its last HELLO cannot be accepted */
+    bool moved_without_permission; /* its last HELLO has another address, but no node:write */
+    bool registered;               /* according to the leader */
+    bool removed;                  /* according to the leader */
     bool admitted;
     bool refused;
 };
@@ -112,6 +113,12 @@ static void member_review(struct member *member, uint64_t now_ms)
         member_refuse(member, AGENT_REFUSED_OTHER,
                       SLICE_LIT("the node name, node ID, address or version is invalid; check "
                                 "node_name, node_id and advertise_addr"));
+        return;
+    }
+    if (member->moved_without_permission) {
+        member_refuse(member, AGENT_REFUSED_OTHER,
+                      SLICE_LIT("a change of the node's address requires node:write; set "
+                                "acl.tokens.agent to a token with that permission"));
         return;
     }
     if (member->leave_open && (member->leave == AGENT_LEAVE_UNLESS_RESTARTED || member->removed)) {
@@ -294,6 +301,12 @@ struct member *member_connect(struct membership *membership,
 void member_update(struct member *member, const struct agent_hello *hello, bool may_write_node)
 {
     if (member->invalid || member->refused) {
+        return;
+    }
+    /* The leader checks the permission only for the first claim of a connection. */
+    if (!may_write_node && !slice_eq(hello->node.address, member->claim.node.address)) {
+        member->moved_without_permission = true;
+        member_touch(member);
         return;
     }
     /* Without memory, the previous record stays. */

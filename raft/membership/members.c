@@ -404,6 +404,21 @@ static uint64_t members_leader_to_tell(struct repl *repl)
     return leader;
 }
 
+void repl_set_address_lost(struct repl *repl, uint64_t since_ms)
+{
+    atomic_store(&repl->members.address_lost_ms, since_ms);
+}
+
+static uint32_t members_without_address_ms(struct repl *repl)
+{
+    const uint64_t since_ms = atomic_load(&repl->members.address_lost_ms);
+    if (since_ms == 0 || reg_feature_version(repl->options.store) < FEATURE_ADDRESS_LOSS) {
+        return 0;
+    }
+    const uint64_t elapsed_ms = clock_mono_ms() - since_ms;
+    return elapsed_ms < UINT32_MAX ? (uint32_t)elapsed_ms : UINT32_MAX;
+}
+
 /* Tell the other servers how this one is: with each beat, and at once when something changed that
  * they wait for. */
 static void members_tell_status(struct repl *repl)
@@ -430,6 +445,7 @@ static void members_tell_status(struct repl *repl)
                                  .disk_low = repl->disk.low,
                                  .erasure = repl->erasure.status,
                                  .finalize_wait_s = upgrade_wait_s(repl),
+                                 .without_address_ms = members_without_address_ms(repl),
                                  .tls_expired = repl->certificates.expired,
                                  .departs = repl->options.departs,
                                  .idle = now.idle,

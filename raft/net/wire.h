@@ -87,6 +87,8 @@ struct wire_known {
 };
 
 /* STATUS: how a server is. */
+enum { FEATURE_ADDRESS_LOSS = 14 }; /* a server reports that it has lost its advertised address */
+
 struct wire_status {
     uint64_t term;
     uint64_t last_index;
@@ -104,6 +106,7 @@ struct wire_status {
     bool unavailable; /* see struct reg_server; older servers neither send nor read this */
     struct reg_erasure_status erasure; /* older servers neither send nor read this */
     uint32_t finalize_wait_s;          /* see struct reg_server; likewise */
+    uint32_t without_address_ms; /* for how long its host has lacked its address, or 0; likewise */
     unsigned n_known;
     struct wire_known known[WIRE_KNOWN_MAX];
 };

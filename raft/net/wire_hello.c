@@ -163,12 +163,16 @@ void wire_status_encode(struct buf *out, const struct wire_status *s)
 {
     assert(s->n_known <= WIRE_KNOWN_MAX);
     wire_status_pack(out, s);
-    if (s->erasure.state != REG_ERASURE_UNSUPPORTED || s->finalize_wait_s != 0) {
+    const bool has_wait = s->finalize_wait_s != 0 || s->without_address_ms != 0;
+    if (s->erasure.state != REG_ERASURE_UNSUPPORTED || has_wait) {
         buf_put_u64(out, s->erasure.erased_index);
         buf_put_u8(out, s->erasure.state);
     }
-    if (s->finalize_wait_s != 0) {
+    if (has_wait) {
         buf_put_u32(out, s->finalize_wait_s);
+    }
+    if (s->without_address_ms != 0) {
+        buf_put_u32(out, s->without_address_ms);
     }
 }
 
@@ -205,6 +209,9 @@ int wire_status_decode(struct slice in, struct wire_status *s)
         s->erasure.state = rd_u8(&rd);
         if (rd_left(&rd) >= sizeof(uint32_t)) {
             s->finalize_wait_s = rd_u32(&rd);
+        }
+        if (rd_left(&rd) >= sizeof(uint32_t)) {
+            s->without_address_ms = rd_u32(&rd);
         }
     }
     return rd_ok(&rd) ? 0 : E_PROTO;

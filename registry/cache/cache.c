@@ -8,6 +8,7 @@
 
 #include <stdlib.h>
 
+#include "base/log/log.h"
 #include "base/vector.h"
 #include "registry/cache/cache_private.h"
 #include "registry/cache/rejected.h"
@@ -126,6 +127,17 @@ static void cache_write_local_node(struct reg *r, const struct reg_node *configu
     cache_put_node(r, &node);
 }
 
+static void cache_log_address_change(struct reg *r, const struct reg_node *configured)
+{
+    struct reg_node stored;
+    if (rows_find_node(r, configured->name, &stored) &&
+        !slice_eq(stored.address, configured->address)) {
+        log_warn("agent.address",
+                 "The node's address differs from the previous run: old=%.*s new=%.*s",
+                 SLICE_ARGS(stored.address), SLICE_ARGS(configured->address));
+    }
+}
+
 int reg_cache_init(struct reg *r, const struct reg_node *local_node, struct errmsg *e)
 {
     if (!reg_cache_name_valid(REG_CACHE_NODE, local_node->name)) {
@@ -159,6 +171,7 @@ int reg_cache_init(struct reg *r, const struct reg_node *local_node, struct errm
         cache_clear(r);
         cache_store_meta(r);
     }
+    cache_log_address_change(r, local_node);
     cache_write_local_node(r, local_node);
     cache_names_switch_indexes(r);
     reg_commit(r);

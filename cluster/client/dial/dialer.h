@@ -20,8 +20,8 @@ struct dial_failure {
 };
 
 struct dialer_events {
-    /* Appends the payload of HELLO to @out. @flags is an enum agent_hello_flag. */
-    void (*hello)(void *arg, uint8_t flags, struct buf *out);
+    /* Appends the HELLO for the server at @address to @out. @flags is an enum agent_hello_flag. */
+    void (*hello)(void *arg, const char *address, uint8_t flags, struct buf *out);
     /* Offers a connection. Returns true after it has called cluster_conn_own(). All other attempts
      * then end. */
     bool (*welcomed)(void *arg,

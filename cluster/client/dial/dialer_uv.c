@@ -140,7 +140,8 @@ static void attempt_greet(struct attempt *attempt)
     const struct dialer_options *options = &attempt->dialer->options;
     struct buf hello = BUF_INIT;
     const bool demands_cluster = options->servers->is_pinned && !attempt->may_change_cluster;
-    options->events->hello(options->arg, demands_cluster ? AGENT_HELLO_SAME_CLUSTER : 0, &hello);
+    options->events->hello(options->arg, attempt->address,
+                           demands_cluster ? AGENT_HELLO_SAME_CLUSTER : 0, &hello);
     const int rc =
         buf_ok(&hello) ? cluster_conn_send(attempt->conn, AGENT_HELLO, buf_slice(&hello)) : E_NOMEM;
     OPENSSL_cleanse(hello.p, hello.len); /* it holds tokens */

@@ -1,11 +1,15 @@
-"""A server does not keep a detected address that the other servers cannot use."""
+"""A server does not keep a detected address that the other servers cannot use, and is not
+passing at an address that its host has lost."""
 
+import subprocess
+import time
 from pathlib import Path
 
 import pytest
 
 from tests.support.harness import until
 from tests.support.network import ip
+from tests.system.client_agents.members import health, wait_health
 
 pytestmark = pytest.mark.ci
 
@@ -159,3 +163,76 @@ def test_reloaded_server_reports_its_address_instead_of_restarting(network):
     servers[0].request("PUT", "/v1/agent/reload")
     servers[0].wait_logged("Set bind_addr and restart this server")
     assert not servers[0].logged(RESTART)
+
+
+LOST = "The host does not have the node's address"
+
+
+def unready_reason(node):
+    return node.request("GET", "/v1/status/ready").json().get("Reason", "")
+
+
+def add_private_interface(network, node, address):
+    commands = ["link add eth1 type veth peer name eth1p", "link set eth1p up", "link set eth1 up"]
+    ip([*commands, f"address add {address}/24 dev eth1"], network.inside(node))
+
+
+@LONG
+def test_single_server_follows_only_its_own_interface(network):
+    template = '{{ GetPrivateInterfaces | exclude "name" "eth0" | sort "size" | attr "address" }}'
+    node = network.server(config={"bind_addr": template}, start=False)
+    add_private_interface(network, node, "10.88.0.5")
+    node.start()
+    ip([*BRIDGE, "address del 10.88.0.5/24 dev eth1"], network.inside(node))
+    wait_health(node, node.name, "critical")
+    assert "10.88.0.5" in unready_reason(node)
+    assert len(node.logged("[ERROR]", LOST)) == 1
+    ip(["address add 10.88.0.5/24 dev eth1"], network.inside(node))
+    wait_health(node, node.name, "passing")
+    assert not unready_reason(node)
+
+    commands = ["address del 10.88.0.5/24 dev eth1", "address add 10.88.0.6/24 dev eth1"]
+    ip(commands, network.inside(node))
+    node.wait_logged(RESTART, "old=10.88.0.5 new=10.88.0.6")
+    node.wait_logged("differs from the catalog", "old=10.88.0.5 new=10.88.0.6")
+    wait_health(node, node.name, "passing")
+    socket_list = subprocess.check_output([*network.inside(node), "ss", "-Hltn"], text=True)
+    assert f"10.88.0.6:{node.server_port}" in socket_list
+
+
+@LONG
+@pytest.mark.parametrize("role", ["leader", "follower"])
+def test_server_that_sends_from_another_address_is_critical(network, role):
+    servers = create(network)
+    for node in servers:
+        node.config["advertise_addr"] = node.host
+    servers.start()
+    until(
+        "a settled cluster", lambda: servers[0].request("GET", "/v1/status/settled").status == 200
+    )
+    lost = servers.leader() if role == "leader" else servers.followers()[0]
+    others = [node for node in servers if node is not lost]
+    address = lost.host
+    network.readdress(lost, "10.77.0.50")
+    lost.disconnect()
+    lost.host = "10.77.0.50"
+    until("the reason", lambda: address in unready_reason(lost))
+    leader = servers.leader(among=others)
+    wait_health(leader, lost.name, "critical")
+    time.sleep(10)  # the server reconnects from its new address meanwhile
+    assert health(leader, lost.name)["Status"] == "critical"
+    ip([f"address add {address}/24 dev eth0"], network.inside(address))
+    wait_health(leader, lost.name, "passing")
+
+
+@LONG
+def test_running_server_follows_a_new_lease(network):
+    servers = create(network)
+    servers.start()
+    moved = servers.followers()[0]
+    ip(BRIDGE, network.inside(moved))
+    network.readdress(moved, "10.77.0.50")
+    moved.disconnect()
+    moved.host = "10.77.0.50"
+    wait_complete(servers)
+    assert len(moved.logged(RESTART)) == 1

@@ -65,6 +65,7 @@ LAYERS = [
     ["api/explain"],
     ["api"],
     ["agent/config"],
+    ["agent/address"],
     ["agent/reconciler"],
     ["agent/migration"],
     ["agent/import"],

@@ -1,0 +1,38 @@
+/* Selects the address of a running agent from its settings and the host's interfaces. These
+ * functions keep no state, and any thread may call them. */
+#ifndef AGENT_ADDRESS_ADDRESS_CHOICE_H_
+#define AGENT_ADDRESS_ADDRESS_CHOICE_H_
+
+#include <sys/socket.h>
+
+#include "agent/config/address.h"
+#include "agent/config/config.h"
+#include "agent/config/interfaces.h"
+
+/* Returns the value of advertise_addr or bind_addr that determines the advertised address now. It
+ * is borrowed from @config. */
+const char *address_choice_setting(const struct config *config);
+
+/* Returns the entry of @list with the IP address @text, or NULL. An entry on an interface that is
+ * up has precedence. */
+const struct interface_address *address_choice_find(const struct interface_list *list,
+                                                    const char *text);
+
+/* Returns true if a socket cannot be bound to @text, because the host does not have that address.
+ */
+bool address_choice_is_foreign(const char *text);
+
+/* Writes the address that @setting selects from @list to @out. Returns false unless it selects
+ * exactly one entry of @list. */
+bool address_choice_among(const char *setting,
+                          const struct interface_list *list,
+                          char out[ADDRESS_SIZE]);
+
+/* Evaluates @config again. Returns true and writes the result to @out if there is evidence for it:
+ * the host sends from it to @server, or advertise_addr has a result and @setting is bind_addr. */
+bool address_choice_for_server(const struct config *config,
+                               const char *setting,
+                               const struct sockaddr_storage *server,
+                               char out[ADDRESS_SIZE]);
+
+#endif

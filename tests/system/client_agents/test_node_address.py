@@ -1,0 +1,193 @@
+"""A client agent keeps its address while the host has it, and is not passing at a lost one.
+
+The agent reaches its server through eth0. Most tests advertise an address of eth1, so that the
+connection survives its loss.
+"""
+
+import signal
+import time
+from pathlib import Path
+
+import pytest
+
+from tests.support.harness import until
+from tests.support.network import ip
+from tests.system.client_agents.members import connected_server, health, node_record, wait_health
+
+pytestmark = pytest.mark.ci
+
+LONG = pytest.mark.long
+OLD, NEW, BRIDGE = "10.88.0.5", "10.88.0.6", "172.17.0.1"
+ADD_OLD, DELETE_OLD = (f"address {verb} {OLD}/24 dev eth1" for verb in ("add", "del"))
+ADD_NEW = f"address add {NEW}/24 dev eth1"
+# Like GetPrivateIP, it prefers the largest network, and therefore the bridge.
+TEMPLATE = '{{ GetPrivateInterfaces | exclude "name" "eth0" | sort "size" | attr "address" }}'
+LOST = "The host does not have the node's address"
+CHANGED = "The node's address has changed"
+NOTICE_S = 1.5  # the agent examines a change of the interfaces within this time
+
+
+def interface(name, address):
+    return [
+        f"link add {name} type veth peer name {name}p",
+        f"link set {name}p up",
+        f"link set {name} up",
+        f"address add {address} dev {name}",
+    ]
+
+
+DOCKER = interface("docker0", f"{BRIDGE}/16")
+
+
+def start_agent(network, leader, config, address=f"{OLD}/24", **options):
+    agent = network.client_agent(leader, config=config, start=False, **options)
+    ip(interface("eth1", address), network.inside(agent))
+    agent.start()
+    return agent
+
+
+def wait_address(leader, agent, address):
+    until(address, lambda: (node_record(leader, agent.name) or {}).get("Address") == address)
+    wait_health(leader, agent.name, "passing")
+
+
+def wait_unready(agent, text):
+    def has_reason():
+        response = agent.request("GET", "/v1/status/ready")
+        return response.status == 503 and text in response.json()["Reason"]
+
+    until(f"the reason {text!r}", has_reason)
+
+
+def test_address_stays_until_its_interface_has_another(network):
+    leader = network.server()
+    agent = start_agent(network, leader, {"bind_addr": TEMPLATE})
+    ip(DOCKER, network.inside(agent))
+    agent.config["node_meta"] = {"hello": "again"}
+    agent.reload()
+    until("the reload", lambda: "hello" in node_record(leader, agent.name)["Meta"])
+    leader.restart()
+    until("the connection", lambda: connected_server(agent))
+    assert node_record(leader, agent.name)["Address"] == OLD
+
+    ip([DELETE_OLD, ADD_NEW], network.inside(agent))
+    wait_address(leader, agent, NEW)
+    assert set(node_record(leader, agent.name)["TaggedAddresses"].values()) == {NEW}
+    until("agent/self", lambda: agent.get("/v1/agent/self")["Member"]["Addr"] == NEW)
+    assert len(agent.logged(CHANGED)) == len(agent.logged(f"old={OLD} new={NEW} reason=")) == 1
+    leader.wait_logged("[WARN]", f"node={agent.name} old={OLD} new={NEW}")
+
+    agent.restart()
+    wait_address(leader, agent, BRIDGE)
+    assert agent.logged("[WARN]", "previous run", f"old={NEW} new={BRIDGE}")
+
+
+@pytest.mark.parametrize(
+    ("config", "loss", "repair"),
+    [
+        pytest.param({"bind_addr": TEMPLATE}, DELETE_OLD, ADD_OLD, id="template"),
+        pytest.param({"bind_addr": OLD}, DELETE_OLD, ADD_OLD, id="bind", marks=LONG),
+        pytest.param({"advertise_addr": OLD}, DELETE_OLD, ADD_OLD, id="advertise", marks=LONG),
+        pytest.param(
+            {"bind_addr": TEMPLATE}, "link set eth1 down", "link set eth1 up", id="down", marks=LONG
+        ),
+    ],
+)
+def test_node_is_critical_while_its_address_is_lost(network, config, loss, repair):
+    leader = network.server()
+    agent = start_agent(network, leader, config)
+    ip([*DOCKER, loss], network.inside(agent))
+    wait_health(leader, agent.name, "critical")
+    wait_unready(agent, OLD)
+    assert len(agent.logged("[ERROR]", LOST, f"address={OLD} interface=eth1")) == 1
+    ip([repair], network.inside(agent))
+    wait_health(leader, agent.name, "passing")
+    until("readiness", lambda: agent.request("GET", "/v1/status/ready").status == 200)
+    assert node_record(leader, agent.name)["Address"] == OLD
+    assert not agent.logged(CHANGED)
+
+
+@LONG
+def test_flap_has_no_lasting_effect(network):
+    leader = network.server(config={"agent_failure_timeout": "1m"})
+    agent = start_agent(network, leader, {"bind_addr": TEMPLATE})
+    session = agent.put("/v1/session/create")["ID"]
+    before = health(leader, agent.name)
+    ip([*DOCKER, "address add 10.99.0.1/32 dev eth1"], network.inside(agent))
+    time.sleep(NOTICE_S)  # the agent learns that the alias is not a replacement
+    ip([DELETE_OLD], network.inside(agent))
+    agent.wait_logged(LOST)
+    ip([ADD_OLD], network.inside(agent))
+    until("the connection", lambda: connected_server(agent))
+    assert not agent.logged(CHANGED)
+    assert health(leader, agent.name) == before
+    assert leader.get(f"/v1/session/info/{session}")
+
+    ip([DELETE_OLD], network.inside(agent))
+    wait_address(leader, agent, "10.99.0.1")
+
+
+def test_only_advertise_addr_may_be_foreign(network):
+    leader = network.server()
+    behind_nat = network.client_agent(leader, config={"advertise_addr": "192.0.2.1"})
+    ip(DOCKER, network.inside(behind_nat))
+    wrong = network.client_agent(leader, config={"bind_addr": OLD}, start=False)
+    wrong.start(wait=False)
+    wrong.wait_logged(LOST)
+    wait_unready(wrong, OLD)
+    assert node_record(leader, wrong.name) is None
+    assert not behind_nat.logged(LOST)
+    wait_address(leader, behind_nat, "192.0.2.1")
+    ip(interface("eth1", f"{OLD}/24"), network.inside(wrong))
+    wait_address(leader, wrong, OLD)
+
+
+def test_address_change_requires_node_write(network):
+    leader = network.server(acl=True)
+    agent = start_agent(network, leader, {"bind_addr": TEMPLATE}, acl=True)
+    ip([DELETE_OLD, ADD_NEW], network.inside(agent))
+    wait_unready(agent, "node:write")
+    wait_health(leader, agent.name, "critical")
+    assert node_record(leader, agent.name)["Address"] == OLD
+    token = leader.create_token(f'node "{agent.name}" {{ policy = "write" }}')
+    agent.config["acl"]["tokens"] = {"agent": token}
+    agent.write_config()
+    agent.signal(signal.SIGHUP)
+    wait_address(leader, agent, NEW)
+
+
+@LONG
+def test_ipv6_address_is_replaced(network):
+    if not Path("/proc/net/if_inet6").exists():
+        pytest.skip("no IPv6")
+    leader = network.server()
+    config = {"bind_addr": '{{ GetInterfaceIP "eth1" }}'}
+    agent = start_agent(network, leader, config, address="fd00::5/64 nodad")
+    ip(["address del fd00::5/64 dev eth1"], network.inside(agent))
+    wait_health(leader, agent.name, "critical")
+    ip(["address add fd00::6/64 dev eth1 nodad"], network.inside(agent))
+    wait_address(leader, agent, "fd00::6")
+
+
+@LONG
+def test_default_address_follows_its_interface(network):
+    leader = network.server()
+    agent = network.client_agent(leader, config={"bind_addr": None})
+    ip(DOCKER, network.inside(agent))
+    network.readdress(agent, "10.77.0.50")
+    wait_address(leader, agent, "10.77.0.50")
+
+
+@LONG
+@pytest.mark.parametrize("bind_addr", [None, "{{ GetPrivateIP }}"])
+def test_address_from_before_the_lease_is_corrected(network, bind_addr):
+    leader = network.server()
+    config = {"bind_addr": bind_addr, "client_addr": "0.0.0.0"}
+    agent = network.client_agent(leader, config=config, start=False)
+    ip([f"address del {agent.host}/24 dev eth0", *DOCKER], network.inside(agent))
+    agent.start(wait=False)
+    agent.wait_logged("Failed to connect to the server")
+    lease = [f"address add {agent.host}/24 dev eth0", "route add default dev eth0"]
+    ip(lease, network.inside(agent))
+    wait_address(leader, agent, agent.host)
+    assert agent.logged(CHANGED, f"old={BRIDGE} new={agent.host}")
