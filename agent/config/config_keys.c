@@ -300,7 +300,7 @@ const struct config_key config_keys[] = {
     QUIET("acl.token_ttl", DURATION),
     QUIET("acl.policy_ttl", DURATION),
     QUIET("acl.role_ttl", DURATION),
-    USED("acl.enable_token_persistence", BOOL, acl_keep_tokens),
+    LIVE("acl.enable_token_persistence", BOOL, acl_keep_tokens),
     QUIET("acl.enable_token_replication", BOOL),
     USED("acl.replace_with_primary", BOOL, acl_replace_with_primary),
     USED("acl.readable_secrets", BOOL, acl_readable),

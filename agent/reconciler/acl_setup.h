@@ -14,7 +14,7 @@
 struct acl_setup {
     struct acl_config config;
     /* Private. */
-    char tokens[PATH_MAX]; /* the file, "": tokens are not kept */
+    char tokens[PATH_MAX]; /* the file; "": the data directory is temporary */
     char reset[PATH_MAX];  /* as Consul's acl-bootstrap-reset */
 };
 
@@ -22,8 +22,9 @@ struct acl_setup {
  * the file of the tokens cannot be used, @e says why. */
 int acl_setup_init(struct acl_setup *s, const struct config *c, const char *dir, struct errmsg *e);
 void acl_setup_fini(struct acl_setup *s);
-/* Take this server's tokens from @c anew, but for those that somebody set meanwhile; others may use
- * them at the same time. E_TOOBIG. */
+/* Sets the agent's tokens as a start does: to the persisted ones, and otherwise to those of @c.
+ * Other threads may use them meanwhile. Returns 0, E_TOOBIG, or E_INVAL if the file is unreadable;
+ * the tokens from the API then stay. */
 int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e);
 
 /* What the configurations of all servers say: .told, some have ACLs; .all, all have; .allow, none

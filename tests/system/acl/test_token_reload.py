@@ -1,0 +1,67 @@
+"""A reload sets an agent's own tokens as a start does."""
+
+import json
+
+import pytest
+
+from tests.support.harness import until
+
+KINDS = ["default", "agent", "agent_recovery", "replication", "dns"]
+KINDS += ["config_file_service_registration"]
+
+
+@pytest.fixture(params=["server", "client"])
+def node(request, server, client_agent):
+    leader = server(acl=True)
+    return leader if request.param == "server" else client_agent(leader, acl=True)
+
+
+def configure(node, persists, **tokens):
+    node.config["acl"]["enable_token_persistence"] = persists
+    node.config["acl"]["tokens"].update(tokens)
+    node.reload()
+
+
+def accepted(node):
+    """Return the secrets that work as the recovery token."""
+    secrets = ("api", "file", "edited")
+    return [s for s in secrets if node.request("GET", "/v1/agent/self", token=s).status == 200]
+
+
+def test_reload_replaces_tokens_that_are_not_persisted(node):
+    for kind in KINDS:
+        node.put(f"/v1/agent/token/{kind}", {"Token": "api"})
+    assert accepted(node) == ["api"]
+    configure(node, False, agent_recovery="file", dns=node.token)
+    assert accepted(node) == ["file"]
+    assert node.query("consul.service.consul").answer
+    assert node.request("GET", "/v1/kv/key", token=None).status == 403
+    for kind in KINDS:
+        until("a warning", lambda kind=kind: node.logged("discards a token", f"type={kind} "))
+
+    node.put("/v1/agent/token/default", {"Token": node.token})
+    assert node.request("GET", "/v1/kv/key", token=None).status == 404
+    node.reload()
+    assert node.request("GET", "/v1/kv/key", token=None).status == 403
+
+
+def test_persisted_tokens_take_precedence(node):
+    path = node.data_dir / "acl-tokens.json"
+    configure(node, True)
+    node.put("/v1/agent/token/agent_recovery", {"Token": "api"})
+    configure(node, True, agent_recovery="file")
+    assert accepted(node) == ["api"]
+    node.wait_logged("Ignoring a configured token", "type=agent_recovery")
+    configure(node, False)
+    assert accepted(node) == ["file"]
+
+    path.write_text(json.dumps({"agent_recovery": "edited"}))
+    configure(node, True)
+    assert accepted(node) == ["edited"]
+    path.write_text("{")
+    response = node.request("PUT", "/v1/agent/reload")
+    assert response.status == 500 and "acl-tokens.json" in response.text
+    assert accepted(node) == ["edited"]
+    path.unlink()
+    node.reload()
+    assert accepted(node) == ["file"]
