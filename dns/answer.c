@@ -146,6 +146,25 @@ static const struct dns_rr *answer_alias_out(const struct answer *answer)
     return out ? last : NULL;
 }
 
+/* Adds the records of the name in `wanted`, which has @len bytes, or else sets `wanted_len`. */
+static void answer_wanted_put(struct answer *answer, size_t len, uint32_t ttl_max)
+{
+    struct dns_renderer *renderer = answer->renderer;
+    renderer->wanted_type = answer->query->type == DNS_TYPE_AAAA ? DNS_TYPE_AAAA : DNS_TYPE_A;
+    const struct dns_host *host =
+        dns_hosts_find(renderer->hosts, renderer->wanted, len, renderer->wanted_type, answer->now);
+    if (host == NULL) {
+        renderer->wanted_len = len;
+        return;
+    }
+    unsigned max = answer->query->edns ? host->n : PLAIN_HOST_RECORDS_MAX;
+    for (unsigned i = 0; i < host->n && i < max &&
+                         rr_put_host(answer, &host->rr[i], answer->now - host->at, ttl_max);
+         i++) {
+        answer->n_answers++;
+    }
+}
+
 /* If the answer is a CNAME out of our domain, add the records that it leads to. When they are not
  * known, note the name in `wanted`, so that a recursor can be asked. */
 static void answer_host_put(struct answer *answer)
@@ -161,20 +180,7 @@ static void answer_host_put(struct answer *answer)
     const uint32_t ttl_max = answer->plan->alias_ttl ? last->ttl : UINT32_MAX;
     memcpy(renderer->wanted, answer->plan->text + alias->at, alias->len);
     renderer->wanted[alias->len] = 0;
-    renderer->wanted_type = answer->query->type == DNS_TYPE_AAAA ? DNS_TYPE_AAAA : DNS_TYPE_A;
-    size_t len = alias->len + 1u;
-    const struct dns_host *host =
-        dns_hosts_find(renderer->hosts, renderer->wanted, len, renderer->wanted_type, answer->now);
-    if (host == NULL) {
-        renderer->wanted_len = len;
-        return;
-    }
-    unsigned max = answer->query->edns ? host->n : PLAIN_HOST_RECORDS_MAX;
-    for (unsigned i = 0; i < host->n && i < max &&
-                         rr_put_host(answer, &host->rr[i], answer->now - host->at, ttl_max);
-         i++) {
-        answer->n_answers++;
-    }
+    answer_wanted_put(answer, alias->len + 1u, ttl_max);
 }
 
 /* Write the records of a run that fit; false if not all did. */
@@ -452,6 +458,59 @@ size_t dns_answer_relay(const struct dns_zone *zone,
     n = dns_answer_refuse(query, dns_reply_rcode(reply), true, out);
     dns_poke_u16(out + 2, reply_flags(reply) | DNS_FLAG_TC);
     return n;
+}
+
+/* Finds the last answer record of @response. Returns the offset of its end, or 0 unless it is a
+ * CNAME. */
+static size_t answer_find_last_alias(const uint8_t *response, size_t len, struct dns_record *last)
+{
+    struct dns_records records;
+    if (!dns_records_begin(&records, response, len) || records.left == 0) {
+        return 0;
+    }
+    while (records.left > 0) {
+        if (!dns_records_next(&records, last)) {
+            return 0;
+        }
+    }
+    return last->type == DNS_TYPE_CNAME ? records.at : 0;
+}
+
+/* The records after a CNAME can move, because their names point only to the question. */
+size_t dns_answer_complete(struct dns_renderer *renderer,
+                           const struct dns_query *query,
+                           enum dns_transport transport,
+                           uint32_t now,
+                           uint8_t *response,
+                           size_t len)
+{
+    struct dns_record last;
+    renderer->wanted_len = 0;
+    if (renderer->zone->options.n_recursors == 0) {
+        return len;
+    }
+    dns_poke_u16(response + 2, reply_flags(response) | DNS_FLAG_RA);
+    const size_t end = answer_find_last_alias(response, len, &last);
+    if (end == 0 || query->type == DNS_TYPE_CNAME) {
+        return len;
+    }
+    size_t at = last.data_at;
+    const size_t name_len = dns_name_decode(response, len, &at, renderer->wanted);
+    struct answer answer = {.renderer = renderer, .query = query, .now = now};
+    answer_limits_set(&answer, transport);
+    const size_t size_max = answer.out.max + opt_size(renderer->zone, query, NULL);
+    if (name_len == 0 || len >= size_max ||
+        dns_zone_domain(renderer->zone, renderer->wanted, name_len, &at) != DNS_SUFFIX_ROOT) {
+        return len;
+    }
+    const size_t rest = len - end;
+    answer.out = (struct dns_out){.p = response, .len = end, .max = size_max - rest};
+    memmove(response + answer.out.max, response + end, rest);
+    answer_wanted_put(&answer, name_len, last.ttl);
+    memmove(response + answer.out.len, response + answer.out.max, rest);
+    const unsigned n_answers = (unsigned)(response[6] << 8 | response[7]) + answer.n_answers;
+    dns_poke_u16(response + 6, (uint16_t)n_answers);
+    return answer.out.len + rest;
 }
 
 size_t dns_answer_refuse(const struct dns_query *query,

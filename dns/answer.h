@@ -40,6 +40,16 @@ size_t dns_answer_render(struct dns_renderer *renderer,
                          uint32_t now,
                          uint8_t *out);
 
+/* Adds to another server's @response of @len bytes what depends on this agent's recursors: the flag
+ * RA, and the records of a final CNAME outside the domain. It sets `wanted` as dns_answer_render()
+ * does. @response has room for DNS_MESSAGE_MAX bytes. Returns its new length. */
+size_t dns_answer_complete(struct dns_renderer *renderer,
+                           const struct dns_query *query,
+                           enum dns_transport transport,
+                           uint32_t now,
+                           uint8_t *response,
+                           size_t len);
+
 /* An answer without records: header and, unless @with_question is false, the question. @query needs
  * only id and flags in the latter case. Not authoritative. */
 size_t dns_answer_refuse(const struct dns_query *query,

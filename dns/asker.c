@@ -19,25 +19,31 @@ static void asker_on_fetched(struct dns_forward_wait *wait, int status, struct s
 static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct slice response);
 static void asker_on_remote(struct dns_remote *remote, struct slice response);
 
-static struct slice asker_forwarded_query(struct dns_asker *asker)
+/* Returns the query for another server, or an empty slice if it is too long. For @settings, see
+ * dns_respond_forwarded(). */
+static struct slice asker_forwarded_query(struct dns_asker *asker, struct buf *settings)
 {
-    const struct dns_request *request = &asker->request;
-    const size_t len =
-        dns_respond_forwarded(asker->responder, request, asker->forwarded, sizeof asker->forwarded);
-    return len > 0 ? slice_of((const char *)asker->forwarded, len)
-                   : slice_of((const char *)request->msg, request->n);
+    struct buf query = BUF_INIT;
+    dns_respond_forwarded(asker->responder, &asker->request, &query, settings);
+    const size_t len = buf_ok(&query) && query.len <= sizeof asker->forwarded ? query.len : 0;
+    if (len > 0) {
+        memcpy(asker->forwarded, query.p, len);
+    }
+    buf_fini(&query);
+    return slice_of((const char *)asker->forwarded, len);
 }
 
 static int asker_forward(struct dns_asker *asker)
 {
     const struct dns_request *request = &asker->request;
-    if (request->n > DNS_UPSTREAM_QUERY_MAX) {
+    const struct slice query = asker_forwarded_query(asker, NULL);
+    if (query.len == 0) {
         return E_TOOBIG;
     }
     const bool translates = asker->responder->zone.options.translate_wan_addrs;
     asker->forward.done = asker_on_forwarded;
     return dns_forwarder_send(asker->responder->forwarder, &asker->forward,
-                              asker_forwarded_query(asker),
+                              query,
                               (request->transport == DNS_UDP ? DNS_FORWARD_ID_UDP : 0U) |
                                   (translates ? DNS_FORWARD_ID_TRANSLATE : 0U));
 }
@@ -68,8 +74,11 @@ static bool asker_send_remote(struct dns_asker *asker)
     const struct dns_options *options = &asker->responder->zone.options;
     const bool is_own = request->tunnel == NULL;
     char room[ACL_SECRET_MAX + 1];
+    struct buf settings = BUF_INIT;
+    const struct slice forwarded = asker_forwarded_query(asker, &settings);
     const struct dns_remote_query query = {
-        .message = {.query = asker_forwarded_query(asker),
+        .message = {.query = forwarded,
+                    .settings = buf_slice(&settings),
                     .translates = is_own ? options->translate_wan_addrs : request->translates,
                     .token = is_own ? dns_forwarder_token(options->acl, room) : request->token},
         .is_udp = request->transport == DNS_UDP,
@@ -80,7 +89,8 @@ static bool asker_send_remote(struct dns_asker *asker)
         .reader = asker->responder->rd,
         .acl = options->acl};
     asker->remote.done = asker_on_remote;
-    const bool is_sent = dns_remote_begin(&asker->remote, &query);
+    const bool is_sent = forwarded.len > 0 && buf_ok(&settings) && dns_remote_begin(&asker->remote, &query);
+    buf_fini(&settings);
     explicit_bzero(room, sizeof room);
     return is_sent;
 }
@@ -122,7 +132,7 @@ static bool asker_has_recursors_for_address(const struct dns_asker *asker)
  * cookies and the case of letters, which resolvers choose at random. Also parses the @query. */
 static uint64_t asker_response_key(struct dns_asker *asker, struct dns_query *query)
 {
-    const struct slice message = asker_forwarded_query(asker);
+    const struct slice message = asker_forwarded_query(asker, NULL);
     char room[ACL_SECRET_MAX + 1];
     *query = (struct dns_query){0};
     (void)dns_query_parse((const uint8_t *)message.p, message.len, query); /* it was valid */
@@ -138,32 +148,40 @@ static uint64_t asker_response_key(struct dns_asker *asker, struct dns_query *qu
     return hash64(key, dns_forwarder_token(asker->responder->zone.options.acl, room));
 }
 
-/* Writes the last response of a server to this query. Returns its length, or 0 if there is none. */
-static size_t asker_repeat_last_response(struct dns_asker *asker, uint8_t *out)
+/* Returns the last response of a server to this query, or an empty slice. */
+static struct slice asker_find_last_response(struct dns_asker *asker, struct dns_query *query)
 {
     struct dns_responder *responder = asker->responder;
     if (asker->up.gap == DNS_GAP_NONE || !responder->zone.options.use_cache ||
         responder->zone.options.acl_down_deny) {
-        return 0;
+        return slice_of(NULL, 0);
     }
-    struct dns_query query;
     const struct slice last = dns_last_responses_find(
-        &responder->last_responses, asker_response_key(asker, &query), clock_mono_ms() / 1000);
-    if (last.len < DNS_HEADER_SIZE + query.name_len) {
-        return 0;
-    }
-    const size_t len =
-        dns_respond_relayed(responder, &asker->request, (const uint8_t *)last.p, last.len, out);
-    memcpy(out + DNS_HEADER_SIZE, query.name, query.name_len); /* in the caller's spelling */
-    return len;
+        &responder->last_responses, asker_response_key(asker, query), clock_mono_ms() / 1000);
+    return last.len < DNS_HEADER_SIZE + query->name_len ? slice_of(NULL, 0) : last;
+}
+
+/* Writes the response from a server's @reply, and returns its length. Returns 0 if a round for its
+ * CNAME has begun. The query is then forwarded again, which needs one more round to be left. */
+static size_t asker_answer_from_server(struct dns_asker *asker, struct slice reply, uint8_t *out)
+{
+    size_t len = 0;
+    const enum dns_outcome outcome =
+        dns_respond_from_server(asker->responder, &asker->request, reply, out, &len);
+    const bool asks = outcome == DNS_RELAYED && asker->rounds + 1 < DNS_ASKER_ROUNDS;
+    return asks && asker_ask(asker) == 0 ? 0 : len;
 }
 
 /* No recursor can be asked, for the reason @rc: write the answer without it. A CNAME then goes
- * without the records that it leads to. Returns 0 if a reverse lookup has begun another round. */
+ * without the records that it leads to. Returns 0 if another round has begun. */
 static size_t asker_give_up(struct dns_asker *asker, int rc, uint8_t *out)
 {
-    size_t len = asker_repeat_last_response(asker, out);
-    if (len > 0) {
+    struct dns_query query;
+    const struct slice last = asker_find_last_response(asker, &query);
+    size_t len = 0;
+    if (last.len > 0) {
+        len = asker_answer_from_server(asker, last, out);
+        memcpy(out + DNS_HEADER_SIZE, query.name, query.name_len); /* in the caller's spelling */
         return len;
     }
     if (asker_has_recursors_for_address(asker)) {
@@ -265,7 +283,7 @@ static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct
                                usable ? response : SLICE_LIT(""), clock_mono_ms() / 1000);
     }
     const size_t len =
-        usable ? dns_respond_relayed(asker->responder, &asker->request, message, response.len, out)
+        usable ? asker_answer_from_server(asker, response, out)
                : asker_give_up(asker, E_CONN, out);
     if (len != 0) {
         asker->done(asker, out, len); /* our last touch */
@@ -278,10 +296,11 @@ static void asker_on_remote(struct dns_remote *remote, struct slice response)
     uint8_t *out = asker->responder->late;
     dns_responder_sync(asker->responder);
     const size_t len = response.len > 0
-                           ? dns_respond_relayed(asker->responder, &asker->request,
-                                                 (const uint8_t *)response.p, response.len, out)
+                           ? asker_answer_from_server(asker, response, out)
                            : asker_give_up(asker, E_CONN, out);
-    asker->done(asker, out, len); /* our last touch */
+    if (len != 0) {
+        asker->done(asker, out, len); /* our last touch */
+    }
 }
 
 size_t dns_asker_begin(struct dns_asker *asker, uint8_t *out)

@@ -15,7 +15,8 @@
 
 /* Each kind of round has its own limit: one fetch for the token, and one for each dependency. */
 enum { DNS_ASKER_ROUNDS = 4, DNS_ASKER_FETCHES = 1 + DNS_DEPS_MAX };
-enum { DNS_ASKER_FORWARDED_MAX = 768 }; /* bytes of a query with the caller's zone */
+/* Bytes of a query with the caller's zone and the agent's settings. */
+enum { DNS_ASKER_FORWARDED_MAX = 768 + DNS_CALLER_SETTINGS_MAX };
 
 struct dns_asker {
     /* For the socket to fill in. */

@@ -230,33 +230,73 @@ static void respond_set_zone(struct dns_responder *responder,
     responder->ask.caller_zone = zone_subnets_name(map, id);
 }
 
-/* A forwarded query has this mark and the caller's zone after its last record. Earlier releases
- * ignore both. */
+/* A forwarded query has these fields after its last record. Each is optional:
+ *
+ *     "conf=" | u32 length | the settings of a client agent | "zone=" | the caller's zone */
+#define SETTINGS_MARK SLICE_LIT("conf=")
 #define ZONE_MARK SLICE_LIT("zone=")
 
-size_t dns_respond_forwarded(struct dns_responder *responder,
-                             const struct dns_request *request,
-                             uint8_t *out,
-                             size_t max)
+struct respond_trailer {
+    struct slice settings; /* empty: those of this server apply */
+    struct slice zone;     /* with its mark */
+};
+
+static struct respond_trailer respond_read_trailer(const struct dns_request *request,
+                                                   const struct dns_query *query)
+{
+    if (request->tunnel == NULL) {
+        return (struct respond_trailer){0};
+    }
+    const struct slice rest =
+        slice_of((const char *)request->msg + query->len, request->n - query->len);
+    if (!slice_starts(rest, SETTINGS_MARK)) {
+        return (struct respond_trailer){request->settings, rest};
+    }
+    struct rd in = rd_of(slice_from(rest, SETTINGS_MARK.len));
+    const struct slice settings = rd_bytes(&in);
+    return (struct respond_trailer){settings, rd_raw(&in, rd_left(&in))};
+}
+
+/* Appends the settings for a query that this agent has received from its client. */
+static void respond_put_own_settings(const struct dns_responder *responder,
+                                     const struct dns_query *query,
+                                     struct buf *out)
+{
+    struct buf settings = BUF_INIT;
+    dns_caller_settings_encode(&settings, &responder->zone, query);
+    buf_add_slice(out, SETTINGS_MARK);
+    buf_put_bytes(out, buf_slice(&settings));
+    out->failed |= !buf_ok(&settings);
+    buf_fini(&settings);
+}
+
+void dns_respond_forwarded(struct dns_responder *responder,
+                           const struct dns_request *request,
+                           struct buf *out,
+                           struct buf *settings)
 {
     struct dns_query query;
-    if (request->tunnel != NULL ||
-        reg_reader_feature_version(responder->rd) < FEATURE_FORWARDED_ZONE ||
-        dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER) {
-        return 0;
+    if (dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER) {
+        out->failed = true; /* cannot be: it was parsed before */
+        return;
     }
-    respond_set_zone(responder, &query, request->from);
-    const struct slice zone = responder->ask.caller_zone;
-    const size_t len = query.len + ZONE_MARK.len + zone.len;
-    if (len > max) {
-        return 0;
+    const uint8_t version = reg_reader_feature_version(responder->rd);
+    const struct respond_trailer received = respond_read_trailer(request, &query);
+    buf_add(out, request->msg, query.len);
+    if (settings != NULL && received.settings.len > 0) {
+        buf_add_slice(settings, received.settings);
+    } else if (settings != NULL && version >= FEATURE_CALLER_SETTINGS) {
+        dns_caller_settings_encode(settings, &responder->zone, &query);
+    } else if (version >= FEATURE_CALLER_SETTINGS) {
+        respond_put_own_settings(responder, &query, out);
     }
-    memcpy(out, request->msg, query.len);
-    memcpy(out + query.len, ZONE_MARK.p, ZONE_MARK.len);
-    if (zone.len > 0) {
-        memcpy(out + len - zone.len, zone.p, zone.len);
+    if (request->tunnel != NULL) {
+        buf_add_slice(out, received.zone);
+    } else if (version >= FEATURE_FORWARDED_ZONE) {
+        respond_set_zone(responder, &query, request->from);
+        buf_add_slice(out, ZONE_MARK);
+        buf_add_slice(out, responder->ask.caller_zone);
     }
-    return len;
 }
 
 /* Make the plan for the question in responder->ask, which is parsed. When there is no time for
@@ -267,7 +307,7 @@ static struct dns_plan *respond_plan_make(struct dns_responder *responder, const
     uint64_t began_ns = clock_mono_ns();
     bool may = dns_planning_may(&responder->planning, began_ns);
     const struct dns_lookup_context context = {
-        .zone = &responder->zone,
+        .zone = responder->renderer.zone,
         .rd = responder->rd,
         .as = as,
         .builder = &responder->builder,
@@ -392,6 +432,8 @@ static struct dns_plan *respond_plan_in_scope(struct dns_responder *responder,
     struct buf *scope = &responder->scope;
     buf_reset(scope);
     respond_encode_scope(scope, ask, as, who, definition);
+    const bool has_settings = responder->renderer.zone != &responder->zone;
+    buf_put_bytes(scope, has_settings ? responder->caller.plan_inputs : slice_of(NULL, 0));
     const size_t shared_size = scope->len;
     buf_put_bytes(scope, slice_str(ask->agent));
     if (!buf_ok(scope)) {
@@ -408,23 +450,40 @@ static struct dns_plan *respond_plan_in_scope(struct dns_responder *responder,
     return plan;
 }
 
+/* Makes the @settings of a forwarded query apply to it. Returns false if they are malformed. */
+static bool respond_use_settings(struct dns_responder *responder, struct slice settings)
+{
+    const struct dns_zone *zone = &responder->caller.zone;
+    if (!dns_caller_settings_decode(&responder->caller, &responder->zone, settings)) {
+        return false;
+    }
+    responder->renderer.zone = zone;
+    responder->needs_leader = respond_store_is_too_stale(&zone->options);
+    if (zone->options.limits_stale) {
+        reg_reader_sync(responder->rd); /* as in dns_responder_sync() */
+    }
+    return true;
+}
+
 /* As respond_plan_find(), for a query from a client agent or another datacenter. */
 static bool respond_plan_for_agent(struct dns_responder *responder,
                                    const struct dns_query *query,
                                    const struct dns_request *request,
                                    struct dns_plan **plan)
 {
-    dns_ask_parse(&responder->ask, &responder->zone);
+    const struct respond_trailer trailer = respond_read_trailer(request, query);
+    if (trailer.settings.len > 0 && !respond_use_settings(responder, trailer.settings)) {
+        return false;
+    }
+    dns_ask_parse(&responder->ask, responder->renderer.zone);
     if (responder->ask.kind == DNS_ASK_FOREIGN) {
         return false;
     }
     char zone[DNS_NAME_MAX];
     struct acl_who *who;
     responder->ask.agent = request->tunnel->node;
-    const struct slice rest =
-        slice_of((const char *)request->msg + query->len, request->n - query->len);
-    if (slice_starts(rest, ZONE_MARK)) {
-        responder->ask.caller_zone = slice_from(rest, ZONE_MARK.len);
+    if (slice_starts(trailer.zone, ZONE_MARK)) {
+        responder->ask.caller_zone = slice_from(trailer.zone, ZONE_MARK.len);
     } else {
         respond_set_agent_zone(responder, zone);
     }
@@ -523,6 +582,8 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
     dns_ask_init(&responder->ask, query->name, query->name_len, query->type);
     responder->ask.plain = !query->dnssec;
     responder->deps.gap = DNS_GAP_NONE;
+    responder->renderer.zone = &responder->zone;
+    responder->needs_leader = responder->too_stale;
     const bool ours = request->tunnel == NULL
                           ? respond_plan_find(responder, query, request->from, &plan)
                           : respond_plan_for_agent(responder, query, request, &plan);
@@ -538,12 +599,12 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
     } else if (plan == NULL || !respond_store_is_filled(responder) ||
                respond_is_denied_while_down(responder)) {
         *len = dns_answer_refuse(query, DNS_RCODE_SERVFAIL, true, out);
-    } else if (responder->too_stale && round == ROUND_FIRST) {
+    } else if (responder->needs_leader && round == ROUND_FIRST) {
         responder->upstream = (struct dns_upstream){.leader = true};
         return DNS_RELAYED;
     } else if (may_relay && plan->fails_over &&
                reg_federation_is_used(responder->zone.options.federation)) {
-        dns_ask_parse(&responder->ask, &responder->zone); /* the plan may come from the cache */
+        dns_ask_parse(&responder->ask, responder->renderer.zone); /* the plan may come from the cache */
         return respond_ask_remote(responder, DNS_REMOTE_FAILOVER);
     } else {
         *len = dns_answer_render(&responder->renderer, query, request->transport, plan,
@@ -648,6 +709,24 @@ size_t dns_respond_relayed(struct dns_responder *responder,
         dns_answer_relay(&responder->zone, &query, request->transport, reply, n_reply, out);
     respond_log_answer(request, &query, out);
     return len;
+}
+
+enum dns_outcome dns_respond_from_server(struct dns_responder *responder,
+                                         const struct dns_request *request,
+                                         struct slice reply,
+                                         uint8_t *out,
+                                         size_t *len)
+{
+    struct dns_query query;
+    *len = dns_respond_relayed(responder, request, (const uint8_t *)reply.p, reply.len, out);
+    if (dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER ||
+        respond_read_trailer(request, &query).settings.len > 0) {
+        return DNS_ANSWERED; /* the agent that has sent its settings completes the response */
+    }
+    responder->renderer.zone = &responder->zone;
+    *len = dns_answer_complete(&responder->renderer, &query, request->transport, request->now, out,
+                               *len);
+    return responder->renderer.wanted_len != 0 ? respond_relay_host(responder) : DNS_ANSWERED;
 }
 
 void dns_respond_heard(struct dns_responder *responder,

@@ -11,6 +11,7 @@
 #include "base/owner.h"
 #include "dns/answer.h"
 #include "dns/cache.h"
+#include "dns/forward/caller_settings.h"
 #include "dns/forward/last_responses.h"
 #include "dns/rights.h"
 #include "dns/shed.h"
@@ -51,11 +52,13 @@ struct dns_responder {
     /* Private. */
     struct reg_reader *rd;
     bool too_stale; /* as of dns_responder_sync() */
+    bool needs_leader; /* the same by the settings of the current query */
     struct dns_cache *cache;
     struct dns_rights rights;
     struct dns_hosts *hosts;
     struct dns_plan_builder builder;
-    struct dns_renderer renderer;
+    struct dns_renderer renderer; /* its zone is that of the current query */
+    struct dns_caller_settings caller;
     struct dns_ask ask;
     struct buf scope; /* the memory of ask.scope, followed by the name of the agent */
     struct dns_deps deps;
@@ -99,6 +102,7 @@ struct dns_request {
     /* With a tunnel. The slices live as long as the message: */
     struct slice token;      /* empty: anonymous */
     struct slice definition; /* see struct wan_query */
+    struct slice settings; /* likewise; those of a client agent follow its query */
     bool translates;         /* the first agent has translate_wan_addrs */
 };
 
@@ -122,12 +126,21 @@ size_t dns_respond_upstream(const struct dns_responder *responder,
                             uint8_t *out,
                             size_t max);
 
-/* Writes the query for another server, with the caller's zone, into @out of @max bytes. Returns its
- * length, or 0 if the message of @request is to be forwarded unchanged. */
-size_t dns_respond_forwarded(struct dns_responder *responder,
-                             const struct dns_request *request,
-                             uint8_t *out,
-                             size_t max);
+/* Appends the query for another server, with the caller's zone, to @out. The settings that apply to
+ * it go to @settings for another datacenter. If that is NULL, they are in @out too. */
+void dns_respond_forwarded(struct dns_responder *responder,
+                           const struct dns_request *request,
+                           struct buf *out,
+                           struct buf *settings);
+
+/* Writes the response for the client from the @reply of another server, as dns_respond_relayed()
+ * does. If the reply ends in a CNAME outside the domain, it adds the records that this agent's
+ * recursors have for it. Returns DNS_RELAYED if they must be queried; @out is valid even then. */
+enum dns_outcome dns_respond_from_server(struct dns_responder *responder,
+                                         const struct dns_request *request,
+                                         struct slice reply,
+                                         uint8_t *out,
+                                         size_t *len);
 
 /* The query itself went to a recursor, which answered @reply of @n_reply bytes; 0: none did. Writes
  * the answer for the client into @out and returns its length. */

@@ -189,7 +189,7 @@ static size_t connection_relay_frame(struct connection *c,
     const size_t n = request->n;
     struct dns_tcp *tcp = c->owner;
     const size_t size =
-        sizeof(struct tcp_waiting) + n + request->token.len + request->definition.len;
+        sizeof(struct tcp_waiting) + n + request->token.len + request->definition.len + request->settings.len;
     struct tcp_waiting *waiting =
         c->n_waiting == connection_waiting_max(c) ? NULL : calloc(1, size);
     if (waiting == NULL) {
@@ -206,6 +206,7 @@ static size_t connection_relay_frame(struct connection *c,
     char *kept = (char *)waiting->query + n;
     waiting->asker.request.token = connection_keep(&kept, request->token);
     waiting->asker.request.definition = connection_keep(&kept, request->definition);
+    waiting->asker.request.settings = connection_keep(&kept, request->settings);
     list_push(&c->waiting, &waiting->link);
     c->n_waiting++;
     size_t len = dns_asker_begin(&waiting->asker, out);
@@ -247,6 +248,7 @@ static bool connection_read_sender(const struct connection *c, struct dns_reques
     request->n = message.query.len;
     request->token = message.token;
     request->definition = message.definition;
+    request->settings = message.settings;
     request->translates = message.translates;
     return true;
 }

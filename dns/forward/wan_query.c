@@ -10,6 +10,10 @@ void wan_query_encode(struct buf *out, const struct wan_query *message)
     buf_put_u8(out, message->translates);
     buf_put_bytes(out, message->token);
     buf_put_bytes(out, message->definition);
+    const size_t size = out->len + sizeof(uint32_t) + message->settings.len + sizeof(uint16_t);
+    if (message->settings.len > 0 && size <= WAN_QUERY_MAX) {
+        buf_put_bytes(out, message->settings);
+    }
     buf_put_u16(out, (uint16_t)(out->len - query_end));
     out->failed = out->failed || out->len > WAN_QUERY_MAX;
 }
@@ -30,5 +34,6 @@ bool wan_query_decode(struct slice bytes, struct wan_query *out)
     out->translates = rd_u8(&in) != 0;
     out->token = rd_bytes(&in);
     out->definition = rd_bytes(&in);
+    out->settings = rd_left(&in) > 0 ? rd_bytes(&in) : slice_of(NULL, 0);
     return rd_ok(&in) && out->token.len <= ACL_SECRET_MAX;
 }

@@ -1,7 +1,8 @@
 /* The message in which a server sends a DNS query to another datacenter:
  *
- *     the query | u8 translates | token | definition | u16 length of these three fields
+ *     the query | u8 translates | token | definition | settings | u16 length of these fields
  *
+ * The settings are optional, and earlier releases ignore them.
  * The response is a plain DNS message. Both functions are pure. */
 #ifndef DNS_FORWARD_WAN_QUERY_H_
 #define DNS_FORWARD_WAN_QUERY_H_
@@ -15,9 +16,10 @@ struct wan_query {
     bool translates;         /* the response has the WAN addresses */
     struct slice token;      /* empty: anonymous */
     struct slice definition; /* a prepared query to run in place of the name; may be empty */
+    struct slice settings;   /* see caller_settings.h; may be empty */
 };
 
-/* @out fails if the message would be too long. */
+/* @out fails if the message would be too long without the settings. */
 void wan_query_encode(struct buf *out, const struct wan_query *message);
 /* Returns false if @bytes is malformed. The slices of @out point into it. */
 bool wan_query_decode(struct slice bytes, struct wan_query *out);

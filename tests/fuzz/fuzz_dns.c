@@ -110,7 +110,9 @@ static void answer_check(struct world *w,
                          size_t n_reply)
 {
     static uint32_t now = 1;
+    static struct dns_caller_settings settings;
     size_t n = 0;
+    (void)dns_caller_settings_decode(&settings, &r->zone, slice_of((const char *)data, size));
     const struct dns_request request = {
         .msg = data, .n = size, .transport = transport, .now = ++now};
     enum dns_outcome outcome = dns_respond(r, &request, w->out, &n);
@@ -121,6 +123,10 @@ static void answer_check(struct world *w,
         if (!up.host) {
             n = dns_respond_relayed(r, &request, reply, n_reply, w->out);
             assert(n <= size_max(data, size, transport));
+            if (n_reply >= DNS_HEADER_SIZE) { /* the reply may also come from a server */
+                (void)dns_respond_from_server(r, &request, slice_of((const char *)reply, n_reply), w->out, &n);
+                assert(n <= size_max(data, size, transport));
+            }
             return; /* a recursor's answer goes through as it is */
         }
         dns_respond_heard(r, &up, reply, n_reply, now);

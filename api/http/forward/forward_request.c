@@ -5,10 +5,13 @@
 #include <inttypes.h>
 
 #include "api/http/forward/forward_response.h"
+#include "api/http/read/read_options.h"
 #include "api/http/request/tunnel_origin.h"
 #include "api/http/target.h"
 #include "base/encoding.h"
 #include "registry/acl/acl_replica.h"
+
+#define FORWARD_DEFAULT_WAIT_NS INT64_C(300000000000) /* the default of default_query_time */
 
 /* How a request differs from that of its caller. */
 struct forward_changes {
@@ -18,6 +21,7 @@ struct forward_changes {
     bool uncompressed;
     bool drops_token;
     bool translates;
+    bool sets_consistency;
 };
 
 static void forward_request_add_line(const struct request *r,
@@ -47,6 +51,13 @@ static void forward_request_add_line(const struct request *r,
     if (changes->translates) {
         buf_printf(out, "%c" TRANSLATE_PARAM "=%s", out->len > path_end ? '&' : '?',
                    r->pub.server->datacenter);
+    }
+    /* ?leader selects the default consistency, whatever the server's discovery_max_stale is. */
+    const int64_t max_stale_ns = r->pub.server->discovery_max_stale_ns;
+    if (changes->sets_consistency && max_stale_ns > 0) {
+        buf_printf(out, "%cmax_stale=%" PRId64 "ns", out->len > path_end ? '&' : '?', max_stale_ns);
+    } else if (changes->sets_consistency) {
+        buf_printf(out, "%cleader", out->len > path_end ? '&' : '?');
     }
     buf_add_str(out, " HTTP/1.1\r\nHost: localhost\r\n");
 }
@@ -159,6 +170,21 @@ static void forward_request_add_origin(struct request *r, struct buf *out)
     forward_request_add_zone(r, out);
 }
 
+/* Returns @wait_ms, or the wait that this agent's default_query_time and max_query_time demand. An
+ * agent with the built-in default leaves the choice to the server. */
+static uint64_t forward_request_limit_wait(const struct request *r, uint64_t wait_ms)
+{
+    const struct api_server *own = r->pub.server;
+    const bool uses_default = wait_ms == 0 && r->read.wait_ns <= 0;
+    const int64_t wanted_ns = wait_ms > 0    ? (int64_t)wait_ms * 1000000
+                              : uses_default ? own->wait_default_ns
+                                             : r->read.wait_ns;
+    const int64_t limited_ns = MIN(wanted_ns, own->wait_max_ns);
+    const bool differs =
+        limited_ns < wanted_ns || (uses_default && wanted_ns != FORWARD_DEFAULT_WAIT_NS);
+    return r->read.index > 0 && differs ? (uint64_t)MAX(limited_ns / 1000000, 1) : wait_ms;
+}
+
 bool forward_request_head(struct request *r,
                           const struct forward_external *external,
                           uint64_t wait_ms,
@@ -166,16 +192,19 @@ bool forward_request_head(struct request *r,
 {
     /* A chunked body stays chunked, because some endpoints ignore a body without a length. */
     const bool chunked = r->body_announced == 0 && (r->spooling || r->body.len > 0);
+    /* As in Consul, the settings of the agent that the caller has contacted apply to a read. */
+    const bool is_own_read =
+        !r->loop->opts.tunnels && r->pub.method == API_GET && r->pub.endpoint != NULL;
+    const bool has_consistency = is_own_read && (r->pub.endpoint->flags & API_CONSISTENCY) != 0;
     const struct forward_changes changes = {
         .path = r->raw_path,
         .param = external != NULL ? external->param : slice_of(NULL, 0),
-        .wait_ms = wait_ms,
+        .wait_ms = is_own_read ? forward_request_limit_wait(r, wait_ms) : wait_ms,
         .uncompressed = external != NULL && external->collects,
         .drops_token = forward_request_has_local_token(r),
-        /* As in Consul, the agent that the caller has contacted decides. */
-        .translates = r->pub.server->translate_wan_addrs && !r->loop->opts.tunnels &&
-                      r->pub.method == API_GET && r->pub.endpoint != NULL &&
-                      (r->pub.endpoint->flags & API_CONSISTENCY) != 0};
+        .translates = has_consistency && r->pub.server->translate_wan_addrs,
+        .sets_consistency = has_consistency && read_options_is_default_discovery(r) &&
+                            !api_flag(&r->pub, "max_stale")};
     forward_request_add_line(r, &changes, out);
     forward_request_copy_headers(r, &changes, out);
     forward_request_add_origin(r, out);

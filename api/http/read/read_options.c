@@ -32,19 +32,22 @@ static bool cache_control_good(struct slice raw)
     return true;
 }
 
+bool read_options_is_default_discovery(const struct request *r)
+{
+    const struct slice pattern = slice_str(r->pub.endpoint->pattern);
+    return (slice_starts(pattern, SLICE_LIT("/v1/catalog")) ||
+            slice_starts(pattern, SLICE_LIT("/v1/health"))) &&
+           !api_flag(&r->pub, "stale") && !api_flag(&r->pub, "consistent") &&
+           !api_flag(&r->pub, "leader") && !api_flag(&r->pub, "cached");
+}
+
 /* discovery_max_stale makes reads of catalog and health that ask for no level stale ones. */
 static void default_level(const struct request *r, struct read_options *o)
 {
-    static const char *const prefixes[] = {"/v1/catalog", "/v1/health"};
-    int64_t max_ns = r->loop->server->discovery_max_stale_ns;
-    if (max_ns <= 0 || o->stale || o->consistent || o->leader || api_flag(&r->pub, "cached")) {
-        return;
-    }
-    for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
-        if (strncmp(r->pub.endpoint->pattern, prefixes[i], strlen(prefixes[i])) == 0) {
-            o->stale = true;
-            o->max_stale_ns = max_ns;
-        }
+    const int64_t max_ns = r->loop->server->discovery_max_stale_ns;
+    if (max_ns > 0 && !o->stale && read_options_is_default_discovery(r)) {
+        o->stale = true;
+        o->max_stale_ns = max_ns;
     }
 }
 

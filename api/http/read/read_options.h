@@ -11,4 +11,8 @@ const char *read_options_level(struct request *r, struct read_options *o);
 /* Only how long to wait, and for what. Returns the same. */
 const char *read_options_wait(struct request *r, struct read_options *o);
 
+/* Returns true if @r reads the catalog or health, and has no flag for its consistency. Unless it
+ * has ?max_stale, discovery_max_stale then decides. */
+bool read_options_is_default_discovery(const struct request *r);
+
 #endif
