@@ -17,6 +17,11 @@ uint64_t reg_mark_entry(bool is_service, struct slice id)
     return hash64_mix(hash64(hash64_mix(HASH64_INIT + is_service), id));
 }
 
+uint64_t reg_mark_conditional(uint64_t entry)
+{
+    return hash64_mix(~entry);
+}
+
 void reg_marks_read(struct reg_reader *rd, struct slice node_id, struct buf *out)
 {
     struct key room;
@@ -51,7 +56,10 @@ static bool marks_entry_has_agent(struct reg *r, const struct reg_deregister *en
            reg_origin_is_agent(check.origin);
 }
 
-void agent_marks_add(struct reg *r, const struct reg_deregister *entry, enum reg_mark_action action)
+static void marks_put(struct reg *r,
+                      const struct reg_deregister *entry,
+                      enum reg_mark_action action,
+                      bool is_conditional)
 {
     struct reg_node node;
     if (r->feature_version < FEATURE_AGENT_REMOVALS || !marks_entry_has_agent(r, entry) ||
@@ -61,14 +69,27 @@ void agent_marks_add(struct reg *r, const struct reg_deregister *entry, enum reg
     const bool is_service = entry->service_id.len > 0;
     struct key key;
     struct buf mark = BUF_INIT;
-    buf_put_u64(&mark,
-                reg_mark_entry(is_service, is_service ? entry->service_id : entry->check_id));
+    const uint64_t hash =
+        reg_mark_entry(is_service, is_service ? entry->service_id : entry->check_id);
+    buf_put_u64(&mark, hash);
     (void)expiring_key(&key, &marks_set, node.id, buf_slice(&mark));
+    buf_reset(&mark);
+    buf_put_u64(&mark, is_conditional ? reg_mark_conditional(hash) : hash);
     buf_put_u64(&mark, r->state.index);
     buf_put_u8(&mark, (uint8_t)action);
     stored_must(buf_ok(&mark) ? 0 : E_NOMEM, "mark");
     expiring_put(r, &marks_set, key_slice(&key), buf_slice(&mark));
     buf_fini(&mark);
+}
+
+void agent_marks_add(struct reg *r, const struct reg_deregister *entry, enum reg_mark_action action)
+{
+    marks_put(r, entry, action, false);
+}
+
+void agent_marks_add_conditional(struct reg *r, const struct reg_deregister *entry)
+{
+    marks_put(r, entry, REG_MARK_DEREGISTERED, r->feature_version >= FEATURE_CONDITIONAL_REMOVALS);
 }
 
 void agent_marks_expire(struct reg *r)

@@ -4,12 +4,18 @@
  * unexpected record is no evidence of an undo either. From FEATURE_AGENT_REMOVALS on, both actions
  * therefore leave a mark. Each entry has at most one, and an agent's own commands leave none.
  *
+ * From FEATURE_CONDITIONAL_REMOVALS on, the catalog API leaves a *conditional* mark. It applies
+ * only if the agent was connected at its index. Earlier releases do not find it, because it has
+ * another hash. They delete the entry if they see its removal, which has almost the same result.
+ *
  * Marks belong to a node ID, and outlive the node. They identify an entry by a hash, because other
  * agents that subscribe to the node receive them too. */
 #ifndef REGISTRY_CATALOG_AGENT_MARKS_H_
 #define REGISTRY_CATALOG_AGENT_MARKS_H_
 
 #include "registry/core/reader.h"
+
+enum { FEATURE_CONDITIONAL_REMOVALS = 14 }; /* an unreachable agent undoes catalog deletions */
 
 /* For how long an agent keeps the definition of a deregistered entry for an undo. */
 enum { REG_AGENT_UNDO_MS = 24 * 3600 * 1000 };
@@ -23,6 +29,8 @@ struct reg_mark {
 };
 
 uint64_t reg_mark_entry(bool is_service, struct slice id);
+/* Returns reg_mark.entry for the conditional mark of @entry. */
+uint64_t reg_mark_conditional(uint64_t entry);
 /* Appends the encoded marks of a node to @out. Call it in a read transaction. */
 void reg_marks_read(struct reg_reader *rd, struct slice node_id, struct buf *out);
 /* Decodes the next mark. Returns false at the end, or if the input is invalid. */
@@ -34,6 +42,8 @@ bool reg_marks_next(struct rd *in, struct reg_mark *out);
 void agent_marks_add(struct reg *r,
                      const struct reg_deregister *entry,
                      enum reg_mark_action action);
+/* Likewise for a deletion through the catalog API. */
+void agent_marks_add_conditional(struct reg *r, const struct reg_deregister *entry);
 /* Deletes some expired marks. Call it once for each log entry. */
 void agent_marks_expire(struct reg *r);
 

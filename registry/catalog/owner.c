@@ -251,12 +251,16 @@ static void delete_parts(struct reg *r, struct slice node)
     resume_cursor_put(r, RESUME_CHECKS, node, slice_of(NULL, 0));
 }
 
-void owner_delete(struct reg *r, const struct reg_deregister *c, bool parts, struct reg_result *out)
+void owner_delete(struct reg *r, const struct reg_deregister *c, bool parts, bool is_final, struct reg_result *out)
 {
     struct reg_service s;
     struct reg_check k;
     if (!owner_keeps_node(r, c->node)) {
-        agent_marks_add(r, c, REG_MARK_DEREGISTERED);
+        if (is_final) {
+            agent_marks_add(r, c, REG_MARK_DEREGISTERED);
+        } else {
+            agent_marks_add_conditional(r, c);
+        }
         apply_deregister(r, c, out);
     } else if (c->service_id.len == 0 && c->check_id.len == 0 && parts) {
         delete_parts(r, c->node);

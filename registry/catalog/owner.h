@@ -29,10 +29,12 @@ bool owner_keeps_replaced(const struct reg *r, const struct reg_check *c);
 
 /* The catalog deletes: what nobody looks after. The node of a server stays with all that has an
  * owner. The result is ok if there was such an entry. With @parts a command deletes only some
- * entries of a server's node, and changes something while there are more. */
+ * entries of a server's node, and changes something while there are more. With @is_final, a client
+ * agent deletes the entry even if it is unreachable now. */
 void owner_delete(struct reg *r,
                   const struct reg_deregister *c,
                   bool parts,
+                  bool is_final,
                   struct reg_result *out);
 
 /* A restore is a write by somebody else, too: what has an owner now is packed before it, and

@@ -166,6 +166,13 @@ static void txn_note_undo(struct reg *r, const struct reg_txn_op *op)
     }
 }
 
+/* Only the console's endpoints and the leader name the owner of the record that they delete. */
+static bool txn_deletion_is_final(const struct reg_txn_op *op)
+{
+    return op->kind != REG_TXN_NODE &&
+           reg_origin_is_agent(op->kind == REG_TXN_SERVICE ? op->service.origin : op->check.origin);
+}
+
 static void drop(struct reg *r, const struct reg_txn_op *op)
 {
     struct reg_result unused = {.ok = true};
@@ -179,7 +186,7 @@ static void drop(struct reg *r, const struct reg_txn_op *op)
     }
     /* Without an id it would mean the node. */
     if (op->kind == REG_TXN_NODE || c.service_id.len > 0 || c.check_id.len > 0) {
-        owner_delete(r, &c, op->free_ids && r->feature_version >= FEATURE_PARTIAL_DELETE, &unused);
+        owner_delete(r, &c, op->free_ids && r->feature_version >= FEATURE_PARTIAL_DELETE, txn_deletion_is_final(op), &unused);
     }
 }
 
