@@ -338,6 +338,7 @@ struct hc_options daemon_hc_options(const struct daemon *d)
         .scripts_remote = c->enable_script_checks,
         .external = c->server && c->external_probe,
         .cache = c->server ? NULL : daemon_client_port(d)->cache,
+        .ttls = c->server ? NULL : cluster_client_ttl_port(d->client),
         .tls = d->identities.checks,
     };
 }

@@ -21,6 +21,7 @@
 struct hc;
 struct reg_cache_port;
 struct reg_remote_prober;
+struct reg_ttl_port;
 
 struct hc_options {
     struct reg *store;
@@ -40,6 +41,7 @@ struct hc_options {
                                  * NULL: nothing, and the system's authorities */
     struct reg_remote_prober *peers; /* reaches the other servers; NULL: nothing is confirmed */
     struct reg_cache_port *cache;    /* of a client agent; NULL on a server */
+    struct reg_ttl_port *ttls;       /* likewise */
     uint64_t seed;              /* spreads the first runs; 0 = from the kernel */
 };
 

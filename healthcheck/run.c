@@ -18,6 +18,7 @@
 #include "base/log/metrics.h"
 #include "healthcheck/probes/result.h"
 #include "registry/cache/rebooted_check.h"
+#include "registry/cache/ttl_port.h"
 #include "registry/catalog/imported_check.h"
 #include "registry/catalog/restored_check.h"
 
@@ -307,6 +308,12 @@ static void on_expired(struct hc_timer *timer, uint64_t now_ns)
     hc_proposals_next(check->hc);
 }
 
+/* Returns the port that saves the TTL of @check, or NULL. */
+static struct reg_ttl_port *run_ttl_port(const struct hc_check *check)
+{
+    return check->service_id.len == 0 ? check->hc->options.ttls : NULL;
+}
+
 int hc_ttl_set(struct hc_check *check, enum reg_status status, struct slice output)
 {
     struct buf *text = &check->hc->text;
@@ -319,6 +326,10 @@ int hc_ttl_set(struct hc_check *check, enum reg_status status, struct slice outp
         check->stalled_ns = hc_stalled_ns(check->hc);
         hc_schedule_set(&check->hc->loop.schedule, &check->timer, check->ttl.due_ns);
         hc_publish(check, status, buf_slice(text));
+        struct reg_ttl_port *port = run_ttl_port(check);
+        if (port != NULL) {
+            port->renew(port, check->id, check->ttl.ttl_ns / 1000000);
+        }
     }
     return rc;
 }
@@ -331,6 +342,13 @@ static void check_start_ttl(struct hc_check *check)
     assert(rc == 0); /* we encoded it */
     (void)rc;
     hc_ttl_init(&check->ttl, view.probe.ttl_ns, hc_loop_now());
+    struct reg_ttl_port *port = run_ttl_port(check);
+    if (port != NULL) {
+        const uint64_t saved_ns = port->take_remaining_ms(port, check->id) * 1000000;
+        const uint64_t left_ns = saved_ns > 0 ? saved_ns : check->ttl.ttl_ns;
+        check->ttl.due_ns = hc_loop_now() + left_ns;
+        port->renew(port, check->id, left_ns / 1000000);
+    }
     check->lost_mark = schedule->lost_ns;
     check->stalled_ns = hc_stalled_ns(check->hc);
     hc_timer_init(&check->timer, on_expired);

@@ -120,8 +120,10 @@ static int sync_write(const struct sync *s, const struct definition *d)
         err_prefix(s->e, "%s", d->origin);
         return rc;
     }
-    log_info("agent", service ? "Synced service: service=%.*s" : "Synced check: check=%.*s",
-             (int)id.len, id.p);
+    if (!s->client_agent) { /* a client agent logs it when the servers have accepted it */
+        log_info("agent", service ? "Synced service: service=%.*s" : "Synced check: check=%.*s",
+                 (int)id.len, id.p);
+    }
     return 0;
 }
 

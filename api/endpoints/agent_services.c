@@ -158,7 +158,8 @@ void agent_service_register(struct api_req *r)
         !authorize_change(r, identity_authorize_ids(r, &c, &replaced))) {
         return;
     }
-    api_log_as(r, "Synced service", "service", c.service.id);
+    /* The servers may still reject the registration of a client agent. */
+    api_log_as(r, r->server->client != NULL ? "Saved service" : "Synced service", "service", c.service.id);
     if (r->user == NULL) { /* else it was told */
         handler_tell_route_errors(r, &c.service);
         handler_advise_on(&a, &c);

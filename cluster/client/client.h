@@ -70,6 +70,7 @@ enum client_address {
 void cluster_client_set_address_state(struct cluster_client *client, enum client_address state);
 struct reg_client *cluster_client_port(struct cluster_client *client);
 struct reg_proposer *cluster_client_proposer(struct cluster_client *client);
+struct reg_ttl_port *cluster_client_ttl_port(struct cluster_client *client);
 struct reg_read_barrier *cluster_client_read_barrier(struct cluster_client *client);
 struct reg_cluster *cluster_client_cluster(struct cluster_client *client);
 struct client_info cluster_client_info(struct cluster_client *client);

@@ -448,6 +448,11 @@ struct reg_proposer *cluster_client_proposer(struct cluster_client *client)
     return local_sync_proposer(client->local);
 }
 
+struct reg_ttl_port *cluster_client_ttl_port(struct cluster_client *client)
+{
+    return local_sync_ttl_port(client->local);
+}
+
 struct reg_read_barrier *cluster_client_read_barrier(struct cluster_client *client)
 {
     return &client->barrier.port;

@@ -2,6 +2,8 @@
  * entries that it changes. All entries are queued on a new connection and in a new epoch. */
 #include "cluster/client/local_parts.h"
 
+#include "registry/query/members.h"
+
 enum { ENTRIES_MAX = 250000 }; /* further records of the catalog without an entry are ignored */
 
 bool local_catalog_is_usable(const struct local_node *node)
@@ -182,6 +184,19 @@ static void catalog_clear(struct local_node *node)
     node->has_node = false;
 }
 
+/* Returns true if the cluster regards the node as failed. The connection can outlast that, for
+ * example if its server has lost the leader. */
+static bool catalog_shows_failure(const struct local_node *node)
+{
+    const struct local_entry *health =
+        local_table_find(&node->table, LOCAL_CHECK, SLICE_LIT(REG_SERF_HEALTH));
+    const struct local_entry *sync =
+        local_table_find(&node->table, LOCAL_CHECK, SLICE_LIT(REG_AGENT_SYNC));
+    return (sync != NULL && sync->remote.len > 0) ||
+           (health != NULL && health->remote.len > 0 &&
+            reg_status_of(local_check_of(health->remote).status) != REG_PASSING);
+}
+
 void local_node_on_update(struct local_node *node, const struct reg_update *update)
 {
     const bool complete = update->status == REG_UPDATE_COMPLETE;
@@ -198,6 +213,9 @@ void local_node_on_update(struct local_node *node, const struct reg_update *upda
     struct reg_update_item item;
     for (struct rd items = rd_of(update->items); reg_update_next(&items, &item);) {
         catalog_apply_item(node, &item);
+    }
+    if (!node->has_view || catalog_shows_failure(node)) {
+        node->view.reachable_index = update->store_index;
     }
     node->has_view = true;
     node->view.index = update->store_index;
@@ -231,6 +249,7 @@ static void catalog_end_late_period(struct local_node *node)
         }
     }
     node->has_late = false;
+    node->view.expects_unsaved = false;
 }
 
 /* Returns true if the effect of a late command may have arrived and has not been compared yet. */

@@ -14,13 +14,33 @@ bool local_epoch_same(const struct local_epoch *a, const struct local_epoch *b)
            a->node_index == b->node_index && a->restored_index == b->restored_index;
 }
 
+static uint64_t diff_find_mark(const struct hash_map *marks, uint64_t hash)
+{
+    const uint64_t *index = hash_map_find(marks, hash);
+    return index != NULL ? *index : 0;
+}
+
+static uint64_t diff_entry_hash(const struct local_entry *entry)
+{
+    return reg_mark_entry(entry->key.kind == LOCAL_SERVICE, entry->key.id);
+}
+
+static uint64_t diff_conditional_mark(const struct local_entry *entry,
+                                      const struct local_view *view)
+{
+    return diff_find_mark(&view->marks[REG_MARK_DEREGISTERED],
+                          reg_mark_conditional(diff_entry_hash(entry)));
+}
+
 uint64_t local_diff_mark(const struct local_entry *entry,
                          const struct local_view *view,
                          enum reg_mark_action action)
 {
-    const uint64_t *index = hash_map_find(
-        &view->marks[action], reg_mark_entry(entry->key.kind == LOCAL_SERVICE, entry->key.id));
-    return index != NULL ? *index : 0;
+    const uint64_t conditional =
+        action == REG_MARK_DEREGISTERED ? diff_conditional_mark(entry, view) : 0;
+    return conditional > view->reachable_index
+               ? conditional
+               : diff_find_mark(&view->marks[action], diff_entry_hash(entry));
 }
 
 bool local_diff_is_marked(const struct local_entry *entry,
@@ -46,8 +66,9 @@ static enum local_action diff_missing_entry(const struct local_entry *entry,
     /* After a crash the agent can reach a server that has not applied the registration yet. */
     const bool node_lost =
         !local_epoch_same(&entry->synced_epoch, &view->epoch) || view->index < entry->synced_index;
-    const bool observed =
-        entry->seen_removed && synced && !node_lost && !diff_expects_late_definition(entry);
+    const bool observed = entry->seen_removed && synced && !view->expects_unsaved && !node_lost &&
+                          !diff_expects_late_definition(entry) &&
+                          diff_conditional_mark(entry, view) <= entry->synced_index;
     return observed || local_diff_is_marked(entry, view, REG_MARK_DEREGISTERED) ? LOCAL_FORGET
                                                                                 : LOCAL_REGISTER;
 }

@@ -12,7 +12,8 @@
  *     present   another status                                       adopt the status
  *
  * The evidence is a mark (registry/catalog/agent_marks.h). Older servers have no marks, so a
- * removal that the agent has seen on its current connection is evidence too. */
+ * removal that the agent has seen on its current connection is evidence too. A conditional mark
+ * is evidence only if the agent was reachable at its index. */
 #ifndef CLUSTER_CLIENT_LOCAL_DIFF_H_
 #define CLUSTER_CLIENT_LOCAL_DIFF_H_
 
@@ -35,6 +36,10 @@ enum local_action {
 struct local_view {
     struct local_epoch epoch;
     uint64_t index;
+    /* The agent has been connected, and its node alive, for all changes after this index. */
+    uint64_t reachable_index;
+    /* The last process may have sent a deregistration that it could not save. */
+    bool expects_unsaved;
     struct hash_map marks[REG_MARK_ACTIONS]; /* the index of each, by reg_mark.entry */
 };
 

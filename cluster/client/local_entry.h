@@ -51,6 +51,9 @@ struct local_entry {
     uint64_t synced_index;
     struct local_epoch synced_epoch;
     struct local_bytes retained; /* the last deregistered record and its token, for an undo */
+    /* The end of the TTL of a node check, or 0. The file has wall times, and so has a loaded entry
+     * until local_ttl_resume(). Afterwards it is a time of local_node_step(). */
+    int64_t ttl_deadline_ms;
 
     struct local_bytes remote;    /* the encoded record of the catalog; empty: absent */
     uint64_t remote_create_index; /* these three fields are not part of @remote */
@@ -70,6 +73,8 @@ struct local_entry {
     bool in_call;               /* a command for this entry is in flight */
     bool unsynced;              /* the gauge counts it */
     bool logged;                /* a rejection has been logged */
+    bool in_write;              /* `unsaved` links it to the write in progress */
+    bool in_file;               /* the local state may have a row for it */
     size_t size;                /* bytes that count for the limit of the local state */
 
     struct local_entry *service; /* of a local check; NULL for a check of the node */

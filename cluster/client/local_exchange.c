@@ -64,6 +64,10 @@ static void exchange_on_success(struct local_node *node, const struct local_sent
 {
     struct local_entry *entry = sent->entry;
     const bool is_status = sent->action == LOCAL_SEND_STATUS;
+    if (sent->action == LOCAL_REGISTER && !sent->follows) {
+        log_info("agent", "Synced %s: %s=%.*s", local_entry_noun(entry), local_entry_noun(entry),
+                 SLICE_ARGS(entry->key.id));
+    }
     local_requests_release(entry, sent->sequence, is_status);
     if (sent->sequence != (is_status ? entry->status_sequence : entry->sequence)) {
         return; /* the entry has changed again */
@@ -459,7 +463,7 @@ static void exchange_forget(struct local_node *node, struct local_entry *entry)
         local_undo_retain(node, container_of(at, struct local_entry, sibling));
     }
     local_records_replace(node, entry, slice_of(NULL, 0));
-    node->journal.needs_sync = true; /* a power failure must not bring the entry back */
+    local_mark_urgent(node, LOCAL_URGENT_REMOVAL); /* a restart must not bring the entry back */
 }
 
 /* Records that both sides agree. It may free @entry. */

@@ -4,6 +4,7 @@
 #define CLUSTER_CLIENT_LOCAL_FILE_H_
 
 #include <limits.h>
+#include <sys/types.h>
 
 #include "base/buf.h"
 #include "base/err.h"
@@ -12,7 +13,9 @@ enum { LOCAL_BOOT_ID_MAX = 64 };
 
 struct local_file {
     char path[PATH_MAX];
-    int fd; /* open for appending, or -1 */
+    int fd;          /* open for appending, or -1 */
+    off_t size;      /* while it is open */
+    off_t allocated; /* the bytes that have disk space, likewise */
 };
 
 /* Returns 0, or E_TOOBIG if the path is too long. */
@@ -21,10 +24,17 @@ void local_file_close(struct local_file *file);
 
 /* Appends the content to @out. Returns 0, E_NOTFOUND if there is no file, or another error. */
 int local_file_read(const struct local_file *file, struct buf *out, struct errmsg *e);
-/* Creates or replaces the file durably, with mode 0600. */
-int local_file_replace(struct local_file *file, struct slice content, struct errmsg *e);
-/* Appends to the file that local_file_replace() has written. After an error, replace it again. */
-int local_file_append(struct local_file *file, struct slice bytes, struct errmsg *e);
+/* Creates or replaces the file durably, with mode 0600. Both kinds of write first allocate disk
+ * space for @reserve more bytes. They return E_FULL and change nothing if the disk lacks space. */
+int local_file_replace(struct local_file *file,
+                       struct slice content,
+                       size_t reserve,
+                       struct errmsg *e);
+/* Appends to the file. After another error than E_FULL, it must be replaced. */
+int local_file_append(struct local_file *file,
+                      struct slice bytes,
+                      size_t reserve,
+                      struct errmsg *e);
 /* Makes the appended bytes durable. */
 int local_file_sync(struct local_file *file, struct errmsg *e);
 
@@ -32,6 +42,9 @@ int local_file_sync(struct local_file *file, struct errmsg *e);
 void local_file_touch(const struct local_file *file);
 /* Returns the time since the last write or touch, or UINT64_MAX if it is unknown. */
 uint64_t local_file_age_ms(const struct local_file *file);
+
+/* Returns the Unix time in milliseconds, or that of the last write or touch if it is later. */
+int64_t local_file_wall_ms(const struct local_file *file);
 
 /* Returns the kernel's boot ID in @room, or an empty slice if it cannot be read. */
 struct slice local_file_boot_id(char room[LOCAL_BOOT_ID_MAX]);

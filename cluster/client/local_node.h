@@ -10,6 +10,7 @@
 #ifndef CLUSTER_CLIENT_LOCAL_NODE_H_
 #define CLUSTER_CLIENT_LOCAL_NODE_H_
 
+#include "base/hash_map.h"
 #include "cluster/client/server_link.h"
 #include "registry/acl/acl_config.h"
 #include "registry/cache/update.h"
@@ -23,7 +24,10 @@ enum {
     LOCAL_PAUSE_MS = 15000,  /* the same for a pause, which the servers tolerate for this long */
     /* For how long the agent must be connected to a cluster with a leader until a command with an
      * unknown outcome can no longer be committed. It must exceed the servers' rpc_hold_timeout. */
-    LOCAL_LATE_MS = 60000
+    LOCAL_LATE_MS = 60000,
+    /* Bytes of disk space beyond the end of the local state. When the disk is full, they store the
+     * changes that take instances out of traffic. */
+    LOCAL_RESERVE = 1024 * 1024
 };
 
 struct local_node;
@@ -37,6 +41,8 @@ struct local_node_options {
     struct slice node_id;
     struct slice boot_id;
     uint64_t downtime_ms; /* since the last process ended; UINT64_MAX: unknown */
+    uint64_t now_ms;      /* as in local_node_step() */
+    int64_t wall_ms; /* the Unix time now, or at the end of the last process if that is later */
     /* Asks for local_node_step() after the response to a call. */
     void (*wake)(void *arg);
     void *arg;
@@ -76,6 +82,14 @@ bool local_node_has_saved_entries(const struct local_node *node);
  * LOCAL_PAUSE_MS, call it before the next proposal or step. */
 void local_node_resume(struct local_node *node, uint64_t paused_ms);
 
+/* Reports the wall clock at @now_ms. Call it before each step. */
+void local_node_set_wall_clock(struct local_node *node, int64_t wall_ms, uint64_t now_ms);
+/* Records that the TTL of the node check @id ends at @deadline_ms, a time like that of a step. */
+void local_node_renew_ttl(struct local_node *node, struct slice id, uint64_t deadline_ms);
+/* Moves the milliseconds that the TTLs of node checks have left after a reboot to @out, which the
+ * caller frees. The key is hash64(0, ID). */
+void local_node_take_ttls(struct local_node *node, struct hash_map *out);
+
 /* Disconnects for good, and makes the next write the last one. */
 void local_node_stop(struct local_node *node);
 
@@ -83,6 +97,7 @@ struct local_write {
     struct buf bytes; /* the caller frees it */
     bool replace;     /* replace the file durably; otherwise append to it */
     bool sync;        /* sync the appended bytes */
+    size_t reserve;   /* bytes of disk space that the file must have beyond its new end */
 };
 
 /* Returns true if a write is due, and describes it in @out. The caller reports its end with
@@ -90,7 +105,8 @@ struct local_write {
 bool local_node_next_write(struct local_node *node, uint64_t now_ms, struct local_write *out);
 /* Reports that the bytes would survive a crash of the process. This call is optional. */
 void local_node_written(struct local_node *node);
-/* Reports the end of the write. After an error, which @e describes, its changes are reverted. */
+/* Reports the end of the write. After an error, which @e describes, its registrations are
+ * reverted. E_FULL means that the disk lacks space, and that the file is unchanged. */
 void local_node_saved(struct local_node *node, int status, const struct errmsg *e);
 
 #endif

@@ -1,6 +1,8 @@
 /* The state of local_node.h. Only the files that implement it include this header.
  *
- *     local_node.c      start, stop and the writes of the local state
+ *     local_node.c      start, stop and steps
+ *     local_journal.c   the writes of the local state
+ *     local_ttl.c       keeps the TTLs of node checks through a reboot
  *     local_records.c   copies records between the entries and the cache
  *     local_requests.c  proposals: applies, reverts and answers them
  *     local_catalog.c   the connection and the catalog's records
@@ -18,18 +20,34 @@
 
 #define LOCAL_LOG "agent.local"
 
+/* Changes that keep traffic from an instance may use the file's reserve when the disk is full. */
+enum local_urgency {
+    LOCAL_NOT_URGENT,
+    LOCAL_URGENT_STATUS, /* a worse status; it may use half, because a check can flap for days */
+    LOCAL_URGENT_REMOVAL /* a deregistration, or the start of maintenance */
+};
+
 /* The progress of the writes. */
 struct local_journal {
     struct list unsaved; /* entries, by `unsaved` */
+    struct list writing; /* the entries of the write in progress, likewise */
     uint64_t started;    /* the sequence number that the last write covers */
     uint64_t written;    /* ... that has been written, or has failed */
     uint64_t finished;   /* ... that has also been synced, or has failed */
     bool busy;           /* a write is in progress */
     uint64_t started_ms;
-    bool needs_sync;         /* the next write must be synced */
-    bool needs_snapshot;     /* the next write must replace the file */
-    bool failing;            /* the last write has failed */
+    bool needs_sync;            /* the next write must be synced */
+    bool needs_snapshot;        /* the next write must replace the file */
+    bool failing;               /* a write has failed, and the file has not been replaced since */
+    enum local_urgency urgency; /* of the unsaved changes */
+    enum local_urgency started_urgency; /* of the changes in the last write */
+    bool has_registration; /* the next write has a request that must not use the reserve */
+    bool uses_reserve;     /* the last write may use the reserve */
+    bool can_append;  /* the file ends with a complete frame, and lacks only the unsaved entries */
+    bool logged_loss; /* the log says that urgent changes are not saved */
     uint8_t feature_version; /* see local_state_header */
+    uint8_t file_version;    /* the feature version of the current file */
+    uint8_t started_version; /* of the file that the last write creates or extends */
     size_t snapshot_size;
     size_t appended_size;
 };
@@ -55,8 +73,10 @@ struct local_node {
     struct reg_decoded *decoded; /* for reg_command_validate() */
     struct local_table table;
     uint64_t sequence;
-    uint64_t started_ms; /* of the first step */
-    uint64_t now_ms;     /* of the last step or proposal */
+    uint64_t started_ms;       /* of the first step */
+    uint64_t now_ms;           /* of the last step or proposal */
+    int64_t wall_offset_ms;    /* the wall clock minus now_ms */
+    struct hash_map ttls_left; /* see local_node_take_ttls() */
     size_t unsynced;
     bool stopping;
     /* The oldest change of the catalog that the cache has adopted since the last step, or 0. */
@@ -88,16 +108,31 @@ struct local_node {
 
 /* ---- local_node.c ---- */
 
-/* Adds @entry to the next write. */
-void local_mark_unsaved(struct local_node *node, struct local_entry *entry);
 void local_mark_unsynced(struct local_node *node, struct local_entry *entry, bool unsynced);
 /* Queues @entry for a comparison. */
 void local_mark_queued(struct local_node *node, struct local_entry *entry);
-/* Calls the three functions above for a local change. */
+/* Marks @entry as unsaved, unsynced and queued after a local change. */
 void local_mark_changed(struct local_node *node, struct local_entry *entry);
+
+/* ---- local_journal.c ---- */
+
+/* Adds @entry to the next write. */
+void local_mark_unsaved(struct local_node *node, struct local_entry *entry);
+/* Makes the next write durable, and lets it use the reserve. */
+void local_mark_urgent(struct local_node *node, enum local_urgency urgency);
+/* Follows the cluster's feature version, and releases statuses that wait for a slow disk. */
+void local_journal_step(struct local_node *node);
+/* Returns the next time at which the state of the writes changes by itself, or UINT64_MAX. */
+uint64_t local_journal_deadline(const struct local_node *node);
 /* Returns true if the change @sequence must not be sent yet. A status does not wait for a disk that
  * is failing or slow. */
 bool local_awaits_write(const struct local_node *node, uint64_t sequence, bool is_status);
+
+/* ---- local_ttl.c ---- */
+
+bool local_ttl_is_node_check(const struct local_entry *entry);
+/* Converts the deadline of a loaded entry. Returns true if its status outlasts a reboot. */
+bool local_ttl_resume(struct local_node *node, struct local_entry *entry, bool rebooted);
 
 /* ---- local_records.c ---- */
 
@@ -130,8 +165,9 @@ bool local_requests_reject(struct local_node *node,
                            struct local_entry *entry,
                            uint64_t sequence,
                            const struct agent_result *result);
-/* Fails and reverts the proposals that waited for the write that is in progress. */
-void local_requests_fail_write(struct local_node *node, const char *reason);
+/* Fails and reverts the proposals that waited for the write that is in progress. Urgent ones
+ * stay applied. With @is_repeated, they wait for the next write. */
+void local_requests_fail_write(struct local_node *node, const char *reason, bool is_repeated);
 /* Sends the replies that are due. Returns the time of the next one, or UINT64_MAX. */
 uint64_t local_requests_step(struct local_node *node);
 void local_requests_cancel(struct local_node *node);

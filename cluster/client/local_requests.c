@@ -8,6 +8,7 @@
 
 #include "cluster/client/local_state.h"
 #include "registry/cache/cache.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/machine/commands.h"
 
 enum { FOREIGN_RESPONSE_MS = 10000 };
@@ -38,6 +39,7 @@ struct local_request {
     bool is_foreign;
     bool is_status;
     bool removes_check;
+    bool is_urgent; /* it takes an instance out of traffic, so a failed write does not revert it */
     bool failed;
     uint64_t sequence;
     uint64_t durable_at; /* the sequence number that must be synced before the reply */
@@ -131,6 +133,21 @@ static void change_record_status(struct local_entry *entry, uint64_t sequence)
     entry->status_retry = (struct local_retry){0};
 }
 
+/* Makes a worse status in @record durable, as far as the next process could still use the old one.
+ */
+static void change_protect_status(struct local_node *node,
+                                  const struct local_entry *entry,
+                                  struct slice record)
+{
+    struct reg_check check;
+    if (reg_check_decode(record, &check) != 0 ||
+        reg_status_of(check.status) <= reg_status_of(local_check_of(entry->record).status)) {
+        return;
+    }
+    node->journal.urgency = MAX(node->journal.urgency, (enum local_urgency)LOCAL_URGENT_STATUS);
+    node->journal.needs_sync |= local_ttl_is_node_check(entry); /* a reboot resets the others */
+}
+
 /* A registration is always sent, even if the catalog seems to have it: the servers must authorize
  * it, and a remote deregistration may be on its way to this agent. */
 static void change_record_definition(struct local_entry *entry, bool present, uint64_t sequence)
@@ -157,6 +174,9 @@ static void change_complete(struct local_node *node, struct local_change *change
         buf_fini(&stored);
         change_free(node, change);
         return;
+    }
+    if (request->is_status) {
+        change_protect_status(node, entry, record);
     }
     if (request->is_status || change_sets_status(entry, record)) {
         change_record_status(entry, request->sequence);
@@ -273,6 +293,8 @@ static int request_add_check(struct local_node *node,
                        SLICE_ARGS(check.service_id));
     }
     change_add(request, local_table_get(&node->table, LOCAL_CHECK, check.check_id), true);
+    request->is_urgent = (registration->flags & REG_REG_SERVICE) == 0 &&
+                         registration->n_checks == 1 && reg_is_maintenance(&check);
     return 0;
 }
 
@@ -364,6 +386,7 @@ static int request_add_deregistration(struct local_node *node,
     }
     change_add(request, entry, true);
     change_add_checks(request, entry);
+    request->is_urgent = true;
     request->removes_check = key.kind == LOCAL_CHECK;
     return 0;
 }
@@ -435,7 +458,8 @@ static void request_apply(struct local_node *node, struct local_request *request
                                "16 MiB; deregister some of them"));
     } else if (!request->is_status) {
         request->durable_at = request->sequence;
-        node->journal.needs_sync = true;
+        node->journal.has_registration |= !request->is_urgent;
+        local_mark_urgent(node, request->is_urgent ? LOCAL_URGENT_REMOVAL : LOCAL_NOT_URGENT);
     }
 }
 
@@ -502,23 +526,28 @@ bool local_requests_reject(struct local_node *node,
             }
             request_fail(request, result->rejection, result->text);
             request->durable_at = ++node->sequence; /* a restart must not repeat the request */
-            node->journal.needs_sync = true;
+            local_mark_urgent(node, request->is_urgent ? LOCAL_URGENT_REMOVAL : LOCAL_NOT_URGENT);
             return true;
         }
     }
     return false;
 }
 
-void local_requests_fail_write(struct local_node *node, const char *reason)
+void local_requests_fail_write(struct local_node *node, const char *reason, bool is_repeated)
 {
     struct errmsg why;
     (void)err_set(&why, E_NOSPACE, "The agent cannot save the change: %s", reason);
     for (struct list *at = node->requests.prev; at != &node->requests; at = at->prev) {
         struct local_request *request = container_of(at, struct local_request, link);
-        if (!request->failed && request->durable_at > node->journal.finished &&
-            request->durable_at <= node->journal.started) {
+        if (request->failed || request->durable_at <= node->journal.finished ||
+            request->durable_at > node->journal.started) {
+            continue;
+        }
+        if (!request->is_urgent) {
             request_revert(node, request);
             request_fail(request, E_NOSPACE, slice_str(why.text));
+        } else if (is_repeated) {
+            request->durable_at = ++node->sequence;
         }
     }
 }

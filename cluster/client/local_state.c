@@ -16,8 +16,9 @@ enum {
     ROW_STATUS_PENDING = 2,
     ROW_LATE_DEFINITION = 4,
     ROW_LATE_STATUS = 8,
-    ROW_RETAINED = 16,    /* the extra row */
-    ROW_HAS_RETAINED = 32 /* the row after it */
+    ROW_RETAINED = 16,     /* the extra row */
+    ROW_HAS_RETAINED = 32, /* the row after it */
+    ROW_HAS_DEADLINE = 64
 };
 
 /* ---- encoding ---- */
@@ -70,24 +71,32 @@ static void state_put_retained(struct buf *out, const struct local_entry *entry)
     buf_add(out, never_synced, sizeof never_synced);
 }
 
-static void state_put_row(struct buf *out, const struct local_entry *entry)
+static void state_put_row(struct buf *out,
+                          const struct local_state_header *header,
+                          const struct local_entry *entry)
 {
+    const bool has_deadline = entry->ttl_deadline_ms != 0 && entry->record.len > 0 &&
+                              header->feature_version >= FEATURE_TTL_DEADLINES;
     if (entry->retained.len > 0) {
         state_put_retained(out, entry);
     }
     buf_put_u8(out, (uint8_t)entry->key.kind);
     buf_put_bytes(out, entry->key.id);
-    buf_put_u8(out, (uint8_t)((entry->pending ? ROW_PENDING : 0) |
-                              (entry->retained.len > 0 ? ROW_HAS_RETAINED : 0) |
-                              (entry->status_pending ? ROW_STATUS_PENDING : 0) |
-                              (entry->late_definition ? ROW_LATE_DEFINITION : 0) |
-                              (entry->late_status ? ROW_LATE_STATUS : 0)));
+    buf_put_u8(
+        out, (uint8_t)((entry->pending ? ROW_PENDING : 0) | (has_deadline ? ROW_HAS_DEADLINE : 0) |
+                       (entry->retained.len > 0 ? ROW_HAS_RETAINED : 0) |
+                       (entry->status_pending ? ROW_STATUS_PENDING : 0) |
+                       (entry->late_definition ? ROW_LATE_DEFINITION : 0) |
+                       (entry->late_status ? ROW_LATE_STATUS : 0)));
     state_put_record(out, entry);
     buf_put_bytes(out, local_slice(entry->token));
     buf_put_u64(out, entry->synced_index);
     buf_add(out, entry->synced_epoch.cluster, AGENT_CLUSTER_ID);
     buf_put_u64(out, entry->synced_epoch.node_index);
     buf_put_u64(out, entry->synced_epoch.restored_index);
+    if (has_deadline) {
+        buf_put_u64(out, (uint64_t)entry->ttl_deadline_ms + (uint64_t)header->wall_offset_ms);
+    }
 }
 
 void local_state_encode_snapshot(struct buf *out,
@@ -105,20 +114,22 @@ void local_state_encode_snapshot(struct buf *out,
         const struct local_entry *entry = container_of(at, struct local_entry, link);
         if (entry->retained.len == 0 &&
             (entry->record.len > 0 || entry->pending || entry->late_definition)) {
-            state_put_row(out, entry);
+            state_put_row(out, header, entry);
         }
     }
     for (struct list *at = table->retained.next; at != &table->retained; at = at->next) {
-        state_put_row(out, container_of(at, struct local_entry, in_retained));
+        state_put_row(out, header, container_of(at, struct local_entry, in_retained));
     }
     state_frame_end(out, start);
 }
 
-void local_state_encode_changes(struct buf *out, const struct list *unsaved)
+void local_state_encode_changes(struct buf *out,
+                                const struct local_state_header *header,
+                                const struct list *unsaved)
 {
     const size_t start = state_frame_begin(out);
     for (struct list *at = unsaved->next; at != unsaved; at = at->next) {
-        state_put_row(out, container_of(at, struct local_entry, unsaved));
+        state_put_row(out, header, container_of(at, struct local_entry, unsaved));
     }
     state_frame_end(out, start);
 }
@@ -176,6 +187,7 @@ static int state_read_row(struct rd *in, struct local_table *table)
     struct local_epoch epoch;
     epoch.node_index = rd_u64(in);
     epoch.restored_index = rd_u64(in);
+    const uint64_t deadline_ms = (flags & ROW_HAS_DEADLINE) != 0 ? rd_u64(in) : 0;
     if (!rd_ok(in) || cluster.len == 0 || !state_record_is_valid(kind, id, record)) {
         return E_CORRUPT;
     }
@@ -198,6 +210,8 @@ static int state_read_row(struct rd *in, struct local_table *table)
     entry->late_status = (flags & ROW_LATE_STATUS) != 0;
     entry->synced_index = synced_index;
     entry->synced_epoch = epoch;
+    entry->ttl_deadline_ms = (int64_t)deadline_ms;
+    entry->in_file = true;
     local_table_release(table, entry);
     return 0;
 }
@@ -222,7 +236,7 @@ static int state_read_snapshot(struct rd *in,
     if (!rd_ok(in) || !slice_is(magic, STATE_MAGIC)) {
         return E_CORRUPT;
     }
-    header->feature_version = version;
+    *header = (struct local_state_header){.feature_version = version};
     if (!feature_reads_file(version)) {
         return E_UNSUPPORTED;
     }
@@ -261,6 +275,7 @@ int local_state_decode(struct slice file,
         return rc;
     }
     const bool same_boot = boot_id.len > 0 && slice_eq(header->boot_id, boot_id);
+    header->clean &= rd_left(&in) == 0; /* a later process could not replace the file */
     while (rd_left(&in) > 0) {
         struct rd payload;
         const size_t left = rd_left(&in);

@@ -1,6 +1,6 @@
 /* The local node's registrations: it accepts them, stores them, and keeps the catalog in line.
  *
- * All functions run on the connection thread, except those of the proposer. */
+ * All functions run on the connection thread, except those of the two ports. */
 #ifndef CLUSTER_CLIENT_LOCAL_SYNC_H_
 #define CLUSTER_CLIENT_LOCAL_SYNC_H_
 
@@ -12,6 +12,7 @@
 #include "registry/core/store.h"
 
 struct local_sync;
+struct reg_ttl_port;
 
 /* All pointers are borrowed until local_sync_free(). */
 struct local_sync_options {
@@ -38,6 +39,7 @@ void local_sync_free(struct local_sync *sync);
 /* Returns the proposer for the HTTP API, the probe thread and configuration files. It accepts only
  * commands for the local node, and its status always allows heartbeats. */
 struct reg_proposer *local_sync_proposer(struct local_sync *sync);
+struct reg_ttl_port *local_sync_ttl_port(struct local_sync *sync);
 
 /* Begins a comparison. Call it after WELCOME, before the first update. */
 void local_sync_connect(struct local_sync *sync, const struct agent_welcome *welcome);

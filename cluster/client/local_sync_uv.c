@@ -2,17 +2,22 @@
  * disk delays neither heartbeats nor read barriers. */
 #include "cluster/client/local_sync.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
 #include "base/clock_boot.h"
+#include "base/hash.h"
 #include "base/log/metrics.h"
 #include "base/mailbox.h"
 #include "cluster/client/local_file.h"
 #include "cluster/client/local_node.h"
+#include "registry/cache/ttl_port.h"
 
 /* After a crash, the downtime seems longer by up to this time. A pause seems shorter by as much. */
 enum { TOUCH_INTERVAL_MS = 2000 };
+/* Bytes of renewals that wait for the loop. Further ones are lost, so an earlier deadline stays. */
+enum { RENEWALS_MAX = 1024 * 1024 };
 
 struct local_sync {
     struct reg_proposer proposer;
@@ -29,6 +34,11 @@ struct local_sync {
     bool touching;
     unsigned unsynced_metric;
     char boot_id[LOCAL_BOOT_ID_MAX];
+
+    struct reg_ttl_port ttl_port;
+    struct hash_map ttls_left; /* it belongs to the probe thread */
+    pthread_mutex_t renewals_lock;
+    struct buf renewals; /* the ID and the u64 deadline of each */
 
     /* While `writing` is true, the thread pool owns the fields after it. */
     bool writing;
@@ -47,9 +57,10 @@ static void local_sync_write_work(uv_work_t *work)
 {
     struct local_sync *sync = container_of(work, struct local_sync, work);
     const struct slice bytes = buf_slice(&sync->write.bytes);
+    const size_t reserve = sync->write.reserve;
     sync->write_status = sync->write.replace
-                             ? local_file_replace(&sync->file, bytes, &sync->write_error)
-                             : local_file_append(&sync->file, bytes, &sync->write_error);
+                             ? local_file_replace(&sync->file, bytes, reserve, &sync->write_error)
+                             : local_file_append(&sync->file, bytes, reserve, &sync->write_error);
 }
 
 static void local_sync_flush_work(uv_work_t *work)
@@ -148,6 +159,7 @@ static void local_sync_step(struct local_sync *sync)
     }
     const uint64_t boot_ms = local_sync_detect_pause(sync);
     const uint64_t now_ms = clock_mono_ms();
+    local_node_set_wall_clock(sync->node, clock_wall_ns() / 1000000, now_ms);
     const uint64_t step_ms = local_node_step(sync->node, now_ms);
     local_sync_start_write(sync, now_ms);
     const uint64_t touch_ms = local_sync_touch(sync, now_ms);
@@ -179,10 +191,27 @@ static void local_sync_take_proposals(struct local_sync *sync)
     }
 }
 
+static void local_sync_take_renewals(struct local_sync *sync)
+{
+    pthread_mutex_lock(&sync->renewals_lock);
+    struct buf taken = sync->renewals;
+    sync->renewals = (struct buf){.max = RENEWALS_MAX};
+    pthread_mutex_unlock(&sync->renewals_lock);
+    for (struct rd in = rd_of(buf_slice(&taken)); rd_ok(&in) && rd_left(&in) > 0;) {
+        const struct slice id = rd_bytes(&in);
+        const uint64_t deadline_ms = rd_u64(&in);
+        if (rd_ok(&in)) {
+            local_node_renew_ttl(sync->node, id, deadline_ms);
+        }
+    }
+    buf_fini(&taken);
+}
+
 static void local_sync_on_wake(uv_async_t *wake)
 {
     struct local_sync *sync = container_of(wake, struct local_sync, mailbox.handle);
     local_sync_take_proposals(sync);
+    local_sync_take_renewals(sync);
     local_sync_step(sync);
 }
 
@@ -211,6 +240,34 @@ struct reg_proposer *local_sync_proposer(struct local_sync *sync)
     return &sync->proposer;
 }
 
+/* ---- the TTLs of node checks ---- */
+
+static uint64_t local_sync_take_remaining_ms(struct reg_ttl_port *self, struct slice id)
+{
+    struct hash_map *ttls = &container_of(self, struct local_sync, ttl_port)->ttls_left;
+    const uint64_t *found = hash_map_find(ttls, hash64(0, id));
+    const uint64_t left_ms = found != NULL ? *found : 0;
+    if (found != NULL) {
+        (void)hash_map_put(ttls, hash64(0, id), 0); /* it is not new */
+    }
+    return left_ms;
+}
+
+static void local_sync_renew(struct reg_ttl_port *self, struct slice id, uint64_t left_ms)
+{
+    struct local_sync *sync = container_of(self, struct local_sync, ttl_port);
+    pthread_mutex_lock(&sync->renewals_lock);
+    buf_put_bytes(&sync->renewals, id);
+    buf_put_u64(&sync->renewals, clock_mono_ms() + left_ms);
+    pthread_mutex_unlock(&sync->renewals_lock);
+    mailbox_wake(&sync->mailbox);
+}
+
+struct reg_ttl_port *local_sync_ttl_port(struct local_sync *sync)
+{
+    return &sync->ttl_port;
+}
+
 /* ---- start and stop ---- */
 
 static int local_sync_load(struct local_sync *sync,
@@ -224,6 +281,8 @@ static int local_sync_load(struct local_sync *sync,
                                                     .node_id = slice_str(options->node_id),
                                                     .boot_id = local_file_boot_id(sync->boot_id),
                                                     .downtime_ms = local_file_age_ms(&sync->file),
+                                                    .now_ms = clock_mono_ms(),
+                                                    .wall_ms = local_file_wall_ms(&sync->file),
                                                     .wake = mailbox_wake,
                                                     .arg = &sync->mailbox};
     struct buf content = BUF_INIT;
@@ -260,6 +319,7 @@ static int local_sync_open(struct local_sync *sync,
     if (rc != 0) {
         return rc;
     }
+    local_node_take_ttls(sync->node, &sync->ttls_left);
     mailbox_open(&sync->mailbox, sync->loop, local_sync_on_wake);
     (void)uv_timer_init(sync->loop, &sync->timer); /* it cannot fail */
     mailbox_wake(&sync->mailbox);
@@ -277,6 +337,10 @@ int local_sync_new(struct local_sync **out,
     sync->loop = options->loop;
     sync->proposer =
         (struct reg_proposer){.propose = local_sync_propose, .status = local_sync_status};
+    sync->ttl_port = (struct reg_ttl_port){.take_remaining_ms = local_sync_take_remaining_ms,
+                                           .renew = local_sync_renew};
+    sync->renewals.max = RENEWALS_MAX;
+    (void)pthread_mutex_init(&sync->renewals_lock, NULL); /* it fails only for bad attributes */
     sync->unsynced_metric = metrics_declare(&(struct metric_spec){
         .kind = METRIC_GAUGE,
         .name = "rollcall.client.unsynced",
@@ -298,6 +362,7 @@ void local_sync_stop(struct local_sync *sync)
     }
     queue_close(&sync->proposals);
     local_sync_take_proposals(sync);
+    local_sync_take_renewals(sync);
     local_node_stop(sync->node);
     sync->stopping = true;
     local_sync_step(sync);
@@ -311,6 +376,9 @@ void local_sync_free(struct local_sync *sync)
     local_node_free(sync->node);
     local_file_close(&sync->file);
     queue_fini(&sync->proposals);
+    hash_map_fini(&sync->ttls_left);
+    buf_fini(&sync->renewals);
+    (void)pthread_mutex_destroy(&sync->renewals_lock); /* it is not locked */
     free(sync);
 }
 

@@ -1,7 +1,9 @@
 """Registers services on a client agent, and reads their records."""
 
 import os
+import struct
 import time
+from pathlib import Path
 
 from tests.support.harness import until
 
@@ -55,3 +57,22 @@ def pretend_downtime(agent, seconds):
     """Set the time for which a stopped agent has been down. A negative one allows a slow start."""
     ended = time.time() - seconds
     os.utime(agent.data_dir / "local-state.bin", (ended, ended))
+
+
+def crc32c(data):
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
+    return crc ^ 0xFFFFFFFF
+
+
+def pretend_reboot(agent):
+    """Give the local state of a stopped agent another boot ID. See cluster/client/local_state.h."""
+    path = agent.data_dir / "local-state.bin"
+    boot_id = Path("/proc/sys/kernel/random/boot_id").read_bytes()
+    data = bytearray(path.read_bytes().replace(boot_id, b"0" * len(boot_id)))
+    (length,) = struct.unpack_from("<I", data, 9)
+    struct.pack_into("<I", data, 17, crc32c(data[21 : 21 + length]))
+    path.write_bytes(data)

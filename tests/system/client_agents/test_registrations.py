@@ -2,9 +2,7 @@
 
 import signal
 import statistics
-import struct
 import time
-from pathlib import Path
 
 import pytest
 
@@ -17,6 +15,7 @@ from tests.system.client_agents.registrations import (
     checks,
     local_status,
     pretend_downtime,
+    pretend_reboot,
     register,
     services,
     unsynced,
@@ -44,25 +43,6 @@ def target():
     created = Target()
     yield created
     created.close()
-
-
-def crc32c(data):
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
-    return crc ^ 0xFFFFFFFF
-
-
-def pretend_reboot(agent):
-    """Give the local state of a stopped agent another boot ID. See cluster/client/local_state.h."""
-    path = agent.data_dir / "local-state.bin"
-    boot_id = Path("/proc/sys/kernel/random/boot_id").read_bytes()
-    data = bytearray(path.read_bytes().replace(boot_id, b"0" * len(boot_id)))
-    (length,) = struct.unpack_from("<I", data, 9)
-    struct.pack_into("<I", data, 17, crc32c(data[21 : 21 + length]))
-    path.write_bytes(data)
 
 
 def test_registration_status_and_maintenance_reach_the_catalog(leader, agent):
@@ -130,7 +110,7 @@ def test_catalog_can_override_tags_write_a_status_and_deregister(leader, agent):
     agent.restart()
     wait_synced(agent)
     agent.kill()
-    leader.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "web"})
+    leader.put("/v1/x/deregister", {"Node": agent.name, "Service": "web"})
     agent.start()
     wait_synced(agent)
     assert not agent.get("/v1/agent/services") and not services(leader, agent)
@@ -262,9 +242,12 @@ def test_tokens_authorize_registrations(server, client_agent):
     until("the other definitions", lambda: unsynced(agent) == 1)
     assert set(services(only, agent)) == {"own"} and "disk" in checks(only, agent)
     assert "db" in agent.get("/v1/agent/services")
+    assert agent.wait_logged("Synced check", "check=disk")
+    assert not agent.logged("Synced service", "service=db")
     agent.put("/v1/agent/token/config_file_service_registration", {"Token": db})
     wait_synced(agent)
     assert len(agent.logged("The servers rejected")) == 1
+    assert agent.wait_logged("Synced service", "service=db")
 
     assert agent.request("PUT", REGISTER, {"Name": "db", "ID": "x"}, token=web).status == 403
     agent.put(REGISTER, {"Name": "web", "Check": TTL}, token=web)

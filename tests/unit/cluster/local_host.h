@@ -106,13 +106,16 @@ static inline void catalog_remove(struct catalog *catalog, const char *node, con
     (void)catalog_apply(catalog, &command);
 }
 
-/* Deregisters a service, as the catalog API does. */
-static inline void catalog_deregister(const struct host *host, const char *id)
+/* Deregisters a service as the console does, or without @is_final as the catalog API does. */
+static inline void catalog_deregister(const struct host *host, const char *id, bool is_final)
 {
     struct buf command = BUF_INIT;
-    const struct reg_txn_op op = {.kind = REG_TXN_SERVICE,
-                                  .verb = REG_TXN_DELETE,
-                                  .service = {.node = slice_str(host->name), .id = slice_str(id)}};
+    const struct reg_txn_op op = {
+        .kind = REG_TXN_SERVICE,
+        .verb = REG_TXN_DELETE,
+        .service = {.node = slice_str(host->name),
+                    .id = slice_str(id),
+                    .origin = is_final ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG}};
     reg_command_txn(&command, &(struct reg_txn){.ops = &op, .n = 1});
     assert_true(catalog_apply(host->catalog, &command).ok);
 }
@@ -224,6 +227,19 @@ static inline void host_fail_disk(struct host *host)
     if (host->disk != DISK_IDLE) {
         host_end_write(host, E_NOSPACE);
         host_step(host);
+    }
+}
+
+/* Completes all writes on a full disk, whose reserve has room. */
+static inline void host_flush_full_disk(struct host *host)
+{
+    while (host->disk != DISK_IDLE) {
+        if (host->disk == DISK_WRITING && host->write.reserve == LOCAL_RESERVE) {
+            host_end_write(host, E_FULL);
+            host_step(host);
+        } else {
+            host_advance_disk(host);
+        }
     }
 }
 

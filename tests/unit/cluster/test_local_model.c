@@ -195,7 +195,11 @@ static void advance_disk(struct model *m)
 static void fail_disk(struct model *m)
 {
     m->disk_failed |= m->host.disk != DISK_IDLE;
-    host_fail_disk(&m->host);
+    if (pick(2) == 0) {
+        host_fail_disk(&m->host);
+    } else {
+        host_flush_full_disk(&m->host);
+    }
 }
 
 static void end_by_crash(struct model *m)
@@ -274,7 +278,7 @@ static void deregister_remotely(struct model *m)
 {
     const int i = (int)pick(SERVICES);
     trace("remote", i, 0);
-    catalog_deregister(&m->host, service_ids[i]);
+    catalog_deregister(&m->host, service_ids[i], pick(2) == 0);
     expect(&m->port[i], ANY);
     expect(&m->status[i], ANY);
 }
@@ -412,7 +416,14 @@ static void deregister_for_good(struct model *m)
         host_disconnect(&m->host);
     }
     trace("remote", i, 0);
-    catalog_deregister(&m->host, service_ids[i]);
+    const bool is_final = pick(2) == 0;
+    catalog_deregister(&m->host, service_ids[i], is_final);
+    if (!is_final && !m->host.connected) {
+        return; /* the agent registers the instance again */
+    }
+    if (!is_final) {
+        host_run(&m->host);
+    }
     m->port[i] = (struct expectation){.value = 0, .since = event, .revocable = true};
     expect(&m->status[i], ANY);
 }
@@ -431,7 +442,7 @@ static void deregister_and_undo(struct model *m)
     }
     trace("undo", i, port);
     catalog_encode_undo(&m->host, service_ids[i], &undo);
-    catalog_deregister(&m->host, service_ids[i]);
+    catalog_deregister(&m->host, service_ids[i], true);
     m->port[i] = (struct expectation){.value = 0, .since = event, .revocable = true};
     expect(&m->status[i], ANY);
     for (unsigned n = pick(4); n > 0; n--) {
@@ -552,6 +563,8 @@ static void no_history_leaves_a_stale_or_lost_instance(void **state)
         run_seed();
     }
     seed = 270; /* a recovery returns to the time of an undo */
+    run_seed();
+    seed = 176; /* a deregistration that was not saved is committed after a crash */
     run_seed();
     print_message("%zu commands; %zu outcomes had exactly one allowed value\n", catalog.commands,
                   exact_outcomes);

@@ -271,6 +271,53 @@ static void without_marks_only_an_observed_removal_deletes(void **state)
     assert_int_equal(host_port(&host, &catalog.store, "b"), 1);
 }
 
+static void set_node_health(const char *status)
+{
+    struct buf command = BUF_INIT;
+    reg_command_check_status(&command,
+                             &(struct reg_check_status){.node = slice_str(host.name),
+                                                        .check_id = SLICE_LIT(REG_SERF_HEALTH),
+                                                        .status = slice_str(status)});
+    assert_int_equal(catalog_apply(&catalog, &command).status, 0);
+}
+
+static void the_catalog_api_is_not_final_for_a_failed_node_that_is_still_connected(void **state)
+{
+    (void)state;
+    register_service("a", 1);
+    set_node_health("critical");
+    catalog_deregister(&host, "a", false);
+    host_run(&host);
+    set_node_health("passing");
+    host_run(&host);
+    assert_int_equal(host_port(&host, &catalog.store, "a"), 1);
+    assert_int_equal(host_status(&host, &catalog.store, "a"), REG_CRITICAL);
+
+    catalog_deregister(&host, "a", false);
+    host_run(&host);
+    assert_int_equal(host_port(&host, &host.cache, "a"), 0);
+}
+
+static void a_full_disk_separates_a_deregistration_from_a_registration(void **state)
+{
+    (void)state;
+    struct reg_proposal removal = {.reply = {.to = &host.replies, .done = on_reply}};
+    register_service("a", 1);
+    reg_command_deregister(&removal.cmd, &(struct reg_deregister){.node = SLICE_LIT("one"),
+                                                                  .service_id = SLICE_LIT("a")});
+    host_disconnect(&host);
+    local_node_propose(host.node, &removal, catalog.now_ms);
+    begin_registration("b", 1, "good");
+    host_flush_full_disk(&host);
+    assert_int_equal(removal.result.status, 0);
+    assert_int_equal(proposal.result.status, E_NOSPACE);
+    host_crash(&host);
+    buf_fini(&removal.cmd);
+    assert_int_equal(host_start(&host), 0);
+    assert_int_equal(host_port(&host, &host.cache, "a"), 0);
+    assert_int_equal(host_port(&host, &host.cache, "b"), 0);
+}
+
 static void a_deregistered_definition_is_kept_for_a_day(void **state)
 {
     (void)state;
@@ -278,7 +325,7 @@ static void a_deregistered_definition_is_kept_for_a_day(void **state)
     for (unsigned expired = 0; expired < 2; expired++) {
         struct buf undo = BUF_INIT;
         catalog_encode_undo(&host, "a", &undo);
-        catalog_deregister(&host, "a");
+        catalog_deregister(&host, "a", false);
         host_run(&host);
         pass_time(REG_AGENT_UNDO_MS - 1 + expired);
         assert_true(catalog_apply(&catalog, &undo).ok);
@@ -355,6 +402,8 @@ int main(void)
         TEST(commands_for_other_nodes_and_tables_are_refused),
         TEST(the_local_state_has_a_limit),
         TEST(without_marks_only_an_observed_removal_deletes),
+        TEST(the_catalog_api_is_not_final_for_a_failed_node_that_is_still_connected),
+        TEST(a_full_disk_separates_a_deregistration_from_a_registration),
         TEST(a_deregistered_definition_is_kept_for_a_day),
         TEST(retained_definitions_have_a_limit),
         TEST(a_change_costs_the_same_with_many_entries),

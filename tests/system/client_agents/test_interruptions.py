@@ -1,0 +1,263 @@
+"""Outages, reboots and full disks neither remove healthy instances nor restore drained ones."""
+
+import contextlib
+
+import pytest
+
+from tests.support.clock_shim import Clocks
+from tests.support.harness import until
+from tests.support.mounts import enter_mount_namespace, tmpfs
+from tests.system.client_agents.registrations import (
+    REGISTER,
+    checks,
+    local_status,
+    pretend_downtime,
+    pretend_reboot,
+    register,
+    services,
+    wait_connected,
+    wait_status,
+    wait_synced,
+)
+
+HOUR = 3600
+STAY = {"leave_on_terminate": False}
+
+
+@pytest.fixture(scope="module")
+def leader(module_server):
+    return module_server(name="leader")
+
+
+@pytest.fixture
+def agent(leader, client_agent, request):
+    """A stopped client agent of the shared server."""
+    name = "".join(c if c.isalnum() else "-" for c in request.node.name)[-50:].strip("-")
+    return client_agent(leader, name=name, config=STAY, start=False)
+
+
+def start(agent):
+    agent.start()
+    wait_synced(agent)
+
+
+def populate(agent):
+    for name in "catalog", "txn", "console":
+        register(agent, name)
+    for name in "catalog-check", "txn-check":
+        agent.put("/v1/agent/check/register", {"Name": name, "TTL": "1h", "Status": "passing"})
+    wait_synced(agent)
+    register(agent, "other")  # its response follows all earlier writes of the local state
+
+
+def deregister_all(leader, agent):
+    node = {"Node": agent.name}
+    leader.put("/v1/catalog/deregister", {**node, "ServiceID": "catalog"})
+    leader.put("/v1/catalog/deregister", {**node, "CheckID": "catalog-check"})
+    service = {"Verb": "delete", **node, "Service": {"ID": "txn", "Service": "txn"}}
+    check = {"Verb": "delete", "Check": {**node, "CheckID": "txn-check"}}
+    leader.put("/v1/txn", [{"Service": service}, {"Check": check}])
+    leader.put("/v1/x/deregister", {**node, "Service": "console"})
+    assert set(services(leader, agent)) == {"other"}
+
+
+def assert_only_the_console_was_final(leader, agent):
+    expected = {"catalog", "txn", "other"}
+    until("the instances", lambda: set(services(leader, agent)) == expected)
+    wait_synced(agent)
+    assert set(agent.get("/v1/agent/services")) == expected
+    own = {"catalog-check", "txn-check", *(f"service:{name}" for name in expected)}
+    assert set(agent.get("/v1/agent/checks")) == own <= set(checks(leader, agent))
+
+
+@pytest.mark.parametrize("with_node", [False, True])
+def test_stopped_agent_undoes_the_catalog_api(leader, agent, with_node):
+    start(agent)
+    populate(agent)
+    agent.kill()
+    deregister_all(leader, agent)
+    if with_node:
+        leader.put("/v1/catalog/deregister", {"Node": agent.name})
+    start(agent)
+    assert_only_the_console_was_final(leader, agent)
+
+
+def test_connected_agent_obeys_the_catalog_api(leader, agent):
+    start(agent)
+    populate(agent)
+    deregister_all(leader, agent)
+    until("the removals", lambda: set(agent.get("/v1/agent/checks")) == {"service:other"})
+    agent.stop()
+    start(agent)
+    assert set(services(leader, agent)) == set(agent.get("/v1/agent/services")) == {"other"}
+
+
+@pytest.mark.ci
+def test_deregistration_is_final_until_the_upgrade_is_finalized(
+    server, client_agent, previous_binary, binary
+):
+    leader = server(config={"upgrade": {"auto_finalize": "never"}}, start=False)
+    leader.binary = previous_binary
+    leader.start()
+    leader.stop()
+    leader.binary = binary
+    leader.start()
+    agent = client_agent(leader, config=STAY)
+    populate(agent)
+    agent.kill()
+    deregister_all(leader, agent)
+    start(agent)
+    assert set(services(leader, agent)) == {"other"}
+
+    populate(agent)
+    agent.stop()
+    agent.binary = previous_binary  # it must be able to read the local state
+    start(agent)
+    leader.output("operator", "upgrade", "finalize")
+    agent.kill()
+    deregister_all(leader, agent)
+    start(agent)
+    assert_only_the_console_was_final(leader, agent)
+
+
+@pytest.fixture
+def clocks(agent, tmp_path):
+    created = Clocks(tmp_path)
+    agent.env = created.env
+    return created
+
+
+def reboot(agent, clocks, wall_s):
+    agent.stop()
+    pretend_reboot(agent)
+    clocks.shift(wall_s=wall_s)
+    start(agent)
+
+
+@pytest.mark.parametrize("source", ["file", "api"])
+def test_node_check_keeps_its_status_through_reboots(leader, agent, clocks, source):
+    definition = {"name": "backup", "ttl": "25h"}
+    agent.config["check"] = definition if source == "file" else None
+    start(agent)
+    if source == "api":
+        agent.put("/v1/agent/check/register", definition)
+    register(agent, "web", {"TTL": "25h", "Status": "passing"})
+    agent.put("/v1/agent/check/warn/backup?note=slow")
+    reboot(agent, clocks, 20 * HOUR)
+    assert local_status(agent, "service:web") == "critical"
+    stored = checks(leader, agent)["backup"]
+    assert (stored["Status"], stored["Output"]) == ("warning", "slow")
+
+    agent.put("/v1/agent/check/warn/backup?note=slow")  # it changes only the deadline
+    reboot(agent, clocks, 40 * HOUR)
+    assert local_status(agent, "backup") == "warning"
+    reboot(agent, clocks, 46 * HOUR)  # the last reboot has not restarted the TTL
+    assert local_status(agent, "backup") == "critical"
+
+
+def test_node_check_expires_at_its_saved_time(leader, agent, clocks):
+    start(agent)
+    agent.put("/v1/agent/check/register", {"Name": "backup", "TTL": "1h"})
+    agent.put("/v1/agent/check/pass/backup")
+    reboot(agent, clocks, HOUR - 2)
+    wait_status(leader, agent, "backup", "critical")
+
+
+def test_node_check_survives_a_clock_that_is_corrected_after_the_boot(agent, clocks):
+    start(agent)
+    agent.put("/v1/agent/check/register", {"Name": "backup", "TTL": "25h"})
+    agent.put("/v1/agent/check/pass/backup")
+    reboot(agent, clocks, -1000 * HOUR)
+    assert local_status(agent, "backup") == "passing"
+    clocks.shift(wall_s=0)
+    reboot(agent, clocks, 24 * HOUR)
+    assert local_status(agent, "backup") == "passing"
+    reboot(agent, clocks, 26 * HOUR)
+    assert local_status(agent, "backup") == "critical"
+
+
+@pytest.fixture
+def small_disk(agent):
+    """Puts the data directory on a small disk. The result fills the space that is free."""
+    if not enter_mount_namespace():
+        pytest.skip("cannot create a mount namespace")
+
+    def fill():
+        with contextlib.suppress(OSError), (agent.data_dir / "filler").open("ab", 0) as file:
+            while file.write(bytes(1 << 20)):
+                pass
+
+    with tmpfs(agent.data_dir, 16):
+        yield fill
+
+
+@pytest.mark.parametrize("end", ["stop", "kill"])
+def test_drain_on_a_full_disk_survives_a_restart(leader, agent, small_disk, end):
+    note = "x" * 3000  # each change needs a new block
+    start(agent)
+    for name in "removed", "drained", "failed", "later":
+        register(agent, name, Tags=[note])
+    agent.put("/v1/agent/check/register", {"Name": "disk", "TTL": "1h", "Notes": note})
+    wait_synced(agent)
+    small_disk()
+    assert agent.request("PUT", REGISTER, {"Name": "new", "Tags": [note] * 3}).status == 507
+    agent.put("/v1/agent/check/fail/service:failed?note=" + note)
+    agent.put("/v1/agent/service/maintenance/drained?enable=true&reason=" + note)
+    agent.put("/v1/agent/maintenance?enable=true&reason=" + note)
+    agent.put("/v1/agent/check/deregister/disk")
+    agent.put("/v1/agent/service/deregister/removed")
+
+    def assert_drained(*names):
+        wait_synced(agent)
+        assert set(services(leader, agent)) == set(agent.get("/v1/agent/services")) == set(names)
+        found = checks(leader, agent)
+        assert {"_node_maintenance", "_service_maintenance:drained"} < set(found)
+        assert "disk" not in found and found["service:failed"]["Status"] == "critical"
+
+    def restart():
+        getattr(agent, end)()
+        small_disk()
+        pretend_downtime(agent, -30)
+        agent.start()
+        small_disk()
+
+    assert_drained("drained", "failed", "later")
+    restart()
+    assert_drained("drained", "failed", "later")
+    agent.put("/v1/agent/service/deregister/later")
+    restart()
+    assert_drained("drained", "failed")
+    assert not agent.logged("are not saved")
+    agent.put("/v1/agent/leave")
+    agent.wait_exit()
+    until("the node's removal", lambda: not checks(leader, agent))
+
+
+def test_drain_that_cannot_be_saved_applies_and_is_saved_later(leader, agent):
+    start(agent)
+    register(agent, "web")
+    wait_synced(agent)
+    path = agent.data_dir / "local-state.bin"
+    path.unlink()
+    path.mkdir()
+    agent.put("/v1/agent/service/deregister/web")
+    until("the deregistration", lambda: not services(leader, agent))
+    assert agent.wait_logged("are not saved", "A restart can undo them")
+    path.rmdir()
+    register(agent, "other")
+    agent.kill()
+    start(agent)
+    assert set(services(leader, agent)) == {"other"}
+
+
+# This test is last, because it leaves the network namespace of the shared server.
+@pytest.mark.ci
+def test_deregistration_before_the_node_fails_is_not_final(network):
+    leader = network.server()
+    agent = network.client_agent(leader)
+    populate(agent)
+    network.cut(leader, agent)
+    deregister_all(leader, agent)
+    wait_connected(agent, False)
+    network.heal()
+    assert_only_the_console_was_final(leader, agent)
