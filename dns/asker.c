@@ -42,8 +42,7 @@ static int asker_forward(struct dns_asker *asker)
     }
     const bool translates = asker->responder->zone.options.translate_wan_addrs;
     asker->forward.done = asker_on_forwarded;
-    return dns_forwarder_send(asker->responder->forwarder, &asker->forward,
-                              query,
+    return dns_forwarder_send(asker->responder->forwarder, &asker->forward, query,
                               (request->transport == DNS_UDP ? DNS_FORWARD_ID_UDP : 0U) |
                                   (translates ? DNS_FORWARD_ID_TRANSLATE : 0U));
 }
@@ -89,7 +88,8 @@ static bool asker_send_remote(struct dns_asker *asker)
         .reader = asker->responder->rd,
         .acl = options->acl};
     asker->remote.done = asker_on_remote;
-    const bool is_sent = forwarded.len > 0 && buf_ok(&settings) && dns_remote_begin(&asker->remote, &query);
+    const bool is_sent =
+        forwarded.len > 0 && buf_ok(&settings) && dns_remote_begin(&asker->remote, &query);
     buf_fini(&settings);
     explicit_bzero(room, sizeof room);
     return is_sent;
@@ -283,8 +283,7 @@ static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct
                                usable ? response : SLICE_LIT(""), clock_mono_ms() / 1000);
     }
     const size_t len =
-        usable ? asker_answer_from_server(asker, response, out)
-               : asker_give_up(asker, E_CONN, out);
+        usable ? asker_answer_from_server(asker, response, out) : asker_give_up(asker, E_CONN, out);
     if (len != 0) {
         asker->done(asker, out, len); /* our last touch */
     }
@@ -295,9 +294,8 @@ static void asker_on_remote(struct dns_remote *remote, struct slice response)
     struct dns_asker *asker = container_of(remote, struct dns_asker, remote);
     uint8_t *out = asker->responder->late;
     dns_responder_sync(asker->responder);
-    const size_t len = response.len > 0
-                           ? asker_answer_from_server(asker, response, out)
-                           : asker_give_up(asker, E_CONN, out);
+    const size_t len = response.len > 0 ? asker_answer_from_server(asker, response, out)
+                                        : asker_give_up(asker, E_CONN, out);
     if (len != 0) {
         asker->done(asker, out, len); /* our last touch */
     }

@@ -604,7 +604,8 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
         return DNS_RELAYED;
     } else if (may_relay && plan->fails_over &&
                reg_federation_is_used(responder->zone.options.federation)) {
-        dns_ask_parse(&responder->ask, responder->renderer.zone); /* the plan may come from the cache */
+        dns_ask_parse(&responder->ask,
+                      responder->renderer.zone); /* the plan may come from the cache */
         return respond_ask_remote(responder, DNS_REMOTE_FAILOVER);
     } else {
         *len = dns_answer_render(&responder->renderer, query, request->transport, plan,

@@ -102,7 +102,7 @@ struct dns_request {
     /* With a tunnel. The slices live as long as the message: */
     struct slice token;      /* empty: anonymous */
     struct slice definition; /* see struct wan_query */
-    struct slice settings; /* likewise; those of a client agent follow its query */
+    struct slice settings;   /* likewise; those of a client agent follow its query */
     bool translates;         /* the first agent has translate_wan_addrs */
 };
 

@@ -188,8 +188,8 @@ static size_t connection_relay_frame(struct connection *c,
 {
     const size_t n = request->n;
     struct dns_tcp *tcp = c->owner;
-    const size_t size =
-        sizeof(struct tcp_waiting) + n + request->token.len + request->definition.len + request->settings.len;
+    const size_t size = sizeof(struct tcp_waiting) + n + request->token.len +
+                        request->definition.len + request->settings.len;
     struct tcp_waiting *waiting =
         c->n_waiting == connection_waiting_max(c) ? NULL : calloc(1, size);
     if (waiting == NULL) {

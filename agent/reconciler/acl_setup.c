@@ -59,9 +59,10 @@ static int acl_setup_load_tokens(struct acl_setup *s, struct errmsg *e)
     json_error_t fault;
     json_t *root = json_load_file(s->tokens, 0, &fault);
     const bool is_missing = root == NULL && access(s->tokens, F_OK) != 0 && errno == ENOENT;
-    int rc = is_missing || json_is_object(root)
-                 ? 0
-                 : err_set(e, E_INVAL, "cannot read the tokens in \"%s\": %s", s->tokens, fault.text);
+    int rc =
+        is_missing || json_is_object(root)
+            ? 0
+            : err_set(e, E_INVAL, "cannot read the tokens in \"%s\": %s", s->tokens, fault.text);
     for (int i = 0; rc == 0 && i < ACL_OWN_TOKENS; i++) {
         if (json_string_length(json_object_get(root, names[i])) > ACL_SECRET_MAX) {
             rc = err_set(e, E_TOOBIG, "the %s token in \"%s\" is longer than %d bytes", names[i],

@@ -171,7 +171,8 @@ static void register_check(struct api_req *r)
     }
     struct buf *cmd = api_buf(r);
     reg_command_register(cmd, &c);
-    api_log_as(r, r->server->client != NULL ? "Saved check" : "Synced check", "check", check->check_id);
+    api_log_as(r, r->server->client != NULL ? "Saved check" : "Synced check", "check",
+               check->check_id);
     api_propose(r, cmd, on_registered);
 }
 

@@ -62,8 +62,7 @@ static void debug_config(struct json *j, const struct api_req *r, const struct r
     const struct api_server *s = r->server;
     const struct reg_server *self = handler_self(v);
     json_emit(j, "DebugConfig:{ACLTokens:{EnablePersistence:?},ACLsEnabled:?,AdvertiseAddrLAN:?",
-              J_BOOL(self_persists_tokens(s->acl)),
-              J_BOOL(r->acl != NULL), J(s->address));
+              J_BOOL(self_persists_tokens(s->acl)), J_BOOL(r->acl != NULL), J(s->address));
     json_emit(j, "BindAddr:?,Bootstrap:?,BuildDate:?,CheckOutputMaxSize:?,ClientAddrs:[",
               J(s->bind), J_BOOL(self != NULL && self->expect == 1), J(s->build_date),
               J(s->output_max));

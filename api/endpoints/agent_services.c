@@ -159,7 +159,8 @@ void agent_service_register(struct api_req *r)
         return;
     }
     /* The servers may still reject the registration of a client agent. */
-    api_log_as(r, r->server->client != NULL ? "Saved service" : "Synced service", "service", c.service.id);
+    api_log_as(r, r->server->client != NULL ? "Saved service" : "Synced service", "service",
+               c.service.id);
     if (r->user == NULL) { /* else it was told */
         handler_tell_route_errors(r, &c.service);
         handler_advise_on(&a, &c);

@@ -251,7 +251,11 @@ static void delete_parts(struct reg *r, struct slice node)
     resume_cursor_put(r, RESUME_CHECKS, node, slice_of(NULL, 0));
 }
 
-void owner_delete(struct reg *r, const struct reg_deregister *c, bool parts, bool is_final, struct reg_result *out)
+void owner_delete(struct reg *r,
+                  const struct reg_deregister *c,
+                  bool parts,
+                  bool is_final,
+                  struct reg_result *out)
 {
     struct reg_service s;
     struct reg_check k;

@@ -186,7 +186,8 @@ static void drop(struct reg *r, const struct reg_txn_op *op)
     }
     /* Without an id it would mean the node. */
     if (op->kind == REG_TXN_NODE || c.service_id.len > 0 || c.check_id.len > 0) {
-        owner_delete(r, &c, op->free_ids && r->feature_version >= FEATURE_PARTIAL_DELETE, txn_deletion_is_final(op), &unused);
+        owner_delete(r, &c, op->free_ids && r->feature_version >= FEATURE_PARTIAL_DELETE,
+                     txn_deletion_is_final(op), &unused);
     }
 }
 

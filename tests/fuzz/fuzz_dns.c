@@ -124,7 +124,8 @@ static void answer_check(struct world *w,
             n = dns_respond_relayed(r, &request, reply, n_reply, w->out);
             assert(n <= size_max(data, size, transport));
             if (n_reply >= DNS_HEADER_SIZE) { /* the reply may also come from a server */
-                (void)dns_respond_from_server(r, &request, slice_of((const char *)reply, n_reply), w->out, &n);
+                (void)dns_respond_from_server(r, &request, slice_of((const char *)reply, n_reply),
+                                              w->out, &n);
                 assert(n <= size_max(data, size, transport));
             }
             return; /* a recursor's answer goes through as it is */

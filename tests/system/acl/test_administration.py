@@ -212,7 +212,7 @@ def test_snapshot_restores_tokens_in_another_cluster(node, server, tmp_path):
     assert not configured_token()
 
 
-def test_reload_applies_the_default_token_unless_the_api_has_set_one(server):
+def test_reload_applies_the_default_token_of_the_file(server):
     node = start_bootstrapped(server)
     node.output("kv", "put", "a", "x")
     node.output("kv", "get", "a", token=None, status=1)
@@ -221,5 +221,6 @@ def test_reload_applies_the_default_token_unless_the_api_has_set_one(server):
     node.output("reload")
     node.output("kv", "get", "a", token=None)
     node.output("acl", "set-agent-token", "default", "anonymous")
-    node.output("reload")
     node.output("kv", "get", "a", token=None, status=1)
+    node.output("reload")
+    node.output("kv", "get", "a", token=None)
