@@ -7,10 +7,10 @@
 #ifndef DNS_ASKER_H_
 #define DNS_ASKER_H_
 
-#include "dns/confirm_uv.h"
+#include "dns/forward/confirm_uv.h"
 #include "dns/forward/forwarder_uv.h"
-#include "dns/relay.h"
 #include "dns/forward/remote.h"
+#include "dns/relay.h"
 #include "dns/respond.h"
 
 /* Each kind of round has its own limit: one fetch for the token, and one for each dependency. */

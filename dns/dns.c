@@ -7,7 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "dns/confirm_uv.h"
+#include "dns/forward/confirm_uv.h"
 #include "dns/forward/datacenters_uv.h"
 #include "dns/tcp_uv.h"
 #include "dns/udp_uv.h"

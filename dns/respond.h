@@ -11,7 +11,7 @@
 #include "base/owner.h"
 #include "dns/answer.h"
 #include "dns/cache.h"
-#include "dns/forward/caller_settings.h"
+#include "dns/caller_settings.h"
 #include "dns/forward/last_responses.h"
 #include "dns/rights.h"
 #include "dns/shed.h"

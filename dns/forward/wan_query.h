@@ -16,7 +16,7 @@ struct wan_query {
     bool translates;         /* the response has the WAN addresses */
     struct slice token;      /* empty: anonymous */
     struct slice definition; /* a prepared query to run in place of the name; may be empty */
-    struct slice settings;   /* see caller_settings.h; may be empty */
+    struct slice settings;   /* dns/caller_settings.h; may be empty */
 };
 
 /* @out fails if the message would be too long without the settings. */

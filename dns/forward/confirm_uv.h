@@ -2,8 +2,8 @@
  *
  * The queries share barrier requests (registry/shared_barrier.h), and each has a deadline.
  * The sockets limit the number of deferred queries. Loop thread only. */
-#ifndef DNS_CONFIRM_UV_H_
-#define DNS_CONFIRM_UV_H_
+#ifndef DNS_FORWARD_CONFIRM_UV_H_
+#define DNS_FORWARD_CONFIRM_UV_H_
 
 #include <stdbool.h>
 #include <uv.h>

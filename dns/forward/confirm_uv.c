@@ -1,5 +1,5 @@
 /* The barrier lists the waits in order of arrival, which is also the order of their deadlines. */
-#include "dns/confirm_uv.h"
+#include "dns/forward/confirm_uv.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,6 +1,6 @@
 /* Strings end with a zero byte, so that the decoded options can point into the message. A decoder
  * ignores further fields at the end. */
-#include "dns/forward/caller_settings.h"
+#include "dns/caller_settings.h"
 
 static void caller_put_text(struct buf *out, struct slice text)
 {

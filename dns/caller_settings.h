@@ -3,8 +3,8 @@
  *     settings  u16 length of the first part | the inputs of the plan | the inputs of the rendering
  *
  * Callers whose first parts are equal share the server's plans. The functions are pure. */
-#ifndef DNS_FORWARD_CALLER_SETTINGS_H_
-#define DNS_FORWARD_CALLER_SETTINGS_H_
+#ifndef DNS_CALLER_SETTINGS_H_
+#define DNS_CALLER_SETTINGS_H_
 
 #include "base/buf.h"
 #include "dns/name.h"
