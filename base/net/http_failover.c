@@ -316,7 +316,8 @@ static void attempt_on_error(struct attempt *attempt, bool may_repeat)
     if (attempt->exchange.socket.is_dropped) {
         const struct http_server current = http_failover_current(client);
         http_failover_report(client, &current, "did not respond on one connection", NULL);
-        if (may_repeat && attempt->is_first) {
+        /* A client without probes has its own timing, such as the renewals of a lock. */
+        if (may_repeat && attempt->is_first && attempt->probes) {
             attempt->switched = true; /* a new connection to the same server may work */
             return;
         }
@@ -449,7 +450,10 @@ int http_failover_request(const struct http_client *client,
         buf_fini(&answer->body);
         *answer = empty;
         if (repeats) {
-            tried += has_new_token ? 0 : 1;
+            const bool is_same_server =
+                has_new_token ||
+                (attempt.is_first && attempt.exchange.socket.is_dropped && attempt.probes);
+            tried += is_same_server ? 0 : 1;
             continue;
         }
         if (rc == E_TIMEOUT || (rc == E_CONN && attempt.exchange.socket.silent)) {

@@ -1,5 +1,6 @@
 """Drops single TCP connections silently. The caller must be in a network namespace of its own."""
 
+import contextlib
 import re
 import subprocess
 from typing import NamedTuple
@@ -42,12 +43,24 @@ def busiest(process, remote_port, action):
     return max(after, key=lambda connection: after[connection] - before.get(connection, 0))
 
 
+def drop_matching(*matches):
+    commands = [
+        "add table ip test",
+        "add chain ip test input { type filter hook input priority 0; }",
+        *(f"add rule ip test input {match} drop" for match in matches),
+    ]
+    subprocess.run(["nft", "; ".join(commands)], check=True)
+
+
 def drop(connection, direction):
     """Lose all packets in one direction, as seen from the process that has the connection."""
     source, destination = connection if direction == OUTBOUND else connection[::-1]
-    rules = [
-        "add table ip test",
-        "add chain ip test input { type filter hook input priority 0; }",
-        f"add rule ip test input tcp sport {source} tcp dport {destination} drop",
-    ]
-    subprocess.run(["nft", "; ".join(rules)], check=True)
+    drop_matching(f"tcp sport {source} tcp dport {destination}")
+
+
+@contextlib.contextmanager
+def outage(port):
+    """Lose all packets from and to a port for the time of the block."""
+    drop_matching(f"tcp sport {port}", f"tcp dport {port}")
+    yield
+    subprocess.run(["nft", "delete table ip test"], check=True)

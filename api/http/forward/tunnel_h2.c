@@ -17,6 +17,7 @@ static void tunnel_h2_encode(struct tunnel_h2 *h2)
     ssize_t size = 0;
     while (!h2->is_broken && (size = nghttp2_session_mem_send(h2->session, &bytes)) > 0) {
         buf_add(&h2->out, bytes, (size_t)size);
+        h2->encoded += (size_t)size;
     }
     h2->is_broken = h2->is_broken || size < 0 || nghttp2_session_want_read(h2->session) == 0;
 }
@@ -80,9 +81,13 @@ static int tunnel_h2_on_data(nghttp2_session *session,
     return nghttp2_session_consume_connection(session, size);
 }
 
-static int tunnel_h2_on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *h2)
+static int tunnel_h2_on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *arg)
 {
+    struct tunnel_h2 *h2 = arg;
     struct tunnel_call *call = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
+    if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0) {
+        memcpy(&h2->confirmed, frame->ping.opaque_data, sizeof h2->confirmed);
+    }
     if (call != NULL && (frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA)) {
         call->response.http.has_head = true;
         call->response.http.complete = (frame->hd.flags & NGHTTP2_FLAG_END_STREAM) != 0;
@@ -191,7 +196,9 @@ bool tunnel_h2_accepts(const struct tunnel_h2 *h2)
 
 void tunnel_h2_ping(struct tunnel_h2 *h2)
 {
-    h2->is_broken = h2->is_broken || nghttp2_submit_ping(h2->session, NGHTTP2_FLAG_NONE, NULL) != 0;
+    const uint8_t *position = (const uint8_t *)&h2->encoded; /* the server returns it */
+    h2->is_broken =
+        h2->is_broken || nghttp2_submit_ping(h2->session, NGHTTP2_FLAG_NONE, position) != 0;
     tunnel_h2_encode(h2);
 }
 

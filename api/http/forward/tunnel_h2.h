@@ -12,6 +12,8 @@ struct tunnel_h2 {
     struct list ready;  /* calls that have failed, or have received more of their response */
     unsigned n_streams; /* includes abandoned writes */
     bool is_broken;     /* the connection must be closed */
+    uint64_t encoded;   /* bytes that were added to `out` */
+    uint64_t confirmed; /* those of them before the last PING that the server has answered */
     /* Private. */
     nghttp2_session *session;
     struct h2_window window;

@@ -156,7 +156,11 @@ static struct tunnel *tunnel_pool_find_shared(const struct tunnel_pool *pool,
 static struct tunnel *tunnel_pool_take(struct tunnel_pool *pool, enum tunnel_call_kind kind)
 {
     if (pool->can_share && roles[kind] != TUNNEL_EXCLUSIVE) {
-        return tunnel_pool_find_shared(pool, roles[kind], true);
+        struct tunnel *ready = tunnel_pool_find_shared(pool, roles[kind], true);
+        /* A read can be repeated, so it does not wait for the replacement of a late tunnel. */
+        return ready == NULL && roles[kind] == TUNNEL_FOR_READS
+                   ? tunnel_pool_find_shared(pool, roles[kind], false)
+                   : ready;
     }
     while (!list_empty(&pool->idle)) {
         struct tunnel *tunnel = container_of(pool->idle.prev, struct tunnel, link);

@@ -15,6 +15,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "api/http/conn/conn_uv.h"
@@ -26,6 +27,8 @@ enum {
     TUNNEL_PING_IDLE_TICKS = 5, /* without bytes, while only earlier calls wait */
     TUNNEL_PING_BUSY_TICKS = 2, /* the same after a new call */
     TUNNEL_PING_LATE_TICKS = 2,
+    TUNNEL_PROXY_RATE = 1000, /* bytes per tick that a proxy is expected to pass on */
+    TUNNEL_PROXY_TICKS_MAX = 120,
     TUNNEL_WRITE_TICKS = 60 /* plus the hold timeout; it is Consul's rpc_client_timeout */
 };
 
@@ -97,6 +100,8 @@ static void on_tunnel_data(struct stream *stream)
     struct tunnel *t = container_of(stream, struct tunnel, stream);
     struct tunnel_call *call = tunnel_first_call(t);
     const struct slice bytes = stream_input(stream);
+    t->quiet_ticks = t->ping_ticks = 0; /* a part of a TLS record is progress too */
+    t->ping_ms = 0;
     if (bytes.len == 0) {
         return;
     }
@@ -104,8 +109,6 @@ static void on_tunnel_data(struct stream *stream)
     t->active_ms = uv_now(t->loop->uv);
     t->has_received = true;
     t->has_new_call = false;
-    t->quiet_ticks = t->ping_ticks = 0;
-    t->ping_ms = 0;
     if (t->h2 != NULL) {
         tunnel_h2_receive(t->h2, bytes, t->active_ms);
         tunnel_schedule_flush(t);
@@ -198,16 +201,30 @@ static bool tunnel_ping_is_late(const struct tunnel *t)
     return t->ping_ticks >= TUNNEL_PING_LATE_TICKS;
 }
 
-static void tunnel_ping_tick(struct tunnel *t)
+/* Sends a PING when it is due. Returns true if its response is so late that it cannot be waiting
+ * behind the requests on a slow link. */
+static bool tunnel_ping_tick(struct tunnel *t)
 {
-    if (t->ping_ms != 0) {
-        t->ping_ticks++;
-    } else if (t->quiet_ticks >=
-               (t->has_new_call ? TUNNEL_PING_BUSY_TICKS : TUNNEL_PING_IDLE_TICKS)) {
+    const unsigned due_ticks = t->has_new_call ? TUNNEL_PING_BUSY_TICKS : TUNNEL_PING_IDLE_TICKS;
+    if (t->ping_ms == 0 && t->quiet_ticks < due_ticks) {
+        return false;
+    }
+    struct tcp_activity activity = {0};
+    (void)tcp_activity_read(stream_fd(&t->stream), &activity); /* else it counts as a proxy */
+    if (t->ping_ms == 0) {
         t->ping_ms = uv_now(t->loop->uv);
+        t->ping_backlog = t->h2->encoded - t->h2->confirmed;
         tunnel_h2_ping(t->h2);
         tunnel_schedule_flush(t);
+    } else if (activity.unacknowledged && activity.delivered != t->delivered) {
+        t->ping_ticks = 0;
+    } else {
+        t->ping_ticks++;
     }
+    t->delivered = activity.delivered;
+    const bool is_in_proxy = !activity.unacknowledged || activity.is_window_closed;
+    const uint64_t proxy_ticks = MIN(t->ping_backlog / TUNNEL_PROXY_RATE, TUNNEL_PROXY_TICKS_MAX);
+    return t->ping_ticks >= TUNNEL_PING_LATE_TICKS + (is_in_proxy ? proxy_ticks : 0);
 }
 
 /* Behind a TCP proxy, only this limit ends a write whose tunnel was dropped. */
@@ -222,14 +239,12 @@ static bool tunnel_has_stalled(struct tunnel *t, uint64_t newest_ms)
     const int fd = stream_fd(&t->stream);
     const bool waits = t->has_new_call || !list_empty(&t->calls); /* a caller may have given up */
     t->quiet_ticks = waits ? t->quiet_ticks + 1 : 0;
-    if (t->role == TUNNEL_FOR_READS) {
-        tunnel_ping_tick(t);
-    }
+    const bool is_overdue = t->role == TUNNEL_FOR_READS && tunnel_ping_tick(t);
     if (!waits || (t->role == TUNNEL_FOR_READS && !tunnel_ping_is_late(t))) {
         tcp_progress_stop(&t->progress, fd);
         return false;
     }
-    return (tunnel_ping_is_late(t) && newest_ms > t->ping_ms) || tunnel_write_is_lost(t) ||
+    return (is_overdue && newest_ms > t->ping_ms) || tunnel_write_is_lost(t) ||
            tcp_progress_has_stalled(&t->progress, fd, uv_now(t->loop->uv));
 }
 

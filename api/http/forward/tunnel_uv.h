@@ -39,12 +39,14 @@ struct tunnel {
     struct tunnel_h2 *h2; /* NULL if it is exclusive */
     uv_idle_t flush;
     struct tcp_progress progress;
-    unsigned quiet_ticks; /* for which it has waited without receiving bytes */
-    unsigned ping_ticks;  /* those of them that followed a PING */
-    uint64_t ping_ms;     /* of a PING that no bytes have followed; 0: there is none */
-    bool has_new_call;    /* a call has started since it last received bytes */
-    bool is_spent;        /* it accepts no further call */
-    bool is_uploading;    /* the body of the exclusive call is not complete */
+    unsigned quiet_ticks;  /* for which it has waited without receiving bytes */
+    unsigned ping_ticks;   /* those of them that followed a PING */
+    uint64_t ping_ms;      /* of a PING that no bytes have followed; 0: there is none */
+    uint64_t ping_backlog; /* bytes before that PING that the server may not have received */
+    uint64_t delivered;    /* of struct tcp_activity, at the last tick with a PING */
+    bool has_new_call;     /* a call has started since it last received bytes */
+    bool is_spent;         /* it accepts no further call */
+    bool is_uploading;     /* the body of the exclusive call is not complete */
 };
 
 /* Takes ownership of @fd and @tls, also on failure, when it returns NULL. @tls may be NULL. */

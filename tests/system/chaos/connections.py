@@ -5,6 +5,7 @@ a function that sends new requests and returns True once they succeed.
 """
 
 import contextlib
+import functools
 import http.client
 import itertools
 import os
@@ -14,9 +15,10 @@ import time
 
 import dns.exception
 
+from tests.support import harness
 from tests.support.firewall import busiest, connections
 from tests.support.gauges import blocked_queries
-from tests.support.harness import ROOT, client_options, until
+from tests.support.harness import ROOT, client_options
 from tests.support.ports import free_ports
 from tests.support.slow_link import SlowLink
 from tests.system.cli.background import background_command
@@ -30,6 +32,7 @@ from tests.system.migration.consul_stand_in import ConsulStandIn
 COMMON = {"encrypt": KEY, "serving_threads": 1}
 PATIENCE_S = 1  # of a caller, before it sends its request again
 SCENARIOS = {}
+until = functools.partial(harness.until, timeout_s=30)
 
 
 def scenario(function):
@@ -97,6 +100,7 @@ def blocking_query(site, node, sender, query=""):
     dropped, _ = requests(node, sender, "GET", f"/v1/catalog/nodes?{query}")
     watches = site.stack.enter_context(Requests(sender, watch_paths(node, 20, query)))
     until("the blocking queries", lambda: blocked_queries(node) == len(watches))
+    time.sleep(2.2)  # the PING after new requests has had its response
 
     def is_woken():
         for _ in range(2):  # the server may still deliver the first result

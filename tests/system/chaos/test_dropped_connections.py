@@ -16,15 +16,16 @@ import pytest
 from tests.support import firewall
 from tests.support.firewall import INBOUND, OUTBOUND
 from tests.support.gauges import blocked_queries
-from tests.support.harness import freeze, until
+from tests.support.harness import freeze
 from tests.support.slow_link import SlowLink
-from tests.system.chaos.connections import COMMON, SCENARIOS, Site, lasting, requests
+from tests.system.chaos.connections import COMMON, SCENARIOS, Site, lasting, requests, until
+from tests.system.cli.background import background_command
 from tests.system.client_agents.watches import Requests, assert_woken, watch_paths
 
 pytestmark = [pytest.mark.ci, pytest.mark.release, pytest.mark.parallel(4)]
 
-WAIT_S = 30
 WARNING = "Replacing a connection that stopped making progress"
+MANY = {"limits": {"http_max_conns_per_client": 5000}}
 IN_CI = {("agent_reads", OUTBOUND), ("agent_dns", INBOUND), ("watch_command", INBOUND)}
 CASES = [
     pytest.param(*case, marks=() if case in IN_CI else pytest.mark.long)
@@ -45,7 +46,7 @@ def test_connection_is_replaced(site, name, direction):
     for connection in dropped:
         firewall.drop(connection, direction)
     start = time.monotonic()
-    until("a successful request", works, WAIT_S)
+    until("a successful request", works)
     succeeded = time.monotonic() - start
     until("the replacement", lambda: not any(map(firewall.is_open, dropped)) and works())
     replaced = time.monotonic() - start
@@ -88,7 +89,7 @@ def test_leader_leaves_a_connection_that_a_proxy_has_dropped(server):
         follower.start()
         link.dropped_ports |= {c.local_port for c in lasting(leader.process, follower.server_port)}
         dropped = lasting(leader.process, follower.server_port)
-        until("the replacement", lambda: not any(map(firewall.is_open, dropped)), WAIT_S)
+        until("the replacement", lambda: not any(map(firewall.is_open, dropped)))
         leader.put("/v1/kv/key", "value")
         until("the key", lambda: follower.request("GET", "/v1/kv/key?stale").status == 200)
 
@@ -115,6 +116,68 @@ def test_pause_of_either_end_keeps_the_tunnels(site):
     assert len(paused.read()) > len(snapshot) // 2
     assert_woken(agent, watches)
     assert not agent.logged(WARNING)
+
+
+@pytest.mark.long
+def test_read_waits_for_a_paused_server(site):
+    """The read starts when the PING is already late, and no other tunnel can be opened."""
+    node, agent = site.agent()
+    with Requests(agent, watch_paths(node, 3)):
+        until("the blocking queries", lambda: blocked_queries(node) == 3)
+        freeze(node.process)
+        with Requests(agent, ["/v1/catalog/nodes"]) as first:
+            time.sleep(4.5)  # the first part of the pause
+            with Requests(agent, ["/v1/catalog/nodes"]) as second:
+                time.sleep(9)  # longer than the hold timeout
+                node.signal(signal.SIGCONT)
+                assert [status for status, _ in first.responses() + second.responses()] == [200] * 2
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("direction", ["download", "upload"])
+def test_slow_proxy_keeps_the_tunnel_for_reads(server, client_agent, direction):
+    node = server(config={**COMMON, "advertise_addr": "127.0.0.2"})
+    with SlowLink(node) as link:
+        agent = client_agent(node, config={**COMMON, **MANY, "retry_join": [link.address]})
+        node.put("/v1/kv/large", value := random.randbytes(30_000))
+        paths = watch_paths(node, 1500 if direction == "upload" else 1)
+        agent.get("/v1/catalog/nodes")
+        link.bytes_per_s[direction] = 6000 if direction == "upload" else 2000
+        with Requests(agent, paths):
+            until("the blocking queries", lambda: blocked_queries(node) == len(paths))
+            assert agent.request("GET", "/v1/kv/large?raw").body == value
+        assert not agent.logged(WARNING)
+
+
+@pytest.mark.long
+def test_slow_upload_keeps_the_tunnel_for_reads(network):
+    """The PING waits behind the requests. They enter the agent before its link is slowed down."""
+    node = network.server(config=COMMON)
+    agent = network.client_agent(node, config={**COMMON, **MANY})
+    paths = watch_paths(node, 2500)
+    agent.get("/v1/catalog/nodes")
+    freeze(agent.process)
+    with Requests(agent, paths):
+        for command in (
+            "ip link set eth0 gso_max_segs 1",
+            "tc qdisc add dev eth0 root tbf rate 128kbit burst 4000 limit 6000",
+        ):
+            subprocess.run([*network.inside(agent), *command.split()], check=True)
+        agent.signal(signal.SIGCONT)
+        until("the blocking queries", lambda: blocked_queries(node) == len(paths))
+    assert not agent.logged(WARNING)
+
+
+@pytest.mark.long
+def test_lock_survives_an_outage_that_is_shorter_than_its_lease(site):
+    node = site.server()
+    holder = site.stack.enter_context(background_command(node, "lock", "job", "sleep 600"))
+    earlier = lasting(holder, node.http_port)
+    until("a new query", lambda: firewall.connections(holder, node.http_port).keys() - earlier)
+    with firewall.outage(node.http_port):
+        time.sleep(11)  # longer than the deadline of the query's connection
+    time.sleep(8)  # the lease would have ended
+    assert holder.poll() is None
 
 
 def traffic(network, host):
