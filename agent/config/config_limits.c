@@ -220,8 +220,8 @@ static int64_t limits_gossip_failure_ns(const struct config *c)
 {
     const int64_t mult = c->gossip_suspicion_mult > 0 ? c->gossip_suspicion_mult : 4;
     const int64_t interval = c->gossip_probe_interval_ns > 0 ? c->gossip_probe_interval_ns : SECOND;
-    const int64_t probe =
-        c->gossip_probe_timeout_ns > interval ? c->gossip_probe_timeout_ns : interval;
+    const int64_t timeout = c->gossip_probe_timeout_ns > 0 ? c->gossip_probe_timeout_ns : SECOND / 2;
+    const int64_t probe = timeout > interval ? timeout : interval;
     if (probe >= FAILURE_TIMEOUT_MAX_NS || mult > (FAILURE_TIMEOUT_MAX_NS - probe) / interval) {
         return FAILURE_TIMEOUT_MAX_NS;
     }

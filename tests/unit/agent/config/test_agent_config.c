@@ -690,6 +690,7 @@ static void the_failure_timeout_defaults_to_a_relaxed_gossip(void **state)
         {"{\"gossip_lan\": {\"probe_interval\": \"1s\", \"suspicion_mult\": 4}}", 0},
         {"{\"gossip_lan\": {\"probe_interval\": \"100ms\", \"suspicion_mult\": 8}}", 0},
         {"{\"gossip_lan\": {\"probe_interval\": \"3s\", \"suspicion_mult\": 8}}", 27},
+        {"{\"gossip_lan\": {\"probe_interval\": \"100ms\", \"suspicion_mult\": 55}}", 6},
         {"{\"gossip_lan\": {\"probe_timeout\": \"3s\"}}", 7},
         {"{\"gossip_lan\": {\"suspicion_mult\": 9223372036854775807}}", 3600},
         {"{\"gossip_lan\": {\"other\": 1, \"probe_interval\": 3, \"suspicion_mult\": 8}}", 9},
