@@ -53,6 +53,20 @@ bool address_choice_is_foreign(const char *text)
     return is_foreign;
 }
 
+bool address_choice_is_on_link(const struct interface_list *list, const char *text)
+{
+    struct interface_address wanted;
+    if (!interface_parse(&wanted, text)) {
+        return false;
+    }
+    for (size_t i = 0; i < list->n; i++) {
+        if (interface_contains(&list->items[i], &wanted)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Applies the rule of the default bind_addr to @list. */
 static bool address_choice_only_candidate(const struct interface_list *list, char out[ADDRESS_SIZE])
 {
@@ -119,10 +133,12 @@ bool address_choice_for_server(const struct config *config,
                              .advertise_addr = config->advertise_addr};
     struct config_addresses found;
     struct errmsg unused;
-    char source[IP_TEXT_SIZE];
+    char source[IP_TEXT_SIZE] = "";
     const int rc = config_find_addresses(&found, &scratch, &unused);
     config_fini(&scratch);
-    address_choice_source(server, source);
+    if (server != NULL) {
+        address_choice_source(server, source);
+    }
     if (rc == E_EXISTS && ip_version(slice_str(source)) == 4 && address_is_candidate(source)) {
         memcpy(out, source, sizeof source); /* a second private address has appeared */
         return true;
@@ -133,5 +149,5 @@ bool address_choice_for_server(const struct config *config,
     memcpy(out, found.advertised, ADDRESS_SIZE);
     const bool has_first_result =
         setting == config->bind_addr && address_choice_setting(config) != setting;
-    return strcmp(out, source) == 0 || has_first_result;
+    return server == NULL || strcmp(out, source) == 0 || has_first_result;
 }

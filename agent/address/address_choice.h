@@ -22,6 +22,9 @@ const struct interface_address *address_choice_find(const struct interface_list 
  */
 bool address_choice_is_foreign(const char *text);
 
+/* Returns true if @text is within the subnet of an entry of @list. */
+bool address_choice_is_on_link(const struct interface_list *list, const char *text);
+
 /* Writes the address that @setting selects from @list to @out. Returns false unless it selects
  * exactly one entry of @list. */
 bool address_choice_among(const char *setting,
@@ -29,7 +32,8 @@ bool address_choice_among(const char *setting,
                           char out[ADDRESS_SIZE]);
 
 /* Evaluates @config again. Returns true and writes the result to @out if there is evidence for it:
- * the host sends from it to @server, or advertise_addr has a result and @setting is bind_addr. */
+ * the host sends from it to @server, or advertise_addr has a result and @setting is bind_addr. If
+ * @server is NULL, no evidence is needed. */
 bool address_choice_for_server(const struct config *config,
                                const char *setting,
                                const struct sockaddr_storage *server,

@@ -1,6 +1,6 @@
 /* Listing the interfaces is expensive on a host with many containers, and can wait for a lock of
  * the kernel. The monitor therefore has its own thread. While the address is present, it lists the
- * interfaces only after a netlink notification. */
+ * interfaces only after a netlink notification that can affect it. */
 #include "agent/address/address_monitor.h"
 
 #include <errno.h>
@@ -20,10 +20,10 @@ enum {
     POLL_MS = 1000,
     POLL_MISSING_MS = 500,
     LOST_MS = 2000,
-    /* An address that the interface already had may be an alias, so it is a replacement only after
-     * this time. */
-    ALIAS_MS = 10000,
-    NOTIFICATIONS_MAX = 1024 /* that one poll discards */
+    /* An alias or an address of another interface is a replacement only after this time, because
+     * the old address may return. */
+    DOUBTFUL_MS = 10000,
+    NOTIFICATIONS_MAX = 1024 /* that one poll reads */
 };
 
 struct address_monitor {
@@ -32,14 +32,16 @@ struct address_monitor {
     int netlink;               /* -1: each poll lists the interfaces */
     atomic_bool needs_scan;    /* without a notification */
     struct interface_list all; /* belongs to the thread */
+    unsigned interface_index;  /* likewise; 0: unknown */
 
     pthread_mutex_t lock; /* for the rest */
     const char *setting;  /* see address_choice_setting() */
     struct address_status status;
     bool is_confirmed;
+    struct sockaddr_storage server; /* the last one that the agent reached, if @is_confirmed */
     bool is_local;                  /* the host has had the address, or must have it */
     char interface[IF_NAMESIZE];    /* on which the address was last present, or "" */
-    struct interface_list siblings; /* the addresses that this interface had then */
+    struct interface_list previous; /* the addresses that the host had then */
 };
 
 static int monitor_subscribe(void)
@@ -55,34 +57,58 @@ static int monitor_subscribe(void)
     return fd;
 }
 
-/* Discards the notifications. Returns true if there was one, or if one may have been lost. */
+/* The beginning of a netlink notification. */
+struct notification {
+    struct nlmsghdr header;
+    union {
+        struct ifinfomsg link;
+        struct ifaddrmsg address;
+    };
+};
+
+/* Returns false for the events that each container causes: changes of another interface, and of its
+ * link-local address. */
+static bool monitor_is_affected(const struct address_monitor *monitor, const struct notification *n)
+{
+    const unsigned index = monitor->interface_index;
+    if (n->header.nlmsg_type == RTM_NEWLINK || n->header.nlmsg_type == RTM_DELLINK) {
+        return index == 0 || (unsigned)n->link.ifi_index == index;
+    }
+    return index == 0 || n->address.ifa_index == index || n->address.ifa_scope != RT_SCOPE_LINK;
+}
+
+/* Reads the notifications. Returns true if one can affect the address, or may have been lost. */
 static bool monitor_take_notifications(const struct address_monitor *monitor)
 {
     if (monitor->netlink < 0) {
         return true;
     }
-    char byte;
-    unsigned count = 0;
-    while (count < NOTIFICATIONS_MAX &&
-           (recv(monitor->netlink, &byte, 1, 0) >= 0 || errno != EAGAIN)) {
-        count++;
+    bool is_affected = false;
+    for (unsigned i = 0; i < NOTIFICATIONS_MAX; i++) {
+        struct notification n;
+        const ssize_t size = recv(monitor->netlink, &n, sizeof n, 0);
+        if (size < 0 && errno == EAGAIN) {
+            return is_affected;
+        }
+        is_affected = is_affected || size != sizeof n || monitor_is_affected(monitor, &n);
     }
-    return count > 0;
+    return true;
 }
 
-/* Copies the addresses of the node's interface and address family, if that interface is up. */
-static void monitor_copy_siblings(const struct address_monitor *monitor, struct interface_list *out)
+/* Reduces the list to the addresses of the node's interface and address family, if that interface
+ * is up. */
+static void monitor_keep_own_interface(struct address_monitor *monitor)
 {
     const uint8_t width = strchr(monitor->status.address, ':') != NULL ? 128 : 32;
-    const size_t count = monitor->all.n; /* @out may be the same list */
-    out->n = 0;
-    for (size_t i = 0; i < count; i++) {
+    size_t count = 0;
+    for (size_t i = 0; i < monitor->all.n; i++) {
         const struct interface_address item = monitor->all.items[i];
         if (item.width == width && (item.if_flags & IFF_UP) != 0 &&
             strcmp(item.name, monitor->interface) == 0) {
-            out->items[out->n++] = item;
+            monitor->all.items[count++] = item;
         }
     }
+    monitor->all.n = count;
 }
 
 static void monitor_set_present(struct address_monitor *monitor)
@@ -111,8 +137,8 @@ static void monitor_on_present(struct address_monitor *monitor, const char *inte
     }
     monitor_set_present(monitor);
     monitor->is_local = true;
-    memcpy(monitor->interface, interface, sizeof monitor->interface);
-    monitor_copy_siblings(monitor, &monitor->siblings);
+    memmove(monitor->interface, interface, sizeof monitor->interface); /* they may be the same */
+    monitor->previous = monitor->all;
 }
 
 static void monitor_log_loss(const struct address_monitor *monitor)
@@ -124,6 +150,19 @@ static void monitor_log_loss(const struct address_monitor *monitor)
               monitor->status.address, monitor->interface[0] != '\0' ? monitor->interface : "none");
 }
 
+/* Finds an address that the host has received in place of the lost one, on any interface. An
+ * address that the host already had is not a replacement, even if the routes now fall back to it.
+ */
+static bool monitor_find_new_address(const struct address_monitor *monitor, char out[ADDRESS_SIZE])
+{
+    const struct config *config = monitor->options.config;
+    const struct sockaddr_storage *server = monitor->is_confirmed ? &monitor->server : NULL;
+    return address_choice_setting(config) == monitor->setting &&
+           address_choice_for_server(config, monitor->setting, server, out) &&
+           strcmp(out, monitor->status.address) != 0 &&
+           address_choice_find(&monitor->previous, out) == NULL;
+}
+
 static void monitor_on_missing(struct address_monitor *monitor, uint64_t now_ms)
 {
     struct address_status *status = &monitor->status;
@@ -133,12 +172,17 @@ static void monitor_on_missing(struct address_monitor *monitor, uint64_t now_ms)
     }
     const uint64_t elapsed_ms = now_ms - status->missing_ms;
     char found[ADDRESS_SIZE];
-    monitor_copy_siblings(monitor, &monitor->all);
+    monitor_keep_own_interface(monitor);
     const bool has_replacement =
         address_choice_among(monitor->setting, &monitor->all, found) &&
-        (elapsed_ms >= ALIAS_MS || address_choice_find(&monitor->siblings, found) == NULL);
+        (elapsed_ms >= DOUBTFUL_MS || address_choice_find(&monitor->previous, found) == NULL);
     if (has_replacement && !monitor->options.config->server) {
         monitor_replace(monitor, found, "its interface has the new address instead of the old one");
+        return;
+    }
+    if (elapsed_ms >= DOUBTFUL_MS && !monitor->options.config->server &&
+        monitor_find_new_address(monitor, found)) {
+        monitor_replace(monitor, found, "the host has the new address instead of the old one");
         return;
     }
     (void)snprintf(status->replacement, ADDRESS_SIZE, "%s", has_replacement ? found : "");
@@ -148,18 +192,38 @@ static void monitor_on_missing(struct address_monitor *monitor, uint64_t now_ms)
     }
 }
 
+/* Returns true if the host must have a literal address, although it has not been usable yet. @found
+ * is its entry in the list, or NULL. */
+static bool monitor_expects_address(const struct address_monitor *monitor,
+                                    const struct interface_address *found)
+{
+    const char *address = monitor->status.address;
+    if (strstr(monitor->setting, "{{") != NULL) {
+        return false; /* a template may have selected an interface that never comes up */
+    }
+    if (found != NULL) {
+        /* The addresses of a dummy interface work while it is down, as with kube-proxy's IPVS. */
+        return (found->if_flags & (IFF_NOARP | IFF_POINTOPOINT)) != IFF_NOARP;
+    }
+    /* Behind NAT, a client agent works with a foreign bind_addr. An address of the host's own
+     * subnet is not translated, so it is left over from an earlier lease. */
+    return monitor->setting == monitor->options.config->bind_addr &&
+           address_choice_is_on_link(&monitor->all, address) && address_choice_is_foreign(address);
+}
+
 /* Compares the address with the list of interfaces. The caller holds the lock. */
 static void monitor_evaluate(struct address_monitor *monitor)
 {
     const struct interface_address *found =
         address_choice_find(&monitor->all, monitor->status.address);
-    const bool may_be_unlisted = found == NULL && monitor->all.n == INTERFACE_ADDRESSES_MAX;
-    /* A template may have selected an interface that never comes up. */
-    const bool is_literal_and_listed = found != NULL && strstr(monitor->setting, "{{") == NULL;
-    monitor->is_local = monitor->is_local || is_literal_and_listed;
+    const bool is_beyond_list = found == NULL && monitor->all.n == INTERFACE_ADDRESSES_MAX &&
+                                !address_choice_is_foreign(monitor->status.address);
     if (found != NULL && (found->if_flags & IFF_UP) != 0) {
         monitor_on_present(monitor, found->name);
-    } else if (monitor->is_local && !may_be_unlisted) {
+    } else if (is_beyond_list) {
+        monitor_on_present(monitor, monitor->interface);
+    } else if (monitor->is_local || monitor_expects_address(monitor, found)) {
+        monitor->is_local = true;
         monitor_on_missing(monitor, clock_mono_ms());
     }
 }
@@ -177,6 +241,7 @@ static bool monitor_scan(struct address_monitor *monitor)
     monitor_evaluate(monitor);
     const struct address_status after = monitor->status;
     pthread_mutex_unlock(&monitor->lock);
+    monitor->interface_index = if_nametoindex(monitor->interface); /* only this thread writes it */
     const bool is_replaced = strcmp(before.address, after.address) != 0;
     if (is_replaced || before.state != after.state) {
         monitor->options.on_change(monitor->options.arg, &after, is_replaced);
@@ -208,20 +273,31 @@ struct address_monitor *address_monitor_new(const struct address_monitor_options
     monitor->netlink = monitor_subscribe();
     monitor->setting = address_choice_setting(options->config);
     (void)snprintf(monitor->status.address, ADDRESS_SIZE, "%s", options->address); /* same size */
-    /* A client agent binds no socket to bind_addr, so nothing else notices a wrong one. */
-    const bool is_foreign = address_choice_is_foreign(options->address);
-    monitor->is_local = is_foreign && monitor->setting == options->config->bind_addr;
-    if (is_foreign && !monitor->is_local) {
+    return monitor;
+}
+
+static void monitor_log_foreign_address(const struct address_monitor *monitor)
+{
+    const char *address = monitor->options.address;
+    if (monitor->setting != monitor->options.config->bind_addr) {
         log_info("agent.address",
                  "advertise_addr is not an address of this host, and is assumed to be forwarded to "
                  "it: address=%s",
-                 options->address);
+                 address);
+        return;
     }
-    return monitor;
+    /* A client agent binds no socket to bind_addr, so nothing else notices a wrong one. */
+    log_warn("agent.address",
+             "bind_addr is not an address of this host. Correct it, or set advertise_addr instead "
+             "if the address is forwarded to this host: address=%s",
+             address);
 }
 
 int address_monitor_start(struct address_monitor *monitor)
 {
+    if (address_choice_is_foreign(monitor->options.address)) {
+        monitor_log_foreign_address(monitor);
+    }
     (void)monitor_scan(monitor); /* it reports a change */
     return worker_start(&monitor->worker, "address");
 }
@@ -267,5 +343,6 @@ void address_monitor_confirm(struct address_monitor *monitor, const struct socka
         monitor->is_local = false; /* until the next scan */
     }
     monitor->is_confirmed = true;
+    monitor->server = *server;
     pthread_mutex_unlock(&monitor->lock);
 }

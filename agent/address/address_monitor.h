@@ -5,7 +5,7 @@
  *        └──────────────────────────┴───────────────┘ it returns, or is replaced
  *
  * An address that the host has never had, such as one behind NAT, is always PRESENT. The exception
- * is a literal bind_addr, which must be local. The monitor causes no network traffic. */
+ * is a literal bind_addr within a subnet of the host. The monitor causes no network traffic. */
 #ifndef AGENT_ADDRESS_ADDRESS_MONITOR_H_
 #define AGENT_ADDRESS_ADDRESS_MONITOR_H_
 
@@ -47,8 +47,8 @@ void address_monitor_free(struct address_monitor *monitor);
 struct address_status address_monitor_status(struct address_monitor *monitor);
 
 /* Corrects an address that was selected before the host's network was complete. A client agent
- * calls it on its connection thread before it introduces itself to @server. Only the first call has
- * an effect, and on_change does not report it. */
+ * calls it on its connection thread before it introduces itself to @server. Only the first call can
+ * change the address, and on_change does not report it. */
 void address_monitor_confirm(struct address_monitor *monitor,
                              const struct sockaddr_storage *server);
 

@@ -36,8 +36,7 @@ static ip_number all_bits(const struct interface_address *a)
     return a->width == 128 ? ~(ip_number)0 : 0xffffffff;
 }
 
-static bool interface_contains(const struct interface_address *net,
-                               const struct interface_address *a)
+bool interface_contains(const struct interface_address *net, const struct interface_address *a)
 {
     return net->width == a->width && ((net->ip ^ a->ip) & ~host_bits(net) & all_bits(net)) == 0;
 }

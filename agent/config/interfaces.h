@@ -38,6 +38,9 @@ int interfaces_read(struct interface_list *out, struct errmsg *e);
 /* Parse "10.0.0.0/8" or "10.0.0.1", IPv6 likewise, into ip, width and bits. */
 bool interface_parse(struct interface_address *out, const char *text);
 
+/* Returns true if the subnet of @net contains the address of @a. */
+bool interface_contains(const struct interface_address *net, const struct interface_address *a);
+
 /* Keep what matches, or what does not, when not @keep. @by: address, name (regular expressions),
  * flags, network, rfc, size, type. E_INVAL: no such selector, or it cannot be @what. */
 int interfaces_filter(struct interface_list *l,

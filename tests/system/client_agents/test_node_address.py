@@ -127,19 +127,45 @@ def test_flap_has_no_lasting_effect(network):
     wait_address(leader, agent, "10.99.0.1")
 
 
-def test_only_advertise_addr_may_be_foreign(network):
+@pytest.mark.parametrize("setting", ["advertise_addr", "bind_addr"])
+def test_address_may_be_behind_nat(network, setting):
     leader = network.server()
-    behind_nat = network.client_agent(leader, config={"advertise_addr": "192.0.2.1"})
-    ip(DOCKER, network.inside(behind_nat))
-    wrong = network.client_agent(leader, config={"bind_addr": OLD}, start=False)
-    wrong.start(wait=False)
-    wrong.wait_logged(LOST)
-    wait_unready(wrong, OLD)
-    assert node_record(leader, wrong.name) is None
-    assert not behind_nat.logged(LOST)
-    wait_address(leader, behind_nat, "192.0.2.1")
-    ip(interface("eth1", f"{OLD}/24"), network.inside(wrong))
-    wait_address(leader, wrong, OLD)
+    agent = network.client_agent(leader, config={setting: "192.0.2.1"})
+    wait_address(leader, agent, "192.0.2.1")
+    assert agent.logged(f"{setting} is not an address of this host")
+
+
+def test_bind_addr_of_an_earlier_lease_is_lost(network):
+    leader = network.server()
+    agent = network.client_agent(leader, config={"bind_addr": OLD}, start=False)
+    ip(interface("eth1", f"{NEW}/24"), network.inside(agent))
+    agent.start(wait=False)
+    agent.wait_logged(LOST)
+    wait_unready(agent, OLD)
+    assert node_record(leader, agent.name) is None
+    ip([ADD_OLD], network.inside(agent))
+    wait_address(leader, agent, OLD)
+
+
+def test_address_of_a_dummy_interface_needs_no_link(network):
+    leader = network.server()
+    agent = network.client_agent(leader, config={"advertise_addr": OLD}, start=False)
+    # These are the flags of a dummy interface, which not every kernel has.
+    dummy = ["link add eth1 type veth peer name eth1p", "link set eth1 arp off", ADD_OLD]
+    ip(dummy, network.inside(agent))
+    agent.start(wait=False)
+    wait_address(leader, agent, OLD)
+
+
+@LONG
+def test_loss_is_noticed_among_very_many_addresses(network):
+    leader = network.server()
+    agent = start_agent(network, leader, {"bind_addr": OLD})
+    aliases = [f"address add 10.99.{i // 250}.{i % 250}/32 dev lo" for i in range(1100)]
+    ip([*aliases, DELETE_OLD], network.inside(agent))
+    wait_health(leader, agent.name, "critical")
+    ip([ADD_OLD], network.inside(agent))
+    wait_health(leader, agent.name, "passing")
 
 
 def test_address_change_requires_node_write(network):
@@ -191,3 +217,41 @@ def test_address_from_before_the_lease_is_corrected(network, bind_addr):
     ip(lease, network.inside(agent))
     wait_address(leader, agent, agent.host)
     assert agent.logged(CHANGED, f"old={BRIDGE} new={agent.host}")
+
+
+@LONG
+@pytest.mark.parametrize("bind_addr", [None, '{{ GetInterfaceIP "eth0|wan0" }}'])
+def test_address_follows_a_new_lease_on_another_interface(network, bind_addr):
+    leader = network.server()
+    agent = network.client_agent(leader, config={"bind_addr": bind_addr})
+    rename = ["link set eth0 down", "link set eth0 name wan0", "link set wan0 up"]
+    lease = [f"address del {agent.host}/24 dev wan0", "address add 10.77.0.50/24 dev wan0"]
+    ip([*DOCKER, *rename, *lease], network.inside(agent))
+    wait_address(leader, agent, "10.77.0.50")
+
+
+@LONG
+def test_address_that_is_lost_before_the_first_connection_is_replaced(network):
+    leader = network.server()
+    config = {"bind_addr": None, "client_addr": "0.0.0.0"}
+    agent = network.client_agent(leader, config=config, start=False)
+    ip([f"address del {agent.host}/24 dev eth0", *DOCKER], network.inside(agent))
+    agent.start(wait=False)
+    agent.wait_logged("Failed to connect to the server")
+    ip(["link del docker0"], network.inside(agent))
+    agent.wait_logged(LOST)
+    ip([f"address add {agent.host}/24 dev eth0"], network.inside(agent))
+    wait_address(leader, agent, agent.host)
+
+
+@LONG
+def test_node_moves_neither_to_a_fallback_nor_to_a_new_bridge(network):
+    leader = network.server()
+    config = {"bind_addr": '{{ GetPrivateInterfaces | sort "size" | attr "address" }}'}
+    agents = [start_agent(network, leader, config, address=f"{OLD}/20") for _ in range(2)]
+    ip(["link del eth1"], network.inside(agents[0]))  # the template now selects eth0
+    ip(["link del eth1", *DOCKER], network.inside(agents[1]))
+    time.sleep(10 + 2 * NOTICE_S)  # the agents consider other interfaces after 10 s
+    for agent in agents:
+        wait_health(leader, agent.name, "critical")
+        assert not agent.logged(CHANGED)
