@@ -42,6 +42,18 @@ def test_relaxed_gossip_tolerates_an_outage_until_a_reload(network):
 
 
 @LONG
+def test_only_a_ttl_ends_a_session_within_the_timeout(server, client_agent):
+    leader = server(config={**PATIENT, "session_ttl_min": "1s"})
+    agent = client_agent(leader)
+    plain, with_ttl = create_session(agent), create_session(agent, TTL="2s")
+    agent.kill()
+    until("the end of the TTL", lambda: not leader.get(with_ttl))
+    agent.start()
+    wait_connected(agent)
+    assert leader.get(plain)
+
+
+@LONG
 def test_agent_fails_after_the_timeout(network):
     leader = network.server(config={"agent_failure_timeout": "10s"})
     agent = network.client_agent(leader)
