@@ -392,33 +392,29 @@ static const struct reg_wan_server *members_find_wan_server(struct api_req *r)
     return NULL;
 }
 
-/* As in Consul, a request that names this server changes nothing. */
-static void members_remove_server(struct api_req *r, struct slice name)
-{
-    if (slice_ieq(name, slice_str(r->server->node))) {
-        api_reply_empty(r);
-    } else if (r->server->cluster == NULL) {
-        reply_no_node(r);
-    } else {
-        const struct reg_cluster_req q = {
-            .op = REG_CLUSTER_FORCE_LEAVE, .target = name, .prune = api_flag(r, "prune")};
-        api_cluster(r, &q, on_left);
-    }
-}
-
-/* A WAN name needs no ?wan. A server of this datacenter leaves the WAN pool with its cluster. */
+/* As in Consul, a request that names this server changes nothing, a WAN name needs no ?wan, and a
+ * WAN operation never changes the Raft configuration. */
 void agent_force_leave(struct api_req *r)
 {
     const struct reg_wan_server *server = members_find_wan_server(r);
-    const bool is_local = server != NULL && strcmp(server->datacenter, r->server->datacenter) == 0;
     const bool is_wan = api_flag(r, "wan");
-    if (server != NULL && !is_local) {
+    if (server != NULL && strcmp(server->datacenter, r->server->datacenter) != 0) {
         const struct reg_cluster_req q = {
             .op = REG_CLUSTER_FORCE_LEAVE, .target = r->tail, .wan = true};
         api_cluster(r, &q, on_left);
-    } else if (is_wan && server == NULL) {
+    } else if (is_wan && server != NULL) {
+        api_reply_error(r, 500,
+                        "The server %s belongs to this datacenter, and leaves the WAN pool only "
+                        "with its cluster; to remove it from both, run `rollcall force-leave %s` "
+                        "without -wan",
+                        server->name, server->name);
+    } else if (!is_wan && slice_ieq(r->tail, slice_str(r->server->node))) {
+        api_reply_empty(r);
+    } else if (is_wan || r->server->cluster == NULL) {
         reply_no_node(r);
-    } else if (is_wan || !members_remove_client(r)) {
-        members_remove_server(r, is_local ? slice_str(server->name) : r->tail);
+    } else if (!members_remove_client(r)) {
+        const struct reg_cluster_req q = {
+            .op = REG_CLUSTER_FORCE_LEAVE, .target = r->tail, .prune = api_flag(r, "prune")};
+        api_cluster(r, &q, on_left);
     }
 }

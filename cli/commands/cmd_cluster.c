@@ -62,7 +62,7 @@ static const struct flag force_flags[] = {
     {"prune", FLAG_BOOL, offsetof(struct force_values, prune), NULL,
      "Also remove the node from the member list."},
     {"wan", FLAG_BOOL, offsetof(struct force_values, wan), NULL,
-     "Remove a failed server of any datacenter. NAME is NODE.DATACENTER."},
+     "Remove a failed server of another datacenter. NAME is NODE.DATACENTER."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 

@@ -73,7 +73,10 @@ def test_the_wan_pool_of_a_single_datacenter_has_all_its_servers(cluster, client
     failed.kill()
     until("the failure", lambda: wan_stats(node) == (1, 3, 1))
     assert "No node found" in node.output("force-leave", "-wan", failed.name, status=1)
-    node.output("force-leave", "-wan", f"{failed.name}.dc1")
+    assert "without -wan" in node.output("force-leave", "-wan", f"{failed.name}.dc1", status=1)
+    assert "No node found" in node.output("force-leave", f"{failed.name}.dc1", status=1)
+    assert wan_stats(node) == (1, 3, 1) and len(node.get("/v1/status/peers")) == 3
+    node.output("force-leave", failed.name)
     wait_federated(node, other)
     assert wan_stats(node) == (1, 2, 0)
 
