@@ -159,18 +159,28 @@ static void replicator_plan_revocation(struct federation *federation, struct sli
     }
 }
 
-/* Returns true if a replicated object was deleted here since the request, and has no tombstone. */
-static bool replicator_missed_deletion(struct federation *federation)
+/* Writes the digests of the objects that cannot expire during the round. Returns false and writes
+ * nothing if tombstones make them unnecessary. */
+static bool replicator_digest_unexpired(struct federation *federation, uint64_t out[ACL_BUCKETS])
 {
     const struct federation_state *state = &federation->options.state;
-    uint64_t digests[ACL_BUCKETS];
     if (reg_feature_version(state->store) >= FEATURE_LOCAL_ACL_DELETION) {
         return false;
     }
+    const int64_t end_ns = federation->replicator.now_ns + RESPONSE_TIMEOUT_MS * INT64_C(1000000);
     reg_read_begin(state->reader);
-    acl_diff_digest(state->reader, federation->replicator.now_ns, digests);
+    acl_diff_digest(state->reader, end_ns, out);
     reg_read_end(state->reader);
-    return memcmp(digests, federation->replicator.digests, sizeof digests) != 0;
+    return true;
+}
+
+/* Returns true if a replicated object was deleted here since the request, and has no tombstone.
+ * Expirations are ignored, because frequent ones would discard every response. */
+static bool replicator_missed_deletion(struct federation *federation)
+{
+    uint64_t digests[ACL_BUCKETS];
+    return replicator_digest_unexpired(federation, digests) &&
+           memcmp(digests, federation->replicator.digests, sizeof digests) != 0;
 }
 
 void replicator_on_response(struct federation *federation, const struct agent_response *response)
@@ -233,12 +243,12 @@ static int replicator_send(struct federation *federation, struct wan_link *link,
     struct buf body = BUF_INIT;
     const uint64_t began_ms = clock_mono_ms();
     replicator->local_index = reg_published_index(federation->options.state.store);
+    replicator->now_ns = request.now_ns;
+    (void)replicator_digest_unexpired(federation, replicator->digests); /* they may be unused */
     reg_read_begin(reader);
     acl_diff_digest(reader, request.now_ns, request.digests);
     reg_read_end(reader);
     replicator->scan_ms = clock_mono_ms() - began_ms;
-    replicator->now_ns = request.now_ns;
-    memcpy(replicator->digests, request.digests, sizeof request.digests);
     /* Without a salt, the hash matches no token. */
     (void)acl_book_hash(federation->options.state.tokens, token, replicator->token_hash);
     acl_diff_request_encode(&body, &request);

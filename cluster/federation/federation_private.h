@@ -39,7 +39,7 @@ struct acl_replicator {
     uint64_t call_id;
     int64_t now_ns;                /* of the request */
     uint64_t local_index;          /* likewise */
-    uint64_t digests[ACL_BUCKETS]; /* likewise */
+    uint64_t digests[ACL_BUCKETS]; /* see replicator_missed_deletion() */
     bool may_wait;                 /* the last round left no difference */
     uint64_t scan_ms;
     unsigned char token_hash[REG_ACL_HASH]; /* of the request's token */

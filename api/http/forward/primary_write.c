@@ -17,7 +17,8 @@
 enum {
     REPLICATION_WAIT_MS = 2000,
     OUTAGE_DETECTION_MS = 5000, /* replication may report success for less than this in an outage */
-    UPDATE_WAIT_MS = 8000,
+    CHANGE_CONFIRMATION_MS = 1000,
+    UPDATE_WAIT_MS = 10000,
     NS_PER_MS = 1000000
 };
 
@@ -136,21 +137,24 @@ static struct reg_acl_replication primary_write_replication(const struct primary
 }
 
 /* The hash never matches if a later write has replaced the update, or if the primary has passed
- * the request to Consul. A replication that works well after the update then confirms it. */
+ * the request to Consul. Replication then confirms the update by still working some time later.
+ * That time is shorter if the copy has changed. */
 static bool primary_write_is_updated(const struct primary_write *write)
 {
     const struct local_copy copy = primary_write_read_copy(write);
+    const int64_t delay_ms = copy.is_changed ? CHANGE_CONFIRMATION_MS : OUTAGE_DETECTION_MS;
     return copy.has_hash || (!copy.is_replica && !copy.exists) ||
            primary_write_replication(write).last_success_ns - write->responded_ns >=
-               (int64_t)OUTAGE_DETECTION_MS * NS_PER_MS;
+               delay_ms * NS_PER_MS;
 }
 
 static bool primary_write_update_is_decided(struct forward_external *external)
 {
     const struct primary_write *write = container_of(external, struct primary_write, external);
     const struct reg_acl_replication replication = primary_write_replication(write);
+    const bool is_failing = replication.last_error_ns > replication.last_success_ns;
     return primary_write_is_updated(write) ||
-           (replication.last_error_ns > replication.last_success_ns &&
+           ((is_failing || write->request->loop->stopping) &&
             clock_wall_ns() - write->responded_ns >= (int64_t)REPLICATION_WAIT_MS * NS_PER_MS);
 }
 
@@ -164,14 +168,31 @@ static void primary_write_finish_update(struct forward_external *external)
     }
     forward_cancel(r);
     api_reply_error(&r->pub, 500,
-                    "The primary datacenter has stored the change, but %s has not replicated it "
-                    "and still uses the previous permissions; see /v1/acl/replication",
+                    "The primary datacenter has stored the change, but %s has not confirmed its "
+                    "replication and may still use the previous permissions; see "
+                    "/v1/acl/replication",
                     r->pub.server->datacenter);
 }
 
 /* ---- deletions ---- */
 
-/* Returns true if the primary has authorized the deletion, and no longer has the object. */
+/* Returns true if this datacenter grants acl:write to the caller of @r. */
+static bool primary_write_is_authorized(struct request *r)
+{
+    struct acl_who *who = NULL;
+    loop_sync(r->loop);
+    if (r->loop->book == NULL ||
+        acl_book_find(r->loop->book, r->pub.token, clock_wall_ns(), &who) != 0) {
+        return false;
+    }
+    const bool is_authorized = acl_may(who->acl, ACL_ACL, slice_of(NULL, 0), ACL_WRITE);
+    acl_who_unref(who);
+    return is_authorized;
+}
+
+/* Returns true if the deletion is authorized, and the primary no longer has the object. A 404 does
+ * not prove the authorization: a primary that follows Consul also returns it for an unknown token,
+ * and a rebuilt primary has other tokens. */
 static bool primary_write_is_gone(const struct primary_write *write)
 {
     if (write->is_of_login) {
@@ -180,7 +201,8 @@ static bool primary_write_is_gone(const struct primary_write *write)
     }
     return uuid_valid(write->id) &&
            (write->status == 200 ||
-            (write->status == 404 && write->request->pub.method == API_DELETE));
+            (write->status == 404 && write->request->pub.method == API_DELETE &&
+             primary_write_is_authorized(write->request)));
 }
 
 static bool primary_write_is_deleted(struct forward_external *external)

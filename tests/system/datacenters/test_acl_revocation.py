@@ -1,10 +1,12 @@
 """A revocation that a secondary datacenter acknowledges applies there, and only to its object."""
 
 import uuid
+from contextlib import closing
 from types import SimpleNamespace
 
 import pytest
 
+from tests.support.delayed_link import DelayedLink
 from tests.support.harness import MANAGEMENT_TOKEN, Cluster, client_options, until
 from tests.support.releases import switch
 from tests.system.acl.jwt_login import generate_key, public_key, sign
@@ -120,6 +122,21 @@ def test_a_repeated_deletion_removes_the_copy_only_if_it_is_authorized(world):
     assert not can_read(agent, reader)
 
 
+def test_a_404_deletes_the_copy_only_for_a_caller_that_the_secondary_authorizes(server):
+    """A primary that follows Consul also returns 404 if the caller's token is unknown."""
+    primary = server(acl=True, config=settings("dc1"))
+    reader = create_reader(primary)
+    replica = server(**secondary("dc2", primary))
+    primary.stop()
+    primary.wipe()
+    primary.token = primary.config["acl"]["tokens"]["initial_management"] = str(uuid.uuid4())
+    primary.start()
+    wait_error(replica, "is new and")
+    for kind in reader:
+        assert replica.request("DELETE", path_of(reader, kind), token=primary.token).status == 404
+        assert can_read(replica, reader)
+
+
 def test_a_logout_applies_without_replication(world, key):
     primary, agent = world.primary, world.agent
     create_method(primary, key, "logout", "global")
@@ -139,7 +156,7 @@ def test_an_update_fails_unless_it_is_replicated(world):
     assert agent.put(path_of(reader, "role"), reader["role"])["ID"]  # it changes nothing
     path, denial = path_of(reader, "policy"), {**reader["policy"], "Rules": ""}
     response = agent.request("PUT", path, denial)
-    assert response.status == 500 and "dc2 has not replicated it" in response.text
+    assert response.status == 500 and "dc2 has not confirmed its replication" in response.text
     assert can_read(agent, reader) and not can_read(primary, reader)
 
     resume_replication(primary, world.replicas)
@@ -196,3 +213,28 @@ def test_deletions_apply_before_an_upgrade_is_finalized(server, binary, previous
     break_replication(primary, [replica])
     assert replica.delete(path_of(reader, "token")) is True
     assert not can_read(replica, reader)
+
+
+@pytest.mark.long
+def test_expiring_tokens_do_not_stall_replication_before_finalizing(
+    network, binary, previous_binary
+):
+    primary = network.server(acl=True, config=settings("dc1"))
+    replica = network.server(start=False, **secondary("dc2", primary))
+    replica.binary = str(previous_binary)
+    replica.start()
+    replica.config["upgrade"] = {"auto_finalize": "never"}
+    switch(replica, binary)
+    ttls = (f"{60_000 + 100 * number}ms" for number in range(250))
+    secrets = [primary.put("/v1/acl/token", {"ExpirationTTL": ttl})["SecretID"] for ttl in ttls]
+    wait_known(replica, secrets[-1])
+    until("the first expirations", lambda: not is_known(replica, secrets[10]), timeout_s=90)
+    with closing(DelayedLink(primary, 0.6)):
+        secret = primary.put("/v1/acl/token", {})["SecretID"]
+
+        def is_replicated():
+            replica.put("/v1/kv/busy", b"")  # a write deletes the expired tokens
+            return is_known(replica, secret)
+
+        until("the replication", is_replicated, timeout_s=60)
+        assert is_known(replica, secrets[-1])
