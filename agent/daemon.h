@@ -68,10 +68,10 @@ int daemon_start(struct daemon **out,
                  const struct daemon_identity *id,
                  const struct daemon_hooks *hooks,
                  struct errmsg *e);
-/* Call it before daemon_start() with -from-consul. A client agent that has not imported yet waits
- * for up to an hour while its HTTP or HTTPS port is in use, so that the import sees the last
- * registrations of the Consul agent. */
-void daemon_await_consul_agent(struct config *config, const char *data_dir);
+/* Call it before daemon_start() with -from-consul. A client agent waits for up to an hour while its
+ * HTTP or HTTPS port is in use, so that the import sees the last registrations of the Consul agent.
+ */
+void daemon_await_consul_agent(struct config *config);
 /* Returns an error if daemon_reload() could not use @fresh. Changes nothing. */
 int daemon_check_reload(struct daemon *d, const struct config *fresh, struct errmsg *e);
 /* Take over from @fresh, which is finished, what can change while running (CONFIG_RELOADS in

@@ -18,12 +18,11 @@ enum { FIRST_CONNECTION_MS = 1000 };
 enum { POLL_NS = 20000000, POLLS_PER_SECOND = 50, WAIT_MAX_S = 3600 };
 
 /* Consul closes its DNS port before its HTTP ports, so only the latter are watched. */
-void daemon_await_consul_agent(struct config *config, const char *data_dir)
+void daemon_await_consul_agent(struct config *config)
 {
     struct config_addresses addresses;
     struct errmsg e = {""};
-    if (config->server || from_consul_is_complete(data_dir) ||
-        config_find_addresses(&addresses, config, &e) != 0) {
+    if (config->server || config_find_addresses(&addresses, config, &e) != 0) {
         return; /* the start reports an error again */
     }
     addresses.dns.n = 0;

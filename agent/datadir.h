@@ -4,7 +4,7 @@
  *     <data>/node-id    the node's UUID, one line
  *     <data>/own-name   empty; this server ends when another has its name
  *     <data>/registrations   only after a start: agent/reconciler/registrations.h
- *     <data>/consul-imported empty; -from-consul is complete: agent/import/from_consul.h
+ *     <data>/consul-imported -from-consul is complete: agent/import/from_consul.h
  *     <data>/raft/      the log
  *     <data>/state/     the store
  *

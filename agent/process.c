@@ -486,7 +486,7 @@ static int process_begin(const struct config_sources *from,
     process_confine(c);
     struct from_consul *import = NULL;
     if (from->from_consul != NULL) {
-        daemon_await_consul_agent(c, dir.path);
+        daemon_await_consul_agent(c);
         rc = from_consul_open(&import, from->from_consul, c, dir.path, e);
     }
     rc = rc == 0 ? process_serve(from, c, &dir, import, e) : rc;

@@ -158,7 +158,7 @@ static const char *dir_ttl_status(const struct dir_reader *reader, const char *n
     const int64_t valid_from_s = reader->now_s - json_integer_value(ttl_ns) / 1000000000;
     const char *initial = consul_record_text(check, "Status");
     return !reader->has_damaged_state && dir_is_status(initial) &&
-                   consul_files_modified_s(reader->path, name) > valid_from_s
+                   consul_files_modified_ns(reader->path, name) / 1000000000 > valid_from_s
                ? initial
                : "";
 }

@@ -7,10 +7,13 @@
 #include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/hash.h"
 #include "base/text.h"
+#include "base/text/text_file.h"
 
 static int files_fail(struct errmsg *e, const char *dir, const char *name)
 {
@@ -248,14 +251,53 @@ int consul_files_load(const char *dir, const char *name, struct buf *out, struct
     return rc;
 }
 
-int64_t consul_files_modified_s(const char *dir, const char *name)
+int64_t consul_files_modified_ns(const char *dir, const char *name)
 {
     struct stat st;
     const int fd = files_open(dir, name, O_PATH);
     if (fd < 0) {
         return 0;
     }
-    const int64_t modified_s = fstat(fd, &st) == 0 ? st.st_mtime : 0;
+    const int64_t modified_ns =
+        fstat(fd, &st) == 0
+            ? MIN(MAX(st.st_mtim.tv_sec, 0), INT64_MAX / 1000000000 - 1) * 1000000000 +
+                  st.st_mtim.tv_nsec
+            : 0;
     (void)close(fd); /* nothing was written */
-    return modified_s;
+    return modified_ns;
+}
+
+/* ---- the fingerprint ---- */
+
+static void files_add_to_fingerprint(struct consul_fingerprint *fingerprint,
+                                     const char *dir,
+                                     const char *name)
+{
+    struct buf content = BUF_INIT;
+    struct errmsg ignored;
+    if (consul_files_load(dir, name, &content, &ignored) == 0) {
+        const int64_t modified_ns = consul_files_modified_ns(dir, name);
+        fingerprint->hash = hash64(hash64(fingerprint->hash, slice_str(name)), buf_slice(&content));
+        fingerprint->modified_ns = MAX(fingerprint->modified_ns, modified_ns);
+    }
+    text_file_wipe(&content);
+}
+
+struct consul_fingerprint consul_files_fingerprint(const char *dir)
+{
+    static const char *const folders[] = {"services", "checks", "checks/state"};
+    struct consul_fingerprint fingerprint = {.hash = HASH64_INIT};
+    files_add_to_fingerprint(&fingerprint, dir, "serf/local.snapshot");
+    for (size_t i = 0; i < sizeof folders / sizeof folders[0]; i++) {
+        struct consul_listing listing;
+        (void)consul_files_list(dir, folders[i], &listing, NULL); /* an import reports the error */
+        for (size_t k = 0; k < listing.names.len; k++) {
+            char name[PATH_MAX];
+            (void)snprintf(name, sizeof name, "%s/%s", folders[i],
+                           listing.names.items[k]); /* it fits */
+            files_add_to_fingerprint(&fingerprint, dir, name);
+        }
+        consul_listing_fini(&listing);
+    }
+    return fingerprint;
 }

@@ -38,6 +38,14 @@ bool consul_files_is_temporary(const char *name);
 int consul_files_load(const char *dir, const char *name, struct buf *out, struct errmsg *e);
 
 /* Returns the Unix time at which the file was last written, or 0. */
-int64_t consul_files_modified_s(const char *dir, const char *name);
+int64_t consul_files_modified_ns(const char *dir, const char *name);
+
+/* The files that a running Consul agent writes: its registrations and its gossip state. */
+struct consul_fingerprint {
+    uint64_t hash;       /* of their names and contents, so that a copy has the same one */
+    int64_t modified_ns; /* of the newest one; 0: there is none */
+};
+/* Returns the fingerprint of the readable files in @dir. */
+struct consul_fingerprint consul_files_fingerprint(const char *dir);
 
 #endif

@@ -3,6 +3,8 @@
  * the cluster has a leader. */
 #include "agent/import/from_consul.h"
 
+#include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -20,12 +22,18 @@
 
 #define IMPORT_LOG "agent.import"
 #define IMPORT_MARKER "consul-imported"
+/* The registrations of a client agent. A running agent updates the time of the file. */
+#define IMPORT_LOCAL_STATE "local-state.bin"
+
+enum { MARKER_SIZE = 18 };
 
 struct from_consul {
     const char *source;
     const struct config *config;
     const char *data_dir;
     struct consul_dir dir;
+    char marker[MARKER_SIZE]; /* the content that it will have */
+    bool is_repeated;
     size_t next; /* the index of the next registration */
     size_t imported;
     size_t skipped;
@@ -47,20 +55,21 @@ static bool import_has_file(const char *data_dir, const char *name)
     return access(path, F_OK) == 0;
 }
 
-static int import_write_file(const struct from_consul *import,
+static int import_write_file(const char *data_dir,
                              const char *name,
                              const char *content,
                              struct errmsg *e)
 {
     char path[PATH_MAX];
-    import_path(path, import->data_dir, name);
+    import_path(path, data_dir, name);
     struct durable_file file = {.path = path};
     return durable_replace(&file, slice_str(content), e);
 }
 
 /* ---- before the start ---- */
 
-/* Rollcall's file has Consul's format. An existing file is either Consul's own or a newer one. */
+/* Rollcall's file has Consul's format. An existing file is either Consul's own or a newer one,
+ * unless the host has returned to Consul since. */
 static int import_copy_tokens(const struct from_consul *import, struct errmsg *e)
 {
     if (json_object_size(import->dir.tokens) == 0) {
@@ -73,14 +82,17 @@ static int import_copy_tokens(const struct from_consul *import, struct errmsg *e
                  "needs them");
         return 0;
     }
-    if (import_has_file(import->data_dir, "acl-tokens.json")) {
+    if (import_has_file(import->data_dir, "acl-tokens.json") &&
+        (!import->is_repeated ||
+         consul_files_modified_ns(import->source, "acl-tokens.json") <=
+             consul_files_modified_ns(import->data_dir, "acl-tokens.json"))) {
         return 0;
     }
     char *text = json_dumps(import->dir.tokens, JSON_INDENT(2));
     if (text == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    const int rc = import_write_file(import, "acl-tokens.json", text, e);
+    const int rc = import_write_file(import->data_dir, "acl-tokens.json", text, e);
     explicit_bzero(text, strlen(text));
     free(text);
     return rc;
@@ -101,9 +113,46 @@ static void import_log_omissions(struct from_consul *import)
     }
 }
 
-bool from_consul_is_complete(const char *data_dir)
+/* Returns true if Consul's agent has run since this client agent stopped. The time alone would
+ * mistake a new copy of the directory for that. The content alone would mistake a Consul agent that
+ * was started next to this one, and could not open its ports. */
+static bool import_host_has_returned(const char *data_dir, const char *marker, int64_t modified_ns)
 {
-    return import_has_file(data_dir, IMPORT_MARKER);
+    struct buf stored = BUF_INIT;
+    struct errmsg ignored;
+    const bool is_same = consul_files_load(data_dir, IMPORT_MARKER, &stored, &ignored) == 0 &&
+                         slice_is(buf_slice(&stored), marker);
+    buf_fini(&stored);
+    if (is_same || modified_ns == 0) {
+        return false;
+    }
+    if (modified_ns > consul_files_modified_ns(data_dir, IMPORT_LOCAL_STATE)) {
+        return true;
+    }
+    /* After an error, the next start compares the times again. */
+    (void)import_write_file(data_dir, IMPORT_MARKER, marker, &ignored);
+    return false;
+}
+
+/* Sets the previous registrations aside. The marker is removed last, so that an interruption never
+ * lets the import add to them. */
+static int import_reset(const char *data_dir, struct errmsg *e)
+{
+    char state[PATH_MAX];
+    char previous[PATH_MAX];
+    char marker[PATH_MAX];
+    import_path(state, data_dir, IMPORT_LOCAL_STATE);
+    import_path(previous, data_dir, IMPORT_LOCAL_STATE ".old");
+    import_path(marker, data_dir, IMPORT_MARKER);
+    if ((rename(state, previous) != 0 && errno != ENOENT) || unlink(marker) != 0) {
+        return err_set(e, err_from_errno(errno), "cannot replace the previous import in %s: %s",
+                       data_dir, strerror(errno));
+    }
+    log_warn(IMPORT_LOG,
+             "Consul's agent has run on this host since this agent stopped, so Consul's "
+             "registrations replace the previous ones: previous=%s",
+             previous);
+    return 0;
 }
 
 int from_consul_open(struct from_consul **out,
@@ -113,7 +162,12 @@ int from_consul_open(struct from_consul **out,
                      struct errmsg *e)
 {
     *out = NULL;
-    if (from_consul_is_complete(data_dir)) {
+    const struct consul_fingerprint fingerprint = consul_files_fingerprint(source);
+    const bool is_repeated = import_has_file(data_dir, IMPORT_MARKER);
+    char marker[MARKER_SIZE];
+    (void)snprintf(marker, sizeof marker, "%016" PRIx64 "\n", fingerprint.hash); /* it fits */
+    if (is_repeated &&
+        (config->server || !import_host_has_returned(data_dir, marker, fingerprint.modified_ns))) {
         log_info(IMPORT_LOG,
                  "Ignoring -from-consul, because the import was completed earlier. To repeat it, "
                  "delete the marker file: path=%s/" IMPORT_MARKER,
@@ -124,9 +178,12 @@ int from_consul_open(struct from_consul **out,
     if (import == NULL) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
-    *import = (struct from_consul){.source = source, .config = config, .data_dir = data_dir};
+    *import = (struct from_consul){
+        .source = source, .config = config, .data_dir = data_dir, .is_repeated = is_repeated};
+    memcpy(import->marker, marker, sizeof marker);
     int rc = consul_dir_read(&import->dir, source, clock_wall_ns() / 1000000000, e);
     rc = rc == 0 ? import_copy_tokens(import, e) : rc;
+    rc = rc == 0 && is_repeated ? import_reset(data_dir, e) : rc;
     if (rc != 0) {
         err_prefix(e, "-from-consul");
         from_consul_free(import);
@@ -200,7 +257,7 @@ static int import_finish(struct from_consul *import,
                          struct errmsg *e)
 {
     int rc = consul_register_file_statuses(target, &import->dir, e);
-    rc = rc == 0 ? import_write_file(import, IMPORT_MARKER, "", e) : rc;
+    rc = rc == 0 ? import_write_file(import->data_dir, IMPORT_MARKER, import->marker, e) : rc;
     if (rc != 0) {
         return rc;
     }
@@ -320,7 +377,7 @@ static size_t import_count_files(const char *data_dir, const char *folder)
 
 void from_consul_warn_if_needed(const char *data_dir)
 {
-    if (from_consul_is_complete(data_dir)) {
+    if (import_has_file(data_dir, IMPORT_MARKER)) {
         return;
     }
     const size_t services = import_count_files(data_dir, "services");

@@ -1,8 +1,11 @@
-/* `rollcall agent -from-consul`: the one-time import of a Consul agent's data directory.
+/* `rollcall agent -from-consul`: the import of a Consul agent's data directory.
  *
- * A complete import creates the file consul-imported in the agent's own data directory. While that
- * file exists, the Consul directory is not read again, so a deregistered service stays deregistered
- * after a restart. An interrupted import continues at the next start. */
+ * A complete import creates the file consul-imported in the agent's own data directory, with the
+ * fingerprint of Consul's files. While that file exists, nothing is imported, so a deregistered
+ * service stays deregistered after a restart. An interrupted import continues at the next start.
+ *
+ * If Consul's agent has run on the host since a client agent stopped, the host moves again: a new
+ * import replaces all registrations of the client agent. */
 #ifndef AGENT_IMPORT_FROM_CONSUL_H_
 #define AGENT_IMPORT_FROM_CONSUL_H_
 
@@ -12,11 +15,8 @@
 
 struct from_consul;
 
-/* Returns true if the import into @data_dir was completed earlier. */
-bool from_consul_is_complete(const char *data_dir);
-
 /* Reads the directory @source, and copies its tokens to @data_dir. All arguments are borrowed until
- * from_consul_free(). *@out is NULL if the import was completed earlier. */
+ * from_consul_free(). *@out is NULL if the earlier import is still current. */
 int from_consul_open(struct from_consul **out,
                      const char *source,
                      const struct config *config,

@@ -139,6 +139,12 @@ def migrate(agent, consul, way="flag", status=0):
     return agent.log()
 
 
+def make_older(path, seconds=1):
+    """The file system gives two writes the same time if they are close together."""
+    modified_ns = path.stat().st_mtime_ns - seconds * SECOND
+    os.utime(path, ns=(modified_ns, modified_ns))
+
+
 def catalog_checks(node):
     return {check["CheckID"]: check for check in node.get("/v1/health/node/host-a")}
 
@@ -392,6 +398,53 @@ def test_agent_imports_its_own_data_directory_once(host, consul, role):
     assert len(agent.logged(WARNING)) == 1
     assert agent.get("/v1/agent/self")["Config"]["NodeID"] == consul.node_id
     assert before.items() <= consul.contents().items()
+
+
+def test_each_move_imports_the_current_registrations(host, consul):
+    agent, leader = host()
+    retired = consul.service("web-0")
+    for move in range(1, 4):
+        retired.unlink()
+        retired = consul.service(f"web-{move}")
+        migrate(agent, consul)
+        until("the import", lambda move=move: catalog_services(leader) == [f"web-{move}"])
+        agent.put("/v1/agent/service/register", {"Name": "newer"})
+        agent.restart()
+        assert sorted(agent.get("/v1/agent/services")) == ["newer", f"web-{move}"]
+        agent.kill() if move == 1 else agent.stop()
+        make_older(agent.data_dir / "local-state.bin")
+
+
+def test_a_restart_keeps_newer_registrations_unless_consul_has_run(host, consul, tmp_path):
+    def restart(after_stop):
+        agent.stop()
+        make_older(agent.data_dir / "local-state.bin")
+        after_stop()
+        agent.start()
+        return list(agent.get("/v1/agent/services"))
+
+    def copy_directory():
+        shutil.copytree(consul.path.rename(tmp_path / "original"), consul.path)
+        for path in consul.contents():
+            path.touch()
+        shutil.rmtree(tmp_path / "original")
+
+    agent, _ = host()
+    consul.service("outdated")
+    migrate(agent, consul)
+    agent.put("/v1/agent/service/deregister/outdated")
+    agent.put("/v1/agent/service/register", {"Name": "newer"})
+    assert restart(copy_directory) == ["newer"]
+    # A Consul agent that starts next to this one writes its gossip state before it fails.
+    gossip = consul.path / "serf/local.snapshot"
+    gossip.parent.mkdir()
+    gossip.write_text("clock: 1\n")
+    for path in consul.contents():
+        make_older(path, 2)
+    assert restart(lambda: None) == ["newer"]
+    assert restart(copy_directory) == ["newer"]
+    assert restart(lambda: gossip.write_text("clock: 2\n")) == ["outdated"]
+    assert restart(lambda: shutil.rmtree(consul.path)) == ["outdated"]
 
 
 def test_client_agent_imports_without_servers(server, client_agent, consul):
