@@ -3,6 +3,8 @@
 #ifndef TRANSPORT_TUNNEL_SOURCE_H_
 #define TRANSPORT_TUNNEL_SOURCE_H_
 
+#include <stdatomic.h>
+
 #include "registry/client_agent.h"
 #include "registry/federation.h"
 
@@ -11,12 +13,14 @@
     "Replacing a connection that stopped making progress. If this repeats, check the " \
     "firewalls and proxies on its path: address=%s purpose=%s"
 
-/* Exactly one of the three pointers is set. */
+/* Exactly one of the first three pointers is set. */
 struct tunnel_source {
     struct reg_client *client;         /* the tunnels lead to the server of this client agent */
     struct reg_federation *federation; /* they lead to `datacenter` */
     /* They lead to Consul. It works like tunnel_source_open(). */
     int (*dial)(struct tunnel_source *source, struct reg_tunnel_req *request);
+    /* Optional: the number of idle tunnels that the pools of all threads may still keep. */
+    atomic_int *spare_idle;
     struct reg_datacenter datacenter; /* as of the last tunnel_source_generation() */
     bool is_removed;                  /* the federation did not know `datacenter` then */
 };

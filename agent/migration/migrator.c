@@ -15,7 +15,7 @@ enum {
     POLL_MS = 100, /* while another server leads, or a command runs */
     MIRROR_MS = 500,
     FENCE_TEST_MS = 5000,
-    REPORT_MS = 900,
+    REPORT_MS = 900, /* while a step fails; each complete comparison is reported */
     DRAIN_MS = 100,
     INDEX_RAISE_MS = 100,     /* of each pass */
     THROTTLED_MS = 10000,     /* after a rejected write, the index is not raised for this time */
@@ -110,8 +110,8 @@ bool migrator_is_replica(const struct migrator *m)
 
 /* ---- the report ---- */
 
-/* Publishes the report if @error is new, or if it is time to. */
-static void migrator_report(struct migrator *m, const char *error, bool is_news)
+/* Publishes the report if @is_due, if @error is new, or if the last one is old. */
+static void migrator_report(struct migrator *m, const char *error, bool is_due)
 {
     if (strcmp(m->error.text, error) != 0) {
         if (error[0] != '\0') {
@@ -120,9 +120,9 @@ static void migrator_report(struct migrator *m, const char *error, bool is_news)
             log_info(MIGRATION_LOG, "The migration has recovered");
         }
         (void)err_set(&m->error, 0, "%s", error);
-        is_news = true;
+        is_due = true;
     }
-    if (is_news || clock_mono_ms() - m->reported_ms >= REPORT_MS) {
+    if (is_due || clock_mono_ms() - m->reported_ms >= REPORT_MS) {
         (void)migrator_confirm_leadership(m, NULL); /* the next report replaces it */
         m->report.lag_ms = 0;
     }
@@ -200,8 +200,7 @@ static void migrator_follow(struct migrator *m)
         return;
     }
     const uint64_t lag_ms = clock_mono_ms() - (m->last_pass_ms != 0 ? m->last_pass_ms : began_ms);
-    const bool is_news = topology_update(m) || m->report.synced_version != m->state.version ||
-                         m->report.differences != pass.differences;
+    topology_update(m);
     /* A failed take-over may have left the fence, and a rejected write may have met it. */
     if (m->consul_is_fenced ||
         (m->throttled_ms >= began_ms && began_ms >= m->fence_tested_ms + FENCE_TEST_MS) ||
@@ -221,7 +220,7 @@ static void migrator_follow(struct migrator *m)
                         ? "Consul rejects writes. Remove the write fence from every "
                           "Consul server, or run `rollcall follow take-over`"
                         : pass.error.text,
-                    is_news);
+                    true); /* requests wait for it: api/http/forward/mirror_barrier.h */
     migrator_end_moves(m);
 }
 

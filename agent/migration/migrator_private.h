@@ -29,6 +29,7 @@ struct consul_monitor {
     atomic_uint *selected;
     struct errmsg failure; /* of the selected server; empty while it works */
     uint64_t retry_ms;     /* when to try again to create the connection */
+    uint64_t limit_ms;     /* when to read the limit of connections again */
     struct worker worker;
 };
 
@@ -83,8 +84,8 @@ bool migrator_is_replica(const struct migrator *m);
 
 /* ---- topology.c ---- */
 
-/* Updates m->topology every few seconds, after a comparison. Returns true if it has changed. */
-bool topology_update(struct migrator *m);
+/* Updates m->topology every few seconds, after a comparison. */
+void topology_update(struct migrator *m);
 
 /* ---- consul_api.c ---- */
 

@@ -44,7 +44,7 @@ static struct reg_list topology_datacenters(const struct migrator *m,
     return reg_list_end(&list);
 }
 
-bool topology_update(struct migrator *m)
+void topology_update(struct migrator *m)
 {
     struct buf datacenters = BUF_INIT;
     struct buf servers = BUF_INIT;
@@ -53,7 +53,7 @@ bool topology_update(struct migrator *m)
     json_t *names = NULL;
     int status;
     if (m->topology_ms != 0 && clock_mono_ms() < m->topology_ms + TOPOLOGY_INTERVAL_MS) {
-        return false;
+        return;
     }
     m->topology_ms = clock_mono_ms();
     (void)consul_api_inspect(m, CONSUL_ANY_SERVER, "/v1/catalog/datacenters", &status, &names,
@@ -75,5 +75,4 @@ bool topology_update(struct migrator *m)
     buf_fini(&encoded);
     buf_fini(&servers);
     buf_fini(&datacenters);
-    return has_changed;
 }

@@ -5,6 +5,8 @@
  *       ▼
  *     FORWARDED ──► response
  *
+ * A request that this cluster serves is in that list only while it is AWAITING the mirror.
+ *
  * A change of the state only starts the timer, because it is announced in the middle of other
  * work. The timer examines all lists, and repeats while a request waits. */
 #include "api/http/forward/consul_gate.h"
@@ -12,10 +14,12 @@
 #include <stdlib.h>
 
 #include "api/http/forward/consul_connection.h"
+#include "api/http/forward/consul_queue.h"
 #include "api/http/forward/consul_route.h"
 #include "api/http/forward/consul_session.h"
 #include "api/http/forward/forward.h"
 #include "api/http/forward/forward_request.h"
+#include "api/http/forward/mirror_barrier.h"
 #include "api/http/read/read.h"
 #include "base/hash.h"
 #include "registry/acl/acl_object.h"
@@ -23,8 +27,17 @@
 
 enum {
     GATE_POLL_MS = 50,
-    GATE_MIRROR_WAIT_MS = 2000, /* for the mirror to copy a token, or to export a node */
-    GATE_SECOND_WAKE_MS = 1000
+    GATE_EXPORT_WAIT_MS = 2000, /* for the node and the checks of a new session */
+    GATE_SECOND_WAKE_MS = 1000,
+    GATE_UNKNOWN_TOKENS = 1024,
+    GATE_UNKNOWN_MS = 60000
+};
+
+/* A token that Consul lacked too. Until it is unused for a while, its requests do not wait again.
+ */
+struct unknown_token {
+    uint64_t hash;
+    uint64_t until_ms;
 };
 
 struct consul_gate {
@@ -44,9 +57,12 @@ struct consul_gate {
     bool has_timer;
     struct list requests;
     unsigned n_held;
+    unsigned n_awaiting;
+    struct consul_queue queue;
+    struct unknown_token unknown[GATE_UNKNOWN_TOKENS];
 };
 
-enum gated_state { GATED_DECIDING, GATED_HELD, GATED_FORWARDED };
+enum gated_state { GATED_DECIDING, GATED_HELD, GATED_FORWARDED, GATED_AWAITING };
 
 /* It lives in the arena of its request. */
 struct gated {
@@ -61,6 +77,10 @@ struct gated {
     bool is_exported_session;
     struct slice accessor; /* of the token that it awaits */
     struct forward_external external;
+    struct consul_call call;
+    struct mirror_barrier barrier;
+    bool (*lacks)(
+        struct request *r); /* the object that ends its wait for the mirror; may be NULL */
 };
 
 static void on_gate_timer(uv_timer_t *timer);
@@ -176,19 +196,38 @@ static void gated_enter(struct gated *g, enum gated_state state)
 {
     g->gate->n_held -= g->state == GATED_HELD;
     g->gate->n_held += state == GATED_HELD;
+    g->gate->n_awaiting -= g->state == GATED_AWAITING;
+    g->gate->n_awaiting += state == GATED_AWAITING;
     g->state = state;
     list_remove(&g->link);
     if (state != GATED_DECIDING) {
         list_push(&g->gate->requests, &g->link);
     }
-    if (state == GATED_HELD) {
+    if (state == GATED_HELD || state == GATED_AWAITING) {
         gate_schedule(g->gate, GATE_POLL_MS);
     }
 }
 
 static void on_gated_request_freed(void *arg)
 {
-    gated_enter(arg, GATED_DECIDING);
+    struct gated *g = arg;
+    consul_call_release(&g->call);
+    gated_enter(g, GATED_DECIDING);
+}
+
+static struct gated *gated_new(struct request *r,
+                               enum consul_route route,
+                               void (*next)(struct request *r))
+{
+    struct consul_gate *gate = r->loop->consul_gate;
+    struct gated *g = api_alloc(&r->pub, sizeof *g);
+    *g =
+        (struct gated){.gate = gate, .request = r, .route = route, .arrived_ms = gate_now_ms(gate)};
+    r->next = next;
+    r->op.gated = g;
+    list_init(&g->link);
+    api_at_end(&r->pub, on_gated_request_freed, g);
+    return g;
 }
 
 static uint64_t gated_age_ms(const struct gated *g)
@@ -282,21 +321,23 @@ static bool gated_can_repeat(const struct gated *g, const struct forward_respons
         return true;
     }
     return response->http.status == 500 && g->is_exported_session &&
-           gated_age_ms(g) < GATE_MIRROR_WAIT_MS &&
+           gated_age_ms(g) < GATE_EXPORT_WAIT_MS &&
            (gate_response_contains(response, "Missing node registration") ||
-            gate_response_contains(response, "Missing check"));
+            gate_response_contains(response, "Missing check") ||
+            gate_response_contains(response, "is in critical state"));
 }
 
-/* The caller must be able to use a new token at once, so its response waits for the mirror. */
-static bool gated_has_token(struct forward_external *external)
+/* The caller must be able to rely on its change at once, so its response waits for the mirror. */
+static bool gated_is_mirrored(struct forward_external *external)
 {
-    const struct gated *g = container_of(external, struct gated, external);
+    struct gated *g = container_of(external, struct gated, external);
     struct api_loop *a = g->gate->loop;
     struct reg_acl token;
     reg_read_begin(a->reader);
-    const bool found = reg_acl_find(a->reader, REG_ACL_TOKEN, g->accessor, &token);
+    const bool found =
+        g->accessor.len > 0 && reg_acl_find(a->reader, REG_ACL_TOKEN, g->accessor, &token);
     reg_read_end(a->reader);
-    return found || a->stopping;
+    return found || mirror_barrier_has_passed(&g->barrier, a);
 }
 
 static void on_gated_response(struct forward_external *external, struct forward_response *response)
@@ -304,17 +345,21 @@ static void on_gated_response(struct forward_external *external, struct forward_
     struct gated *g = container_of(external, struct gated, external);
     struct request *r = g->request;
     struct rj_value accessor;
+    consul_call_release(&g->call);
     gate_refresh(g->gate);
     if (gated_can_repeat(g, response)) {
         forward_cancel(r);
         gated_enter(g, GATED_DECIDING); /* gated_hold() may serve it locally instead */
         gated_hold(g);
-    } else if (response->http.status == 200 && consul_route_creates_token(r) &&
-               rj_member(buf_slice(&response->http.body), "AccessorID", &accessor)) {
+    } else if (response->http.status == 200 && consul_route_changes_mirror(r)) {
         struct buf *text = api_buf(&r->pub);
-        rj_text(&accessor, text);
+        if (consul_route_creates_token(r) &&
+            rj_member(buf_slice(&response->http.body), "AccessorID", &accessor)) {
+            rj_text(&accessor, text);
+        }
         g->accessor = buf_slice(text);
-        forward_finish_when(r, gated_has_token, GATE_MIRROR_WAIT_MS);
+        g->barrier = mirror_barrier_begin(r->loop);
+        forward_finish_when(r, gated_is_mirrored, MIRROR_WAIT_MS);
     } else {
         if (response->http.status == 200 && consul_session_is_listed(r)) {
             consul_session_translate_response(r, &response->http.body);
@@ -323,13 +368,21 @@ static void on_gated_response(struct forward_external *external, struct forward_
     }
 }
 
+static enum consul_slot gated_slot(const struct gated *g)
+{
+    if (g->route == CONSUL_ROUTE_READ) {
+        return gated_is_blocking(g) ? CONSUL_SLOT_WATCH : CONSUL_SLOT_READ;
+    }
+    return gated_is_renewal(g) ? CONSUL_SLOT_RENEWAL : CONSUL_SLOT_WRITE;
+}
+
 static void gated_forward(struct gated *g)
 {
     struct request *r = g->request;
     g->external = (struct forward_external){
         .path = r->raw_path,
         .body = r->pub.body,
-        .collects = consul_session_is_listed(r) || consul_route_creates_token(r),
+        .collects = consul_session_is_listed(r) || consul_route_changes_mirror(r),
         .on_response = on_gated_response};
     g->is_exported_session =
         consul_session_translate_request(r, &g->external.path, &g->external.body);
@@ -341,7 +394,7 @@ static void gated_forward(struct gated *g)
     g->sent_version = g->gate->state.version;
     g->sent_generation = g->gate->generation;
     gated_enter(g, GATED_FORWARDED);
-    (void)forward_start_with(r->loop->forwarder, r, &g->external); /* it responds in either case */
+    consul_queue_submit(&g->gate->queue, &g->call, r, &g->external, gated_slot(g), g->arrived_ms);
 }
 
 static void gated_decide(struct gated *g)
@@ -369,6 +422,86 @@ static void gated_decide(struct gated *g)
     }
 }
 
+/* ---- waiting for the mirror ---- */
+
+static struct unknown_token *gate_unknown_token(struct request *r, uint64_t *hash)
+{
+    *hash = hash64_mix(hash64(HASH64_INIT, r->pub.token));
+    return &r->loop->consul_gate->unknown[*hash % GATE_UNKNOWN_TOKENS];
+}
+
+static void gate_remember_unknown_token(struct request *r)
+{
+    uint64_t hash;
+    struct unknown_token *entry = gate_unknown_token(r, &hash);
+    *entry = (struct unknown_token){hash, uv_now(r->loop->uv) + GATE_UNKNOWN_MS};
+}
+
+static void gated_examine_mirror(struct gated *g)
+{
+    struct request *r = g->request;
+    const bool has_passed = mirror_barrier_has_passed(&g->barrier, r->loop);
+    loop_sync(r->loop);
+    const bool has_arrived = g->lacks != NULL && !g->lacks(r);
+    if (!has_arrived && !has_passed && gated_age_ms(g) < MIRROR_WAIT_MS) {
+        gate_schedule(g->gate, GATE_POLL_MS);
+        return;
+    }
+    if (!has_arrived && g->lacks == mirror_lacks_token) {
+        gate_remember_unknown_token(r);
+    }
+    gated_enter(g, GATED_DECIDING);
+    request_resume(r, 0);
+}
+
+static bool gate_await(struct request *r,
+                       bool (*lacks)(struct request *r),
+                       void (*next)(struct request *r))
+{
+    static const struct wait_type type = {.resume = request_continue,
+                                          .cancel = on_gated_hold_canceled};
+    struct mirror_barrier barrier = mirror_barrier_begin(r->loop);
+    if (r->loop->consul_gate->n_awaiting >= CONSUL_AWAITING_MAX ||
+        mirror_barrier_has_passed(&barrier, r->loop)) {
+        return false;
+    }
+    struct gated *g = gated_new(r, CONSUL_ROUTE_NONE, next);
+    g->barrier = barrier;
+    g->lacks = lacks;
+    gated_enter(g, GATED_AWAITING);
+    request_wait(r, &type);
+    return true;
+}
+
+bool consul_gate_await_mirror(struct request *r, void (*next)(struct request *r))
+{
+    uint64_t hash;
+    if (!r->loop->may_follow_consul) {
+        return false;
+    }
+    if (!mirror_lacks_token(r)) {
+        return gate_await(r, NULL, next);
+    }
+    const struct unknown_token *entry = gate_unknown_token(r, &hash);
+    if (entry->hash == hash && uv_now(r->loop->uv) < entry->until_ms) {
+        gate_remember_unknown_token(r);
+        return false;
+    }
+    return gate_await(r, mirror_lacks_token, next);
+}
+
+bool consul_gate_prepare(struct request *r, void (*next)(struct request *r))
+{
+    if (!r->loop->may_follow_consul) {
+        return false;
+    }
+    if (mirror_is_probe(r)) {
+        api_set_header(&r->pub, MIRROR_PROBE_HEADER, SLICE_LIT("true"));
+        return consul_gate_await_mirror(r, next);
+    }
+    return mirror_lacks_query(r) && gate_await(r, mirror_lacks_query, next);
+}
+
 /* ---- the timer ---- */
 
 static void gated_examine(struct gated *g)
@@ -377,13 +510,15 @@ static void gated_examine(struct gated *g)
     struct request *r = g->request;
     if (g->state == GATED_HELD) {
         request_resume(r, 0);
+    } else if (g->state == GATED_AWAITING) {
+        gated_examine_mirror(g);
     } else if (g->route == CONSUL_ROUTE_READ && !gate_rules(gate)->reads_from_consul &&
                !r->has_responded) {
-        forward_cancel(r);
+        consul_call_cancel(&g->call);
         gated_stop_blocking(g);
         gated_decide(g);
     } else if (g->sent_generation != gate->generation && gated_is_renewal(g) && !r->has_responded) {
-        forward_cancel(r);
+        consul_call_cancel(&g->call);
         gated_decide(g);
     }
 }
@@ -452,13 +587,7 @@ void consul_gate_admit(struct request *r, void (*serve)(struct request *r))
         serve(r);
         return;
     }
-    struct gated *g = api_alloc(&r->pub, sizeof *g);
-    *g =
-        (struct gated){.gate = gate, .request = r, .route = route, .arrived_ms = gate_now_ms(gate)};
-    r->next = serve;
-    r->op.gated = g;
-    list_init(&g->link);
-    api_at_end(&r->pub, on_gated_request_freed, g);
+    struct gated *g = gated_new(r, route, serve);
     if (route != CONSUL_ROUTE_READ || api_flag(&r->pub, "stale")) {
         gated_decide(g);
     } else if (read_barrier_open(r->loop, false)) {
@@ -476,11 +605,12 @@ struct consul_gate *consul_gate_new(struct api_loop *a)
     if (gate == NULL) {
         return NULL;
     }
-    *gate = (struct consul_gate){.loop = a,
-                                 .source.dial = gate_open_tunnel,
-                                 .sub.touched = on_gate_touched,
-                                 .outdated = true,
-                                 .blocks_locally = true};
+    *gate = (struct consul_gate){
+        .loop = a,
+        .source = {.dial = gate_open_tunnel, .spare_idle = consul_budget_idle()},
+        .sub.touched = on_gate_touched,
+        .outdated = true,
+        .blocks_locally = true};
     list_init(&gate->sub.link);
     list_init(&gate->requests);
     a->forwarder = forwarder_new(a, &gate->source);
@@ -495,7 +625,11 @@ struct consul_gate *consul_gate_new(struct api_loop *a)
 void consul_gate_start(struct consul_gate *gate)
 {
     gate->has_timer = uv_timer_init(gate->loop->uv, &gate->timer) == 0; /* it cannot fail */
+    consul_queue_start(&gate->queue, gate->loop);
     gate_refresh(gate);
+    if (gate_rules(gate)->reads_from_consul) {
+        consul_budget_outlast_restart();
+    }
 }
 
 /* A renewal must move before the forwarder fails it as a write whose server was lost. */
@@ -516,6 +650,7 @@ void consul_gate_stop(struct consul_gate *gate)
     gate->has_timer = false;
     loop_retain(gate->loop);
     uv_close((uv_handle_t *)&gate->timer, on_gate_timer_closed);
+    consul_queue_stop(&gate->queue);
     gate_examine_all(gate);
 }
 

@@ -108,6 +108,14 @@ enum consul_route consul_route_of(struct request *r)
     return lists_consuls_data || writes_consuls_data ? CONSUL_ROUTE_UNAVAILABLE : CONSUL_ROUTE_NONE;
 }
 
+bool consul_route_changes_mirror(const struct request *r)
+{
+    return r->pub.method != API_GET &&
+           (route_is_below(r, "/v1/acl/token") || route_is_below(r, "/v1/acl/policy") ||
+            route_is_below(r, "/v1/acl/role") || route_is_below(r, "/v1/acl/log") ||
+            route_is_below(r, "/v1/query"));
+}
+
 bool consul_route_creates_token(const struct request *r)
 {
     return r->pub.method != API_GET &&

@@ -17,6 +17,9 @@ enum consul_route {
 /* Call it outside of a read transaction. */
 enum consul_route consul_route_of(struct request *r);
 
+/* Returns true if @r changes ACL objects or prepared queries, which Rollcall reads from the mirror.
+ */
+bool consul_route_changes_mirror(const struct request *r);
 /* Returns true if the response to @r contains a new token. */
 bool consul_route_creates_token(const struct request *r);
 

@@ -50,7 +50,7 @@ struct forward {
     struct forwarder *forwarder;
     struct request *request; /* NULL while it is parked */
     struct parked_request parked;
-    struct forward_external *external; /* NULL on a client agent */
+    struct forward_external *external; /* NULL: the response is only passed on */
     enum forward_state state;
     struct tunnel_call call;
     size_t counted; /* bytes of the response in the loop's client memory */
@@ -518,6 +518,9 @@ static uint64_t forward_remaining_wait_ms(const struct forward *f)
 {
     const struct request *r = f->request;
     const uint64_t elapsed_ms = forward_now_ms(f) - f->started_ms;
+    if (f->external != NULL && f->external->wait_ms > 0) {
+        return f->external->wait_ms;
+    }
     if (r->read.index == 0 || elapsed_ms < FORWARD_ATTEMPT_MS) {
         return 0;
     }
@@ -596,8 +599,12 @@ bool forward_start_with(struct forwarder *forwarder,
                                                      .received = on_forward_call_received,
                                                      .drained = on_forward_call_drained,
                                                      .failed = on_forward_call_failed};
-    const bool is_read = (r->pub.method & (API_GET | API_HEAD)) != 0;
-    const enum tunnel_call_kind kind = forward_classify(r, is_read);
+    const bool is_probe = external != NULL && external->probe.len > 0;
+    const bool is_read = is_probe || (r->pub.method & (API_GET | API_HEAD)) != 0;
+    enum tunnel_call_kind kind = is_probe ? TUNNEL_READ : forward_classify(r, is_read);
+    if (kind == TUNNEL_WATCH && external != NULL && external->wait_ms == 1) {
+        kind = TUNNEL_READ;
+    }
     if (!forward_admit(forwarder, r, external, kind)) {
         return false;
     }
@@ -607,7 +614,7 @@ bool forward_start_with(struct forwarder *forwarder,
                           .call = {.events = &events, .kind = kind},
                           .index = r->read.index,
                           .is_read = is_read,
-                          .keeps_last = last_response_applies(r)};
+                          .keeps_last = !is_probe && last_response_applies(r)};
     f->started_ms = f->progress_ms = forward_now_ms(f);
     list_init(&f->call.link);
     forward_response_init(&f->call.response);

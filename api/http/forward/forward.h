@@ -38,11 +38,13 @@ void forward_upload(struct request *r);
 /* Abandons the forwarded read that is parked on @x, if there is one. */
 void forward_cancel_parked(struct exchange *x);
 
-/* How a server forwards a request whose response it examines. */
+/* How to forward a request whose response is examined. */
 struct forward_external {
     struct slice path;   /* for Consul: in place of the request's */
     struct slice body;   /* likewise */
     struct slice param;  /* "name=value" to add to the query */
+    struct slice probe;  /* on a client agent: a target to GET in place of the request */
+    uint64_t wait_ms;    /* above 0: in place of a blocking query's wait time; 1 does not block */
     bool is_for_primary; /* for another datacenter: see ORIGIN_HEADER_PRIMARY */
     bool collects;       /* the response is neither compressed nor streamed */
     unsigned timeout_ms; /* 0: none */

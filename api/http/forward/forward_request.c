@@ -223,6 +223,16 @@ bool forward_request_head(struct request *r,
     return chunked;
 }
 
+static void forward_request_probe(struct request *r, struct slice target, struct buf *out)
+{
+    const struct slice secret = forward_request_secret(r);
+    buf_printf(out, "GET %.*s HTTP/1.1\r\nHost: localhost\r\n", SLICE_ARGS(target));
+    if (forward_request_is_header_value(secret)) {
+        answer_header(out, "X-Consul-Token", secret);
+    }
+    buf_add_str(out, "\r\n");
+}
+
 /* Without a token, Consul would apply the default token of its own agent. The default token of this
  * server does not apply to the callers of a client agent. */
 void forward_request_external(struct request *r,
@@ -230,6 +240,10 @@ void forward_request_external(struct request *r,
                               uint64_t wait_ms,
                               struct buf *out)
 {
+    if (external->probe.len > 0) {
+        forward_request_probe(r, external->probe, out);
+        return;
+    }
     const struct forward_changes changes = {.path = external->path,
                                             .param = external->param,
                                             .wait_ms = wait_ms,

@@ -11,7 +11,8 @@ bool forward_request_head(struct request *r,
                           const struct forward_external *external,
                           uint64_t wait_ms,
                           struct buf *out);
-/* Appends the complete request for Consul. @wait_ms is as for forward_request_head(). */
+/* Appends the complete request for Consul, or the probe of @external. @wait_ms is as for
+ * forward_request_head(). */
 void forward_request_external(struct request *r,
                               const struct forward_external *external,
                               uint64_t wait_ms,

@@ -92,3 +92,18 @@ int forward_response_feed(struct forward_response *response, struct slice bytes)
     }
     return 0;
 }
+
+struct slice forward_response_header(const struct forward_response *response, const char *name)
+{
+    const size_t size = strlen(name);
+    for (struct slice rest = buf_slice(&response->headers); rest.len > 0;) {
+        const char *end = memchr(rest.p, '\n', rest.len);
+        const struct slice line =
+            slice_of(rest.p, end != NULL ? (size_t)(end - rest.p) + 1 : rest.len);
+        if (line.len >= size + 4 && line.p[size] == ':' && slice_istarts(line, slice_str(name))) {
+            return slice_of(line.p + size + 2, line.len - size - 4); /* without ": " and CRLF */
+        }
+        rest = slice_from(rest, line.len);
+    }
+    return slice_of(NULL, 0);
+}

@@ -24,6 +24,8 @@ int forward_response_feed(struct forward_response *response, struct slice bytes)
 int forward_response_add_h2_header(struct forward_response *response,
                                    struct slice name,
                                    struct slice value);
+/* Returns the value of the header @name, or an empty slice. It points into @response. */
+struct slice forward_response_header(const struct forward_response *response, const char *name);
 
 /* Returns true for a header that applies to one connection or frames a body (RFC 9110, 7.6.1). */
 bool forward_is_hop_header(struct slice name);

@@ -79,9 +79,18 @@ static unsigned tunnel_pool_startable(const struct tunnel_pool *pool, enum tunne
 
 /* ---- open tunnels ---- */
 
+static void tunnel_pool_count_idle(struct tunnel_pool *pool, int change)
+{
+    pool->n_idle += (unsigned)change;
+    if (pool->source->spare_idle != NULL) {
+        atomic_fetch_sub(pool->source->spare_idle, change);
+    }
+}
+
 static void tunnel_pool_unlink(struct tunnel_pool *pool, struct tunnel *tunnel)
 {
-    pool->n_idle -= tunnel->role == TUNNEL_EXCLUSIVE && !list_empty(&tunnel->link) ? 1 : 0;
+    tunnel_pool_count_idle(pool,
+                           tunnel->role == TUNNEL_EXCLUSIVE && !list_empty(&tunnel->link) ? -1 : 0);
     list_remove(&tunnel->link);
 }
 
@@ -132,9 +141,13 @@ static void on_tunnel_changed(struct tunnel *tunnel)
         tunnel_pool_discard(pool, tunnel);
     } else if (list_empty(&tunnel->calls) && list_empty(&tunnel->link)) {
         list_push(tunnel->role == TUNNEL_EXCLUSIVE ? &pool->idle : &pool->shared, &tunnel->link);
-        pool->n_idle += tunnel->role == TUNNEL_EXCLUSIVE ? 1 : 0;
+        tunnel_pool_count_idle(pool, tunnel->role == TUNNEL_EXCLUSIVE ? 1 : 0);
     }
     tunnel_pool_dispatch(pool);
+    if (pool->n_idle > 0 && pool->source->spare_idle != NULL &&
+        atomic_load(pool->source->spare_idle) < 0) {
+        tunnel_pool_discard(pool, container_of(pool->idle.next, struct tunnel, link));
+    }
 }
 
 /* Returns the oldest usable tunnel of the shared @role, or NULL. */

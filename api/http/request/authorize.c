@@ -149,9 +149,25 @@ const char *api_denial_stored(struct api_req *r,
                   acl_may(r->acl, resource, name, ACL_READ));
 }
 
+/* Returns true if r->on_denied has taken over @r, which can then start again. */
+static bool authorize_defers_denial(struct request *r)
+{
+    bool (*on_denied)(struct request *r) = r->on_denied;
+    if (on_denied == NULL || r->intercept != NULL || r->proposed_ns != 0 || r->exchange == NULL ||
+        r->has_responded || r->wait.type != NULL || r->long_read != NULL || r->read.index > 0 ||
+        request_is_upload(r)) {
+        return false;
+    }
+    r->on_denied = NULL;
+    return on_denied(r);
+}
+
 void api_reply_denied(struct api_req *pub, const char *text)
 {
     struct request *r = request_of(pub);
+    if (authorize_defers_denial(r)) {
+        return;
+    }
     if (pub->error_prefix != NULL) {
         api_reply_error(pub, 403, "%s", text);
         return;

@@ -71,6 +71,7 @@ struct api_loop {
     struct datacenter_pool *datacenter_pools; /* api/http/forward/datacenter_pool.h */
     struct consul_gate *consul_gate; /* of a server: api/http/forward/consul_gate.h */
     bool may_follow_consul;          /* then only the catalog is served from the cache */
+    uint64_t mirror_probe_ms;        /* of a client agent: mirror_probe() pauses until then */
     struct acl_mode acl_mode;      /* loop_has_acls() */
     bool settled;                  /* the store had what the leader has: authorize_request() */
     struct acl *nobody;            /* the rights of who has none; the same */

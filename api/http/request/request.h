@@ -88,6 +88,9 @@ struct request {
     struct audit_changes changes; /* the audit log's description of the change */
     /* If set, it receives the first response in place of the client, and must respond itself. */
     void (*intercept)(struct request *r, struct answer *answer);
+    /* If set, it runs once in place of a denial that precedes any change. It returns true if it has
+     * taken over the request. */
+    bool (*on_denied)(struct request *r);
     api_call_fn stream_sent; /* NULL unless the response is a stream */
     api_call_fn stream_tick; /* optional */
 

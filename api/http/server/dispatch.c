@@ -14,6 +14,7 @@
 #include "api/http/forward/consul_gate.h"
 #include "api/http/forward/datacenter_route.h"
 #include "api/http/forward/forward.h"
+#include "api/http/forward/mirror_barrier.h"
 #include "api/http/read/channel.h"
 #include "api/http/read/read.h"
 #include "api/http/rebinding.h"
@@ -127,6 +128,28 @@ static void dispatch_on_server(struct request *r)
     }
 }
 
+static void dispatch_again(struct request *r)
+{
+    acl_who_unref(r->pub.who);
+    r->pub.who = NULL;
+    r->pub.acl = NULL;
+    r->pub.error_prefix = NULL;
+    r->missing_rule = slice_of(NULL, 0);
+    loop_refresh(r->loop);
+    if (r->pub.server->client != NULL) {
+        client_route_prepare(r, dispatch_authorize);
+    } else {
+        dispatch_authorize(r);
+    }
+}
+
+/* During a live migration, Consul may have a token or a rule that the mirror has not copied yet. */
+static bool dispatch_on_denied(struct request *r)
+{
+    return r->pub.server->client != NULL ? mirror_probe(r, dispatch_again)
+                                         : consul_gate_await_mirror(r, dispatch_again);
+}
+
 static void dispatch_run(struct exchange *x)
 {
     struct request *r = x->request;
@@ -148,9 +171,10 @@ static void dispatch_run(struct exchange *x)
     if (!rules_admit_local(r)) {
         return;
     }
+    r->on_denied = dispatch_on_denied;
     if (r->pub.server->client != NULL) {
         client_route_prepare(r, dispatch_locally);
-    } else {
+    } else if (datacenter_route_named(r).len > 0 || !consul_gate_prepare(r, dispatch_on_server)) {
         dispatch_on_server(r);
     }
 }

@@ -7,6 +7,7 @@ policy global-management can read the catalog, use sessions, and use the keys in
 As a program, it has the arguments ADDRESS PORT FENCE_PATH.
 """
 
+import copy
 import http.client
 import http.server
 import json
@@ -49,6 +50,7 @@ FENCED = (
 )
 # Consul returns this text with 429 for a read above its limit. A follower also does for a write.
 RATE_LIMITED = "rate limit exceeded, try again later or against a different server"
+TOO_MANY_CONNECTIONS = "Your IP is issuing too many concurrent connections"
 BURST_S, MODE_ENFORCING = 10, 2
 # The policies of the sample "acl" for keys, by the description of a token.
 KEY_RULES = {
@@ -103,7 +105,8 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
 
     To inject a fault, they change its attributes inside `with consul.change():`. The write fence is
     enabled while the file fence_path exists. before_request(method, path) runs before each request,
-    and may return a response as (status, body).
+    and may return a response as (status, body). connections_max applies only after
+    limit_connections(), because all servers of a test have one address.
     """
 
     request_queue_size = 128
@@ -123,12 +126,14 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
         self.requests, self.restored, self.is_filtered = [], None, False
         self.changed = threading.Condition()
         self.set_limits()
+        self.connections, self.connections_max = set(), 0
         self.agent = {
             "Config": {"Server": True, "Datacenter": "dc1", "NodeName": "server-1"},
             "DebugConfig": {"ACLResolverSettings": {"ACLDefaultPolicy": "deny"}},
         }
         self.load(snapshot_of(sample).read_bytes())
         self.nodes = recorded_nodes(answers)
+        self.stopped_agents = {}
 
     def __enter__(self):
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
@@ -180,8 +185,18 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
     def stop_agent(self, name):
         """Make a client agent leave, and return its data directory."""
         with self.changed:
+            self.stopped_agents[name] = copy.deepcopy(self.node(name))
             self.delete_node(name)
         return SAMPLES / "acl" / name / "data"
+
+    def start_agent(self, name):
+        """Start a client agent that stop_agent() has stopped."""
+        with self.change():
+            self.nodes[name] = self.stopped_agents.pop(name)
+
+    def limit_connections(self, count):
+        """Set limits.http_max_conns_per_client. As in Consul, abandoned queries count too."""
+        self.connections_max = count
 
     def fence_command(self, enabled):
         return f"{'touch' if enabled else 'rm -f'} {self.fence_path}"
@@ -232,12 +247,24 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
         self.answers["/v1/acl/tokens"].append({**token, "CreateIndex": self.advance()})
         return token
 
+    def update_token(self, accessor, body):
+        token = find(self.answers["/v1/acl/tokens"], "AccessorID", accessor)
+        require(token, "Cannot find token", 404)
+        token.update(body, ModifyIndex=self.advance())
+        return token
+
+    def add_query(self, body):
+        query = {**body, "ID": str(uuid.uuid4()), "CreateIndex": self.advance()}
+        self.answers["/v1/query"].append(query)
+        return {"ID": query["ID"]}
+
     def debug_config(self):
         rates = {name: bucket[0] for name, bucket in self.buckets.items()}
         rates |= {"write_rate": 0} if self.fence_path.exists() else {}
         return {
             "RequestLimitsMode": MODE_ENFORCING if rates else 0,
             "RequestLimitsWriteRate": rates.get("write_rate", sys.float_info.max),
+            "HTTPMaxConnsPerClient": self.connections_max or 200,
             **self.agent["DebugConfig"],
         }
 
@@ -249,7 +276,8 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
         if path.startswith("/v1/kv/"):
             key = path.removeprefix("/v1/kv/")
             if "index" in query:
-                self.changed.wait_for(lambda: self.index_of(key) > int(query["index"]), TIMEOUT_S)
+                wait_s = nanoseconds(query["wait"]) / 10**9 if "wait" in query else TIMEOUT_S
+                self.changed.wait_for(lambda: self.index_of(key) > int(query["index"]), wait_s)
             return self.get_keys(key, query)
         if folder == "/v1/session/info":
             return [self.sessions[name]] if name in self.sessions else []
@@ -300,6 +328,8 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
             "/v1/catalog/deregister": self.deregister,
             "/v1/session/create": self.create_session,
             "/v1/acl/token": self.add_token,
+            f"/v1/acl/token/{name}": lambda body: self.update_token(name, body),
+            "/v1/query": self.add_query,
             "/v1/agent/token/default": lambda body: setattr(self, "default_token", body["Token"]),
             "/v1/config": lambda entry: self.other_records.append((CONFIG_ENTRY, entry)) or True,
         }
@@ -347,13 +377,31 @@ class ConsulStandIn(ConsulState, HttpClient, http.server.ThreadingHTTPServer):
                 status, result = error.args
             if not isinstance(result, str | bytes):
                 result = json.dumps(result, separators=(",", ":"))
-            index = self.catalog_index if path.startswith("/v1/internal/") else self.index
+            index = self.index_of(path.removeprefix("/v1/kv/"))
+            index = self.catalog_index if path.startswith("/v1/internal/") else index
             return status, result if isinstance(result, bytes) else result.encode(), index
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
+
+    def handle(self):
+        consul = self.server
+        with consul.changed:
+            is_refused = 0 < consul.connections_max <= len(consul.connections)
+            consul.connections.add(self)
+        try:
+            if is_refused:
+                head = (
+                    f"HTTP/1.1 429 Too Many Requests\r\nContent-Length: {len(TOO_MANY_CONNECTIONS)}"
+                )
+                self.wfile.write(f"{head}\r\n\r\n{TOO_MANY_CONNECTIONS}".encode())
+            else:
+                super().handle()
+        finally:
+            with consul.changed:
+                consul.connections.discard(self)
 
     def serve(self):
         length = int(self.headers["Content-Length"] or 0)
@@ -378,6 +426,9 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.serve()
 
     def do_PUT(self):
+        self.serve()
+
+    def do_POST(self):
         self.serve()
 
     def do_DELETE(self):

@@ -89,6 +89,28 @@ def blocking_query(node, path):
         yield lambda: json.load(connection.getresponse())
 
 
+@contextlib.contextmanager
+def watches(node, paths):
+    """Send a blocking query for each path, and yield their connections."""
+    with contextlib.ExitStack() as stack:
+        connections = [stack.enter_context(contextlib.closing(node.connect())) for _ in paths]
+        for connection, path in zip(connections, paths, strict=True):
+            connection.request("GET", path, headers={"X-Consul-Token": node.token})
+        yield connections
+
+
+def have_responses(connections):
+    """Return the number of these connections on which a response has arrived."""
+    poll = select.poll()
+    for connection in connections:
+        poll.register(connection.sock, select.POLLIN)
+    return len(poll.poll(0))
+
+
+def watch_path(consul, key):
+    return f"/v1/kv/{key}?index={consul.get(f'/v1/kv/{key}')[0]['ModifyIndex']}"
+
+
 def fence_on(consul):
     return consul.fence_command(True)
 

@@ -177,6 +177,20 @@ class ConsulDatacenter(Cluster):
         until(f"the removal of {name}", lambda: not self.get(f"/v1/catalog/node/{name}"))
         return agent.data_dir
 
+    def start_agent(self, name):
+        """Start a client agent that stop_agent() has stopped, and pass its checks."""
+        [agent] = [agent for agent in self.agents if agent.name == name]
+        agent.start()
+        for check_id in agent.get("/v1/agent/checks"):
+            agent.put(f"/v1/agent/check/pass/{check_id}")
+
+    def limit_connections(self, count):
+        """Set limits.http_max_conns_per_client."""
+        settings = {"limits": {"http_max_conns_per_client": count}}
+        for server in self:
+            command = server.reload_command("zz-connections.json", settings)
+            subprocess.run(command, shell=True, check=True, timeout=TIMEOUT_S)
+
     def limits_command(self, rates):
         limits = {"mode": "enforcing" if rates else "disabled", **rates}
         settings = {"limits": {"request_limits": limits}}

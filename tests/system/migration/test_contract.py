@@ -208,6 +208,21 @@ def tokens(r):
         r.send(f"{name} delete", "DELETE", f"/v1/acl/token/{token['AccessorID']}")
 
 
+def polls(r):
+    """Rollcall polls the blocking queries that exceed the limit of connections."""
+
+    def index_of(name, target):
+        return r.send(f"poll {name}", "GET", f"/v1/kv/{target}").headers["X-Consul-Index"]
+
+    r.consul.limit_connections(150)
+    limit = r.consul.get("/v1/agent/self")["DebugConfig"]["HTTPMaxConnsPerClient"]
+    key, prefix = index_of("a key", "orders/limit"), index_of("a prefix", "orders/?recurse")
+    same_key = index_of("an unchanged key", f"orders/limit?index={key}&wait=1ms") == key
+    names = f"orders/?recurse&index={prefix}&wait=1ms&keys&separator=/"
+    same_prefix = index_of("the names of a prefix", names) == prefix
+    r.lines.append(f"    connections: {limit}, equal indexes: {[same_key, same_prefix]}")
+
+
 def limits(r):
     session = r.consul.put("/v1/session/create")["ID"]
     r.note_limits()
@@ -232,7 +247,7 @@ def limits(r):
 
 def test_outcomes_equal_the_recording(start_consul, consul_kind):
     recorder = Recorder(start_consul(host=False))
-    for requests in [registrations, transactions, sessions, tokens, limits]:
+    for requests in [registrations, transactions, sessions, tokens, polls, limits]:
         requests(recorder)
     if consul_kind == CURRENT and os.environ.get("RECORD"):
         RECORDING.write_text("".join(f"{line}\n" for line in recorder.lines))
