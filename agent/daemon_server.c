@@ -206,6 +206,7 @@ int daemon_start_migrator(struct daemon *d, struct errmsg *e)
         .datacenter = d->config->datacenter,
         .primary_datacenter = d->config->primary_datacenter,
         .federation = d->server.federation,
+        .members = d->server.members,
         .store = d->store,
         .proposer = d->proposer,
         .acl = d->server.acl,

@@ -8,6 +8,7 @@
 #include "registry/core/store.h"
 #include "registry/federation.h"
 #include "registry/port.h"
+#include "registry/query/members.h"
 
 /* Everything is borrowed until migrator_stop(). */
 struct migrator_options {
@@ -15,6 +16,7 @@ struct migrator_options {
     const char *datacenter;
     const char *primary_datacenter;    /* NULL: this one */
     struct reg_federation *federation; /* may be NULL */
+    struct reg_members *members;
     struct reg *store;
     struct reg_proposer *proposer;
     const struct acl_config *acl; /* NULL: ACLs are disabled */

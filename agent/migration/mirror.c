@@ -145,6 +145,7 @@ void mirror_fini(struct mirror *mirror)
     buf_fini(&mirror->catalog);
     vector_fini(&mirror->nodes);
     hash_map_fini(&mirror->settled_nodes);
+    hash_map_fini(&mirror->contested);
     for (size_t i = 0; i < MIRROR_OBJECT_KINDS; i++) {
         hash_map_fini(&mirror->kinds[i].settled);
         hash_map_fini(&mirror->kinds[i].unusable);

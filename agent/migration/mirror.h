@@ -49,6 +49,7 @@ struct mirror {
     uint64_t leader_index;         /* of the catalog on Consul's leader, at the last pass */
     uint64_t catalog_signature;    /* of both catalogs when they were last equal */
     struct hash_map settled_nodes; /* the signatures of the nodes that need no change */
+    struct hash_map contested;     /* since when Consul has had a running agent for a member */
     struct mirror_kind kinds[MIRROR_OBJECT_KINDS];
     uint64_t routes_index;
     struct export_state export;
@@ -106,6 +107,15 @@ int mirror_catalog(struct mirror_pass *pass, struct errmsg *e);
 /* Returns true if @node, from /v1/internal/ui/nodes, is a member that Rollcall has exported, and
  * then removes the suffix from *@name. */
 bool mirror_is_exported(const struct rj_value *node, struct slice *name);
+
+/* ---- mirror_hosts.c ---- */
+
+/* Examines the member @name, for which Consul lists @node too. If Consul's agent is running, it
+ * adds the member to @contested, and removes it if its Rollcall agent has failed. */
+void mirror_examine_member(struct mirror_pass *pass,
+                           struct slice name,
+                           const struct rj_value *node,
+                           struct hash_map *contested);
 
 /* ---- mirror_record.c ---- */
 

@@ -18,8 +18,9 @@ struct catalog_pass {
     struct mirror_pass *pass;
     struct migrator *m;
     struct errmsg *e;
-    struct hash_map seen;    /* the nodes that Consul has, by catalog_key() */
-    struct hash_map settled; /* the signatures for the next pass */
+    struct hash_map seen;      /* the nodes that Consul has, by catalog_key() */
+    struct hash_map settled;   /* the signatures for the next pass */
+    struct hash_map contested; /* the next mirror.contested */
     struct node_content want;
     struct node_content have;
     struct export_pass export;
@@ -181,7 +182,11 @@ static int catalog_mirror_node(struct catalog_pass *c,
     const uint64_t signature = hash64(hash64(HASH64_INIT, text), catalog_locality(c, key)) +
                                (is_final && catalog_has_definitions(node)) +
                                (local.is_moving ? 2 : 0);
-    if (local.is_member || c->pass->mode == MIRROR_REMOVE) {
+    if (c->pass->mode == MIRROR_REMOVE) {
+        return 0;
+    }
+    if (local.is_member) {
+        mirror_examine_member(c->pass, name, node, &c->contested);
         return 0;
     }
     (void)hash_map_put(&c->seen, key, 0); /* `failed` is sticky */
@@ -407,12 +412,14 @@ int mirror_catalog(struct mirror_pass *pass, struct errmsg *e)
         rc = catalog_compare(&c, TO_CONSUL);
         export_pass_end(&c.export);
     }
-    const bool is_equal =
-        rc == 0 && pass->differences == differences && !mirror->export.has_written;
+    const bool is_equal = rc == 0 && pass->differences == differences &&
+                          !mirror->export.has_written && c.contested.len == 0;
     mirror->catalog_signature = is_equal ? signature : 0;
     mirror->catalog_index = rc == E_PROTO ? 0 : mirror->catalog_index;
     hash_map_fini(&mirror->settled_nodes);
     mirror->settled_nodes = c.settled;
+    hash_map_fini(&mirror->contested);
+    mirror->contested = c.contested;
     hash_map_fini(&c.seen);
     hash_map_fini(&c.locality_offsets);
     buf_fini(&c.localities);
