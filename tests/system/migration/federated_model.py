@@ -6,6 +6,7 @@ import http.client
 import threading
 import time
 import uuid
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 import dns.exception
@@ -33,6 +34,7 @@ class Host:
     agent: object = None
     side: str = CONSUL
     is_moving: bool = False
+    agents: dict = field(default_factory=dict)  # by side; at most one of them runs
     instances: dict = field(default_factory=dict)  # by ID; each has the field Status too
 
 
@@ -99,6 +101,8 @@ class Model:
         self.settled = []  # copies of the tokens whose state all current sides have shown
         self.counts, self.serial = collections.Counter(), 0
         self.repaired = 0
+        self.pool = ThreadPoolExecutor(16)  # Rollcall waits for the mirror before a first denial
+        self.interrupted = set()  # the addresses of FIXED on a host that may have no agent
 
     def agents(self, datacenter, side, with_clients=True):
         hosts = [h for h in datacenter.hosts if h.agent and h.side == side and not h.is_moving]
@@ -196,6 +200,20 @@ class Model:
         self.write(self.any_agent(datacenter, sides), "DELETE", path, done=(404,))
         self.counts[f"{'local' if token.local_to else 'global'} tokens revoked"] += 1
 
+    def use_new_objects(self, datacenter):
+        """Create a token, a rule and a query in Consul, and use each at once through Rollcall."""
+        consul, name = datacenter.servers[CONSUL][-1], f"new-{self.random.getrandbits(32)}"
+        agent = self.random.choice(self.agents(datacenter, ROLLCALL)[-2:])
+        token = consul.put("/v1/acl/token", {"Local": True, "Policies": [{"Name": READER}]})
+        assert agent.get(f"/v1/health/service/{FIXED}", token=token["SecretID"])
+        rules = {"Local": True, "ServiceIdentities": [{"ServiceName": name}]}
+        consul.put(f"/v1/acl/token/{token['AccessorID']}", rules)
+        agent.put("/v1/agent/service/register", {"Name": name}, token=token["SecretID"])
+        agent.put(f"/v1/agent/service/deregister/{name}")
+        consul.call("POST", "/v1/query", {"Name": name, "Service": {"Service": FIXED}})
+        assert agent.get(f"/v1/query/{name}/execute")["Nodes"]
+        self.counts["objects used at once"] += 3
+
     def change(self, only=None):
         """Make one random change through a current side, or through the side only."""
         datacenter = self.random.choice(self.datacenters)
@@ -232,11 +250,13 @@ class Model:
                 yield f"{where} health", subject, found, target.rows(service)
                 found = addresses(agent, target, service)
                 yield f"{where} DNS", subject, found, target.addresses(service)
-            for token in self.tokens:
-                if target is datacenter or not token.local_to:
-                    expected = target.rows(FIXED) if token.works_in(datacenter) else 403
-                    found = health(agent, target, FIXED, token=token.secret)
-                    yield f"{where} token", f"{token} in {target.name}", found, expected
+            tokens = [token for token in self.tokens if target is datacenter or not token.local_to]
+            results = [
+                self.pool.submit(health, agent, target, FIXED, token=t.secret) for t in tokens
+            ]
+            for token, result in zip(tokens, results, strict=True):
+                expected = target.rows(FIXED) if token.works_in(datacenter) else 403
+                yield f"{where} token", f"{token} in {target.name}", result.result(), expected
 
     def wait_equal(self, step):
         """Wait until a server and a client agent of each current side agree with the model."""
@@ -292,7 +312,8 @@ class Observer(threading.Thread):
     """Repeats lookups whose results must not change at any moment, also during a step.
 
     These are the instances of FIXED, and the tokens that the model has settled. An instance can
-    appear twice while its host moves. A lookup may fail only during the partition.
+    appear twice while its host moves, and be missing while it returns to Consul or restarts. A
+    lookup may fail only during the partition.
     """
 
     def __init__(self, model):
@@ -323,7 +344,7 @@ class Observer(threading.Thread):
                 self.faults.append(f"{self.step}: {side}'s {agent.name}: {error!r}")
 
     def observe(self, agent, datacenter, side, target, token):
-        was_partitioned = self.model.partitioned
+        was_partitioned, interrupted = self.model.partitioned, self.model.interrupted
         try:
             rows = health(agent, target, FIXED, token=token.secret)
             records = addresses(agent, target, FIXED)
@@ -336,8 +357,11 @@ class Observer(threading.Thread):
         ):
             self.counts[f"observed failures in {side} during the partition"] += 1
             return
+        interrupted = (interrupted | self.model.interrupted) & set(target.addresses(FIXED))
         if isinstance(rows, list):
-            rows = sorted({row[2] for row in rows if row[-1] == "passing"})
+            rows = sorted({row[2] for row in rows if row[-1] == "passing"} | interrupted)
+        if interrupted and isinstance(records, list):
+            records = sorted({*records, *interrupted})
         expected = target.addresses(FIXED)
         subject = f"{token} for {target.name}"
         assert rows == (expected if token.works_in(datacenter) else 403), f"{subject}: {rows}"

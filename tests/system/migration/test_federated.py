@@ -4,6 +4,8 @@ The steps are those of "Federated datacenters" in docs/guides/live-migration.md.
 happen between and during them. `pytest -s` prints the counts.
 """
 
+import contextlib
+import json
 import random
 import time
 from concurrent.futures import ThreadPoolExecutor, wait
@@ -25,7 +27,15 @@ from tests.system.migration.federated_model import (
     Model,
     Observer,
 )
-from tests.system.migration.following import STATUS, follow, hand_back, take_over
+from tests.system.migration.following import (
+    STATUS,
+    follow,
+    hand_back,
+    have_responses,
+    take_over,
+    watch_path,
+    watches,
+)
 
 pytestmark = pytest.mark.long
 
@@ -34,6 +44,7 @@ READ_RULES = 'service_prefix "" { policy = "read" } node_prefix "" { policy = "r
 # Consul's agents otherwise cache a token for 30 s.
 CONSUL_CONFIG = {"encrypt": KEY, "acl": {"token_ttl": "1s", "tokens": {"default": DNS_TOKEN}}}
 ROUNDS, CHANGES = 3, 6  # after each step; in each round
+WATCHES = 260  # more than Consul's default limit of connections
 
 
 class Migration:
@@ -125,7 +136,10 @@ class Migration:
         def replace_agent():
             servers[0].output("follow", "move-host", host.name)
             host.agent.stop()
-            agent = self.network.client_agent(servers, acl=True, start=False, **options)
+            if ROLLCALL not in host.agents:
+                agent = self.network.client_agent(servers, acl=True, start=False, **options)
+                host.agents = {CONSUL: host.agent, ROLLCALL: agent}
+            agent = host.agents[ROLLCALL]
             agent.token = CONSUL_TOKEN
             agent.start()
             until("the claim", lambda: not servers[0].get(STATUS)["Hosts"]["Moving"])
@@ -133,12 +147,59 @@ class Migration:
 
         servers = datacenter.servers[ROLLCALL]
         options = {"name": host.name, "host": host.agent.host}
-        options["config"] = self.settings(datacenter, "-client")
+        options["config"] = self.settings(datacenter, "-client") | {"leave_on_terminate": False}
         options["args"] = [f"-from-consul={host.agent.data_dir}"]
         host.is_moving = True
         host.agent = self.during(f"the move of {host.name}", replace_agent)
         host.side, host.is_moving = ROLLCALL, False
         self.settle(f"the move of {host.name}")
+        self.model.use_new_objects(datacenter)
+
+    @contextlib.contextmanager
+    def interrupting(self, step, host):
+        """Let the observer miss the instance of a host, until all servers list it again."""
+        self.observer.step = step
+        instances = host.instances.values()
+        self.model.interrupted = {i["Address"] for i in instances if i["Service"] == FIXED}
+        yield
+        self.settle(step)
+        self.model.interrupted = set()
+
+    def restart(self, host):
+        """The agent still has -from-consul, and must keep its newer registrations."""
+        with self.interrupting(f"the restart of {host.name}", host):
+            self.model.random.choice([host.agent.stop, host.agent.kill])()
+            host.agent.start()
+
+    def move_repeatedly(self, datacenter, host):
+        """Return a moved host to Consul in each way, and move it again after further changes."""
+        node = datacenter.servers[ROLLCALL][0]
+        for end in self.model.random.sample(["kill", "stop", "leave"], 3):
+            self.model.register(datacenter, host, {ROLLCALL})
+            with self.interrupting(f"the return of {host.name} after a {end}", host):
+                self.move_back(datacenter, host, end)
+            assert host.name in node.get(STATUS)["Hosts"]["RemainingNames"]
+            for instance in [i for i in host.instances.values() if i["Service"] != FIXED][:1]:
+                self.model.deregister(datacenter, host, {CONSUL}, instance)
+            self.model.register(datacenter, host, {CONSUL})
+            self.move(datacenter, host)
+            self.model.counts["repeated moves"] += 1
+        self.restart(host)
+
+    def watch(self, datacenter, host):
+        """Make changes while a moved host has more watches than Consul allows connections."""
+        self.observer.step = "the watches"
+        consul, keys = datacenter.servers[CONSUL], [f"config/{n}" for n in range(WATCHES)]
+        for key in keys:
+            consul.put(f"/v1/kv/{key}", "old")
+        with watches(host.agent, [watch_path(consul, key) for key in keys]) as connections:
+            self.settle("the watches")
+            assert have_responses(connections) == 0
+            for key in keys:
+                host.agent.put(f"/v1/kv/{key}", "new")
+            for connection in connections:
+                assert json.load(connection.getresponse())[0]["Value"] == "bmV3"
+        self.model.counts["watches"] += WATCHES
 
     def partition(self):
         """Cut the first listed server off from Consul's other agents. Rollcall still reaches it."""
@@ -192,12 +253,14 @@ class Migration:
         self.settle(step)
         self.wait_status(datacenter)
 
-    def move_back(self, datacenter, host):
+    def move_back(self, datacenter, host, end="leave"):
         """Start Consul's agent again, and repeat the changes of its registrations."""
-        host.agent.output("leave")
-        assert host.agent.wait_exit() == 0
-        [host.agent] = [a for a in datacenter.servers[CONSUL].agents if a.name == host.name]
-        host.side = CONSUL
+        if end == "leave":
+            host.agent.output("leave")
+            assert host.agent.wait_exit() == 0
+        else:
+            getattr(host.agent, end)()
+        host.agent, host.side = host.agents[CONSUL], CONSUL
         host.agent.start()
         for service_id in host.agent.get("/v1/agent/services"):
             host.agent.put(f"/v1/agent/service/deregister/{service_id}")
@@ -221,6 +284,9 @@ def test_there_and_back_under_random_changes(real_consul, network, binary, tmp_p
         migration.settle("the switch to Rollcall")
         migration.move(dc1, dc1.hosts[0])
         migration.move(dc2, dc2.hosts[0])
+        datacenter = migration.model.random.choice([dc1, dc2])
+        migration.move_repeatedly(datacenter, datacenter.hosts[0])
+        migration.watch(dc1, dc1.hosts[0])
         migration.partition()
         migration.move(dc1, dc1.hosts[1])
         migration.heal()
