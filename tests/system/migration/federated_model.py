@@ -101,7 +101,7 @@ class Model:
         self.settled = []  # copies of the tokens whose state all current sides have shown
         self.counts, self.serial = collections.Counter(), 0
         self.repaired = 0
-        self.pool = ThreadPoolExecutor(16)  # Rollcall waits for the mirror before a first denial
+        self.pool = ThreadPoolExecutor(32)  # Rollcall waits for the mirror before a first denial
         self.interrupted = set()  # the addresses of FIXED on a host that may have no agent
 
     def agents(self, datacenter, side, with_clients=True):
@@ -260,12 +260,15 @@ class Model:
 
     def wait_equal(self, step):
         """Wait until a server and a client agent of each current side agree with the model."""
+        chosen = []
         for datacenter in self.datacenters:
             for side in sorted(datacenter.current):
                 servers = self.agents(datacenter, side, with_clients=False)
                 clients = self.agents(datacenter, side)[len(servers) :]
                 for agent in [self.random.choice(each) for each in (servers, clients) if each]:
-                    self.wait_agent(step, agent, datacenter, side)
+                    chosen.append((step, agent, datacenter, side))
+        with ThreadPoolExecutor(len(chosen)) as pool:
+            list(pool.map(lambda arguments: self.wait_agent(*arguments), chosen))
         self.settled = [Token(**vars(token)) for token in self.tokens]
         self.counts["comparisons with the model"] += 1
 

@@ -415,6 +415,19 @@ def test_each_move_imports_the_current_registrations(host, consul):
         make_older(agent.data_dir / "local-state.bin")
 
 
+def test_a_second_move_copies_the_tokens_that_consul_has_changed(host, consul):
+    agent, _ = host(config={"acl": {"enable_token_persistence": True}})
+    own = agent.data_dir / "acl-tokens.json"
+    for token in [AGENT_TOKEN, WEB_TOKEN]:
+        consul.service(token)
+        (consul.path / "acl-tokens.json").write_text(json.dumps({"default": token}))
+        migrate(agent, consul)
+        agent.stop()
+        assert json.loads(own.read_text()) == {"default": token}
+        make_older(own)
+        make_older(agent.data_dir / "local-state.bin")
+
+
 def test_a_restart_keeps_newer_registrations_unless_consul_has_run(host, consul, tmp_path):
     def restart(after_stop):
         agent.stop()

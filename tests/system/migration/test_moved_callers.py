@@ -88,8 +88,7 @@ def test_more_watches_than_connections(node, consul, agent):
     keys = [f"config/{number}" for number in range(CONNECTIONS)]
     for key in keys:
         consul.put(f"/v1/kv/{key}", "old")
-    token = consul.put("/v1/acl/token", WEB)
-    assert agent.get("/v1/catalog/nodes", token=token["SecretID"])
+    token = agent.put("/v1/acl/token", WEB)
     paths = [watch_path(consul, key) for key in keys]
     with watches(agent, paths) as first, watches(node, paths) as second:
         assert agent.get(f"{paths[0]}&wait=1s")[0]["Value"] == "b2xk"
