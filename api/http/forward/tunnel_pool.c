@@ -194,6 +194,14 @@ static bool tunnel_pool_keeps_shared(const struct tunnel_pool *pool)
            (!list_empty(&pool->shared) && tunnel_pool_age_ms(pool, pool->used_ms) < POOL_IDLE_MS);
 }
 
+/* A quiet pool leaves a shared number of idle tunnels to the busy ones. */
+static bool tunnel_pool_has_surplus(const struct tunnel_pool *pool)
+{
+    atomic_int *spare = pool->source->spare_idle;
+    return (pool->n_idle > POOL_IDLE_MAX && !tunnel_pool_is_wan(pool)) ||
+           (spare != NULL && atomic_load(spare) < 2 * POOL_IDLE_MAX);
+}
+
 /* Closes the tunnels without calls that are outdated or not needed. */
 static void tunnel_pool_trim(struct tunnel_pool *pool)
 {
@@ -209,7 +217,7 @@ static void tunnel_pool_trim(struct tunnel_pool *pool)
     }
     while (!list_empty(&pool->idle)) {
         struct tunnel *oldest = container_of(pool->idle.next, struct tunnel, link);
-        const bool is_surplus = pool->n_idle > POOL_IDLE_MAX && !tunnel_pool_is_wan(pool);
+        const bool is_surplus = tunnel_pool_has_surplus(pool);
         if (oldest->generation == pool->generation &&
             tunnel_pool_age_ms(pool, oldest->active_ms) <
                 (is_surplus ? POOL_SECOND_MS : POOL_IDLE_MS)) {
