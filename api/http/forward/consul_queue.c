@@ -19,6 +19,7 @@
 enum {
     QUEUE_WAITING_MAX = 16384, /* short requests of one kind, or polled queries */
     QUEUE_WAIT_MS = 10000,     /* of a short request */
+    QUEUE_ELECTION_MS = 10000,
     QUEUE_ROUND_MS = 500,
     QUEUE_RETRY_MS = 5,
     QUEUE_EXPIRY_MS = 100
@@ -171,6 +172,17 @@ static void call_apply_index(struct consul_call *call, uint64_t index)
     }
 }
 
+/* Returns true if the poll is repeated, because an election in Consul may have caused @status. */
+static bool call_outlasts_error(struct consul_call *call, int status)
+{
+    const uint64_t now_ms = queue_now_ms(call->queue);
+    if (status < 500 || call->failing_ms == 0) {
+        call->failing_ms = status < 500 ? 0 : now_ms;
+    }
+    return status >= 500 && now_ms < call->failing_ms + QUEUE_ELECTION_MS &&
+           !call->queue->loop->stopping;
+}
+
 static void on_poll_failure(struct forward_external *poll)
 {
     call_stop_polling(container_of(poll, struct consul_call, poll));
@@ -182,6 +194,10 @@ static void on_poll_response(struct forward_external *poll, struct forward_respo
     const int status = response->http.status;
     uint64_t index;
     call->is_blocking = false;
+    if (call_outlasts_error(call, status)) {
+        call_enqueue(call, CONSUL_SLOT_WATCH);
+        return;
+    }
     if ((status != 200 && status != 404) || call->request->loop->stopping ||
         !slice_to_u64(forward_response_header(response, "X-Consul-Index"), UINT64_MAX, &index)) {
         call_stop_polling(call);

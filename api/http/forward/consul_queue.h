@@ -43,7 +43,8 @@ struct consul_call {
     /* Of a blocking query: */
     uint64_t index; /* 0: the next request to Consul is the caller's own */
     uint64_t deadline_ms;
-    uint64_t target; /* a hash of its path and query, without the index and the token */
+    uint64_t failing_ms; /* since when Consul has returned errors for its polls; else 0 */
+    uint64_t target;     /* a hash of its path and query, without the index and the token */
     struct forward_external poll;
 };
 

@@ -108,6 +108,17 @@ def test_more_watches_than_connections(node, consul, agent):
         assert have_responses(first[1::2] + second[1::2]) == 0
 
 
+@pytest.mark.consuls(STAND_IN)
+def test_a_watch_outlasts_an_election_in_consul(node, consul):
+    path, errors = watch_path(consul, "orders/limit"), [(500, "No cluster leader")]
+    consul.before_request = lambda _, target: target in path and errors and errors.pop()
+    with watches(node, [path]) as [connection]:
+        until("the error", lambda: not errors)
+        node.get(f"{path}&wait=100ms")
+        consul.put("/v1/kv/orders/limit", "new")
+        assert json.load(connection.getresponse())[0]["Value"] == "bmV3"
+
+
 def test_abandoned_watches_leave_connections_for_the_mirror(node, consul):
     path = watch_path(consul, "orders/limit")
     for _ in range(5):
