@@ -52,10 +52,10 @@ static int acl_setup_keep_tokens(void *arg, const struct acl_config *c, struct e
     return rc;
 }
 
-/* Replaces the persisted tokens by those of the file. The caller holds the lock. After an error,
- * nothing has changed. */
-static int acl_setup_load_tokens(struct acl_setup *s, struct errmsg *e)
+/* Implements acl_config.load. A missing file has no tokens. */
+static int acl_setup_load_tokens(void *arg, struct acl_own_tokens *out, struct errmsg *e)
 {
+    const struct acl_setup *s = arg;
     json_error_t fault;
     json_t *root = json_load_file(s->tokens, 0, &fault);
     const bool is_missing = root == NULL && access(s->tokens, F_OK) != 0 && errno == ENOENT;
@@ -64,58 +64,15 @@ static int acl_setup_load_tokens(struct acl_setup *s, struct errmsg *e)
             ? 0
             : err_set(e, E_INVAL, "cannot read the tokens in \"%s\": %s", s->tokens, fault.text);
     for (int i = 0; rc == 0 && i < ACL_OWN_TOKENS; i++) {
-        if (json_string_length(json_object_get(root, names[i])) > ACL_SECRET_MAX) {
+        const struct slice token = slice_str(json_string_value(json_object_get(root, names[i])));
+        if (token.len > ACL_SECRET_MAX) {
             rc = err_set(e, E_TOOBIG, "the %s token in \"%s\" is longer than %d bytes", names[i],
                          s->tokens, ACL_SECRET_MAX);
+        } else if (token.len > 0) {
+            memcpy(out->secrets[i], token.p, token.len);
         }
     }
-    for (int i = 0; rc == 0 && i < ACL_OWN_TOKENS; i++) {
-        const struct slice token = slice_str(json_string_value(json_object_get(root, names[i])));
-        s->config.given[i] = token.len > 0;
-        if (token.len > 0) {
-            memset(s->config.tokens[i], 0, sizeof s->config.tokens[i]);
-            memcpy(s->config.tokens[i], token.p, token.len);
-        }
-    }
-    (void)atomic_fetch_add(&s->config.version, 1); /* only the change matters */
     json_decref(root);
-    return rc;
-}
-
-/* Decides which tokens from the API take precedence over the @configured ones: the persisted ones,
- * or none without @persists. The lock keeps a concurrent request from being lost. */
-static int acl_setup_select_tokens(struct acl_setup *s,
-                                   bool persists,
-                                   const char *const configured[ACL_OWN_TOKENS],
-                                   struct errmsg *e)
-{
-    struct acl_config *c = &s->config;
-    bool from_api[ACL_OWN_TOKENS];
-    int rc = 0;
-    pthread_mutex_lock(&c->lock);
-    memcpy(from_api, c->given, sizeof from_api);
-    c->keep = persists ? acl_setup_keep_tokens : NULL;
-    if (persists) {
-        rc = acl_setup_load_tokens(s, e);
-    } else {
-        memset(c->given, 0, sizeof c->given);
-    }
-    for (int i = 0; i < ACL_OWN_TOKENS; i++) {
-        const struct slice token = slice_str(configured[i]);
-        const bool differs = !slice_is(token, c->tokens[i]);
-        if (differs && c->given[i] && token.len > 0) {
-            log_warn("acl",
-                     "Ignoring a configured token, because a persisted one takes precedence. "
-                     "Change it with `rollcall acl set-agent-token`: type=%s",
-                     names[i]);
-        } else if (differs && from_api[i] && !c->given[i]) {
-            log_warn("acl",
-                     "The reload discards a token from `rollcall acl set-agent-token` that is not "
-                     "persisted: type=%s replacement=%s",
-                     names[i], token.len > 0 ? "configured" : "none");
-        }
-    }
-    pthread_mutex_unlock(&c->lock);
     return rc;
 }
 
@@ -157,13 +114,23 @@ int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg 
         [ACL_OWN_REGISTRATION] = c->acl_token_registration,
         [ACL_OWN_DNS] = c->acl_token_dns,
     };
-    const int file_rc =
-        acl_setup_select_tokens(s, c->acl_keep_tokens && s->tokens[0] != '\0', tokens, e);
-    int rc = 0;
-    for (int i = 0; rc == 0 && i < ACL_OWN_TOKENS; i++) {
-        rc = acl_own_configure(&s->config, (enum acl_own_token)i, slice_str(tokens[i]), e);
+    enum acl_own_conflict conflicts[ACL_OWN_TOKENS];
+    const bool persists = c->acl_keep_tokens && s->tokens[0] != '\0';
+    const int rc = acl_own_reload(&s->config, tokens, persists, conflicts, e);
+    for (int i = 0; i < ACL_OWN_TOKENS; i++) {
+        if (conflicts[i] == ACL_OWN_IGNORED_CONFIGURED) {
+            log_warn("acl",
+                     "Ignoring a configured token, because a persisted one takes precedence. "
+                     "Change it with `rollcall acl set-agent-token`: type=%s",
+                     names[i]);
+        } else if (conflicts[i] == ACL_OWN_REPLACED_API) {
+            log_warn("acl",
+                     "The configured token replaces a token from `rollcall acl set-agent-token` "
+                     "that is not persisted: type=%s",
+                     names[i]);
+        }
     }
-    return rc != 0 ? rc : file_rc;
+    return rc;
 }
 
 /* Returns acl.tokens.initial_management, or NULL. */
@@ -188,6 +155,8 @@ int acl_setup_init(struct acl_setup *s, const struct config *c, const char *dir,
     }
     acl_config_init(&s->config);
     s->config.arg = s;
+    s->config.keep = acl_setup_keep_tokens;
+    s->config.load = acl_setup_load_tokens;
     if (dir != NULL) {
         (void)snprintf(s->reset, sizeof s->reset, "%.*s/acl-bootstrap-reset", PATH_MAX - 64, dir);
         s->config.reset = acl_setup_reset;

@@ -22,9 +22,8 @@ struct acl_setup {
  * the file of the tokens cannot be used, @e says why. */
 int acl_setup_init(struct acl_setup *s, const struct config *c, const char *dir, struct errmsg *e);
 void acl_setup_fini(struct acl_setup *s);
-/* Sets the agent's tokens as a start does: to the persisted ones, and otherwise to those of @c.
- * Other threads may use them meanwhile. Returns 0, E_TOOBIG, or E_INVAL if the file is unreadable;
- * the tokens from the API then stay. */
+/* Applies the persisted tokens and those of @c, and logs their conflicts. Other threads may use the
+ * tokens meanwhile. For the precedence and the errors, see acl_own_reload(). */
 int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e);
 
 /* What the configurations of all servers say: .told, some have ACLs; .all, all have; .allow, none

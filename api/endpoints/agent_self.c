@@ -45,24 +45,12 @@ static void add_endpoint(struct json *j, const char *scheme, const char *address
     json_cstr(j, text);
 }
 
-/* A reload can change the setting. */
-static bool self_persists_tokens(struct acl_config *acl)
-{
-    if (acl == NULL) {
-        return false;
-    }
-    pthread_mutex_lock(&acl->lock);
-    const bool persists = acl->keep != NULL;
-    pthread_mutex_unlock(&acl->lock);
-    return persists;
-}
-
 static void debug_config(struct json *j, const struct api_req *r, const struct reg_cluster_view *v)
 {
     const struct api_server *s = r->server;
     const struct reg_server *self = handler_self(v);
     json_emit(j, "DebugConfig:{ACLTokens:{EnablePersistence:?},ACLsEnabled:?,AdvertiseAddrLAN:?",
-              J_BOOL(self_persists_tokens(s->acl)), J_BOOL(r->acl != NULL), J(s->address));
+              J_BOOL(s->acl != NULL && acl_own_persists(s->acl)), J_BOOL(r->acl != NULL), J(s->address));
     json_emit(j, "BindAddr:?,Bootstrap:?,BuildDate:?,CheckOutputMaxSize:?,ClientAddrs:[",
               J(s->bind), J_BOOL(self != NULL && self->expect == 1), J(s->build_date),
               J(s->output_max));

@@ -171,7 +171,7 @@ static void warn_unless_persisted(struct cli_call *call, const char *type)
     const json_t *tokens = json_object_get(json_object_get(q->json, "DebugConfig"), "ACLTokens");
     if (json_is_false(json_object_get(tokens, "EnablePersistence"))) {
         (void)cli_error(
-            "Warning: the agent will lose the %s token when it restarts or reloads. Set "
+            "Warning: the agent will lose the %s token when it restarts. Set "
             "acl.enable_token_persistence = true, reload the agent and run this command again, "
             "or set the token under acl.tokens in its configuration.",
             type);
@@ -623,9 +623,10 @@ const struct cli_command cli_acl_set_agent_token = {
     .help =
         "Sets one of the tokens of the server or client agent that receives the request. TYPE is "
         "default, agent, agent_recovery, replication, dns or config_file_service_registration.\n\n"
-        "The agent loses the token when it restarts or reloads, unless "
-        "acl.enable_token_persistence is true "
-        "in its configuration. The command prints a warning if the token is not persisted.",
+        "The agent loses the token when it restarts, unless acl.enable_token_persistence is true "
+        "in its configuration. Without that setting, a reload also replaces the token if the "
+        "configuration has one of the same type. The command prints a warning if the token is not "
+        "persisted.",
     .example = "rollcall acl set-agent-token dns \"$SECRET_ID\"",
     .api = CLI_QUERY_API,
     .run = run_set_agent_token,

@@ -29,40 +29,80 @@ struct slice acl_own_get(struct acl_config *c,
     return slice_str(room);
 }
 
-/* @given: not by the configuration. */
-static int set(struct acl_config *c,
-               enum acl_own_token which,
-               struct slice token,
-               bool given,
-               struct errmsg *e)
+static int acl_own_check_length(struct slice token, struct errmsg *e)
+{
+    return token.len <= ACL_SECRET_MAX
+               ? 0
+               : err_set(e, E_TOOBIG, "the token is longer than %d bytes", ACL_SECRET_MAX);
+}
+
+/* Stores a token. The caller holds the lock. */
+static void acl_own_store(struct acl_config *c,
+                          enum acl_own_token which,
+                          struct slice token,
+                          bool from_api)
+{
+    memset(c->tokens[which], 0, sizeof c->tokens[which]);
+    if (token.len > 0) {
+        memcpy(c->tokens[which], token.p, token.len);
+    }
+    c->given[which] = from_api && token.len > 0;
+    (void)atomic_fetch_add(&c->version, 1); /* only the change matters */
+}
+
+static enum acl_own_conflict acl_own_reload_token(struct acl_config *c,
+                                                  enum acl_own_token which,
+                                                  struct slice configured,
+                                                  struct slice persisted)
+{
+    if (persisted.len > 0) {
+        acl_own_store(c, which, persisted, true);
+        return configured.len > 0 && !slice_eq(configured, persisted) ? ACL_OWN_IGNORED_CONFIGURED
+                                                                      : ACL_OWN_NO_CONFLICT;
+    }
+    if (configured.len == 0 && c->given[which]) {
+        return ACL_OWN_NO_CONFLICT;
+    }
+    const bool replaces = c->given[which] && !slice_is(configured, c->tokens[which]);
+    acl_own_store(c, which, configured, false);
+    return replaces ? ACL_OWN_REPLACED_API : ACL_OWN_NO_CONFLICT;
+}
+
+int acl_own_reload(struct acl_config *c,
+                   const char *const configured[ACL_OWN_TOKENS],
+                   bool persists,
+                   enum acl_own_conflict conflicts[ACL_OWN_TOKENS],
+                   struct errmsg *e)
 {
     int rc = 0;
-    if (token.len > ACL_SECRET_MAX) {
-        return err_set(e, E_TOOBIG, "the token is longer than %d bytes", ACL_SECRET_MAX);
+    for (int i = 0; i < ACL_OWN_TOKENS; i++) {
+        conflicts[i] = ACL_OWN_NO_CONFLICT;
+        rc = rc != 0 ? rc : acl_own_check_length(slice_str(configured[i]), e);
     }
-    pthread_mutex_lock(&c->lock);
-    if (given || !c->given[which]) {
-        char *to = c->tokens[which];
-        memset(to, 0, ACL_SECRET_MAX + 1);
-        if (token.len > 0) {
-            memcpy(to, token.p, token.len);
+    if (rc != 0) {
+        return rc;
+    }
+    struct acl_own_tokens persisted = {0};
+    pthread_mutex_lock(&c->lock); /* it covers load(), so that no concurrent change is lost */
+    c->persists = persists;
+    rc = persists ? c->load(c->arg, &persisted, e) : 0;
+    for (int i = 0; i < ACL_OWN_TOKENS; i++) {
+        if (rc == 0 || !c->given[i]) {
+            conflicts[i] = acl_own_reload_token(c, (enum acl_own_token)i, slice_str(configured[i]),
+                                                slice_str(rc == 0 ? persisted.secrets[i] : NULL));
         }
-        c->given[which] = given && token.len > 0;
-        (void)atomic_fetch_add(&c->version, 1); /* what it was does not matter */
-    }
-    if (given && c->keep != NULL) {
-        rc = c->keep(c->arg, c, e);
     }
     pthread_mutex_unlock(&c->lock);
+    OPENSSL_cleanse(&persisted, sizeof persisted);
     return rc;
 }
 
-int acl_own_configure(struct acl_config *c,
-                      enum acl_own_token which,
-                      struct slice token,
-                      struct errmsg *e)
+bool acl_own_persists(struct acl_config *c)
 {
-    return set(c, which, token, false, e);
+    pthread_mutex_lock(&c->lock);
+    const bool persists = c->persists;
+    pthread_mutex_unlock(&c->lock);
+    return persists;
 }
 
 int acl_own_set(struct acl_config *c,
@@ -70,5 +110,13 @@ int acl_own_set(struct acl_config *c,
                 struct slice token,
                 struct errmsg *e)
 {
-    return set(c, which, token, true, e);
+    int rc = acl_own_check_length(token, e);
+    if (rc != 0) {
+        return rc;
+    }
+    pthread_mutex_lock(&c->lock);
+    acl_own_store(c, which, token, true);
+    rc = c->persists ? c->keep(c->arg, c, e) : 0;
+    pthread_mutex_unlock(&c->lock);
+    return rc;
 }

@@ -36,6 +36,14 @@ struct acl_sealer {
     bool (*open)(void *arg, struct slice accessor, struct slice sealed, struct buf *out);
 };
 
+/* One token of each kind; an empty string means none. */
+struct acl_own_tokens {
+    char secrets[ACL_OWN_TOKENS][ACL_SECRET_MAX + 1];
+};
+
+/* Which token a reload has dropped, if the configuration and the API disagree. */
+enum acl_own_conflict { ACL_OWN_NO_CONFLICT, ACL_OWN_REPLACED_API, ACL_OWN_IGNORED_CONFIGURED };
+
 struct acl_config {
     bool default_allow;     /* acl.default_policy */
     bool cluster_policy;    /* it is not configured: registry/acl/acl_mode.h */
@@ -46,8 +54,10 @@ struct acl_config {
     /* In a secondary datacenter, acl.tokens.initial_management; otherwise NULL. It authorizes a
      * restore or a migration while the primary supplies no tokens (request/authorize.c). */
     const char *setup_secret;
-    /* Where the tokens are kept when they change; NULL: nowhere. Called with the lock held. */
+    /* These write and read the persisted tokens. They are called with the lock held, and only while
+     * persistence is enabled. @out is empty before the call. */
     int (*keep)(void *arg, const struct acl_config *c, struct errmsg *e);
+    int (*load)(void *arg, struct acl_own_tokens *out, struct errmsg *e);
     /* The bootstrap that the operator gives up by a file (Consul's acl-bootstrap-reset), 0 without
      * one; @used: remove it. NULL: there is no such file. */
     uint64_t (*reset)(void *arg, bool used);
@@ -58,6 +68,7 @@ struct acl_config {
     pthread_mutex_t lock;
     atomic_uint version;    /* of the tokens; from 1 */
     atomic_uint dns_missed; /* dns/rights.c: the version for which it was said that DNS has none */
+    bool persists;
     bool given[ACL_OWN_TOKENS]; /* by acl_own_set() */
     char tokens[ACL_OWN_TOKENS][ACL_SECRET_MAX + 1];
 };
@@ -69,11 +80,18 @@ void acl_config_fini(struct acl_config *c);
 struct slice acl_own_get(struct acl_config *c,
                          enum acl_own_token which,
                          char room[ACL_SECRET_MAX + 1]);
-/* Set it to what the configuration says, unless acl_own_set() did. E_TOOBIG. */
-int acl_own_configure(struct acl_config *c,
-                      enum acl_own_token which,
-                      struct slice token,
-                      struct errmsg *e);
+/* Sets each token to the first of these that exists: the persisted one if @persists, the
+ * @configured one (which may be NULL), and the one from acl_own_set(). Otherwise it is cleared.
+ *
+ * Returns 0; E_TOOBIG if a configured token is too long, and nothing changes; or the error of
+ * load(), and the tokens from acl_own_set() are then treated as persisted. */
+int acl_own_reload(struct acl_config *c,
+                   const char *const configured[ACL_OWN_TOKENS],
+                   bool persists,
+                   enum acl_own_conflict conflicts[ACL_OWN_TOKENS],
+                   struct errmsg *e);
+/* Returns true if acl_own_set() persists tokens. */
+bool acl_own_persists(struct acl_config *c);
 /* Set it, and have it kept. E_TOOBIG: it is longer than ACL_SECRET_MAX; or what keep() says: it
  * counts until the end of the process all the same. */
 int acl_own_set(struct acl_config *c,

@@ -1,10 +1,8 @@
-"""A reload sets an agent's own tokens as a start does."""
+"""A reload applies the configured tokens, and keeps API tokens of other types."""
 
 import json
 
 import pytest
-
-from tests.support.harness import until
 
 KINDS = ["default", "agent", "agent_recovery", "replication", "dns"]
 KINDS += ["config_file_service_registration"]
@@ -28,21 +26,28 @@ def accepted(node):
     return [s for s in secrets if node.request("GET", "/v1/agent/self", token=s).status == 200]
 
 
-def test_reload_replaces_tokens_that_are_not_persisted(node):
+def test_configured_tokens_replace_those_that_are_not_persisted(node):
     for kind in KINDS:
         node.put(f"/v1/agent/token/{kind}", {"Token": "api"})
     assert accepted(node) == ["api"]
-    configure(node, False, agent_recovery="file", dns=node.token)
+    configure(node, False, **dict.fromkeys(KINDS, node.token) | {"agent_recovery": "file"})
     assert accepted(node) == ["file"]
     assert node.query("consul.service.consul").answer
-    assert node.request("GET", "/v1/kv/key", token=None).status == 403
     for kind in KINDS:
-        until("a warning", lambda kind=kind: node.logged("discards a token", f"type={kind} "))
+        node.wait_logged("replaces a token", f"type={kind}")
 
-    node.put("/v1/agent/token/default", {"Token": node.token})
-    assert node.request("GET", "/v1/kv/key", token=None).status == 404
+    del node.config["acl"]["tokens"]["agent_recovery"]
     node.reload()
-    assert node.request("GET", "/v1/kv/key", token=None).status == 403
+    assert accepted(node) == []
+
+
+@pytest.mark.parametrize("persists", [False, True])
+def test_reload_keeps_api_tokens_that_are_not_configured(node, persists):
+    node.put("/v1/agent/token/agent_recovery", {"Token": "api"})
+    node.put("/v1/agent/token/default", {"Token": node.token})
+    configure(node, persists)
+    assert accepted(node) == ["api"]
+    assert node.request("GET", "/v1/kv/key", token=None).status == 404
 
 
 def test_persisted_tokens_take_precedence(node):

@@ -72,7 +72,7 @@ static void a_token_counts_from_when_it_is_made_until_it_is_deleted(void **state
     struct dns_rights rights;
     struct errmsg e;
     (void)state;
-    assert_int_equal(acl_own_configure(&C, ACL_OWN_DNS, SLICE_LIT("secret"), &e), 0);
+    assert_int_equal(acl_own_set(&C, ACL_OWN_DNS, SLICE_LIT("secret"), &e), 0);
     assert_true(dns_rights_init(&rights, S.rd, &C));
     for (int i = 0; i < 2; i++) {
         (void)dns_rights_renew(&rights); /* the second time after the deletion */
@@ -182,7 +182,7 @@ static void who_may_see_nothing_denies_nothing(void **state)
     assert_int_equal(dns_responder_init(r, S.rd, &o, 1, &e), 0);
     (void)test_node(&S, "n1", "10.0.0.1");
     (void)test_service(&S, "n1", "web", "web", "", 80, NULL, "passing");
-    assert_int_equal(acl_own_configure(&C, ACL_OWN_DNS, SLICE_LIT("secret"), &e), 0);
+    assert_int_equal(acl_own_set(&C, ACL_OWN_DNS, SLICE_LIT("secret"), &e), 0);
     for (int may = 0; may < 2; may++) {
         dns_responder_sync(r);
         for (int i = 0; i < 8; i++) { /* the second time from the cache */

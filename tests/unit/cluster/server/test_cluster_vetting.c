@@ -87,7 +87,7 @@ static void enable_acls(void)
     buf_fini(&services);
     config = (struct acl_config){.datacenter = "dc1", .node = "server"};
     acl_config_init(&config);
-    assert_int_equal(acl_own_configure(&config, ACL_OWN_DEFAULT, SLICE_LIT(SECRET), NULL), 0);
+    assert_int_equal(acl_own_set(&config, ACL_OWN_DEFAULT, SLICE_LIT(SECRET), NULL), 0);
     context.tokens = acl_book_new(store.rd, &config);
 }
 
