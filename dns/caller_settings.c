@@ -83,6 +83,7 @@ void dns_caller_settings_encode(struct buf *out,
     buf_put_u32(out, options->soa_expire);
     buf_put_u8(out, options->limits_stale);
     buf_put_u64(out, options->max_stale_ms);
+    buf_put_u8(out, options->n_recursors != 0);
     caller_put_text(out, slice_of(options->node, query->nsid ? zone->nsid_len : 0));
 }
 
@@ -122,8 +123,9 @@ bool dns_caller_settings_decode(struct dns_caller_settings *out,
     options.soa_expire = rd_u32(&in);
     options.limits_stale = rd_u8(&in) != 0;
     options.max_stale_ms = rd_u64(&in);
+    const bool has_recursors = rd_u8(&in) != 0;
+    options.n_recursors = has_recursors ? 0 : options.n_recursors;
     options.node = caller_read_text(&in);
-    options.n_recursors = 0;
     if (!rd_ok(&in) || encoded.len > DNS_CALLER_SETTINGS_MAX || truncate > DNS_TRUNCATE_ALWAYS ||
         !caller_read_plan_inputs(out, &options)) {
         return false;

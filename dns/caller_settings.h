@@ -28,8 +28,9 @@ void dns_caller_settings_encode(struct buf *out,
                                 const struct dns_zone *zone,
                                 const struct dns_query *query);
 
-/* Builds the zone of the server's @own one with the @encoded settings. It has no recursors, because
- * the caller uses its own. @out borrows from both. Returns false if @encoded is malformed. */
+/* Builds a copy of the server's @own zone with the @encoded settings. It keeps the server's
+ * recursors only if the caller has none. @out borrows from both arguments. Returns false if
+ * @encoded is malformed. */
 bool dns_caller_settings_decode(struct dns_caller_settings *out,
                                 const struct dns_zone *own,
                                 struct slice encoded);

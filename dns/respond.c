@@ -277,7 +277,7 @@ void dns_respond_forwarded(struct dns_responder *responder,
 {
     struct dns_query query;
     if (dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER) {
-        out->failed = true; /* cannot be: it was parsed before */
+        out->failed = true; /* unreachable: the query was parsed before */
         return;
     }
     const uint8_t version = reg_reader_feature_version(responder->rd);
@@ -604,8 +604,8 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
         return DNS_RELAYED;
     } else if (may_relay && plan->fails_over &&
                reg_federation_is_used(responder->zone.options.federation)) {
-        dns_ask_parse(&responder->ask,
-                      responder->renderer.zone); /* the plan may come from the cache */
+        /* A cached plan has left the name unparsed. */
+        dns_ask_parse(&responder->ask, responder->renderer.zone);
         return respond_ask_remote(responder, DNS_REMOTE_FAILOVER);
     } else {
         *len = dns_answer_render(&responder->renderer, query, request->transport, plan,
@@ -720,11 +720,14 @@ enum dns_outcome dns_respond_from_server(struct dns_responder *responder,
 {
     struct dns_query query;
     *len = dns_respond_relayed(responder, request, (const uint8_t *)reply.p, reply.len, out);
-    if (dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER ||
-        respond_read_trailer(request, &query).settings.len > 0) {
-        return DNS_ANSWERED; /* the agent that has sent its settings completes the response */
+    if (dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER) {
+        return DNS_ANSWERED; /* unreachable: the query was parsed before */
     }
-    responder->renderer.zone = &responder->zone;
+    const struct slice settings = respond_read_trailer(request, &query).settings;
+    const bool has_settings =
+        settings.len > 0 &&
+        dns_caller_settings_decode(&responder->caller, &responder->zone, settings);
+    responder->renderer.zone = has_settings ? &responder->caller.zone : &responder->zone;
     *len = dns_answer_complete(&responder->renderer, &query, request->transport, request->now, out,
                                *len);
     return responder->renderer.wanted_len != 0 ? respond_relay_host(responder) : DNS_ANSWERED;

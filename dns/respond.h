@@ -52,7 +52,7 @@ struct dns_responder {
     /* Private. */
     struct reg_reader *rd;
     bool too_stale; /* as of dns_responder_sync() */
-    bool needs_leader; /* the same by the settings of the current query */
+    bool needs_leader; /* too_stale, by the settings of the current query */
     struct dns_cache *cache;
     struct dns_rights rights;
     struct dns_hosts *hosts;

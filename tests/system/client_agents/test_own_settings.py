@@ -155,6 +155,23 @@ def test_recursors_of_the_agent_resolve_an_external_name(world, client_agent, re
     assert '"rack=8"' in str(agent.query("cloud.node.dc2.consul").additional[0])
 
 
+def test_recursors_of_a_server_apply_only_if_the_agent_has_none(server, client_agent, recursor):
+    dc1 = server(config=settings("dc1", recursors=[recursor]))
+    dc2 = server(config=settings("dc2", dc1))
+    with socket.socket(type=socket.SOCK_DGRAM) as closed:
+        closed.bind(("127.0.0.1", 0))
+        unreachable = "{}:{}".format(*closed.getsockname())
+    plain = client_agent(dc1, name="plain")
+    own = client_agent(dc1, name="own", config={"recursors": [unreachable]})
+    wait_federated(dc1, dc2)
+    populate(dc1)
+    populate(dc2)
+    for name in "hosted.query", "cloud.node", "rds.service.dc2":
+        assert lookup(plain, f"{name}.consul")[1] == ["192.0.2.1", "db.example.test."]
+        assert lookup(own, f"{name}.consul")[1] == ["db.example.test."]
+    assert lookup(plain, "db.example.test")[0] == "REFUSED"
+
+
 @pytest.mark.ci
 def test_staleness_limit_of_the_agent_applies_without_a_leader(cluster, client_agent):
     servers = cluster(size=2)
