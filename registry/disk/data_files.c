@@ -3,10 +3,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "registry/disk/checkpoint.h"
 #include "registry/disk/storage_private.h"
+#include "registry/storage/tables_reset.h"
+
+enum { FIRST_NUMBER = 1, DISK_LOW_BYTES = 16 * 1024 * 1024 };
 
 /* The number in "data-<n>.mdb", or in the name of its lock file; false for any other name. */
 static bool data_number(const char *name, uint64_t *number)
@@ -77,10 +81,26 @@ void data_forget(const char *dir, uint64_t number)
     }
 }
 
+/* Empties the first data file for a new state if the disk is almost full. Returns true if it did.
+ *
+ * A client agent has no checkpoint after a crash, or if the disk was full at its stop. It could not
+ * get the space of a deleted file back, for example while root uses the reserved blocks of ext4. */
+static bool data_reuse_first_file(const char *dir)
+{
+    char path[FILE_PATH_SIZE];
+    struct statvfs disk;
+    return statvfs(dir, &disk) == 0 && (uint64_t)disk.f_bavail * disk.f_frsize < DISK_LOW_BYTES &&
+           data_path(path, dir, FIRST_NUMBER, NULL) == 0 && tables_reset_file(path);
+}
+
 int data_prepare(const char *dir, struct checkpoint *c, struct errmsg *e)
 {
     int rc = checkpoint_load(dir, c, e);
     rc = rc == E_NOTFOUND ? 0 : rc;
     rc = rc == 0 ? old_files_adopt(dir, c, e) : rc;
-    return rc == 0 ? remove_leftovers(dir, c->number, e) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    const bool is_reused = c->number == 0 && data_reuse_first_file(dir);
+    return remove_leftovers(dir, is_reused ? FIRST_NUMBER : c->number, e);
 }
