@@ -226,6 +226,11 @@ void local_node_on_update(struct local_node *node, const struct reg_update *upda
     }
 }
 
+void local_node_mark_unreachable(struct local_node *node)
+{
+    node->view.reachable_index = node->view.index;
+}
+
 /* ---- commands with an unknown outcome ---- */
 
 void local_catalog_expect_late(struct local_node *node, struct local_entry *entry, bool is_status)

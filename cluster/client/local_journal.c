@@ -110,8 +110,8 @@ static void journal_on_success(struct local_node *node)
 {
     struct local_journal *journal = &node->journal;
     for (struct list *at = journal->unsaved.next; at != &journal->unsaved; at = at->next) {
-        container_of(at, struct local_entry, unsaved)->in_file =
-            true; /* it may have been written */
+        /* The write may have included an earlier state of this entry. */
+        container_of(at, struct local_entry, unsaved)->in_file = true;
     }
     for (struct list *link; (link = list_pop(&journal->writing)) != NULL;) {
         struct local_entry *entry = container_of(link, struct local_entry, unsaved);

@@ -133,8 +133,7 @@ static void change_record_status(struct local_entry *entry, uint64_t sequence)
     entry->status_retry = (struct local_retry){0};
 }
 
-/* Makes a worse status in @record durable, as far as the next process could still use the old one.
- */
+/* Protects a worse status in @record, so that a restart does not restore the better one. */
 static void change_protect_status(struct local_node *node,
                                   const struct local_entry *entry,
                                   struct slice record)

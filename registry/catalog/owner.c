@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/rejoin.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/resume_cursor.h"
 
@@ -264,6 +265,7 @@ void owner_delete(struct reg *r,
             agent_marks_add(r, c, REG_MARK_DEREGISTERED);
         } else {
             agent_marks_add_conditional(r, c);
+            rejoin_save_instance(r, c->node, c->service_id);
         }
         apply_deregister(r, c, out);
     } else if (c->service_id.len == 0 && c->check_id.len == 0 && parts) {

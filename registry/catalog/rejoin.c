@@ -6,11 +6,13 @@
 
 #include "base/hash.h"
 #include "base/vector.h"
+#include "registry/catalog/agent_marks.h"
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/rows.h"
 #include "registry/gc/expiring_rows.h"
+#include "registry/query/members.h"
 #include "registry/routes/route_publish.h"
 
 #define REJOIN_RETENTION_NS ((int64_t)30 * 24 * 3600 * 1000000000)
@@ -173,20 +175,59 @@ static void rejoin_restore_check(struct reg *r,
     buf_fini(&record);
 }
 
-static void rejoin_restore_instance(struct reg *r, struct slice node, struct slice service_id)
+/* Calls @visit with each ID that a maintenance check of an instance can have. */
+static void rejoin_each_maintenance_id(
+    struct reg *r,
+    struct slice node,
+    struct slice service_id,
+    void (*visit)(struct reg *r, struct slice node, struct slice id, struct slice service_id))
 {
     const unsigned slots =
         r->feature_version >= FEATURE_MAINTENANCE_PERIODS ? REG_MAINTENANCE_SLOTS : 1;
     struct buf id = BUF_INIT;
     for (unsigned slot = 0; slot < slots; slot++) {
-        rejoin_restore_check(r, node, reg_maintenance_id(&id, service_id, slot), service_id);
+        visit(r, node, reg_maintenance_id(&id, service_id, slot), service_id);
     }
     buf_reset(&id);
     buf_add_str(&id, "_node_maintenance:");
     buf_add_slice(&id, service_id);
     stored_must(buf_ok(&id) ? 0 : E_NOMEM, "ID of a check");
-    rejoin_restore_check(r, node, buf_slice(&id), service_id);
+    visit(r, node, buf_slice(&id), service_id);
     buf_fini(&id);
+}
+
+static void rejoin_save_check(struct reg *r,
+                              struct slice node_name,
+                              struct slice id,
+                              struct slice service_id)
+{
+    struct reg_node node;
+    struct reg_check check;
+    if (rows_find_check(r, node_name, id, &check) && slice_eq(check.service_id, service_id)) {
+        struct rejoin_scan scan = {.r = r};
+        (void)rejoin_visit_check(&scan, &check); /* no scan continues */
+        stored_must(rows_find_node(r, node_name, &node) ? 0 : E_CORRUPT, "node of a check");
+        rejoin_write(&scan, &rejoin_checks, node.id);
+    }
+}
+
+/* Returns true if the agent of @node has failed, or has not synchronized since its return. */
+static bool rejoin_agent_is_unreachable(struct reg *r, struct slice node)
+{
+    struct reg_check check;
+    return rows_find_check(r, node, SLICE_LIT(REG_AGENT_SYNC), &check) ||
+           (rows_find_check(r, node, SLICE_LIT(REG_SERF_HEALTH), &check) &&
+            reg_status_of(check.status) != REG_PASSING);
+}
+
+void rejoin_save_instance(struct reg *r, struct slice node, struct slice service_id)
+{
+    struct reg_service service;
+    if (r->feature_version >= FEATURE_CONDITIONAL_REMOVALS && service_id.len > 0 &&
+        rows_find_service(r, node, service_id, &service) && rejoin_is_from_agent(&service) &&
+        handover_is_client_node(r, node) && rejoin_agent_is_unreachable(r, node)) {
+        rejoin_each_maintenance_id(r, node, service_id, rejoin_save_check);
+    }
 }
 
 void rejoin_restore_maintenance(struct reg *r, const struct reg_register *c)
@@ -195,7 +236,7 @@ void rejoin_restore_maintenance(struct reg *r, const struct reg_register *c)
         rejoin_restore_check(r, c->node.name, SLICE_LIT("_node_maintenance"), SLICE_LIT(""));
     }
     if ((c->flags & REG_REG_SERVICE) != 0 && rejoin_is_from_agent(&c->service)) {
-        rejoin_restore_instance(r, c->node.name, c->service.id);
+        rejoin_each_maintenance_id(r, c->node.name, c->service.id, rejoin_restore_check);
     }
 }
 

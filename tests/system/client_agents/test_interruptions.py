@@ -1,12 +1,16 @@
 """Outages, reboots and full disks neither remove healthy instances nor restore drained ones."""
 
 import contextlib
+import os
+import signal
+import subprocess
+import time
 
 import pytest
 
 from tests.support.clock_shim import Clocks
 from tests.support.harness import until
-from tests.support.mounts import enter_mount_namespace, tmpfs
+from tests.support.mounts import enter_mount_namespace, mounted, tmpfs
 from tests.system.client_agents.registrations import (
     REGISTER,
     checks,
@@ -79,6 +83,35 @@ def test_stopped_agent_undoes_the_catalog_api(leader, agent, with_node):
     if with_node:
         leader.put("/v1/catalog/deregister", {"Node": agent.name})
     start(agent)
+    assert_only_the_console_was_final(leader, agent)
+
+
+def test_drained_instance_returns_in_maintenance(leader, agent):
+    start(agent)
+    for name in "web", "redeployed":
+        register(agent, name)
+        wait_synced(agent)
+        leader.put("/v1/x/maintenance", {"Node": agent.name, "Service": name, "Enable": True})
+    leader.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "redeployed"})
+    until("the removal", lambda: set(agent.get("/v1/agent/services")) == {"web"})
+    register(agent, "redeployed")
+    agent.kill()
+    wait_status(leader, agent, "serfHealth", "critical")
+    leader.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "web"})
+    start(agent)
+    assert set(services(leader, agent)) == {"web", "redeployed"}
+    found = checks(leader, agent).values()
+    assert [c["ServiceID"] for c in found if "maintenance" in c["CheckID"]] == ["web"]
+
+
+@pytest.mark.ci
+def test_paused_agent_undoes_the_catalog_api(leader, agent):
+    start(agent)
+    populate(agent)
+    agent.signal(signal.SIGSTOP)
+    deregister_all(leader, agent)
+    time.sleep(5.5)  # the length of the pause; the updates wait in the agent's socket
+    agent.signal(signal.SIGCONT)
     assert_only_the_console_was_final(leader, agent)
 
 
@@ -176,18 +209,33 @@ def test_node_check_survives_a_clock_that_is_corrected_after_the_boot(agent, clo
     assert local_status(agent, "backup") == "critical"
 
 
-@pytest.fixture
-def small_disk(agent):
+@pytest.fixture(params=["tmpfs", "ext4"])
+def small_disk(agent, request, tmp_path):
     """Puts the data directory on a small disk. The result fills the space that is free."""
     if not enter_mount_namespace():
         pytest.skip("cannot create a mount namespace")
 
     def fill():
-        with contextlib.suppress(OSError), (agent.data_dir / "filler").open("ab", 0) as file:
-            while file.write(bytes(1 << 20)):
-                pass
+        with (agent.data_dir / "filler").open("ab", 0) as file:
+            for size in 1 << 20, 1024:
+                with contextlib.suppress(OSError):
+                    while file.write(bytes(size)):
+                        pass
+                os.fsync(file.fileno())  # ext4 then releases its estimate for the metadata
 
-    with tmpfs(agent.data_dir, 16):
+    with contextlib.ExitStack() as stack:
+        if request.param == "tmpfs":
+            stack.enter_context(tmpfs(agent.data_dir, 16))
+        else:
+            image = tmp_path / "image"
+            image.touch()
+            os.truncate(image, 32 << 20)
+            agent.data_dir.mkdir(exist_ok=True)
+            try:
+                subprocess.run(["mkfs.ext4", "-q", "-F", "-b", "4096", image], check=True)
+                stack.enter_context(mounted(image, agent.data_dir, "-o", "loop"))
+            except (OSError, subprocess.CalledProcessError):
+                pytest.skip("cannot mount a loop device")
         yield fill
 
 
@@ -228,6 +276,12 @@ def test_drain_on_a_full_disk_survives_a_restart(leader, agent, small_disk, end)
     restart()
     assert_drained("drained", "failed")
     assert not agent.logged("are not saved")
+    (agent.data_dir / "filler").unlink()
+    agent.stop()  # it writes a checkpoint of the reused cache file
+    agent.start()
+    assert_drained("drained", "failed")
+    assert not agent.logged("Discarding the cache")
+    small_disk()
     agent.put("/v1/agent/leave")
     agent.wait_exit()
     until("the node's removal", lambda: not checks(leader, agent))
