@@ -88,8 +88,6 @@ struct agent_server {
     bool leader;
 };
 
-enum { FEATURE_FAILURE_TIMEOUT = 14 }; /* servers tell client agents their agent_failure_timeout */
-
 /* The heartbeat of a server. It is also sent as soon as @has_leader or the servers change. */
 struct agent_status {
     bool has_leader;

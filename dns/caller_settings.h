@@ -9,8 +9,6 @@
 #include "base/buf.h"
 #include "dns/name.h"
 
-enum { FEATURE_CALLER_SETTINGS = 14 }; /* a forwarded DNS query carries the agent's settings */
-
 enum {
     DNS_CALLER_TTL_BYTES = 1536, /* of service_ttl; an entry needs its name and 5 bytes */
     DNS_CALLER_TTLS_MAX = DNS_CALLER_TTL_BYTES / 5,

@@ -102,6 +102,12 @@ enum {
     FEATURE_CLOSED_ROUTES = 14,       /* a rejected route with a restriction closes its path */
     FEATURE_ROUTE_POOLS = 14,         /* an imported route has the instances of its original tool */
     FEATURE_PASSING_ROUTES = 14,      /* only a passing instance replaces a route */
+    FEATURE_ADDRESS_LOSS = 14,        /* a server reports that it has lost its advertised address */
+    FEATURE_FAILURE_TIMEOUT = 14,     /* servers tell client agents their agent_failure_timeout */
+    FEATURE_CALLER_SETTINGS = 14,     /* a forwarded DNS query carries the agent's settings */
+    FEATURE_TTL_DEADLINES = 14,       /* a client agent saves when its node's TTL checks expire */
+    FEATURE_CONDITIONAL_REMOVALS = 14, /* an unreachable agent undoes catalog deletions */
+    FEATURE_LOCAL_ACL_DELETION = 14,   /* an ACL deletion can apply to one datacenter only */
 
     FEATURE_VERSION = 14 /* of this program: the highest value above */
 };

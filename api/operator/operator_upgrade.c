@@ -36,6 +36,10 @@ static const struct {
     {FEATURE_CLOSED_ROUTES, "Closed paths for rejected protected routes"},
     {FEATURE_ROUTE_POOLS, "Imported routes that select instances as Traefik and Fabio do"},
     {FEATURE_PASSING_ROUTES, "Route changes that wait for a passing instance"},
+    {FEATURE_CALLER_SETTINGS, "DNS settings of agents that apply to forwarded lookups"},
+    {FEATURE_CONDITIONAL_REMOVALS, "Instances and node checks that survive an agent's outage"},
+    {FEATURE_ADDRESS_LOSS, "Failure of a server that has lost its address"},
+    {FEATURE_LOCAL_ACL_DELETION, "ACL deletions that apply to one datacenter only"},
 };
 
 /* Returns the release whose feature version is @version, or "". */

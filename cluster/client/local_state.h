@@ -19,8 +19,6 @@ enum {
     LOCAL_FILE_MAX = 128 * 1024 * 1024  /* bytes of the file, with outputs and changes */
 };
 
-enum { FEATURE_TTL_DEADLINES = 14 }; /* a client agent saves when its node's TTL checks expire */
-
 struct local_state_header {
     struct slice boot_id; /* empty if the kernel has none */
     struct slice node_id;

@@ -87,8 +87,6 @@ struct wire_known {
 };
 
 /* STATUS: how a server is. */
-enum { FEATURE_ADDRESS_LOSS = 14 }; /* a server reports that it has lost its advertised address */
-
 struct wire_status {
     uint64_t term;
     uint64_t last_index;

@@ -12,8 +12,6 @@
 
 #include "registry/acl/acl_object.h"
 
-enum { FEATURE_LOCAL_ACL_DELETION = 14 }; /* an ACL deletion can apply to one datacenter only */
-
 /* Only the state machine calls these functions. */
 
 /* Stores the tombstone of @object, which need not exist. */

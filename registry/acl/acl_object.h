@@ -67,7 +67,8 @@ enum reg_acl_verb {
 struct reg_acl_op {
     uint8_t verb; /* enum reg_acl_verb */
     /* BOOTSTRAP: the reset index. CREATE: the create index that the token's auth method must have.
-     * DELETE: the create index that the object must have. These two accept any index if it is 0. */
+     * DELETE: the create index that the object must have. These two accept any index if it is 0.
+     * REPLICATE: see acl_local_deletion.h. */
     uint64_t reset;
     struct reg_acl object;
 };

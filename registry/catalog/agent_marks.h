@@ -15,8 +15,6 @@
 
 #include "registry/core/reader.h"
 
-enum { FEATURE_CONDITIONAL_REMOVALS = 14 }; /* an unreachable agent undoes catalog deletions */
-
 /* For how long an agent keeps the definition of a deregistered entry for an undo. */
 enum { REG_AGENT_UNDO_MS = 24 * 3600 * 1000 };
 
