@@ -115,18 +115,20 @@ static void import_log_omissions(struct from_consul *import)
 
 /* Returns true if Consul's agent has run since this client agent stopped. The time alone would
  * mistake a new copy of the directory for that. The content alone would mistake a Consul agent that
- * was started next to this one, and could not open its ports. */
+ * was started next to this one, and could not open its ports. An empty marker, which an operator or
+ * release 0.2.0 has created, allows no comparison of the content. */
 static bool import_host_has_returned(const char *data_dir, const char *marker, int64_t modified_ns)
 {
     struct buf stored = BUF_INIT;
     struct errmsg ignored;
-    const bool is_same = consul_files_load(data_dir, IMPORT_MARKER, &stored, &ignored) == 0 &&
-                         slice_is(buf_slice(&stored), marker);
+    const bool has_hash = consul_files_load(data_dir, IMPORT_MARKER, &stored, &ignored) == 0 &&
+                          stored.len == strlen(marker);
+    const bool is_same = has_hash && slice_is(buf_slice(&stored), marker);
     buf_fini(&stored);
     if (is_same || modified_ns == 0) {
         return false;
     }
-    if (modified_ns > consul_files_modified_ns(data_dir, IMPORT_LOCAL_STATE)) {
+    if (has_hash && modified_ns > consul_files_modified_ns(data_dir, IMPORT_LOCAL_STATE)) {
         return true;
     }
     /* After an error, the next start compares the times again. */
