@@ -10,6 +10,9 @@
 /* Consul lists an agent that was killed as running until gossip has detected the failure. */
 enum { HOSTS_CONFLICT_MS = 30000 };
 
+/* Marks a time in mirror.contested if Consul has listed its agent since before the move. */
+#define HOSTS_LISTED_BEFORE_MOVE (UINT64_C(1) << 63)
+
 static bool hosts_consul_agent_runs(const struct rj_value *node)
 {
     struct buf text = BUF_INIT;
@@ -45,8 +48,11 @@ static void hosts_remove_member(struct reg_members *members, struct slice name)
     queue_init(&replies, 1, NULL, NULL);
     list_init(&received);
     list_init(&call.reply.link);
-    if (members->force_leave(members, &call, name, true) == 0) {
-        (void)queue_wait(&replies, &received); /* after an error, the next pass tries again */
+    const int rc = members->force_leave(members, &call, name, true);
+    if (rc == 0) {
+        (void)queue_wait(&replies, &received); /* the call has the status */
+    }
+    if (rc == 0 && call.status == 0) { /* after an error, the next pass tries again */
         log_warn(MIGRATION_LOG,
                  "A moved host runs Consul's agent again, so it is mirrored again: node=%.*s",
                  SLICE_ARGS(name));
@@ -67,18 +73,23 @@ void mirror_examine_member(struct mirror_pass *pass,
     }
     const uint64_t key = reg_watch_key(REG_W_NODE, name);
     const uint64_t *known = hash_map_find(&m->mirror.contested, key);
-    const uint64_t since_ms = known != NULL ? *known : clock_mono_ms();
+    const bool was_mirrored = hash_map_find(&m->mirror.settled_nodes, key) != NULL;
+    const uint64_t entry =
+        known != NULL ? *known : clock_mono_ms() | (was_mirrored ? HOSTS_LISTED_BEFORE_MOVE : 0);
+    const bool is_lasting =
+        clock_mono_ms() - (entry & ~HOSTS_LISTED_BEFORE_MOVE) >= HOSTS_CONFLICT_MS;
+    const bool may_be_gone = (entry & HOSTS_LISTED_BEFORE_MOVE) != 0 && !is_lasting;
     const bool is_take_over = pass->mode != MIRROR_BOTH_WAYS;
     struct errmsg e;
-    (void)hash_map_put(contested, key, since_ms); /* without memory, the time starts again */
-    if (hosts_rollcall_agent_has_failed(m->reader, name)) {
+    (void)hash_map_put(contested, key, entry); /* without memory, the time starts again */
+    if (!may_be_gone && hosts_rollcall_agent_has_failed(m->reader, name)) {
         hosts_remove_member(m->options.members, name);
         (void)err_set(&e, 0,
                       "the host %.*s runs Consul's agent again. Move it with `rollcall follow "
                       "move-host`",
                       SLICE_ARGS(name));
         mirror_note_difference(pass, is_take_over ? &e : &(struct errmsg){""});
-    } else if (is_take_over || clock_mono_ms() - since_ms >= HOSTS_CONFLICT_MS) {
+    } else if (is_take_over || is_lasting) {
         (void)err_set(&e, 0,
                       "both clusters list a running agent on the host %.*s, and Rollcall ignores "
                       "Consul's. Stop one of them, and wait until its cluster has noticed that",

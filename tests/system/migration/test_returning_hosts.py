@@ -3,6 +3,7 @@
 import pytest
 
 from tests.support.harness import until
+from tests.system.migration.consul_snapshots import SAMPLES
 from tests.system.migration.following import (
     RECENT,
     STAND_IN,
@@ -79,6 +80,23 @@ def test_a_failed_host_stays_a_member_while_consul_has_no_agent_there(node, cons
     until("the failure", lambda: nodes_with(node, "newer", "?passing") == [])
     register(consul, "db", "p")
     until("the next comparison", lambda: nodes_with(node, "p"))
+    assert hosts(node) == (1, []) and nodes_with(node, "newer") == ["host-a"]
+
+
+@pytest.mark.ci
+@pytest.mark.consuls(STAND_IN)
+def test_a_failed_host_stays_a_member_until_consul_can_have_noticed_the_move(
+    node, consul, client_agent
+):
+    node.output("follow", "move-host", "host-a")
+    agent = client_agent(node, name="host-a", args=[f"-from-consul={SAMPLES}/acl/host-a/data"])
+    agent.put("/v1/agent/service/register", {"Name": "newer"})
+    until("the export", lambda: nodes_with(consul, "newer") == ["host-a-rollcall"])
+    agent.kill()
+    until("the failure", lambda: nodes_with(node, "newer", "?passing") == [])
+    for service in ("p", "q"):
+        register(consul, "db", service)
+        until("the next comparison", lambda service=service: nodes_with(node, service))
     assert hosts(node) == (1, []) and nodes_with(node, "newer") == ["host-a"]
 
 
