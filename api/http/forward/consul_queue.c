@@ -8,9 +8,13 @@
  *
  * The first poll uses the query's own token, so that a denial is returned at once. In later rounds,
  * the queries with one target share one poll, because Consul's index does not depend on the token.
+ * The list of events is the exception, so its target includes the token.
  *
  * Other loops also free slots, so the timer repeats while a call waits. */
 #include "api/http/forward/consul_queue.h"
+
+#include <inttypes.h>
+#include <stdio.h>
 
 #include "api/http/read/read_options.h"
 #include "api/http/target.h"
@@ -24,6 +28,9 @@ enum {
     QUEUE_RETRY_MS = 5,
     QUEUE_EXPIRY_MS = 100
 };
+
+/* Replaces the index as the result of a poll for a key that does not exist. Consul's is above 0. */
+enum { QUEUE_KEY_IS_MISSING = 0 };
 
 static void on_queue_timer(uv_timer_t *timer);
 
@@ -158,14 +165,52 @@ static void call_stop_polling(struct consul_call *call)
     }
 }
 
+static bool call_lists_events(const struct consul_call *call)
+{
+    return slice_starts(call->request->pub.path, SLICE_LIT("/v1/event/"));
+}
+
+static bool call_reads_one_key(const struct consul_call *call)
+{
+    const struct api_req *pub = &call->request->pub;
+    return slice_starts(pub->path, SLICE_LIT("/v1/kv/")) && !api_flag(pub, "recurse") &&
+           !api_flag(pub, "keys");
+}
+
 /* The index of the list of events is a hash. */
+static bool call_has_changed(const struct consul_call *call, uint64_t index)
+{
+    if (call->lacks_key || index == QUEUE_KEY_IS_MISSING) {
+        return call->lacks_key != (index == QUEUE_KEY_IS_MISSING);
+    }
+    return call_lists_events(call) ? index != call->index : index > call->index;
+}
+
+/* A missing key has the index of the whole store. As in Consul, the query does not return for the
+ * changes of other keys, so its next poll waits with the newer @index. */
+static void call_note_missing_key(struct consul_call *call, uint64_t index)
+{
+    struct api_req *pub = &call->request->pub;
+    call->lacks_key = call->lacks_key || index <= call->index;
+    if (!call->lacks_key || index <= call->index) {
+        return;
+    }
+    call->index = index;
+    (void)snprintf(call->index_text, sizeof call->index_text, "%" PRIu64, index); /* it fits */
+    for (unsigned i = 0; i < pub->n_params; i++) {
+        if (slice_is(pub->params[i].name, "index")) {
+            pub->params[i].value = slice_str(call->index_text);
+        }
+    }
+}
+
 static void call_apply_index(struct consul_call *call, uint64_t index)
 {
-    const bool is_hash = slice_starts(call->request->pub.path, SLICE_LIT("/v1/event/"));
     const uint64_t now_ms = queue_now_ms(call->queue);
-    if ((is_hash ? index != call->index : index > call->index) || now_ms >= call->deadline_ms) {
+    if (call_has_changed(call, index) || now_ms >= call->deadline_ms) {
         call_stop_polling(call);
-    } else if (call->slot == CONSUL_SLOT_WATCH && now_ms >= call->since_ms + QUEUE_ROUND_MS) {
+    } else if ((call->slot == CONSUL_SLOT_WATCH && now_ms >= call->since_ms + QUEUE_ROUND_MS) ||
+               (call->slot == CONSUL_SLOT_READ && call_acquire(call, CONSUL_SLOT_WATCH))) {
         call_send(call);
     } else {
         call_enqueue(call, CONSUL_SLOT_WATCH);
@@ -203,6 +248,10 @@ static void on_poll_response(struct forward_external *poll, struct forward_respo
         call_stop_polling(call);
         return;
     }
+    if (status == 404 && call_reads_one_key(call)) {
+        call_note_missing_key(call, index);
+        index = QUEUE_KEY_IS_MISSING;
+    }
     if (call->slot == CONSUL_SLOT_POLL) { /* without memory, the others poll too */
         (void)hash_map_put(&call->queue->indexes, call->target, index);
     }
@@ -226,6 +275,9 @@ static const char *call_begin_polling(struct consul_call *call, uint64_t arrived
     struct buf *text = api_buf(&r->pub);
     target_shared_query(r->raw_query, true, text);
     call->target = hash64_pair(call->external->path, buf_slice(text));
+    if (call_lists_events(call)) {
+        call->target = hash64(call->target, r->pub.token);
+    }
     buf_reset(text);
     buf_add_slice(text, call->external->param);
     if (slice_starts(r->pub.path, SLICE_LIT("/v1/kv/")) && api_flag(&r->pub, "recurse")) {
@@ -343,7 +395,9 @@ void consul_queue_submit(struct consul_queue *queue,
         request_reject(r, 400, error);
         return;
     }
-    if (r->loop->stopping || (call->index > 0 && call_acquire(call, CONSUL_SLOT_WATCH))) {
+    /* The first poll of a key does not block, so that it shows whether the key exists. */
+    const bool may_block = call->index > 0 && !call_reads_one_key(call);
+    if (r->loop->stopping || (may_block && call_acquire(call, CONSUL_SLOT_WATCH))) {
         call_send(call);
         return;
     }

@@ -44,7 +44,9 @@ struct consul_call {
     uint64_t index; /* 0: the next request to Consul is the caller's own */
     uint64_t deadline_ms;
     uint64_t failing_ms; /* since when Consul has returned errors for its polls; else 0 */
-    uint64_t target;     /* a hash of its path and query, without the index and the token */
+    uint64_t target;     /* a hash that is equal for the queries that can share a poll */
+    bool lacks_key;      /* its key did not exist at its index */
+    char index_text[21]; /* replaces the parameter `index` while the key is missing */
     struct forward_external poll;
 };
 

@@ -9,6 +9,8 @@
 #define PROBE_PATH "/v1/status/leader"
 #define PROBE_PARAM "await-mirror"
 
+enum { FEATURE_MIRROR_PROBE = 14 }; /* a client agent waits for the mirror before a denial */
+
 enum { PROBE_TIMEOUT_MS = MIRROR_WAIT_MS + 1000, PROBE_PAUSE_MS = 10000 };
 
 /* ---- on a server ---- */
@@ -116,7 +118,8 @@ static void on_probe_response(struct forward_external *external, struct forward_
 bool mirror_probe(struct request *r, void (*next)(struct request *r))
 {
     struct api_loop *a = r->loop;
-    if (uv_now(a->uv) < a->mirror_probe_ms || a->stopping || loop_is_disconnected(a)) {
+    if (uv_now(a->uv) < a->mirror_probe_ms || a->stopping || loop_is_disconnected(a) ||
+        reg_feature_version(a->server->store) < FEATURE_MIRROR_PROBE) {
         return false;
     }
     struct probe *probe = api_alloc(&r->pub, sizeof *probe);

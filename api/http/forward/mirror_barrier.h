@@ -32,8 +32,8 @@ bool mirror_lacks_query(struct request *r);
 /* Returns true if @r is the probe of a client agent. */
 bool mirror_is_probe(const struct request *r);
 /* On a client agent, waits for the server's mirror and then for the cache, and calls @next. Returns
- * false, and does not wait, if the agent is disconnected or has just learned that there is no
- * mirror. */
+ * false, and does not wait, if the agent is disconnected, if it has just learned that there is no
+ * mirror, or if the cluster's feature version is below 14. */
 bool mirror_probe(struct request *r, void (*next)(struct request *r));
 
 #endif

@@ -1,14 +1,17 @@
 """Callers on a moved host can use what Consul has confirmed, and cannot starve the mirror."""
 
 import json
+import re
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 from tests.support.harness import until
+from tests.support.releases import finalize, switch
 from tests.system.migration.consul_snapshots import CONSUL_TOKEN
 from tests.system.migration.following import (
+    CURRENT,
     RECENT,
     STAND_IN,
     agent_acls,
@@ -84,6 +87,26 @@ def test_unknown_tokens_cause_no_request_to_consul(node, consul, agent):
     assert {secret for _, _, secret in consul.requests} <= {CONSUL_TOKEN, None}
 
 
+@pytest.mark.ci
+def test_an_agent_sends_no_probe_before_the_finalization(
+    server, client_agent, previous_binary, binary
+):
+    def denial_sends_probe():
+        assert agent.request("PUT", REGISTER, {"Name": "db"}, token=token).status == 403
+        metrics = node.request("GET", "/v1/agent/metrics?format=prometheus").text
+        return re.search(r'_count{method="GET",path="v1_status_leader"} [1-9]', metrics)
+
+    node = server(acl=True, config={"upgrade": {"auto_finalize": "never"}}, start=False)
+    node.binary = previous_binary
+    node.start()
+    agent = client_agent(node, acl=True, config={"acl": {"tokens": {"agent": node.token}}})
+    token = node.put("/v1/acl/token", WEB)["SecretID"]
+    assert not denial_sends_probe()
+    switch(node, binary)
+    finalize(node)
+    until("the probe", denial_sends_probe)
+
+
 def test_more_watches_than_connections(node, consul, agent):
     keys = [f"config/{number}" for number in range(CONNECTIONS)]
     for key in keys:
@@ -106,6 +129,42 @@ def test_more_watches_than_connections(node, consul, agent):
         for connection in first[::2] + second[::2]:
             assert json.load(connection.getresponse())[0]["Value"] == "bmV3"
         assert have_responses(first[1::2] + second[1::2]) == 0
+
+
+@pytest.mark.ci
+def test_watches_of_a_missing_key_ignore_other_keys(node, consul):
+    def missing_key_path(key):
+        return f"/v1/kv/{key}?index={consul.request('GET', '/v1/kv/new').headers['X-Consul-Index']}"
+
+    def wait_for_polls():
+        assert node.request("GET", f"{missing_key_path('never')}&wait=1500ms").status == 404
+
+    consul.put("/v1/kv/old", "1")
+    paths = [missing_key_path("new"), watch_path(consul, "old")] * CONNECTIONS
+    with watches(node, paths) as connections:
+        wait_for_polls()
+        consul.put("/v1/kv/other", "1")
+        wait_for_polls()
+        assert have_responses(connections) == 0
+        consul.put("/v1/kv/new", "1")
+        consul.delete("/v1/kv/old")
+        assert [each.getresponse().status for each in connections] == [200, 404] * CONNECTIONS
+
+
+@pytest.mark.consuls(CURRENT)
+def test_a_polled_watch_of_events_uses_its_own_token(node, consul):
+    path = "/v1/event/list?index=1"
+    node.token = consul.put("/v1/acl/token", WEB)["SecretID"]
+    with watches(node, [path] * 2 * CONNECTIONS) as without_permission:
+        node.get(f"{path}&wait=1s")
+        node.token = CONSUL_TOKEN
+        with watches(node, [path] * 3) as connections:
+            node.get(f"{path}&wait=1s")
+            consul.put("/v1/event/fire/deploy")
+            for connection in connections:
+                assert json.load(connection.getresponse())[0]["Name"] == "deploy"
+        node.get("/v1/kv/orders/limit?index=1000000&wait=1s")
+        assert have_responses(without_permission) == 0
 
 
 @pytest.mark.consuls(STAND_IN)
