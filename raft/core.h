@@ -43,6 +43,7 @@
 #include "raft/machine.h"
 #include "raft/membership/admission.h"
 #include "raft/membership/forming.h"
+#include "raft/membership/saved_addresses.h"
 #include "raft/membership/upgrade.h"
 #include "raft/net/peers_uv.h"
 #include "raft/net/state_stream.h"
@@ -321,6 +322,7 @@ struct repl {
     struct ping ping;
     uint64_t relay_inquiry_ms; /* when the leader is next asked about silent servers */
     struct members members;
+    struct saved_addresses saved_addresses;
     struct install install;
     struct own_keys own_keys;
     struct upgrade upgrade;

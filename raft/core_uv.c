@@ -312,17 +312,6 @@ void core_on_stream(void *arg, int fd, struct tls *tls, const struct wire_hello 
     stream_send(&repl->install.senders, fd, tls, from);
 }
 
-/* Try the servers of the configuration where they were last; they may have moved since. */
-static void core_know_configured(struct repl *repl)
-{
-    const struct raft_configuration *conf = &repl->raft.configuration;
-    for (unsigned i = 0; repl->peers != NULL && i < conf->n; i++) {
-        if (conf->servers[i].id != repl->options.id) {
-            peers_know(repl->peers, conf->servers[i].id, conf->servers[i].address);
-        }
-    }
-}
-
 /* ---- the loop ---- */
 
 int core_run(struct repl *repl)
@@ -334,7 +323,7 @@ int core_run(struct repl *repl)
     }
     repl->running = true;
     begin_identify_cluster(repl);
-    core_know_configured(repl);
+    saved_addresses_start(repl);
     guard_step(&repl->guard);
     return 0;
 }

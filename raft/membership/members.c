@@ -211,7 +211,7 @@ unsigned members_list(struct repl *repl, struct steward_server out[FORMING_SERVE
 
 /* Write the servers' present addresses into the library's configuration: servers move, and the
  * library adds none at an address that it has for another one. The other servers learn the new
- * addresses with the next change. */
+ * addresses from their connections, and keep them in saved_addresses.h. */
 static void members_renew_addresses(struct repl *repl)
 {
     const struct raft_configuration *conf = &repl->raft.configuration;
@@ -474,6 +474,7 @@ void members_step(struct repl *repl)
         begin_form_cluster(repl);
     }
     members_read_rules(repl);
+    saved_addresses_step(repl);
     if (core_leads(repl)) {
         members_run_autopilot(repl);
     } else if (repl->running && core_leader(repl) == 0) {

@@ -23,6 +23,7 @@
 #include "raft/log/compat.h"
 #include "raft/log/logstore.h"
 #include "raft/log/votefile.h"
+#include "raft/membership/saved_addresses.h"
 #include "raft/net/wire.h"
 
 static_assert((int)RECOVER_SERVERS_MAX == (int)SNAPSHOT_SERVERS_MAX, "one bound");
@@ -250,7 +251,8 @@ int recover_apply(const char *dir,
     }
     close_files(&f);
     if (rc == 0) {
-        diverged_file_remove(dir); /* the operator has chosen this history */
+        diverged_file_remove(dir);   /* the operator has chosen this history */
+        saved_addresses_remove(dir); /* and these addresses */
     }
     return rc == 0 ? recover_look(dir, id, now, e) : rc;
 }
