@@ -5,6 +5,7 @@
 #include "agent/config/config_addresses.h"
 #include "agent/daemon.h"
 #include "agent/daemon_parts.h"
+#include "registry/feature.h"
 
 int daemon_identify(struct daemon_identity *id,
                     struct config *c,
@@ -43,10 +44,21 @@ static void daemon_on_address_change(void *arg,
     }
 }
 
+static bool daemon_may_save_address(void *arg)
+{
+    const struct daemon *d = arg;
+    return reg_feature_version(d->store) >= FEATURE_ADDRESS_LOSS;
+}
+
 int daemon_create_address_monitor(struct daemon *d, struct errmsg *e)
 {
-    d->address = address_monitor_new(&(struct address_monitor_options){
-        .config = d->config, .address = d->id->address, .on_change = daemon_on_address_change, .arg = d});
+    d->address =
+        address_monitor_new(&(struct address_monitor_options){.config = d->config,
+                                                              .address = d->id->address,
+                                                              .directory = d->dir->path,
+                                                              .may_save = daemon_may_save_address,
+                                                              .on_change = daemon_on_address_change,
+                                                              .arg = d});
     return d->address != NULL ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
@@ -99,7 +111,8 @@ bool daemon_find_better_address(const struct daemon *d, char out[ADDRESS_SIZE])
     config_fini(&scratch);
 
     const bool is_unusable = reach->one_way && !reach->in_use;
-    const bool may_choose = address_is_any(now.bind) && (configured == NULL || *configured == '\0') &&
+    const bool may_choose = address_is_any(now.bind) &&
+                            (configured == NULL || *configured == '\0') &&
                             address_is_candidate(reach->other);
     /* A second private IPv4 address has appeared, and all connections use that one. */
     const bool is_superseded =
@@ -111,5 +124,5 @@ bool daemon_find_better_address(const struct daemon *d, char out[ADDRESS_SIZE])
         best = now.advertised;
     }
     memcpy(out, best, strlen(best) + 1);
-    return strcmp(best, d->id->address) != 0;
+    return strcmp(best, d->id->address) != 0 && !address_monitor_is_floating(d->address, best);
 }

@@ -59,7 +59,7 @@ static bool datadir_is_ours(const char *path)
         ".",          "..",    "lock", "node-id",         "own-name",   "registrations",
         "raft",       "state", "serf", "acl-tokens.json", "lost+found", "acl-bootstrap-reset",
         "pre-restore", CLIENT_MARK, "local-state.bin", "known-servers.bin", "agent-cert.pem",
-        "agent-key.pem", "consul-imported", "local-state.bin.old"};
+        "agent-key.pem", "consul-imported", "local-state.bin.old", "host-address"};
     DIR *d = opendir(path);
     bool ours = d != NULL;
     for (const struct dirent *f; ours && (f = readdir(d)) != NULL;) {

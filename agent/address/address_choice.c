@@ -2,7 +2,11 @@
 #include "agent/address/address_choice.h"
 
 #include <errno.h>
+#include <linux/ethtool.h>
+#include <linux/sockios.h>
+#include <stdio.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <unistd.h>
 
 #include "agent/config/address_template.h"
@@ -30,7 +34,8 @@ const struct interface_address *address_choice_find(const struct interface_list 
     for (size_t i = 0; i < list->n; i++) {
         const struct interface_address *item = &list->items[i];
         if (item->width == wanted.width && item->ip == wanted.ip &&
-            (found == NULL || (found->if_flags & IFF_UP) == 0)) {
+            (found == NULL || (found->if_flags & IFF_UP) == 0 ||
+             (item->if_flags & ~found->if_flags & IFF_RUNNING) != 0)) {
             found = item;
         }
     }
@@ -51,6 +56,21 @@ bool address_choice_is_foreign(const char *text)
                             errno == EADDRNOTAVAIL;
     (void)close(fd); /* nothing was sent */
     return is_foreign;
+}
+
+bool address_choice_is_bridge(const char *name)
+{
+    struct ethtool_drvinfo info = {.cmd = ETHTOOL_GDRVINFO};
+    struct ifreq request = {.ifr_data = (void *)&info};
+    (void)snprintf(request.ifr_name, sizeof request.ifr_name, "%s", name); /* same size */
+    const int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) {
+        return false;
+    }
+    const bool is_bridge =
+        ioctl(fd, SIOCETHTOOL, &request) == 0 && strcmp(info.driver, "bridge") == 0;
+    (void)close(fd); /* nothing was sent */
+    return is_bridge;
 }
 
 bool address_choice_is_on_link(const struct interface_list *list, const char *text)

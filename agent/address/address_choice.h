@@ -14,13 +14,16 @@
 const char *address_choice_setting(const struct config *config);
 
 /* Returns the entry of @list with the IP address @text, or NULL. An entry on an interface that is
- * up has precedence. */
+ * up has precedence, especially with a carrier. */
 const struct interface_address *address_choice_find(const struct interface_list *list,
                                                     const char *text);
 
 /* Returns true if a socket cannot be bound to @text, because the host does not have that address.
  */
 bool address_choice_is_foreign(const char *text);
+
+/* Returns true if the interface @name is a bridge. */
+bool address_choice_is_bridge(const char *name);
 
 /* Returns true if @text is within the subnet of an entry of @list. */
 bool address_choice_is_on_link(const struct interface_list *list, const char *text);

@@ -4,8 +4,10 @@
  *        ▲                          │               │
  *        └──────────────────────────┴───────────────┘ it returns, or is replaced
  *
- * An address that the host has never had, such as one behind NAT, is always PRESENT. The exception
- * is a literal bind_addr within a subnet of the host. The monitor causes no network traffic. */
+ * An address also disappears when its interface has lacked its carrier for 10 s. An address that
+ * the host has never had, in this run or an earlier one, is assumed to be behind NAT and is always
+ * PRESENT. The exception is a literal bind_addr within a subnet of the host. The monitor causes no
+ * network traffic. */
 #ifndef AGENT_ADDRESS_ADDRESS_MONITOR_H_
 #define AGENT_ADDRESS_ADDRESS_MONITOR_H_
 
@@ -29,6 +31,10 @@ struct address_monitor;
 struct address_monitor_options {
     const struct config *config; /* borrowed until address_monitor_free() */
     const char *address;         /* the address that @config selected at the start */
+    const char *directory;       /* the data directory; see address_record.h */
+    /* Returns true if the cluster's feature version allows the file. The monitor's thread calls it.
+     */
+    bool (*may_save)(void *arg);
     /* Reports a new state or address, on the monitor's thread or in address_monitor_start(). */
     void (*on_change)(void *arg, const struct address_status *status, bool is_replaced);
     void *arg;
@@ -45,6 +51,10 @@ void address_monitor_free(struct address_monitor *monitor);
 
 /* Any thread may call this function. */
 struct address_status address_monitor_status(struct address_monitor *monitor);
+
+/* Returns true if @address appears to be a floating address on the node's interface, which must not
+ * replace the node's address. Any thread may call this function, which lists the interfaces. */
+bool address_monitor_is_floating(struct address_monitor *monitor, const char *address);
 
 /* Corrects an address that was selected before the host's network was complete. A client agent
  * calls it on its connection thread before it introduces itself to @server. Only the first call can

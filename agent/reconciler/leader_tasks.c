@@ -194,7 +194,7 @@ static uint64_t task_without_address_ms(const struct task_context *c)
 {
     struct address_monitor *monitor = c->options.address_monitor;
     const uint64_t since_ms = monitor == NULL ? 0 : address_monitor_status(monitor).missing_ms;
-    return since_ms == 0 ? 0 : clock_mono_ms() - since_ms;
+    return since_ms == 0 ? 0 : clock_mono_ms() - since_ms + 1; /* 0 means that it is present */
 }
 
 /* An error skips the remaining steps of that server, which are consecutive. Its node therefore

@@ -192,9 +192,11 @@ unsigned reconcile_plan(struct reg_reader *rd,
         }
         const struct reg_server *s = reconcile_find_server(view, raft_id_of(node.id));
         struct verdict v = reconcile_judge(s, times.led_ms);
-        /* Only a single voter stays the leader without its address. */
-        if (s != NULL && s->self && times.without_address_ms >= reconcile_grace_ms(times)) {
-            v = (struct verdict){true, RECONCILE_CRITICAL, "address"};
+        /* Only a single voter stays the leader without its address. Its node keeps its status
+         * during the grace period, so a restart does not make it passing. */
+        if (s != NULL && s->self && times.without_address_ms != 0) {
+            const bool is_due = times.without_address_ms >= reconcile_grace_ms(times);
+            v = (struct verdict){is_due, RECONCILE_CRITICAL, "address"};
         }
         if (reconcile_is_unavailable(s, times.led_ms) && reg_owned_any(rd, node.name)) {
             reconcile_add_step(&steps[n++], RECONCILE_REHOME, node.name, "unavailable");

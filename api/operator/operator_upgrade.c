@@ -38,7 +38,7 @@ static const struct {
     {FEATURE_PASSING_ROUTES, "Route changes that wait for a passing instance"},
     {FEATURE_CALLER_SETTINGS, "DNS settings of agents that apply to forwarded lookups"},
     {FEATURE_CONDITIONAL_REMOVALS, "Instances and node checks that survive an agent's outage"},
-    {FEATURE_ADDRESS_LOSS, "Failure of a server that has lost its address"},
+    {FEATURE_ADDRESS_LOSS, "Saved addresses, and failure of a server that has lost its own"},
     {FEATURE_LOCAL_ACL_DELETION, "ACL deletions that apply to one datacenter only"},
 };
 

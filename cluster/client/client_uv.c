@@ -289,8 +289,8 @@ static bool client_update_address(struct cluster_client *client)
     if (state != CLIENT_ADDRESS_PRESENT && (is_lost || client->control.phase == CONTROL_CLOSED)) {
         control_disconnect(&client->control);
         client_state_set_reason(&client->state,
-                                "the host does not have the node's address %.*s; restore it, or "
-                                "check bind_addr and advertise_addr and restart the agent",
+                                "the host does not have the node's address %.*s, or its interface "
+                                "has no carrier; restore it, or see the agent's log",
                                 SLICE_ARGS(client_hello_address(&client->hello)));
         client->shown_result = DIAL_UNTRIED;
     } else if (atomic_load(&client->lacks_address)) {

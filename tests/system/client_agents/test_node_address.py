@@ -113,7 +113,7 @@ def test_flap_has_no_lasting_effect(network):
     agent = start_agent(network, leader, {"bind_addr": TEMPLATE})
     session = agent.put("/v1/session/create")["ID"]
     before = health(leader, agent.name)
-    ip([*DOCKER, "address add 10.99.0.1/32 dev eth1"], network.inside(agent))
+    ip([*DOCKER, "address add 10.99.0.1/24 dev eth1"], network.inside(agent))
     time.sleep(NOTICE_S)  # the agent learns that the alias is not a replacement
     ip([DELETE_OLD], network.inside(agent))
     agent.wait_logged(LOST)
@@ -125,6 +125,96 @@ def test_flap_has_no_lasting_effect(network):
 
     ip([DELETE_OLD], network.inside(agent))
     wait_address(leader, agent, "10.99.0.1")
+    ip([ADD_OLD], network.inside(agent))
+    wait_address(leader, agent, OLD)
+
+
+@LONG
+def test_node_does_not_move_to_a_floating_address(network):
+    leader = network.server()
+    floating = "address add 10.88.0.222/32 dev eth1"
+    early, late, moving = (start_agent(network, leader, {"bind_addr": TEMPLATE}) for _ in range(3))
+    for agent in (early, moving):
+        ip([floating], network.inside(agent))
+    time.sleep(NOTICE_S)  # the agents learn that they already had the address
+    ip([DELETE_OLD], network.inside(early))
+    ip([DELETE_OLD, floating], network.inside(late))
+    ip([DELETE_OLD, ADD_NEW], network.inside(moving))
+    wait_address(leader, moving, NEW)
+    time.sleep(10 + 2 * NOTICE_S)  # the agents consider aliases after 10 s
+    for agent in (early, late):
+        wait_health(leader, agent.name, "critical")
+        ip([ADD_OLD], network.inside(agent))
+        wait_address(leader, agent, OLD)
+        assert not agent.logged(CHANGED)
+
+
+@pytest.mark.parametrize("setting", ["advertise_addr", pytest.param("bind_addr", marks=LONG)])
+def test_address_stays_lost_after_a_restart(network, setting):
+    leader = network.server()
+    agent = start_agent(network, leader, {setting: OLD, "leave_on_terminate": False})
+    record = agent.data_dir / "host-address"
+    until("the record", record.exists)
+    agent.stop()
+    ip(["link del eth1"], network.inside(agent))
+    agent.start(wait=False)
+    agent.wait_logged("[ERROR]", LOST, "NAT", f"file={record}")
+    wait_unready(agent, OLD)
+    wait_health(leader, agent.name, "critical")
+    record.unlink()
+    agent.restart()
+    wait_address(leader, agent, OLD)
+
+
+@LONG
+def test_record_waits_for_the_upgrade_and_for_the_disk(network, previous_binary, binary):
+    leader = network.server(config={"upgrade": {"auto_finalize": "never"}}, start=False)
+    leader.binary = previous_binary
+    leader.start()
+    leader.stop()
+    leader.binary = binary
+    leader.start()
+    agent = start_agent(network, leader, {"advertise_addr": OLD})
+    time.sleep(2 * NOTICE_S)  # the agent would write the file within this time
+    assert not any((node.data_dir / "host-address").exists() for node in (leader, agent))
+    obstacle = agent.data_dir / "host-address.tmp"
+    obstacle.mkdir()
+    leader.output("operator", "upgrade", "finalize")
+    agent.wait_logged("[WARN]", "Cannot save the node's address")
+    wait_address(leader, agent, OLD)
+    obstacle.rmdir()
+    until("the record", (agent.data_dir / "host-address").exists)
+
+
+@LONG
+def test_node_is_critical_while_its_interface_has_lost_the_carrier(network):
+    leader = network.server()
+    config = {"advertise_addr": OLD, "leave_on_terminate": False}
+    lost, flapping = (start_agent(network, leader, config) for _ in range(2))
+    bridged, unplugged = (network.client_agent(leader, config=config, start=False) for _ in "ab")
+    port = ["link add port type veth peer name portp", "link set portp up"]
+    bridge = ["link add eth1 type bridge", "link set port master eth1 up", "link set eth1 up"]
+    ip([*port, *bridge, ADD_OLD], network.inside(bridged))
+    ip([*interface("eth1", f"{OLD}/24"), "link set eth1p down"], network.inside(unplugged))
+    time.sleep(NOTICE_S)  # the kernel delays changes of the carrier by up to 1 s
+    bridged.start()
+    unplugged.start()
+    ip(["link del port"], network.inside(bridged))
+    ip(["link set eth1p down"], network.inside(flapping))
+    time.sleep(3 * NOTICE_S)  # longer than an address may be missing
+    ip(["link set eth1p up"], network.inside(flapping))
+
+    ip(["link set eth1p down"], network.inside(lost))
+    lost.wait_logged("[ERROR]", "has no carrier", f"address={OLD}")
+    wait_health(leader, lost.name, "critical")
+    lost.stop()
+    lost.start(wait=False)
+    wait_unready(lost, OLD)
+    ip(["link set eth1p up"], network.inside(lost))
+    wait_address(leader, lost, OLD)
+    for agent in (flapping, bridged, unplugged):
+        assert health(leader, agent.name)["Status"] == "passing"
+        assert not agent.logged("[ERROR]", "agent.address")
 
 
 @pytest.mark.parametrize("setting", ["advertise_addr", "bind_addr"])

@@ -153,6 +153,30 @@ def test_whole_cluster_moves(network):
     assert not any(node.logged(RESTART) for node in servers)
 
 
+def test_servers_move_one_at_a_time(network):
+    servers = create(network)
+    servers.start()
+    for i, node in enumerate(servers):
+        node.stop()
+        network.readdress(node, f"10.77.0.5{i}")
+        node.host = f"10.77.0.5{i}"
+        node.start(wait=False)
+        wait_complete(servers)
+        for other in servers[i + 1 :]:
+            file, address = other.data_dir / "raft/addresses", node.server_address
+            until("the saved address", lambda f=file, a=address: f.exists() and a in f.read_text())
+
+
+@LONG
+def test_damaged_address_file_is_ignored(network):
+    servers = create(network)
+    servers.start()
+    servers[0].stop()
+    (servers[0].data_dir / "raft/addresses").write_bytes(b"1 x\n\n\0\xff \n" + b"9" * 5000)
+    servers[0].start()
+    wait_complete(servers)
+
+
 @LONG
 def test_reloaded_server_reports_its_address_instead_of_restarting(network):
     servers = create(network)
@@ -198,6 +222,44 @@ def test_single_server_follows_only_its_own_interface(network):
     wait_health(node, node.name, "passing")
     socket_list = subprocess.check_output([*network.inside(node), "ss", "-Hltn"], text=True)
     assert f"10.88.0.6:{node.server_port}" in socket_list
+
+
+@LONG
+def test_server_does_not_move_to_a_floating_address(network):
+    servers = create(network)
+    servers.start()
+    lost = servers.followers()[0]
+    commands = [
+        "address add 10.77.0.222/32 dev eth0",
+        f"address del {lost.host}/24 dev eth0",
+        "route replace 10.77.0.0/24 dev eth0",
+    ]
+    ip(commands, network.inside(lost))
+    lost.wait_logged(LOST)
+    time.sleep(20)  # the server considers an alias after 10 s, and checks for it every 5 s
+    assert not lost.logged(RESTART)
+    ip([f"address add {lost.host}/24 dev eth0"], network.inside(lost))
+    lost.disconnect()
+    wait_complete(servers)
+
+
+@LONG
+def test_address_of_a_server_stays_lost_after_a_restart(network):
+    node = network.server(
+        config={"bind_addr": "0.0.0.0", "advertise_addr": "10.88.0.5"}, start=False
+    )
+    add_private_interface(network, node, "10.88.0.5")
+    node.start()
+    until("the record", (node.data_dir / "host-address").exists)
+    ip(["link del eth1"], network.inside(node))
+    wait_health(node, node.name, "critical")
+    before = health(node, node.name)
+    node.restart()
+    node.wait_logged("[ERROR]", LOST, "earlier run")
+    until("the reason", lambda: "10.88.0.5" in unready_reason(node))
+    assert health(node, node.name) == before
+    add_private_interface(network, node, "10.88.0.5")
+    wait_health(node, node.name, "passing")
 
 
 @LONG
