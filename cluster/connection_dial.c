@@ -187,8 +187,8 @@ static int dial_on_keys(struct cluster_conn *conn, struct slice list, struct err
     }
     if (rc != 0) {
         log_error("agent.client",
-                  "Cannot store the servers' keyring. The agent cannot reconnect once its key is "
-                  "removed: error=\"%s\"",
+                  "Cannot save the servers' keyring; the agent uses it and keeps retrying. Do not "
+                  "restart the agent until its data directory is writable: error=\"%s\"",
                   e->text);
     } else if (keyring_version(keys) != version) {
         log_info("agent.client", "The keyring was updated by a server: address=%s", conn->peer);

@@ -51,8 +51,11 @@ int keyring_change(struct keyring *k, enum reg_keyring_op op, struct slice key, 
 unsigned keyring_list(struct keyring *k, char texts[KEYRING_MAX][KEYRING_TEXT]);
 
 /* Replaces all keys with @list, the output of keyring_export(). The file is written only if they
- * differ. Returns 0, E_PROTO, or the error of writing. */
+ * differ. Returns 0, E_PROTO, or the error of writing. The keys apply despite that error. */
 int keyring_assign(struct keyring *k, struct slice list, struct errmsg *e);
+/* Repeats a failed write of keyring_assign(), on the same thread. Returns true if the file is
+ * current. @k may be NULL. */
+bool keyring_retry_save(struct keyring *k);
 /* Calls @changed after each change, on the thread that made it. It must not use @k. A ring has one
  * such function, and NULL removes it. */
 void keyring_watch(struct keyring *k, void (*changed)(void *arg), void *arg);

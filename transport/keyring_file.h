@@ -1,5 +1,5 @@
 /* The keys of a ring, and the file that keeps them: a JSON list of texts, the primary first, as
- * Consul writes it to serf/local.keyring. For raft/keyring*.c only. */
+ * Consul writes it to serf/local.keyring. For transport/keyring*.c only. */
 #ifndef TRANSPORT_KEYRING_FILE_H_
 #define TRANSPORT_KEYRING_FILE_H_
 
@@ -24,5 +24,7 @@ void keyring_key_text(const struct keyring_key *key, char text[KEYRING_TEXT]);
 int keyring_file_read(const char *path, struct keyring_keys *keys, struct errmsg *e);
 /* Synced before it takes the old one's place. Makes its directory. */
 int keyring_file_write(const char *path, const struct keyring_keys *keys, struct errmsg *e);
+/* Like keyring_file_write(), but overwrites the file in place if the disk is full. */
+int keyring_file_update(const char *path, const struct keyring_keys *keys, struct errmsg *e);
 
 #endif

@@ -1,7 +1,9 @@
-/* Written beside the old file, synced and renamed: a crash leaves the old keys or the new ones. */
+/* Written beside the old file, synced and renamed: a crash leaves the old keys or the new ones.
+ * A write in place needs no new block, because the largest ring is smaller than 1 KiB. */
 #include "transport/keyring_file.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <jansson.h>
 #include <limits.h>
 #include <stdio.h>
@@ -10,6 +12,8 @@
 #include <unistd.h>
 
 #include "base/durable.h"
+
+enum { OVERWRITE_MAX = 1024 }; /* bytes; the smallest block of a file system */
 
 int keyring_file_read(const char *path, struct keyring_keys *keys, struct errmsg *e)
 {
@@ -37,7 +41,28 @@ static int fail(struct errmsg *e, const char *path)
     return err_set(e, err_from_errno(errno), "cannot write %s: %s", path, strerror(errno));
 }
 
-int keyring_file_write(const char *path, const struct keyring_keys *keys, struct errmsg *e)
+/* Overwrites the file with one write. Spaces are added to @text, so the file never shrinks. */
+static bool keyring_file_overwrite(const char *path, struct buf *text)
+{
+    struct stat status;
+    const int fd = open(path, O_WRONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return false;
+    }
+    bool is_written = fstat(fd, &status) == 0 && status.st_size <= OVERWRITE_MAX;
+    while (is_written && buf_ok(text) && text->len < (size_t)status.st_size) {
+        buf_add_char(text, ' ');
+    }
+    is_written = is_written && buf_ok(text) &&
+                 pwrite(fd, text->p, text->len, 0) == (ssize_t)text->len && fsync(fd) == 0;
+    (void)close(fd); /* it has been synced */
+    return is_written;
+}
+
+static int keyring_file_store(const char *path,
+                              const struct keyring_keys *keys,
+                              bool may_overwrite,
+                              struct errmsg *e)
 {
     char directory[PATH_MAX];
     struct buf text = BUF_INIT;
@@ -61,11 +86,24 @@ int keyring_file_write(const char *path, const struct keyring_keys *keys, struct
     }
     buf_add_str(&text, "]\n");
     struct durable_file file = {.path = path, .suffix = ".new"};
-    const int rc = buf_ok(&text) ? durable_replace(&file, buf_slice(&text), e)
-                                 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    int rc = buf_ok(&text) ? durable_replace(&file, buf_slice(&text), e)
+                           : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    if (rc == E_NOSPACE && may_overwrite && keyring_file_overwrite(path, &text)) {
+        rc = 0;
+    }
     if (text.p != NULL) {
         explicit_bzero(text.p, text.cap);
     }
     buf_fini(&text);
     return rc;
+}
+
+int keyring_file_write(const char *path, const struct keyring_keys *keys, struct errmsg *e)
+{
+    return keyring_file_store(path, keys, false, e);
+}
+
+int keyring_file_update(const char *path, const struct keyring_keys *keys, struct errmsg *e)
+{
+    return keyring_file_store(path, keys, true, e);
 }

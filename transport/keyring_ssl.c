@@ -1,4 +1,5 @@
-/* The first key is the primary. Changes are made to a copy, written to the file, and then count. */
+/* The first key is the primary. Changes are made to a copy, written to the file, and then count.
+ * A client agent cannot refuse the servers' keys, so keyring_assign() applies them even unsaved. */
 #include "transport/keyring.h"
 
 #include <assert.h>
@@ -21,7 +22,8 @@
 struct keyring {
     pthread_mutex_t lock;
     struct keyring_keys keys;
-    char *path; /* NULL: no file */
+    char *path;      /* NULL: no file */
+    bool is_unsaved; /* keyring_assign() has failed to write the file */
     bool verify_incoming;
     bool verify_outgoing;
     atomic_uint version;
@@ -199,18 +201,23 @@ static int change(struct keyring_keys *all,
     return 0;
 }
 
+static void keyring_publish(struct keyring *k, const struct keyring_keys *keys)
+{
+    pthread_mutex_lock(&k->lock);
+    k->keys = *keys;
+    atomic_fetch_add(&k->version, 1); /* behind the keys: who sees it finds them */
+    if (k->changed != NULL) {
+        k->changed(k->changed_arg);
+    }
+    pthread_mutex_unlock(&k->lock);
+}
+
 /* @keys are the ring's from now on, in its file, too. */
 static int replace(struct keyring *k, const struct keyring_keys *keys, struct errmsg *e)
 {
     int rc = k->path != NULL ? keyring_file_write(k->path, keys, e) : 0;
     if (rc == 0) {
-        pthread_mutex_lock(&k->lock);
-        k->keys = *keys;
-        atomic_fetch_add(&k->version, 1); /* behind the keys: who sees it finds them */
-        if (k->changed != NULL) {
-            k->changed(k->changed_arg);
-        }
-        pthread_mutex_unlock(&k->lock);
+        keyring_publish(k, keys);
     }
     return rc;
 }
@@ -347,11 +354,28 @@ int keyring_assign(struct keyring *k, struct slice list, struct errmsg *e)
         rc = err_set(e, E_PROTO, "the server sent a malformed list of keys");
     } else if (theirs.n != ours.n ||
                memcmp(theirs.key, ours.key, ours.n * sizeof ours.key[0]) != 0) {
-        rc = replace(k, &theirs, e);
+        rc = k->path != NULL ? keyring_file_update(k->path, &theirs, e) : 0;
+        k->is_unsaved = rc != 0;
+        keyring_publish(k, &theirs);
     }
     OPENSSL_cleanse(&ours, sizeof ours);
     OPENSSL_cleanse(&theirs, sizeof theirs);
     return rc;
+}
+
+bool keyring_retry_save(struct keyring *k)
+{
+    if (k == NULL || !k->is_unsaved) {
+        return true;
+    }
+    struct errmsg e; /* the first failure has been logged */
+    struct keyring_keys keys = take(k);
+    k->is_unsaved = keyring_file_update(k->path, &keys, &e) != 0;
+    OPENSSL_cleanse(&keys, sizeof keys);
+    if (!k->is_unsaved) {
+        log_info("agent.client", "Saved the keyring after an earlier failure: path=%s", k->path);
+    }
+    return !k->is_unsaved;
 }
 
 /* ---- proofs ---- */

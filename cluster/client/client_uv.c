@@ -15,8 +15,9 @@
 #include "cluster/client/dial/retry_join.h"
 #include "cluster/client/hello.h"
 #include "registry/cache/cache.h"
+#include "transport/keyring.h"
 
-enum { LEAVE_MS = 5000 };
+enum { LEAVE_MS = 5000, SAVE_RETRY_MS = 5000 };
 
 /* What the owner asks of the thread. */
 enum client_order { ORDER_CONNECT = 1, ORDER_ANNOUNCE = 2, ORDER_LEAVE = 4, ORDER_STOP = 8 };
@@ -49,6 +50,7 @@ struct cluster_client {
     bool settled;
     enum dial_result shown_result; /* of the failure that is shown as the reason */
     uint64_t return_ms;            /* when to look whether a better server is alive */
+    uint64_t save_ms;              /* when to repeat failed saves */
     struct server_list servers;
     struct server_file file;
     struct control control;
@@ -157,6 +159,15 @@ static void client_on_local_node(void *arg, const struct reg_update *update)
 static void client_on_own_token(void *arg)
 {
     client_order(arg, ORDER_ANNOUNCE);
+}
+
+/* Repeats the failed saves of the keyring and the server list. Returns true if both are saved. */
+static bool client_retry_saves(struct cluster_client *client)
+{
+    if (client->file.is_unsaved) {
+        server_file_save(&client->file, &client->servers);
+    }
+    return keyring_retry_save(client->options.trust->keys) && !client->file.is_unsaved;
 }
 
 /* ---- leaving and stopping ---- */
@@ -323,6 +334,10 @@ static uint64_t client_update(struct cluster_client *client, uint64_t now_ms)
         client_update_dialer(client);
     }
     client_update_settled(client);
+    if (now_ms >= client->save_ms && !client_retry_saves(client)) {
+        client->save_ms = now_ms + SAVE_RETRY_MS;
+    }
+    next_ms = client->save_ms > now_ms ? MIN(next_ms, client->save_ms) : next_ms;
     return MIN(next_ms, join_ms);
 }
 
@@ -346,6 +361,7 @@ static void client_on_wake(uv_async_t *wake)
         client_begin_leave(client);
     }
     if ((orders & ORDER_STOP) != 0) {
+        (void)client_retry_saves(client); /* a failure has been logged */
         client_close_parts(client);
     }
 }

@@ -32,7 +32,7 @@ struct control_parts {
     struct reg *store;
     struct client_state *state;
     struct server_list *servers;
-    const struct server_file *file;
+    struct server_file *file;
     struct client_barrier *barrier;
     struct subscriptions *subscriptions;
     struct local_sync *local;

@@ -100,6 +100,7 @@ struct federation {
     /* known_servers_uv.c */
     bool has_loaded; /* it knew other datacenters at its start */
     uint64_t saved_hash;
+    uint64_t save_retry_ms; /* when to repeat a failed save; 0: the last one succeeded */
     bool saving;
 };
 

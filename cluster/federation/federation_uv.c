@@ -241,7 +241,7 @@ static void federation_update_timer(struct federation *federation)
     const bool is_needed =
         federation->directory.members.len > 0 || federation->n_seeds + federation->n_inbound > 0 ||
         !list_empty(&federation->keyring_calls) || replicator_is_configured(federation) ||
-        federation->options.settings.n_fallback_datacenters > 0;
+        federation->options.settings.n_fallback_datacenters > 0 || federation->save_retry_ms != 0;
     if (!is_needed) {
         (void)uv_timer_stop(&federation->timer); /* neither call can fail */
     } else if (!uv_is_active((uv_handle_t *)&federation->timer)) {

@@ -1,5 +1,6 @@
 /* The file wan-servers.bin, with which a server finds the other datacenters after a restart. It is
- * the output of directory_encode(). A server works without it, so errors are only logged. */
+ * the output of directory_encode(). A server works without it, so a failed save is only logged
+ * and repeated. */
 #include "cluster/federation/federation_private.h"
 
 #include <errno.h>
@@ -7,16 +8,20 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/durable.h"
 #include "base/hash.h"
 #include "base/log/log.h"
 
 enum { FILE_SIZE_MAX = REG_WAN_MEMBERS_MAX * (sizeof(struct reg_wan_server) + 128) };
+enum { SAVE_RETRY_MS = 5000 };
 
 struct saving {
     uv_work_t work;
     struct federation *federation;
     struct buf content;
+    int status;
+    struct errmsg error;
 };
 
 static void known_servers_path(const struct federation *federation, char path[PATH_MAX])
@@ -57,22 +62,27 @@ void known_servers_load(struct federation *federation)
 
 static void known_servers_write(uv_work_t *work)
 {
-    const struct saving *saving = container_of(work, struct saving, work);
+    struct saving *saving = container_of(work, struct saving, work);
     char path[PATH_MAX];
-    struct errmsg e;
     known_servers_path(saving->federation, path);
     struct durable_file file = {.path = path};
-    if (durable_replace(&file, buf_slice(&saving->content), &e) != 0) {
-        log_warn(WAN_LOG, "Cannot save the servers of the other datacenters: error=\"%s\"", e.text);
-    }
+    saving->status = durable_replace(&file, buf_slice(&saving->content), &saving->error);
 }
 
 static void known_servers_on_written(uv_work_t *work, int status)
 {
     struct saving *saving = container_of(work, struct saving, work);
+    struct federation *federation = saving->federation;
     (void)status; /* it is never canceled */
-    saving->federation->saving = false;
-    saving->federation->dirty = true;
+    if (saving->status != 0 && federation->save_retry_ms == 0) {
+        log_warn(WAN_LOG,
+                 "Cannot save the servers of the other datacenters; the server keeps retrying: "
+                 "error=\"%s\"",
+                 saving->error.text);
+    }
+    federation->save_retry_ms = saving->status != 0 ? clock_mono_ms() + SAVE_RETRY_MS : 0;
+    federation->saving = false;
+    federation->dirty = true;
     buf_fini(&saving->content);
     free(saving);
 }
@@ -85,8 +95,10 @@ void known_servers_save(struct federation *federation)
     }
     directory_encode(&federation->directory, federation->has_identities, &content);
     const uint64_t hash = known_servers_hash(buf_slice(&content));
-    struct saving *saving =
-        buf_ok(&content) && hash != federation->saved_hash ? malloc(sizeof *saving) : NULL;
+    const bool is_due =
+        hash != federation->saved_hash ||
+        (federation->save_retry_ms != 0 && clock_mono_ms() >= federation->save_retry_ms);
+    struct saving *saving = buf_ok(&content) && is_due ? malloc(sizeof *saving) : NULL;
     if (saving == NULL) {
         buf_fini(&content);
         return;

@@ -8,10 +8,11 @@
 struct server_file {
     const char *data_dir;
     uint64_t join_hash; /* see server_list_encode() */
+    bool is_unsaved;    /* the last save has failed, so the owner must repeat it */
 };
 
 void server_file_load(const struct server_file *file, struct server_list *list);
-void server_file_save(const struct server_file *file, const struct server_list *list);
-void server_file_remove(const struct server_file *file);
+void server_file_save(struct server_file *file, const struct server_list *list);
+void server_file_remove(struct server_file *file);
 
 #endif

@@ -42,7 +42,7 @@ void server_file_load(const struct server_file *file, struct server_list *list)
     }
 }
 
-void server_file_save(const struct server_file *file, const struct server_list *list)
+void server_file_save(struct server_file *file, const struct server_list *list)
 {
     char path[PATH_MAX];
     struct buf content = BUF_INIT;
@@ -50,15 +50,20 @@ void server_file_save(const struct server_file *file, const struct server_list *
     server_file_path(file, path);
     server_list_encode(list, file->join_hash, &content);
     struct durable_file target = {.path = path};
-    if (!buf_ok(&content) || durable_replace(&target, buf_slice(&content), &e) != 0) {
-        log_warn("agent.client", "Failed to save the list of servers: error=\"%s\"", e.text);
+    const bool failed = !buf_ok(&content) || durable_replace(&target, buf_slice(&content), &e) != 0;
+    if (failed && !file->is_unsaved) {
+        log_warn("agent.client",
+                 "Failed to save the list of servers; the agent keeps retrying: error=\"%s\"",
+                 e.text);
     }
+    file->is_unsaved = failed;
     buf_fini(&content);
 }
 
-void server_file_remove(const struct server_file *file)
+void server_file_remove(struct server_file *file)
 {
     char path[PATH_MAX];
     server_file_path(file, path);
     (void)unlink(path); /* it may not exist */
+    file->is_unsaved = false;
 }

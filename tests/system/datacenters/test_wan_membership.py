@@ -11,6 +11,7 @@ from tests.system.datacenters.federation import (
     gauge,
     settings,
     wait_federated,
+    wait_saved,
     wait_unreachable,
     wan_members,
 )
@@ -28,6 +29,20 @@ def join_error(node, peer):
 
 def join_output(node, peer):
     return node.request("PUT", f"/v1/agent/join/{peer.server_address}?wan=1").text
+
+
+def test_members_are_saved_after_a_failed_write(server):
+    first, second = server(config=settings("dc1")), server(config=settings("dc2"))
+    path = first.data_dir / "wan-servers.bin"
+    path.mkdir()
+    first.output("join", "-wan", second.server_address)
+    until("the file of the peer", (second.data_dir / path.name).is_file)
+    wait_saved(second, first)
+    wait_federated(first, second)
+    first.wait_logged("Cannot save the servers of the other datacenters")
+    path.rmdir()
+    until("the file", path.is_file)
+    wait_saved(first, second)
 
 
 def test_one_join_connects_all_servers_and_survives_a_restart_of_all(cluster, server):
