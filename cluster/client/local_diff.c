@@ -52,6 +52,13 @@ bool local_diff_is_marked(const struct local_entry *entry,
            local_diff_mark(entry, view, action) > entry->synced_index;
 }
 
+bool local_diff_is_kept(const struct local_entry *entry, const struct local_view *view)
+{
+    /* A deregistered record is retained. When that expires, the entry loses its epoch too. */
+    return entry->remote.len == 0 && diff_conditional_mark(entry, view) != 0 &&
+           entry->synced_epoch.node_index != 0 && entry->retained.len == 0;
+}
+
 /* Returns true if a late command can change the definition of @entry. The deregistration of a
  * service also removes its checks. */
 static bool diff_expects_late_definition(const struct local_entry *entry)

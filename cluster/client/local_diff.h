@@ -56,5 +56,7 @@ bool local_diff_is_marked(const struct local_entry *entry,
 
 /* Returns the next action for @entry, which has no command in flight. */
 enum local_action local_diff_entry(const struct local_entry *entry, const struct local_view *view);
+/* Returns true if the catalog API has deleted the registered @entry, and the agent has not. */
+bool local_diff_is_kept(const struct local_entry *entry, const struct local_view *view);
 
 #endif

@@ -264,6 +264,9 @@ static void exchange_encode_service(struct local_node *node,
         .service = local_service_of(entry->record),
         .checks = checks.items,
         .n_checks = (unsigned)checks.len};
+    if (local_diff_is_kept(entry, &node->view)) {
+        registration.flags |= REG_REG_KEPT_BY_AGENT;
+    }
     registration.service.token = slice_of(NULL, 0);
     reg_command_register(out, &registration);
     vector_fini(&checks);

@@ -5,6 +5,7 @@
 #include "base/net/ip.h"
 #include "base/utf8.h"
 #include "registry/acl/acl_denial.h"
+#include "registry/catalog/agent_marks.h"
 #include "registry/catalog/catalog_acl.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/machine/command_table.h"
@@ -21,8 +22,8 @@ enum {
     WEIGHT_MAX = 65535,
     NAME_SHOWN_MAX = 128,
     /* The flags that an agent may choose. */
-    AGENT_FLAGS =
-        REG_REG_SERVICE | REG_REG_KEEP_STATUS | REG_REG_REPLACE_CHECKS | REG_REG_CHECK_SERVICE,
+    AGENT_FLAGS = REG_REG_SERVICE | REG_REG_KEEP_STATUS | REG_REG_REPLACE_CHECKS |
+                  REG_REG_CHECK_SERVICE | REG_REG_KEPT_BY_AGENT,
     /* The flags that an agent's handlers may have set, but that the server decides. */
     SERVER_FLAGS = REG_REG_MOVE | REG_REG_FREE_IDS | REG_REG_REPLACE_AUTHORIZED
 };

@@ -504,7 +504,9 @@ static void record_registration(struct reg *r, struct slice node, struct slice i
 }
 
 /* Restarts the timers of @check, which replaces @was. */
-static void restart_timers(struct reg *r, const struct reg_check *check, const struct reg_check *was)
+static void restart_timers(struct reg *r,
+                           const struct reg_check *check,
+                           const struct reg_check *was)
 {
     if (was->probe.kind != REG_PROBE_NONE) {
         registered_notify(r, check);
@@ -622,9 +624,7 @@ static void register_all(struct reg *r, const struct reg_register *c, struct reg
             register_check(r, c, &c->checks[i]);
         }
     }
-    if (r->command_type == REG_CMD_REGISTER) {
-        rejoin_restore_maintenance(r, c);
-    }
+    rejoin_restore_maintenance(r, c);
 }
 
 void catalog_write_records(struct reg *r, const struct reg_register *c, struct reg_result *out)

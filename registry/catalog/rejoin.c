@@ -1,7 +1,8 @@
-/* The state is two sets of expiring rows, so that many instances cannot evict a maintenance:
+/* The state is three sets of expiring rows, so that many instances cannot evict a maintenance:
  *
  *     node ID, service ID -> u64 CreateIndex, u64 fingerprint
- *     node ID, check ID   -> the maintenance check */
+ *     node ID, check ID   -> a maintenance check that was removed with its node
+ *     node ID, check ID   -> a maintenance check that the catalog API deleted with its instance */
 #include "registry/catalog/rejoin.h"
 
 #include "base/hash.h"
@@ -25,6 +26,7 @@ enum {
 
 static const struct expiring_set rejoin_indexes = {"rejoin-index", 262144, REJOIN_RETENTION_NS};
 static const struct expiring_set rejoin_checks = {"rejoin-check", 65536, REJOIN_RETENTION_NS};
+static const struct expiring_set rejoin_deleted = {"rejoin-deleted", 65536, REJOIN_RETENTION_NS};
 
 /* Collects rows, because a scan must not write. */
 struct rejoin_scan {
@@ -152,13 +154,14 @@ uint64_t rejoin_take_index(struct reg *r, const struct reg_service *service)
 
 /* Restores the check @id, unless it has expired or would replace a check. */
 static void rejoin_restore_check(struct reg *r,
+                                 const struct expiring_set *set,
                                  struct slice node,
                                  struct slice id,
                                  struct slice service_id)
 {
     struct buf record = BUF_INIT;
     struct reg_check check;
-    if (rejoin_take(r, &rejoin_checks, node, id, &record)) {
+    if (rejoin_take(r, set, node, id, &record)) {
         const bool exists = rows_find_check(r, node, id, &check);
         stored_must(reg_check_decode(buf_slice(&record), &check), "check");
         const bool gets_own_slot = r->feature_version >= FEATURE_MAINTENANCE_PERIODS &&
@@ -207,17 +210,35 @@ static void rejoin_save_check(struct reg *r,
         struct rejoin_scan scan = {.r = r};
         (void)rejoin_visit_check(&scan, &check); /* no scan continues */
         stored_must(rows_find_node(r, node_name, &node) ? 0 : E_CORRUPT, "node of a check");
-        rejoin_write(&scan, &rejoin_checks, node.id);
+        rejoin_write(&scan, &rejoin_deleted, node.id);
     }
 }
 
-/* Returns true if the agent of @node has failed, or has not synchronized since its return. */
-static bool rejoin_agent_is_unreachable(struct reg *r, struct slice node)
+static void rejoin_restore_with_node(struct reg *r,
+                                     struct slice node,
+                                     struct slice id,
+                                     struct slice service_id)
 {
-    struct reg_check check;
-    return rows_find_check(r, node, SLICE_LIT(REG_AGENT_SYNC), &check) ||
-           (rows_find_check(r, node, SLICE_LIT(REG_SERF_HEALTH), &check) &&
-            reg_status_of(check.status) != REG_PASSING);
+    rejoin_restore_check(r, &rejoin_checks, node, id, service_id);
+}
+
+static void rejoin_restore_deleted(struct reg *r,
+                                   struct slice node,
+                                   struct slice id,
+                                   struct slice service_id)
+{
+    rejoin_restore_check(r, &rejoin_deleted, node, id, service_id);
+}
+
+static void rejoin_discard_deleted(struct reg *r,
+                                   struct slice node,
+                                   struct slice id,
+                                   struct slice service_id)
+{
+    struct buf record = BUF_INIT;
+    (void)service_id;
+    (void)rejoin_take(r, &rejoin_deleted, node, id, &record); /* there is rarely a row */
+    buf_fini(&record);
 }
 
 void rejoin_save_instance(struct reg *r, struct slice node, struct slice service_id)
@@ -225,18 +246,28 @@ void rejoin_save_instance(struct reg *r, struct slice node, struct slice service
     struct reg_service service;
     if (r->feature_version >= FEATURE_CONDITIONAL_REMOVALS && service_id.len > 0 &&
         rows_find_service(r, node, service_id, &service) && rejoin_is_from_agent(&service) &&
-        handover_is_client_node(r, node) && rejoin_agent_is_unreachable(r, node)) {
+        handover_is_client_node(r, node)) {
         rejoin_each_maintenance_id(r, node, service_id, rejoin_save_check);
     }
 }
 
 void rejoin_restore_maintenance(struct reg *r, const struct reg_register *c)
 {
-    if (c->n_checks > 0 && c->checks[0].origin == REG_ORIGIN_SYSTEM) { /* serfHealth */
-        rejoin_restore_check(r, c->node.name, SLICE_LIT("_node_maintenance"), SLICE_LIT(""));
+    const bool has_instance =
+        (c->flags & REG_REG_SERVICE) != 0 && rejoin_is_from_agent(&c->service);
+    if (has_instance && r->feature_version >= FEATURE_CONDITIONAL_REMOVALS) {
+        const bool is_kept = (c->flags & REG_REG_KEPT_BY_AGENT) != 0;
+        rejoin_each_maintenance_id(r, c->node.name, c->service.id,
+                                   is_kept ? rejoin_restore_deleted : rejoin_discard_deleted);
     }
-    if ((c->flags & REG_REG_SERVICE) != 0 && rejoin_is_from_agent(&c->service)) {
-        rejoin_each_maintenance_id(r, c->node.name, c->service.id, rejoin_restore_check);
+    if (r->command_type != REG_CMD_REGISTER) {
+        return;
+    }
+    if (c->n_checks > 0 && c->checks[0].origin == REG_ORIGIN_SYSTEM) { /* serfHealth */
+        rejoin_restore_with_node(r, c->node.name, SLICE_LIT("_node_maintenance"), SLICE_LIT(""));
+    }
+    if (has_instance) {
+        rejoin_each_maintenance_id(r, c->node.name, c->service.id, rejoin_restore_with_node);
     }
 }
 
@@ -245,5 +276,8 @@ void rejoin_expire(struct reg *r)
     if (r->feature_version >= FEATURE_AGENT_REMOVALS) {
         expiring_collect(r, &rejoin_indexes, REJOIN_EXPIRED_AT_ONCE);
         expiring_collect(r, &rejoin_checks, REJOIN_EXPIRED_AT_ONCE);
+    }
+    if (r->feature_version >= FEATURE_CONDITIONAL_REMOVALS) {
+        expiring_collect(r, &rejoin_deleted, REJOIN_EXPIRED_AT_ONCE);
     }
 }

@@ -10,8 +10,8 @@
 
 /* Saves the state of @node if it is a client agent. Call it before the node is removed. */
 void rejoin_save(struct reg *r, const struct reg_node *node);
-/* Saves the maintenance of an instance whose agent has failed, and so will register it again. Call
- * it before the catalog API deletes the instance. */
+/* Saves the maintenance of an instance before the catalog API deletes it. Only the agent knows
+ * whether the deletion is final, so the maintenance returns only with REG_REG_KEPT_BY_AGENT. */
 void rejoin_save_instance(struct reg *r, struct slice node, struct slice service_id);
 /* Returns true if @service was removed with its node, and its saved state awaits the agent. */
 bool rejoin_awaits(struct reg *r, const struct reg_service *service);
