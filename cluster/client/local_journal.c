@@ -2,7 +2,7 @@
  * the appended bytes exceed the snapshot, and after a failed write, the file is replaced.
  *
  * Ordinary writes leave LOCAL_RESERVE bytes allocated beyond the end of the file. If one fails for
- * lack of space, its registrations are reverted, and its urgent changes are appended in that
+ * lack of space, registrations by API are reverted, and its urgent changes are appended in that
  * reserve. The append has all unsaved entries, because their rows can depend on each other. */
 #include "cluster/client/local_parts.h"
 
@@ -16,6 +16,13 @@ enum {
     WRITE_SLOW_MS = 1000       /* statuses do not wait for a write that takes longer */
 };
 
+/* The bytes of the reserve that a write of each urgency must leave. */
+static const size_t journal_reserve_left[] = {
+    [LOCAL_NOT_URGENT] = LOCAL_RESERVE,
+    [LOCAL_URGENT_RENEWAL] = (size_t)LOCAL_RESERVE / 4 * 3,
+    [LOCAL_URGENT_STATUS] = LOCAL_RESERVE / 2,
+    [LOCAL_URGENT_REMOVAL] = 0};
+
 void local_mark_unsaved(struct local_node *node, struct local_entry *entry)
 {
     if (list_empty(&entry->unsaved) || entry->in_write) {
@@ -25,9 +32,14 @@ void local_mark_unsaved(struct local_node *node, struct local_entry *entry)
     }
 }
 
-void local_mark_urgent(struct local_node *node, enum local_urgency urgency)
+void local_allow_reserve(struct local_node *node, enum local_urgency urgency)
 {
     node->journal.urgency = MAX(node->journal.urgency, urgency);
+}
+
+void local_mark_urgent(struct local_node *node, enum local_urgency urgency)
+{
+    local_allow_reserve(node, urgency);
     node->journal.needs_sync = true;
 }
 
@@ -37,8 +49,9 @@ static bool journal_is_due(const struct local_journal *journal, uint64_t now_ms)
         return false;
     }
     if (journal->failing) {
-        return journal->needs_sync || journal->urgency != LOCAL_NOT_URGENT ||
-               now_ms >= journal->started_ms + WRITE_RETRY_MS;
+        const bool has_renewal = journal->urgency == LOCAL_URGENT_RENEWAL && journal->can_append;
+        return journal->needs_sync || journal->urgency > LOCAL_URGENT_RENEWAL || has_renewal ||
+               now_ms >= journal->ordinary_ms + WRITE_RETRY_MS;
     }
     return journal->needs_snapshot || journal->needs_sync || !list_empty(&journal->unsaved);
 }
@@ -80,7 +93,9 @@ bool local_node_next_write(struct local_node *node, uint64_t now_ms, struct loca
     *out = (struct local_write){
         .bytes = BUF_INIT, .sync = journal->needs_sync, .reserve = LOCAL_RESERVE};
     if (journal->uses_reserve) {
-        out->reserve = journal->urgency == LOCAL_URGENT_REMOVAL ? 0 : LOCAL_RESERVE / 2;
+        out->reserve = journal_reserve_left[journal->urgency];
+    } else {
+        journal->ordinary_ms = now_ms;
     }
     journal_encode(node, out);
     (void)local_buf_content(&out->bytes); /* checks the allocations */
@@ -164,7 +179,7 @@ static void journal_on_failure(struct local_node *node, int status, const struct
     journal->failing = true;
     if (is_repeated) {
         local_mark_urgent(node, journal->started_urgency);
-    } else if (is_urgent && !journal->logged_loss) {
+    } else if (journal->started_urgency > LOCAL_URGENT_RENEWAL && !journal->logged_loss) {
         journal->logged_loss = true;
         log_error(LOCAL_LOG,
                   "Deregistrations, maintenance and failed checks apply, but are not saved. A "
@@ -204,7 +219,7 @@ uint64_t local_journal_deadline(const struct local_node *node)
         return journal_is_slow(node) ? UINT64_MAX : journal->started_ms + WRITE_SLOW_MS;
     }
     if (journal->failing && !journal_is_due(journal, node->now_ms)) {
-        return journal->started_ms + WRITE_RETRY_MS;
+        return journal->ordinary_ms + WRITE_RETRY_MS;
     }
     return list_empty(&node->unwritten) ? UINT64_MAX : node->now_ms + WRITE_SLOW_MS;
 }

@@ -23,8 +23,9 @@
 /* Changes that keep traffic from an instance may use the file's reserve when the disk is full. */
 enum local_urgency {
     LOCAL_NOT_URGENT,
-    LOCAL_URGENT_STATUS, /* a worse status; it may use half, because a check can flap for days */
-    LOCAL_URGENT_REMOVAL /* a deregistration, or the start of maintenance */
+    LOCAL_URGENT_RENEWAL, /* a new deadline of a node's TTL check; it may use a quarter */
+    LOCAL_URGENT_STATUS,  /* a worse status; it may use half, because a check can flap for days */
+    LOCAL_URGENT_REMOVAL  /* a deregistration, or the start of maintenance */
 };
 
 /* The progress of the writes. */
@@ -36,6 +37,7 @@ struct local_journal {
     uint64_t finished;   /* ... that has also been synced, or has failed */
     bool busy;           /* a write is in progress */
     uint64_t started_ms;
+    uint64_t ordinary_ms;       /* the start of the last write that left the reserve alone */
     bool needs_sync;            /* the next write must be synced */
     bool needs_snapshot;        /* the next write must replace the file */
     bool failing;               /* a write has failed, and the file has not been replaced since */
@@ -118,6 +120,8 @@ void local_mark_changed(struct local_node *node, struct local_entry *entry);
 
 /* Adds @entry to the next write. */
 void local_mark_unsaved(struct local_node *node, struct local_entry *entry);
+/* Lets the next write use the reserve. */
+void local_allow_reserve(struct local_node *node, enum local_urgency urgency);
 /* Makes the next write durable, and lets it use the reserve. */
 void local_mark_urgent(struct local_node *node, enum local_urgency urgency);
 /* Follows the cluster's feature version, and releases statuses that wait for a slow disk. */
@@ -165,8 +169,8 @@ bool local_requests_reject(struct local_node *node,
                            struct local_entry *entry,
                            uint64_t sequence,
                            const struct agent_result *result);
-/* Fails and reverts the proposals that waited for the write that is in progress. Urgent ones
- * stay applied. With @is_repeated, they wait for the next write. */
+/* Fails and reverts the proposals that waited for the write that is in progress. Urgent ones and
+ * definitions from files stay applied. With @is_repeated, urgent ones wait for the next write. */
 void local_requests_fail_write(struct local_node *node, const char *reason, bool is_repeated);
 /* Sends the replies that are due. Returns the time of the next one, or UINT64_MAX. */
 uint64_t local_requests_step(struct local_node *node);

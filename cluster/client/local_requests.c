@@ -40,6 +40,7 @@ struct local_request {
     bool is_status;
     bool removes_check;
     bool is_urgent; /* it takes an instance out of traffic, so a failed write does not revert it */
+    bool is_from_file; /* each start repeats it, so a failed write does not revert it either */
     bool failed;
     uint64_t sequence;
     uint64_t durable_at; /* the sequence number that must be synced before the reply */
@@ -143,7 +144,7 @@ static void change_protect_status(struct local_node *node,
         reg_status_of(check.status) <= reg_status_of(local_check_of(entry->record).status)) {
         return;
     }
-    node->journal.urgency = MAX(node->journal.urgency, (enum local_urgency)LOCAL_URGENT_STATUS);
+    local_allow_reserve(node, LOCAL_URGENT_STATUS);
     node->journal.needs_sync |= local_ttl_is_node_check(entry); /* a reboot resets the others */
 }
 
@@ -292,6 +293,9 @@ static int request_add_check(struct local_node *node,
                        SLICE_ARGS(check.service_id));
     }
     change_add(request, local_table_get(&node->table, LOCAL_CHECK, check.check_id), true);
+    if ((registration->flags & REG_REG_SERVICE) == 0) {
+        request->is_from_file = check.origin == REG_ORIGIN_FILE;
+    }
     request->is_urgent = (registration->flags & REG_REG_SERVICE) == 0 &&
                          registration->n_checks == 1 && reg_is_maintenance(&check);
     return 0;
@@ -312,6 +316,7 @@ static int request_add_registration(struct local_node *node,
         }
         service = local_table_get(&node->table, LOCAL_SERVICE, registration.service.id);
         change_add(request, service, true);
+        request->is_from_file = registration.service.origin == REG_ORIGIN_FILE;
     }
     for (unsigned i = 0; i < registration.n_checks; i++) {
         const int rc = request_add_check(node, request, &registration, rd_bytes(&checks), e);
@@ -457,7 +462,7 @@ static void request_apply(struct local_node *node, struct local_request *request
                                "16 MiB; deregister some of them"));
     } else if (!request->is_status) {
         request->durable_at = request->sequence;
-        node->journal.has_registration |= !request->is_urgent;
+        node->journal.has_registration |= !request->is_urgent && !request->is_from_file;
         local_mark_urgent(node, request->is_urgent ? LOCAL_URGENT_REMOVAL : LOCAL_NOT_URGENT);
     }
 }
@@ -542,10 +547,10 @@ void local_requests_fail_write(struct local_node *node, const char *reason, bool
             request->durable_at > node->journal.started) {
             continue;
         }
-        if (!request->is_urgent) {
+        if (!request->is_urgent && !request->is_from_file) {
             request_revert(node, request);
             request_fail(request, E_NOSPACE, slice_str(why.text));
-        } else if (is_repeated) {
+        } else if (request->is_urgent && is_repeated) {
             request->durable_at = ++node->sequence;
         }
     }

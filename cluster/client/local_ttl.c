@@ -45,6 +45,7 @@ void local_node_renew_ttl(struct local_node *node, struct slice id, uint64_t dea
     if (entry != NULL && local_ttl_is_node_check(entry)) {
         entry->ttl_deadline_ms = (int64_t)deadline_ms;
         local_mark_unsaved(node, entry);
+        local_allow_reserve(node, LOCAL_URGENT_RENEWAL);
     }
 }
 

@@ -1,6 +1,8 @@
 """Outages, reboots and full disks neither remove healthy instances nor restore drained ones."""
 
+import base64
 import contextlib
+import json
 import os
 import signal
 import subprocess
@@ -25,6 +27,7 @@ from tests.system.client_agents.registrations import (
 )
 
 HOUR = 3600
+KEY = base64.b64encode(bytes(range(32))).decode()
 STAY = {"leave_on_terminate": False}
 
 
@@ -86,8 +89,14 @@ def test_stopped_agent_undoes_the_catalog_api(leader, agent, with_node):
     assert_only_the_console_was_final(leader, agent)
 
 
-def test_drained_instance_returns_in_maintenance(leader, agent):
-    start(agent)
+def drained(leader, agent):
+    return [c["ServiceID"] for c in checks(leader, agent).values() if "maintenance" in c["CheckID"]]
+
+
+@pytest.mark.parametrize("node", ["alive", "failed", "removed"])
+def test_drained_instance_returns_in_maintenance(server, client_agent, node):
+    leader = server(config={"agent_failure_timeout": "10m"} if node != "failed" else {})
+    agent = client_agent(leader, config=STAY)
     for name in "web", "redeployed":
         register(agent, name)
         wait_synced(agent)
@@ -95,13 +104,30 @@ def test_drained_instance_returns_in_maintenance(leader, agent):
     leader.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "redeployed"})
     until("the removal", lambda: set(agent.get("/v1/agent/services")) == {"web"})
     register(agent, "redeployed")
+    wait_synced(agent)
+    assert drained(leader, agent) == ["web"]
     agent.kill()
-    wait_status(leader, agent, "serfHealth", "critical")
-    leader.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "web"})
+    if node == "failed":
+        wait_status(leader, agent, "serfHealth", "critical")
+    for name in "web", "redeployed":
+        leader.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": name})
+    if node == "removed":
+        leader.put("/v1/catalog/deregister", {"Node": agent.name})
     start(agent)
     assert set(services(leader, agent)) == {"web", "redeployed"}
-    found = checks(leader, agent).values()
-    assert [c["ServiceID"] for c in found if "maintenance" in c["CheckID"]] == ["web"]
+    assert drained(leader, agent) == ["web"]
+
+
+def test_undo_and_deregistration_make_a_cleanup_final(leader, agent):
+    start(agent)
+    populate(agent)
+    agent.kill()
+    selection = {"Node": agent.name, "Service": "catalog", "IDs": ["catalog"]}
+    leader.put("/v1/catalog/deregister", {"Node": agent.name, "ServiceID": "catalog"})
+    leader.put("/v1/x/deregister", {**selection, "Undo": True})
+    leader.put("/v1/x/deregister", selection)
+    start(agent)
+    assert "catalog" not in services(leader, agent) | agent.get("/v1/agent/services")
 
 
 @pytest.mark.ci
@@ -285,6 +311,93 @@ def test_drain_on_a_full_disk_survives_a_restart(leader, agent, small_disk, end)
     agent.put("/v1/agent/leave")
     agent.wait_exit()
     until("the node's removal", lambda: not checks(leader, agent))
+
+
+@pytest.mark.parametrize("small_disk", ["tmpfs"], indirect=True)
+def test_service_files_apply_on_a_full_disk(leader, agent, small_disk):
+    def define(**ports):
+        tags = ["x" * 5000]  # each change needs a new block
+        agent.config["services"] = [{"name": n, "port": p, "tags": tags} for n, p in ports.items()]
+
+    def ports():
+        return {name: service["Port"] for name, service in services(leader, agent).items()}
+
+    define(web=80, old=90)
+    start(agent)
+    agent.stop()
+    small_disk()
+    define(web=81, new=82)
+    start(agent)
+    until("the definitions of the start", lambda: ports() == {"web": 81, "new": 82})
+    small_disk()
+    define(web=83)
+    agent.config["check"] = {"name": "backup", "ttl": "1h"}
+    agent.reload()
+    until("the definitions of the reload", lambda: ports() == {"web": 83})
+    until("the check", lambda: "backup" in checks(leader, agent))
+    assert agent.request("PUT", REGISTER, {"Name": "api"}).status == 507
+
+
+@pytest.mark.parametrize("small_disk", ["tmpfs"], indirect=True)
+def test_node_check_that_is_renewed_on_a_full_disk_survives_a_reboot(agent, clocks, small_disk):
+    path = agent.data_dir / "local-state.bin"
+    start(agent)
+    check = {"Name": "backup", "TTL": "25h", "Notes": "x" * 5000}
+    agent.put("/v1/agent/check/register", check)
+    agent.put("/v1/agent/check/pass/backup")
+    reboot(agent, clocks, 20 * HOUR)
+    small_disk()
+    assert agent.request("PUT", REGISTER, {"Name": "new", "Tags": ["x" * 9000]}).status == 507
+    size = path.stat().st_size
+    agent.put("/v1/agent/check/pass/backup")
+    until("the saved deadline", lambda: path.stat().st_size > size)
+    agent.kill()
+    pretend_reboot(agent)
+    clocks.shift(wall_s=40 * HOUR)
+    start(agent)
+    assert local_status(agent, "backup") == "passing"
+
+
+def rotate_key(leader, old):
+    new = base64.b64encode(os.urandom(32)).decode()
+    for step in ("-install", new), ("-use", new), ("-remove", old):
+        leader.output("keyring", *step)
+    return new
+
+
+def wait_saved_key(agent, key):
+    path = agent.data_dir / "serf/local.keyring"
+    until("the saved key", lambda: path.read_text().strip() == json.dumps([key]))
+
+
+def test_key_rotation_on_a_full_disk_survives_a_restart(server, agent, small_disk):
+    leader = server(config={"encrypt": KEY})
+    agent.config.update(encrypt=KEY, retry_join=[leader.server_address])
+    start(agent)
+    small_disk()
+    wait_saved_key(agent, rotate_key(leader, KEY))
+    agent.kill()
+    start(agent)
+
+
+@pytest.mark.ci
+def test_keyring_and_server_list_are_saved_later(server, client_agent):
+    leader = server(config={"encrypt": KEY})
+    agent = client_agent(leader, config={"encrypt": KEY}, start=False)
+    servers = agent.data_dir / "known-servers.bin"
+    obstacles = servers, agent.data_dir / "serf/local.keyring.new"
+    servers.mkdir(parents=True)
+    start(agent)
+    obstacles[1].mkdir()
+    key = rotate_key(leader, KEY)
+    agent.wait_logged("Cannot save the servers' keyring")
+    agent.wait_logged("Failed to save the list of servers")
+    for path in obstacles:
+        path.rmdir()
+    wait_saved_key(agent, key)
+    until("the saved servers", servers.is_file)
+    agent.kill()
+    start(agent)
 
 
 def test_drain_that_cannot_be_saved_applies_and_is_saved_later(leader, agent):
