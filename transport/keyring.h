@@ -66,7 +66,7 @@ bool keyring_is_empty(struct keyring *k);
  * the primary. Returns 0, E_INVAL, E_FULL or E_NOMEM. */
 int keyring_from_list(struct keyring **out, const char *list, struct errmsg *e);
 
-/* ---- a ring that servers fill themselves (raft/membership/own_keys.c); changed by one thread ---- */
+/* ---- a ring that servers fill (raft/membership/own_keys.c); changed by one thread ---- */
 
 /* Give an empty ring a random key. 0, also when it has one; what writing the file failed of. */
 int keyring_begin(struct keyring *k, struct errmsg *e);
