@@ -108,6 +108,7 @@ enum {
     FEATURE_TTL_DEADLINES = 14,       /* a client agent saves when its node's TTL checks expire */
     FEATURE_CONDITIONAL_REMOVALS = 14, /* an unreachable agent undoes catalog deletions */
     FEATURE_LOCAL_ACL_DELETION = 14,   /* an ACL deletion can apply to one datacenter only */
+    FEATURE_MIRROR_PROBE = 14,         /* a client agent waits for the mirror before a denial */
 
     FEATURE_VERSION = 14 /* of this program: the highest value above */
 };

@@ -40,6 +40,7 @@ static const struct {
     {FEATURE_CONDITIONAL_REMOVALS, "Instances and node checks that survive an agent's outage"},
     {FEATURE_ADDRESS_LOSS, "Saved addresses, and failure of a server that has lost its own"},
     {FEATURE_LOCAL_ACL_DELETION, "ACL deletions that apply to one datacenter only"},
+    {FEATURE_MIRROR_PROBE, "New tokens of a followed Consul that work at once on agents"},
 };
 
 /* Returns the release whose feature version is @version, or "". */

@@ -9,8 +9,6 @@
 #define PROBE_PATH "/v1/status/leader"
 #define PROBE_PARAM "await-mirror"
 
-enum { FEATURE_MIRROR_PROBE = 14 }; /* a client agent waits for the mirror before a denial */
-
 enum { PROBE_TIMEOUT_MS = MIRROR_WAIT_MS + 1000, PROBE_PAUSE_MS = 10000 };
 
 /* ---- on a server ---- */
