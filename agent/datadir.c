@@ -59,7 +59,8 @@ static bool datadir_is_ours(const char *path)
         ".",          "..",    "lock", "node-id",         "own-name",   "registrations",
         "raft",       "state", "serf", "acl-tokens.json", "lost+found", "acl-bootstrap-reset",
         "pre-restore", CLIENT_MARK, "local-state.bin", "known-servers.bin", "agent-cert.pem",
-        "agent-key.pem", "consul-imported", "local-state.bin.old", "host-address"};
+        "agent-key.pem", "consul-imported", "local-state.bin.old", "host-address",
+        "wan-servers.bin"};
     DIR *d = opendir(path);
     bool ours = d != NULL;
     for (const struct dirent *f; ours && (f = readdir(d)) != NULL;) {

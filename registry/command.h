@@ -121,7 +121,10 @@ enum {
     /* Replace the cluster-owned entries that have this ID at other addresses (superseded.h). */
     REG_REG_UNIQUE_ID = 1 << 16,
     /* The sender is at the address of a replaced entry, and must keep its access to the ID. */
-    REG_REG_BY_OLD_HOST = 1 << 17
+    REG_REG_BY_OLD_HOST = 1 << 17,
+    /* The agent has kept the instance through a deletion that left a conditional mark
+     * (agent_marks.h). The mark shows that the servers have FEATURE_CONDITIONAL_REMOVALS. */
+    REG_REG_KEPT_BY_AGENT = 1 << 18
 };
 
 /* Writes a node, a service and checks. If the result's `ok` is false, the command did a part of its

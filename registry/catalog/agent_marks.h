@@ -18,10 +18,6 @@
 /* For how long an agent keeps the definition of a deregistered entry for an undo. */
 enum { REG_AGENT_UNDO_MS = 24 * 3600 * 1000 };
 
-/* A flag of struct reg_register: the agent has kept the instance through a deletion that left a
- * conditional mark. The mark shows that the servers have FEATURE_CONDITIONAL_REMOVALS. */
-enum { REG_REG_KEPT_BY_AGENT = 1 << 18 };
-
 enum reg_mark_action { REG_MARK_DEREGISTERED, REG_MARK_RESTORED, REG_MARK_ACTIONS };
 
 struct reg_mark {
