@@ -45,6 +45,7 @@ static void saved_addresses_follow_configuration(struct repl *repl)
         }
         if (!is_member) {
             saved->items[i] = saved->items[--saved->count];
+            saved->is_dirty = saved->is_dirty || saved->has_file;
         }
     }
     for (unsigned i = 0; i < conf->n && saved->count < PEERS_MAX; i++) {
@@ -53,6 +54,7 @@ static void saved_addresses_follow_configuration(struct repl *repl)
             struct saved_address *item = &saved->items[saved->count++];
             item->raft_id = server->id;
             (void)snprintf(item->address, WIRE_ADDRESS, "%s", server->address); /* same limit */
+            saved->is_dirty = saved->is_dirty || saved->has_file;
         }
     }
 }
@@ -81,6 +83,7 @@ static void saved_addresses_read(struct repl *repl)
     if (file == NULL) {
         return;
     }
+    repl->saved_addresses.has_file = true;
     for (unsigned i = 0; i < PEERS_MAX && fgets(line, sizeof line, file) != NULL; i++) {
         saved_addresses_parse(&repl->saved_addresses, line);
     }
@@ -105,9 +108,16 @@ static int saved_addresses_write(const struct repl *repl, struct errmsg *e)
     return rc;
 }
 
+/* A server that responds is in the table of peers, and a failure needs no action. */
+static void saved_addresses_on_tried(void *arg, int status, const char *text)
+{
+    (void)arg, (void)status, (void)text;
+}
+
 void saved_addresses_start(struct repl *repl)
 {
-    const struct saved_addresses *saved = &repl->saved_addresses;
+    struct saved_addresses *saved = &repl->saved_addresses;
+    const struct raft_configuration *conf = &repl->raft.configuration;
     if (repl->peers == NULL) {
         return;
     }
@@ -115,6 +125,12 @@ void saved_addresses_start(struct repl *repl)
     saved_addresses_read(repl);
     for (unsigned i = 0; i < saved->count; i++) {
         peers_know(repl->peers, saved->items[i].raft_id, saved->items[i].address);
+    }
+    for (unsigned i = 0; i < conf->n; i++) {
+        const struct saved_address *item = saved_addresses_find(saved, conf->servers[i].id);
+        if (item != NULL && strcmp(item->address, conf->servers[i].address) != 0) {
+            peers_join(repl->peers, conf->servers[i].address, saved_addresses_on_tried, NULL);
+        }
     }
 }
 
@@ -144,6 +160,7 @@ void saved_addresses_step(struct repl *repl)
         log_warn("raft", "Cannot save the addresses of the other servers, will retry: error=\"%s\"",
                  e.text);
     }
+    saved->has_file = saved->has_file || !saved->is_dirty;
     saved->has_failed = saved->is_dirty;
     saved->check_ms = now_ms + (saved->has_failed ? RETRY_MS : CHECK_MS);
 }

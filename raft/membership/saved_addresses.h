@@ -19,12 +19,14 @@ struct saved_addresses {
         char address[WIRE_ADDRESS];
     } items[PEERS_MAX];
     unsigned count;
+    bool has_file;     /* it must then follow each change of the membership */
     bool is_dirty;     /* an address has changed since the last write */
     bool has_failed;   /* the last write failed, and that was logged */
     uint64_t check_ms; /* time of the next comparison with the peers */
 };
 
-/* Reads the file, and dials each server of the Raft configuration at its last known address. */
+/* Reads the file, and dials each server of the Raft configuration at its last known address.
+ * It also tries the configured address once, because the server may have moved back. */
 void saved_addresses_start(struct repl *repl);
 
 /* Writes the file if a server has moved. Call it before the leader updates the addresses of its

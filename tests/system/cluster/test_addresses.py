@@ -153,9 +153,10 @@ def test_whole_cluster_moves(network):
     assert not any(node.logged(RESTART) for node in servers)
 
 
-def test_servers_move_one_at_a_time(network):
+def test_servers_move_one_at_a_time_and_back_at_once(network):
     servers = create(network)
     servers.start()
+    original = [node.host for node in servers]
     for i, node in enumerate(servers):
         node.stop()
         network.readdress(node, f"10.77.0.5{i}")
@@ -165,6 +166,14 @@ def test_servers_move_one_at_a_time(network):
         for other in servers[i + 1 :]:
             file, address = other.data_dir / "raft/addresses", node.server_address
             until("the saved address", lambda f=file, a=address: f.exists() and a in f.read_text())
+    for node in servers:
+        node.kill()
+    for node, host in zip(servers, original, strict=True):
+        ip([f"address del {node.host}/24 dev eth0"], network.inside(host))
+        ip([f"address add {host}/24 dev eth0"], network.inside(host))
+        node.host, node.config["retry_join"] = host, []
+        node.start(wait=False)
+    wait_complete(servers)
 
 
 @LONG
