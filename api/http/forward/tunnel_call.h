@@ -42,6 +42,7 @@ struct tunnel_call {
     struct list ready_link;
     struct slice unsent;   /* of the request's body */
     size_t unacknowledged; /* bytes of the response that still occupy the stream's window */
+    uint64_t position;     /* of the request in the output of the tunnel */
     int32_t stream_id;     /* 0: the stream is closed */
     int failure;
     bool paused;

@@ -85,8 +85,12 @@ static int tunnel_h2_on_frame(nghttp2_session *session, const nghttp2_frame *fra
 {
     struct tunnel_h2 *h2 = arg;
     struct tunnel_call *call = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
+    uint64_t position = call != NULL ? call->position : 0;
     if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK) != 0) {
-        memcpy(&h2->confirmed, frame->ping.opaque_data, sizeof h2->confirmed);
+        memcpy(&position, frame->ping.opaque_data, sizeof position);
+    }
+    if (position > h2->confirmed && position <= h2->encoded) {
+        h2->confirmed = position;
     }
     if (call != NULL && (frame->hd.type == NGHTTP2_HEADERS || frame->hd.type == NGHTTP2_DATA)) {
         call->response.http.has_head = true;
@@ -220,6 +224,7 @@ void tunnel_h2_submit(struct tunnel_h2 *h2,
     static const nghttp2_data_provider provider = {.read_callback = tunnel_h2_read_body};
     list_init(&call->ready_link);
     call->unsent = body;
+    call->position = h2->encoded;
     call->unacknowledged = 0;
     call->failure = 0;
     call->paused = false;

@@ -13,7 +13,7 @@ struct tunnel_h2 {
     unsigned n_streams; /* includes abandoned writes */
     bool is_broken;     /* the connection must be closed */
     uint64_t encoded;   /* bytes that were added to `out` */
-    uint64_t confirmed; /* those of them before the last PING that the server has answered */
+    uint64_t confirmed; /* those of them before the last request or PING that has had a response */
     /* Private. */
     nghttp2_session *session;
     struct h2_window window;

@@ -73,6 +73,8 @@ def test_reads_leave_a_connection_that_a_proxy_has_dropped(server, client_agent)
     with SlowLink(node) as link:
         agent = client_agent(node, config={**COMMON, "retry_join": [link.address]})
         (connection,), _ = requests(node, agent, "GET", "/v1/catalog/nodes")
+        for _ in range(30):  # answered requests do not extend the deadline
+            agent.get("/v1/catalog/nodes?padding=" + random.randbytes(4000).hex())
         with Requests(agent, watch_paths(node, 5)) as watches:
             until("the blocking queries", lambda: blocked_queries(node) == len(watches))
             link.dropped_ports.add(connection.local_port)
