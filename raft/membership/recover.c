@@ -23,7 +23,7 @@
 #include "raft/log/compat.h"
 #include "raft/log/logstore.h"
 #include "raft/log/votefile.h"
-#include "raft/membership/saved_addresses.h"
+#include "raft/membership/saved_addresses_file.h"
 #include "raft/net/wire.h"
 
 static_assert((int)RECOVER_SERVERS_MAX == (int)SNAPSHOT_SERVERS_MAX, "one bound");

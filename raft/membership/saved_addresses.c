@@ -3,25 +3,18 @@
 #include "raft/membership/saved_addresses.h"
 
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/durable.h"
 #include "base/log/log.h"
 #include "raft/core.h"
+#include "raft/membership/saved_addresses_file.h"
 #include "registry/feature.h"
 #include "transport/address.h"
 
 enum { CHECK_MS = 250, RETRY_MS = 5000, LINE_SIZE = WIRE_ADDRESS + 24 };
-
-static bool saved_addresses_path(const char *dir, char out[PATH_MAX])
-{
-    const int size = snprintf(out, PATH_MAX, "%s/addresses", dir);
-    return size > 0 && size < PATH_MAX;
-}
 
 static struct saved_address *saved_addresses_find(struct saved_addresses *saved, uint64_t raft_id)
 {
@@ -163,12 +156,4 @@ void saved_addresses_step(struct repl *repl)
     saved->has_file = saved->has_file || !saved->is_dirty;
     saved->has_failed = saved->is_dirty;
     saved->check_ms = now_ms + (saved->has_failed ? RETRY_MS : CHECK_MS);
-}
-
-void saved_addresses_remove(const char *dir)
-{
-    char path[PATH_MAX];
-    if (saved_addresses_path(dir, path) && unlink(path) == 0) {
-        (void)durable_sync_dir(dir); /* the file is only a hint */
-    }
 }

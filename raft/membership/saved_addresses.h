@@ -33,8 +33,4 @@ void saved_addresses_start(struct repl *repl);
  * configuration. A failed write is repeated later. */
 void saved_addresses_step(struct repl *repl);
 
-/* Deletes the file in the log directory @dir. Any thread may call it while the server is stopped.
- */
-void saved_addresses_remove(const char *dir);
-
 #endif
