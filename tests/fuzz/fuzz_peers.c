@@ -196,6 +196,18 @@ void stream_pause(struct stream *stream, bool pause)
     stream->paused = pause;
 }
 
+int stream_fd(const struct stream *stream)
+{
+    (void)stream;
+    return -1;
+}
+
+bool stream_is_quiet(const struct stream *stream)
+{
+    (void)stream;
+    return true;
+}
+
 void link_resume(struct link *l)
 {
     l->stream.paused = false;
