@@ -107,6 +107,7 @@ class Run:
         addresses = {"server": site.leader.host, "agent": site.agent.config["advertise_addr"]}
         self.model = Model(addresses)
         self.files = {}  # the instances in configuration files
+        self.kept_by_agent = {}  # removed through the catalog while the agent was down
         self.synchronous = True  # the last operation is visible as soon as it has returned
         self.external = {"Node": "external", "Address": f"{site.subnet}100"}
         if differs("catalog/register ignores dc", site.path):
@@ -211,6 +212,8 @@ class Run:
             self.on_path(
                 "catalog/deregister", {**self.external, "Node": NODES[origin], "ServiceID": name}
             )
+            if origin == "agent" and not self.site.agent.running:
+                self.kept_by_agent[name] = self.model.instances[name]
         else:
             self.on_path("x/deregister", {"Service": "web", "IDs": [name]})
         return self.model.instances.pop(name)
@@ -304,6 +307,8 @@ class Run:
             getattr(self, meanwhile)("agent")
         self.model.node_addresses["agent"] = site.agent.config["advertise_addr"] = address
         site.start(site.agent)
+        while self.kept_by_agent:
+            self.model.register(*self.kept_by_agent.popitem())
         self.load_files(site.agent)
 
     # ---- reads: each yields a description, the result and the expected result ----
