@@ -97,9 +97,14 @@ def test_leader_leaves_a_connection_that_a_proxy_has_dropped(server):
 
 
 @pytest.mark.long
-def test_pause_of_either_end_keeps_the_tunnels(site):
-    """A server and a caller stop reading for longer than the deadline."""
-    node, agent = site.agent()
+def test_pause_of_either_end_keeps_the_tunnels(site, client_agent):
+    """A server and a caller stop reading for longer than the deadline.
+
+    The pause can also end the control connection. Writes then fail after the hold timeout.
+    """
+    config = {**COMMON, "performance": {"rpc_hold_timeout": "60s"}}
+    node = site.server(config=config)
+    agent = client_agent(node, config=config)
     for number in range(40):
         node.put(f"/v1/kv/large/{number}", random.randbytes(400_000))
     snapshot = agent.request("GET", "/v1/snapshot").body
@@ -114,7 +119,7 @@ def test_pause_of_either_end_keeps_the_tunnels(site):
         writes = [pool.submit(agent.request, "PUT", "/v1/kv/a", bytes(400_000)) for _ in range(20)]
         time.sleep(9.5)  # the pause
         node.signal(signal.SIGCONT)
-    assert not [write for write in writes if "was lost" in write.result().text]
+    assert {write.result().status for write in writes} == {200}
     assert len(paused.read()) > len(snapshot) // 2
     assert_woken(agent, watches)
     assert not agent.logged(WARNING)
