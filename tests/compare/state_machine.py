@@ -56,9 +56,14 @@ def record(logs):
     partial.rename(logs)
 
 
-def build_replayer(name, program):
+def tree_and_archive(program):
     tree = next(folder for folder in program.parents if (folder / "Makefile").exists())
     archive = next(filter(Path.exists, (program.parent / d / "libserver.a" for d in (".", "obj"))))
+    return tree, archive
+
+
+def build_replayer(name, program):
+    tree, archive = tree_and_archive(program)
     inputs = ["tests/compare/replay_log.c", archive]
     return link(WORK / name, tree, inputs, ["mdb_put", "mdb_del", "reg_watch_fire"])
 
