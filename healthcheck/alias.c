@@ -10,9 +10,11 @@
  * the named node alone, and the check keeps its status until that node is cached.
  *
  * The checks and services of the node that has it are watched; while no node has it, all services.
- * All aliases are looked at together, see hc_follow(). */
+ * All aliases are looked at together, see hc_sync_all(). */
+#include "healthcheck/alias.h"
+
 #include "healthcheck/alias_fetch.h"
-#include "healthcheck/core.h"
+#include "healthcheck/checker.h"
 #include "healthcheck/probes/result.h"
 #include "registry/catalog/imported_check.h"
 #include "registry/catalog/maintenance.h"
@@ -64,12 +66,14 @@ static bool alias_count_checks(struct verdict *verdict, struct reg_iter *it)
 
 static void on_checks(struct reg_sub *sub)
 {
-    hc_alias_touched(container_of(sub, struct hc_check, alias_checks)->hc);
+    struct hc *hc = container_of(sub, struct hc_check, alias_checks)->hc;
+    hc_changes_mark(&hc->changes, HC_TOPIC_ALIASES);
 }
 
 static void on_node(struct reg_sub *sub)
 {
-    hc_alias_touched(container_of(sub, struct hc_check, alias_node)->hc);
+    struct hc *hc = container_of(sub, struct hc_check, alias_node)->hc;
+    hc_changes_mark(&hc->changes, HC_TOPIC_ALIASES);
 }
 
 static void alias_remove_watches(struct hc_check *check)
@@ -78,6 +82,12 @@ static void alias_remove_watches(struct hc_check *check)
     reg_watch_remove(watch, &check->alias_checks);
     reg_watch_remove(watch, &check->alias_node);
     check->alias_key = 0;
+}
+
+void hc_alias_init(struct hc_check *check)
+{
+    list_init(&check->alias_checks.link);
+    list_init(&check->alias_node.link);
 }
 
 void hc_alias_unwatch(struct hc_check *check)
@@ -149,7 +159,7 @@ static void alias_report_uncached(struct hc_check *check,
         buf_add_str(text, "the name is invalid, the agent's cache is full, or the servers do not "
                           "respond. See the agent's log.");
     }
-    hc_publish(check, REG_CRITICAL, buf_slice(text));
+    hc_check_result(check, REG_CRITICAL, buf_slice(text));
 }
 
 void hc_alias_eval(struct hc_check *check)
@@ -196,6 +206,6 @@ void hc_alias_eval(struct hc_check *check)
     }
     reg_read_end(hc->reader);
     if (!verdict.incomplete || verdict.status == REG_CRITICAL) {
-        hc_publish(check, verdict.status, buf_slice(&hc->text));
+        hc_check_result(check, verdict.status, buf_slice(&hc->text));
     }
 }

@@ -36,7 +36,8 @@ static void alias_fetch_wait(struct hc_alias_fetch *fetch, uint64_t delay_ns)
 static void alias_fetch_on_timer(struct hc_timer *timer, uint64_t now_ns)
 {
     (void)now_ns;
-    hc_alias_touched(container_of(timer, struct hc_alias_fetch, timer)->hc);
+    struct hc *hc = container_of(timer, struct hc_alias_fetch, timer)->hc;
+    hc_changes_mark(&hc->changes, HC_TOPIC_ALIASES);
 }
 
 static void alias_fetch_on_reply(struct reg_reply *reply)
@@ -55,7 +56,7 @@ static void alias_fetch_on_reply(struct reg_reply *reply)
     if (fetch->source != HC_ALIAS_CACHED) {
         alias_fetch_wait(fetch, ALIAS_RETRY_NS);
     }
-    hc_alias_touched(fetch->hc);
+    hc_changes_mark(&fetch->hc->changes, HC_TOPIC_ALIASES);
 }
 
 static struct hc_alias_fetch *alias_fetch_new(struct hc_check *check, struct slice node)

@@ -3,7 +3,7 @@
 #ifndef HEALTHCHECK_ALIAS_FETCH_H_
 #define HEALTHCHECK_ALIAS_FETCH_H_
 
-#include "healthcheck/core.h"
+#include "healthcheck/checker.h"
 
 enum hc_alias_source {
     HC_ALIAS_CACHED,  /* the store has all records of the node */
@@ -13,7 +13,7 @@ enum hc_alias_source {
 };
 
 /* Returns whether @node can be read in the current read transaction. If not, it fetches the node,
- * and calls hc_alias_touched() when the result may have changed. @node must stay the same until
+ * and marks HC_TOPIC_ALIASES when the result may have changed. @node must stay the same until
  * hc_alias_release(). */
 enum hc_alias_source hc_alias_fetch(struct hc_check *check, struct slice node);
 /* Stops fetching for @check, and lets the cache evict the node. */

@@ -59,22 +59,6 @@ static uint64_t current_term(const struct hc *hc)
     return reg_proposer_status(hc->options.proposer).term;
 }
 
-/* Counts one result in the thresholds, and publishes the status if they allow it. */
-static void result_count(struct hc_check *check, enum reg_status found, struct slice output)
-{
-    enum reg_status status;
-    if (hc_threshold_step(&check->threshold, found, &status)) {
-        hc_publish(check, status, output);
-    }
-}
-
-static bool failure_changes_status(const struct hc_check *check)
-{
-    struct hc_threshold threshold = check->threshold;
-    enum reg_status status;
-    return hc_threshold_step(&threshold, REG_CRITICAL, &status) && status != check->status;
-}
-
 /* Returns true if other servers can probe @check now, and then sets the timeout of their probes. */
 static bool check_is_confirmable(const struct hc_check *check, unsigned *timeout_ms)
 {
@@ -131,8 +115,8 @@ static void held_discard(struct hc_confirmation *c)
 static void held_publish(struct hc_confirmation *c)
 {
     /* Further failures cannot change the status of a critical check. */
-    for (unsigned i = 0; i < c->n_held && (i == 0 || c->check->status != REG_CRITICAL); i++) {
-        result_count(c->check, REG_CRITICAL, buf_slice(&c->output));
+    for (unsigned i = 0; i < c->n_held && (i == 0 || c->check->state.status != REG_CRITICAL); i++) {
+        hc_check_result(c->check, REG_CRITICAL, buf_slice(&c->output));
     }
     held_discard(c);
     c->delegated = false;
@@ -149,7 +133,7 @@ static void confirmation_fail(struct hc_confirmation *c)
     held_publish(c);
     if (c->reaping) {
         c->reaping = false;
-        hc_reap_confirmed(c->check);
+        confirmer->on_reap_confirmed(c->check);
     }
 }
 
@@ -175,11 +159,11 @@ static void propose_move(struct hc_confirmation *c, struct slice server)
     struct hc *hc = check->hc;
     const struct reg_move move = {
         .from = check->node, .to = server, .service_id = check->service_id};
-    struct buf command = BUF_INIT;
-    reg_command_move(&command, &move);
+    struct hc_decision decision = {.term = current_term(hc), .metric = hc->confirmer.moves_metric};
+    reg_command_move(&decision.command, &move);
     log_debug("agent", "Moving an instance to a server that can reach it: service=%.*s to=%.*s",
               (int)move.service_id.len, move.service_id.p, (int)server.len, server.p);
-    if (hc_propose(hc, &command, current_term(hc), hc->confirmer.moves_metric)) {
+    if (hc_proposals_decide(&hc->proposals, &decision)) {
         c->move_after_ns = hc_loop_now() + MOVE_RETRY_NS;
     }
 }
@@ -196,9 +180,8 @@ static void confirmation_refute(struct hc_confirmation *c, const struct hc_verdi
     held_discard(c);
     c->reaping = false;
     c->delegated = true;
-    hc_reap_reset(check); /* also if the thresholds keep the check critical */
-    result_count(check, verdict->result.status, verdict->result.output);
-    hc_proposals_next(hc); /* a changed status must be written before the move */
+    hc_check_reached(check, verdict->result.status, verdict->result.output);
+    hc_publisher_flush(hc); /* a changed status must be written before the move */
     if (c->may_move && verdict->result.can_own && !check->external &&
         hc_loop_now() >= c->move_after_ns) {
         propose_move(c, verdict->server);
@@ -274,7 +257,7 @@ static void on_timer(struct hc_timer *timer, uint64_t now_ns)
         confirmation_wake_in(c, holds ? RETRY_HELD_NS : RETRY_REAP_NS);
     }
     hc_confirm_next(hc);
-    hc_proposals_next(hc);
+    hc_publisher_flush(hc);
 }
 
 static void confirmation_start_round(struct hc_confirmation *c)
@@ -364,7 +347,7 @@ static void failure_handle(struct hc_check *check, const struct hc_probe *probe)
     const bool delegated = c != NULL && c->delegated;
     const bool doubtful = probe->cause != HC_CAUSE_TARGET;
     const bool holds = c != NULL && c->n_held > 0;
-    if ((delegated || (doubtful && (holds || failure_changes_status(check)))) &&
+    if ((delegated || (doubtful && (holds || check_failure_changes_status(&check->state)))) &&
         failure_hold(check, probe)) {
         return;
     }
@@ -372,8 +355,8 @@ static void failure_handle(struct hc_check *check, const struct hc_probe *probe)
         held_publish(check->confirmation);
         hc_confirm_cancel(check);
     }
-    result_count(check, REG_CRITICAL, buf_slice(&probe->output));
-    if (doubtful && check->status == REG_CRITICAL) {
+    hc_check_result(check, REG_CRITICAL, buf_slice(&probe->output));
+    if (doubtful && check->state.status == REG_CRITICAL) {
         failure_recheck(check, probe->cause);
     }
 }
@@ -384,7 +367,7 @@ void hc_confirm_result(struct hc_check *check, const struct hc_probe *probe)
         failure_handle(check, probe);
     } else {
         hc_confirm_cancel(check);
-        result_count(check, probe->status, buf_slice(&probe->output));
+        hc_check_result(check, probe->status, buf_slice(&probe->output));
     }
     hc_confirm_next(check->hc);
 }
@@ -431,9 +414,11 @@ void hc_confirm_next(struct hc *hc)
     }
 }
 
-void hc_confirmer_init(struct hc_confirmer *confirmer)
+void hc_confirmer_init(struct hc_confirmer *confirmer,
+                       void (*on_reap_confirmed)(struct hc_check *check))
 {
     static const char *const outcomes[HC_OUTCOMES] = {"reached", "failed", "unknown"};
+    confirmer->on_reap_confirmed = on_reap_confirmed;
     for (unsigned i = 0; i < HC_PRIORITIES; i++) {
         list_init(&confirmer->queues[i]);
     }

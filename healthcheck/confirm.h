@@ -41,14 +41,16 @@ struct hc_confirmer {
     unsigned outcome_metrics[HC_OUTCOMES];
     unsigned unconfirmed_metric;
     unsigned moves_metric;
+    void (*on_reap_confirmed)(struct hc_check *check);
 };
 
-void hc_confirmer_init(struct hc_confirmer *confirmer);
+void hc_confirmer_init(struct hc_confirmer *confirmer,
+                       void (*on_reap_confirmed)(struct hc_check *check));
 
 /* Publishes the result of @probe through the thresholds of @check, now or after a confirmation.
  * Like hc_confirm_reap(), it must be called outside any read transaction. */
 void hc_confirm_result(struct hc_check *check, const struct hc_probe *probe);
-/* Starts to confirm that @check fails, and then calls hc_reap_confirmed(). Returns false if no
+/* Starts to confirm that @check fails, and then calls on_reap_confirmed(). Returns false if no
  * other server can probe the check. */
 bool hc_confirm_reap(struct hc_check *check);
 /* Discards the confirmation of @check and the failure that it holds, if there is one. */

@@ -12,12 +12,14 @@
  * replaces a newer one.
  *
  * The shares are computed again when a node is added, removed or changed, when a check of an
- * external node changes, and when a server's health changes. hc_follow() spaces the readings. */
-#include "healthcheck/core.h"
+ * external node changes, and when a server's health changes. changes.c spaces the readings. */
+#include "healthcheck/external.h"
 
 #include <stdlib.h>
 
 #include "base/log/log.h"
+#include "healthcheck/checker.h"
+#include "healthcheck/live_servers.h"
 #include "registry/catalog/owned.h"
 
 /* A node whose checks are watched. */
@@ -31,23 +33,6 @@ static bool meta_is_true(struct reg_list meta, const char *key)
 {
     struct slice v;
     return reg_map_get(meta, key, &v) && slice_is(v, "true");
-}
-
-void hc_servers_list(struct hc *hc, struct hc_servers *out)
-{
-    struct reg_iter it;
-    struct reg_service service;
-    struct reg_check rec;
-    out->n = 0;
-    reg_instances(hc->reader, &it, SLICE_LIT("consul"));
-    while (out->n < HC_SERVERS_MAX && reg_instances_next(&it, &service)) {
-        if (service.origin == REG_ORIGIN_SYSTEM &&
-            reg_check_find(hc->reader, service.node, SLICE_LIT("serfHealth"), &rec) &&
-            reg_status_of(rec.status) == REG_PASSING) {
-            out->names[out->n++] = service.node;
-        }
-    }
-    reg_iter_end(&it);
 }
 
 /* Has this server the highest rendezvous hash for @rec? */
@@ -72,7 +57,8 @@ static bool external_is_ours(struct hc *hc,
 
 static void on_node_touched(struct reg_sub *sub)
 {
-    hc_external_touched(container_of(sub, struct hc_external_node, sub)->hc);
+    struct hc *hc = container_of(sub, struct hc_external_node, sub)->hc;
+    hc_changes_mark(&hc->changes, HC_TOPIC_EXTERNAL);
 }
 
 void hc_external_unwatch(struct hc *hc)
@@ -111,17 +97,10 @@ static void external_read_node(struct hc *hc, const struct hc_servers *servers, 
     while (reg_checks_next(&it, &rec)) {
         if (rec.origin == REG_ORIGIN_CATALOG && hc_probe_goes_out(rec.probe.kind) &&
             external_is_ours(hc, servers, &rec)) {
-            (void)hc_check_merge(hc, &rec); /* logged; tried again at the next change */
+            (void)hc_checks_merge(hc, &rec); /* logged; tried again at the next change */
         }
     }
     reg_iter_end(&it);
-}
-
-static void external_drop_unseen(struct hc_check *check)
-{
-    if (check->external && check->generation != check->hc->external_generation) {
-        hc_check_free(check, E_NOTFOUND);
-    }
 }
 
 void hc_external_read(struct hc *hc)
@@ -132,10 +111,10 @@ void hc_external_read(struct hc *hc)
     if (!hc->options.external) {
         return;
     }
-    hc->external_generation++;
+    hc_checks_begin_reading(hc, HC_SCOPE_EXTERNAL);
     hc_external_unwatch(hc);
     reg_read_begin(hc->reader);
-    hc_servers_list(hc, &servers);
+    hc_servers_list(hc->reader, &servers);
     reg_nodes(hc->reader, &it);
     while (reg_nodes_next(&it, &node)) {
         if (meta_is_true(node.meta, "external-node") && meta_is_true(node.meta, "external-probe")) {
@@ -145,7 +124,7 @@ void hc_external_read(struct hc *hc)
     }
     reg_iter_end(&it);
     reg_read_end(hc->reader);
-    hc_checks_each(hc, external_drop_unseen);
+    hc_checks_end_reading(hc, HC_SCOPE_EXTERNAL);
     /* A node may have changed between reading and watching it: that shows here. */
     reg_reader_sync(hc->reader);
 }

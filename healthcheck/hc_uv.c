@@ -3,13 +3,18 @@
  *
  * To stop, requests are refused, runs canceled and checks freed. Then the loop goes on until the
  * reply to the last proposal has come, since the proposer owns a proposal until then. */
-#include "healthcheck/core.h"
+#include "healthcheck/hc.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
 #include "base/thread.h"
+#include "healthcheck/state.h"
+
+/* At most HC_TURNS_MAX iterations run within HC_TURN_NS; see hc_turn(). */
+enum { HC_TURNS_MAX = 2 };
+#define HC_TURN_NS ((uint64_t)1000000)
 
 static int prober_submit(struct reg_prober *self, struct reg_probe_req *req)
 {

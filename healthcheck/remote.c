@@ -141,7 +141,7 @@ static void job_finish(struct job *job, int code)
     buf_fini(&job->siblings);
     buf_fini(&job->output);
     free(job);
-    hc_runs_release(hc);
+    hc_pool_release(&hc->pool);
 }
 
 /* Probes job->view for at most @limit_ns. */
@@ -267,7 +267,7 @@ static void job_start(struct hc *hc, struct reg_remote_probe *req)
         return;
     }
     struct job *job = calloc(1, sizeof *job);
-    if (job == NULL || !hc_runs_reserve(hc, urgent)) {
+    if (job == NULL || !hc_pool_reserve(&hc->pool, urgent)) {
         free(job);
         reg_remote_probe_reply(req, E_FULL);
         return;

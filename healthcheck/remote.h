@@ -10,7 +10,7 @@
 #ifndef HEALTHCHECK_REMOTE_H_
 #define HEALTHCHECK_REMOTE_H_
 
-#include "healthcheck/core.h"
+#include "healthcheck/checker.h"
 
 enum {
     HC_REMOTE_TIMEOUT_MAX_MS = 120000, /* a longer check timeout is reduced to this */

@@ -2,9 +2,12 @@
  *
  * Outputs are copied for the request and live as long as it does. All copies together are bounded.
  * A request beyond that gets none, and its client sees the outputs that the store has. */
-#include "healthcheck/core.h"
+#include "healthcheck/requests.h"
 
 #include <stdlib.h>
+
+#include "healthcheck/checker.h"
+#include "healthcheck/store_sync.h"
 
 enum { LENT_MAX = 64 * 1024 * 1024 };
 
@@ -29,9 +32,9 @@ static void on_ttl(struct hc *hc, struct reg_probe_req *req)
 {
     struct hc_check *check;
     enum reg_status status = reg_status_of(req->status);
-    int rc = status == REG_STATUS_OTHER ? E_INVAL : hc_follow_one(hc, req->check_id, &check);
+    int rc = status == REG_STATUS_OTHER ? E_INVAL : hc_sync_check(hc, req->check_id, &check);
     if (rc == 0 && ((req->create_index != 0 && req->create_index != check->create_index) ||
-                    (req->same_status && status != check->status) ||
+                    (req->same_status && status != check->state.status) ||
                     (req->has_owner && !request_matches_owner(hc, req)))) {
         rc = E_NOTFOUND;
     }
@@ -39,9 +42,11 @@ static void on_ttl(struct hc *hc, struct reg_probe_req *req)
         rc = E_INVAL;
     }
     if (rc == 0) {
-        rc = hc_ttl_set(check, status, req->output);
+        rc = hc_check_heartbeat(check, status, req->output);
     }
-    if (rc != 0 || !hc_publish_wait(check, req)) {
+    if (rc == 0) {
+        hc_publisher_acknowledge(check, req);
+    } else {
         request_answer(req, rc);
     }
 }
@@ -87,35 +92,35 @@ struct live {
 static void live_one(struct live *live, const struct hc_check *check)
 {
     struct reg_probe_req *req = live->req;
-    if (check->external || !check->has_output) {
+    if (check->external || !check->publication.write.has_text) {
         return; /* not of this node; nothing but what the store has */
     }
     if (!live->fill) {
         req->n_live++;
-        live->size += check->id.len + check->output.len;
+        live->size += check->id.len + check->publication.text.len;
         return;
     }
     struct reg_live_check *l = &req->live[req->n_live++];
     l->check_id = slice_of(req->text.p + req->text.len, check->id.len);
     buf_add_slice(&req->text, check->id);
-    l->output = slice_of(req->text.p + req->text.len, check->output.len);
-    buf_add_slice(&req->text, buf_slice(&check->output));
-    l->status = slice_str(hc_status_text(check->status));
+    l->output = slice_of(req->text.p + req->text.len, check->publication.text.len);
+    buf_add_slice(&req->text, buf_slice(&check->publication.text));
+    l->status = slice_str(hc_status_text(check->state.status));
 }
 
 static void live_all(struct hc *hc, struct live *live)
 {
     live->req->n_live = 0;
     struct hash_cursor cursor = {0};
-    for (struct hash_node *node; (node = hash_table_next(&hc->checks, &cursor)) != NULL;) {
-        live_one(live, container_of(node, struct hc_check, by_id));
+    for (struct hc_check *check; (check = hc_checks_next(&hc->checks, &cursor)) != NULL;) {
+        live_one(live, check);
     }
 }
 
 static void on_live(struct hc *hc, struct reg_probe_req *req)
 {
     struct live live = {.req = req};
-    hc_follow(hc);
+    hc_sync_all(hc);
     live_all(hc, &live);
     const size_t n = req->n_live;
     req->n_live = 0;
@@ -142,7 +147,7 @@ void hc_requests_run(struct hc *hc)
         } else if (req->op == REG_PROBE_REQ_TTL) {
             on_ttl(hc, req);
         } else if (req->op == REG_PROBE_REQ_RENEW) {
-            request_answer(req, hc_session_renew(hc, req->session));
+            request_answer(req, hc_sessions_renew(&hc->sessions, req->session));
         } else {
             on_live(hc, req);
         }

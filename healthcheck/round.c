@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "healthcheck/live_servers.h"
+
 enum {
     CALLS_MAX = 8,          /* servers that one round queries */
     CALL_EXTRA_MS = 750,    /* the time for a call, beyond the timeout of its probe */
@@ -49,7 +51,7 @@ static unsigned peers_append(struct hc *hc, struct buf *names, unsigned max)
 {
     struct hc_servers servers;
     unsigned n = 0;
-    hc_servers_list(hc, &servers);
+    hc_servers_list(hc->reader, &servers);
     const uint64_t first = servers.n == 0 ? 0 : rng_below(&hc->loop.rng, servers.n);
     for (unsigned i = 0; i < servers.n && n < max; i++) {
         const struct slice name = servers.names[(first + i) % servers.n];
@@ -67,7 +69,7 @@ bool hc_round_is_possible(struct hc *hc)
     if (!round_is_supported(hc)) {
         return false;
     }
-    hc_servers_list(hc, &servers);
+    hc_servers_list(hc->reader, &servers);
     return servers.n > 1 || (servers.n == 1 && !slice_ieq(servers.names[0], hc->node));
 }
 

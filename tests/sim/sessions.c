@@ -242,7 +242,7 @@ void sessions_step(struct server *s)
     }
 }
 
-/* ---- the health checker of a server, after healthcheck/sessions.c ---- */
+/* ---- the health checker of a server, after healthcheck/session_leases.c ---- */
 
 static struct server *server_of(struct hc_leases *leases)
 {

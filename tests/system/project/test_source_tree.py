@@ -38,6 +38,7 @@ LAYERS = [
     ["cluster/server"],
     ["cluster/client"],
     ["healthcheck/probes"],
+    ["healthcheck/lifecycle"],
     ["healthcheck"],
     ["dns/forward"],
     ["dns"],

@@ -13,12 +13,12 @@
 #include "base/encoding.h"
 #include "base/list.h"
 #include "base/rand.h"
+#include "healthcheck/lifecycle/threshold.h"
+#include "healthcheck/lifecycle/ttl.h"
 #include "healthcheck/probes/grpc.h"
 #include "healthcheck/probes/http_request.h"
 #include "healthcheck/probes/result.h"
 #include "healthcheck/probes/schedule.h"
-#include "healthcheck/threshold.h"
-#include "healthcheck/ttl.h"
 
 static void assert_text(const struct buf *b, const char *want)
 {
@@ -115,30 +115,23 @@ static void a_status_that_was_there_is_held_by_its_threshold(void **state)
 
 /* ---- TTL ---- */
 
-static void a_ttl_expires_unless_it_is_updated(void **state)
+static void an_expiry_repeats_the_last_note(void **state)
 {
     (void)state;
-    struct hc_ttl t;
     struct buf b = BUF_INIT;
-    hc_ttl_init(&t, 100, 1000);
-    assert_int_equal(t.due_ns, 1100);
-    assert_int_equal(hc_ttl_update(&t, SLICE_LIT("fine"), 4096, 1050, &b), 0);
+    hc_ttl_heartbeat_output(&b, SLICE_LIT("fine"), 4096);
     assert_text(&b, "fine");
-    assert_int_equal(t.due_ns, 1150);
     buf_reset(&b);
-    hc_ttl_expire(&t, SLICE_LIT("fine"), &b);
+    hc_ttl_expiry_output(&b, SLICE_LIT("fine"));
     assert_text(&b, "TTL expired (last output before timeout follows): fine");
-    assert_true(t.due_ns == HC_NEVER);
     buf_fini(&b);
 }
 
 static void an_expiry_without_a_note_says_only_that(void **state)
 {
     (void)state;
-    struct hc_ttl t;
     struct buf b = BUF_INIT;
-    hc_ttl_init(&t, 100, 0);
-    hc_ttl_expire(&t, SLICE_LIT("of an earlier check"), &b);
+    hc_ttl_expiry_output(&b, SLICE_LIT(""));
     assert_text(&b, "TTL expired");
     buf_fini(&b);
 }
@@ -146,10 +139,8 @@ static void an_expiry_without_a_note_says_only_that(void **state)
 static void a_long_note_is_cut_and_says_so(void **state)
 {
     (void)state;
-    struct hc_ttl t;
     struct buf b = BUF_INIT;
-    hc_ttl_init(&t, 100, 0);
-    assert_int_equal(hc_ttl_update(&t, SLICE_LIT("0123456789"), 4, 0, &b), 0);
+    hc_ttl_heartbeat_output(&b, SLICE_LIT("0123456789"), 4);
     assert_text(&b, "0123 ... (captured 4 of 10 bytes)");
     buf_fini(&b);
 }
@@ -554,7 +545,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(thresholds_turn_a_status_after_enough_results),
         cmocka_unit_test(a_status_that_was_there_is_held_by_its_threshold),
-        cmocka_unit_test(a_ttl_expires_unless_it_is_updated),
+        cmocka_unit_test(an_expiry_repeats_the_last_note),
         cmocka_unit_test(an_expiry_without_a_note_says_only_that),
         cmocka_unit_test(a_long_note_is_cut_and_says_so),
         cmocka_unit_test(timers_fire_in_order_of_their_deadlines),

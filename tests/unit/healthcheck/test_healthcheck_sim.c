@@ -5,7 +5,7 @@
  *
  *     test_healthcheck_sim [SEED [COUNT]]      prints each seed that fails; SIM_TRACE=1 tells more
  *
- * The functions of loop_uv.h, probe.h and socket_uv.h that the checker calls are defined here, so
+ * The functions of loop_uv.h and probe.h that the checker calls are defined here, so
  * the linker leaves the real ones out. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -19,7 +19,7 @@
 
 #include "agent/reconciler/raft_id.h"
 #include "agent/reconciler/reconcile.h"
-#include "healthcheck/core.h"
+#include "healthcheck/state.h"
 #include "tests/support/store.h"
 
 #define MS ((uint64_t)1000000)
@@ -141,16 +141,11 @@ static uint64_t between(uint64_t from, uint64_t to)
     return from + rng_below(&w.rng, to - from);
 }
 
-/* ---- in the place of loop_uv.c, socket_uv.c and probe.c ---- */
+/* ---- in the place of loop_uv.c and probe.c ---- */
 
 uint64_t hc_loop_now(void)
 {
     return w.now;
-}
-
-void hc_socket_close(struct hc_socket *s)
-{
-    assert_null(s); /* nothing here leaves one */
 }
 
 static void on_end(struct hc_timer *t, uint64_t now_ns)
@@ -839,7 +834,7 @@ static void targets_that_hang_together_are_all_noticed(void **state)
     char node[16];
     for (size_t k = 0; k < sizeof timeouts / sizeof timeouts[0]; k++) {
         open_world(1);
-        w.servers[0].hc->runs_max = PROBES;
+        w.servers[0].hc->pool.max = PROBES;
         for (unsigned i = 0; i < TARGETS; i++) {
             char url[8];
             (void)snprintf(url, sizeof url, "%u", i);
@@ -970,8 +965,8 @@ static void ttl_checks_exclude_stalls_and_mark_outdated_results(void **state)
     assert_non_null(critical);
     assert_false(atomic_load(&critical->perishable));
     struct hc *hc = w.servers[0].hc;
-    struct hc_check *check = hc_check_find(hc, hc->node, SLICE_LIT("ttl"));
-    assert_int_equal(hc_ttl_set(check, REG_PASSING, SLICE_LIT("alive")), 0);
+    struct hc_check *check = hc_checks_find(hc, hc->node, SLICE_LIT("ttl"));
+    assert_int_equal(hc_check_heartbeat(check, REG_PASSING, SLICE_LIT("alive")), 0);
     assert_true(atomic_load(&critical->perishable));
     close_world();
 }
@@ -1000,12 +995,12 @@ static void probe_result_from_before_a_stall_is_discarded(void **state)
                                    .timeout_ns = (int64_t)SECOND};
     own(w.targets[0].id, 100, &http, 0);
     assert_null(next_decision(5 * SECOND));
-    const struct hc_check *check = hc_check_find(hc, hc->node, slice_str(w.targets[0].id));
-    while (check->run != NULL) {
+    const struct hc_check *check = hc_checks_find(hc, hc->node, slice_str(w.targets[0].id));
+    while (check->pool_entry.run != NULL) {
         (void)run_leader(STEP);
     }
     w.targets[0].up = false;
-    while (check->run == NULL) {
+    while (check->pool_entry.run == NULL) {
         (void)run_leader(STEP);
     }
     w.targets[0].up = true;
@@ -1026,15 +1021,15 @@ static void a_throttled_server_reports_a_target_that_hangs(void **state)
                                    .timeout_ns = (int64_t)(10 * SECOND)};
     own(w.targets[0].id, 100, &http, 0);
     assert_null(next_decision(5 * SECOND));
-    const struct hc_check *check = hc_check_find(hc, hc->node, slice_str(w.targets[0].id));
-    assert_int_equal(check->status, REG_PASSING);
+    const struct hc_check *check = hc_checks_find(hc, hc->node, slice_str(w.targets[0].id));
+    assert_int_equal(check->state.status, REG_PASSING);
     w.targets[0].up = false;
     w.targets[0].hangs = true;
     for (const uint64_t end_ns = w.now + 30 * SECOND; w.now < end_ns;) {
         hc_schedule_woke(&hc->loop.schedule, w.now - 50 * MS, w.now);
         assert_null(next_decision(100 * MS));
     }
-    assert_int_equal(check->status, REG_CRITICAL);
+    assert_int_equal(check->state.status, REG_CRITICAL);
     close_world();
 }
 

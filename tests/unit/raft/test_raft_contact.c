@@ -1,4 +1,5 @@
-/* raft/contact and healthcheck/ttl: when heartbeats are accepted, and when a TTL may expire. */
+/* raft/contact and hc_ttl_postponement(): when heartbeats are accepted, and when a TTL may expire.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -6,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "healthcheck/ttl.h"
+#include "healthcheck/lifecycle/ttl.h"
 #include "raft/contact.h"
 
 enum { START = 100000, LEASE = 1000, GRACE = 2500, TTL = 10000, MS_NS = 1000000 };
@@ -26,8 +27,8 @@ static void confirm(uint64_t index, uint64_t applied_index, uint64_t now_ms)
 
 static uint64_t postponement_at(uint64_t now_ms)
 {
-    const struct hc_ttl ttl = {.ttl_ns = (uint64_t)TTL * MS_NS};
-    return hc_ttl_postponement(&ttl, contact_read(&contact, now_ms), now_ms * MS_NS) / MS_NS;
+    const uint64_t ttl_ns = (uint64_t)TTL * MS_NS;
+    return hc_ttl_postponement(ttl_ns, contact_read(&contact, now_ms), now_ms * MS_NS) / MS_NS;
 }
 
 static int setup(void **state)

@@ -1,5 +1,5 @@
 /* Passing and warning both count as success; only critical counts as failure. */
-#include "healthcheck/threshold.h"
+#include "healthcheck/lifecycle/threshold.h"
 
 void hc_threshold_init(struct hc_threshold *threshold, const struct reg_probe *p)
 {
@@ -7,7 +7,7 @@ void hc_threshold_init(struct hc_threshold *threshold, const struct reg_probe *p
         .successes = p->success_before_passing,
         .failures = p->failures_before_critical,
         .success_before_passing = p->success_before_passing,
-        /* Absent means "no warning stage": the same as the critical limit. */
+        /* Without this limit, failures have no warning stage. */
         .failures_before_warning = p->failures_before_warning != 0 ? p->failures_before_warning
                                                                    : p->failures_before_critical,
         .failures_before_critical = p->failures_before_critical,
@@ -16,8 +16,8 @@ void hc_threshold_init(struct hc_threshold *threshold, const struct reg_probe *p
 
 void hc_threshold_hold(struct hc_threshold *threshold, enum reg_status held)
 {
-    /* A warning may come from a target that answers so, or from failures that were not enough for
-     * critical. So it is held against both sides. */
+    /* A warning can come from the target's response or from failures below the critical limit, so
+     * both counters restart. */
     if (held != REG_CRITICAL) {
         threshold->failures = 0;
     }

@@ -1,9 +1,8 @@
-/* Thresholds: how many results in a row it takes until a check's status turns.
+/* Thresholds: the number of consecutive probe results that change the status of a check.
  *
- * After Consul's StatusHandler (docs/internals/consul.md 3.2). Counts only; pure. Used inside this folder
- * only. */
-#ifndef HEALTHCHECK_THRESHOLD_H_
-#define HEALTHCHECK_THRESHOLD_H_
+ * The rules are Consul's (docs/internals/consul.md 3.2). Pure. */
+#ifndef HEALTHCHECK_LIFECYCLE_THRESHOLD_H_
+#define HEALTHCHECK_LIFECYCLE_THRESHOLD_H_
 
 #include <stdbool.h>
 #include <stdint.h>
@@ -18,11 +17,10 @@ struct hc_threshold {
     int32_t failures_before_critical;
 };
 
-/* Take the limits of @p. The counters start full, so the first result applies at once. */
+/* Sets the limits of @p. The counters start at their limits, so the first result applies. */
 void hc_threshold_init(struct hc_threshold *threshold, const struct reg_probe *p);
 
-/* The check has the status @held already, from before this prober began to count: only as many
- * results in a row as the limits say change it. */
+/* Applies the limits to the existing status @held, so that the first result does not change it. */
 void hc_threshold_hold(struct hc_threshold *threshold, enum reg_status held);
 
 /* Continues the count of @previous, which belonged to an earlier definition of a check with the
@@ -31,8 +29,8 @@ void hc_threshold_continue(struct hc_threshold *threshold,
                            const struct hc_threshold *previous,
                            enum reg_status held);
 
-/* Count the result @in (REG_PASSING, REG_WARNING, REG_CRITICAL). True: publish *@out with the
- * result's output. False: not enough in a row yet; the old status and output stay. */
+/* Counts the result @in. Returns true if the check gets the status *@out and the result's output.
+ * Returns false if it keeps its status and output. */
 bool hc_threshold_step(struct hc_threshold *threshold, enum reg_status in, enum reg_status *out);
 
 #endif

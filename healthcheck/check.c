@@ -1,0 +1,212 @@
+/* Every event passes through check_dispatch(), which is the only caller of check_step(). */
+#include "healthcheck/check.h"
+
+#include "base/log/log.h"
+#include "healthcheck/checker.h"
+#include "healthcheck/lifecycle/ttl.h"
+#include "registry/cache/ttl_port.h"
+
+#define MS_NS ((uint64_t)1000000)
+#define DISABLED_OUTPUT                                                                   \
+    "Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or " \
+    "'enable_local_script_checks' to true"
+
+void hc_definition_encode(struct buf *out, const struct reg_check *row)
+{
+    const struct reg_check definition = {
+        .node = row->node,
+        .check_id = row->check_id,
+        .service_id = row->service_id,
+        .probe = row->probe,
+    };
+    reg_check_encode(out, &definition);
+}
+
+/* The stalls are read before the clock. A stall between the two readings then extends a deadline
+ * that starts now. */
+struct check_context hc_check_context(struct hc *hc)
+{
+    const struct reg_proposer_status status = reg_proposer_status(hc->options.proposer);
+    return (struct check_context){.now_ns = hc_loop_now(),
+                                  .stalled_ns = hc_stalled_ns(hc, &status),
+                                  .lost_ns = hc->loop.schedule.lost_ns,
+                                  .contact = status.contact,
+                                  .spread = &hc->spread};
+}
+
+/* Returns the port that saves the TTL of @check through a reboot, or NULL. */
+static struct reg_ttl_port *check_ttl_port(const struct hc_check *check)
+{
+    const bool is_saved = check->kind == REG_PROBE_TTL && check->service_id.len == 0;
+    return is_saved ? check->hc->options.ttls : NULL;
+}
+
+/* Returns the output of an expiry, which is valid until the next use of hc->text. */
+static struct slice check_expiry_output(const struct hc_check *check, bool with_note)
+{
+    struct hc *hc = check->hc;
+    buf_reset(&hc->text);
+    reg_read_begin(hc->reader);
+    hc_ttl_expiry_output(&hc->text, with_note ? hc_publisher_output(check) : slice_of(NULL, 0));
+    reg_read_end(hc->reader);
+    return buf_slice(&hc->text);
+}
+
+static void check_publish(struct hc_check *check, enum check_publication kind, struct slice output)
+{
+    switch (kind) {
+        case CHECK_PUBLISH_NOTHING:
+            return;
+        case CHECK_PUBLISH_OUTPUT:
+            break;
+        case CHECK_PUBLISH_EXPIRY:
+        case CHECK_PUBLISH_EXPIRY_WITH_NOTE:
+            output = check_expiry_output(check, kind == CHECK_PUBLISH_EXPIRY_WITH_NOTE);
+            break;
+        case CHECK_PUBLISH_DISABLED:
+            output = SLICE_LIT(DISABLED_OUTPUT);
+            break;
+    }
+    hc_publisher_take_result(check, check->state.status, output);
+}
+
+/* Applies @event and performs its actions. @output is that of a result or heartbeat. */
+static struct check_actions check_dispatch(struct hc_check *check,
+                                           const struct check_event *event,
+                                           struct slice output)
+{
+    struct hc *hc = check->hc;
+    const struct check_context context = hc_check_context(hc);
+    const struct check_actions actions = check_step(&check->state, event, &context);
+    const uint64_t deadline_ns = check->state.deadline_ns;
+    struct reg_ttl_port *port = check_ttl_port(check);
+    if (actions.set_timer) {
+        hc_schedule_set(&hc->loop.schedule, &check->timer, deadline_ns);
+    }
+    if (actions.start_probe) {
+        hc_pool_submit(&hc->pool, &check->pool_entry, buf_slice(&check->def), check->output_max,
+                       deadline_ns);
+    }
+    if (actions.ttl_restarted && port != NULL) {
+        port->renew(port, check->id, (deadline_ns - context.now_ns) / MS_NS);
+    }
+    if (actions.countdown_started) {
+        hc_countdowns_started(hc);
+    }
+    if (actions.expedite_output) {
+        hc_publisher_expedite(check);
+    }
+    check_publish(check, actions.publish, output);
+    return actions;
+}
+
+static void check_send(struct hc_check *check, struct check_event event, struct slice output)
+{
+    (void)check_dispatch(check, &event, output); /* it has performed the actions */
+}
+
+static void on_check_deadline(struct hc_timer *timer, uint64_t now_ns)
+{
+    (void)now_ns;
+    struct hc_check *check = container_of(timer, struct hc_check, timer);
+    check_send(check, (struct check_event){.kind = CHECK_DEADLINE}, slice_of(NULL, 0));
+    hc_publisher_flush(check->hc);
+}
+
+void hc_check_init(struct hc_check *check)
+{
+    hc_timer_init(&check->timer, on_check_deadline);
+}
+
+void hc_check_stop(struct hc_check *check)
+{
+    hc_schedule_clear(&check->hc->loop.schedule, &check->timer);
+}
+
+/* The node that accepted the registration may have allowed more: instances move between servers,
+ * and configurations change. */
+static bool check_is_disabled(const struct hc *hc, const struct reg_check *stored)
+{
+    const bool is_allowed =
+        stored->origin == REG_ORIGIN_FILE ? hc->options.scripts_local : hc->options.scripts_remote;
+    return stored->probe.kind == REG_PROBE_SCRIPT && !is_allowed;
+}
+
+static struct check_row check_describe_row(const struct hc_check *check,
+                                           const struct reg_check *stored,
+                                           enum check_row_change change)
+{
+    struct hc *hc = check->hc;
+    struct reg_ttl_port *port = check_ttl_port(check);
+    struct reg_service service;
+    struct check_row row = {
+        .stored = stored,
+        .change = change,
+        .is_disabled = check_is_disabled(hc, stored),
+        .interval_min_ns = (uint64_t)hc->options.interval_min_ns,
+        .deregister_min_ns = (uint64_t)hc->options.deregister_min_ns,
+        .records_registrations = hc_store_records_registrations(hc),
+    };
+    if (change != CHECK_ROW_UPDATED && port != NULL) {
+        row.saved_ttl_ns = port->take_remaining_ms(port, check->id) * MS_NS;
+    }
+    if (change == CHECK_ROW_AT_START && reg_status_of(stored->status) == REG_CRITICAL &&
+        check->service_id.len > 0 &&
+        reg_service_find(hc->reader, check->node, check->service_id, &service)) {
+        row.registered_index = reg_registered_index(hc->reader, &service);
+    }
+    return row;
+}
+
+void hc_check_take_row(struct hc_check *check,
+                       const struct reg_check *stored,
+                       enum check_row_change change)
+{
+    const struct check_row row = check_describe_row(check, stored, change);
+    struct check_event event;
+    hc_publisher_take_row(check, &row);
+    if (!check_row_event(&row, &check->publication.write, &event)) {
+        return;
+    }
+    if (change == CHECK_ROW_AT_START || change == CHECK_ROW_ADDED) {
+        log_debug("agent", "Check adopted: node=%.*s check=%.*s moved=%s", SLICE_ARGS(check->node),
+                  SLICE_ARGS(check->id), event.kind == CHECK_MOVED ? "true" : "false");
+    }
+    check_send(check, event, slice_of(NULL, 0));
+}
+
+void hc_check_registered(struct hc_check *check)
+{
+    check_send(check, (struct check_event){.kind = CHECK_REGISTERED}, slice_of(NULL, 0));
+}
+
+bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *result)
+{
+    const bool stalled = hc_stalled_since(check->hc, result->lost_ns);
+    const struct check_event event = {.kind = stalled ? CHECK_PROBE_STALLED : CHECK_PROBE_ENDED,
+                                      .duration_ns = result->duration_ns};
+    return check_dispatch(check, &event, slice_of(NULL, 0)).use_result;
+}
+
+void hc_check_result(struct hc_check *check, enum reg_status status, struct slice output)
+{
+    check_send(check, (struct check_event){.kind = CHECK_RESULT, .status = status}, output);
+}
+
+void hc_check_reached(struct hc_check *check, enum reg_status status, struct slice output)
+{
+    check_send(check, (struct check_event){.kind = CHECK_REACHED, .status = status}, output);
+}
+
+int hc_check_heartbeat(struct hc_check *check, enum reg_status status, struct slice note)
+{
+    struct buf *output = &check->hc->text;
+    buf_reset(output);
+    hc_ttl_heartbeat_output(output, note, check->output_max);
+    if (!buf_ok(output)) {
+        return E_NOMEM;
+    }
+    check_send(check, (struct check_event){.kind = CHECK_HEARTBEAT, .status = status},
+               buf_slice(output));
+    return 0;
+}

@@ -1,0 +1,83 @@
+/* One check that this node runs. This module passes events to the check's status machine, and
+ * performs the resulting actions.
+ *
+ * Probe thread only. An event may queue a result, so its sender calls hc_publisher_flush() after
+ * its last event. */
+#ifndef HEALTHCHECK_CHECK_H_
+#define HEALTHCHECK_CHECK_H_
+
+#include "base/intrusive/hash_table.h"
+#include "healthcheck/lifecycle/check_row.h"
+#include "healthcheck/probes/pool.h"
+#include "healthcheck/publisher.h"
+#include "registry/watch.h"
+
+struct hc;
+struct hc_alias_fetch;
+struct hc_confirmation;
+
+/* Each group of members is assigned only by the file that its comment names. */
+struct hc_check {
+    /* check_set.c */
+    struct hc *hc;
+    struct hash_node by_id;
+    struct buf def;    /* the result of hc_definition_encode() */
+    struct slice node; /* these three point into def */
+    struct slice id;
+    struct slice service_id;
+    uint8_t kind;  /* enum reg_probe_kind */
+    bool external; /* it belongs to a node without an agent (external.c) */
+    size_t output_max;
+    uint64_t create_index;
+    uint64_t reading; /* the number of the last reading that found it */
+
+    /* check.c */
+    struct check_state state;
+    struct hc_timer timer; /* fires at the state's deadline */
+
+    struct hc_publication publication; /* publisher.c */
+    struct hc_pool_entry pool_entry;   /* probes/pool.c */
+
+    /* probing.c */
+    bool has_logged_probe;
+    enum reg_status logged_status;
+
+    /* confirm.c */
+    struct hc_confirmation *confirmation; /* may be NULL */
+    uint64_t confirm_after_ns;            /* no routine confirmation starts before this time */
+
+    /* alias.c and alias_fetch.c */
+    struct reg_sub alias_checks;
+    struct reg_sub alias_node;
+    uint64_t alias_key;                 /* the watch key of alias_node, or 0 */
+    struct hc_alias_fetch *alias_fetch; /* may be NULL */
+};
+
+/* Encodes the fields of @row that determine how the check runs, as a reg_check. Equal definitions
+ * have equal bytes. */
+void hc_definition_encode(struct buf *out, const struct reg_check *row);
+
+/* Returns the current input for the status machines of @hc. */
+struct check_context hc_check_context(struct hc *hc);
+
+/* Prepares a new check, which its first row then starts. */
+void hc_check_init(struct hc_check *check);
+/* Cancels the deadline, before the check is freed or gets a new definition. */
+void hc_check_stop(struct hc_check *check);
+
+/* Applies the changed @stored row to both machines. Call it in a read transaction. */
+void hc_check_take_row(struct hc_check *check,
+                       const struct reg_check *stored,
+                       enum check_row_change change);
+/* Reports that the check was registered again. */
+void hc_check_registered(struct hc_check *check);
+/* Reports the end of a probe. Returns false if its result must be discarded. */
+bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *result);
+/* Reports the result of a probe or an alias. */
+void hc_check_result(struct hc_check *check, enum reg_status status, struct slice output);
+/* Reports the success of another server's probe, after this server's probe has failed. */
+void hc_check_reached(struct hc_check *check, enum reg_status status, struct slice output);
+/* Reports a heartbeat of a TTL check. Returns 0, or E_NOMEM and changes nothing. */
+int hc_check_heartbeat(struct hc_check *check, enum reg_status status, struct slice note);
+
+#endif

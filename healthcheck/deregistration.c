@@ -1,0 +1,87 @@
+/* A deregistration carries the index up to which the review knew the registrations. The state
+ * machine ignores it after a later registration or a recovery. */
+#include "healthcheck/deregistration.h"
+
+#include "base/log/log.h"
+#include "healthcheck/checker.h"
+#include "healthcheck/store_sync.h"
+
+static bool deregistration_is_due(const struct hc_check *check)
+{
+    if (!check->state.countdown.is_running) {
+        return false;
+    }
+    struct check_context context = hc_check_context(check->hc);
+    /* The stalls are read again after the clock, so that a stall in between delays the expiry. */
+    const struct reg_proposer_status status = reg_proposer_status(check->hc->options.proposer);
+    context.stalled_ns = hc_stalled_ns(check->hc, &status);
+    return check_deregistration_is_due(&check->state, hc_countdown_downtime(check), &context);
+}
+
+/* The status of a check without a result comes from a store that may have been behind the log at
+ * that time, so it is read again. */
+static bool deregistration_is_still_critical(const struct hc_check *check)
+{
+    struct reg_reader *reader = check->hc->reader;
+    struct reg_check stored;
+    if (check->publication.write.has_result) {
+        return true;
+    }
+    reg_read_begin(reader);
+    const bool is_critical = reg_check_find(reader, check->node, check->id, &stored) &&
+                             reg_status_of(stored.status) == REG_CRITICAL;
+    reg_read_end(reader);
+    return is_critical;
+}
+
+/* If the proposal fails, the next review repeats it. */
+static void deregistration_propose(const struct hc_check *check, uint64_t term)
+{
+    struct hc *hc = check->hc;
+    struct reg_deregister command = {.node = check->node, .service_id = check->service_id};
+    if (hc_is_client_agent(hc) || hc_store_records_registrations(hc)) {
+        command.check_id = check->id;
+        command.decided_index = hc->deregistration.index;
+    }
+    struct hc_decision decision = {.term = term};
+    reg_command_deregister(&decision.command, &command);
+    if (hc_proposals_decide(&hc->proposals, &decision)) {
+        log_info("agent",
+                 "Check for service has been critical for too long; deregistering service: "
+                 "service=%.*s check=%.*s",
+                 SLICE_ARGS(check->service_id), SLICE_ARGS(check->id));
+    }
+}
+
+void hc_deregistration_confirmed(struct hc_check *check)
+{
+    const struct reg_proposer_status status = reg_proposer_status(check->hc->options.proposer);
+    hc_sync_registrations(check->hc);
+    if (!status.lags && deregistration_is_due(check)) {
+        deregistration_propose(check, status.term);
+    }
+}
+
+bool hc_deregistration_review(struct hc *hc)
+{
+    const struct reg_proposer_status status = reg_proposer_status(hc->options.proposer);
+    const uint64_t stalled_ns = hc_stalled_ns(hc, &status);
+    const bool was_stalled = stalled_ns != hc->deregistration.stalled_ns;
+    hc->deregistration.stalled_ns = stalled_ns;
+    /* After a stall the results may be outdated, and a store that lags may lack a registration. */
+    if (was_stalled || status.lags || status.term == 0) {
+        return false;
+    }
+    hc->deregistration.index = reg_published_index(hc->options.store);
+    hc_sync_all(hc);
+    hc_sync_registrations(hc);
+    struct hash_cursor cursor = {0};
+    for (struct hc_check *check; (check = hc_checks_next(&hc->checks, &cursor)) != NULL;) {
+        if (deregistration_is_due(check) && deregistration_is_still_critical(check) &&
+            !hc_confirm_reap(check)) {
+            deregistration_propose(check, status.term);
+        }
+    }
+    hc_confirm_next(hc);
+    return true;
+}

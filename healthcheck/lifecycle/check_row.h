@@ -1,0 +1,42 @@
+/* Turns the stored row of a check into input for its two state machines. Pure.
+ *
+ * A row does not record why it was written. Only this module infers that, from the row's indexes
+ * and from the fixed outputs of restores, undos, imports and reboots. */
+#ifndef HEALTHCHECK_LIFECYCLE_CHECK_ROW_H_
+#define HEALTHCHECK_LIFECYCLE_CHECK_ROW_H_
+
+#include "healthcheck/lifecycle/check_state.h"
+#include "healthcheck/lifecycle/check_write.h"
+
+enum check_row_change {
+    CHECK_ROW_AT_START,  /* the first reading after the start of the process has found it */
+    CHECK_ROW_ADDED,     /* a later reading has found it */
+    CHECK_ROW_REDEFINED, /* its definition differs from the last reading */
+    CHECK_ROW_UPDATED    /* only other fields differ, such as the status */
+};
+
+/* A changed row, and the facts about this node that its meaning depends on. */
+struct check_row {
+    const struct reg_check *stored;
+    enum check_row_change change;
+    bool is_disabled; /* it is a script that this node may not run */
+    uint64_t interval_min_ns;
+    uint64_t deregister_min_ns;
+    uint64_t saved_ttl_ns;      /* the rest of a TTL from before a reboot, or 0 */
+    bool records_registrations; /* the store has FEATURE_REGISTRATION_INDEX */
+    uint64_t registered_index;  /* of the instance's last registration; 0: not read */
+};
+
+/* Returns the report of a result or row. */
+struct check_report check_report_of(enum reg_status status, struct slice output);
+
+/* Returns the event of @row for the write machine. */
+struct check_write_event check_row_write_event(const struct check_row *row);
+
+/* Sets the event of @row for the status machine, after @write has handled its own. Returns false if
+ * there is none, because a result of this node takes precedence. */
+bool check_row_event(const struct check_row *row,
+                     const struct check_write *write,
+                     struct check_event *out);
+
+#endif

@@ -1,0 +1,396 @@
+/* check_step() handles the events that apply in every phase, and passes the others to the function
+ * of the current phase. */
+#include "healthcheck/lifecycle/check_state.h"
+
+#include <sys/param.h>
+
+#include "healthcheck/lifecycle/ttl.h"
+#include "healthcheck/probes/schedule.h"
+
+#define MS_NS ((uint64_t)1000000)
+/* An urgent probe starts within this time, instead of within its interval. */
+#define URGENT_PROBE_NS (250 * MS_NS)
+/* Probes start at multiples of this time if their interval is much longer. They then share a
+ * wake-up of the thread, and find the CPU's caches filled. */
+#define PROBE_GRID_NS (20 * MS_NS)
+#define PROBE_GRID_INTERVAL_MIN_NS (50 * PROBE_GRID_NS)
+
+/* One call of check_step(). */
+struct step {
+    struct check_state *state;
+    const struct check_event *event;
+    const struct check_context *context;
+    struct check_actions actions;
+};
+
+static void step_wait_until(struct step *step, enum check_phase phase, uint64_t deadline_ns)
+{
+    step->state->phase = phase;
+    step->state->deadline_ns = deadline_ns;
+    step->actions.set_timer = true;
+}
+
+/* ---- the deregistration countdown ---- */
+
+static void countdown_start(struct step *step)
+{
+    struct check_state *state = step->state;
+    if (state->countdown.is_running || state->definition.deregister_after_ns == 0) {
+        return;
+    }
+    state->countdown.is_running = true;
+    state->countdown.started_ns = step->context->now_ns;
+    state->countdown.stalled_ns = step->context->stalled_ns;
+    step->actions.countdown_started = true;
+}
+
+static void countdown_stop(struct check_state *state)
+{
+    state->countdown.is_running = false;
+    state->countdown.is_inherited = false;
+}
+
+bool check_inherited_countdown_expired(const struct check_state *state,
+                                       struct check_downtime downtime)
+{
+    /* After a registration, the countdown started with the first result. */
+    const uint64_t delay_ms =
+        downtime.starts_at_registration ? state->definition.period_ns / MS_NS : 0;
+    return state->countdown.is_running && state->countdown.is_inherited &&
+           downtime.uptime_ms > delay_ms + state->definition.deregister_after_ns / MS_NS;
+}
+
+bool check_deregistration_is_due(const struct check_state *state,
+                                 struct check_downtime downtime,
+                                 const struct check_context *context)
+{
+    const struct check_definition *definition = &state->definition;
+    if (!state->countdown.is_running) {
+        return false;
+    }
+    if (definition->type == CHECK_TYPE_TTL &&
+        hc_ttl_postponement(definition->period_ns, context->contact, context->now_ns) > 0) {
+        return false; /* the service may have recovered while its heartbeats were refused */
+    }
+    const uint64_t critical_ns = context->now_ns - state->countdown.started_ns;
+    const uint64_t stalled_ns = context->stalled_ns - state->countdown.stalled_ns;
+    return critical_ns > definition->deregister_after_ns + stalled_ns ||
+           check_inherited_countdown_expired(state, downtime);
+}
+
+/* Sets a status that this node has determined. */
+static void step_publish(struct step *step, enum reg_status status, enum check_publication output)
+{
+    step->state->status = status;
+    step->actions.publish = output;
+    if (status == REG_CRITICAL) {
+        countdown_start(step);
+    } else {
+        countdown_stop(step->state);
+    }
+}
+
+/* ---- probed checks ---- */
+
+/* Returns a time within @window_ns from now. The offsets are multiples of the golden ratio, so each
+ * one falls into the widest gap that the earlier ones have left. */
+static uint64_t probes_spread(const struct check_context *context, uint64_t window_ns)
+{
+    *context->spread += 0x9e3779b97f4a7c15; /* 2^64 / 1.618... */
+    return context->now_ns + (uint64_t)((double)*context->spread / 0x1p64 * (double)window_ns);
+}
+
+/* Returns the start of the probe that follows one of @duration_ns: an interval after its end. A
+ * late start does not shift later probes. Checks that were late together would otherwise stay
+ * together. */
+static uint64_t probes_next(const struct check_state *state,
+                            const struct check_context *context,
+                            uint64_t duration_ns)
+{
+    const uint64_t interval_ns = state->definition.period_ns;
+    const uint64_t now_ns = context->now_ns;
+    uint64_t next_ns = state->deadline_ns + duration_ns + interval_ns;
+    if (state->probe.is_urgent) { /* the urgent probes of many checks have just run together */
+        next_ns = probes_spread(context, interval_ns);
+    } else if (next_ns <= now_ns) {
+        next_ns = now_ns + interval_ns - (now_ns - next_ns) % interval_ns;
+    }
+    return interval_ns < PROBE_GRID_INTERVAL_MIN_NS
+               ? next_ns
+               : (next_ns + PROBE_GRID_NS / 2) / PROBE_GRID_NS * PROBE_GRID_NS;
+}
+
+static void probes_start(struct step *step)
+{
+    struct check_state *state = step->state;
+    const enum check_basis basis = step->event->start.basis;
+    if (basis == CHECK_BASIS_RESULT) { /* restarts and moves often coincide with network faults */
+        hc_threshold_hold(&state->probe.threshold, state->status);
+    }
+    state->probe.is_urgent = state->probe.is_urgent || basis == CHECK_BASIS_PLACEHOLDER;
+    const uint64_t interval_ns = state->definition.period_ns;
+    const uint64_t window_ns =
+        state->probe.is_urgent ? MIN(interval_ns, URGENT_PROBE_NS) : interval_ns;
+    step_wait_until(step, CHECK_WAITING, probes_spread(step->context, window_ns));
+}
+
+/* A response that waited through a stall may be outdated, so the probe is repeated. The next result
+ * is always used. Otherwise an overloaded server would never report one. */
+static void probes_end(struct step *step)
+{
+    struct check_state *state = step->state;
+    const bool discard = step->event->kind == CHECK_PROBE_STALLED && !state->probe.was_discarded;
+    const uint64_t next_ns = probes_next(state, step->context, step->event->duration_ns);
+    state->probe.is_urgent = false;
+    state->probe.was_discarded = discard;
+    step->actions.use_result = !discard;
+    step_wait_until(step, CHECK_WAITING, discard ? step->context->now_ns : next_ns);
+}
+
+static void probes_count_result(struct step *step)
+{
+    enum reg_status status;
+    if (hc_threshold_step(&step->state->probe.threshold, step->event->status, &status)) {
+        step_publish(step, status, CHECK_PUBLISH_OUTPUT);
+    }
+}
+
+bool check_failure_changes_status(const struct check_state *state)
+{
+    struct hc_threshold threshold = state->probe.threshold;
+    enum reg_status status;
+    return hc_threshold_step(&threshold, REG_CRITICAL, &status) && status != state->status;
+}
+
+/* A result can arrive in both phases, because its confirmation runs beside the schedule. A
+ * registration keeps the schedule and the counts, so frequent ones cannot hide a failure. */
+static void step_probed(struct step *step)
+{
+    struct check_state *state = step->state;
+    switch (step->event->kind) {
+        case CHECK_DEADLINE:
+            step->actions.start_probe = state->phase == CHECK_WAITING;
+            state->phase = CHECK_PROBING;
+            break;
+        case CHECK_PROBE_ENDED:
+        case CHECK_PROBE_STALLED:
+            if (state->phase == CHECK_PROBING) {
+                probes_end(step);
+            }
+            break;
+        case CHECK_REACHED:
+            countdown_stop(state); /* also if the thresholds keep the check critical */
+            probes_count_result(step);
+            break;
+        case CHECK_RESULT:
+            probes_count_result(step);
+            break;
+        case CHECK_REGISTERED:
+            countdown_stop(state); /* as in Consul, the next critical result starts it */
+            break;
+        default:
+            break;
+    }
+}
+
+/* ---- TTL checks ---- */
+
+static void ttl_restart(struct step *step, enum check_phase phase, uint64_t length_ns)
+{
+    struct check_state *state = step->state;
+    state->ttl.stalled_ns = step->context->stalled_ns;
+    state->ttl.lost_ns = step->context->lost_ns;
+    step->actions.ttl_restarted = true;
+    step_wait_until(step, phase, step->context->now_ns + length_ns);
+}
+
+static void ttl_start(struct step *step)
+{
+    struct check_state *state = step->state;
+    const struct check_start *start = &step->event->start;
+    ttl_restart(step, CHECK_TTL_STARTED,
+                start->saved_ttl_ns > 0 ? start->saved_ttl_ns : state->definition.period_ns);
+    /* The first result needs a heartbeat or a whole TTL. A node that restarts often would never
+     * continue its countdown. */
+    if (step->event->kind == CHECK_RESUMED && state->countdown.is_inherited &&
+        start->failed_since_registration) {
+        countdown_start(step);
+    }
+}
+
+/* Returns the time by which the deadline moves, because heartbeats may be waiting unread or were
+ * refused. Delays of the thread extend a TTL only once, so that an overload cannot prevent the
+ * expiry. */
+static uint64_t ttl_take_extension(struct check_state *state, const struct check_context *context)
+{
+    const uint64_t ttl_ns = state->definition.period_ns;
+    const uint64_t delayed_ns = context->lost_ns - MIN(state->ttl.lost_ns, context->lost_ns);
+    const uint64_t stalled_ns =
+        hc_stall_extension(&state->ttl.stalled_ns, context->stalled_ns, ttl_ns);
+    const uint64_t extension_ns = MAX(stalled_ns, MIN(delayed_ns, ttl_ns));
+    state->ttl.lost_ns = UINT64_MAX;
+    return extension_ns > 0 ? extension_ns
+                            : hc_ttl_postponement(ttl_ns, context->contact, context->now_ns);
+}
+
+static void ttl_reach_deadline(struct step *step)
+{
+    struct check_state *state = step->state;
+    const uint64_t extension_ns = ttl_take_extension(state, step->context);
+    if (extension_ns > 0) {
+        step_wait_until(step, state->phase, step->context->now_ns + extension_ns);
+        return;
+    }
+    const bool has_note = state->phase == CHECK_TTL_RENEWED;
+    state->phase = CHECK_TTL_EXPIRED;
+    step->actions.expedite_output = true; /* the stored output shows whether heartbeats arrive */
+    step_publish(step, REG_CRITICAL,
+                 has_note ? CHECK_PUBLISH_EXPIRY_WITH_NOTE : CHECK_PUBLISH_EXPIRY);
+}
+
+static void step_ttl(struct step *step)
+{
+    struct check_state *state = step->state;
+    const uint64_t ttl_ns = state->definition.period_ns;
+    const bool is_expired = state->phase == CHECK_TTL_EXPIRED;
+    switch (step->event->kind) {
+        case CHECK_DEADLINE:
+            if (!is_expired) {
+                ttl_reach_deadline(step);
+            }
+            break;
+        case CHECK_HEARTBEAT:
+            step->actions.expedite_output = is_expired;
+            ttl_restart(step, CHECK_TTL_RENEWED, ttl_ns);
+            step_publish(step, step->event->status, CHECK_PUBLISH_OUTPUT);
+            break;
+        case CHECK_REGISTERED:
+            step->actions.expedite_output = is_expired;
+            countdown_stop(state);
+            ttl_restart(step, is_expired ? CHECK_TTL_STARTED : state->phase, ttl_ns);
+            break;
+        case CHECK_OVERWRITTEN:
+            if (is_expired) { /* the written status must expire too */
+                ttl_restart(step, CHECK_TTL_STARTED, ttl_ns);
+            }
+            break;
+        default:
+            break;
+    }
+}
+
+/* ---- alias and disabled checks ---- */
+
+static void step_unscheduled(struct step *step)
+{
+    struct check_state *state = step->state;
+    const bool was_counting = state->countdown.is_running;
+    switch (step->event->kind) {
+        case CHECK_RESULT:
+            if (state->phase == CHECK_MIRRORING) {
+                step_publish(step, step->event->status, CHECK_PUBLISH_OUTPUT);
+            }
+            break;
+        case CHECK_REGISTERED:
+            countdown_stop(state);
+            if (was_counting) { /* no periodic result would start it again */
+                countdown_start(step);
+            }
+            break;
+        default:
+            break;
+    }
+}
+
+/* ---- all checks ---- */
+
+static void step_start(struct step *step)
+{
+    struct check_state *state = step->state;
+    const struct check_event *event = step->event;
+    const struct check_definition *definition = &event->start.definition;
+    const struct hc_threshold previous = state->probe.threshold;
+    const bool had_probes =
+        event->kind == CHECK_REDEFINED && state->definition.type == CHECK_TYPE_PROBE;
+    const bool continues = event->kind == CHECK_MOVED || event->kind == CHECK_RESUMED;
+
+    state->status = event->status;
+    state->definition = *definition;
+    state->probe.threshold = event->start.threshold;
+    state->probe.is_urgent = state->probe.is_urgent || event->kind == CHECK_MOVED;
+    countdown_stop(state); /* as in Consul, a new definition restarts it */
+    state->countdown.is_inherited =
+        continues && event->status == REG_CRITICAL && event->start.inherits_countdown;
+
+    if (definition->type == CHECK_TYPE_TTL) {
+        ttl_start(step);
+    } else if (definition->type == CHECK_TYPE_ALIAS) {
+        state->phase = CHECK_MIRRORING;
+    } else if (definition->is_disabled) {
+        state->phase = CHECK_DISABLED;
+        step_publish(step, REG_CRITICAL, CHECK_PUBLISH_DISABLED);
+    } else {
+        probes_start(step);
+    }
+    if (had_probes) {
+        hc_threshold_continue(&state->probe.threshold, &previous, state->status);
+    }
+}
+
+static void step_overwrite(struct step *step)
+{
+    step->state->status = step->event->status;
+    if (step->event->status != REG_CRITICAL) {
+        countdown_stop(step->state);
+    }
+}
+
+static void step_phase(struct step *step)
+{
+    switch (step->state->phase) {
+        case CHECK_UNSTARTED:
+            break;
+        case CHECK_WAITING:
+        case CHECK_PROBING:
+            step_probed(step);
+            break;
+        case CHECK_TTL_STARTED:
+        case CHECK_TTL_RENEWED:
+        case CHECK_TTL_EXPIRED:
+            step_ttl(step);
+            break;
+        case CHECK_MIRRORING:
+        case CHECK_DISABLED:
+            step_unscheduled(step);
+            break;
+    }
+}
+
+struct check_actions check_step(struct check_state *state,
+                                const struct check_event *event,
+                                const struct check_context *context)
+{
+    struct step step = {.state = state, .event = event, .context = context};
+    switch (event->kind) {
+        case CHECK_CREATED:
+        case CHECK_MOVED:
+        case CHECK_RESUMED:
+        case CHECK_REDEFINED:
+            step_start(&step);
+            break;
+        case CHECK_OVERWRITTEN:
+            step_overwrite(&step);
+            step_phase(&step);
+            break;
+        case CHECK_REGISTERED:
+        case CHECK_DEADLINE:
+        case CHECK_PROBE_ENDED:
+        case CHECK_PROBE_STALLED:
+        case CHECK_RESULT:
+        case CHECK_REACHED:
+        case CHECK_HEARTBEAT:
+            step_phase(&step);
+            break;
+    }
+    return step.actions;
+}

@@ -1,0 +1,283 @@
+/*     hc_pool_submit() ──► queue ──► pool_start_waiting() ──► probe ──► on_probe_done() ──► done()
+ *
+ * A run has its own copy of the definition, because a canceled probe reads it until its sockets are
+ * closed. */
+#include "healthcheck/probes/pool.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <sys/resource.h>
+
+#include "base/log/metrics.h"
+
+enum { POOL_MIN = 16, POOL_IDLE_MAX = 256 };
+
+#define POOL_QUICK_NS ((uint64_t)1000000000)
+#define POOL_RETRY_NS ((uint64_t)1000000000) /* after a failed allocation */
+
+struct hc_run {
+    struct hc_probe probe;
+    struct hc_pool *pool;
+    struct hc_pool_entry *entry; /* NULL: canceled or idle */
+    struct list link;            /* in pool->running or pool->idle */
+    struct buf definition;
+    struct reg_check decoded; /* points into definition */
+    uint64_t started_ns;
+    uint64_t lost_ns;
+    bool is_slow;
+};
+
+static void pool_start_waiting(struct hc_pool *pool);
+
+static void pool_count(struct hc_pool *pool, bool is_slow)
+{
+    metrics_gauge_add(pool->running_metric, 1);
+    pool->n_running++;
+    pool->n_slow += is_slow ? 1 : 0;
+}
+
+static void pool_uncount(struct hc_pool *pool, bool is_slow)
+{
+    metrics_gauge_add(pool->running_metric, -1);
+    pool->n_running--;
+    pool->n_slow -= is_slow ? 1 : 0;
+}
+
+static void pool_free_run(struct hc_run *run)
+{
+    hc_probe_fini(&run->probe);
+    free(run);
+}
+
+static void pool_recycle(struct hc_run *run)
+{
+    struct hc_pool *pool = run->pool;
+    buf_fini(&run->definition);
+    run->entry = NULL;
+    list_remove(&run->link);
+    if (pool->n_idle < POOL_IDLE_MAX) {
+        list_push(&pool->idle, &run->link);
+        pool->n_idle++;
+    } else {
+        pool_free_run(run);
+    }
+}
+
+static void on_probe_done(struct hc_probe *probe)
+{
+    struct hc_run *run = container_of(probe, struct hc_run, probe);
+    struct hc_pool *pool = run->pool;
+    const struct hc_pool_result result = {.probe = probe,
+                                          .definition = &run->decoded.probe,
+                                          .duration_ns = hc_loop_now() - run->started_ns,
+                                          .lost_ns = run->lost_ns};
+    if (!probe->canceled) {
+        metrics_observe_ns(pool->duration_metric, result.duration_ns);
+    }
+    if (run->entry != NULL) {
+        run->entry->run = NULL;
+        run->entry->is_quick = result.duration_ns < POOL_QUICK_NS;
+        pool->done(run->entry, &result);
+    }
+    pool_uncount(pool, run->is_slow);
+    pool_recycle(run);
+    pool_start_waiting(pool);
+}
+
+/* Returns an idle run with a copy of @definition, or NULL without memory. */
+static struct hc_run *pool_take_run(struct hc_pool *pool, struct slice definition)
+{
+    struct hc_run *run;
+    if (pool->n_idle > 0) {
+        run = container_of(list_pop(&pool->idle), struct hc_run, link);
+        pool->n_idle--;
+    } else {
+        run = calloc(1, sizeof *run);
+        if (run == NULL) {
+            return NULL;
+        }
+        run->pool = pool;
+        list_init(&run->link);
+        hc_probe_init(&run->probe, pool->loop, on_probe_done);
+    }
+    buf_add_slice(&run->definition, definition);
+    if (!buf_ok(&run->definition)) {
+        pool_recycle(run);
+        return NULL;
+    }
+    return run;
+}
+
+/* Starts the probe of the waiting @entry. Returns false without memory. */
+static bool pool_start(struct hc_pool *pool, struct hc_pool_entry *entry)
+{
+    struct hc_run *run = pool_take_run(pool, entry->definition);
+    if (run == NULL) {
+        return false;
+    }
+    const int rc = reg_check_decode(buf_slice(&run->definition), &run->decoded);
+    assert(rc == 0); /* this process has encoded it */
+    (void)rc;
+    list_remove(&entry->link);
+    list_push(&pool->running, &run->link);
+    entry->run = run;
+    run->entry = entry;
+    run->is_slow = !entry->is_quick;
+    run->started_ns = hc_loop_now();
+    run->lost_ns = pool->loop->schedule.lost_ns;
+    pool_count(pool, run->is_slow);
+    metrics_observe_ns(pool->late_metric, run->started_ns - entry->due_ns);
+    run->probe.again_ns = 0; /* an idle connection blocks a single-threaded target */
+    hc_probe_start(&run->probe, &run->decoded.probe, entry->output_max);
+    return true;
+}
+
+static struct hc_pool_entry *pool_first_of(const struct list *queue)
+{
+    return list_empty(queue) ? NULL : container_of(queue->next, struct hc_pool_entry, link);
+}
+
+/* Returns the entry that became due first among those that may start, or NULL. */
+static struct hc_pool_entry *pool_next(const struct hc_pool *pool)
+{
+    if (pool->n_running >= pool->max) {
+        return NULL;
+    }
+    struct hc_pool_entry *quick = pool_first_of(&pool->quick_queue);
+    struct hc_pool_entry *slow =
+        pool->n_slow < pool->max - pool->max / 4 ? pool_first_of(&pool->slow_queue) : NULL;
+    return slow != NULL && (quick == NULL || slow->due_ns < quick->due_ns) ? slow : quick;
+}
+
+/* Fails the oldest probe when it has run for HC_PATIENCE_NS. If it were only canceled, a check
+ * whose target hangs would keep its status for as long as other checks wait. */
+static void pool_fail_oldest(struct hc_pool *pool)
+{
+    if (list_empty(&pool->running)) {
+        return;
+    }
+    struct hc_run *oldest = container_of(pool->running.next, struct hc_run, link);
+    const uint64_t limit_ns = oldest->started_ns + HC_PATIENCE_NS;
+    if (limit_ns > hc_loop_now()) {
+        hc_schedule_set(&pool->loop->schedule, &pool->timer, limit_ns);
+    } else if (oldest->probe.state == HC_PROBE_RUNNING) {
+        oldest->probe.cause = HC_CAUSE_UNREACHED;
+        hc_probe_fail(&oldest->probe,
+                      "no response within 30s; the probe was canceled because other checks are "
+                      "waiting to run");
+    }
+}
+
+static void pool_start_waiting(struct hc_pool *pool)
+{
+    for (struct hc_pool_entry *entry; (entry = pool_next(pool)) != NULL;) {
+        if (!pool_start(pool, entry)) {
+            hc_schedule_set(&pool->loop->schedule, &pool->timer, hc_loop_now() + POOL_RETRY_NS);
+            return;
+        }
+    }
+    if (!list_empty(&pool->quick_queue) || !list_empty(&pool->slow_queue)) {
+        pool_fail_oldest(pool);
+    }
+}
+
+static void on_pool_timer(struct hc_timer *timer, uint64_t now_ns)
+{
+    (void)now_ns;
+    pool_start_waiting(container_of(timer, struct hc_pool, timer));
+}
+
+void hc_pool_entry_init(struct hc_pool_entry *entry)
+{
+    *entry = (struct hc_pool_entry){0};
+    list_init(&entry->link);
+}
+
+void hc_pool_submit(struct hc_pool *pool,
+                    struct hc_pool_entry *entry,
+                    struct slice definition,
+                    size_t output_max,
+                    uint64_t due_ns)
+{
+    assert(entry->run == NULL);
+    entry->definition = definition;
+    entry->output_max = output_max;
+    entry->due_ns = due_ns;
+    list_push(entry->is_quick ? &pool->quick_queue : &pool->slow_queue, &entry->link);
+    pool_start_waiting(pool);
+}
+
+void hc_pool_cancel(struct hc_pool_entry *entry)
+{
+    struct hc_run *run = entry->run;
+    list_remove(&entry->link);
+    if (run != NULL) {
+        entry->run = NULL;
+        run->entry = NULL;
+        hc_probe_cancel(&run->probe);
+    }
+}
+
+/* Reservations get at most a quarter of the pool. They may exceed the share of the slow entries by
+ * an eighth, so that a server with many failing targets can still confirm failures. The last eighth
+ * stays free for quick entries. */
+bool hc_pool_reserve(struct hc_pool *pool, bool urgent)
+{
+    const unsigned eighth = pool->max / 8;
+    if (pool->n_running >= pool->max || pool->n_slow >= pool->max - eighth ||
+        pool->n_reserved >= (urgent ? 2 * eighth : eighth)) {
+        return false;
+    }
+    pool_count(pool, true);
+    pool->n_reserved++;
+    return true;
+}
+
+void hc_pool_release(struct hc_pool *pool)
+{
+    pool_uncount(pool, true);
+    pool->n_reserved--;
+    pool_start_waiting(pool);
+}
+
+static unsigned pool_size(void)
+{
+    struct rlimit files;
+    if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur / 2 > HC_POOL_MAX) {
+        return HC_POOL_MAX;
+    }
+    return files.rlim_cur / 2 < POOL_MIN ? POOL_MIN : (unsigned)(files.rlim_cur / 2);
+}
+
+static unsigned pool_metric(enum metric_kind kind, const char *name, const char *help)
+{
+    return metrics_declare(&(struct metric_spec){.kind = kind, .name = name, .help = help});
+}
+
+void hc_pool_init(struct hc_pool *pool, struct hc_loop *loop, hc_pool_done *done)
+{
+    *pool = (struct hc_pool){.max = pool_size(), .loop = loop, .done = done};
+    list_init(&pool->quick_queue);
+    list_init(&pool->slow_queue);
+    list_init(&pool->running);
+    list_init(&pool->idle);
+    hc_timer_init(&pool->timer, on_pool_timer);
+    pool->duration_metric = pool_metric(METRIC_SUMMARY, "rollcall.check.probe",
+                                        "Duration of a health check probe, in milliseconds.");
+    pool->late_metric = pool_metric(
+        METRIC_SUMMARY, "rollcall.check.late",
+        "Delay between the scheduled and the actual start of a probe, in milliseconds.");
+    pool->running_metric =
+        pool_metric(METRIC_GAUGE, "rollcall.check.running", "Probes in progress.");
+}
+
+void hc_pool_fini(struct hc_pool *pool)
+{
+    assert(pool->n_running == 0);
+    hc_schedule_clear(&pool->loop->schedule, &pool->timer);
+    for (struct list *link = pool->idle.next; link != &pool->idle;) {
+        struct hc_run *run = container_of(link, struct hc_run, link);
+        link = link->next;
+        pool_free_run(run);
+    }
+}

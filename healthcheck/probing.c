@@ -1,0 +1,41 @@
+/*     pool ──► hc_probing_done() ──► confirm.c ──► hc_check_result() */
+#include "healthcheck/probing.h"
+
+#include "base/log/log.h"
+#include "healthcheck/checker.h"
+
+/* Logs a result that is critical, or differs from the previous one. */
+static void probing_log(struct hc_check *check, const struct hc_pool_result *result)
+{
+    struct buf *target = &check->hc->text;
+    const enum reg_status status = result->probe->status;
+    const bool is_repeated = check->has_logged_probe && check->logged_status == status;
+    check->has_logged_probe = true;
+    check->logged_status = status;
+    if ((is_repeated && status != REG_CRITICAL) || !log_enabled(LOG_LEVEL_DEBUG)) {
+        return;
+    }
+    buf_reset(target);
+    hc_text_target(target, result->definition);
+    log_debug("agent", "Check probed: node=%.*s check=%.*s target=%.*s status=%s ms=%llu reason=%s",
+              SLICE_ARGS(check->node), SLICE_ARGS(check->id), SLICE_ARGS(buf_slice(target)),
+              hc_status_text(status), (unsigned long long)(result->duration_ns / 1000000),
+              result->probe->why);
+}
+
+void hc_probing_done(struct hc_pool_entry *entry, const struct hc_pool_result *result)
+{
+    struct hc_check *check = container_of(entry, struct hc_check, pool_entry);
+    if (hc_check_probe_ended(check, result)) {
+        probing_log(check, result);
+        hc_confirm_result(check, result->probe);
+        hc_publisher_flush(check->hc);
+    }
+}
+
+void hc_probing_cancel(struct hc_check *check)
+{
+    check->has_logged_probe = false;
+    hc_confirm_cancel(check);
+    hc_pool_cancel(&check->pool_entry);
+}
