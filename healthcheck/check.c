@@ -123,9 +123,7 @@ void hc_check_stop(struct hc_check *check)
     hc_schedule_clear(&check->hc->loop.schedule, &check->timer);
 }
 
-/* The node that accepted the registration may have allowed more: instances move between servers,
- * and configurations change. */
-static bool check_is_disabled(const struct hc *hc, const struct reg_check *stored)
+bool hc_check_is_disabled(const struct hc *hc, const struct reg_check *stored)
 {
     const bool is_allowed =
         stored->origin == REG_ORIGIN_FILE ? hc->options.scripts_local : hc->options.scripts_remote;
@@ -142,7 +140,7 @@ static struct check_row check_describe_row(const struct hc_check *check,
     struct check_row row = {
         .stored = stored,
         .change = change,
-        .is_disabled = check_is_disabled(hc, stored),
+        .is_disabled = hc_check_is_disabled(hc, stored),
         .interval_min_ns = (uint64_t)hc->options.interval_min_ns,
         .deregister_min_ns = (uint64_t)hc->options.deregister_min_ns,
         .records_registrations = hc_store_records_registrations(hc),

@@ -57,6 +57,10 @@ struct hc_check {
  * have equal bytes. */
 void hc_definition_encode(struct buf *out, const struct reg_check *row);
 
+/* Returns true if @stored is a script that this node may not run. The node that accepted it may
+ * have allowed more: instances move between servers, and configurations change. */
+bool hc_check_is_disabled(const struct hc *hc, const struct reg_check *stored);
+
 /* Returns the current input for the status machines of @hc. */
 struct check_context hc_check_context(struct hc *hc);
 

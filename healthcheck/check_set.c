@@ -135,7 +135,9 @@ static struct hc_check *checks_update(struct hc *hc,
     if (check == NULL) {
         return checks_add(hc, stored);
     }
-    const bool is_redefined = !slice_eq(buf_slice(&hc->scratch), buf_slice(&check->def));
+    const bool is_redefined =
+        !slice_eq(buf_slice(&hc->scratch), buf_slice(&check->def)) ||
+        hc_check_is_disabled(hc, stored) != check->state.definition.is_disabled;
     if (is_redefined) {
         checks_undefine(check);
         checks_define(check);

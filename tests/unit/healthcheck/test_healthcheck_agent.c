@@ -191,10 +191,11 @@ static int close_world(void **state)
 /* ---- what tests do ---- */
 
 /* Register @service (NULL: none) and one check with @probe on node1. */
-static void add_check(const char *service,
-                      const char *id,
-                      const struct reg_probe *probe,
-                      const char *status)
+static void add_check_from(enum reg_origin origin,
+                           const char *service,
+                           const char *id,
+                           const struct reg_probe *probe,
+                           const char *status)
 {
     struct buf cmd = BUF_INIT;
     const struct reg_check c = {
@@ -205,7 +206,7 @@ static void add_check(const char *service,
         .service_id = slice_str(service),
         .service_name = slice_str(service),
         .probe = *probe,
-        .origin = REG_ORIGIN_AGENT,
+        .origin = (uint8_t)origin,
     };
     struct reg_register r = {
         .flags = REG_REG_NODE | REG_REG_KEEP_STATUS,
@@ -223,6 +224,14 @@ static void add_check(const char *service,
     }
     reg_command_register(&cmd, &r);
     assert_int_equal(apply(&cmd), 0);
+}
+
+static void add_check(const char *service,
+                      const char *id,
+                      const struct reg_probe *probe,
+                      const char *status)
+{
+    add_check_from(REG_ORIGIN_AGENT, service, id, probe, status);
 }
 
 static void add_ttl(const char *service, const char *id, int64_t ttl_ns, int64_t deregister_ns)
@@ -626,7 +635,7 @@ static void kinds_that_cannot_run_say_so(void **state)
 }
 
 /* A script that says `hello`. */
-static void add_script(struct buf *args)
+static void add_script(struct buf *args, enum reg_origin origin)
 {
     struct reg_list_builder lb;
     reg_list_begin(&lb, args);
@@ -634,7 +643,7 @@ static void add_script(struct buf *args)
     reg_list_add(&lb, SLICE_LIT("hello"));
     const struct reg_probe p = {
         .kind = REG_PROBE_SCRIPT, .interval_ns = 1 * MS, .args = reg_list_end(&lb)};
-    add_check(NULL, "s", &p, "passing");
+    add_check_from(origin, NULL, "s", &p, "passing");
 }
 
 /* It came from a server that may, or from a time when this one might. */
@@ -645,10 +654,12 @@ static void scripts_do_not_run_unless_enabled(void **state)
     w.options.update_interval_ns = 0;
     w.options.scripts_local = true; /* those of files only */
     start();
-    add_script(&args);
+    add_script(&args, REG_ORIGIN_AGENT);
     wait_stored("s",
                 "critical: Scripts are disabled on this agent; to enable, configure "
                 "'enable_script_checks' or 'enable_local_script_checks' to true");
+    add_script(&args, REG_ORIGIN_FILE); /* the same definition, from a file */
+    wait_stored("s", "passing: hello\n");
     buf_fini(&args);
 }
 
@@ -659,7 +670,7 @@ static void scripts_run_where_they_are_enabled(void **state)
     w.options.update_interval_ns = 0;
     w.options.scripts_remote = true;
     start();
-    add_script(&args);
+    add_script(&args, REG_ORIGIN_AGENT);
     wait_stored("s", "passing: hello\n");
     buf_fini(&args);
 }
