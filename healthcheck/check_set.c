@@ -104,8 +104,8 @@ static struct hc_check *checks_add(struct hc *hc, const struct reg_check *stored
     hc_pool_entry_init(&check->pool_entry);
     hc_alias_init(check);
     hash_table_insert(&hc->checks.by_id, &check->by_id, checks_hash(check->node, check->id));
-    const bool is_first_reading = hc->checks.readings[checks_scope_of(check)] <= 1;
-    hc_check_take_row(check, stored, is_first_reading ? CHECK_ROW_AT_START : CHECK_ROW_ADDED);
+    check->reading = hc->checks.readings[checks_scope_of(check)];
+    hc_check_take_row(check, stored, check->reading <= 1 ? CHECK_ROW_AT_START : CHECK_ROW_ADDED);
     return check;
 }
 
@@ -157,14 +157,15 @@ struct hc_check *hc_checks_merge(struct hc *hc, const struct reg_check *stored)
         hc_checks_remove(check, E_NOTFOUND); /* the row is another check with the same ID */
         check = NULL;
     }
+    if (check != NULL) { /* it keeps running if its update fails */
+        check->reading = hc->checks.readings[checks_scope_of(check)];
+    }
     if (check == NULL || check->publication.modify_index != row.modify_index) {
         check = checks_update(hc, check, &row);
     }
     if (check == NULL) {
         log_error("agent", "Out of memory for a check: check=%.*s", SLICE_ARGS(row.check_id));
-        return NULL;
     }
-    check->reading = hc->checks.readings[checks_scope_of(check)];
     return check;
 }
 
