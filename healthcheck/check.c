@@ -24,14 +24,25 @@ void hc_definition_encode(struct buf *out, const struct reg_check *row)
 
 /* The stalls are read before the clock. A stall between the two readings then extends a deadline
  * that starts now. */
-struct check_context hc_check_context(struct hc *hc)
+static struct check_context check_read_context(struct hc *hc, bool with_stalls)
 {
-    const struct reg_proposer_status status = reg_proposer_status(hc->options.proposer);
-    return (struct check_context){.now_ns = hc_loop_now(),
-                                  .stalled_ns = hc_stalled_ns(hc, &status),
-                                  .lost_ns = hc->loop.schedule.lost_ns,
-                                  .contact = status.contact,
-                                  .spread = &hc->spread};
+    struct check_context context = {.lost_ns = hc->loop.schedule.lost_ns, .spread = &hc->spread};
+    if (with_stalls) {
+        const struct reg_proposer_status status = reg_proposer_status(hc->options.proposer);
+        context.stalled_ns = hc_stalled_ns(hc, &status);
+        context.contact = status.contact;
+    }
+    context.now_ns = hc_loop_now();
+    return context;
+}
+
+/* The stalls are read after the clock. A stall between the two readings then delays an expiry. */
+struct check_context hc_check_expiry_context(struct hc *hc)
+{
+    const uint64_t now_ns = hc_loop_now();
+    struct check_context context = check_read_context(hc, true);
+    context.now_ns = now_ns;
+    return context;
 }
 
 /* Returns the port that saves the TTL of @check through a reboot, or NULL. */
@@ -76,7 +87,10 @@ static struct check_actions check_dispatch(struct hc_check *check,
                                            struct slice output)
 {
     struct hc *hc = check->hc;
-    const struct check_context context = hc_check_context(hc);
+    const bool needs_stalls = check_step_needs_stalls(&check->state, event);
+    const struct check_context context = needs_stalls && event->kind == CHECK_DEADLINE
+                                             ? hc_check_expiry_context(hc)
+                                             : check_read_context(hc, needs_stalls);
     const struct check_actions actions = check_step(&check->state, event, &context);
     const uint64_t deadline_ns = check->state.deadline_ns;
     struct reg_ttl_port *port = check_ttl_port(check);

@@ -61,8 +61,8 @@ void hc_definition_encode(struct buf *out, const struct reg_check *row);
  * have allowed more: instances move between servers, and configurations change. */
 bool hc_check_is_disabled(const struct hc *hc, const struct reg_check *stored);
 
-/* Returns the current input for the status machines of @hc. */
-struct check_context hc_check_context(struct hc *hc);
+/* Returns the context in which the expiry of a TTL or countdown is decided. */
+struct check_context hc_check_expiry_context(struct hc *hc);
 
 /* Prepares a new check, which its first row then starts. */
 void hc_check_init(struct hc_check *check);

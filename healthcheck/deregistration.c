@@ -1,5 +1,5 @@
-/* A deregistration carries the index up to which the review knew the registrations. The state
- * machine ignores it after a later registration or a recovery. */
+/* A deregistration carries the index up to which the review knew the registrations. The registry
+ * ignores it after a later registration or a recovery. */
 #include "healthcheck/deregistration.h"
 
 #include "base/log/log.h"
@@ -11,10 +11,7 @@ static bool deregistration_is_due(const struct hc_check *check)
     if (!check->state.countdown.is_running) {
         return false;
     }
-    struct check_context context = hc_check_context(check->hc);
-    /* The stalls are read again after the clock, so that a stall in between delays the expiry. */
-    const struct reg_proposer_status status = reg_proposer_status(check->hc->options.proposer);
-    context.stalled_ns = hc_stalled_ns(check->hc, &status);
+    const struct check_context context = hc_check_expiry_context(check->hc);
     return check_deregistration_is_due(&check->state, hc_countdown_downtime(check), &context);
 }
 

@@ -394,3 +394,9 @@ struct check_actions check_step(struct check_state *state,
     }
     return step.actions;
 }
+
+bool check_step_needs_stalls(const struct check_state *state, const struct check_event *event)
+{
+    const bool is_probed = state->phase == CHECK_WAITING || state->phase == CHECK_PROBING;
+    return !is_probed || event->kind == CHECK_REDEFINED || event->status == REG_CRITICAL;
+}

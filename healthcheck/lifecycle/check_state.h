@@ -112,7 +112,7 @@ struct check_state {
     } probe;
     struct { /* the sums of the context when the deadline was last set or extended */
         uint64_t stalled_ns;
-        uint64_t lost_ns;
+        uint64_t lost_ns; /* UINT64_MAX: the deadline has been reached since */
     } ttl;
     /* The countdown of DeregisterCriticalServiceAfter. */
     struct {
@@ -127,6 +127,10 @@ struct check_state {
 struct check_actions check_step(struct check_state *state,
                                 const struct check_event *event,
                                 const struct check_context *context);
+
+/* Returns false if check_step() does not read stalled_ns and contact for @event. Reading them takes
+ * a lock, which a passing probe avoids. */
+bool check_step_needs_stalls(const struct check_state *state, const struct check_event *event);
 
 /* Returns true if one more failed probe would change the status. */
 bool check_failure_changes_status(const struct check_state *state);

@@ -10,7 +10,11 @@
 
 #include "base/log/metrics.h"
 
-enum { POOL_MIN = 16, POOL_IDLE_MAX = 256 };
+enum {
+    POOL_MIN = 16,
+    POOL_IDLE_MAX = 256,       /* runs that are kept for later probes */
+    POOL_IDLE_BYTES_MAX = 4096 /* of the definition's buffer that such a run keeps */
+};
 
 #define POOL_QUICK_NS ((uint64_t)1000000000)
 #define POOL_RETRY_NS ((uint64_t)1000000000) /* after a failed allocation */
@@ -46,13 +50,17 @@ static void pool_uncount(struct hc_pool *pool, bool is_slow)
 static void pool_free_run(struct hc_run *run)
 {
     hc_probe_fini(&run->probe);
+    buf_fini(&run->definition);
     free(run);
 }
 
 static void pool_recycle(struct hc_run *run)
 {
     struct hc_pool *pool = run->pool;
-    buf_fini(&run->definition);
+    if (run->definition.cap > POOL_IDLE_BYTES_MAX) {
+        buf_fini(&run->definition);
+    }
+    buf_reset(&run->definition);
     run->entry = NULL;
     list_remove(&run->link);
     if (pool->n_idle < POOL_IDLE_MAX) {
@@ -71,6 +79,7 @@ static void on_probe_done(struct hc_probe *probe)
                                           .definition = &run->decoded.probe,
                                           .duration_ns = hc_loop_now() - run->started_ns,
                                           .lost_ns = run->lost_ns};
+    assert(probe->resting == NULL); /* the next probe of this run may have another target */
     if (!probe->canceled) {
         metrics_observe_ns(pool->duration_metric, result.duration_ns);
     }

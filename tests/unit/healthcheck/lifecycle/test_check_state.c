@@ -140,6 +140,26 @@ static void every_event_in_every_phase(void **unused)
     }
 }
 
+static void an_event_that_needs_no_stalls_ignores_them(void **unused)
+{
+    (void)unused;
+    unsigned n_independent = 0;
+    for (int phase = 0; phase < PHASES; phase++) {
+        for (int i = 2 * CHECK_REDEFINED; i < 2 * EVENTS; i++) {
+            const struct check_event event = start_event(
+                (enum check_event_kind)(i / 2), CHECK_TYPE_TTL, i % 2 ? REG_CRITICAL : REG_PASSING);
+            enter((enum check_phase)phase);
+            if (!check_step_needs_stalls(&check, &event)) {
+                context.stalled_ns = SECOND;
+                check_step(&check, &event, &context);
+                assert_int_equal(check.ttl.stalled_ns + check.countdown.stalled_ns, 0);
+                n_independent++;
+            }
+        }
+    }
+    assert_true(n_independent > 0);
+}
+
 static void a_start_event_selects_the_phase_of_its_definition(void **unused)
 {
     (void)unused;
@@ -308,6 +328,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_event_in_every_phase),
+        cmocka_unit_test(an_event_that_needs_no_stalls_ignores_them),
         cmocka_unit_test(a_start_event_selects_the_phase_of_its_definition),
         cmocka_unit_test(moved_checks_and_placeholders_are_probed_soon),
         cmocka_unit_test(a_late_probe_does_not_shift_the_schedule),
