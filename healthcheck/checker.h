@@ -32,8 +32,9 @@ struct hc {
     struct reg_reader *reader;
     struct reg_check_listener registrations;
     bool stopping;
-    struct buf scratch;
-    struct buf text;
+    /* Any function may overwrite these two, so their contents do not outlast a call. */
+    struct buf scratch; /* definitions and queries */
+    struct buf text;    /* outputs; hc_check_result() and hc_check_reached() leave it unchanged */
 
     struct hc_changes changes;
     struct hc_check_set checks;

@@ -1,4 +1,5 @@
-/* The headers of the fixed outputs describe who writes them. */
+/* row_output_kind() classifies the fixed outputs, whose headers describe who writes them. An alias
+ * also recognizes an imported check among its sources (alias.c). */
 #include "healthcheck/lifecycle/check_row.h"
 
 #include <sys/param.h>

@@ -1,7 +1,7 @@
 /* Turns the stored row of a check into input for its two state machines. Pure.
  *
- * A row does not record why it was written. Only this module infers that, from the row's indexes
- * and from the fixed outputs of restores, undos, imports and reboots. */
+ * A row does not record why it was written. This module infers that from the row's indexes, and
+ * from the fixed outputs of restores, undos, imports and reboots. */
 #ifndef HEALTHCHECK_LIFECYCLE_CHECK_ROW_H_
 #define HEALTHCHECK_LIFECYCLE_CHECK_ROW_H_
 
@@ -9,8 +9,8 @@
 #include "healthcheck/lifecycle/check_write.h"
 
 enum check_row_change {
-    CHECK_ROW_AT_START,  /* the first reading after the start of the process has found it */
-    CHECK_ROW_ADDED,     /* a later reading has found it */
+    CHECK_ROW_AT_START,  /* it was found before the second reading since the process started */
+    CHECK_ROW_ADDED,     /* it was found later */
     CHECK_ROW_REDEFINED, /* its definition differs from the last reading */
     CHECK_ROW_UPDATED    /* only other fields differ, such as the status */
 };

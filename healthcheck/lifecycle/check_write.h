@@ -28,15 +28,15 @@ struct check_report {
 };
 
 enum check_write_phase {
-    WRITE_CLEAN,   /* nothing needs to be written before the flush timer fires */
+    WRITE_CLEAN,   /* no write is queued or in flight; the flush timer may be running */
     WRITE_DUE,     /* the check is in the queue for proposals */
     WRITE_PROPOSED /* a proposal is in flight */
 };
 
 enum check_write_event_kind {
     WRITE_RESULT,      /* this node has a new result */
-    WRITE_ROW,         /* the store has a changed row, which a result of this node replaces */
-    WRITE_FOREIGN_ROW, /* the same, but its status replaces a result that is already written */
+    WRITE_ROW,         /* the row has changed, and this node's result takes precedence */
+    WRITE_FOREIGN_ROW, /* the row has changed, and takes precedence over a written result */
     WRITE_EXPEDITE,    /* the next changed output needs no flush timer */
     WRITE_FLUSH,       /* the flush timer has fired */
     /* The check has left the queue. */
