@@ -2,6 +2,7 @@
 
 import contextlib
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import NamedTuple
 
 from tests.support.balancer import balancer
@@ -90,6 +91,9 @@ def deployed(topology, network, datacenter, directory):
                 agents = own, datacenter.client_agent("host", STAY)
             rollcall, consul = (Deployment(agent, agent, [agent]) for agent in agents)
         ip([f"route add local {INSTANCE_PREFIX}.0.0/16 dev lo"])
+        # The instances stand for separate hosts, which would not share a limit of ICMP errors. With
+        # that limit, the UDP probe of a closed port can look like that of an open one.
+        Path("/proc/sys/net/ipv4/icmp_ratelimit").write_text("0")
         for host in network.holders:
             ip([f"route add {INSTANCE_PREFIX}.0.0/16 via {CLIENT}"], network.inside(host))
         yield rollcall, consul
