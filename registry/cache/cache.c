@@ -12,7 +12,7 @@
 #include "base/vector.h"
 #include "registry/cache/cache_private.h"
 #include "registry/cache/rejected.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/disk/checkpoint.h"
 
 /* A cache of another format is discarded. */

@@ -12,7 +12,7 @@
 #include "base/hash_map.h"
 #include "registry/cache/cache_private.h"
 #include "registry/cache/record_key.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 
 /* ---- the stored records of a name ---- */

@@ -7,8 +7,8 @@
  *     node             it is cached or local, or it has an instance or a check of an instance
  *     check of a node  the node is needed */
 #include "registry/cache/cache_private.h"
-#include "registry/catalog/rows.h"
 #include "registry/catalog/warmup.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 
 static const struct slice no_name = {NULL, 0};

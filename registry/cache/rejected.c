@@ -2,7 +2,7 @@
 #include "registry/cache/rejected.h"
 
 #include "registry/cache/cache_private.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/core/reader_state.h"
 #include "registry/query/instance_log.h"

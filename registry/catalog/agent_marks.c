@@ -3,7 +3,7 @@
 
 #include "base/hash.h"
 #include "registry/catalog/handover.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/reader_state.h"
 #include "registry/gc/expiring_rows.h"
 

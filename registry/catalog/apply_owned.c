@@ -3,11 +3,11 @@
  * A move takes the rows of the instance and of its checks from under one node and puts them under
  * another. Nobody sees it on neither or on both: a commit is one transaction. It moves the indexes
  * of both nodes and of the service, and wakes the probers of both hosts (AGENT). */
-#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/apply_owned.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/gc/resume_cursor.h"
 #include "registry/kv/sessions.h"

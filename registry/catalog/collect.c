@@ -5,7 +5,7 @@
 #include "base/vector.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owner.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/core/registered.h"
 #include "registry/gc/budget.h"

@@ -5,7 +5,7 @@
 #include <math.h>
 #include <string.h>
 
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/core/reader_state.h"
 #include "registry/query/scan.h"

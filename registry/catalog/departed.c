@@ -9,9 +9,9 @@
 #include <string.h>
 
 #include "base/hash.h"
-#include "registry/catalog/addresses.h"
 #include "registry/catalog/catalog_private.h"
 #include "registry/catalog/owned.h"
+#include "registry/catalog/write/addresses.h"
 #include "registry/core/log_clock.h"
 #include "registry/core/state.h"
 #include "registry/gc/expiring_rows.h"

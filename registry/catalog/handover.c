@@ -5,13 +5,13 @@
  * except for maintenance and for checks that were written through the catalog. */
 #include "registry/catalog/handover.h"
 
-#include "registry/catalog/addresses.h"
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/apply_owned.h"
 #include "registry/catalog/maintenance.h"
-#include "registry/catalog/rows.h"
 #include "registry/catalog/warmup.h"
+#include "registry/catalog/write/addresses.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/kv/sessions.h"
 #include "registry/query/members.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "registry/catalog/apply_catalog.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/deferred_index.h"

@@ -8,7 +8,7 @@
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/handover.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/query/members.h"
 #include "registry/routes/route_json.h"
 

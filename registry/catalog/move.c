@@ -2,7 +2,7 @@
 #include "registry/catalog/move.h"
 
 #include "registry/catalog/apply_owned.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/codec.h"
 #include "registry/gc/live.h"
 #include "registry/kv/sessions.h"

@@ -5,8 +5,8 @@
 
 #include "base/err.h"
 #include "base/hash.h"
-#include "registry/catalog/addresses.h"
 #include "registry/catalog/departed.h"
+#include "registry/catalog/write/addresses.h"
 #include "registry/codec.h"
 #include "registry/core/reader_state.h"
 #include "registry/core/state.h"

@@ -11,7 +11,7 @@
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/rejoin.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/gc/resume_cursor.h"
 
 enum { PART_MAX = 128, PART_LOOKS = 4096 };

@@ -11,7 +11,7 @@
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/gc/expiring_rows.h"
 #include "registry/query/members.h"
 #include "registry/routes/route_publish.h"

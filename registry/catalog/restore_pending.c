@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "registry/catalog/apply_catalog.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 
 #define PLACEHOLDER_PREFIX "_restored:"
 #define PLACEHOLDER_NOTES                                                                       \

@@ -4,7 +4,7 @@
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/codec.h"
 #include "registry/core/reader_state.h"
 

@@ -12,7 +12,7 @@
 #include "base/codec.h"
 #include "base/duration.h"
 #include "registry/catalog/catalog_private.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/core/log_clock.h"
 #include "registry/core/reader_state.h"

@@ -4,8 +4,8 @@
 
 #include <stdlib.h>
 
-#include "registry/catalog/addresses.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/addresses.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/disk/disk.h"
 #include "registry/disk/storage_private.h"
 #include "registry/history/history_writer.h"

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "registry/catalog/addresses.h"
+#include "registry/catalog/write/addresses.h"
 #include "registry/core/reader_state.h"
 #include "registry/lookups/demand_parts.h"
 

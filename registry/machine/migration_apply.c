@@ -4,7 +4,7 @@
  * routes follow as for any other write. They share one registry index, like a transaction. */
 #include "registry/acl/acl_local_deletion.h"
 #include "registry/acl/acl_rows.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/machine/command_type.h"
 #include "registry/operator/migration.h"
 #include "registry/query/members.h"

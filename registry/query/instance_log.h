@@ -1,7 +1,7 @@
 /* The entries of the catalog's log of recent writes. Only registry/ may use this header.
  *
- * registry/catalog/rows.c adds an entry for each row that it writes. Lazy deletes and restores
- * reset the log. An instance's key is its key in T_BY_NAME. */
+ * registry/catalog/write/rows.c adds an entry for each row that it writes. Lazy deletes and
+ * restores reset the log. An instance's key is its key in T_BY_NAME. */
 #ifndef REGISTRY_INSTANCE_LOG_H_
 #define REGISTRY_INSTANCE_LOG_H_
 

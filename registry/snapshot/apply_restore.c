@@ -14,9 +14,9 @@
  * ever. So keys and index rows are made anew from the records. */
 #include "base/log/log.h"
 #include "registry/acl/acl_rows.h"
-#include "registry/catalog/addresses.h"
 #include "registry/catalog/owner.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/addresses.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/orphans.h"

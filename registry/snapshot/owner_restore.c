@@ -6,7 +6,7 @@
  * side. */
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/owner.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/gc/live.h"
 
 /* A walk through a table aside. */

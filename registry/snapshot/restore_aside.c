@@ -19,7 +19,7 @@
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/restore_pending.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/history/history_writer.h"
 #include "registry/operator/migration.h"
 #include "registry/routes/routes_state.h"

@@ -8,7 +8,6 @@
  * (restore_pending.h). It is left out if clients could confuse it with a live instance. */
 #include <string.h>
 
-#include "registry/catalog/addresses.h"
 #include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/apply_owned.h"
 #include "registry/catalog/catalog_state.h"
@@ -17,7 +16,8 @@
 #include "registry/catalog/owned.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/restore_pending.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/addresses.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/gc/live.h"
 #include "registry/snapshot/restore_merge.h"

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "registry/catalog/restore_pending.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/kv/apply_kv.h"
 #include "registry/kv/kv_state.h"

@@ -11,7 +11,7 @@
 #include "registry/catalog/apply_owned.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/txn/apply_txn.h"
 

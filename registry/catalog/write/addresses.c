@@ -1,5 +1,5 @@
 /* Keys: 'n' or 's' with the address in hexadecimal, then node (and service id). */
-#include "registry/catalog/addresses.h"
+#include "registry/catalog/write/addresses.h"
 
 #include <arpa/inet.h>
 #include <string.h>

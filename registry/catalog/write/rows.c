@@ -1,10 +1,10 @@
 /* Index tables map to the key of the record, so a row is never a copy that could go stale. Their
  * keys derive from fields of the record: whoever changes such a field drops the old row first. */
-#include "registry/catalog/rows.h"
+#include "registry/catalog/write/rows.h"
 
 #include <string.h>
 
-#include "registry/catalog/addresses.h"
+#include "registry/catalog/write/addresses.h"
 #include "registry/gc/range_tombstone.h"
 #include "registry/query/instance_log.h"
 #include "registry/routes/routes.h"
