@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "registry/cache/cache_private.h"
-#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/machine/command_type.h"

@@ -4,7 +4,7 @@
  * Others may stay among them, so there is no range of rows to mark (range_tombstone.h). Of very
  * many one command deletes some, and says that there are more: then it is sent again. The new
  * checks come with the first, so the instance is never without any. */
-#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/owner.h"
 #include "registry/gc/budget.h"
 #include "registry/gc/live.h"

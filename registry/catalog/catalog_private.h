@@ -4,13 +4,11 @@
 #define REGISTRY_CATALOG_PRIVATE_H_
 
 #include "registry/catalog/departed.h"
-#include "registry/core/name_set.h"
 #include "registry/core/state.h"
 
 struct catalog_state {
-    struct name_set nodes; /* the nodes with services to notify at the end of the entry */
-    struct buf warming;    /* the instances that may start or finish their warm-up */
-    atomic_bool warms;     /* an instance may be warming up; for any thread */
+    struct buf warming; /* the instances that may start or finish their warm-up */
+    atomic_bool warms;  /* an instance may be warming up; for any thread */
     struct departed departed;
 };
 

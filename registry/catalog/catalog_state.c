@@ -1,10 +1,14 @@
-/* Creates and frees the state of nodes, instances and checks, and gives other subsystems access to
- * it. */
+/* Creates and frees the state of nodes, instances and checks, and completes the work of each log
+ * entry. */
 #include "registry/catalog/catalog_state.h"
 
 #include <stdlib.h>
 
+#include "registry/catalog/agent_marks.h"
 #include "registry/catalog/catalog_private.h"
+#include "registry/catalog/commands.h"
+#include "registry/catalog/rejoin.h"
+#include "registry/catalog/write/announce.h"
 
 struct catalog_state *catalog_state_new(void)
 {
@@ -16,14 +20,16 @@ void catalog_state_free(struct catalog_state *s)
     if (s == NULL) {
         return;
     }
-    buf_fini(&s->nodes.text);
     buf_fini(&s->warming);
     free(s);
 }
 
-struct name_set *catalog_changed_nodes(struct reg *r)
+void catalog_settle(struct reg *r)
 {
-    return &r->catalog->nodes;
+    announce_changed_nodes(r);
+    departed_expire(r);
+    agent_marks_expire(r);
+    rejoin_expire(r);
 }
 
 void catalog_on_new_tables(struct reg *r)

@@ -3,7 +3,6 @@
 #ifndef REGISTRY_CATALOG_STATE_H_
 #define REGISTRY_CATALOG_STATE_H_
 
-#include "registry/core/name_set.h"
 #include "registry/core/state.h"
 
 /* Return the initial state, or NULL if memory is exhausted. */
@@ -11,8 +10,6 @@ struct catalog_state *catalog_state_new(void);
 /* Free @s, which may be NULL. */
 void catalog_state_free(struct catalog_state *s);
 
-/* Return the nodes whose services are notified at the end of the entry. The list is borrowed. */
-struct name_set *catalog_changed_nodes(struct reg *r);
 /* Note that the tables were replaced. The next entry checks them for instances in warm-up. */
 void catalog_on_new_tables(struct reg *r);
 

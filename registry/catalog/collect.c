@@ -91,7 +91,7 @@ static void notify_service(struct reg *r,
     }
 }
 
-/* Drop the index of a custom status that no check has, like catalog_announce_status(). */
+/* Drop the index of a custom status that no check has, like announce_status(). */
 static void drop_unused_status(struct reg *r, struct slice status)
 {
     uint64_t *gone = &r->state.gone[REG_W_STATE_CHECKS];

@@ -6,15 +6,15 @@
 #include "registry/catalog/handover.h"
 
 #include "registry/catalog/agent_marks.h"
-#include "registry/catalog/apply_catalog.h"
-#include "registry/catalog/apply_owned.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/maintenance.h"
+#include "registry/catalog/owned_move.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/write/addresses.h"
-#include "registry/catalog/write/rows.h"
-#include "registry/core/index.h"
+#include "registry/catalog/write/writer.h"
 #include "registry/kv/sessions.h"
 #include "registry/query/members.h"
+#include "registry/query/rows.h"
 
 enum { NODES_AT_ADDRESS_MAX = 256 }; /* that one registration examines */
 
@@ -24,6 +24,11 @@ struct handover {
     struct slice address; /* the effective address */
     struct slice id;      /* without an address suffix */
     bool to_client;
+};
+
+struct handover_copy {
+    const struct handover *handover;
+    const struct reg_service *original;
 };
 
 bool handover_is_client_node(struct reg *r, struct slice node)
@@ -74,25 +79,6 @@ static bool handover_adapt_check(const struct handover *h, struct reg_check *che
     return true;
 }
 
-static void handover_put_check(const struct handover *h, const struct reg_check *check)
-{
-    struct reg *r = h->r;
-    char since_storage[REG_SINCE_SIZE];
-    const struct reg_since since = reg_since_of(check);
-    struct reg_check moved = *check;
-    moved.node = h->command->node.name;
-    moved.service_id = h->command->service.id;
-    moved.modify_index = r->state.index;
-    if (since.index != 0) {
-        reg_since_set(&moved, since, since_storage);
-    }
-    rows_put_check(r, &moved);
-    index_bump(r, REG_W_CHECKS, slice_of(NULL, 0));
-    index_bump(r, REG_W_NODE_CHECKS, moved.node);
-    index_bump(r, REG_W_STATE_CHECKS, moved.status);
-    index_bump(r, REG_W_SERVICE_CHECKS, moved.service_name);
-}
-
 /* Returns true if the check was copied and has kept its ID. */
 static bool handover_copy_check(const struct handover *h, struct slice from, struct slice check_id)
 {
@@ -104,7 +90,9 @@ static bool handover_copy_check(const struct handover *h, struct slice from, str
                        handover_adapt_check(h, &check, &new_id) &&
                        !rows_find_check(h->r, h->command->node.name, check.check_id, &existing);
     if (moves) {
-        handover_put_check(h, &check);
+        check.node = h->command->node.name;
+        check.service_id = h->command->service.id;
+        catalog_write_check(h->r, (struct check_change){.after = &check, .cause = CHANGE_COPY});
     }
     const bool same_id = moves && slice_eq(check.check_id, check_id);
     buf_fini(&new_id);
@@ -132,20 +120,26 @@ static void handover_copy_checks(const struct handover *h, const struct reg_serv
     buf_fini(&ids);
 }
 
+static void on_instance_copied(struct reg *r, const struct instance_change *change, const void *arg)
+{
+    const struct handover_copy *copy = arg;
+    const struct reg_service *old = copy->original;
+    handover_copy_checks(copy->handover, old);
+    if (slice_eq(old->id, change->after->id)) {
+        warmup_follow(r, old->node, change->after->node, old->id);
+    }
+}
+
 static void handover_copy_instance(const struct handover *h, const struct reg_service *old)
 {
-    struct reg *r = h->r;
+    const struct handover_copy copy = {h, old};
     struct reg_service moved = *old;
     moved.node = h->command->node.name;
     moved.id = h->command->service.id;
-    moved.modify_index = r->state.index;
-    rows_put_service(r, &moved);
-    handover_copy_checks(h, old);
-    if (slice_eq(old->id, moved.id)) {
-        warmup_follow(r, old->node, moved.node, moved.id);
-    }
-    index_bump(r, REG_W_NODE, moved.node);
-    index_touch(r, REG_W_AGENT, moved.node);
+    catalog_write_instance(
+        h->r,
+        (struct instance_change){
+            .after = &moved, .cause = CHANGE_COPY, .on_stored = on_instance_copied, .arg = &copy});
 }
 
 static bool handover_same_address(struct slice a, struct slice b)

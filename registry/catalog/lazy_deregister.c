@@ -3,7 +3,8 @@
  * watch key is touched, including the list of services. */
 #include <string.h>
 
-#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/commands.h"
+#include "registry/catalog/write/announce.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/gc/budget.h"
@@ -67,7 +68,7 @@ static void delete_node_checks(struct reg *r, struct slice node)
         r->state.gone[REG_W_SERVICE_CHECKS] = r->state.index;
     }
     for (struct rd it = rd_of(buf_slice(&statuses)); rd_left(&it) > 0;) {
-        catalog_announce_status(r, rd_bytes(&it));
+        announce_status(r, rd_bytes(&it));
     }
     buf_fini(&statuses);
 }
@@ -221,7 +222,7 @@ bool lazy_delete_checks(struct reg *r, const struct reg_service *s)
     index_bump(r, REG_W_CHECKS, none);
     index_bump(r, REG_W_NODE_CHECKS, s->node);
     for (struct rd it = rd_of(buf_slice(&statuses)); rd_left(&it) > 0;) {
-        catalog_announce_status(r, rd_bytes(&it));
+        announce_status(r, rd_bytes(&it));
     }
     if (rows_any_bound_check(r, s->name)) {
         index_bump(r, REG_W_SERVICE_CHECKS, s->name);

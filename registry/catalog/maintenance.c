@@ -6,7 +6,7 @@
 #include "base/date.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/agent_marks.h"
-#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/query/members.h"

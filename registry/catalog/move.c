@@ -1,7 +1,7 @@
-/* Decides whether an instance may move. apply_owned.c moves the rows. */
+/* Decides whether an instance may move. owned_move.c moves the rows. */
 #include "registry/catalog/move.h"
 
-#include "registry/catalog/apply_owned.h"
+#include "registry/catalog/owned_move.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/codec.h"
 #include "registry/gc/live.h"

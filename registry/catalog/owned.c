@@ -1,4 +1,4 @@
-/* The command's encoding and what readers ask. How instances move is apply_owned.c. */
+/* The command's encoding and what readers ask. How instances move is owned_move.c. */
 #include "registry/catalog/owned.h"
 
 #include <string.h>

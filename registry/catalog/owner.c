@@ -9,7 +9,7 @@
 
 #include "base/hash.h"
 #include "registry/catalog/agent_marks.h"
-#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/gc/resume_cursor.h"

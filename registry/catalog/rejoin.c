@@ -8,7 +8,7 @@
 #include "base/hash.h"
 #include "base/vector.h"
 #include "registry/catalog/agent_marks.h"
-#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/write/rows.h"

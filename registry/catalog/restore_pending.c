@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/write/rows.h"
 
 #define PLACEHOLDER_PREFIX "_restored:"

@@ -1,7 +1,7 @@
 /* The entries with one ID are found on each server's node, by that ID and by the prefix "ID@". */
 #include "registry/catalog/superseded.h"
 
-#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/write/rows.h"

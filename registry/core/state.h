@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 
 #include "base/turn.h"
+#include "registry/core/name_set.h"
 #include "registry/core/statehash.h"
 #include "registry/core/store.h"
 #include "registry/storage/keys.h"
@@ -92,7 +93,9 @@ struct reg {
     int64_t wall_ns;  /* the entry's wall-clock time, for dates */
     int64_t clock_ns; /* the log clock, for durations (log_clock.h) */
     uint8_t feature_version;
-    struct buf scratch; /* for encoding records */
+    struct buf scratch;            /* for encoding records */
+    struct buf instance_name;      /* for the keys of a check (catalog/write/writer.c) */
+    struct name_set changed_nodes; /* their services are notified at the end of the entry */
 
     /* The command that is being applied. */
     uint8_t command_type;        /* enum reg_command_type */

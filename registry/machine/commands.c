@@ -5,8 +5,8 @@
 
 #include "registry/acl/acl_rows.h"
 #include "registry/batch.h"
-#include "registry/catalog/apply_catalog.h"
-#include "registry/catalog/apply_owned.h"
+#include "registry/catalog/commands.h"
+#include "registry/catalog/owned_move.h"
 #include "registry/catalog/uptime.h"
 #include "registry/history/history_writer.h"
 #include "registry/kv/apply_kv.h"

@@ -7,7 +7,7 @@
 
 #include "base/log/log.h"
 #include "registry/acl/acl_rows.h"
-#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/warmup.h"
 #include "registry/core/log_clock.h"
 #include "registry/gc/budget.h"

@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/log/log.h"
-#include "registry/catalog/apply_catalog.h"
 #include "registry/catalog/catalog_state.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/instance_groups.h"
 #include "registry/catalog/warmup.h"
 #include "registry/disk/checkpoint.h"
@@ -73,6 +73,8 @@ static void store_free(struct reg *r)
     buf_fini(&r->hashes);
     buf_fini(&r->keys);
     buf_fini(&r->scratch);
+    buf_fini(&r->instance_name);
+    buf_fini(&r->changed_nodes.text);
     free(r->dir);
     free(r);
 }

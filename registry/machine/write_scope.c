@@ -8,7 +8,7 @@
 
 #include <assert.h>
 
-#include "registry/catalog/apply_owned.h"
+#include "registry/catalog/owned_move.h"
 #include "registry/core/reader_state.h"
 #include "registry/machine/command_type.h"
 #include "registry/prepared/prepared.h"

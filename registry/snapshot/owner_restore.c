@@ -4,7 +4,7 @@
  * There may be 100,000 such entries, and most of them are in the archive as they are now. Those
  * need nothing, so they are passed over: both tables have the same order, and are walked side by
  * side. */
-#include "registry/catalog/apply_catalog.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/gc/live.h"

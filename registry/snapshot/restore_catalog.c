@@ -8,15 +8,15 @@
  * (restore_pending.h). It is left out if clients could confuse it with a live instance. */
 #include <string.h>
 
-#include "registry/catalog/apply_catalog.h"
-#include "registry/catalog/apply_owned.h"
-#include "registry/catalog/catalog_state.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owned.h"
+#include "registry/catalog/owned_move.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/write/addresses.h"
+#include "registry/catalog/write/announce.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/gc/live.h"
@@ -67,9 +67,9 @@ static void restored_check_announce(struct reg *r, const struct reg_check *c)
 {
     index_bump(r, REG_W_CHECKS, none);
     index_bump(r, REG_W_NODE_CHECKS, c->node);
-    catalog_announce_status(r, c->status);
+    announce_status(r, c->status);
     if (c->service_id.len == 0) {
-        name_set_add(catalog_changed_nodes(r), c->node);
+        name_set_add(&r->changed_nodes, c->node);
     } else if (c->service_name.len > 0) {
         update_index(r, REG_W_SERVICE_CHECKS, c->service_name,
                      rows_any_bound_check(r, c->service_name));
@@ -330,7 +330,7 @@ static void keep_node(struct reg *r, const struct reg_node *live)
     rows_put_node(r, live);
     index_bump(r, REG_W_NODES, none);
     index_bump(r, REG_W_NODE, live->name);
-    name_set_add(catalog_changed_nodes(r), live->name);
+    name_set_add(&r->changed_nodes, live->name);
     buf_fini(&name);
     buf_fini(&record);
 }
@@ -358,7 +358,7 @@ static void keep_check(const struct merge *m, const struct reg_check *live)
     if (had && r->feature_version >= FEATURE_RESTORE_RECOVERY && reg_check_is_pending(live) &&
         live->service_id.len == 0 && saved.service_id.len == 0 && !needs_result(m, &saved)) {
         /* An earlier restore made this node check pending. It now gets its saved status. */
-        catalog_announce_status(r, live->status);
+        announce_status(r, live->status);
         restored_check_announce(r, &saved);
         buf_fini(&record);
         return;
@@ -408,7 +408,7 @@ static void make_pending(struct reg *r, const struct reg_check *saved)
     pending_mark(r, &pending, r->state.index, since);
     rows_unindex_check(r, saved, &pending);
     rows_put_check(r, &pending);
-    catalog_announce_status(r, saved->status);
+    announce_status(r, saved->status);
     restored_check_announce(r, &pending);
 }
 
@@ -521,7 +521,7 @@ void merge_catalog(struct merge *m)
     admit_restored_rows(m, T_SERVICES, &services);
     if (checks.restored.len > 0) { /* aside_add() has made some of them pending */
         index_bump(m->r, REG_W_CHECKS, none);
-        catalog_announce_status(m->r, SLICE_LIT("critical"));
+        announce_status(m->r, SLICE_LIT("critical"));
     }
     drop_unused_names(m);
     merge_keep_rows(m, T_INDEX, SLICE_LIT("tags\0")); /* overridden tags: owner.c */

@@ -1,10 +1,9 @@
-/* Transactions (docs/internals/consul.md 4.4): all operations take place in a nested transaction of LMDB,
- * each seeing what those before it did. If one of them fails the others are still tried, so that
- * all errors are told; then everything is undone, announcements too. */
+/* Transactions (docs/internals/consul.md 4.4): all operations take place in a nested transaction of
+ * LMDB, each seeing what those before it did. If one of them fails the others are still tried, so
+ * that all errors are told; then everything is undone, announcements too. */
 #include <stdlib.h>
 
-#include "registry/catalog/apply_catalog.h"
-#include "registry/catalog/catalog_state.h"
+#include "registry/catalog/commands.h"
 #include "registry/gc/dead_session.h"
 #include "registry/gc/live.h"
 #include "registry/kv/apply_kv.h"
@@ -248,7 +247,7 @@ void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
     const size_t hashes = r->hashes.len;
     const size_t keys = r->keys.len;
     const size_t routes = routes_pending(r)->text.len;
-    const size_t nodes = catalog_changed_nodes(r)->text.len;
+    const size_t nodes = r->changed_nodes.text.len;
     const uint64_t touches = r->touches;
     const bool all = r->all_changed;
     const struct kube_heartbeat_txn heartbeat = kube_heartbeat_begin(r, c);
@@ -271,7 +270,7 @@ void apply_txn(struct reg *r, const struct reg_txn *c, struct reg_result *out)
         r->hashes.len = hashes;
         r->keys.len = keys;
         name_set_truncate(routes_pending(r), routes);
-        name_set_truncate(catalog_changed_nodes(r), nodes);
+        name_set_truncate(&r->changed_nodes, nodes);
         kv_discard_ended_sessions(r);
         r->touches = touches;
         r->all_changed = all;

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "registry/catalog/agent_marks.h"
-#include "registry/catalog/apply_catalog.h"
-#include "registry/catalog/apply_owned.h"
+#include "registry/catalog/commands.h"
 #include "registry/catalog/maintenance.h"
+#include "registry/catalog/owned_move.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"

@@ -1,5 +1,5 @@
 /* The rows of the catalog: how a node, service or check lies in its table and in the tables that
- * index it. For registry/'s writer only; what a command means is apply_catalog.c's business.
+ * index it. For registry/'s writer only. Commands use writer.h, which also announces the change.
  *
  * Invariant: a record is in its table and under each of its index keys, or nowhere. Running out of
  * memory or LMDB failing ends the process. */

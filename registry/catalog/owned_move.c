@@ -1,0 +1,269 @@
+/* A move deletes the rows of an instance and its checks on one node, and stores them on another.
+ * Both happen in one transaction, so a reader always finds the instance exactly once. */
+#include "registry/catalog/owned_move.h"
+
+#include "registry/catalog/commands.h"
+#include "registry/catalog/superseded.h"
+#include "registry/catalog/warmup.h"
+#include "registry/catalog/write/legacy.h"
+#include "registry/catalog/write/writer.h"
+#include "registry/gc/resume_cursor.h"
+#include "registry/kv/sessions.h"
+#include "registry/query/rows.h"
+
+enum { REHOME_SCAN_MAX = 2048 }; /* instances that one REG_CMD_REHOME examines */
+
+/* ---- moving ---- */
+
+void owned_move_check(struct reg *r, struct slice from, struct slice to, struct slice id)
+{
+    struct buf record = BUF_INIT;
+    struct reg_check before;
+    struct reg_check existing;
+    if (rows_keep_check(r, from, id, &record, &before)) {
+        struct reg_check after = before;
+        after.node = to;
+        const bool id_is_free = !rows_find_check(r, to, id, &existing);
+        catalog_write_check(
+            r, (struct check_change){
+                   .before = &before, .after = id_is_free ? &after : NULL, .cause = CHANGE_MOVE});
+    }
+    buf_fini(&record);
+}
+
+static void owned_move_checks(struct reg *r, struct slice from, struct slice to, struct slice id)
+{
+    struct buf ids = BUF_INIT;
+    rows_instance_check_ids(r, from, id, &ids);
+    for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
+        owned_move_check(r, from, to, rd_bytes(&it));
+    }
+    /* A session can move only after all its checks exist on the new node. */
+    if (!legacy_move_invalidates_sessions(r)) {
+        for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
+            sessions_follow_check(r, from, to, rd_bytes(&it));
+        }
+    }
+    buf_fini(&ids);
+}
+
+static void on_instance_moved(struct reg *r, const struct instance_change *change, const void *arg)
+{
+    (void)arg; /* the change has both nodes */
+    warmup_follow(r, change->before->node, change->after->node, change->after->id);
+}
+
+void owned_move_instance(struct reg *r, struct slice from, struct slice to, struct slice id)
+{
+    struct buf record = BUF_INIT;
+    struct reg_service before;
+    if (rows_keep_service(r, from, id, &record, &before)) {
+        struct reg_service after = before;
+        after.node = to;
+        owned_move_checks(r, from, to, id);
+        catalog_write_instance(r, (struct instance_change){.before = &before,
+                                                           .after = &after,
+                                                           .cause = CHANGE_MOVE,
+                                                           .on_stored = on_instance_moved});
+    }
+    buf_fini(&record);
+}
+
+/* ---- a registration through another server ---- */
+
+/* Returns true if @registered replaces the instance @existing of another server. At least one must
+ * be cluster-owned, because two servers on one host may each have the same local service, as in
+ * Consul. Before FEATURE_MOVED_INSTANCES, the ports must be equal too. */
+static bool owned_is_replaced(const struct reg *r,
+                              const struct reg_service *existing,
+                              const struct reg_service *registered)
+{
+    const bool can_move =
+        existing->origin == REG_ORIGIN_CLUSTER ||
+        (existing->origin == REG_ORIGIN_AGENT && registered->origin == REG_ORIGIN_CLUSTER);
+    return can_move && (reg_service_same_place(existing, registered) ||
+                        (r->feature_version >= FEATURE_MOVED_INSTANCES &&
+                         reg_owned_same(existing, registered)));
+}
+
+void owned_take(struct reg *r, struct slice node, const struct reg_service *s)
+{
+    struct buf servers = BUF_INIT;
+    rows_server_nodes(r, &servers);
+    for (struct rd it = rd_of(buf_slice(&servers)); rd_left(&it) > 0;) {
+        const struct slice server = rd_bytes(&it);
+        struct reg_service existing;
+        if (slice_ieq(server, node) || !rows_find_service(r, server, s->id, &existing) ||
+            !owned_is_replaced(r, &existing, s)) {
+            continue;
+        }
+        if (rows_find_service(r, node, s->id, &existing)) {
+            catalog_drop_service(r, server, s->id); /* the registration replaces the row on @node */
+        } else {
+            owned_move_instance(r, server, node, s->id);
+        }
+    }
+    buf_fini(&servers);
+}
+
+bool owned_has_moved(struct reg *r, struct slice node, const struct reg_service *s, struct buf *to)
+{
+    struct buf servers = BUF_INIT;
+    struct reg_service found;
+    if (r->feature_version < FEATURE_MOVED_INSTANCES || s->origin != REG_ORIGIN_CATALOG ||
+        !rows_node_is_server(r, node) || rows_find_service(r, node, s->id, &found)) {
+        return false;
+    }
+    rows_server_nodes(r, &servers);
+    for (struct rd it = rd_of(buf_slice(&servers)); to->len == 0 && rd_left(&it) > 0;) {
+        const struct slice server = rd_bytes(&it);
+        if (rows_find_service(r, server, s->id, &found) && found.origin == REG_ORIGIN_CLUSTER &&
+            slice_eq(found.name, s->name) &&
+            (s->address.len == 0 || slice_eq(found.address, s->address))) {
+            buf_add_slice(to, server);
+        }
+    }
+    stored_must(buf_ok(to) ? 0 : E_NOMEM, "name of a node");
+    buf_fini(&servers);
+    return to->len > 0;
+}
+
+/* ---- IDs that several hosts use ---- */
+
+/* Returns true if @id on @node is a cluster-owned instance of another host, which @c does not
+ * replace. */
+static bool owned_is_of_other_host(struct reg *r,
+                                   struct slice node,
+                                   struct slice id,
+                                   const struct reg_register *c)
+{
+    struct reg_service instance;
+    return rows_find_service(r, node, id, &instance) && instance.origin == REG_ORIGIN_CLUSTER &&
+           !reg_same_ip(instance.address, c->service.address) && !superseded_by(r, c, &instance);
+}
+
+bool owned_ids_free(struct reg *r, const struct reg_register *c, struct reg_result *out)
+{
+    struct buf servers = BUF_INIT;
+    struct slice used = {NULL, 0};
+    if ((c->flags & REG_REG_OWN_IDS) == 0 || r->feature_version < FEATURE_OWNERSHIP) {
+        return true;
+    }
+    rows_server_nodes(r, &servers);
+    for (struct rd it = rd_of(buf_slice(&servers)); used.len == 0 && rd_left(&it) > 0;) {
+        if (owned_is_of_other_host(r, rd_bytes(&it), c->service.id, c)) {
+            used = c->service.id;
+        }
+    }
+    for (unsigned i = 0; used.len == 0 && i < c->n_checks; i++) {
+        struct reg_check check;
+        if (rows_find_check(r, c->node.name, c->checks[i].check_id, &check) &&
+            owned_is_of_other_host(r, c->node.name, check.service_id, c)) {
+            used = c->checks[i].check_id;
+        }
+    }
+    if (used.len > 0) {
+        result_fail(out, E_BUSY, "The ID \"%.*s\" is in use by an instance at another address",
+                    SLICE_ARGS(used));
+    }
+    buf_fini(&servers);
+    return used.len == 0;
+}
+
+/* ---- a failed server ---- */
+
+/* The moves of one REG_CMD_REHOME. They are collected first, because a scan must not write. */
+struct rehome_plan {
+    struct reg *r;
+    struct reg_list servers;
+    struct buf moves;   /* the ID and the new server of each instance */
+    struct buf last_id; /* of the last instance that was examined */
+    unsigned n_moves;
+    unsigned n_examined;
+    bool has_more;
+};
+
+/* Returns true if @server is another node that has neither the ID of @instance nor any of the
+ * @check_ids. */
+static bool rehome_can_accept(struct reg *r,
+                              struct slice server,
+                              const struct reg_service *instance,
+                              struct slice check_ids)
+{
+    struct reg_node node;
+    struct reg_service other;
+    struct reg_check check;
+    bool accepts = !slice_ieq(server, instance->node) && rows_find_node(r, server, &node) &&
+                   !rows_find_service(r, server, instance->id, &other);
+    for (struct rd it = rd_of(check_ids); accepts && rd_left(&it) > 0;) {
+        accepts = !rows_find_check(r, server, rd_bytes(&it), &check);
+    }
+    return accepts;
+}
+
+/* Returns the server with the highest rendezvous hash that can accept @instance, or an empty slice.
+ */
+static struct slice rehome_choose_server(const struct rehome_plan *plan,
+                                         const struct reg_service *instance)
+{
+    struct buf check_ids = BUF_INIT;
+    struct slice best = {NULL, 0};
+    struct slice server;
+    uint64_t best_score = 0;
+    rows_instance_check_ids(plan->r, instance->node, instance->id, &check_ids);
+    for (struct rd it = reg_list_iter(plan->servers); reg_list_next(&it, &server);) {
+        const uint64_t score = reg_rendezvous(server, instance->id);
+        if ((best.len == 0 || score > best_score) &&
+            rehome_can_accept(plan->r, server, instance, buf_slice(&check_ids))) {
+            best = server;
+            best_score = score;
+        }
+    }
+    buf_fini(&check_ids);
+    return best;
+}
+
+/* Adds @instance to the plan, if it can move. Returns false if the plan is full. */
+static bool rehome_examine(void *arg, const struct reg_service *instance)
+{
+    struct rehome_plan *plan = arg;
+    if (plan->n_examined++ == REHOME_SCAN_MAX &&
+        plan->r->feature_version >= FEATURE_LAZY_DERIVED_DATA) {
+        plan->has_more = true;
+        return false;
+    }
+    const struct slice server = instance->origin == REG_ORIGIN_CLUSTER
+                                    ? rehome_choose_server(plan, instance)
+                                    : slice_of(NULL, 0);
+    if (server.len > 0) {
+        if (plan->n_moves == REG_REHOME_MAX) {
+            plan->has_more = true;
+            return false;
+        }
+        buf_put_bytes(&plan->moves, instance->id);
+        buf_put_bytes(&plan->moves, server);
+        plan->n_moves++;
+    }
+    buf_reset(&plan->last_id);
+    buf_add_slice(&plan->last_id, instance->id);
+    return true;
+}
+
+void apply_rehome(struct reg *r, const struct reg_rehome *c, struct reg_result *out)
+{
+    struct rehome_plan plan = {.r = r, .servers = c->to, .moves = BUF_INIT, .last_id = BUF_INIT};
+    struct buf cursor = BUF_INIT;
+    const struct slice after = resume_cursor_get(r, RESUME_REHOME, c->node, &cursor);
+    rows_each_service(r, c->node, after, rehome_examine, &plan);
+    stored_must(buf_ok(&plan.moves) && buf_ok(&plan.last_id) ? 0 : E_NOMEM, "list of moves");
+    resume_cursor_put(r, RESUME_REHOME, c->node,
+                      plan.has_more ? buf_slice(&plan.last_id) : slice_of(NULL, 0));
+    for (struct rd it = rd_of(buf_slice(&plan.moves)); rd_left(&it) > 0;) {
+        const struct slice id = rd_bytes(&it);
+        owned_move_instance(r, c->node, rd_bytes(&it), id);
+    }
+    out->ok = plan.has_more || sessions_rehome(r, c->node, c->to);
+    buf_fini(&cursor);
+    buf_fini(&plan.last_id);
+    buf_fini(&plan.moves);
+}
