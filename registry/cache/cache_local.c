@@ -128,19 +128,11 @@ static void cache_local_register(struct reg *r, struct reg_register *c, struct r
     const bool replaces = (c->flags & REG_REG_SERVICE) != 0 &&
                           rows_find_service(r, c->node.name, c->service.id, &service);
     const uint64_t service_modify = replaces ? service.modify_index : 0;
-    struct buf old_name = BUF_INIT;
-    if (replaces && !slice_ieq(service.name, c->service.name)) {
-        buf_add_slice(&old_name, service.name);
-    }
     apply_register(r, c, out);
-    if (out->status == 0 && old_name.len > 0) {
-        cache_on_local_change(r, REG_W_SERVICE_CHECKS, buf_slice(&old_name));
-    }
     cache_settle_service(r, c->service.id, service_modify);
     for (unsigned i = 0; i < c->n_checks; i++) {
         cache_settle_check(r, c->checks[i].check_id, previous[i]);
     }
-    buf_fini(&old_name);
     free(previous);
 }
 

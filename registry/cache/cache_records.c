@@ -8,20 +8,13 @@
  *     check of a node  the node is needed */
 #include "registry/cache/cache_private.h"
 #include "registry/catalog/warmup.h"
+#include "registry/catalog/write/keys.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 
 static const struct slice no_name = {NULL, 0};
 
 /* ---- notifications ---- */
-
-static void cache_touch_node(struct reg *r, enum reg_watch_kind kind, struct slice node)
-{
-    cache_on_local_change(r, kind, node);
-    if (cache_is_local_node(r, node)) {
-        index_touch(r, REG_W_AGENT, node);
-    }
-}
 
 static void cache_touch_services_of(struct reg *r, struct slice node)
 {
@@ -33,22 +26,78 @@ static void cache_touch_services_of(struct reg *r, struct slice node)
     buf_fini(&names);
 }
 
-static void cache_touch_service(struct reg *r, const struct reg_service *service)
+/* Notifies the readers of @key. The indexes come from the servers, so its effect does not apply. */
+static void cache_touch_key(struct reg *r, const struct watch_key *key)
 {
-    index_touch(r, REG_W_SERVICE, service->name);
-    index_touch(r, REG_W_INSTANCES, no_name);
-    cache_touch_node(r, REG_W_NODE, service->node);
-}
-
-static void cache_touch_check(struct reg *r, const struct reg_check *check)
-{
-    cache_touch_node(r, REG_W_NODE_CHECKS, check->node);
-    if (check->service_id.len == 0) {
-        cache_touch_services_of(r, check->node);
+    if (key->effect == WATCH_SERVICES_OF_NODE) {
+        cache_touch_services_of(r, key->name);
         return;
     }
-    index_touch(r, REG_W_SERVICE_CHECKS, check->service_name);
-    index_touch(r, REG_W_SERVICE, cache_instance_name(r, check));
+    if (key->effect == WATCH_RAISE_IF_EXISTS) {
+        return; /* no lookup of that service shows the check */
+    }
+    switch (key->kind) {
+        case REG_W_NODE:
+        case REG_W_NODE_CHECKS:
+            cache_on_local_change(r, key->kind, key->name);
+            if (cache_is_local_node(r, key->name)) {
+                index_touch(r, REG_W_AGENT, key->name);
+            }
+            break;
+        case REG_W_AGENT:  /* see above: every change of the local node touches it */
+        case REG_W_CHECKS: /* cache_set_wide_indexes() touches it */
+        case REG_W_STATE_CHECKS:
+        case REG_W_SERVICES: /* the servers respond to the requests that use these two */
+            break;
+        default:
+            index_touch(r, key->kind, key->name);
+            break;
+    }
+}
+
+static void cache_touch_keys(struct reg *r, const struct watch_keys *keys)
+{
+    for (unsigned i = 0; i < keys->n; i++) {
+        cache_touch_key(r, &keys->key[i]);
+    }
+}
+
+/* These notify the readers of a record that changed from @before to @after. One may be NULL. */
+
+static void cache_touch_node(struct reg *r,
+                             const struct reg_node *before,
+                             const struct reg_node *after)
+{
+    const struct node_change change = {.before = before, .after = after, .cause = CHANGE_REPLICA};
+    struct watch_keys keys;
+    node_change_keys(&change, &keys);
+    cache_touch_keys(r, &keys);
+}
+
+static void cache_touch_service(struct reg *r,
+                                const struct reg_service *before,
+                                const struct reg_service *after)
+{
+    const struct instance_change change = {
+        .before = before, .after = after, .cause = CHANGE_REPLICA};
+    struct watch_keys keys;
+    instance_change_keys(&change, &keys);
+    cache_touch_keys(r, &keys);
+}
+
+static void cache_touch_check(struct reg *r,
+                              const struct reg_check *before,
+                              const struct reg_check *after)
+{
+    const struct check_change change = {
+        .before = before,
+        .after = after,
+        .cause = CHANGE_REPLICA,
+        .instance_before = before != NULL ? cache_instance_name(r, before) : no_name,
+        .instance_after = after != NULL ? cache_instance_name(r, after) : no_name};
+    struct watch_keys keys;
+    check_change_keys(&change, &keys);
+    cache_touch_keys(r, &keys);
 }
 
 struct slice cache_instance_name(struct reg *r, const struct reg_check *check)
@@ -74,9 +123,7 @@ void cache_put_node(struct reg *r, const struct reg_node *node)
             rows_unindex_node(r, &old);
         }
         rows_put_node(r, node);
-        index_touch(r, REG_W_NODES, no_name);
-        cache_touch_node(r, REG_W_NODE, node->name);
-        cache_touch_services_of(r, node->name);
+        cache_touch_node(r, found ? &old : NULL, node);
     }
     buf_fini(&copy);
 }
@@ -92,10 +139,9 @@ static void cache_replace_service(struct reg *r,
             return;
         }
         rows_unindex_service(r, old);
-        cache_touch_service(r, old);
     }
     rows_put_service(r, service);
-    cache_touch_service(r, service);
+    cache_touch_service(r, old, service);
 }
 
 void cache_put_service(struct reg *r, const struct reg_service *service)
@@ -127,10 +173,9 @@ static void cache_replace_check(struct reg *r,
             return;
         }
         rows_unindex_check(r, old, check);
-        cache_touch_check(r, old);
     }
     rows_put_check(r, check);
-    cache_touch_check(r, check);
+    cache_touch_check(r, old, check);
 }
 
 void cache_put_check(struct reg *r, const struct reg_check *check)
@@ -170,9 +215,7 @@ void cache_remove_node(struct reg *r, struct slice node)
     struct reg_node old;
     if (!cache_is_local_node(r, node) && rows_keep_node(r, node, &copy, &old)) {
         rows_drop_node(r, &old);
-        index_touch(r, REG_W_NODES, no_name);
-        cache_touch_node(r, REG_W_NODE, node);
-        cache_touch_services_of(r, node);
+        cache_touch_node(r, &old, NULL);
     }
     buf_fini(&copy);
 }
@@ -184,7 +227,7 @@ void cache_remove_service(struct reg *r, struct slice node, struct slice id)
     if (rows_keep_service(r, node, id, &copy, &old) && !cache_is_owned(r, node, old.origin)) {
         rows_drop_service(r, &old);
         cache_set_warmup(r, node, id, 0);
-        cache_touch_service(r, &old);
+        cache_touch_service(r, &old, NULL);
     }
     buf_fini(&copy);
 }
@@ -195,7 +238,7 @@ void cache_remove_check(struct reg *r, struct slice node, struct slice id)
     struct reg_check old;
     if (rows_keep_check(r, node, id, &copy, &old) && !cache_is_owned(r, node, old.origin)) {
         rows_drop_check(r, &old);
-        cache_touch_check(r, &old);
+        cache_touch_check(r, &old, NULL);
     }
     buf_fini(&copy);
 }
