@@ -43,6 +43,7 @@ static size_t n_views;
 static uint64_t seed;
 static uint64_t random_state;
 static uint8_t feature_version;
+static bool is_lazy; /* the server deletes with range tombstones */
 
 static size_t below(size_t limit)
 {
@@ -250,11 +251,12 @@ static void expect(bool holds, const char *fault, const struct view *view)
 }
 
 /* An agent shows the servers' indexes, which test_cache_replication.c compares. Earlier feature
- * versions omit some index changes. */
+ * versions omit some index changes. A lazy deletion misses the outdated service name of a check,
+ * which the index of REG_W_CHECKS in the response makes up for. */
 static bool needs_new_index(const struct view *view)
 {
     return view->store == &F.server && view->kind != REG_W_AGENT &&
-           feature_version == FEATURE_VERSION;
+           feature_version == FEATURE_VERSION && !(is_lazy && view->kind == REG_W_SERVICE_CHECKS);
 }
 
 /* Compares each view with a new rendering. Returns the number of touched views. */
@@ -489,7 +491,7 @@ static void begin_history(void)
  */
 static void run_history(void)
 {
-    const bool is_lazy = seed % 3 == 0;
+    is_lazy = seed % 3 == 0;
     random_state = hash64_mix(seed);
     feature_version = seed % 2 == 0 ? FEATURE_CHECK_FOLLOWS_NAME - 1 : FEATURE_VERSION;
     begin_history();
@@ -524,9 +526,18 @@ static void test_each_change_touches_its_keys(void **state)
     }
 }
 
+static void test_a_local_check_leaves_the_previous_name_of_its_instance(void **state)
+{
+    (void)state;
+    seed = 33;
+    run_history();
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_each_change_touches_its_keys)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_each_change_touches_its_keys),
+        cmocka_unit_test(test_a_local_check_leaves_the_previous_name_of_its_instance)};
     log_set_level(LOG_LEVEL_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
