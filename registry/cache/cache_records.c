@@ -34,7 +34,7 @@ static void cache_touch_key(struct reg *r, const struct watch_key *key)
         return;
     }
     if (key->effect == WATCH_RAISE_IF_EXISTS) {
-        return; /* no lookup of that service shows the check */
+        return; /* it is a check's copy of a name, and no instance of that service has the check */
     }
     switch (key->kind) {
         case REG_W_NODE:

@@ -98,7 +98,8 @@ void check_change_keys(const struct check_change *change, struct watch_keys *out
     const bool replaces = change->before != NULL && change->after != NULL;
     out->n = out->n_early = 0;
 
-    /* The probe thread watches REG_W_AGENT. It needs new definitions, and statuses of others. */
+    /* The probe thread watches REG_W_AGENT. It needs each new definition, and each status that it
+     * did not write. */
     if (change->cause == CHANGE_OVERWRITE) {
         keys_add(out, REG_W_AGENT, check->node, WATCH_TOUCH);
     }

@@ -40,7 +40,7 @@ struct instance_change {
     const struct reg_service *after;
     enum change_cause cause;
     /* The service that the instance leaves, or else the one that it joins, has no other instance.
-     * The writer sets this. */
+     * The writer sets this if a key depends on it. */
     bool is_only_instance;
     /* If not NULL, the writer calls this before it announces the keys, to write dependent rows. */
     void (*on_stored)(struct reg *r, const struct instance_change *change, const void *arg);
