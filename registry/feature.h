@@ -109,6 +109,7 @@ enum {
     FEATURE_CONDITIONAL_REMOVALS = 14, /* an unreachable agent undoes catalog deletions */
     FEATURE_LOCAL_ACL_DELETION = 14,   /* an ACL deletion can apply to one datacenter only */
     FEATURE_MIRROR_PROBE = 14,         /* a client agent waits for the mirror before a denial */
+    FEATURE_MOVE_NOTICE = 14,          /* the move of an instance raises REG_W_INSTANCES */
 
     FEATURE_VERSION = 14 /* of this program: the highest value above */
 };

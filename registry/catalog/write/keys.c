@@ -142,8 +142,9 @@ static void keys_add_service(struct watch_keys *keys,
                              const struct reg_service *instance)
 {
     const bool is_gone = instance == change->before && change->is_only_instance;
-    if (change->cause != CHANGE_MOVE) {
-        keys_add(keys, REG_W_INSTANCES, whole_table, WATCH_RAISE);
+    keys_add(keys, REG_W_INSTANCES, whole_table, WATCH_RAISE);
+    if (change->cause == CHANGE_MOVE) {
+        keys_group(keys, keys->n - 1, WATCH_MOVED_INSTANCE);
     }
     keys_add(keys, REG_W_SERVICE, instance->name, is_gone ? WATCH_DROP : WATCH_RAISE);
     if (keys_service_list_changes(change)) {

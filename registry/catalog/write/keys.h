@@ -69,8 +69,9 @@ enum watch_effect {
 
 /* The groups of keys that earlier feature versions treat differently (legacy.c). */
 enum watch_group {
-    WATCH_PREVIOUS_NAME = 1,   /* the keys of a check's previous service name */
-    WATCH_RENAMED_INSTANCE = 2 /* the service of an instance whose check has an outdated name */
+    WATCH_PREVIOUS_NAME = 1,    /* the keys of a check's previous service name */
+    WATCH_RENAMED_INSTANCE = 2, /* the service of an instance whose check has an outdated name */
+    WATCH_MOVED_INSTANCE = 4    /* the list of all instances, for an instance that moves */
 };
 
 struct watch_key {

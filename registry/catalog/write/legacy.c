@@ -19,6 +19,9 @@ void legacy_adapt_keys(const struct reg *r, struct watch_keys *keys)
     if (legacy_lacks(r, FEATURE_RENAME_NOTICE)) {
         omitted |= WATCH_PREVIOUS_NAME;
     }
+    if (legacy_lacks(r, FEATURE_MOVE_NOTICE)) {
+        omitted |= WATCH_MOVED_INSTANCE;
+    }
     if (legacy_lacks(r, FEATURE_CHECK_FOLLOWS_NAME)) {
         unhashed |= WATCH_RENAMED_INSTANCE;
     }

@@ -268,3 +268,18 @@ def test_before_and_after_finalization(server, client_agent, seed, writes):
     finalize(leader)
     comparison.requires_new_index = True
     comparison.run(writes // 3)
+
+
+@pytest.mark.ci
+def test_service_list_follows_an_instance_to_another_server(cluster):
+    first, second, _ = cluster()
+    path = f"catalog/services?filter=Node==%22{second.name}%22"
+    instance = {"Name": "red", "Address": "127.0.8.1", "Port": 81}
+    first.put("/v1/agent/service/register", instance)
+    until("all servers", lambda: len(second.get("/v1/catalog/service/consul")) == 3)
+    before = read(second, path)
+    assert "red" not in json.loads(before.body)
+    second.put("/v1/agent/service/register", instance)
+    after = read(second, path)
+    assert "red" in json.loads(after.body)
+    assert after.index > before.index

@@ -213,6 +213,7 @@ static void add_view(struct test_store *store, enum reg_watch_kind kind, const c
 static void add_lookup_views(struct test_store *store)
 {
     add_view(store, REG_W_NODES, "");
+    add_view(store, REG_W_INSTANCES, "");
     add_view(store, REG_W_AGENT, LOCAL_NODE);
     for (size_t i = 0; i < COUNT(nodes); i++) {
         if (strcmp(nodes[i], "N1") != 0) {
@@ -230,7 +231,6 @@ static void add_views(void)
 {
     add_lookup_views(&F.server);
     add_lookup_views(&F.agent);
-    add_view(&F.agent, REG_W_INSTANCES, "");
     add_view(&F.server, REG_W_SERVICES, "");
     add_view(&F.server, REG_W_CHECKS, "");
     for (size_t i = 1; i < COUNT(statuses); i++) {
@@ -259,6 +259,12 @@ static bool needs_new_index(const struct view *view)
            feature_version == FEATURE_VERSION && !(is_lazy && view->kind == REG_W_SERVICE_CHECKS);
 }
 
+static bool misses_moves(const struct view *view)
+{
+    return view->store == &F.server && view->kind == REG_W_INSTANCES &&
+           feature_version < FEATURE_MOVE_NOTICE;
+}
+
 /* Compares each view with a new rendering. Returns the number of touched views. */
 static unsigned observe(void)
 {
@@ -273,7 +279,7 @@ static unsigned observe(void)
         reg_read_end(view->store->rd);
         const uint64_t body = hash64(HASH64_INIT, buf_slice(&text));
         const uint64_t index = index_of(view->store, view->kind, view->name);
-        if (body != view->body && view->body != 0) {
+        if (body != view->body && view->body != 0 && !misses_moves(view)) {
             expect(view->touched, "a change without a notification", view);
             expect(index > view->index || !needs_new_index(view), "a change with the old index",
                    view);

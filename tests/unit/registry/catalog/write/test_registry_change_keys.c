@@ -156,8 +156,6 @@ static void test_instances(void **state)
          "+instances -service:web +services +node:a .agent:a"},
         {{.before = &web, .after = &db, .is_only_instance = true},
          "+instances -service:web +services | +instances +service:db +services +node:a .agent:a"},
-        {{.before = &web, .after = &moved, .cause = CHANGE_MOVE},
-         "+service:web +node:a +node:b .agent:a .agent:b"},
         {{.after = &moved, .cause = CHANGE_COPY}, "+node:b .agent:b"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -165,6 +163,11 @@ static void test_instances(void **state)
             expect_instance_keys(rows[i].change, (uint8_t)version, rows[i].keys);
         }
     }
+    const struct instance_change move = {.before = &web, .after = &moved, .cause = CHANGE_MOVE};
+    expect_instance_keys(move, FEATURE_MOVE_NOTICE - 1,
+                         "+service:web +node:a +node:b .agent:a .agent:b");
+    expect_instance_keys(move, FEATURE_MOVE_NOTICE,
+                         "+instances +service:web +node:a +node:b .agent:a .agent:b");
 }
 
 static void test_nodes(void **state)
