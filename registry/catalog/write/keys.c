@@ -94,6 +94,7 @@ static bool keys_same_definition(const struct reg_check *a, const struct reg_che
 
 void check_change_keys(const struct check_change *change, struct watch_keys *out)
 {
+    assert(change->before != NULL || (change->after != NULL && change->cause != CHANGE_MOVE));
     const struct reg_check *check = change->after != NULL ? change->after : change->before;
     const bool replaces = change->before != NULL && change->after != NULL;
     out->n = out->n_early = 0;
@@ -154,6 +155,7 @@ static void keys_add_service(struct watch_keys *keys,
 
 void instance_change_keys(const struct instance_change *change, struct watch_keys *out)
 {
+    assert(change->before != NULL || (change->after != NULL && change->cause != CHANGE_MOVE));
     const struct reg_service *instance = change->after != NULL ? change->after : change->before;
     const bool moves = change->cause == CHANGE_MOVE;
     out->n = out->n_early = 0;

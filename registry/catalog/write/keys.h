@@ -14,7 +14,8 @@ struct reg;
 
 /* ---- changes ---- */
 
-/* In each change, @before is NULL for a new row, and @after is NULL for a deleted row. */
+/* In each change, @before is NULL for a new row, and @after is NULL for a deleted row. A check or
+ * an instance that moves always has @before. */
 enum change_cause {
     CHANGE_COMMAND,   /* a registration or a deregistration */
     CHANGE_RESULT,    /* a check gets a new status or output */

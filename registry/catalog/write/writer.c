@@ -2,6 +2,8 @@
  * Earlier feature versions fix the order of these steps. */
 #include "registry/catalog/write/writer.h"
 
+#include <assert.h>
+
 #include "registry/catalog/write/announce.h"
 #include "registry/catalog/write/legacy.h"
 #include "registry/catalog/write/rows.h"
@@ -56,6 +58,7 @@ static bool writer_is_only_instance(struct reg *r, const struct instance_change 
 
 bool catalog_write_instance(struct reg *r, struct instance_change change)
 {
+    assert(change.before != NULL || (change.after != NULL && change.cause != CHANGE_MOVE));
     const struct reg_service *before = change.before;
     if (before != NULL && change.after != NULL && reg_service_same(before, change.after)) {
         return false;
@@ -120,6 +123,7 @@ static void writer_stamp_check(const struct reg *r,
 
 static void writer_store_check(struct reg *r, const struct check_change *change)
 {
+    assert(change->before != NULL || (change->after != NULL && change->cause != CHANGE_MOVE));
     if (change->after == NULL || change->cause == CHANGE_MOVE) {
         rows_drop_check(r, change->before);
     } else if (change->before != NULL) {

@@ -37,15 +37,15 @@ static void expect_keys(struct watch_keys *keys, uint8_t feature_version, const 
         if (key->effect == WATCH_NOTIFY && (key->groups & WATCH_RENAMED_INSTANCE) == 0) {
             continue; /* no feature version has it in the hash */
         }
-        buf_printf(&text, "%s%c%s", i > 0 && i == keys->n_early ? "| " : "", marks[key->effect],
+        const char *separator = i == keys->n_early ? " | " : " ";
+        buf_printf(&text, "%s%c%s", text.len > 0 ? separator : "", marks[key->effect],
                    kinds[key->kind]);
         if (key->name.len > 0) {
             buf_printf(&text, ":%.*s", SLICE_ARGS(key->name));
         }
-        buf_add_char(&text, ' ');
     }
-    assert_true(buf_ok(&text) && text.len > 0);
-    text.p[text.len - 1] = '\0';
+    buf_add_char(&text, '\0');
+    assert_true(buf_ok(&text));
     assert_string_equal(text.p, expected);
     buf_fini(&text);
 }
