@@ -33,6 +33,10 @@ static void cache_touch_key(struct reg *r, const struct watch_key *key)
         cache_touch_services_of(r, key->name);
         return;
     }
+    if (key->effect == WATCH_NOTIFY) {
+        index_notify(r, key->kind, key->name);
+        return;
+    }
     if (key->effect == WATCH_RAISE_IF_EXISTS) {
         return; /* it is a check's copy of a name, and no instance of that service has the check */
     }
