@@ -36,6 +36,7 @@ struct view {
     bool touched;
     uint64_t body; /* a hash */
     uint64_t index;
+    uint64_t outdated_index; /* garbage collection must raise this index; 0: none */
 };
 
 static struct view views[VIEWS_MAX];
@@ -43,7 +44,9 @@ static size_t n_views;
 static uint64_t seed;
 static uint64_t random_state;
 static uint8_t feature_version;
-static bool is_lazy; /* the server deletes with range tombstones */
+static bool is_lazy;                /* the server deletes with range tombstones */
+static uint64_t checks_index;       /* the server's REG_W_CHECKS at the last observation */
+static unsigned n_deferred_indexes; /* that garbage collection has raised */
 
 static size_t below(size_t limit)
 {
@@ -251,12 +254,32 @@ static void expect(bool holds, const char *fault, const struct view *view)
 }
 
 /* An agent shows the servers' indexes, which test_cache_replication.c compares. Earlier feature
- * versions omit some index changes. A lazy deletion misses the outdated service name of a check,
- * which the index of REG_W_CHECKS in the response makes up for. */
+ * versions omit some index changes. */
 static bool needs_new_index(const struct view *view)
 {
     return view->store == &F.server && view->kind != REG_W_AGENT &&
-           feature_version == FEATURE_VERSION && !(is_lazy && view->kind == REG_W_SERVICE_CHECKS);
+           feature_version == FEATURE_VERSION;
+}
+
+/* A lazy deletion does not read the checks, so garbage collection raises the index of an outdated
+ * service name in them. Until then, the response has a new index because of REG_W_CHECKS. */
+static bool defers_index(const struct view *view)
+{
+    return view->kind == REG_W_SERVICE_CHECKS && state_lags(&F.server.reg->state) &&
+           index_of(&F.server, REG_W_CHECKS, "") > checks_index;
+}
+
+static void expect_index(struct view *view, uint64_t index, bool changed)
+{
+    if (changed && needs_new_index(view) && index <= view->index) {
+        expect(defers_index(view), "a change with the old index", view);
+        view->outdated_index = view->index;
+    }
+    if (view->outdated_index != 0 && !state_lags(&F.server.reg->state)) {
+        expect(index > view->outdated_index, "the old index after garbage collection", view);
+        view->outdated_index = 0;
+        n_deferred_indexes++;
+    }
 }
 
 static bool misses_moves(const struct view *view)
@@ -279,16 +302,15 @@ static unsigned observe(void)
         reg_read_end(view->store->rd);
         const uint64_t body = hash64(HASH64_INIT, buf_slice(&text));
         const uint64_t index = index_of(view->store, view->kind, view->name);
-        if (body != view->body && view->body != 0 && !misses_moves(view)) {
-            expect(view->touched, "a change without a notification", view);
-            expect(index > view->index || !needs_new_index(view), "a change with the old index",
-                   view);
-        }
+        const bool changed = body != view->body && view->body != 0 && !misses_moves(view);
+        expect(view->touched || !changed, "a change without a notification", view);
+        expect_index(view, index, changed);
         n_touched += view->touched;
         view->touched = false;
         view->body = body;
         view->index = index;
     }
+    checks_index = index_of(&F.server, REG_W_CHECKS, "");
     buf_fini(&text);
     return n_touched;
 }
@@ -539,11 +561,21 @@ static void test_a_local_check_leaves_the_previous_name_of_its_instance(void **s
     run_history();
 }
 
+static void test_garbage_collection_raises_the_index_of_an_outdated_name(void **state)
+{
+    (void)state;
+    seed = 174;
+    n_deferred_indexes = 0;
+    run_history();
+    assert_true(n_deferred_indexes > 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_each_change_touches_its_keys),
-        cmocka_unit_test(test_a_local_check_leaves_the_previous_name_of_its_instance)};
+        cmocka_unit_test(test_a_local_check_leaves_the_previous_name_of_its_instance),
+        cmocka_unit_test(test_garbage_collection_raises_the_index_of_an_outdated_name)};
     log_set_level(LOG_LEVEL_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
