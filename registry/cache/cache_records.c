@@ -26,7 +26,8 @@ static void cache_touch_services_of(struct reg *r, struct slice node)
     buf_fini(&names);
 }
 
-/* Notifies the readers of @key. The indexes come from the servers, so its effect does not apply. */
+/* Notifies the readers of @key, but leaves the indexes of services and tables to the servers. It
+ * must not write to a table, because the name of a key can point into one. */
 static void cache_touch_key(struct reg *r, const struct watch_key *key)
 {
     if (key->effect == WATCH_SERVICES_OF_NODE) {
@@ -48,10 +49,10 @@ static void cache_touch_key(struct reg *r, const struct watch_key *key)
                 index_touch(r, REG_W_AGENT, key->name);
             }
             break;
-        case REG_W_AGENT:  /* see above: every change of the local node touches it */
-        case REG_W_CHECKS: /* cache_set_wide_indexes() touches it */
-        case REG_W_STATE_CHECKS:
-        case REG_W_SERVICES: /* the servers respond to the requests that use these two */
+        case REG_W_AGENT:        /* the previous case touches it, for the local node only */
+        case REG_W_CHECKS:       /* cache_set_wide_indexes() touches it */
+        case REG_W_STATE_CHECKS: /* the agent forwards the requests that use it */
+        case REG_W_SERVICES:     /* likewise */
             break;
         default:
             index_touch(r, key->kind, key->name);

@@ -92,7 +92,7 @@ static bool handover_copy_check(const struct handover *h, struct slice from, str
     if (moves) {
         check.node = h->command->node.name;
         check.service_id = h->command->service.id;
-        catalog_write_check(h->r, (struct check_change){.after = &check, .cause = CHANGE_COPY});
+        catalog_write_check(h->r, (struct check_change){.after = &check, .cause = CHANGE_HANDOVER});
     }
     const bool same_id = moves && slice_eq(check.check_id, check_id);
     buf_fini(&new_id);
@@ -136,10 +136,10 @@ static void handover_copy_instance(const struct handover *h, const struct reg_se
     struct reg_service moved = *old;
     moved.node = h->command->node.name;
     moved.id = h->command->service.id;
-    catalog_write_instance(
-        h->r,
-        (struct instance_change){
-            .after = &moved, .cause = CHANGE_COPY, .on_stored = on_instance_copied, .arg = &copy});
+    catalog_write_instance(h->r, (struct instance_change){.after = &moved,
+                                                          .cause = CHANGE_HANDOVER,
+                                                          .on_stored = on_instance_copied,
+                                                          .arg = &copy});
 }
 
 static bool handover_same_address(struct slice a, struct slice b)

@@ -105,7 +105,7 @@ void check_change_keys(const struct check_change *change, struct watch_keys *out
         keys_add(out, REG_W_AGENT, check->node, WATCH_TOUCH);
     }
     keys_add_check_lists(out, change, check);
-    if (change->cause == CHANGE_MOVE || change->cause == CHANGE_COPY) {
+    if (change->cause == CHANGE_MOVE || change->cause == CHANGE_HANDOVER) {
         return; /* the instance or server that moves has the other keys */
     }
     keys_add_check_services(out, change, check);
@@ -164,7 +164,7 @@ void instance_change_keys(const struct instance_change *change, struct watch_key
         keys_add_service(out, change, change->before);
         out->n_early = out->n;
     }
-    if (change->cause != CHANGE_COPY) { /* the deregistration of the original has these keys */
+    if (change->cause != CHANGE_HANDOVER) { /* the deregistration of the original has these keys */
         keys_add_service(out, change, instance);
     }
     if (moves) {

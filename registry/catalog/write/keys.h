@@ -15,14 +15,15 @@ struct reg;
 /* ---- changes ---- */
 
 /* In each change, @before is NULL for a new row, and @after is NULL for a deleted row. A check or
- * an instance that moves always has @before. */
+ * an instance with CHANGE_MOVE always has @before. The key functions distinguish the two rows by
+ * their addresses. */
 enum change_cause {
     CHANGE_COMMAND,   /* a registration or a deregistration */
     CHANGE_RESULT,    /* a check gets a new status or output */
     CHANGE_OVERWRITE, /* a catalog registration replaces the status that the check's owner wrote */
     CHANGE_REFRESH,   /* a check gets the new name or tags of its instance */
     CHANGE_MOVE,      /* the row moves to another node, or a node is created for such rows */
-    CHANGE_COPY,      /* the row arrives from another node, where it is deregistered next */
+    CHANGE_HANDOVER,  /* the row arrives from another node, where it is deregistered next */
     CHANGE_REPLICA    /* a client agent stores or removes a server's row */
 };
 
@@ -40,10 +41,11 @@ struct instance_change {
     const struct reg_service *before;
     const struct reg_service *after;
     enum change_cause cause;
-    /* The service that the instance leaves, or else the one that it joins, has no other instance.
-     * The writer sets this if a key depends on it. */
+    /* The service of @before, or of @after for a new row, has no other instance. The writer sets
+     * this if a key depends on it. */
     bool is_only_instance;
-    /* If not NULL, the writer calls this before it announces the keys, to write dependent rows. */
+    /* If not NULL, the writer calls this between storing the row and announcing the keys. Released
+     * feature versions write some dependent rows at that point. */
     void (*on_stored)(struct reg *r, const struct instance_change *change, const void *arg);
     const void *arg;
 };
@@ -64,8 +66,8 @@ enum watch_effect {
     WATCH_RAISE_OR_DROP,    /* raise it if the resource has other rows, or else delete it */
     WATCH_RAISE_IF_EXISTS,  /* raise it if the resource has rows, or else notify nobody */
     WATCH_SERVICES_OF_NODE, /* the name is a node's: raise the index of each service on it */
-    WATCH_TOUCH,            /* the key has no index */
-    WATCH_NOTIFY            /* it has no index, and the state hash omits it */
+    WATCH_TOUCH,            /* change no index */
+    WATCH_NOTIFY            /* change no index, and omit the key from the state hash */
 };
 
 /* The groups of keys that earlier feature versions treat differently (legacy.c). */
@@ -82,11 +84,14 @@ struct watch_key {
     unsigned groups;   /* a set of enum watch_group */
 };
 
+/* The number of keys depends only on the kind of change, never on the size of a row. */
 enum { WATCH_KEYS_MAX = 24 };
 
 struct watch_keys {
     unsigned n;
-    unsigned n_early; /* the first keys, which are announced before the new row is stored */
+    /* The first keys, which are announced before the new row is stored. They are those of the
+     * service that a renamed instance leaves. */
+    unsigned n_early;
     struct watch_key key[WATCH_KEYS_MAX];
 };
 

@@ -1,5 +1,5 @@
-/* Each write removes the old row's index entries, stores the new row, and announces the keys.
- * Earlier feature versions fix the order of these steps. */
+/* Each write removes the old row from the secondary indexes, stores the new row, and announces the
+ * keys. The order of these steps must not change for a released feature version. */
 #include "registry/catalog/write/writer.h"
 
 #include <assert.h>
@@ -44,8 +44,8 @@ bool catalog_write_node(struct reg *r, struct node_change change)
 
 /* ---- instances ---- */
 
-/* Determines instance_change.is_only_instance, while no index lists the instance. It reads the
- * table only if a key depends on the result. */
+/* Returns instance_change.is_only_instance. Call it after the old row has left the index of service
+ * names, and before the new row enters it. It reads that index only if a key needs the result. */
 static bool writer_is_only_instance(struct reg *r, const struct instance_change *change)
 {
     if (change->before == NULL) {
@@ -90,11 +90,11 @@ bool catalog_write_instance(struct reg *r, struct instance_change change)
 
 static bool writer_relocates(const struct check_change *change)
 {
-    return change->cause == CHANGE_MOVE || change->cause == CHANGE_COPY;
+    return change->cause == CHANGE_MOVE || change->cause == CHANGE_HANDOVER;
 }
 
-/* Sets the ModifyIndex of @check, and its last status change, which is relative to that index and
- * lives in @storage. */
+/* Sets the ModifyIndex of @check, and encodes the time of its last status change in @storage. That
+ * encoding is relative to the ModifyIndex, so it changes even if the status does not. */
 static void writer_stamp_check(const struct reg *r,
                                const struct check_change *change,
                                struct reg_check *check,

@@ -97,7 +97,7 @@ static void test_checks(void **state)
          "+checks +node_checks:a +node_checks:b +state:passing +service_checks:web"},
         {{.before = &up, .cause = CHANGE_MOVE},
          "+checks +node_checks:a +node_checks:a +state:passing +service_checks:web"},
-        {{.after = &moved, .cause = CHANGE_COPY},
+        {{.after = &moved, .cause = CHANGE_HANDOVER},
          "+checks +node_checks:b +state:passing +service_checks:web"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
@@ -156,7 +156,7 @@ static void test_instances(void **state)
          "+instances -service:web +services +node:a .agent:a"},
         {{.before = &web, .after = &db, .is_only_instance = true},
          "+instances -service:web +services | +instances +service:db +services +node:a .agent:a"},
-        {{.after = &moved, .cause = CHANGE_COPY}, "+node:b .agent:b"},
+        {{.after = &moved, .cause = CHANGE_HANDOVER}, "+node:b .agent:b"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (unsigned version = 0; version <= FEATURE_VERSION; version++) {
