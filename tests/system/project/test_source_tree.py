@@ -52,6 +52,7 @@ LAYERS = [
     ["api/http/forward"],
     ["api/http/server"],
     ["api/kubernetes"],
+    ["api/agent/resolver"],
     ["api/endpoints"],
     ["api/operator", "api/steps"],
     ["api/acl"],

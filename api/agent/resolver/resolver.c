@@ -1,0 +1,215 @@
+/* The first rule that applies decides:
+ *
+ *   1. The caller's address has a record with the ID, with or without an address suffix.
+ *   2. The caller's address has deregistered the ID. Nothing is found, so that a late request does
+ *      not affect another host.
+ *   3. A record is stored under exactly this ID, on the agent's node or else on another server.
+ *   4. The ID is "web@10.0.0.7", and that address has an instance "web".
+ *   5. Exactly one record has the ID with an address suffix.
+ *
+ * Rule 4 does not apply to checks. Without cluster ownership, only the agent's node is searched. */
+#include "api/agent/resolver/resolver.h"
+
+#include <string.h>
+
+#include "registry/acl.h"
+#include "registry/catalog/maintenance.h"
+
+enum { CANDIDATES_MAX = 8 }; /* listed after the ID of the instance that was found */
+
+/* Returns the permissions that a record at the caller's address must satisfy, or NULL. */
+static const struct acl *resolver_writer(const struct resolver_caller *caller)
+{
+    return caller->is_write ? caller->acl : NULL;
+}
+
+static bool resolver_may_write(const struct resolver_caller *caller, struct slice service)
+{
+    return acl_may(caller->acl, ACL_SERVICE, service, ACL_WRITE);
+}
+
+static bool resolver_was_deregistered(struct reg_reader *reader,
+                                      const struct resolver_caller *caller,
+                                      struct slice service_id)
+{
+    return caller->cluster_owned && reg_owned_departed(reader, caller->address, service_id);
+}
+
+/* ---- Instances ---- */
+
+/* Applies rule 3. A local instance that the caller may not write yields to a writable one. */
+static bool resolver_exact_service(struct reg_reader *reader,
+                                   const struct resolver_caller *caller,
+                                   struct slice id,
+                                   struct reg_service *out)
+{
+    const bool is_local =
+        reg_service_find(reader, caller->node, id, out) && reg_origin_is_agent(out->origin);
+    if (!caller->cluster_owned || (is_local && resolver_may_write(caller, out->name))) {
+        return is_local;
+    }
+    struct reg_service remote;
+    if (reg_owned_find(reader, id, caller->acl, &remote) &&
+        (!is_local || resolver_may_write(caller, remote.name))) {
+        *out = remote;
+        return true;
+    }
+    return is_local;
+}
+
+/* Applies rule 4. The first host that registers an ID is stored without a suffix. */
+static bool resolver_service_by_suffix(struct reg_reader *reader,
+                                       const struct resolver_caller *caller,
+                                       struct slice id,
+                                       struct reg_service *out)
+{
+    const char *at = id.len == 0 ? NULL : memrchr(id.p, '@', id.len);
+    if (at == NULL) {
+        return false;
+    }
+    const size_t length = (size_t)(at - id.p);
+    return reg_owned_find_of(reader, slice_from(id, length + 1), slice_of(id.p, length),
+                             caller->acl, out);
+}
+
+/* Appends those of the length-prefixed @ids that the caller may read. */
+static void resolver_list_readable(struct reg_reader *reader,
+                                   const struct resolver_caller *caller,
+                                   struct slice ids,
+                                   struct buf *out)
+{
+    struct rd it = rd_of(ids);
+    unsigned count = 0;
+    while (rd_left(&it) > 0) {
+        const struct slice id = rd_bytes(&it);
+        struct reg_service service;
+        if (!reg_owned_find(reader, id, NULL, &service) ||
+            !acl_may(caller->acl, ACL_SERVICE, service.name, ACL_READ)) {
+            continue;
+        }
+        if (count++ == CANDIDATES_MAX) {
+            buf_add_str(out, " ...");
+            return;
+        }
+        buf_add_str(out, ", ");
+        buf_add_slice(out, id);
+    }
+}
+
+/* Returns true, and appends the candidates, if @found is one of several instances with @id. */
+static bool resolver_is_ambiguous(struct reg_reader *reader,
+                                  const struct resolver_caller *caller,
+                                  struct slice id,
+                                  const struct reg_service *found,
+                                  struct buf *candidates)
+{
+    if (!caller->cluster_owned || !slice_eq(found->id, id) || found->origin != REG_ORIGIN_CLUSTER ||
+        reg_same_ip(found->address, caller->address)) {
+        return false;
+    }
+    struct buf others = BUF_INIT;
+    reg_owned_ids_apart(reader, id, &others);
+    const bool is_ambiguous = others.len > 0;
+    if (is_ambiguous) {
+        buf_add_slice(candidates, id);
+        buf_add_char(candidates, '@');
+        buf_add_slice(candidates, found->address);
+        resolver_list_readable(reader, caller, buf_slice(&others), candidates);
+    }
+    buf_fini(&others);
+    return is_ambiguous;
+}
+
+enum target_match resolver_find_service(struct reg_reader *reader,
+                                        const struct resolver_caller *caller,
+                                        struct slice id,
+                                        struct reg_service *out,
+                                        struct buf *candidates)
+{
+    if (caller->cluster_owned &&
+        reg_owned_find_of(reader, caller->address, id, resolver_writer(caller), out)) {
+        return TARGET_OWN;
+    }
+    if (resolver_was_deregistered(reader, caller, id)) {
+        return TARGET_MISSING;
+    }
+    if (resolver_exact_service(reader, caller, id, out)) {
+        const bool is_ambiguous =
+            candidates != NULL && resolver_is_ambiguous(reader, caller, id, out, candidates);
+        return is_ambiguous ? TARGET_AMBIGUOUS : TARGET_OTHER_HOST;
+    }
+    if (caller->cluster_owned && (resolver_service_by_suffix(reader, caller, id, out) ||
+                                  reg_owned_find_sole(reader, id, out))) {
+        return TARGET_OTHER_HOST;
+    }
+    return TARGET_MISSING;
+}
+
+/* ---- Checks ---- */
+
+static bool resolver_may_write_check(const struct resolver_caller *caller,
+                                     const struct reg_check *check)
+{
+    return check->service_name.len > 0 ? resolver_may_write(caller, check->service_name)
+                                       : acl_may(caller->acl, ACL_NODE, check->node, ACL_WRITE);
+}
+
+/* Applies rule 3, like resolver_exact_service(). */
+static bool resolver_exact_check(struct reg_reader *reader,
+                                 const struct resolver_caller *caller,
+                                 struct slice id,
+                                 struct reg_check *out)
+{
+    const bool is_local =
+        reg_check_find(reader, caller->node, id, out) && reg_check_is_local(reader, out);
+    if (!caller->cluster_owned || (is_local && resolver_may_write_check(caller, out))) {
+        return is_local;
+    }
+    struct reg_check remote;
+    if (reg_owned_find_check(reader, id, caller->acl, &remote) &&
+        (!is_local || resolver_may_write(caller, remote.service_name))) {
+        *out = remote;
+        return true;
+    }
+    return is_local;
+}
+
+/* The store records deregistered service IDs, so rule 2 needs the instance of a matching check. */
+enum target_match resolver_find_check(struct reg_reader *reader,
+                                      const struct resolver_caller *caller,
+                                      struct slice id,
+                                      struct reg_check *out)
+{
+    if (caller->cluster_owned &&
+        reg_owned_find_check_of(reader, caller->address, id, resolver_writer(caller), out)) {
+        return TARGET_OWN;
+    }
+    struct slice service_id;
+    struct reg_service service;
+    if (resolver_exact_check(reader, caller, id, out)) {
+        service_id = out->service_id;
+    } else if (caller->cluster_owned && reg_owned_find_sole_check(reader, id, out) &&
+               reg_service_find(reader, out->node, out->service_id, &service)) {
+        service_id = reg_owned_said(service.id, service.address);
+    } else {
+        return TARGET_MISSING;
+    }
+    return resolver_was_deregistered(reader, caller, service_id) ? TARGET_MISSING
+                                                                 : TARGET_OTHER_HOST;
+}
+
+struct slice resolver_check_id(struct reg_reader *reader,
+                               const struct resolver_caller *caller,
+                               struct slice id,
+                               struct reg_apart *storage)
+{
+    struct reg_check check;
+    if (resolver_find_check(reader, caller, id, &check) != TARGET_MISSING) {
+        return check.check_id;
+    }
+    if (!resolver_exact_check(reader, caller, id, &check)) {
+        return id;
+    }
+    const struct slice suffixed = reg_owned_apart(storage, id, caller->address);
+    return suffixed.len > 0 ? suffixed : id;
+}
