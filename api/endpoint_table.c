@@ -2,6 +2,8 @@
 #include "api/endpoint_table.h"
 
 #include "api/acl/handlers.h"
+#include "api/agent/handlers.h"
+#include "api/agent/target.h"
 #include "api/console/handlers.h"
 #include "api/endpoints/erasure.h"
 #include "api/endpoints/handlers.h"
@@ -81,6 +83,14 @@ enum { ACLS = API_ACL | API_DC, ACL_READS = ACLS | API_META };
 #define MESH_PUT .put = mesh_disabled
 #define MESH_POST .post = mesh_disabled
 #define MESH_DELETE .del = mesh_disabled
+
+/* The operations of api/agent/. Only this table refers to them. */
+extern const struct target_operation agent_node_maintenance;
+extern const struct target_operation agent_service_register;
+extern const struct target_operation agent_service_deregister;
+extern const struct target_operation agent_service_maintenance;
+extern const struct target_operation agent_check_register;
+extern const struct target_operation agent_check_deregister;
 
 const struct api_endpoint api_endpoints[] = {
     {.pattern = "/v1/status/leader",
@@ -174,7 +184,8 @@ const struct api_endpoint api_endpoints[] = {
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
      .flags = API_NO_SPACES,
-     .put = agent_node_maintenance},
+     .operation = &agent_node_maintenance,
+     .put = target_serve},
     {.pattern = "/v1/agent/services",
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
@@ -190,17 +201,20 @@ const struct api_endpoint api_endpoints[] = {
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
      .flags = API_SHORT_BODY,
-     .put = agent_service_register},
+     .operation = &agent_service_register,
+     .put = target_serve},
     {.pattern = "/v1/agent/service/deregister/",
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
      .flags = API_TAIL,
-     .put = agent_service_deregister},
+     .operation = &agent_service_deregister,
+     .put = target_serve},
     {.pattern = "/v1/agent/service/maintenance/",
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
      .flags = API_TAIL,
-     .put = agent_service_maintenance},
+     .operation = &agent_service_maintenance,
+     .put = target_serve},
     {.pattern = "/v1/agent/checks",
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
@@ -210,12 +224,14 @@ const struct api_endpoint api_endpoints[] = {
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
      .flags = API_SHORT_BODY,
-     .put = agent_check_register},
+     .operation = &agent_check_register,
+     .put = target_serve},
     {.pattern = "/v1/agent/check/deregister/",
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
      .flags = API_TAIL,
-     .put = agent_check_deregister},
+     .operation = &agent_check_deregister,
+     .put = target_serve},
     {.pattern = "/v1/agent/check/pass/",
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,

@@ -224,10 +224,7 @@ static const char *authorize_alias(struct api_req *r, struct slice host, const s
     struct buf *names = api_buf(r);
     struct slice name = service_name(r, node.len == 0 ? host : node, c->probe.target);
     reg_read_begin(r->reader);
-    const struct acl *as =
-        reg_read_as(r->reader, NULL); /* also those that the caller may not see */
     reg_owned_names(r->reader, c->probe.target, names);
-    (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);
     if (name.len > 0 || names->len == 0) {
         denial = api_denial_stored(r, ACL_SERVICE, name, ACL_READ);
@@ -271,22 +268,6 @@ const char *authorize_agent_register(struct api_req *r, const struct reg_registe
         denial = api_denial_stored(r, ACL_SERVICE, rd_bytes(&it), ACL_WRITE);
     }
     return denial;
-}
-
-bool authorize_agent_service(struct api_req *r, struct slice *id, struct slice *host)
-{
-    struct reg_service s;
-    struct slice name = none;
-    *host = none;
-    reg_read_begin(r->reader);
-    if (owned_service(r, *id, &s)) {
-        *id = api_copy(r, s.id);
-        name = api_copy(r, s.name);
-        *host = api_copy(r, s.node);
-    }
-    reg_read_end(r->reader);
-    return host->len == 0 ||
-           authorize_change(r, api_denial_stored(r, ACL_SERVICE, name, ACL_WRITE));
 }
 
 bool authorize_agent_check(struct api_req *r,

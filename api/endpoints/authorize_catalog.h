@@ -26,17 +26,12 @@ bool authorize_shows(const struct api_req *r, uint8_t kind, struct slice record)
 const char *authorize_ids(struct api_req *r, struct reg_register *c);
 /* A registration with the agent, which may move the service here from another server. */
 const char *authorize_agent_register(struct api_req *r, const struct reg_register *c);
-/* The agent's service, or check, that the caller means by *@id, on whichever server it lives:
- * *@host, and *@id as it is listed, in the request's memory; empty: there is none. A command must
- * go to this one: who looks again may find what somebody else registered meanwhile. False: the
- * request was answered 403. */
-bool authorize_agent_service(struct api_req *r, struct slice *id, struct slice *host);
-/* *@service receives the check's service name. */
+/* Resolves and authorizes the check of a heartbeat. Returns false after responding with 403. */
 bool authorize_agent_check(struct api_req *r,
                            struct slice *id,
                            struct slice *host,
                            struct slice *service);
-/* The same for an answer at hand. */
+/* Returns true if @denial is NULL. Otherwise responds with 403. */
 bool authorize_change(struct api_req *r, const char *denial);
 
 #endif

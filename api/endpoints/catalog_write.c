@@ -2,6 +2,7 @@
  * after. The body decides which node; nothing here is bound to this server. */
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/handlers.h"
+#include "api/endpoints/ownership.h"
 #include "base/log/log.h"
 #include "registry/machine/write_scope.h"
 
@@ -72,9 +73,9 @@ static void go_to_host(struct api_req *r, struct reg_register *c)
 {
     const struct slice asked = c->node.name;
     if ((c->flags & REG_REG_SERVICE) != 0) {
-        owned_seek_service(r, &c->node.name, c->service.id, c->service.address);
+        ownership_locate_service(r, &c->node.name, c->service.id, c->service.address);
     } else if (c->n_checks > 0) {
-        owned_seek_check(r, &c->node.name, c->checks[0].check_id);
+        ownership_locate_check(r, &c->node.name, c->checks[0].check_id);
     }
     if (!slice_ieq(asked, c->node.name)) {
         c->flags &= ~(uint32_t)REG_REG_NODE;
@@ -95,8 +96,9 @@ void catalog_register(struct api_req *r)
         return;
     }
     bool of_services = d->service != NULL || d->check != NULL || d->checks.n > 0;
-    const bool on_server = of_services && owned_may_have_moved(r, c.node.name);
-    if (on_server && owned_behind(r, catalog_register)) {
+    const bool on_server = of_services && ownership_is_server_node(r, c.node.name);
+    if (on_server && ownership_may_lag(r)) {
+        ownership_await_barrier(r, catalog_register);
         return;
     }
     if (d->service != NULL) {

@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "api/endpoints/ownership.h"
 #include "base/net/ip.h"
 #include "registry/catalog/owned.h"
 #include "registry/wan_address.h"
@@ -78,7 +79,7 @@ bool client_address_fill(struct api_req *r, struct define_service *d, struct adv
         return false;
     }
     const struct slice client = api_client(r);
-    if (!owned_is_remote(r, client)) {
+    if (!ownership_is_remote_client(r, client)) {
         advise_local_client(a, handler_node(r));
         return true;
     }
@@ -276,8 +277,8 @@ static void rewrite_local_target(struct api_req *r,
 
 static bool is_at_remote_client(struct api_req *r, const struct reg_service *s)
 {
-    return client_address_is_enabled(r) && owned_is_of_client(r, s) &&
-           owned_is_remote(r, s->address);
+    return client_address_is_enabled(r) && ownership_is_at_client(r, s) &&
+           ownership_is_remote_client(r, s->address);
 }
 
 void client_address_rewrite_checks(struct api_req *r,

@@ -31,14 +31,6 @@ bool handler_decode(struct api_req *r, const struct decode_object *o, void *out)
     return false;
 }
 
-void handler_unknown_service(struct api_req *r, struct slice id)
-{
-    api_reply_error(r, 404,
-                    "Unknown service ID \"%.*s\". Ensure that the service ID is passed, not the "
-                    "service name.",
-                    (int)id.len, id.len == 0 ? "" : id.p);
-}
-
 void handler_refuse(struct api_req *r, const struct define_error *e)
 {
     api_reply_error(r, e->status, "%s", e->text.text);

@@ -15,8 +15,6 @@ struct decode_memory handler_memory(struct api_req *r);
 /* Decode the body into @out (zeroed). False: the request was answered 400. */
 bool handler_decode(struct api_req *r, const struct decode_object *o, void *out);
 void handler_refuse(struct api_req *r, const struct define_error *e);
-/* 404: the agent has no such service. */
-void handler_unknown_service(struct api_req *r, struct slice id);
 /* The usual end of a proposal whose answer is an empty 200, or `true`. */
 void handler_on_empty(struct api_req *r, int status, const struct reg_result *result);
 void handler_on_true(struct api_req *r, int status, const struct reg_result *result);
@@ -166,54 +164,11 @@ struct reg_member;
 /* Writes the client agent @m in the same form. */
 void render_client_member(struct json *j, struct api_req *r, const struct reg_member *m);
 
-/* ---- what the cluster owns (cluster_owned.c) ---- */
+/* ---- heartbeats (cluster_owned.c) ---- */
 
-/* Does an instance with this address belong to the cluster? Else it follows this server's node. */
-bool owned_is(const struct api_req *r, struct slice address);
-/* Returns true if the address @client is on another machine, and its instances are cluster-owned. */
-bool owned_is_remote(const struct api_req *r, struct slice client);
-/* Does the instance live on the caller's host, and belong to the cluster? */
-bool owned_is_of_client(struct api_req *r, const struct reg_service *s);
-/* The agent's service, or check, that the caller means by this id, which may have another one
- * (registry/catalog/owned.h): that of the caller's host; else that on this server's node, or, if it is the
- * cluster's, on whichever hosts it. Between reg_read_begin() and reg_read_end(). */
-bool owned_service(struct api_req *r, struct slice id, struct reg_service *s);
+/* Finds the check that the caller means by @id, in a read transaction. */
 bool owned_check(struct api_req *r, struct slice id, struct reg_check *c);
-/* The id that the check is listed with which the caller means by @id; nobody has it if there is
- * none. Likewise. */
-struct slice owned_check_id(struct api_req *r, struct slice id);
-/* Ids are made for a host with an agent of its own. If @c comes from the host of its service, it
- * gets the ids that tell it apart from what other hosts have, and @a says so; if that is not known,
- * @a says what it replaces. @checks are those of @c. */
-void owned_tell_apart(struct api_req *r,
-                      struct reg_register *c,
-                      struct reg_check *checks,
-                      struct advice *a);
-/* Likewise the id of a check that is to be registered for @c->service_id on @host; the answer says
- * if its target is one that @host cannot mean. */
-void owned_tell_check_apart(struct api_req *r, struct slice host, struct reg_check *c);
-/* Is the instance @id, found for @asked, one of several that the caller may mean? Then the request
- * was answered, with their ids. Outside of reg_read_begin(). */
-bool owned_ambiguous(struct api_req *r, struct slice asked, struct slice host, struct slice id);
-/* What the caller asks for "this host" is done for this server: if that is another one, say so. */
-void owned_tell_host(struct api_req *r);
-/* The instances at the caller's address that the cluster owns, each id behind its length. False:
- * they are too many for one request, which was answered. */
-bool owned_ids_of_client(struct api_req *r, struct slice *ids);
-/* What somebody names by its id as being on *@node, a server's, may have moved since, or never have
- * been there: then *@node becomes its host, in the request's memory. @address is that of the
- * service, if it is known. Outside of reg_read_begin(). */
-void owned_seek_service(struct api_req *r,
-                        struct slice *node,
-                        struct slice id,
-                        struct slice address);
-void owned_seek_check(struct api_req *r, struct slice *node, struct slice check_id);
-/* Is @node a server's? What somebody saw there may be elsewhere by now. Likewise. */
-bool owned_may_have_moved(struct api_req *r, struct slice node);
-/* Before a change: true, @then runs when this store has all that the caller's host registered
- * through other servers; until then another host's instance may be taken for it. False: it has. */
-bool owned_behind(struct api_req *r, api_call_fn then);
-/* Like owned_behind(), but uses api_try_fresh(), so @then also runs without a leader. */
+/* Returns true if @then runs after api_try_fresh(), because the store may lag. */
 bool owned_try_fresh(struct api_req *r, api_call_fn then);
 /* It was not found: true, @then runs (by api_await_fresh()) when the store has caught up. False:
  * the store was fresh, or only this node counts. */
@@ -221,31 +176,6 @@ bool owned_not_found(struct api_req *r, api_call_fn then);
 /* A command, or its host, did not find what was there when it was looked for: as above, a bounded
  * number of times. */
 bool owned_moved(struct api_req *r, api_call_fn then);
-
-/* ---- what the caller's agent has (own_lists.c) ---- */
-
-/* Is the caller a host that has lists of its own? */
-bool own_is_by_host(struct api_req *r);
-/* Returns true if the caller's list may be outdated. @then then runs after api_try_fresh(). */
-bool own_behind(struct api_req *r, api_call_fn then);
-/* The services that the caller finds in its agent's lists; reg_iter_end(&own->it) ends it. */
-struct own_services {
-    struct reg_iter it;
-    struct slice host; /* whose they are; empty: this server's node's */
-};
-void own_services(struct api_req *r, struct own_services *own);
-bool own_services_next(struct own_services *own, struct reg_service *s);
-/* The id of such a service, or of a check of it, as the caller says it. */
-struct slice own_said(const struct own_services *own, struct slice id);
-
-/* ---- live checks (agent_live.c) ---- */
-
-/* Ask the prober for the newest outputs, then call @done, which begins with live_sort(). Without a
- * prober @done is called at once with an empty list. */
-void live_ask(struct api_req *r, void (*done)(struct api_req *r, struct reg_probe_req *live));
-void live_sort(struct reg_probe_req *live);
-/* Put what is newer into @c, if it is of this server's node; the slices live as long as @live. */
-void live_apply(const struct api_req *r, const struct reg_probe_req *live, struct reg_check *c);
 
 /* Returns true if the caller is in another datacenter, and has translate_wan_addrs. */
 bool handler_translates(const struct api_req *r);

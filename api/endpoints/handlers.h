@@ -39,23 +39,6 @@ void agent_reload(struct api_req *r);
 /* PUT agent/force-leave/ */
 void agent_force_leave(struct api_req *r);
 
-/* GET agent/services */
-void agent_services_find(struct api_req *r, struct api_resource *res);
-void agent_services_render(struct api_req *r, struct buf *out);
-/* GET agent/service/ */
-void agent_service_find(struct api_req *r, struct api_resource *res);
-void agent_service_render(struct api_req *r, struct buf *out);
-/* PUT agent/service/register */
-void agent_service_register(struct api_req *r);
-/* PUT agent/service/deregister/ */
-void agent_service_deregister(struct api_req *r);
-
-/* GET agent/checks */
-void agent_checks_get(struct api_req *r);
-/* PUT agent/check/register */
-void agent_check_register(struct api_req *r);
-/* PUT agent/check/deregister/ */
-void agent_check_deregister(struct api_req *r);
 /* PUT agent/check/pass/ */
 void agent_check_pass(struct api_req *r);
 /* PUT agent/check/warn/ */
@@ -64,16 +47,6 @@ void agent_check_warn(struct api_req *r);
 void agent_check_fail(struct api_req *r);
 /* PUT agent/check/update/ */
 void agent_check_update(struct api_req *r);
-
-/* PUT agent/maintenance */
-void agent_node_maintenance(struct api_req *r);
-/* PUT agent/service/maintenance/ */
-void agent_service_maintenance(struct api_req *r);
-
-/* GET agent/health/service/id/ */
-void agent_health_by_id(struct api_req *r);
-/* GET agent/health/service/name/ */
-void agent_health_by_name(struct api_req *r);
 
 /* PUT catalog/register */
 void catalog_register(struct api_req *r);

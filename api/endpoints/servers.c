@@ -58,10 +58,10 @@ const struct reg_cluster_view *handler_cluster(struct api_req *r)
 bool handler_awaits_leader(struct api_req *r, api_call_fn then)
 {
     const bool consistent = api_flag(r, "consistent");
-    if (r->repeats > 0 || api_flag(r, "stale") || (!consistent && api_is_fresh(r))) {
+    if (r->has_passed_barrier || api_flag(r, "stale") || (!consistent && api_is_fresh(r))) {
         return false;
     }
-    r->repeats++;
+    r->has_passed_barrier = true;
     if (consistent) {
         api_await_fresh(r, true, then);
     } else {

@@ -2,6 +2,7 @@
  * prober, which keeps the leases, and changes nothing that is stored. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "api/endpoints/ownership.h"
 #include "api/json/render.h"
 #include "api/json/session_body.h"
 #include "base/clock.h"
@@ -107,7 +108,11 @@ static void on_created(struct api_req *r, int status, const struct reg_result *r
 {
     const struct creation *creation = r->user;
     bool missing = status == 0 && result->status == E_NOTFOUND;
-    if ((missing && owned_not_found(r, create)) || reply_refused(r, status, result)) {
+    if (missing && r->server->cluster_owned && !r->has_passed_barrier) {
+        ownership_await_barrier(r, create);
+        return;
+    }
+    if (reply_refused(r, status, result)) {
         return;
     }
     struct buf *b = api_buf(r);
@@ -125,7 +130,7 @@ static void seek_host(struct api_req *r, struct reg_list list, bool pairs, struc
     struct slice id;
     struct slice ns;
     while (slice_eq(*node, asked) && reg_list_next(&it, &id)) {
-        owned_seek_check(r, node, id);
+        ownership_locate_check(r, node, id);
         (void)(pairs && reg_list_next(&it, &ns)); /* there is one */
     }
 }
@@ -151,10 +156,12 @@ static struct reg_list listed(struct api_req *r, struct reg_list list, bool pair
     if (reg_list_absent(list)) {
         return list;
     }
+    const struct resolver_caller caller = ownership_caller(r);
+    struct reg_apart storage;
     reg_list_begin(&out, api_buf(r));
     reg_read_begin(r->reader);
     while (reg_list_next(&it, &id)) {
-        reg_list_add(&out, owned_check_id(r, id));
+        reg_list_add(&out, resolver_check_id(r->reader, &caller, id, &storage));
         if (pairs && reg_list_next(&it, &id)) {
             reg_list_add(&out, id);
         }
@@ -168,7 +175,7 @@ static struct reg_list listed(struct api_req *r, struct reg_list list, bool pair
  * can send the renewals to any server. */
 static bool is_remote_client(struct api_req *r)
 {
-    return api_header(r, "X-Forwarded-For").len > 0 || owned_is_remote(r, api_client(r));
+    return api_header(r, "X-Forwarded-For").len > 0 || ownership_is_remote_client(r, api_client(r));
 }
 
 /* Returns true if every service check of @s belongs to a cluster-owned instance on its node. */
@@ -181,13 +188,11 @@ static bool has_only_cluster_owned_checks(struct api_req *r, const struct reg_se
     struct reg_service service;
     bool owned = true;
     reg_read_begin(r->reader);
-    const struct acl *as = reg_read_as(r->reader, NULL);
     while (owned && reg_list_next(&it, &id) && reg_list_next(&it, &ns)) {
         owned = reg_check_find(r->reader, s->node, id, &check) &&
                 reg_service_find(r->reader, s->node, check.service_id, &service) &&
                 service.origin == REG_ORIGIN_CLUSTER;
     }
-    (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);
     return owned;
 }
@@ -199,7 +204,7 @@ static bool belongs_to_cluster(struct api_req *r, const struct reg_session *s)
     return s->ttl_ns > 0 && r->server->cluster_owned && r->agent_node.len == 0 &&
            reg_feature_version(r->server->store) >= FEATURE_CLUSTER_SESSIONS &&
            is_remote_client(r) &&
-           (slice_ieq(s->node, handler_node(r)) || owned_may_have_moved(r, s->node)) &&
+           (slice_ieq(s->node, handler_node(r)) || ownership_is_server_node(r, s->node)) &&
            has_only_cluster_owned_checks(r, s);
 }
 
@@ -209,7 +214,8 @@ static void create(struct api_req *r)
     const struct creation *creation = r->user;
     const struct reg_session *s = &creation->session;
     struct reg_session_op op = {.verb = REG_SESSION_CREATE, .session = *s};
-    if (has_checks_of_services(s) && owned_behind(r, create)) {
+    if (has_checks_of_services(s) && ownership_may_lag(r)) {
+        ownership_await_barrier(r, create);
         return; /* these ids may have been another host's */
     }
     op.session.service_checks = listed(r, s->service_checks, true);
@@ -343,7 +349,7 @@ static void on_renewed(struct api_req *r, struct reg_probe_req *q)
         api_reply_json(r, buf_slice(r->user));
     } else if (q->code == E_NOTFOUND) {
         api_reply_error(r, 404, "Session id '%.*s' not found", (int)r->tail.len, r->tail.p);
-    } else if (met_leader_change(q) && r->repeats++ < RENEW_RETRIES_MAX) {
+    } else if (met_leader_change(q) && r->retries++ < RENEW_RETRIES_MAX) {
         api_await_fresh(r, true, renew);
     } else {
         api_reply_proposal_error(r, q->code, &nothing);

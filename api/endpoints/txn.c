@@ -8,6 +8,7 @@
 #include "api/endpoints/authorize_catalog.h"
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "api/endpoints/ownership.h"
 #include "api/endpoints/txn_catalog.h"
 #include "api/json/render.h"
 #include "registry/txn/txn_read.h"
@@ -302,12 +303,12 @@ static void go_to_host(struct api_req *r, struct txn *t, struct reg_txn_op *op)
 {
     if (op->verb == REG_TXN_SET && op->kind != REG_TXN_NODE && !t->behind) {
         const bool service = op->kind == REG_TXN_SERVICE;
-        t->behind = owned_may_have_moved(r, service ? op->service.node : op->check.node);
+        t->behind = ownership_is_server_node(r, service ? op->service.node : op->check.node);
     }
     if (op->verb == REG_TXN_SET && op->kind == REG_TXN_SERVICE) {
-        owned_seek_service(r, &op->service.node, op->service.id, op->service.address);
+        ownership_locate_service(r, &op->service.node, op->service.id, op->service.address);
     } else if (op->verb == REG_TXN_SET && op->kind == REG_TXN_CHECK) {
-        owned_seek_check(r, &op->check.node, op->check.check_id);
+        ownership_locate_check(r, &op->check.node, op->check.check_id);
     }
 }
 
@@ -410,7 +411,8 @@ void txn_put(struct api_req *r)
         api_await_read(r, reply_read);
         return;
     }
-    if (t->behind && owned_behind(r, txn_put)) {
+    if (t->behind && ownership_may_lag(r)) {
+        ownership_await_barrier(r, txn_put);
         return;
     }
     handler_tell_advice(r, &t->advice);

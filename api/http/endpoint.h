@@ -31,6 +31,7 @@ struct api_endpoint;
 struct api_loop;
 struct filter;
 struct rng;
+struct target_operation;
 struct zone_decision;
 
 /* ---- The server ---- */
@@ -110,7 +111,7 @@ struct api_server {
     int64_t reap_min_ns;               /* the least DeregisterCriticalServiceAfter; 0: a minute */
     bool route_imports;                /* the tags for Fabio and Traefik define routes */
     bool cluster_owned;                /* registration_scope is not "node" */
-    bool lists_by_host;                /* registration_scope is "host": own_lists.c */
+    bool lists_by_host;                /* registration_scope is "host" */
     bool unique_service_ids;           /* a registration replaces its ID at other addresses */
     bool use_client_address;           /* api/endpoints/client_address.h */
     struct zone_map zones;             /* for api_caller_zone() */
@@ -224,11 +225,13 @@ struct api_req {
     void *user;                  /* the handler's state, in the arena */
     int status;                  /* the status for api_reply_render(); 0: 200 */
     const char *type;            /* its content type; NULL: application/json, indented on request */
-    unsigned repeats;            /* how often the handler has repeated a lookup or a renewal */
+    unsigned repeats;            /* how often a heartbeat has repeated its lookup */
+    bool is_other_host;          /* that lookup has found only another host's check */
+    unsigned retries;            /* how often the handler has repeated a session renewal */
+    bool has_passed_barrier;     /* the handler has restarted after the read barrier */
     struct demand_view *lookups; /* api/console/consumers.c: the statistics that it shows */
-    bool is_other_host; /* cluster_owned.c: the latest lookup found only another host's record */
-    struct slice note;  /* if not empty, history records it in place of ?note= */
-    const char *error_prefix; /* if not NULL, the text of api_reply_error() starts with it */
+    struct slice note;           /* if not empty, history records it in place of ?note= */
+    const char *error_prefix;    /* if not NULL, the text of api_reply_error() starts with it */
 };
 
 typedef void (*api_call_fn)(struct api_req *r);
@@ -684,7 +687,8 @@ struct api_endpoint {
     enum demand_kind demand; /* the kind under which the lookup statistics count a read */
     api_find_fn find;        /* GET as a read, with @render */
     api_render_fn render;
-    api_call_fn get; /* GET as a call */
+    api_call_fn get;                          /* GET as a call */
+    const struct target_operation *operation; /* for target_serve() of api/agent/target.h */
     api_call_fn put, post, del;
     /* The query parameters of these three, such as "dry-run to=" (write_params.h). NULL: unknown
      * parameters are ignored, as in Consul. */

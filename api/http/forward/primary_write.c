@@ -321,12 +321,12 @@ bool primary_write_take(struct request *r, void (*retry)(struct request *r))
     static const struct wait_type type = {
         .resume = request_continue, .fail = read_barrier_refuse, .cancel = request_dequeue};
     /* The barrier is tested before the store is read. */
-    const bool may_be_stale = r->pub.server->primary_datacenter != NULL && r->pub.repeats == 0 &&
-                              !read_barrier_open(r->loop, false);
+    const bool may_be_stale = r->pub.server->primary_datacenter != NULL &&
+                              !r->pub.has_passed_barrier && !read_barrier_open(r->loop, false);
     struct primary_write described = {.is_unknown = false};
     const bool applies = primary_write_applies(r, &described);
     if (described.is_unknown && may_be_stale) {
-        r->pub.repeats++;
+        r->pub.has_passed_barrier = true;
         r->next = retry;
         read_barrier_wait(r, false, &type);
         return true;

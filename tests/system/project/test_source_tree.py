@@ -54,6 +54,7 @@ LAYERS = [
     ["api/kubernetes"],
     ["api/agent/resolver"],
     ["api/endpoints"],
+    ["api/agent"],
     ["api/operator", "api/steps"],
     ["api/acl"],
     ["api/migration"],

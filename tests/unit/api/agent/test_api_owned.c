@@ -1,4 +1,4 @@
-/* api/endpoints/cluster_owned.c: what the cluster owns, asked of a server that does not host it.
+/* api/agent/: what the cluster owns, asked of a server that does not host it.
  * Commands are applied at once; the test plays the prober, and what happens between a look and a
  * command. */
 #include <setjmp.h>
@@ -11,8 +11,7 @@
 
 #include <cmocka.h>
 
-#include "api/endpoints/common.h"
-#include "api/endpoints/handlers.h"
+#include "api/endpoints/ownership.h"
 #include "base/log/log.h"
 #include "registry/catalog/owned.h"
 #include "tests/support/api.h"
@@ -225,11 +224,11 @@ static void an_address_of_its_own_makes_it_the_clusters(void **state)
         struct api_server s = w.api.server;
         const struct api_req r = {.server = &s};
         s.address = rows[i].own;
-        if (owned_is(&r, slice_str(rows[i].address)) != rows[i].owned) {
+        if (ownership_is_cluster_address(&r, slice_str(rows[i].address)) != rows[i].owned) {
             fail_msg("%s at %s", rows[i].address, rows[i].own);
         }
         s.cluster_owned = false;
-        assert_false(owned_is(&r, slice_str(rows[i].address)));
+        assert_false(ownership_is_cluster_address(&r, slice_str(rows[i].address)));
     }
 }
 

@@ -1,7 +1,7 @@
 /* Conflicts between the identities of instances: unique service IDs, services that share an
  * endpoint, and hosts that deregister each other's instances. Serving threads only. */
-#ifndef API_ENDPOINTS_IDENTITY_H_
-#define API_ENDPOINTS_IDENTITY_H_
+#ifndef API_AGENT_IDENTITY_H_
+#define API_AGENT_IDENTITY_H_
 
 #include "api/endpoints/common.h"
 
@@ -23,6 +23,9 @@ void identity_advise_endpoint(struct api_req *r,
                               const struct reg_check *checks,
                               unsigned n_checks,
                               struct advice *a);
+
+/* Warns a caller on another host that its request for a node applies to this server's node. */
+void identity_advise_server_node(struct api_req *r);
 
 struct identity_removal;
 

@@ -1,8 +1,9 @@
-#include "api/endpoints/identity.h"
+#include "api/agent/identity.h"
 
 #include <stdatomic.h>
 
 #include "api/endpoints/authorize_catalog.h"
+#include "api/endpoints/ownership.h"
 #include "api/json/registration.h"
 #include "base/clock.h"
 #include "base/log/log.h"
@@ -52,9 +53,7 @@ static const char *authorize_entries(struct api_req *r,
 {
     struct replacement replacement = {.request = r, .command = c, .client = api_client(r)};
     reg_read_begin(r->reader);
-    const struct acl *as = reg_read_as(r->reader, NULL);
     reg_each_replaced(r->reader, &c->service, authorize_entry, &replacement);
-    (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);
     *replaced = replacement.address;
     return replacement.denial;
@@ -156,7 +155,16 @@ void identity_advise_endpoint(struct api_req *r,
     reg_iter_end(&it);
 }
 
-/* ---- deregistration by another host ---- */
+/* ---- requests from another host ---- */
+
+void identity_advise_server_node(struct api_req *r)
+{
+    if (ownership_is_cluster_address(r, api_client(r))) {
+        struct advice advice = {.reap_min_ns = 0};
+        advise_host(&advice, handler_node(r));
+        handler_tell_advice(r, &advice);
+    }
+}
 
 struct identity_removal {
     struct slice id;
@@ -172,11 +180,10 @@ struct identity_removal *identity_foreign_removal(struct api_req *r,
     struct reg_service s;
     struct reg_iter checks;
     const struct slice client = api_client(r);
-    if (r->server->lists_by_host || !owned_is(r, client)) {
+    if (r->server->lists_by_host || !ownership_is_cluster_address(r, client)) {
         return NULL;
     }
     reg_read_begin(r->reader);
-    const struct acl *as = reg_read_as(r->reader, NULL);
     if (reg_service_find(r->reader, node, id, &s) && s.origin == REG_ORIGIN_CLUSTER &&
         !reg_same_ip(s.address, client)) {
         reg_instance_checks(r->reader, &checks, node, id);
@@ -185,7 +192,6 @@ struct identity_removal *identity_foreign_removal(struct api_req *r,
             *removal = (struct identity_removal){id, api_copy(r, s.address), client};
         }
     }
-    (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);
     return removal;
 }

@@ -1,0 +1,59 @@
+#include "api/agent/listing.h"
+
+#include "api/endpoints/common.h"
+#include "api/endpoints/ownership.h"
+#include "registry/query/visibility.h"
+
+bool listing_is_by_host(struct api_req *r)
+{
+    return r->server->lists_by_host && ownership_is_cluster_address(r, api_client(r));
+}
+
+bool listing_awaits_store(struct api_req *r, api_call_fn then)
+{
+    const bool waits = listing_is_by_host(r) && ownership_may_lag(r);
+    if (waits) {
+        ownership_try_barrier(r, then);
+    }
+    return waits;
+}
+
+void listing_begin(struct api_req *r, struct listing *listing)
+{
+    listing->host = listing_is_by_host(r) ? api_client(r) : slice_of(NULL, 0);
+    if (listing->host.len > 0) {
+        reg_owned_at(r->reader, &listing->it, listing->host);
+    } else {
+        reg_node_services(r->reader, &listing->it, handler_node(r));
+    }
+}
+
+static bool listing_selects(void *arg, struct slice node, const struct reg_service *service)
+{
+    const struct listing *listing = arg;
+    (void)node;
+    return listing->host.len > 0 ? service->origin == REG_ORIGIN_CLUSTER
+                                 : reg_origin_is_agent(service->origin);
+}
+
+/* With reg_read_select(), an instance outside the list does not count as hidden by ACLs. */
+bool listing_next(struct listing *listing, struct reg_service *service)
+{
+    bool found = false;
+    reg_read_select(listing->it.rd, listing_selects, listing);
+    while (!found && reg_instances_next_on_any_node(&listing->it, service)) {
+        found = listing_selects(listing, service->node, service);
+    }
+    reg_read_select(listing->it.rd, NULL, NULL);
+    return found;
+}
+
+void listing_end(struct listing *listing)
+{
+    reg_iter_end(&listing->it);
+}
+
+struct slice listing_id(const struct listing *listing, struct slice id)
+{
+    return listing->host.len > 0 ? reg_owned_said(id, listing->host) : id;
+}

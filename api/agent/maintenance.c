@@ -1,0 +1,305 @@
+/* PUT /v1/agent/maintenance and /v1/agent/service/maintenance/.
+ *
+ * Maintenance is a critical check without a probe, whose notes are the reason
+ * (docs/internals/consul.md 3.5). A request that would change nothing proposes no command.
+ *
+ * In Consul, node maintenance applies to the caller's host, because its agent runs there. Here it
+ * applies to each cluster-owned instance at the caller's address. If there is none, it applies to
+ * this agent's node. */
+#include "registry/catalog/maintenance.h"
+
+#include "api/agent/identity.h"
+#include "api/agent/target.h"
+#include "api/endpoints/common.h"
+
+enum {
+    HOST_INSTANCES_MAX = 1024, /* that one request changes */
+    SHOWN_VALUE_MAX = 128      /* bytes of an invalid parameter in the error message */
+};
+
+struct maintenance_kind {
+    const char *check_prefix; /* the check ID is this text and the service ID */
+    const char *check_name;
+    const char *default_reason;
+};
+
+static const char node_check_name[] = "Node Maintenance Mode";
+static const char node_reason[] =
+    "Maintenance mode is enabled for this node, but no reason was provided. This is a default "
+    "message.";
+
+static const struct maintenance_kind node_kind = {"_node_maintenance", node_check_name,
+                                                  node_reason};
+static const struct maintenance_kind host_kind = {"_node_maintenance:", node_check_name,
+                                                  node_reason};
+static const struct maintenance_kind service_kind = {
+    "_service_maintenance:", "Service Maintenance Mode",
+    "Maintenance mode is enabled for this service, but no reason was provided. This is a default "
+    "message."};
+
+struct maintenance {
+    const struct maintenance_kind *kind;
+    bool enable;
+    bool has_warned;
+    struct rd remaining; /* the length-prefixed IDs of the host's further instances */
+};
+
+static void maintenance_act_on_host(struct api_req *r, struct target_call *call);
+
+/* Reads ?enable. Returns false after responding with 400. */
+static bool maintenance_parse_enable(struct api_req *r, struct maintenance *maintenance)
+{
+    struct slice value;
+    if (!api_param(r, "enable", &value)) {
+        api_reply_error(r, 400, "Missing value for enable: add ?enable=true or ?enable=false");
+        return false;
+    }
+    if (!handler_bool(value, &maintenance->enable)) {
+        api_reply_error(r, 400, "Invalid value for enable: \"%.*s\"",
+                        value.len > SHOWN_VALUE_MAX ? SHOWN_VALUE_MAX : (int)value.len,
+                        value.len == 0 ? "" : value.p);
+        return false;
+    }
+    return true;
+}
+
+/* Selects the next instance of the caller's host. Returns false if there is none. */
+static bool maintenance_next_instance(struct target_call *call)
+{
+    struct maintenance *maintenance = call->state;
+    if (rd_left(&maintenance->remaining) == 0) {
+        return false;
+    }
+    target_set_id(call, rd_bytes(&maintenance->remaining));
+    return true;
+}
+
+/* ---- One target ---- */
+
+static void on_maintenance_changed(struct api_req *r, int status, const struct reg_result *result)
+{
+    struct target_call *call = r->user;
+    const bool succeeded = status == 0 && result->status == 0;
+    const bool found_nothing =
+        (succeeded && !result->ok) || (status == 0 && result->status == E_NOTFOUND);
+    if (found_nothing && target_retry(r)) {
+        return;
+    }
+    if ((succeeded || found_nothing) && maintenance_next_instance(call)) {
+        maintenance_act_on_host(r, call);
+    } else {
+        handler_on_empty(r, status, result);
+    }
+}
+
+static void maintenance_enable(struct api_req *r,
+                               const struct maintenance_kind *kind,
+                               const struct target *target,
+                               struct slice check_id)
+{
+    const struct slice reason = api_value(r, "reason");
+    const struct reg_check check = {
+        .check_id = check_id,
+        .service_id = target->id,
+        .name = slice_str(kind->check_name),
+        .notes = reason.len > 0 ? reason : slice_str(kind->default_reason),
+        .status = SLICE_LIT("critical"),
+        .type = SLICE_LIT("maintenance"),
+        .origin = REG_ORIGIN_AGENT,
+        .probe.kind = REG_PROBE_NONE};
+    struct reg_register command = {
+        .flags = REG_REG_CHECK_SERVICE, .node.name = target->node, .checks = &check, .n_checks = 1};
+    if (slice_ieq(target->node, handler_node(r))) {
+        handler_to_own_node(r, &command);
+    }
+    api_log_as(r, "Entered maintenance mode", "check", check_id);
+    handler_register(r, &command, on_maintenance_changed);
+}
+
+/* Returns true if enabling maintenance must replace @check, which has its ID. A restored Consul
+ * snapshot has such checks without an owner, and `services import` first registers a TTL check.
+ * A period of x/maintenance can end earlier, and the state machine moves it to another ID. */
+static bool maintenance_is_placeholder(const struct reg_check *check)
+{
+    return check->probe.kind == REG_PROBE_TTL || check->origin == REG_ORIGIN_CATALOG ||
+           reg_maintenance_until(check) != 0 || reg_maintenance_period(check).len > 0;
+}
+
+/* Returns a warning if @target stays in maintenance without the check @check_id, or else if that
+ * check is a period of x/maintenance. Otherwise returns NULL. */
+static const char *maintenance_period_warning(struct reg_reader *reader,
+                                              const struct target *target,
+                                              struct slice check_id)
+{
+    struct reg_iter it;
+    struct reg_check check;
+    bool has_other_period = false;
+    reg_instance_checks(reader, &it, target->node, target->id);
+    while (!has_other_period && reg_checks_next(&it, &check)) {
+        has_other_period =
+            reg_maintenance_period(&check).len > 0 && !slice_eq(check.check_id, check_id);
+    }
+    reg_iter_end(&it);
+    if (has_other_period) {
+        return "the instance stays in maintenance, because it has another period: end that in the "
+               "console or with /v1/x/maintenance";
+    }
+    if (reg_check_find(reader, target->node, check_id, &check) &&
+        reg_maintenance_period(&check).len > 0) {
+        return "this ends a maintenance period that was started in the console or with "
+               "/v1/x/maintenance";
+    }
+    return NULL;
+}
+
+/* Proposes the change for @target, whose ID is empty for a node. Returns false, without a response,
+ * if the target already has the requested state. */
+static bool maintenance_propose(struct api_req *r,
+                                struct maintenance *maintenance,
+                                const struct target *target)
+{
+    struct buf *text = api_buf(r);
+    buf_add_str(text, maintenance->kind->check_prefix);
+    buf_add_slice(text, target->id);
+    const struct slice check_id = buf_slice(text);
+
+    struct reg_check stored;
+    reg_read_begin(r->reader);
+    const bool is_enabled = reg_check_find(r->reader, target->node, check_id, &stored) &&
+                            !(maintenance->enable && maintenance_is_placeholder(&stored));
+    const char *warning = maintenance->enable || maintenance->has_warned
+                              ? NULL
+                              : maintenance_period_warning(r->reader, target, check_id);
+    reg_read_end(r->reader);
+    if (warning != NULL) {
+        maintenance->has_warned = true;
+        api_set_header(r, "X-Definition-Warnings", slice_str(warning));
+    }
+
+    if (is_enabled == maintenance->enable) {
+        return false;
+    }
+    if (maintenance->enable) {
+        maintenance_enable(r, maintenance->kind, target, check_id);
+    } else {
+        const struct reg_deregister command = {.node = target->node, .check_id = check_id};
+        api_log_as(r, "Left maintenance mode", "check", check_id);
+        handler_deregister(r, &command, on_maintenance_changed);
+    }
+    return true;
+}
+
+static void maintenance_act(struct api_req *r, struct target_call *call)
+{
+    if (!maintenance_propose(r, call->state, &call->target)) {
+        api_reply_empty(r);
+    }
+}
+
+/* ---- Service maintenance ---- */
+
+static bool maintenance_parse_service(struct api_req *r, struct target_call *call)
+{
+    struct maintenance *maintenance = call->state;
+    maintenance->kind = &service_kind;
+    if (call->id.len == 0) {
+        api_reply_error(r, 400, "Missing service ID");
+        return false;
+    }
+    return maintenance_parse_enable(r, maintenance);
+}
+
+/* A client agent must know of maintenance that the console has just changed. */
+const struct target_operation agent_service_maintenance = {
+    .kind = TARGET_SERVICE,
+    .freshness = FRESH_BEFORE_ALSO_ON_CLIENT,
+    .rejects_ambiguous = true,
+    .state_size = sizeof(struct maintenance),
+    .parse = maintenance_parse_service,
+    .act = maintenance_act,
+};
+
+/* ---- Node maintenance ---- */
+
+/* Changes the host's instances from the current one on, and skips those that were deregistered. */
+static void maintenance_act_on_host(struct api_req *r, struct target_call *call)
+{
+    do {
+        if (!target_select(r, call, TARGET_SERVICE)) {
+            return;
+        }
+        if (call->target.match != TARGET_MISSING &&
+            maintenance_propose(r, call->state, &call->target)) {
+            return;
+        }
+    } while (maintenance_next_instance(call));
+    api_reply_empty(r);
+}
+
+/* Lists the instances at the caller's address. Returns false after responding with 400. */
+static bool maintenance_list_instances(struct api_req *r, struct maintenance *maintenance)
+{
+    if (!r->server->cluster_owned) {
+        return true;
+    }
+    struct buf *ids = api_buf(r);
+    reg_read_begin(r->reader);
+    const bool has_more = reg_owned_ids_at(r->reader, api_client(r), HOST_INSTANCES_MAX, ids);
+    reg_read_end(r->reader);
+    if (has_more) {
+        api_reply_error(r, 400, "More than %d services have your address: specify each by its ID",
+                        HOST_INSTANCES_MAX);
+        return false;
+    }
+    maintenance->remaining = rd_of(buf_slice(ids));
+    return true;
+}
+
+/* Decides between the caller's host and this agent's node. That needs a current store, so the
+ * request is parsed here. Returns false after responding. */
+static bool maintenance_select_kind(struct api_req *r, struct target_call *call)
+{
+    struct maintenance *maintenance = call->state;
+    if ((r->has_passed_barrier && handler_refuse_duplicate_name(r)) ||
+        !maintenance_parse_enable(r, maintenance) || !maintenance_list_instances(r, maintenance)) {
+        return false;
+    }
+    if (maintenance_next_instance(call)) {
+        maintenance->kind = &host_kind;
+        return true;
+    }
+    if (!api_allowed(r, ACL_NODE, handler_node(r), ACL_WRITE)) {
+        return false;
+    }
+    identity_advise_server_node(r);
+    maintenance->kind = &node_kind;
+    call->target.node = handler_node(r);
+    return true;
+}
+
+static void maintenance_act_on_node(struct api_req *r, struct target_call *call)
+{
+    const struct maintenance *maintenance = call->state;
+    if (maintenance->kind == NULL && !maintenance_select_kind(r, call)) {
+        return;
+    }
+    if (maintenance->kind == &host_kind) {
+        maintenance_act_on_host(r, call);
+    } else {
+        maintenance_act(r, call);
+    }
+}
+
+static bool maintenance_parse_node(struct api_req *r, struct target_call *call)
+{
+    (void)call; /* maintenance_select_kind() fills the state */
+    return !handler_refuse_duplicate_name(r);
+}
+
+const struct target_operation agent_node_maintenance = {
+    .kind = TARGET_NONE,
+    .freshness = FRESH_BEFORE_ALSO_ON_CLIENT,
+    .state_size = sizeof(struct maintenance),
+    .parse = maintenance_parse_node,
+    .act = maintenance_act_on_node,
+};

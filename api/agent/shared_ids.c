@@ -1,0 +1,180 @@
+#include "api/agent/shared_ids.h"
+
+#include <string.h>
+
+#include "api/endpoints/ownership.h"
+
+/* Returns true if @service may get a suffix. That requires a request from its own host, and servers
+ * that all can resolve such IDs. */
+static bool shared_ids_apply_to(struct api_req *r, const struct reg_service *service)
+{
+    return reg_feature_version(r->server->store) >= FEATURE_OWNERSHIP &&
+           ownership_is_at_client(r, service);
+}
+
+static bool shared_ids_is_readable(const struct api_req *r, const struct reg_service *service)
+{
+    return acl_may(r->acl, ACL_SERVICE, service->name, ACL_READ);
+}
+
+static bool shared_ids_has_suffix(struct slice id, struct slice client)
+{
+    return id.len > client.len && id.p[id.len - client.len - 1] == '@' &&
+           slice_eq(slice_from(id, id.len - client.len), client);
+}
+
+/* Returns @id unchanged if the result would be too long. */
+static struct slice shared_ids_add_suffix(struct api_req *r, struct slice id, struct slice client)
+{
+    struct reg_apart storage;
+    const struct slice suffixed = reg_owned_apart(&storage, id, client);
+    return suffixed.len > 0 ? api_copy(r, suffixed) : id;
+}
+
+/* ---- Checks ---- */
+
+/* The instance that a check is registered for. */
+struct check_owner {
+    struct slice client;
+    struct slice node;
+    struct slice service_id;
+    bool is_unique; /* it replaces the other instances with its ID, which frees their check IDs */
+};
+
+/* Returns true if the check @id on the owner's node belongs to an instance of another host. */
+static bool shared_ids_is_foreign_check(struct reg_reader *reader,
+                                        const struct check_owner *owner,
+                                        struct slice id)
+{
+    struct reg_check check;
+    struct reg_service other;
+    if (!reg_check_find(reader, owner->node, id, &check) || check.service_id.len == 0 ||
+        slice_eq(check.service_id, owner->service_id) ||
+        !reg_service_find(reader, owner->node, check.service_id, &other)) {
+        return false;
+    }
+    const bool is_replaced =
+        owner->is_unique && slice_eq(reg_owned_said(other.id, other.address), owner->service_id);
+    return other.origin == REG_ORIGIN_CLUSTER && !reg_same_ip(other.address, owner->client) &&
+           !is_replaced;
+}
+
+static struct slice shared_ids_check(struct api_req *r,
+                                     const struct check_owner *owner,
+                                     struct slice id)
+{
+    if (shared_ids_has_suffix(id, owner->client)) {
+        return id;
+    }
+    struct reg_check stored;
+    if (reg_owned_find_check_of(r->reader, owner->client, id, NULL, &stored) &&
+        slice_eq(stored.service_id, owner->service_id)) {
+        return api_copy(r, stored.check_id);
+    }
+    if (shared_ids_has_suffix(owner->service_id, owner->client) ||
+        shared_ids_is_foreign_check(r->reader, owner, id)) {
+        return shared_ids_add_suffix(r, id, owner->client);
+    }
+    return id;
+}
+
+/* A retry needs the parsed checks, so they are copied before the first change. */
+static void shared_ids_assign_checks(struct api_req *r,
+                                     struct reg_register *command,
+                                     struct slice client)
+{
+    const struct check_owner owner = {.client = client,
+                                      .node = command->node.name,
+                                      .service_id = command->service.id,
+                                      .is_unique = (command->flags & REG_REG_UNIQUE_ID) != 0};
+    struct reg_check *copy = NULL;
+    for (unsigned i = 0; i < command->n_checks; i++) {
+        const struct reg_check *check = &command->checks[i];
+        const struct slice id = shared_ids_check(r, &owner, check->check_id);
+        if (slice_eq(id, check->check_id) && slice_eq(owner.service_id, check->service_id)) {
+            continue;
+        }
+        if (copy == NULL) {
+            const size_t size = command->n_checks * sizeof *copy;
+            copy = memcpy(api_alloc(r, size), command->checks, size);
+            command->checks = copy;
+        }
+        copy[i].check_id = id;
+        copy[i].service_id = owner.service_id;
+    }
+}
+
+struct slice shared_ids_added_check(struct api_req *r,
+                                    const struct reg_service *service,
+                                    struct slice id)
+{
+    if (!shared_ids_apply_to(r, service)) {
+        return id;
+    }
+    const struct check_owner owner = {
+        .client = api_client(r), .node = service->node, .service_id = service->id};
+    return shared_ids_check(r, &owner, id);
+}
+
+/* ---- Instances ---- */
+
+/* Keeps the stored ID of a registered instance, and selects a free ID for a new one. */
+static void shared_ids_assign_service(struct api_req *r,
+                                      struct reg_register *command,
+                                      struct slice client,
+                                      struct advice *advice)
+{
+    const struct slice id = command->service.id;
+    struct reg_service own;
+    struct reg_service other;
+    const bool is_registered = reg_owned_find_of(r->reader, client, id, r->acl, &own);
+    const bool is_shared = (command->flags & REG_REG_UNIQUE_ID) == 0 &&
+                           reg_owned_find_other(r->reader, client, id, &other);
+    if (is_registered && is_shared && slice_eq(own.id, id)) {
+        /* Both are stored under the plain ID, on different servers, so this one must not move. */
+        command->node.name = api_copy(r, own.node);
+        command->flags &= ~(uint32_t)REG_REG_NODE;
+        command->flags |= REG_REG_BY_HOST;
+        return;
+    }
+    command->flags |= REG_REG_OWN_IDS;
+    if (is_registered) {
+        command->service.id = api_copy(r, own.id);
+    } else if (is_shared) {
+        command->service.id = shared_ids_add_suffix(r, id, client);
+    }
+    if (is_shared && !slice_eq(command->service.id, id)) {
+        const struct slice host =
+            shared_ids_is_readable(r, &other) ? other.address : SLICE_LIT("another host");
+        advise_shared_id(advice, id, host, command->service.id);
+    }
+}
+
+/* Warns if a registration that keeps its ID replaces another host's instance, or shares its ID. */
+static void shared_ids_warn(struct api_req *r,
+                            const struct reg_register *command,
+                            struct advice *advice)
+{
+    const struct reg_service *service = &command->service;
+    struct reg_service other;
+    if (reg_service_find(r->reader, command->node.name, service->id, &other) &&
+        other.origin == REG_ORIGIN_CLUSTER) {
+        if (!slice_eq(other.address, service->address)) {
+            advise_shared_id(advice, service->id, other.address, slice_of(NULL, 0));
+        }
+    } else if (reg_owned_find_other(r->reader, service->address, service->id, &other) &&
+               shared_ids_is_readable(r, &other)) {
+        advise_doubtful_id(advice, service->id, other.address);
+    }
+}
+
+void shared_ids_assign(struct api_req *r, struct reg_register *command, struct advice *advice)
+{
+    if (shared_ids_apply_to(r, &command->service)) {
+        const struct slice client = api_client(r);
+        shared_ids_assign_service(r, command, client, advice);
+        shared_ids_assign_checks(r, command, client);
+    } else if ((command->flags & REG_REG_UNIQUE_ID) == 0) { /* else a replacement is intended */
+        shared_ids_warn(r, command, advice);
+    }
+}
