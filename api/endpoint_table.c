@@ -91,6 +91,10 @@ extern const struct target_operation agent_service_deregister;
 extern const struct target_operation agent_service_maintenance;
 extern const struct target_operation agent_check_register;
 extern const struct target_operation agent_check_deregister;
+extern const struct target_operation agent_check_pass;
+extern const struct target_operation agent_check_warn;
+extern const struct target_operation agent_check_fail;
+extern const struct target_operation agent_check_update;
 
 const struct api_endpoint api_endpoints[] = {
     {.pattern = "/v1/status/leader",
@@ -236,22 +240,26 @@ const struct api_endpoint api_endpoints[] = {
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
      .flags = API_TAIL | API_HARMLESS | API_HEARTBEAT,
-     .put = agent_check_pass},
+     .operation = &agent_check_pass,
+     .put = target_serve},
     {.pattern = "/v1/agent/check/warn/",
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
      .flags = API_TAIL | API_HARMLESS | API_HEARTBEAT,
-     .put = agent_check_warn},
+     .operation = &agent_check_warn,
+     .put = target_serve},
     {.pattern = "/v1/agent/check/fail/",
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
      .flags = API_TAIL | API_HARMLESS | API_HEARTBEAT,
-     .put = agent_check_fail},
+     .operation = &agent_check_fail,
+     .put = target_serve},
     {.pattern = "/v1/agent/check/update/",
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,
      .flags = API_TAIL | API_HARMLESS | API_HEARTBEAT | API_SHORT_BODY,
-     .put = agent_check_update},
+     .operation = &agent_check_update,
+     .put = target_serve},
     {.pattern = "/v1/agent/health/service/id/",
      .on_client = ON_CLIENT_LOCAL,
      .authorize = AUTHORIZE_OWN,

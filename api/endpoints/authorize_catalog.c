@@ -269,25 +269,3 @@ const char *authorize_agent_register(struct api_req *r, const struct reg_registe
     }
     return denial;
 }
-
-bool authorize_agent_check(struct api_req *r,
-                           struct slice *id,
-                           struct slice *host,
-                           struct slice *service)
-{
-    struct reg_check c;
-    *host = *service = none;
-    reg_read_begin(r->reader);
-    if (owned_check(r, *id, &c)) {
-        *id = api_copy(r, c.check_id);
-        *service = api_copy(r, c.service_name);
-        *host = api_copy(r, c.node);
-    }
-    reg_read_end(r->reader);
-    if (host->len == 0) {
-        return true;
-    }
-    return authorize_change(r, service->len > 0
-                                   ? api_denial_stored(r, ACL_SERVICE, *service, ACL_WRITE)
-                                   : api_denial_stored(r, ACL_NODE, *host, ACL_WRITE));
-}

@@ -26,11 +26,6 @@ bool authorize_shows(const struct api_req *r, uint8_t kind, struct slice record)
 const char *authorize_ids(struct api_req *r, struct reg_register *c);
 /* A registration with the agent, which may move the service here from another server. */
 const char *authorize_agent_register(struct api_req *r, const struct reg_register *c);
-/* Resolves and authorizes the check of a heartbeat. Returns false after responding with 403. */
-bool authorize_agent_check(struct api_req *r,
-                           struct slice *id,
-                           struct slice *host,
-                           struct slice *service);
 /* Returns true if @denial is NULL. Otherwise responds with 403. */
 bool authorize_change(struct api_req *r, const char *denial);
 

@@ -164,19 +164,6 @@ struct reg_member;
 /* Writes the client agent @m in the same form. */
 void render_client_member(struct json *j, struct api_req *r, const struct reg_member *m);
 
-/* ---- heartbeats (cluster_owned.c) ---- */
-
-/* Finds the check that the caller means by @id, in a read transaction. */
-bool owned_check(struct api_req *r, struct slice id, struct reg_check *c);
-/* Returns true if @then runs after api_try_fresh(), because the store may lag. */
-bool owned_try_fresh(struct api_req *r, api_call_fn then);
-/* It was not found: true, @then runs (by api_await_fresh()) when the store has caught up. False:
- * the store was fresh, or only this node counts. */
-bool owned_not_found(struct api_req *r, api_call_fn then);
-/* A command, or its host, did not find what was there when it was looked for: as above, a bounded
- * number of times. */
-bool owned_moved(struct api_req *r, api_call_fn then);
-
 /* Returns true if the caller is in another datacenter, and has translate_wan_addrs. */
 bool handler_translates(const struct api_req *r);
 

@@ -39,15 +39,6 @@ void agent_reload(struct api_req *r);
 /* PUT agent/force-leave/ */
 void agent_force_leave(struct api_req *r);
 
-/* PUT agent/check/pass/ */
-void agent_check_pass(struct api_req *r);
-/* PUT agent/check/warn/ */
-void agent_check_warn(struct api_req *r);
-/* PUT agent/check/fail/ */
-void agent_check_fail(struct api_req *r);
-/* PUT agent/check/update/ */
-void agent_check_update(struct api_req *r);
-
 /* PUT catalog/register */
 void catalog_register(struct api_req *r);
 /* PUT catalog/deregister */

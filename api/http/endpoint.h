@@ -225,8 +225,6 @@ struct api_req {
     void *user;                  /* the handler's state, in the arena */
     int status;                  /* the status for api_reply_render(); 0: 200 */
     const char *type;            /* its content type; NULL: application/json, indented on request */
-    unsigned repeats;            /* how often a heartbeat has repeated its lookup */
-    bool is_other_host;          /* that lookup has found only another host's check */
     unsigned retries;            /* how often the handler has repeated a session renewal */
     bool has_passed_barrier;     /* the handler has restarted after the read barrier */
     struct demand_view *lookups; /* api/console/consumers.c: the statistics that it shows */
