@@ -132,5 +132,6 @@ static void check_deregister(struct api_req *r, struct target_call *call)
 const struct target_operation agent_check_deregister = {
     .kind = TARGET_CHECK,
     .freshness = FRESH_BEFORE,
+    .removes_check = true,
     .act = check_deregister,
 };

@@ -26,23 +26,24 @@ static struct target target_copy(struct api_req *r, struct target stored)
 
 /* @candidates may be NULL; see resolver_find_service(). */
 static struct target target_resolve(struct api_req *r,
+                                    const struct target_call *call,
                                     enum target_kind kind,
-                                    struct slice id,
                                     struct buf *candidates)
 {
-    const struct resolver_caller caller = ownership_caller(r);
+    struct resolver_caller caller = ownership_caller(r);
+    caller.removes_check = call->operation->removes_check;
     struct target target = {.match = TARGET_MISSING};
     reg_read_begin(r->reader);
     if (kind == TARGET_SERVICE) {
         struct reg_service s;
         const enum target_match match =
-            resolver_find_service(r->reader, &caller, id, &s, candidates);
+            resolver_find_service(r->reader, &caller, call->id, &s, candidates);
         if (match != TARGET_MISSING) {
             target = target_copy(r, (struct target){match, s.node, s.id, s.name});
         }
     } else {
         struct reg_check c;
-        const enum target_match match = resolver_find_check(r->reader, &caller, id, &c);
+        const enum target_match match = resolver_find_check(r->reader, &caller, call->id, &c);
         if (match != TARGET_MISSING) {
             target = target_copy(r, (struct target){match, c.node, c.check_id, c.service_name});
         }
@@ -61,7 +62,7 @@ static const char *target_denial(struct api_req *r, const struct target *target)
 bool target_select(struct api_req *r, struct target_call *call, enum target_kind kind)
 {
     struct buf *candidates = call->operation->rejects_ambiguous ? api_buf(r) : NULL;
-    call->target = target_resolve(r, kind, call->id, candidates);
+    call->target = target_resolve(r, call, kind, candidates);
     if (call->target.match == TARGET_MISSING) {
         return true;
     }

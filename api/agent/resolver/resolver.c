@@ -7,7 +7,9 @@
  *   4. The ID is "web@10.0.0.7", and that address has an instance "web".
  *   5. Exactly one record has the ID with an address suffix.
  *
- * Rule 4 does not apply to checks. Without cluster ownership, only the agent's node is searched. */
+ * Rule 4 does not apply to checks. Without cluster ownership, only the agent's node is searched.
+ * The store does not record deregistered check IDs. For the removal of a check, rule 2 therefore
+ * also applies if the caller's address has an instance of its own that lacks the check. */
 #include "api/agent/resolver/resolver.h"
 
 #include <string.h>
@@ -174,6 +176,18 @@ static bool resolver_exact_check(struct reg_reader *reader,
     return is_local;
 }
 
+/* Returns true if @service_id means an instance at the caller's address that lacks @check. */
+static bool resolver_has_other_instance(struct reg_reader *reader,
+                                        const struct resolver_caller *caller,
+                                        struct slice service_id,
+                                        const struct reg_check *check)
+{
+    struct reg_service own;
+    return caller->cluster_owned && service_id.len > 0 &&
+           reg_owned_find_of(reader, caller->address, service_id, caller->acl, &own) &&
+           !(slice_ieq(own.node, check->node) && slice_eq(own.id, check->service_id));
+}
+
 /* The store records deregistered service IDs, so rule 2 needs the instance of a matching check. */
 enum target_match resolver_find_check(struct reg_reader *reader,
                                       const struct resolver_caller *caller,
@@ -194,8 +208,11 @@ enum target_match resolver_find_check(struct reg_reader *reader,
     } else {
         return TARGET_MISSING;
     }
-    return resolver_was_deregistered(reader, caller, service_id) ? TARGET_MISSING
-                                                                 : TARGET_OTHER_HOST;
+    if (resolver_was_deregistered(reader, caller, service_id) ||
+        (caller->removes_check && resolver_has_other_instance(reader, caller, service_id, out))) {
+        return TARGET_MISSING;
+    }
+    return TARGET_OTHER_HOST;
 }
 
 struct slice resolver_check_id(struct reg_reader *reader,

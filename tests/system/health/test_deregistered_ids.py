@@ -80,3 +80,33 @@ def test_on_every_server_of_a_cluster_after_a_rolling_restart(cluster):
 
 def all_healthy(node):
     return node.request("GET", "/v1/operator/autopilot/health").status == 200
+
+
+def test_a_repeated_check_deregistration_keeps_the_check_of_another_host(server):
+    def deregister_check(host, check="queue"):
+        path = f"/v1/agent/check/deregister/{check}"
+        return node.request("PUT", path, headers={"X-Forwarded-For": host}).status
+
+    def add_check(host):
+        body = {"Name": "queue", "ServiceID": "web", "TTL": "1h"}
+        node.put("/v1/agent/check/register", body, headers={"X-Forwarded-For": host})
+
+    def checks():
+        return [check["CheckID"] for check in node.get("/v1/health/checks/web")]
+
+    node = server()
+    for host in (FIRST, SECOND):
+        register(node, host)
+        add_check(host)
+    assert [deregister_check(SECOND), deregister_check(SECOND)] == [200, 404]
+    assert checks() == ["queue"]
+
+    add_check(SECOND)
+    assert [deregister_check(FIRST), deregister_check(FIRST)] == [200, 404]
+    assert checks() == [f"queue@{SECOND}"]
+
+    # A full ID, or a host without such an instance, still reaches the check.
+    assert deregister_check(FIRST, f"queue@{SECOND}") == 200
+    add_check(FIRST)
+    assert deregister_check("10.0.0.9") == 200
+    assert checks() == []

@@ -79,6 +79,8 @@ static int open_store(void **state)
     /* A node-bound and a cluster-owned instance of different services have one ID. */
     add_instance("a", "both", "secret", "", "both-ttl");
     add_instance("b", "both", "web", "10.0.0.1", "both-ttl");
+    add_instance("b", "job", "job", "10.0.0.1", "first-ttl");
+    add_instance("b", "job@10.0.0.2", "job", "10.0.0.2", "second-ttl@10.0.0.2");
     add_instance("b", "bound", "web", "", "bound-ttl");
     assert_int_equal(test_service(&store, "a", "external", "web", "", 80, NULL, NULL).status, 0);
     reg_reader_sync(store.rd);
@@ -97,7 +99,8 @@ static int close_store(void **state)
 enum caller_flags {
     ONLY_WEB = 1,  /* the token may write the service "web", and nothing else */
     READS = 2,     /* the request changes nothing */
-    SCOPE_NODE = 4 /* registration_scope is "node" */
+    REMOVES = 4,   /* the request deregisters a check */
+    SCOPE_NODE = 8 /* registration_scope is "node" */
 };
 
 struct row {
@@ -116,6 +119,7 @@ static struct resolver_caller caller_of(const char *address, unsigned flags)
                                     .address = slice_str(address),
                                     .acl = (flags & ONLY_WEB) != 0 ? only_web : NULL,
                                     .is_write = (flags & READS) == 0,
+                                    .removes_check = (flags & REMOVES) != 0,
                                     .cluster_owned = (flags & SCOPE_NODE) == 0};
 }
 
@@ -192,6 +196,10 @@ static void a_check_id_selects_one_check(void **state)
         {"10.0.0.9", "bound-ttl", 0, TARGET_MISSING, ""},
         {"10.0.0.9", "both-ttl", ONLY_WEB, TARGET_OTHER_HOST, "b both-ttl"},
         {"10.0.0.3", "ttl", ONLY_WEB, TARGET_OTHER_HOST, "b ttl"},
+        {"10.0.0.2", "first-ttl", REMOVES, TARGET_MISSING, ""},
+        {"10.0.0.1", "second-ttl", REMOVES, TARGET_MISSING, ""},
+        {"10.0.0.1", "second-ttl@10.0.0.2", REMOVES, TARGET_OTHER_HOST, "b second-ttl@10.0.0.2"},
+        {"10.0.0.9", "first-ttl", REMOVES, TARGET_OTHER_HOST, "b first-ttl"},
         {"10.0.0.1", "ttl", SCOPE_NODE, TARGET_MISSING, ""},
         {"10.0.0.1", "both-ttl", SCOPE_NODE | ONLY_WEB, TARGET_OTHER_HOST, "a both-ttl"},
     };
