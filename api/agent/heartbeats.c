@@ -56,13 +56,16 @@ static void heartbeat_reply(struct api_req *r, const struct heartbeat *heartbeat
     api_reply_empty(r);
 }
 
-/* The client of an abandoned heartbeat may have sent a newer one, so it is never repeated. */
+/* Verifies an accepted delivery after the read barrier, if it needs that. The client of an
+ * abandoned heartbeat may have sent a newer one, so it is never repeated. */
 static void heartbeat_verify(struct api_req *r, struct target_call *call)
 {
     const struct heartbeat *heartbeat = call->state;
     if (!heartbeat->latest.needs_barrier || api_is_abandoned(r)) {
         heartbeat_reply(r, heartbeat);
-    } else if (call->target.match != TARGET_OWN && ownership_may_lag(r)) {
+    } else if (call->target.match != TARGET_OWN && call->attempts == 1 && !api_is_fresh(r)) {
+        /* Without a leader, the local store verifies another host's check, but only once. */
+        call->attempts++;
         ownership_try_barrier(r, target_resume);
     } else {
         ownership_await_barrier(r, target_resume);

@@ -29,6 +29,7 @@ static struct world {
 
     unsigned deliveries; /* heartbeats that reached the prober */
     unsigned delays;     /* deliveries with reg_probe_req.delayed */
+    unsigned rejections; /* by reject_each_heartbeat() */
     unsigned ignored;    /* the prober accepts this many further heartbeats without a write */
     bool caught_up;      /* the read barrier opens at the next heartbeat */
     bool hold;           /* the prober stores the next request in @held, and does not reply */
@@ -944,6 +945,51 @@ static void a_concurrent_write_does_not_fail_a_heartbeat(void **state)
     assert_in_range(w.deliveries, 1, 2);
 }
 
+static void lose_leader(void)
+{
+    w.api.open[0] = false;
+    w.api.refuse = E_NOTLEADER;
+}
+
+static void lose_leader_at_next_delivery(void)
+{
+    w.before = lose_leader;
+}
+
+static void a_repeated_heartbeat_for_another_host_succeeds_without_a_leader(void **state)
+{
+    (void)state;
+    put("two");
+    fail_on_two();
+    w.ignored = 1;
+    w.before = lose_leader_at_next_delivery;
+    assert_int_equal(ask_from("10.1.0.9", PASS), 200);
+    assert_int_equal(w.deliveries, 2);
+}
+
+static void reject_each_heartbeat(void)
+{
+    w.rejections++;
+    w.code = E_NOTFOUND;
+    w.before = reject_each_heartbeat;
+}
+
+static void replace_and_reject(void)
+{
+    replace_on_one();
+    w.api.open[0] = true;
+    w.before = reject_each_heartbeat;
+}
+
+static void a_heartbeat_for_another_host_has_nine_attempts(void **state)
+{
+    (void)state;
+    put("one");
+    assert_int_equal(ask_before("10.1.0.9", PASS, replace_and_reject), 404);
+    assert_int_equal(w.deliveries, 1);
+    assert_int_equal(w.rejections, 8);
+}
+
 #define T(name) cmocka_unit_test_setup_teardown(name, open_world, close_world)
 
 int main(void)
@@ -976,6 +1022,8 @@ int main(void)
         T(a_heartbeat_is_repeated_while_the_owner_lags),
         T(an_abandoned_heartbeat_is_not_repeated),
         T(a_concurrent_write_does_not_fail_a_heartbeat),
+        T(a_repeated_heartbeat_for_another_host_succeeds_without_a_leader),
+        T(a_heartbeat_for_another_host_has_nine_attempts),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
