@@ -54,7 +54,7 @@ struct target_operation {
     enum target_kind kind;
     enum target_freshness freshness;
     bool rejects_ambiguous; /* a service ID that several other hosts use returns 409 */
-    bool removes_check;     /* a repetition must not find another host's check */
+    bool removes_check;     /* for struct resolver_caller */
     size_t state_size;
     /* Optional: validates the request and fills the state. Returns false after responding. */
     bool (*parse)(struct api_req *r, struct target_call *call);

@@ -8,8 +8,10 @@
  *   5. Exactly one record has the ID with an address suffix.
  *
  * Rule 4 does not apply to checks. Without cluster ownership, only the agent's node is searched.
- * The store does not record deregistered check IDs. For the removal of a check, rule 2 therefore
- * also applies if the caller's address has an instance of its own that lacks the check. */
+ *
+ * The store does not record deregistered check IDs, so rule 2 cannot detect the repeated removal of
+ * a check. Such a removal skips rule 5 if the caller's address has its own instance with the
+ * check's service ID. Rule 3 still applies, because a check without a suffix has no other ID. */
 #include "api/agent/resolver/resolver.h"
 
 #include <string.h>
@@ -176,16 +178,22 @@ static bool resolver_exact_check(struct reg_reader *reader,
     return is_local;
 }
 
-/* Returns true if @service_id means an instance at the caller's address that lacks @check. */
-static bool resolver_has_other_instance(struct reg_reader *reader,
-                                        const struct resolver_caller *caller,
-                                        struct slice service_id,
-                                        const struct reg_check *check)
+/* Applies rule 5, and sets *@service_id to the ID of the check's instance without its suffix. */
+static bool resolver_sole_check(struct reg_reader *reader,
+                                const struct resolver_caller *caller,
+                                struct slice id,
+                                struct reg_check *out,
+                                struct slice *service_id)
 {
+    struct reg_service service;
+    if (!caller->cluster_owned || !reg_owned_find_sole_check(reader, id, out) ||
+        !reg_service_find(reader, out->node, out->service_id, &service)) {
+        return false;
+    }
+    *service_id = reg_owned_said(service.id, service.address);
     struct reg_service own;
-    return caller->cluster_owned && service_id.len > 0 &&
-           reg_owned_find_of(reader, caller->address, service_id, caller->acl, &own) &&
-           !(slice_ieq(own.node, check->node) && slice_eq(own.id, check->service_id));
+    return !caller->removes_check ||
+           !reg_owned_find_of(reader, caller->address, *service_id, caller->acl, &own);
 }
 
 /* The store records deregistered service IDs, so rule 2 needs the instance of a matching check. */
@@ -199,20 +207,13 @@ enum target_match resolver_find_check(struct reg_reader *reader,
         return TARGET_OWN;
     }
     struct slice service_id;
-    struct reg_service service;
     if (resolver_exact_check(reader, caller, id, out)) {
         service_id = out->service_id;
-    } else if (caller->cluster_owned && reg_owned_find_sole_check(reader, id, out) &&
-               reg_service_find(reader, out->node, out->service_id, &service)) {
-        service_id = reg_owned_said(service.id, service.address);
-    } else {
+    } else if (!resolver_sole_check(reader, caller, id, out, &service_id)) {
         return TARGET_MISSING;
     }
-    if (resolver_was_deregistered(reader, caller, service_id) ||
-        (caller->removes_check && resolver_has_other_instance(reader, caller, service_id, out))) {
-        return TARGET_MISSING;
-    }
-    return TARGET_OTHER_HOST;
+    return resolver_was_deregistered(reader, caller, service_id) ? TARGET_MISSING
+                                                                 : TARGET_OTHER_HOST;
 }
 
 struct slice resolver_check_id(struct reg_reader *reader,

@@ -16,7 +16,7 @@ struct resolver_caller {
     struct slice address;  /* the source address; may be empty */
     const struct acl *acl; /* NULL: everything is allowed */
     bool is_write;         /* a record at @address has priority only if @acl may write it */
-    bool removes_check;    /* see resolver_find_check() */
+    bool removes_check;    /* restricts the search among IDs with a suffix; see resolver.c */
     bool cluster_owned;    /* false: only the records of @node are searched */
 };
 
@@ -38,10 +38,7 @@ enum target_match resolver_find_service(struct reg_reader *reader,
                                         struct reg_service *out,
                                         struct buf *candidates);
 
-/* Finds the check that @caller means by @id. It never returns TARGET_AMBIGUOUS.
- *
- * With @caller->removes_check, it ignores a check of another instance if the caller's host has its
- * own instance with that service ID. This takes another lookup, which heartbeats avoid. */
+/* Finds the check that @caller means by @id. It never returns TARGET_AMBIGUOUS. */
 enum target_match resolver_find_check(struct reg_reader *reader,
                                       const struct resolver_caller *caller,
                                       struct slice id,

@@ -82,31 +82,40 @@ def all_healthy(node):
     return node.request("GET", "/v1/operator/autopilot/health").status == 200
 
 
-def test_a_repeated_check_deregistration_keeps_the_check_of_another_host(server):
-    def deregister_check(host, check="queue"):
-        path = f"/v1/agent/check/deregister/{check}"
-        return node.request("PUT", path, headers={"X-Forwarded-For": host}).status
+def add_check(node, host, service="web"):
+    body = {"Name": "queue", "ServiceID": service, "TTL": "1h"}
+    node.put("/v1/agent/check/register", body, headers={"X-Forwarded-For": host})
 
-    def add_check(host):
-        body = {"Name": "queue", "ServiceID": "web", "TTL": "1h"}
-        node.put("/v1/agent/check/register", body, headers={"X-Forwarded-For": host})
 
-    def checks():
-        return [check["CheckID"] for check in node.get("/v1/health/checks/web")]
+def deregister_check(node, host, check="queue"):
+    path = f"/v1/agent/check/deregister/{check}"
+    return node.request("PUT", path, headers={"X-Forwarded-For": host}).status
 
+
+def check_ids(node):
+    return [check["CheckID"] for check in node.get("/v1/health/checks/web")]
+
+
+def test_a_repeated_check_deregistration_keeps_a_check_with_an_address_suffix(server):
     node = server()
     for host in (FIRST, SECOND):
         register(node, host)
-        add_check(host)
-    assert [deregister_check(SECOND), deregister_check(SECOND)] == [200, 404]
-    assert checks() == ["queue"]
-
-    add_check(SECOND)
-    assert [deregister_check(FIRST), deregister_check(FIRST)] == [200, 404]
-    assert checks() == [f"queue@{SECOND}"]
+        add_check(node, host)
+    assert [deregister_check(node, FIRST), deregister_check(node, FIRST)] == [200, 404]
+    assert check_ids(node) == [f"queue@{SECOND}"]
 
     # A full ID, or a host without such an instance, still reaches the check.
-    assert deregister_check(FIRST, f"queue@{SECOND}") == 200
-    add_check(FIRST)
-    assert deregister_check("10.0.0.9") == 200
-    assert checks() == []
+    assert deregister_check(node, FIRST, f"queue@{SECOND}") == 200
+    add_check(node, SECOND)
+    assert deregister_check(node, "10.0.0.9") == 200
+    assert check_ids(node) == []
+
+
+def test_a_host_with_its_own_instance_can_remove_a_check_that_it_added_to_another(server):
+    node = server()
+    register(node, FIRST)
+    register(node, SECOND)
+    add_check(node, SECOND, f"web@{FIRST}")
+    assert check_ids(node) == ["queue"]
+    assert deregister_check(node, SECOND) == 200
+    assert check_ids(node) == []

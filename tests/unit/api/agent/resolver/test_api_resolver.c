@@ -196,10 +196,11 @@ static void a_check_id_selects_one_check(void **state)
         {"10.0.0.9", "bound-ttl", 0, TARGET_MISSING, ""},
         {"10.0.0.9", "both-ttl", ONLY_WEB, TARGET_OTHER_HOST, "b both-ttl"},
         {"10.0.0.3", "ttl", ONLY_WEB, TARGET_OTHER_HOST, "b ttl"},
-        {"10.0.0.2", "first-ttl", REMOVES, TARGET_MISSING, ""},
+        {"10.0.0.2", "first-ttl", REMOVES, TARGET_OTHER_HOST, "b first-ttl"},
         {"10.0.0.1", "second-ttl", REMOVES, TARGET_MISSING, ""},
         {"10.0.0.1", "second-ttl@10.0.0.2", REMOVES, TARGET_OTHER_HOST, "b second-ttl@10.0.0.2"},
-        {"10.0.0.9", "first-ttl", REMOVES, TARGET_OTHER_HOST, "b first-ttl"},
+        {"10.0.0.9", "second-ttl", REMOVES, TARGET_OTHER_HOST, "b second-ttl@10.0.0.2"},
+        {"10.0.0.1", "second-ttl", 0, TARGET_OTHER_HOST, "b second-ttl@10.0.0.2"},
         {"10.0.0.1", "ttl", SCOPE_NODE, TARGET_MISSING, ""},
         {"10.0.0.1", "both-ttl", SCOPE_NODE | ONLY_WEB, TARGET_OTHER_HOST, "a both-ttl"},
     };
