@@ -35,7 +35,8 @@ static void check_propose(struct api_req *r, const struct reg_check *check, stru
     handler_register(r, &command, on_check_registered);
 }
 
-/* Adapts the ID and the target of @check to its instance on @node, and reports the warnings. */
+/* Adapts the ID and the probe address of @check to its instance on @node, and reports the warnings.
+ */
 static void check_adapt_to_service(struct api_req *r, struct reg_check *check, struct slice node)
 {
     struct advice advice = {.reap_min_ns = r->server->reap_min_ns};
@@ -43,7 +44,7 @@ static void check_adapt_to_service(struct api_req *r, struct reg_check *check, s
     reg_read_begin(r->reader);
     const bool found = reg_service_find(r->reader, node, check->service_id, &service);
     if (found && service.origin == REG_ORIGIN_CLUSTER) {
-        check->check_id = shared_ids_added_check(r, &service, check->check_id);
+        check->check_id = shared_ids_added_check_id(r, &service, check->check_id);
         client_address_rewrite_added_check(r, &service, check, &advice);
         advise_far_target(&advice, check, &service, node);
     }
@@ -81,6 +82,7 @@ static void check_add_to_node(struct api_req *r, struct target_call *call)
     }
 }
 
+/* A node check has no target, so it needs no barrier. */
 static const struct target_operation node_check_registration = {
     .kind = TARGET_NONE,
     .freshness = FRESH_IF_MISSING,

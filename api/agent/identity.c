@@ -15,7 +15,7 @@ enum {
     WARNING_INTERVAL_MS = 60000
 };
 
-/* ---- unique IDs ---- */
+/* ---- Unique IDs ---- */
 
 bool identity_is_unique(const struct api_req *r, const struct reg_service *s)
 {
@@ -31,7 +31,7 @@ struct replacement {
     const char *denial;
 };
 
-static void authorize_entry(void *arg, const struct reg_service *old)
+static void identity_authorize_entry(void *arg, const struct reg_service *old)
 {
     struct replacement *replacement = arg;
     struct reg_register *c = replacement->command;
@@ -47,13 +47,13 @@ static void authorize_entry(void *arg, const struct reg_service *old)
     }
 }
 
-static const char *authorize_entries(struct api_req *r,
-                                     struct reg_register *c,
-                                     struct slice *replaced)
+static const char *identity_authorize_entries(struct api_req *r,
+                                              struct reg_register *c,
+                                              struct slice *replaced)
 {
     struct replacement replacement = {.request = r, .command = c, .client = api_client(r)};
     reg_read_begin(r->reader);
-    reg_each_replaced(r->reader, &c->service, authorize_entry, &replacement);
+    reg_each_replaced(r->reader, &c->service, identity_authorize_entry, &replacement);
     reg_read_end(r->reader);
     *replaced = replacement.address;
     return replacement.denial;
@@ -67,7 +67,7 @@ const char *identity_authorize_ids(struct api_req *r,
     const char *denial = authorize_ids(r, c);
     *replaced = slice_of(NULL, 0);
     if (denial == NULL && (c->flags & REG_REG_UNIQUE_ID) != 0) {
-        denial = authorize_entries(r, c, replaced);
+        denial = identity_authorize_entries(r, c, replaced);
         c->authorized_index = (c->flags & REG_REG_REPLACE_AUTHORIZED) != 0 ? index : 0;
     }
     return denial;
@@ -82,9 +82,9 @@ void identity_log_replacement(const struct reg_service *s, struct slice old_addr
              s->address.p);
 }
 
-/* ---- shared endpoints ---- */
+/* ---- Shared endpoints ---- */
 
-static bool has_network_target(const struct reg_check *c)
+static bool identity_has_network_target(const struct reg_check *c)
 {
     const uint8_t kind = c->probe.kind;
     return kind == REG_PROBE_HTTP || kind == REG_PROBE_TCP || kind == REG_PROBE_UDP ||
@@ -98,9 +98,9 @@ struct endpoint_search {
 };
 
 /* Returns the searched check whose target is also that of a check of @other, or NULL. */
-static const struct reg_check *shared_check(struct reg_reader *reader,
-                                            struct endpoint_search *search,
-                                            const struct reg_service *other)
+static const struct reg_check *identity_shared_check(struct reg_reader *reader,
+                                                     struct endpoint_search *search,
+                                                     const struct reg_service *other)
 {
     const struct reg_check *found = NULL;
     struct reg_iter it;
@@ -109,7 +109,7 @@ static const struct reg_check *shared_check(struct reg_reader *reader,
     while (found == NULL && search->rows++ < ENDPOINT_ROWS_MAX && reg_checks_next(&it, &theirs)) {
         for (unsigned i = 0; found == NULL && i < search->n_checks; i++) {
             const struct reg_check *ours = &search->checks[i];
-            if (has_network_target(ours) && ours->probe.kind == theirs.probe.kind &&
+            if (identity_has_network_target(ours) && ours->probe.kind == theirs.probe.kind &&
                 slice_eq(ours->probe.target, theirs.probe.target)) {
                 found = ours;
             }
@@ -131,7 +131,7 @@ void identity_advise_endpoint(struct api_req *r,
     struct reg_iter it;
     bool probed = false;
     for (unsigned i = 0; i < n_checks; i++) {
-        probed = probed || has_network_target(&checks[i]);
+        probed = probed || identity_has_network_target(&checks[i]);
     }
     if (!probed) {
         return;
@@ -146,7 +146,7 @@ void identity_advise_endpoint(struct api_req *r,
         if (other.port == s->port && (is_ip || slice_ieq(other.address, s->address)) &&
             !slice_ieq(other.name, s->name) && !slice_eq(other.id, s->id) &&
             acl_may(r->acl, ACL_SERVICE, other.name, ACL_READ)) {
-            shared = shared_check(r->reader, &search, &other);
+            shared = identity_shared_check(r->reader, &search, &other);
         }
     }
     if (shared != NULL) {
@@ -155,7 +155,7 @@ void identity_advise_endpoint(struct api_req *r,
     reg_iter_end(&it);
 }
 
-/* ---- requests from another host ---- */
+/* ---- Requests from another host ---- */
 
 void identity_advise_server_node(struct api_req *r)
 {

@@ -14,6 +14,7 @@ bool identity_is_unique(const struct api_req *r, const struct reg_service *s);
 const char *identity_authorize_ids(struct api_req *r,
                                    struct reg_register *c,
                                    struct slice *replaced);
+/* Logs that @s has replaced the entry at @old_address. */
 void identity_log_replacement(const struct reg_service *s, struct slice old_address);
 
 /* Adds a warning to @a if a service that the token can read has the address and port of @s, and the

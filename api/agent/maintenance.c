@@ -255,8 +255,8 @@ static bool maintenance_list_instances(struct api_req *r, struct maintenance *ma
     return true;
 }
 
-/* Decides between the caller's host and this agent's node. That needs a current store, so the
- * request is parsed here. Returns false after responding. */
+/* Decides between the caller's host and this agent's node. That needs a current store, so it
+ * runs after the barrier, in the first attempt. Returns false after responding. */
 static bool maintenance_select_kind(struct api_req *r, struct target_call *call)
 {
     struct maintenance *maintenance = call->state;

@@ -61,7 +61,7 @@ static void agent_service_not_found(struct api_req *r, struct api_resource *res)
     res->error = buf_ok(text) ? text->p : "unknown service ID";
 }
 
-/* It leaves the instance in r->user for the render function, which runs in the same transaction. */
+/* Leaves the instance in r->user for the render function, which runs in the same transaction. */
 void agent_service_find(struct api_req *r, struct api_resource *res)
 {
     handler_watch(res, REG_W_AGENT, handler_node(r));

@@ -59,9 +59,9 @@ static bool shared_ids_is_foreign_check(struct reg_reader *reader,
            !is_replaced;
 }
 
-static struct slice shared_ids_check(struct api_req *r,
-                                     const struct check_owner *owner,
-                                     struct slice id)
+static struct slice shared_ids_select_check_id(struct api_req *r,
+                                               const struct check_owner *owner,
+                                               struct slice id)
 {
     if (shared_ids_has_suffix(id, owner->client)) {
         return id;
@@ -90,7 +90,7 @@ static void shared_ids_assign_checks(struct api_req *r,
     struct reg_check *copy = NULL;
     for (unsigned i = 0; i < command->n_checks; i++) {
         const struct reg_check *check = &command->checks[i];
-        const struct slice id = shared_ids_check(r, &owner, check->check_id);
+        const struct slice id = shared_ids_select_check_id(r, &owner, check->check_id);
         if (slice_eq(id, check->check_id) && slice_eq(owner.service_id, check->service_id)) {
             continue;
         }
@@ -104,16 +104,16 @@ static void shared_ids_assign_checks(struct api_req *r,
     }
 }
 
-struct slice shared_ids_added_check(struct api_req *r,
-                                    const struct reg_service *service,
-                                    struct slice id)
+struct slice shared_ids_added_check_id(struct api_req *r,
+                                       const struct reg_service *service,
+                                       struct slice id)
 {
     if (!shared_ids_apply_to(r, service)) {
         return id;
     }
     const struct check_owner owner = {
         .client = api_client(r), .node = service->node, .service_id = service->id};
-    return shared_ids_check(r, &owner, id);
+    return shared_ids_select_check_id(r, &owner, id);
 }
 
 /* ---- Instances ---- */

@@ -13,8 +13,8 @@
 void shared_ids_assign(struct api_req *r, struct reg_register *command, struct advice *advice);
 
 /* Returns the ID to store for the check @id, which is added to the stored instance @service. */
-struct slice shared_ids_added_check(struct api_req *r,
-                                    const struct reg_service *service,
-                                    struct slice id);
+struct slice shared_ids_added_check_id(struct api_req *r,
+                                       const struct reg_service *service,
+                                       struct slice id);
 
 #endif

@@ -6,12 +6,6 @@
 
 enum { ATTEMPTS_MAX = 9 }; /* an attempt that only waits for the read barrier counts too */
 
-/* One allocation holds a call and the state of its operation. */
-struct target_allocation {
-    struct target_call call;
-    max_align_t state[];
-};
-
 static void target_attempt(struct api_req *r);
 
 /* ---- Resolve and authorize ---- */
@@ -92,7 +86,7 @@ void target_resume(struct api_req *r)
 {
     struct target_call *call = r->user;
     const struct target_operation *operation = call->operation;
-    call->may_lag = ownership_may_lag(r); /* it must precede the lookup */
+    call->may_lag = ownership_may_lag(r); /* the store may catch up after the lookup */
     if (call->may_lag && operation->freshness != FRESH_IF_MISSING) {
         ownership_await_barrier(r, target_attempt);
         return;
@@ -131,10 +125,9 @@ void target_set_id(struct target_call *call, struct slice id)
 void target_serve(struct api_req *r)
 {
     const struct target_operation *operation = r->endpoint->operation;
-    struct target_allocation *memory = api_alloc(r, sizeof *memory + operation->state_size);
-    struct target_call *call = &memory->call;
+    struct target_call *call = api_alloc(r, sizeof *call);
     call->operation = operation;
-    call->state = memory->state;
+    call->state = api_alloc(r, operation->state_size);
     target_set_id(call, r->tail);
     r->user = call;
     if (operation->parse == NULL || operation->parse(r, call)) {

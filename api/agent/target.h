@@ -45,7 +45,7 @@ struct target_call {
     void *state;          /* `state_size` bytes for the operation, initially zero */
     struct target target; /* of the current attempt */
     bool may_lag;         /* the target was resolved in a store that may lag */
-    unsigned attempts;    /* for the current ID */
+    unsigned attempts;    /* for the current ID, including the current attempt */
 };
 
 typedef void (*target_act_fn)(struct api_req *r, struct target_call *call);
@@ -71,12 +71,12 @@ void target_serve(struct api_req *r);
  * if targets cannot move or the attempts are used up. The caller must then respond. */
 bool target_retry(struct api_req *r);
 
-/* Runs the steps from the lookup on, without counting an attempt. The caller passes it to a read
- * barrier to verify a result, and must limit the repetitions itself. */
+/* Resolves, authorizes and acts again, without counting an attempt. An operation passes it to a
+ * read barrier to verify a result, and must limit the repetitions itself. */
 void target_resume(struct api_req *r);
 
-/* Resolves @call->id to @call->target, for an operation of TARGET_NONE that has several targets.
- * Returns false after responding with 403. The target may be missing. */
+/* Resolves @call->id to @call->target, which may be missing, and authorizes the caller. Returns
+ * false after responding with 403 or 409. An operation calls it only if it has several targets. */
 bool target_select(struct api_req *r, struct target_call *call, enum target_kind kind);
 
 /* Makes @id the ID of @call, with the full number of attempts. */

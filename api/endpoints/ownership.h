@@ -10,8 +10,7 @@
 
 /* Returns true if an instance with @address is cluster-owned, and false if it is node-bound. */
 bool ownership_is_cluster_address(const struct api_req *r, struct slice address);
-/* Returns true if the address @client is on another machine, and its instances are cluster-owned.
- */
+/* Returns true if the address @client is on another machine, whose instances are cluster-owned. */
 bool ownership_is_remote_client(const struct api_req *r, struct slice client);
 /* Returns true if @service is cluster-owned and has the caller's address. */
 bool ownership_is_at_client(struct api_req *r, const struct reg_service *service);
