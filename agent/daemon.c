@@ -510,7 +510,8 @@ int daemon_check_reload(struct daemon *d, const struct config *fresh, struct err
 {
     const struct dns_options dns = daemon_dns_options(d, fresh);
     int rc = serve_accepts_dns(d->serve, &dns, e);
-    return rc == 0 ? identities_check(&d->identities, fresh, e) : rc;
+    rc = rc == 0 ? identities_check(&d->identities, fresh, e) : rc;
+    return rc == 0 && d->acl != NULL ? acl_setup_check_tokens(fresh, e) : rc;
 }
 
 struct reload_step {

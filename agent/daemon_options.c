@@ -98,6 +98,7 @@ void daemon_permit(struct daemon *d, const struct config *c)
 {
     const struct request_limits_options o = daemon_request_limits(c);
     d->access = c->http_access;
+    d->access.route_headers = d->config->http_access.route_headers;
     d->server.access = &d->access;
     request_limits_set(d->requests, &o);
     d->server.limits = strcmp(c->limits_mode, "disabled") == 0 ? NULL : d->requests;
@@ -250,18 +251,18 @@ struct dns_options daemon_dns_options(const struct daemon *d, const struct confi
     const uint64_t max_stale_ms =
         c->dns_allow_stale && c->dns_max_stale_ns > 0 ? (uint64_t)c->dns_max_stale_ns / 1000000 : 0;
     return (struct dns_options){
-        .port = daemon_port(c->port_dns),
-        .domain = c->domain,
-        .alt_domain = c->alt_domain,
-        .datacenter = c->datacenter,
-        .node = c->node_name,
+        .port = daemon_port(d->config->port_dns),
+        .domain = d->config->domain,
+        .alt_domain = d->config->alt_domain,
+        .datacenter = d->config->datacenter,
+        .node = d->config->node_name,
         .server_service = "consul",
         .caller_zones = daemon_zones(d), /* a reload does not change them */
         .read_barrier = d->read_barrier,
         .federation = d->listener != NULL ? agent_listener_federation(d->listener) : NULL,
-        .translate_wan_addrs = c->translate_wan_addrs,
+        .translate_wan_addrs = d->config->translate_wan_addrs,
         .client = daemon_client_port(d),
-        .acl_down_deny = c->acl_down_deny,
+        .acl_down_deny = d->config->acl_down_deny,
         .limits_stale = max_stale_ms < REG_AGE_UNKNOWN_MS,
         .max_stale_ms = max_stale_ms,
         .files_max = files_for_many(),

@@ -137,7 +137,8 @@ static int check_bounds(struct config *c, struct errmsg *e)
                 continue;
             }
             bool time = strstr(rows[i].name, "time") != NULL ||
-                        (rows[i].max > UINT32_MAX && strstr(rows[i].name, "size") == NULL);
+                        (rows[i].max > UINT32_MAX && strstr(rows[i].name, "size") == NULL &&
+                         strstr(rows[i].name, "bytes") == NULL);
             return err_set(e, E_INVAL, "%s: must be between %lld and %lld%s, not %lld",
                            rows[i].name, (long long)rows[i].min, (long long)rows[i].max,
                            time ? " ns" : "", (long long)rows[i].value);

@@ -104,16 +104,32 @@ static uint64_t acl_setup_reset(void *arg, bool used)
     return index;
 }
 
+static void acl_setup_list_tokens(const struct config *c, const char *out[ACL_OWN_TOKENS])
+{
+    out[ACL_OWN_DEFAULT] = c->acl_token_default;
+    out[ACL_OWN_AGENT] = c->acl_token_agent;
+    out[ACL_OWN_RECOVERY] = c->acl_token_recovery;
+    out[ACL_OWN_REPLICATION] = c->acl_token_replication;
+    out[ACL_OWN_REGISTRATION] = c->acl_token_registration;
+    out[ACL_OWN_DNS] = c->acl_token_dns;
+}
+
+int acl_setup_check_tokens(const struct config *c, struct errmsg *e)
+{
+    const char *tokens[ACL_OWN_TOKENS];
+    acl_setup_list_tokens(c, tokens);
+    for (int i = 0; i < ACL_OWN_TOKENS; i++) {
+        if (slice_str(tokens[i]).len > ACL_SECRET_MAX) {
+            return err_set(e, E_TOOBIG, "the token is longer than %d bytes", ACL_SECRET_MAX);
+        }
+    }
+    return 0;
+}
+
 int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e)
 {
-    const char *const tokens[ACL_OWN_TOKENS] = {
-        [ACL_OWN_DEFAULT] = c->acl_token_default,
-        [ACL_OWN_AGENT] = c->acl_token_agent,
-        [ACL_OWN_RECOVERY] = c->acl_token_recovery,
-        [ACL_OWN_REPLICATION] = c->acl_token_replication,
-        [ACL_OWN_REGISTRATION] = c->acl_token_registration,
-        [ACL_OWN_DNS] = c->acl_token_dns,
-    };
+    const char *tokens[ACL_OWN_TOKENS];
+    acl_setup_list_tokens(c, tokens);
     enum acl_own_conflict conflicts[ACL_OWN_TOKENS];
     const bool persists = c->acl_keep_tokens && s->tokens[0] != '\0';
     const int rc = acl_own_reload(&s->config, tokens, persists, conflicts, e);
