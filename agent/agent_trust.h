@@ -6,9 +6,9 @@
 #ifndef AGENT_AGENT_TRUST_H_
 #define AGENT_AGENT_TRUST_H_
 
-#include "agent/config/config.h"
 #include "agent/identities.h"
 #include "agent/server_keys.h"
+#include "agent/settings/config.h"
 #include "cluster/connection.h"
 
 struct acl_config;

@@ -2,8 +2,8 @@
 #ifndef AGENT_BANNER_H_
 #define AGENT_BANNER_H_
 
-#include "agent/config/config.h"
 #include "agent/daemon.h"
+#include "agent/settings/config.h"
 
 /* What Consul prints before the log begins; a log that machines read gets it as a line. */
 void banner_print(const struct config *c, const struct daemon_identity *id);

@@ -4,7 +4,7 @@
 #define AGENT_CLIENT_NODE_H_
 
 #include "agent/address/address_monitor.h"
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 #include "base/buf.h"
 
 struct client_node;

@@ -11,9 +11,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "agent/config/config_values.h"
 #include "agent/daemon_parts.h"
 #include "agent/gauges.h"
+#include "agent/settings/changes.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log/log.h"
@@ -500,8 +500,8 @@ static void change_serving(void *arg)
 static int tell_waiting(const struct daemon *d, struct errmsg *e)
 {
     struct buf keys = BUF_INIT;
-    unsigned n = config_waiting(&keys, d->config, &d->fresh);
-    (void)err_set(e, 0, "%.*s", n == 0 ? 0 : (int)keys.len, n == 0 ? "" : keys.p);
+    config_list_restart_changes(&keys, d->config, &d->fresh);
+    (void)err_set(e, 0, "%.*s", (int)keys.len, keys.len == 0 ? "" : keys.p);
     buf_fini(&keys);
     return 0;
 }

@@ -10,8 +10,8 @@
 #include <stdint.h>
 
 #include "agent/config/address.h"
-#include "agent/config/config.h"
 #include "agent/datadir.h"
+#include "agent/settings/config.h"
 #include "base/err.h"
 
 /* What follows from the configuration and the machine, before anything runs. */
@@ -74,8 +74,8 @@ int daemon_start(struct daemon **out,
 void daemon_await_consul_agent(struct config *config);
 /* Returns an error if daemon_reload() could not use @fresh. Changes nothing. */
 int daemon_check_reload(struct daemon *d, const struct config *fresh, struct errmsg *e);
-/* Take over from @fresh, which is finished, what can change while running (CONFIG_RELOADS in
- * config_keys.h), after daemon_check_reload(). *@fresh belongs to @d then, and is empty. Waits for
+/* Take over from @fresh, which is finished, what can change while running (ON_RELOAD in
+ * table.c), after daemon_check_reload(). *@fresh belongs to @d then, and is empty. Waits for
  * the log. 0: @e lists what else has changed since the start, if anything. On an error, @e says
  * which parts were applied and which failed. */
 int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e);

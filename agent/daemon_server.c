@@ -5,13 +5,13 @@
 
 #include "agent/config/config_cluster.h"
 #include "agent/config/config_exposed.h"
-#include "agent/config/config_values.h"
 #include "agent/daemon_parts.h"
 #include "agent/import/from_consul.h"
 #include "agent/migration/migrator.h"
 #include "agent/reconciler/raft_id.h"
 #include "agent/reconciler/stale_entries.h"
 #include "agent/recovery.h"
+#include "agent/settings/changes.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log/log.h"
@@ -69,7 +69,7 @@ int daemon_start_store(struct daemon *d, struct errmsg *e)
     (void)snprintf(d->raft_address, sizeof d->raft_address, v6 ? "[%s]:%u" : "%s:%u",
                    d->id->address,
                    (unsigned)daemon_port(d->config->port_server)); /* 45 + 8 characters at most */
-    config_shared(&d->shared, d->config);
+    config_format_shared(&d->shared, d->config);
     buf_add_char(&d->shared, '\0');
     if (!buf_ok(&d->shared)) {
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));

@@ -7,7 +7,7 @@
 
 #include <stdint.h>
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 #include "base/tls/tls_identity.h"
 
 struct identities {

@@ -17,7 +17,6 @@
 #include <unistd.h>
 
 #include "agent/banner.h"
-#include "agent/config/config.h"
 #include "agent/config/config_cluster.h"
 #include "agent/config/config_exposed.h"
 #include "agent/confine.h"
@@ -26,6 +25,7 @@
 #include "agent/leaving.h"
 #include "agent/notify.h"
 #include "agent/reload.h"
+#include "agent/settings/config.h"
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/log_copy.h"

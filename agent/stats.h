@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 #include "api/http/endpoint.h"
 #include "cluster/client/client.h"
 #include "raft/repl.h"

@@ -6,8 +6,8 @@
 #include <sys/socket.h>
 
 #include "agent/config/address.h"
-#include "agent/config/config.h"
 #include "agent/config/interfaces.h"
+#include "agent/settings/config.h"
 
 /* Returns the value of advertise_addr or bind_addr that determines the advertised address now. It
  * is borrowed from @config. */

@@ -14,7 +14,7 @@
 #include <sys/socket.h>
 
 #include "agent/config/address.h"
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 
 enum address_state { ADDRESS_PRESENT, ADDRESS_MISSING, ADDRESS_LOST };
 

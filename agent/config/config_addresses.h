@@ -3,7 +3,7 @@
 #define AGENT_CONFIG_CONFIG_ADDRESSES_H_
 
 #include "agent/config/address.h"
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 
 struct config_addresses {
     char bind[ADDRESS_SIZE];           /* for the other servers */

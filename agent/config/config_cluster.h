@@ -1,9 +1,9 @@
-/* The part of the configuration that says which cluster a server belongs to. For config*.c and its
+/* The part of the configuration that says which cluster a server belongs to. For this folder and its
  * tests only. */
 #ifndef AGENT_CONFIG_CONFIG_CLUSTER_H_
 #define AGENT_CONFIG_CONFIG_CLUSTER_H_
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 
 /* Check how the cluster is to begin and whom to join, fill in c->join and c->expect, and note
  * warnings. E_INVAL: the combination makes no sense, in Consul's words; E_UNSUPPORTED: asked for

@@ -2,7 +2,7 @@
 #ifndef AGENT_CONFIG_CONFIG_EXPOSED_H_
 #define AGENT_CONFIG_CONFIG_EXPOSED_H_
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 
 enum { EXPOSED_MAX = 8 };
 

@@ -13,8 +13,8 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "agent/config/config_defaults.h"
 #include "agent/config/config_load.h"
+#include "agent/config/packaged_defaults.h"
 #include "base/buf.h"
 #include "base/text.h"
 
@@ -206,7 +206,7 @@ int config_list_directory(struct config *c,
     if (n < 0) {
         return config_unreadable(path, e);
     }
-    config_defaults_sort_first(path, names, n);
+    packaged_defaults_sort_first(path, names, n);
     int rc = 0;
     for (int i = 0; i < n; i++) {
         rc = rc == 0 ? config_list_entry(c, path, names[i]->d_name, files, e) : rc;

@@ -1,4 +1,4 @@
-/* Files and flags into struct config, steered by the table in config_keys.c.
+/* Files and flags into struct config, steered by the rows of agent/settings/.
  *
  * jansson parses; place_value() walks the objects and looks each key up under its dotted path. An
  * object given as a list of objects counts as those objects in turn, as in Consul. */
@@ -14,18 +14,13 @@
 #include "agent/config/config_unused.h"
 #include "base/text/flags.h"
 #include "base/text/hcl.h"
-#include "base/text/suggest.h"
 #include "base/text/text_file.h"
 
 enum { PATH_MAX_LEN = 192, DEPTH_MAX = 16 };
 
 static int config_unknown_key(const struct place *p, const char *path)
 {
-    struct suggest s = suggest_for(path);
-    for (size_t i = 0; i < config_keys_count; i++) {
-        suggest_try(&s, config_keys[i].path);
-    }
-    return place_unknown_key(p, path, s.best);
+    return place_unknown_key(p, path, setting_suggest(path));
 }
 
 static int place_object(const struct place *p, const char *prefix, json_t *object, unsigned depth);
@@ -80,28 +75,28 @@ static int place_sink(const struct place *p, const char *path, json_t *v, unsign
 
 static int place_value(const struct place *p, const char *path, json_t *v, unsigned depth)
 {
-    const struct config_key *k = config_key_find(path);
-    if (k == NULL) {
+    const struct setting_key k = setting_find(path);
+    if (k.name == NULL) {
         return config_unknown_key(p, path);
     }
     if (json_is_null(v)) {
         return 0;
     }
-    if (k->type == CONFIG_OBJECT) {
-        return place_objects(p, k->path, v, depth);
+    if (k.type == SETTING_SECTION) {
+        return place_objects(p, k.name, v, depth);
     }
-    if (k->type == CONFIG_SERVICES || k->type == CONFIG_CHECKS) {
-        return definitions_add(p, k->path, v, k->type == CONFIG_SERVICES);
+    if (k.type == SETTING_SERVICES || k.type == SETTING_CHECKS) {
+        return definitions_add(p, k.name, v, k.type == SETTING_SERVICES);
     }
-    if (k->type == CONFIG_WATCHES) {
-        return watch_definitions_add(p, k->path, v);
+    if (k.type == SETTING_WATCHES) {
+        return watch_definitions_add(p, k.name, v);
     }
-    const bool is_closed_port = json_number_value(v) < 0 && strncmp(k->path, "ports.", 6) == 0;
-    config_record_setting(p, k->path, config_is_set(v) && !is_closed_port);
-    if (k->type == CONFIG_SINK) {
-        return place_sink(p, k->path, v, depth);
+    const bool is_closed_port = json_number_value(v) < 0 && strncmp(k.name, "ports.", 6) == 0;
+    config_record_setting(p, k.name, config_is_set(v) && !is_closed_port);
+    if (k.type == SETTING_SINK) {
+        return place_sink(p, k.name, v, depth);
     }
-    return k->effect == CONFIG_USED ? config_assign(p, k, v) : config_read_value(p, k, v, NULL);
+    return k.effect == SETTING_USED ? config_assign(p, &k, v) : config_read_value(p, &k, v, NULL);
 }
 
 /* Release 0.2.0 accepts any content in gossip_lan, so an error there must not prevent a start. */
@@ -300,24 +295,24 @@ int config_set_text(struct config *c,
                     const char *origin,
                     struct errmsg *e)
 {
-    const struct config_key *k = config_key_find(key);
+    const struct setting_key k = setting_find(key);
     const struct place p = {c, origin, {NULL, 0}, e};
-    if (k == NULL) {
+    if (k.name == NULL) {
         return config_unknown_key(&p, key);
     }
     json_t *v = NULL;
     bool truth = false;
     char *end;
     const char *colon;
-    switch (k->type) {
-        case CONFIG_BOOL:
-        case CONFIG_SWITCH:
+    switch (k.type) {
+        case SETTING_BOOL:
+        case SETTING_SWITCH:
             if (flags_parse_bool(text, &truth) != 0) {
                 return err_set(e, E_INVAL, "%s: invalid boolean value \"%s\"", origin, text);
             }
             v = json_boolean(truth);
             break;
-        case CONFIG_INT:
+        case SETTING_INT:
             errno = 0;
             v = json_integer(strtoll(text, &end, 10));
             if (*text == '\0' || *end != '\0' || errno != 0) {
@@ -325,7 +320,7 @@ int config_set_text(struct config *c,
                 return err_set(e, E_INVAL, "%s: invalid number \"%s\"", origin, text);
             }
             break;
-        case CONFIG_MAP: /* key:value, as in -node-meta; no colon means an empty value */
+        case SETTING_MAP: /* key:value, as in -node-meta; no colon means an empty value */
             colon = strchr(text, ':');
             colon = colon == NULL ? text + strlen(text) : colon;
             v = json_object();
@@ -336,13 +331,13 @@ int config_set_text(struct config *c,
             v = json_string(text);
             break;
     }
-    if (v == NULL || (k->type == CONFIG_MAP && json_object_size(v) == 0)) {
+    if (v == NULL || (k.type == SETTING_MAP && json_object_size(v) == 0)) {
         json_decref(v);
         return err_set(e, E_INVAL, "%s: \"%s\" is not valid UTF-8", origin,
                        strchr(text, '=') != NULL ? "[hidden]" : text); /* as in a join entry */
     }
     c->source_count++;
-    int rc = place_value(&p, k->path, v, 0);
+    int rc = place_value(&p, k.name, v, 0);
     json_decref(v);
     return rc;
 }

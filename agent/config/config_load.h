@@ -1,11 +1,11 @@
-/* Writing values into a configuration; for config*.c only. */
+/* Writing values into a configuration; for this folder only. */
 #ifndef AGENT_CONFIG_CONFIG_LOAD_H_
 #define AGENT_CONFIG_CONFIG_LOAD_H_
 
 #include <jansson.h>
 
-#include "agent/config/config.h"
-#include "agent/config/config_keys.h"
+#include "agent/config/loader.h"
+#include "agent/settings/setting.h"
 
 /* Where the value being placed comes from, for messages. */
 struct place {
@@ -38,25 +38,6 @@ bool config_is_repeated(const json_t *v);
 /* Is it set to something other than "off"? */
 bool config_is_set(const json_t *v);
 /* Check the type of @v, the value of @k, and keep it at @at when that is not NULL. */
-int config_read_value(const struct place *p, const struct config_key *k, json_t *v, void *at);
-
-/* Zeroed memory that lives as long as @c; the process ends without memory. */
-void *config_alloc(struct config *c, size_t n);
-/* A copy of @s in memory that core files do not show, if there is room. */
-const char *config_secret(struct config *c, const char *s);
-
-/* Room for one more item of @size bytes behind the @n at @items, which only this function ever
- * made; the items may move. */
-void *config_grown(struct config *c, void *items, size_t n, size_t size);
-
-/* Adds a message to c->warnings. It must not contain a secret. */
-void config_warn(struct config *c, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
-
-/* Append a copy of @value. E_TOOBIG above CONFIG_ITEMS_MAX. */
-int config_list_add(struct config *c, struct config_list *l, const char *value);
-/* Set @key to a copy of @value. E_TOOBIG above CONFIG_ITEMS_MAX. */
-int config_map_set(struct config *c, struct config_map *m, const char *key, const char *value);
-/* Set @name to @ns. E_TOOBIG above CONFIG_ITEMS_MAX. */
-int config_ttl_set(struct config *c, struct config_ttls *t, const char *name, int64_t ns);
+int config_read_value(const struct place *p, const struct setting_key *k, json_t *v, void *at);
 
 #endif

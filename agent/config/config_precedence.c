@@ -1,167 +1,88 @@
 /* The names of a setting share one field of struct config. Each field has a record of the name and
- * the source of its value, and the table of aliases decides whether a new value replaces it. */
+ * the source of its value, and the setting's row decides whether a new value replaces it. */
 #include "agent/config/config_precedence.h"
 
 #include <string.h>
 #include <strings.h>
 
-#include "agent/config/config_values.h"
-
 struct config_assignment {
     struct config_assignment *next;
-    const struct config_key *key;
+    struct setting_key key;
     const char *origin;
     unsigned source; /* the value of c->source_count */
     bool is_flag;
 };
 
-/* Whether an alias overrides the current name of an earlier source. In one source it never does. */
-enum alias_rule { ALIAS_OVERRIDES, ALIAS_UNLESS_WEAKER, ALIAS_NEVER };
-
-/* The current name of an alias is the other key with its field in config_keys.c. If one source has
- * two aliases of a setting, the earlier row takes precedence. */
-static const struct config_alias {
-    const char *path;
-    enum alias_rule rule;
-} config_aliases[] = {
-    {"acl.tokens.master", ALIAS_OVERRIDES},
-    {"acl.tokens.agent_master", ALIAS_OVERRIDES},
-    {"acl_master_token", ALIAS_OVERRIDES},
-    {"acl_agent_master_token", ALIAS_OVERRIDES},
-    {"acl_agent_token", ALIAS_OVERRIDES},
-    {"acl_replication_token", ALIAS_OVERRIDES},
-    {"acl_token", ALIAS_OVERRIDES},
-    {"ca_file", ALIAS_OVERRIDES},
-    {"ca_path", ALIAS_OVERRIDES},
-    {"cert_file", ALIAS_OVERRIDES},
-    {"key_file", ALIAS_OVERRIDES},
-    {"tls_cipher_suites", ALIAS_OVERRIDES},
-    {"non_voting_server", ALIAS_OVERRIDES},
-    {"acl_default_policy", ALIAS_UNLESS_WEAKER},
-    {"acl_down_policy", ALIAS_UNLESS_WEAKER},
-    {"acl_enable_key_list_policy", ALIAS_UNLESS_WEAKER},
-    {"tls_min_version", ALIAS_UNLESS_WEAKER},
-    {"verify_incoming", ALIAS_UNLESS_WEAKER},
-    {"verify_incoming_https", ALIAS_UNLESS_WEAKER},
-    {"verify_incoming_rpc", ALIAS_UNLESS_WEAKER},
-    {"verify_outgoing", ALIAS_UNLESS_WEAKER},
-    {"verify_server_hostname", ALIAS_UNLESS_WEAKER},
-    {"ui", ALIAS_NEVER},
-    {"ui_dir", ALIAS_NEVER},
-    {"ui_content_path", ALIAS_NEVER},
-    {"advertise_addr_ipv4", ALIAS_NEVER},
-    {"advertise_addr_wan_ipv4", ALIAS_NEVER},
-};
-
-union config_scalar {
-    const char *text;
-    bool truth;
-    enum config_switch choice;
-    int64_t number;
-    double real;
-};
-
-/* Returns the size of the field of @k, or 0 if its values are merged instead of replaced. */
-static size_t precedence_scalar_size(const struct config_key *k)
-{
-    switch (k->type) {
-        case CONFIG_STRING:
-        case CONFIG_SECRET:
-            return sizeof(const char *);
-        case CONFIG_BOOL:
-            return sizeof(bool);
-        case CONFIG_SWITCH:
-            return sizeof(enum config_switch);
-        case CONFIG_INT:
-        case CONFIG_DURATION:
-        case CONFIG_SECONDS:
-            return sizeof(int64_t);
-        case CONFIG_NUMBER:
-            return sizeof(double);
-        default:
-            return 0;
-    }
-}
-
-static const struct config_alias *precedence_find_alias(const struct config_key *k)
-{
-    for (size_t i = 0; i < sizeof config_aliases / sizeof config_aliases[0]; i++) {
-        if (strcmp(config_aliases[i].path, k->path) == 0) {
-            return &config_aliases[i];
-        }
-    }
-    return NULL;
-}
-
 /* Returns the record of the field that @path names, or NULL if no source has set it. */
 static struct config_assignment *precedence_find(const struct config *c, const char *path)
 {
-    const size_t at = config_key_find(path)->at;
+    const struct setting *setting = setting_find(path).setting;
     struct config_assignment *a = c->assignments;
-    while (a != NULL && a->key->at != at) {
+    while (a != NULL && a->key.setting != setting) {
         a = a->next;
     }
     return a;
 }
 
 /* Returns true for the most restrictive value of a setting with ALIAS_UNLESS_WEAKER. */
-static bool precedence_is_strict(const struct config_key *k, const union config_scalar *v)
+static bool precedence_is_strict(const struct setting_key *k, const union setting_scalar *v)
 {
-    if (k->type == CONFIG_STRING) {
+    if (k->type == SETTING_STRING) {
         return strcasecmp(v->text, "deny") == 0 || strcmp(v->text, "TLSv1_3") == 0 ||
                strcmp(v->text, "tls13") == 0;
     }
-    return k->type == CONFIG_BOOL ? v->truth : v->choice == CONFIG_ON;
+    return k->type == SETTING_BOOL ? v->truth : v->choice == CONFIG_ON;
 }
 
 /* A value with its name and source. */
 struct config_candidate {
     struct config_assignment from;
-    union config_scalar value;
+    union setting_scalar value;
 };
 
 static bool precedence_is_empty(const struct config_candidate *x)
 {
-    return x->from.key->type == CONFIG_STRING && x->value.text[0] == '\0';
+    return x->from.key.type == SETTING_STRING && x->value.text[0] == '\0';
 }
 
 static bool precedence_keeps_earlier(const struct config_candidate *earlier,
                                      const struct config_candidate *later)
 {
-    const struct config_alias *earlier_alias = precedence_find_alias(earlier->from.key);
-    const struct config_alias *alias = precedence_find_alias(later->from.key);
+    const struct setting *setting = later->from.key.setting;
+    const enum setting_alias_rule rule = setting->alias_rule;
+    const unsigned earlier_alias = earlier->from.key.alias;
+    const unsigned alias = later->from.key.alias;
     const bool is_same_source = earlier->from.source == later->from.source;
     /* Without a management token, anyone could bootstrap the ACLs of a new cluster. */
-    if (later->from.key->at == offsetof(struct config, acl_management) && alias != earlier_alias &&
+    if (setting->offset == offsetof(struct config, acl_management) && alias != earlier_alias &&
         (earlier->value.text[0] == '\0' || later->value.text[0] == '\0')) {
         return later->value.text[0] == '\0';
     }
-    if (earlier_alias != NULL && alias != NULL) {
+    if (earlier_alias != 0 && alias != 0) {
         return is_same_source && earlier_alias < alias;
     }
     /* Templates write "" for an unset variable, which must not discard a policy or an address. */
-    if (alias == NULL) {
-        return earlier_alias != NULL && earlier_alias->rule != ALIAS_OVERRIDES &&
-               precedence_is_empty(later);
+    if (alias == 0) {
+        return earlier_alias != 0 && rule != ALIAS_OVERRIDES && precedence_is_empty(later);
     }
-    if (alias->rule != ALIAS_OVERRIDES && precedence_is_empty(earlier)) {
+    if (rule != ALIAS_OVERRIDES && precedence_is_empty(earlier)) {
         return false;
     }
-    return is_same_source || alias->rule == ALIAS_NEVER ||
-           (alias->rule == ALIAS_UNLESS_WEAKER &&
-            precedence_is_strict(earlier->from.key, &earlier->value));
+    return is_same_source || rule == ALIAS_NEVER ||
+           (rule == ALIAS_UNLESS_WEAKER &&
+            precedence_is_strict(&earlier->from.key, &earlier->value));
 }
 
 /* Appends a text such as `data_dir = "/srv" from a.hcl`. */
 static void precedence_describe(struct buf *out, const struct config_candidate *x)
 {
-    const struct config_key *k = x->from.key;
-    buf_add_str(out, k->path);
-    if (k->type == CONFIG_STRING) {
+    const struct setting_key *k = &x->from.key;
+    buf_add_str(out, k->name);
+    if (k->type == SETTING_STRING) {
         buf_printf(out, " = \"%.128s\"", x->value.text);
-    } else if (k->type != CONFIG_SECRET) {
+    } else if (k->type != SETTING_SECRET) {
         buf_add_str(out, " = ");
-        config_value_format(out, k, &x->value);
+        setting_format(out, k->setting, &x->value);
     }
     buf_printf(out, " from %.256s", x->from.origin);
 }
@@ -174,8 +95,8 @@ static void precedence_report(struct config *c,
 {
     const struct config_assignment *a = &applied->from;
     const struct config_assignment *b = &discarded->from;
-    if ((a->key == b->key && a->source != b->source && a->is_flag == b->is_flag) ||
-        config_value_equal(a->key, &applied->value, &discarded->value)) {
+    if ((a->key.alias == b->key.alias && a->source != b->source && a->is_flag == b->is_flag) ||
+        setting_equal(a->key.setting, &applied->value, &discarded->value)) {
         return;
     }
     struct buf text = BUF_INIT;
@@ -188,15 +109,15 @@ static void precedence_report(struct config *c,
     buf_fini(&text);
 }
 
-int config_assign(const struct place *p, const struct config_key *k, json_t *v)
+int config_assign(const struct place *p, const struct setting_key *k, json_t *v)
 {
     struct config *c = p->c;
-    void *field = (char *)c + k->at;
-    const size_t size = precedence_scalar_size(k);
-    if (size == 0) {
+    void *field = setting_member(k->setting, c);
+    const size_t size = k->setting->size;
+    if (!setting_is_scalar(k->setting)) {
         return config_read_value(p, k, v, field);
     }
-    struct config_candidate later = {.from = {.key = k,
+    struct config_candidate later = {.from = {.key = *k,
                                               .origin = config_strdup(c, p->origin),
                                               .source = c->source_count,
                                               .is_flag = c->reading_flags}};
@@ -204,7 +125,7 @@ int config_assign(const struct place *p, const struct config_key *k, json_t *v)
     if (rc != 0) {
         return rc;
     }
-    struct config_assignment *record = precedence_find(c, k->path);
+    struct config_assignment *record = precedence_find(c, k->name);
     if (record == NULL) {
         record = config_alloc(c, sizeof *record);
         record->next = c->assignments;
@@ -232,8 +153,8 @@ static void precedence_report_pair(struct config *c, const char *applied, const 
     const struct config_assignment *a = precedence_find(c, applied);
     const struct config_assignment *b = precedence_find(c, discarded);
     if (a != NULL && b != NULL) {
-        config_warn(c, "%s from %s overrides %s from %s; remove one of them", a->key->path,
-                    a->origin, b->key->path, b->origin);
+        config_warn(c, "%s from %s overrides %s from %s; remove one of them", a->key.name,
+                    a->origin, b->key.name, b->origin);
     }
 }
 
@@ -264,9 +185,9 @@ static void precedence_check_tls_default(struct config *c, const char *alias, co
 {
     const struct config_assignment *own = precedence_find(c, alias);
     const struct config_assignment *shared = precedence_find(c, general);
-    if (own != NULL && shared != NULL && precedence_find_alias(own->key) != NULL &&
-        precedence_find_alias(shared->key) == NULL &&
-        !config_value_equal(own->key, (char *)c + own->key->at, (char *)c + shared->key->at)) {
+    if (own != NULL && shared != NULL && own->key.alias != 0 && shared->key.alias == 0 &&
+        !setting_equal(own->key.setting, setting_value(own->key.setting, c),
+                       setting_value(shared->key.setting, c))) {
         precedence_report_pair(c, alias, general);
     }
 }
@@ -276,7 +197,7 @@ static void precedence_check_merged_block(struct config *c, const char *block)
 {
     const struct config_assignment *other = NULL;
     for (const struct config_assignment *a = c->assignments; a != NULL; a = a->next) {
-        if (strncmp(a->key->path, block, strlen(block)) != 0) {
+        if (strncmp(a->key.name, block, strlen(block)) != 0) {
             continue;
         }
         if (other != NULL && other->source != a->source) {
@@ -294,9 +215,9 @@ static void precedence_check_merged_block(struct config *c, const char *block)
 static void precedence_check_address(struct config *c, const char *path, const char *value)
 {
     const struct config_assignment *a = precedence_find(c, path);
-    if (a != NULL && precedence_find_alias(a->key) != NULL && value[0] != '\0') {
+    if (a != NULL && a->key.alias != 0 && value[0] != '\0') {
         config_warn(c, "%s from %s sets %s, although Consul sets only a tagged address; use %s",
-                    a->key->path, a->origin, path, path);
+                    a->key.name, a->origin, path, path);
     }
 }
 

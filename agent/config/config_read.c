@@ -273,7 +273,7 @@ static void tell_shown(const struct place *p, const char *path)
     }
 }
 
-int config_read_value(const struct place *p, const struct config_key *k, json_t *v, void *at)
+int config_read_value(const struct place *p, const struct setting_key *k, json_t *v, void *at)
 {
     struct {
         const char *text;
@@ -287,71 +287,71 @@ int config_read_value(const struct place *p, const struct config_key *k, json_t 
         struct addresses addresses;
     } unused = {0};
     struct errmsg why = {""};
-    if (k->type != CONFIG_STRINGS && !config_is_repeated(v)) {
+    if (k->type != SETTING_STRINGS && !config_is_repeated(v)) {
         v = config_single(v);
     }
     switch (k->type) {
-        case CONFIG_STRING:
+        case SETTING_STRING:
             if (!json_is_string(v)) {
-                return place_wrong_type(p, k->path, "a string", v);
+                return place_wrong_type(p, k->name, "a string", v);
             }
             *(const char **)(at != NULL ? at : &unused.text) =
                 config_strdup(p->c, json_string_value(v));
             return 0;
-        case CONFIG_SECRET:
+        case SETTING_SECRET:
             if (!json_is_string(v)) {
-                return place_wrong_type(p, k->path, "a string", v);
+                return place_wrong_type(p, k->name, "a string", v);
             }
             *(const char **)(at != NULL ? at : &unused.text) =
                 config_secret(p->c, json_string_value(v));
-            tell_shown(p, k->path);
+            tell_shown(p, k->name);
             return 0;
-        case CONFIG_ADDRESS:
+        case SETTING_ADDRESS:
             if (!json_is_string(v)) {
-                return place_wrong_type(p, k->path, "a string", v);
+                return place_wrong_type(p, k->name, "a string", v);
             }
-            return addresses_expand(&unused.addresses, k->path, json_string_value(v), &why) == 0
+            return addresses_expand(&unused.addresses, k->name, json_string_value(v), &why) == 0
                        ? 0
-                       : place_refuse(p, k->path, "%s", why.text);
-        case CONFIG_BOOL:
+                       : place_refuse(p, k->name, "%s", why.text);
+        case SETTING_BOOL:
             if (!json_is_boolean(v)) {
-                return place_wrong_type(p, k->path, "a boolean", v);
+                return place_wrong_type(p, k->name, "a boolean", v);
             }
             *(bool *)(at != NULL ? at : &unused.truth) = json_is_true(v);
             return 0;
-        case CONFIG_SWITCH:
+        case SETTING_SWITCH:
             if (!json_is_boolean(v)) {
-                return place_wrong_type(p, k->path, "a boolean", v);
+                return place_wrong_type(p, k->name, "a boolean", v);
             }
             *(enum config_switch *)(at != NULL ? at : &unused.choice) =
                 json_is_true(v) ? CONFIG_ON : CONFIG_OFF;
             return 0;
-        case CONFIG_INT:
+        case SETTING_INT:
             return config_whole(v, at != NULL ? at : &unused.number)
                        ? 0
-                       : place_wrong_type(p, k->path, "a whole number", v);
-        case CONFIG_NUMBER:
+                       : place_wrong_type(p, k->name, "a whole number", v);
+        case SETTING_NUMBER:
             if (!json_is_number(v)) {
-                return place_wrong_type(p, k->path, "a number", v);
+                return place_wrong_type(p, k->name, "a number", v);
             }
             *(double *)(at != NULL ? at : &unused.real) = json_number_value(v);
             return 0;
-        case CONFIG_DURATION:
-            return read_duration(p, k->path, v, at != NULL ? at : &unused.number);
-        case CONFIG_SECONDS:
-            return read_seconds(p, k->path, v, at != NULL ? at : &unused.number);
-        case CONFIG_STRINGS:
-            return read_strings(p, k->path, v, at != NULL ? at : &unused.list);
-        case CONFIG_MAP:
-            return read_map(p, k->path, v, at != NULL ? at : &unused.map);
-        case CONFIG_TTLS:
-            return read_ttls(p, k->path, v, at != NULL ? at : &unused.ttls);
-        case CONFIG_SERVICES: /* see place_value() */
-        case CONFIG_CHECKS:
-        case CONFIG_WATCHES:
-        case CONFIG_SINK:
-        case CONFIG_OBJECT:
-        case CONFIG_ANY:
+        case SETTING_DURATION:
+            return read_duration(p, k->name, v, at != NULL ? at : &unused.number);
+        case SETTING_SECONDS:
+            return read_seconds(p, k->name, v, at != NULL ? at : &unused.number);
+        case SETTING_STRINGS:
+            return read_strings(p, k->name, v, at != NULL ? at : &unused.list);
+        case SETTING_MAP:
+            return read_map(p, k->name, v, at != NULL ? at : &unused.map);
+        case SETTING_TTLS:
+            return read_ttls(p, k->name, v, at != NULL ? at : &unused.ttls);
+        case SETTING_SERVICES: /* see place_value() */
+        case SETTING_CHECKS:
+        case SETTING_WATCHES:
+        case SETTING_SINK:
+        case SETTING_SECTION:
+        case SETTING_ANY:
             return 0;
     }
     return 0;

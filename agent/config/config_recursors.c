@@ -110,17 +110,5 @@ int config_finish_recursors(struct config *c, struct errmsg *e)
     }
     const struct dns_options dns = {.recursors = c->recursors.items,
                                     .n_recursors = (unsigned)c->recursors.n};
-    rc = dns_options_check(&dns, e);
-    if (rc != 0) {
-        return rc;
-    }
-    const char *strategy = c->dns_recursor_strategy == NULL ? "" : c->dns_recursor_strategy;
-    if (strcmp(strategy, "") != 0 && strcmp(strategy, "sequential") != 0 &&
-        strcmp(strategy, "random") != 0) {
-        return err_set(e, E_INVAL,
-                       "dns_config.recursor_strategy: must be \"sequential\" or \"random\", not "
-                       "\"%s\"",
-                       strategy);
-    }
-    return 0;
+    return dns_options_check(&dns, e);
 }

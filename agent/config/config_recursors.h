@@ -1,10 +1,11 @@
-/* The servers that are asked for names outside of the domain. For config*.c and its tests only. */
+/* The servers that are asked for names outside of the domain. For this folder and its tests
+ * only. */
 #ifndef AGENT_CONFIG_CONFIG_RECURSORS_H_
 #define AGENT_CONFIG_CONFIG_RECURSORS_H_
 
 #include <netinet/in.h>
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 
 /* The first address of @host as text. False: it is not known. May take some seconds. */
 typedef bool config_lookup_fn(const char *host, char address[INET6_ADDRSTRLEN]);

@@ -9,8 +9,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "agent/config/config_defaults.h"
 #include "agent/config/config_load.h"
+#include "agent/config/packaged_defaults.h"
 
 /* Variables that may hold secrets. They are taken out of the environment, where programs that this
  * one starts, and core files, would have them. */
@@ -44,8 +44,7 @@ static int load_flags(struct config *c,
 {
     for (size_t i = 0; i < from->flags.n; i++) {
         const struct flag_note *n = &from->flags.items[i];
-        const struct config_key *key = config_key_find(from->key_of_flag(n->flag));
-        if ((key != NULL && key->type == CONFIG_STRINGS) != lists) {
+        if ((setting_find(from->key_of_flag(n->flag)).type == SETTING_STRINGS) != lists) {
             continue;
         }
         char origin[64];
@@ -82,7 +81,7 @@ static int load_in_order(struct config *c, const struct config_sources *from, st
         rc = config_load_hcl(c, slice_str(from->hcl.items[i]), "-hcl", e);
     }
     if (c->data_dir == dir_before_flags) {
-        config_defaults_keep_data(c, default_dir);
+        packaged_defaults_keep_data(c, default_dir);
     }
     return rc;
 }
@@ -98,7 +97,7 @@ int config_sources_load(struct config *c, const struct config_sources *from, str
 {
     config_init(c, from->dev);
     int rc = load_flags(c, from, true, e); /* as in Consul, -recursor precedes those of files */
-    rc = rc == 0 ? config_defaults_load(c, &from->defaults, e) : rc;
+    rc = rc == 0 ? packaged_defaults_load(c, &from->defaults, e) : rc;
     rc = rc == 0 ? load_in_order(c, from, e) : rc;
     const char *secret =
         variable_take(&variable_encrypt); /* also after an error: it must not stay there */

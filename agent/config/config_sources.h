@@ -6,7 +6,7 @@
 #ifndef AGENT_CONFIG_CONFIG_SOURCES_H_
 #define AGENT_CONFIG_CONFIG_SOURCES_H_
 
-#include "agent/config/config.h"
+#include "agent/config/loader.h"
 #include "base/text/flags.h"
 
 struct config_sources {

@@ -1,9 +1,9 @@
 /* The part of the configuration that says how connections are encrypted: the stanza `tls`. For
- * config*.c only. */
+ * this folder only. */
 #ifndef AGENT_CONFIG_CONFIG_TLS_H_
 #define AGENT_CONFIG_CONFIG_TLS_H_
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 
 /* Fill in c->https and c->rpc from what was given, and check that it makes sense; node, datacenter
  * and domain are final. Reads none of the files that it names. E_INVAL: @e names the key. */

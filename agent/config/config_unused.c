@@ -1,6 +1,6 @@
 /* A rule names settings by patterns, and gives the reason why they have no effect. The first rule
- * that matches a setting applies. The table in config_keys.c alone decides which Consul settings
- * are ignored; the rules here only word the reasons for those. */
+ * that matches a setting applies. agent/settings/consul_only.c alone decides which Consul
+ * settings are ignored; the rules here only word the reasons for those. */
 #include "agent/config/config_unused.h"
 
 #include <fnmatch.h>
@@ -67,8 +67,8 @@ static const char *unused_first_reason(const struct unused_rule *rules,
     return NULL;
 }
 
-/* Returns the reason for a key that config_keys.c marks as ignored. */
-static const char *unused_ignored_reason(const struct config_key *key)
+/* Returns the reason for a key of agent/settings/consul_only.c. */
+static const char *unused_ignored_reason(const struct setting_key *key)
 {
     const struct unused_rule rules[] = {
         {true, "gossip_* serf_* protocol rejoin_after_leave reconnect_timeout_wan",
@@ -89,10 +89,11 @@ static const char *unused_ignored_reason(const struct config_key *key)
         {true, "telemetry.stats* telemetry.dogstatsd* telemetry.circonus*",
          "Rollcall does not push metrics; scrape /v1/agent/metrics"},
         {true, "telemetry.prometheus_retention_time", "Prometheus metrics are always enabled"},
-        {key->effect == CONFIG_LATER, "*", "Rollcall does not implement this Consul setting"},
+        {key->effect == SETTING_UNIMPLEMENTED, "*",
+         "Rollcall does not implement this Consul setting"},
         {true, "*", "it configures a part of Consul that Rollcall does not have or need"},
     };
-    return unused_first_reason(rules, UNUSED_COUNT(rules), key->path);
+    return unused_first_reason(rules, UNUSED_COUNT(rules), key->name);
 }
 
 /* Returns the reason for a setting that is read but not used in the role of @c, or NULL. */
@@ -189,10 +190,10 @@ void config_find_unused(struct config *c)
 {
     for (size_t i = 0; i < c->given.n; i++) {
         struct config_setting *setting = &c->given.items[i];
-        const struct config_key *key = config_key_find(setting->path);
-        if (key != NULL && key->effect != CONFIG_USED) {
-            setting->reason = unused_ignored_reason(key);
-            setting->warn = setting->is_on && key->effect == CONFIG_LATER;
+        const struct setting_key key = setting_find(setting->path);
+        if (key.name != NULL && key.effect != SETTING_USED) {
+            setting->reason = unused_ignored_reason(&key);
+            setting->warn = setting->is_on && key.effect == SETTING_UNIMPLEMENTED;
             continue;
         }
         const char *reason = unused_role_reason(c, setting->path);

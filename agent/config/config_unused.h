@@ -1,6 +1,6 @@
 /* Finds the settings that were given but have no effect: Consul settings that Rollcall ignores, and
  * settings of the other role or of a disabled feature. It records names and sources, never values.
- * For config*.c only. */
+ * For this folder only. */
 #ifndef AGENT_CONFIG_CONFIG_UNUSED_H_
 #define AGENT_CONFIG_CONFIG_UNUSED_H_
 

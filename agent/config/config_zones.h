@@ -2,7 +2,7 @@
 #ifndef AGENT_CONFIG_CONFIG_ZONES_H_
 #define AGENT_CONFIG_CONFIG_ZONES_H_
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 
 /* Builds c->zones and c->locality_json. Returns E_INVAL with a message that names the entry of
  * zone_subnets, or E_NOMEM. */

@@ -11,10 +11,10 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "agent/settings/config.h"
 #include "base/err.h"
 #include "registry/model.h"
 
-struct config;
 struct place;
 struct define_check;
 struct define_service;
@@ -28,11 +28,6 @@ struct definition {
     struct reg_service service;
     struct reg_check *checks; /* of the service, or the one check */
     unsigned n_checks;
-};
-
-struct definitions {
-    struct definition *items; /* at most CONFIG_ITEMS_MAX; of equal ids the later one counts */
-    size_t n;
 };
 
 /* Take one definition, or a list of them, which stands under @key. Unknown keys and wrong types are

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "agent/config/config.h"
 #include "agent/config/config_load.h"
+#include "agent/settings/config.h"
 
 /* A token (RFC 9110, 5.6.2). */
 static bool name_is_valid(const char *name)

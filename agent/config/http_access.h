@@ -1,4 +1,4 @@
-/* The rules of `http_config` in the form that the HTTP servers use. For config.c and its tests. */
+/* The rules of `http_config` in the form that the HTTP servers use. For finish.c and its tests. */
 #ifndef AGENT_CONFIG_HTTP_ACCESS_H_
 #define AGENT_CONFIG_HTTP_ACCESS_H_
 

@@ -10,6 +10,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "agent/settings/config.h"
+
 struct place;
 
 enum { WATCHES_MAX = 64, WATCH_ARGS_MAX = 64 };
@@ -32,11 +34,6 @@ struct watch_definition {
     /* The handler: a program and its arguments, then NULL; or, where this is NULL, the URL. */
     const char *const *args;
     struct watch_url url;
-};
-
-struct watch_definitions {
-    struct watch_definition *items;
-    size_t n; /* at most WATCHES_MAX */
 };
 
 /* Take one watch, or a list of them, which stands under @key. E_INVAL, E_UNSUPPORTED, E_TOOBIG:

@@ -9,7 +9,7 @@
 #ifndef AGENT_IMPORT_FROM_CONSUL_H_
 #define AGENT_IMPORT_FROM_CONSUL_H_
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 #include "registry/core/store.h"
 #include "registry/port.h"
 

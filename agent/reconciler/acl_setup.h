@@ -5,7 +5,7 @@
 
 #include <limits.h>
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/cluster.h"
 #include "registry/core/store.h"

@@ -6,7 +6,8 @@
 #ifndef AGENT_DEFINITIONS_SYNC_H_
 #define AGENT_DEFINITIONS_SYNC_H_
 
-#include "agent/config/config.h"
+#include "agent/config/definitions.h"
+#include "agent/settings/config.h"
 #include "registry/core/store.h"
 #include "registry/port.h"
 

@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 #include "base/err.h"
 #include "registry/core/store.h"
 #include "registry/port.h"

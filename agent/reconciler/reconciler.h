@@ -7,8 +7,8 @@
 #define AGENT_RECONCILER_RECONCILER_H_
 
 #include "agent/address/address_monitor.h"
-#include "agent/config/config.h"
 #include "agent/reconciler/registrations.h"
+#include "agent/settings/config.h"
 #include "base/err.h"
 #include "registry/cluster.h"
 #include "registry/core/store.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "agent/config/config.h"
+#include "agent/config/loader.h"
 #include "base/escape.h"
 #include "base/net/ip.h"
 #include "base/text.h"

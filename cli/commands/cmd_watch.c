@@ -10,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "agent/config/config.h"
+#include "agent/config/loader.h"
 #include "agent/watches/watch_view.h"
 #include "base/text/json.h"
 #include "cli/child_posix.h"

@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <stdint.h>
 
-#include "agent/config/config.h"
+#include "agent/config/loader.h"
 #include "agent/recovery.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

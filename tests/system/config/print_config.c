@@ -3,8 +3,8 @@
 #include <stdio.h>
 
 #include "agent/config/config_addresses.h"
-#include "agent/config/config_keys.h"
 #include "agent/config/config_sources.h"
+#include "agent/settings/setting.h"
 
 int print_config(const struct config_sources *from, struct errmsg *e) __asm__("__wrap_process_run");
 
@@ -36,29 +36,29 @@ static json_t *print_ttls(const struct config_ttls *ttls)
 }
 
 /* Returns NULL for a value that is unset, or is printed elsewhere. */
-static json_t *print_value(enum config_type type, const void *at)
+static json_t *print_value(enum setting_type type, const void *at)
 {
     switch (type) {
-        case CONFIG_STRING:
-        case CONFIG_SECRET:
+        case SETTING_STRING:
+        case SETTING_SECRET:
             return json_string(*(const char *const *)at);
-        case CONFIG_BOOL:
+        case SETTING_BOOL:
             return json_boolean(*(const bool *)at);
-        case CONFIG_SWITCH: {
+        case SETTING_SWITCH: {
             const enum config_switch choice = *(const enum config_switch *)at;
             return choice == CONFIG_UNSET ? NULL : json_boolean(choice == CONFIG_ON);
         }
-        case CONFIG_INT:
-        case CONFIG_DURATION:
-        case CONFIG_SECONDS:
+        case SETTING_INT:
+        case SETTING_DURATION:
+        case SETTING_SECONDS:
             return json_integer(*(const int64_t *)at);
-        case CONFIG_NUMBER:
+        case SETTING_NUMBER:
             return json_real(*(const double *)at);
-        case CONFIG_STRINGS:
+        case SETTING_STRINGS:
             return print_list(at);
-        case CONFIG_MAP:
+        case SETTING_MAP:
             return print_map(at);
-        case CONFIG_TTLS:
+        case SETTING_TTLS:
             return print_ttls(at);
         default:
             return NULL;
@@ -94,10 +94,12 @@ static void print_settings(const struct config *c, const struct config_addresses
                   print_tls(&c->https), "bind_addr", addresses->bind, "advertise_addr",
                   addresses->advertised, "leave_on_terminate", c->leave_on_terminate,
                   "skip_leave_on_interrupt", c->skip_leave_on_interrupt);
-    for (size_t i = 0; i < config_keys_count; i++) {
-        const struct config_key *k = &config_keys[i];
-        if (k->effect == CONFIG_USED && json_object_get(out, k->path) == NULL) {
-            json_object_set_new(out, k->path, print_value(k->type, (const char *)c + k->at));
+    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+        if (json_object_get(out, s->name) == NULL) {
+            json_object_set_new(out, s->name, print_value(s->type, setting_value(s, c)));
+        }
+        for (size_t i = 0; i < SETTING_ALIASES_MAX && s->deprecated[i] != NULL; i++) {
+            json_object_set_new(out, s->deprecated[i], print_value(s->type, setting_value(s, c)));
         }
     }
     json_dumpf(out, stdout, JSON_INDENT(1) | JSON_SORT_KEYS);

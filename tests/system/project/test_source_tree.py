@@ -67,6 +67,7 @@ LAYERS = [
     ["api/console"],
     ["api/explain"],
     ["api"],
+    ["agent/settings"],
     ["agent/config"],
     ["agent/address"],
     ["agent/reconciler"],

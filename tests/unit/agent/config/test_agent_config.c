@@ -11,13 +11,13 @@
 
 #include <cmocka.h>
 
-#include "agent/config/config.h"
 #include "agent/config/config_cluster.h"
 #include "agent/config/config_exposed.h"
-#include "agent/config/config_keys.h"
 #include "agent/config/config_load.h"
 #include "agent/config/config_recursors.h"
-#include "agent/config/config_values.h"
+#include "agent/config/loader.h"
+#include "agent/settings/changes.h"
+#include "agent/settings/setting.h"
 
 /* Load @text into a fresh server configuration and finish it. */
 static int load(struct config *c, const char *text, struct errmsg *e)
@@ -840,21 +840,38 @@ static void hcl_says_the_same_as_json(void **state)
     config_fini(&c);
 }
 
+/* @name is the string of a table, so a lookup that returns another string has found a duplicate. */
+static void assert_unique_with_section(const char *name)
+{
+    char section[128];
+    assert_ptr_equal(setting_find(name).name, name);
+    const char *dot = strrchr(name, '.');
+    if (dot != NULL && strcmp(name, "telemetry.disable_compat_1.9") != 0) {
+        (void)snprintf(section, sizeof section, "%.*s", (int)(dot - name), name);
+        const struct setting_key key = setting_find(section);
+        if (key.name == NULL || key.type != SETTING_SECTION) {
+            fail_msg("%s has no section", name);
+        }
+    }
+}
+
 static void every_key_has_one_row_and_a_known_parent(void **state)
 {
     (void)state;
-    for (size_t i = 0; i < config_keys_count; i++) {
-        const struct config_key *k = &config_keys[i];
-        char parent[128];
-        assert_ptr_equal(config_key_find(k->path), k); /* no second row hides behind it */
-        const char *dot = strrchr(k->path, '.');
-        if (dot != NULL && strcmp(k->path, "telemetry.disable_compat_1.9") != 0) {
-            (void)snprintf(parent, sizeof parent, "%.*s", (int)(dot - k->path), k->path);
-            const struct config_key *p = config_key_find(parent);
-            if (p == NULL || p->type != CONFIG_OBJECT) {
-                fail_msg("%s has no parent", k->path);
-            }
+    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+        assert_unique_with_section(s->name);
+        assert_ptr_equal(setting_find(s->name).setting, s);
+        for (size_t i = 0; i < SETTING_ALIASES_MAX && s->deprecated[i] != NULL; i++) {
+            assert_unique_with_section(s->deprecated[i]);
+            assert_ptr_equal(setting_find(s->deprecated[i]).setting, s);
         }
+    }
+    for (size_t i = 0; i < setting_sections_count; i++) {
+        assert_unique_with_section(setting_sections[i]);
+    }
+    for (size_t i = 0; i < consul_only_keys_count; i++) {
+        assert_unique_with_section(consul_only_keys[i].name);
+        assert_int_equal(setting_find(consul_only_keys[i].name).effect, consul_only_keys[i].effect);
     }
 }
 
@@ -886,7 +903,7 @@ static void a_reload_names_what_waits_for_a_restart(void **state)
         struct buf keys = BUF_INIT;
         assert_int_equal(load(&now, rows[i].before, &e), 0);
         assert_int_equal(load(&fresh, rows[i].after, &e), 0);
-        (void)config_waiting(&keys, &now, &fresh);
+        config_list_restart_changes(&keys, &now, &fresh);
         buf_add_char(&keys, '\0');
         assert_string_equal(keys.p, rows[i].waits);
         buf_fini(&keys);
@@ -907,7 +924,7 @@ static void other_servers_are_told_what_all_need_alike_and_no_secret(void **stat
                           "{\"enabled\": true, \"tokens\": {\"initial_management\": \"s\"}}}",
                           &e),
                      0);
-    config_shared(&told, &c);
+    config_format_shared(&told, &c);
     buf_add_char(&told, '\0');
     assert_string_equal(told.p,
                         "domain=corp.\nperformance.raft_multiplier=1\nexternal_probe=true\n"

@@ -1,4 +1,4 @@
-/* agent/config/config_limits.h: numbers of Consul's files that mean "none" or "the usual". */
+/* agent/settings/validate.h: numbers of Consul's files that mean "none" or "the usual". */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "agent/config/config.h"
+#include "agent/config/loader.h"
 
 #define SECOND INT64_C(1000000000)
 

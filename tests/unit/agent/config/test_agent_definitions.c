@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "agent/config/config.h"
+#include "agent/config/loader.h"
 #include "agent/reconciler/definitions_sync.h"
 #include "tests/support/store.h"
 

@@ -9,9 +9,8 @@
 
 #include <cmocka.h>
 
-#include "agent/config/config_keys.h"
 #include "agent/config/config_sources.h"
-#include "agent/config/config_values.h"
+#include "agent/settings/setting.h"
 
 static void load(struct config *c, const char *text)
 {
@@ -35,8 +34,8 @@ static void assert_result(const char *key,
     load(&actual, first);
     load(&actual, second);
     load(&wanted, expected);
-    const struct config_key *k = config_key_find(key);
-    if (!config_value_equal(k, (char *)&actual + k->at, (char *)&wanted + k->at) ||
+    const struct setting *s = setting_find(key).setting;
+    if (!setting_equal(s, setting_value(s, &actual), setting_value(s, &wanted)) ||
         actual.warnings.n != warnings) {
         fail_msg("[%s] [%s]: expected [%s]; %zu warnings", first, second, expected,
                  actual.warnings.n);
@@ -45,38 +44,27 @@ static void assert_result(const char *key,
     config_fini(&wanted);
 }
 
-static bool is_deprecated(const char *path)
+static void assert_pair(const struct setting *current, const struct setting_key *old)
 {
-    static const char *const current[] = {"advertise_addr", "advertise_addr_wan", "read_replica"};
-    for (size_t i = 0; i < sizeof current / sizeof current[0]; i++) {
-        if (strcmp(path, current[i]) == 0) {
-            return false;
-        }
-    }
-    return strchr(path, '.') == NULL || strstr(path, "master") != NULL;
-}
-
-static void assert_pair(const struct config_key *current, const struct config_key *old)
-{
-    const bool is_text = old->type == CONFIG_STRING || old->type == CONFIG_SECRET;
-    const bool is_version = strstr(old->path, "version") != NULL;
+    const bool is_text = old->type == SETTING_STRING || old->type == SETTING_SECRET;
+    const bool is_version = strstr(old->name, "version") != NULL;
     const char *strict = is_version ? "\"TLSv1_3\"" : is_text ? "\"deny\"" : "true";
     const char *values[] = {is_text ? "\"allow\"" : "false", strict};
     const bool restricts =
-        is_version || strstr(old->path, "policy") != NULL || strstr(old->path, "verify") != NULL;
-    const bool never_wins = strncmp(old->path, "ui", 2) == 0 || strstr(old->path, "ipv4") != NULL;
+        is_version || strstr(old->name, "policy") != NULL || strstr(old->name, "verify") != NULL;
+    const bool never_wins = strncmp(old->name, "ui", 2) == 0 || strstr(old->name, "ipv4") != NULL;
     for (size_t i = 0; i < 2; i++) {
         char a[128];
         char b[128];
         char both[256];
-        (void)snprintf(a, sizeof a, "%s = %s", current->path, values[i]);
-        (void)snprintf(b, sizeof b, "%s = %s", old->path, values[1 - i]);
+        (void)snprintf(a, sizeof a, "%s = %s", current->name, values[i]);
+        (void)snprintf(b, sizeof b, "%s = %s", old->name, values[1 - i]);
         (void)snprintf(both, sizeof both, "%s %s", a, b);
-        assert_result(old->path, both, "", a, 1);
+        assert_result(old->name, both, "", a, 1);
         (void)snprintf(both, sizeof both, "%s %s", b, a);
-        assert_result(old->path, both, "", a, 1);
-        assert_result(old->path, b, a, a, 1);
-        assert_result(old->path, a, b, never_wins || (restricts && i == 1) ? a : b, 1);
+        assert_result(old->name, both, "", a, 1);
+        assert_result(old->name, b, a, a, 1);
+        assert_result(old->name, a, b, never_wins || (restricts && i == 1) ? a : b, 1);
     }
 }
 
@@ -84,12 +72,11 @@ static void every_pair_of_names_has_a_precedence(void **state)
 {
     (void)state;
     unsigned pairs = 0;
-    const struct config_key *end = config_keys + config_keys_count;
-    for (const struct config_key *a = config_keys; a < end; a++) {
-        for (const struct config_key *b = config_keys; b < end; b++) {
-            if (a->at == b->at && a->at != offsetof(struct config, dev) &&
-                a->type != CONFIG_STRINGS && !is_deprecated(a->path) && is_deprecated(b->path)) {
-                assert_pair(a, b);
+    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+        for (size_t i = 0; i < SETTING_ALIASES_MAX; i++) {
+            if (s->deprecated[i] != NULL && setting_is_scalar(s)) {
+                const struct setting_key old = setting_find(s->deprecated[i]);
+                assert_pair(s, &old);
                 pairs++;
             }
         }

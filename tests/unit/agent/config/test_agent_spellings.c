@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "agent/config/config.h"
+#include "agent/config/loader.h"
 
 /* Write @text into a file of the kind @suffix and load it. */
 static int load_file(struct config *c,

@@ -12,6 +12,7 @@
 #include <pthread.h>
 #include <time.h>
 
+#include "agent/config/loader.h"
 #include "agent/reconciler/own_entries.h"
 #include "agent/reconciler/raft_id.h"
 #include "agent/reconciler/reconcile.h"

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "agent/config/config.h"
+#include "agent/config/loader.h"
 #include "agent/watches/watch_handler_posix.h"
 
 /* ---- files ---- */

@@ -9,8 +9,8 @@
 
 #include <cmocka.h>
 
-#include "agent/config/config.h"
 #include "agent/config/http_access.h"
+#include "agent/config/loader.h"
 #include "api/http/rebinding.h"
 #include "tests/support/api.h"
 #include "tests/support/h2_client.h"

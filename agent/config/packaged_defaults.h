@@ -1,22 +1,22 @@
 /* The defaults of a package, unit or image. The operator's settings take precedence over them. */
-#ifndef AGENT_CONFIG_CONFIG_DEFAULTS_H_
-#define AGENT_CONFIG_CONFIG_DEFAULTS_H_
+#ifndef AGENT_CONFIG_PACKAGED_DEFAULTS_H_
+#define AGENT_CONFIG_PACKAGED_DEFAULTS_H_
 
 #include <dirent.h>
 
-#include "agent/config/config.h"
+#include "agent/settings/config.h"
 #include "base/text/flags.h"
 
 /* Loads the KEY=VALUE items of the flag -default. Call it before the files are loaded.
  * Returns E_INVAL for an invalid item. */
-int config_defaults_load(struct config *c, const struct flag_list *defaults, struct errmsg *e);
+int packaged_defaults_load(struct config *c, const struct flag_list *defaults, struct errmsg *e);
 
 /* Replaces the data_dir of @c with @default_dir and adds a warning, if @default_dir is another
  * directory and contains an agent's data. @default_dir is NULL or lives as long as @c. */
-void config_defaults_keep_data(struct config *c, const char *default_dir);
+void packaged_defaults_keep_data(struct config *c, const char *default_dir);
 
 /* Moves the packages' rollcall.json to the front of the @count @names in @directory, unless the
  * operator has edited it. */
-void config_defaults_sort_first(const char *directory, struct dirent **names, int count);
+void packaged_defaults_sort_first(const char *directory, struct dirent **names, int count);
 
 #endif

@@ -4,7 +4,7 @@
  *
  * The packaged file is recognized by its content. Under a name that sorts first, it would add
  * bootstrap_expect = 1 to every installation whose operator has replaced rollcall.json. */
-#include "agent/config/config_defaults.h"
+#include "agent/config/packaged_defaults.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -25,7 +25,7 @@ static const char packaged_text[] =
     "    \"bind_addr\": \"127.0.0.1\"\n"
     "}\n";
 
-int config_defaults_load(struct config *c, const struct flag_list *defaults, struct errmsg *e)
+int packaged_defaults_load(struct config *c, const struct flag_list *defaults, struct errmsg *e)
 {
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < defaults->n; i++) {
@@ -42,14 +42,14 @@ int config_defaults_load(struct config *c, const struct flag_list *defaults, str
 }
 
 /* Returns true unless the file is known to be missing. */
-static bool defaults_may_exist(const char *directory, const char *name)
+static bool packaged_may_exist(const char *directory, const char *name)
 {
     char path[PATH_MAX];
     const int len = snprintf(path, sizeof path, "%s/%s", directory, name);
     return (size_t)len < sizeof path && (access(path, F_OK) == 0 || errno != ENOENT);
 }
 
-static bool defaults_is_same_directory(const char *first, const char *second)
+static bool packaged_is_same_directory(const char *first, const char *second)
 {
     struct stat a;
     struct stat b;
@@ -57,14 +57,14 @@ static bool defaults_is_same_directory(const char *first, const char *second)
            a.st_ino == b.st_ino;
 }
 
-static bool defaults_has_data(const char *directory)
+static bool packaged_has_data(const char *directory)
 {
-    return defaults_may_exist(directory, "node-id") ||
-           defaults_may_exist(directory, "local-state.bin");
+    return packaged_may_exist(directory, "node-id") ||
+           packaged_may_exist(directory, "local-state.bin");
 }
 
 /* Returns the device of @directory/@name, or that of its nearest existing parent. */
-static dev_t defaults_device(const char *directory, const char *name)
+static dev_t packaged_device(const char *directory, const char *name)
 {
     char path[PATH_MAX];
     struct stat st = {.st_dev = 0};
@@ -76,14 +76,14 @@ static dev_t defaults_device(const char *directory, const char *name)
 }
 
 /* In a container, new data outside of the volume would be lost when the container is replaced. */
-static bool defaults_would_miss_volume(const char *data_dir, const char *default_dir)
+static bool packaged_would_miss_volume(const char *data_dir, const char *default_dir)
 {
-    return defaults_device(default_dir, ".") != defaults_device(default_dir, "..") &&
-           defaults_device(data_dir, ".") == defaults_device("/", ".") &&
-           !defaults_has_data(data_dir);
+    return packaged_device(default_dir, ".") != packaged_device(default_dir, "..") &&
+           packaged_device(data_dir, ".") == packaged_device("/", ".") &&
+           !packaged_has_data(data_dir);
 }
 
-void config_defaults_keep_data(struct config *c, const char *default_dir)
+void packaged_defaults_keep_data(struct config *c, const char *default_dir)
 {
     if (default_dir == NULL) {
         return;
@@ -91,14 +91,14 @@ void config_defaults_keep_data(struct config *c, const char *default_dir)
     if (c->data_dir == NULL || c->data_dir[0] == '\0') {
         c->data_dir = default_dir;
     }
-    if (!defaults_has_data(default_dir) && defaults_would_miss_volume(c->data_dir, default_dir)) {
+    if (!packaged_has_data(default_dir) && packaged_would_miss_volume(c->data_dir, default_dir)) {
         config_warn(c,
                     "data_dir has no effect, because a volume is mounted at %s, but none at %s. "
                     "Mount the volume there, or use -data-dir",
                     default_dir, c->data_dir);
         c->data_dir = default_dir;
     }
-    if (!defaults_has_data(default_dir) || defaults_is_same_directory(c->data_dir, default_dir)) {
+    if (!packaged_has_data(default_dir) || packaged_is_same_directory(c->data_dir, default_dir)) {
         return;
     }
     config_warn(c,
@@ -109,7 +109,7 @@ void config_defaults_keep_data(struct config *c, const char *default_dir)
     c->data_dir = default_dir;
 }
 
-static bool defaults_file_is_unedited(const char *directory)
+static bool packaged_file_is_unedited(const char *directory)
 {
     char path[PATH_MAX];
     char text[sizeof packaged_text];
@@ -123,11 +123,11 @@ static bool defaults_file_is_unedited(const char *directory)
     return size == (ssize_t)sizeof text - 1 && memcmp(text, packaged_text, (size_t)size) == 0;
 }
 
-void config_defaults_sort_first(const char *directory, struct dirent **names, int count)
+void packaged_defaults_sort_first(const char *directory, struct dirent **names, int count)
 {
     for (int i = 1; i < count; i++) {
         struct dirent *entry = names[i];
-        if (strcmp(entry->d_name, packaged_name) == 0 && defaults_file_is_unedited(directory)) {
+        if (strcmp(entry->d_name, packaged_name) == 0 && packaged_file_is_unedited(directory)) {
             memmove(names + 1, names, (size_t)i * sizeof(struct dirent *));
             names[0] = entry;
         }

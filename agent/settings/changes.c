@@ -1,0 +1,37 @@
+#include "agent/settings/changes.h"
+
+#include <string.h>
+
+#include "agent/settings/setting.h"
+
+/* With this limit for each value, all lines fit into WIRE_SHARED. No valid domain is longer. */
+enum { SHARED_VALUE_MAX = 256 };
+
+void config_list_restart_changes(struct buf *out,
+                                 const struct config *running,
+                                 const struct config *fresh)
+{
+    const char *separator = "";
+    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+        if (s->change != ON_RELOAD &&
+            !setting_equal(s, setting_value(s, running), setting_value(s, fresh))) {
+            buf_printf(out, "%s%s", separator, s->name);
+            separator = ", ";
+        }
+    }
+}
+
+void config_format_shared(struct buf *out, const struct config *c)
+{
+    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+        struct buf value = BUF_INIT;
+        if (s->change == SAME_ON_ALL_SERVERS) {
+            setting_format(&value, s, setting_value(s, c));
+        }
+        if (buf_ok(&value) && value.len > 0 && value.len < SHARED_VALUE_MAX &&
+            memchr(value.p, '\n', value.len) == NULL) {
+            buf_printf(out, "%s=%.*s\n", s->name, (int)value.len, value.p);
+        }
+        buf_fini(&value);
+    }
+}
