@@ -5,8 +5,8 @@
 #include "agent/config/config_addresses.h"
 #include "agent/config/config_exposed.h"
 #include "agent/config/config_sources.h"
+#include "agent/daemon/process.h"
 #include "agent/identities.h"
-#include "agent/process.h"
 #include "cli/command.h"
 #include "cli/help.h"
 

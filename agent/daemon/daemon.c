@@ -1,5 +1,5 @@
 /* The parts of an agent are the table `parts` below: read it first. */
-#include "agent/daemon.h"
+#include "agent/daemon/daemon.h"
 
 #include <assert.h>
 #include <inttypes.h>
@@ -11,7 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "agent/daemon_parts.h"
+#include "agent/daemon/daemon_parts.h"
 #include "agent/gauges.h"
 #include "agent/settings/changes.h"
 #include "base/clock.h"

@@ -3,7 +3,7 @@
  * Signals are blocked before any thread starts and taken by the main thread alone: TERM and INT
  * stop in order, a second one at once; HUP reads the configuration again for what can change while
  * running. CHLD makes it reap the orphans that the process adopts as PID 1. */
-#include "agent/process.h"
+#include "agent/daemon/process.h"
 
 #include <errno.h>
 #include <malloc.h>
@@ -16,11 +16,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "agent/banner.h"
 #include "agent/config/config_cluster.h"
 #include "agent/config/config_exposed.h"
 #include "agent/confine.h"
-#include "agent/daemon.h"
+#include "agent/daemon/banner.h"
+#include "agent/daemon/daemon.h"
 #include "agent/import/from_consul.h"
 #include "agent/leaving.h"
 #include "agent/notify.h"

@@ -4,8 +4,8 @@
  * Owns them all, starts and stops them in the order of one table (daemon.c). Knows nothing of
  * command lines and signals: see process.c. The thread that starts a daemon makes all other calls,
  * too. */
-#ifndef AGENT_DAEMON_H_
-#define AGENT_DAEMON_H_
+#ifndef AGENT_DAEMON_DAEMON_H_
+#define AGENT_DAEMON_DAEMON_H_
 
 #include <stdint.h>
 

@@ -1,10 +1,10 @@
-/* The parts of a daemon that only one role has. This header is for agent/daemon*.c only.
+/* The parts of a daemon that only one role has. This header is for agent/daemon/ only.
  *
  * The table in daemon.c gives their order. Each stop function accepts a part that never started. */
-#ifndef AGENT_DAEMON_PARTS_H_
-#define AGENT_DAEMON_PARTS_H_
+#ifndef AGENT_DAEMON_DAEMON_PARTS_H_
+#define AGENT_DAEMON_DAEMON_PARTS_H_
 
-#include "agent/daemon_options.h"
+#include "agent/daemon/daemon_options.h"
 
 /* ---- daemon.c ---- */
 

@@ -5,7 +5,7 @@
 
 #include "agent/config/config_cluster.h"
 #include "agent/config/config_exposed.h"
-#include "agent/daemon_parts.h"
+#include "agent/daemon/daemon_parts.h"
 #include "agent/import/from_consul.h"
 #include "agent/migration/migrator.h"
 #include "agent/reconciler/raft_id.h"

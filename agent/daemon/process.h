@@ -1,8 +1,8 @@
 /* One agent as a process: its configuration, log, data directory, privileges and signals.
  *
  * Owns what a process has once, such as its signal handlers; the parts at work are in daemon.h. */
-#ifndef AGENT_PROCESS_H_
-#define AGENT_PROCESS_H_
+#ifndef AGENT_DAEMON_PROCESS_H_
+#define AGENT_DAEMON_PROCESS_H_
 
 #include "agent/config/config_sources.h"
 #include "base/err.h"

@@ -1,10 +1,10 @@
 /* What each part of the agent is told: from the configuration to the parts' own options. For
- * agent/daemon*.c only.
+ * agent/daemon/ only.
  *
  * Reads the configuration, starts nothing. What is returned points into @d and its configuration,
  * which outlive every part. */
-#ifndef AGENT_DAEMON_OPTIONS_H_
-#define AGENT_DAEMON_OPTIONS_H_
+#ifndef AGENT_DAEMON_DAEMON_OPTIONS_H_
+#define AGENT_DAEMON_DAEMON_OPTIONS_H_
 
 #include <stdint.h>
 
@@ -12,7 +12,7 @@
 #include "agent/authority.h"
 #include "agent/backups.h"
 #include "agent/client_node.h"
-#include "agent/daemon.h"
+#include "agent/daemon/daemon.h"
 #include "agent/identities.h"
 #include "agent/machine.h"
 #include "agent/prober_relay.h"

@@ -1,6 +1,6 @@
-#include "agent/resolve.h"
+#include "agent/daemon/resolve.h"
 
-#include "agent/daemon_options.h"
+#include "agent/daemon/daemon_options.h"
 #include "base/text/json_emit.h"
 #include "dns/once.h"
 

@@ -1,8 +1,8 @@
 /* What an agent says of itself around its start. */
-#ifndef AGENT_BANNER_H_
-#define AGENT_BANNER_H_
+#ifndef AGENT_DAEMON_BANNER_H_
+#define AGENT_DAEMON_BANNER_H_
 
-#include "agent/daemon.h"
+#include "agent/daemon/daemon.h"
 #include "agent/settings/config.h"
 
 /* What Consul prints before the log begins; a log that machines read gets it as a line. */

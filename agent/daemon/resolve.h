@@ -1,6 +1,6 @@
 /* DNS answers as JSON, for the HTTP API: /v1/x/dns. */
-#ifndef AGENT_RESOLVE_H_
-#define AGENT_RESOLVE_H_
+#ifndef AGENT_DAEMON_RESOLVE_H_
+#define AGENT_DAEMON_RESOLVE_H_
 
 #include "api/http/endpoint.h"
 

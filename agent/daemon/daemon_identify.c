@@ -1,10 +1,10 @@
-/* What an agent is and where it listens, worked out before anything runs (agent/daemon.h), and
+/* What an agent is and where it listens, worked out before anything runs (daemon.h), and
  * the later changes of its address. */
 #include <string.h>
 
 #include "agent/config/config_addresses.h"
-#include "agent/daemon.h"
-#include "agent/daemon_parts.h"
+#include "agent/daemon/daemon.h"
+#include "agent/daemon/daemon_parts.h"
 #include "registry/feature.h"
 
 int daemon_identify(struct daemon_identity *id,

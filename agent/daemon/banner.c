@@ -1,5 +1,5 @@
 /* The banner has Consul's lines, which scripts look for. */
-#include "agent/banner.h"
+#include "agent/daemon/banner.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,15 +1,15 @@
 /* A key that a part needs goes into that part's function below; one that a reload changes goes into
  * daemon_permit(), or daemon_reload() hands it on. */
-#include "agent/daemon_options.h"
+#include "agent/daemon/daemon_options.h"
 
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "agent/config/config_cluster.h"
+#include "agent/daemon/resolve.h"
 #include "agent/gauges.h"
 #include "agent/reconciler/raft_id.h"
-#include "agent/resolve.h"
 #include "api/endpoint_table.h"
 #include "base/files.h"
 #include "base/log/log.h"
