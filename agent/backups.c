@@ -71,7 +71,7 @@ static int backups_save(struct backups *b, struct scheduled_snapshot *file, stru
                                        .wall_ns = clock_wall_ns()};
     int rc = snapshot_file_open(&one.file, file->path, e);
     rc = rc == 0 ? reg_snapshot_open(b->options.store, &s, e) : rc;
-    if (rc == 0 && b->options.history && !reg_snapshot_with_past(s)) {
+    if (rc == 0 && b->options.settings.history && !reg_snapshot_with_past(s)) {
         log_warn("agent", "Scheduled snapshots contain no history, because history.max_size is 0");
     }
     if (rc == 0) {
@@ -93,9 +93,10 @@ static uint64_t backups_run(struct backups *b)
 {
     struct errmsg e = {""};
     const uint64_t began_ms = clock_mono_ms();
-    const uint64_t interval_ms = (uint64_t)(b->options.interval_ns / MS_NS);
-    struct scheduled_snapshot file = {
-        .dir = b->options.dir, .date_ns = clock_wall_ns(), .retain = b->options.retain};
+    const uint64_t interval_ms = (uint64_t)(b->options.settings.interval_ns / MS_NS);
+    struct scheduled_snapshot file = {.dir = b->options.settings.dir,
+                                      .date_ns = clock_wall_ns(),
+                                      .retain = (unsigned)b->options.settings.retain};
     int rc = snapshot_schedule_begin(&file, &e);
     rc = rc == 0 ? backups_save(b, &file, &e) : rc;
     if (rc == 0) {
@@ -120,9 +121,10 @@ static uint64_t backups_run(struct backups *b)
 static uint64_t backups_first_due(const struct backups *b)
 {
     const int64_t now_ns = clock_wall_ns();
-    int64_t age_ns = now_ns - snapshot_schedule_newest(b->options.dir, now_ns);
-    bool rests = age_ns >= 0 && age_ns < b->options.interval_ns;
-    return clock_mono_ms() + (rests ? (uint64_t)((b->options.interval_ns - age_ns) / MS_NS) : 0);
+    int64_t age_ns = now_ns - snapshot_schedule_newest(b->options.settings.dir, now_ns);
+    bool rests = age_ns >= 0 && age_ns < b->options.settings.interval_ns;
+    return clock_mono_ms() +
+           (rests ? (uint64_t)((b->options.settings.interval_ns - age_ns) / MS_NS) : 0);
 }
 
 static uint64_t backups_step(struct worker *worker)

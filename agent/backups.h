@@ -8,6 +8,7 @@
 
 #include <stdint.h>
 
+#include "agent/settings/config.h"
 #include "base/err.h"
 #include "raft/repl.h"
 #include "registry/core/store.h"
@@ -15,10 +16,7 @@
 struct backups;
 
 struct backups_options {
-    const char *dir; /* made when missing; all is borrowed until backups_stop() */
-    int64_t interval_ns;
-    unsigned retain; /* how many stay; 0: all */
-    bool history;    /* they hold the past, too, if this server remembers it */
+    struct config_snapshots settings; /* all pointers are borrowed until backups_stop() */
     struct reg *store;
     struct repl *repl;
     const char *node_id;

@@ -79,11 +79,7 @@ static void on_listener_stopped(void *arg)
 /* Returns the settings that all HTTP loops share. */
 static struct api_listen serve_http_limits(const struct serve_options *o)
 {
-    return (struct api_listen){.header_max = o->http_header_max,
-                               .header_ms = o->http_header_ms,
-                               .body_ms = o->http_body_ms,
-                               .send_ms = o->http_send_ms,
-                               .held_max = o->http_held_max,
+    return (struct api_listen){.settings = o->http_settings,
                                .cache_bytes = o->http_cache_bytes,
                                .names_max = o->http_names_max,
                                .files_max = o->files_max};
@@ -97,6 +93,8 @@ static int serve_adopt_http(struct loop *l, struct reg_tunnel *tunnel, struct er
         const struct serve_options *o = &l->serve->o;
         struct api_listen listen = serve_http_limits(o);
         listen.tunnels = true;
+        listen.settings.idle_ns = 0;
+        listen.settings.handshake_ns = 0;
         const int rc = api_loop_start(&l->tunnel_api, &l->thread.loop, o->server, l->reader,
                                       &l->replies, &listen, e);
         if (rc != 0) {
@@ -278,9 +276,7 @@ static int serve_open_listeners(struct serve *s, struct loop *l, struct errmsg *
         listen.address = tls ? o->https->text[i - o->http->n] : o->http->text[i];
         listen.port = tls ? o->https_port : o->http_port;
         listen.unix_fd = s->unix_fds[i];
-        listen.idle_ms = o->http_idle_ms;
         listen.tls = tls ? o->https_identity : NULL;
-        listen.handshake_ms = o->https_handshake_ms;
         int rc = api_loop_start(&l->api[i], &l->thread.loop, o->server, l->reader, &l->replies,
                                 &listen, e);
         if (rc != 0) {

@@ -21,15 +21,12 @@ struct serve_options {
     const struct addresses *http;    /* where to listen; n 0 = no HTTP */
     struct unix_socket_owner unix_sockets;
     uint16_t http_port;
-    unsigned http_header_max;
-    unsigned http_idle_ms, http_header_ms, http_body_ms, http_send_ms; /* see struct api_listen */
-    uint64_t http_cache_bytes, http_names_max;                         /* the same */
-    uint64_t http_held_max;                                            /* for each of the threads */
+    struct api_connection_settings http_settings; /* for each of the threads */
+    uint64_t http_cache_bytes, http_names_max;    /* see struct api_listen */
     unsigned files_max;
     const struct addresses *https; /* the same, encrypted; n 0 = no HTTPS */
     uint16_t https_port;
     struct tls_identity *https_identity;
-    unsigned https_handshake_ms;
     const struct addresses *dns;    /* n 0 = no DNS */
     struct dns_options dns_options; /* address and port are filled in for each listener */
 };

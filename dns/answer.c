@@ -84,7 +84,7 @@ static uint32_t units_limit(const struct answer *answer)
 {
     const struct dns_plan *plan = answer->plan;
     uint32_t limit = plan->units_limit != 0 ? plan->units_limit : DNS_ANSWERS_MAX;
-    uint32_t a_limit = answer->renderer->zone->options.a_record_limit;
+    uint32_t a_limit = (uint32_t)answer->renderer->zone->options.settings.a_record_limit;
     if (a_limit != 0 && a_limit < limit && plan->n_units != 0) {
         uint16_t type = plan->rrs[plan->units[0].first].type;
         limit = type == DNS_TYPE_A || type == DNS_TYPE_AAAA ? a_limit : limit;
@@ -171,7 +171,7 @@ static void answer_host_put(struct answer *answer)
 {
     struct dns_renderer *renderer = answer->renderer;
     const struct dns_rr *last =
-        renderer->zone->options.n_recursors == 0 ? NULL : answer_alias_out(answer);
+        renderer->zone->options.settings.recursors.n == 0 ? NULL : answer_alias_out(answer);
     renderer->wanted_len = 0;
     if (last == NULL) {
         return;
@@ -289,8 +289,9 @@ static void answer_limits_set(struct answer *answer, enum dns_transport transpor
     } else {
         answer->out.max = UDP_PLAIN_MAX - UDP_RESERVE;
         answer->answers_max = UDP_PLAIN_ANSWERS_MAX;
-        if (options->udp_answer_limit != 0) {
-            answer->answers_max = min_of(answer->answers_max, options->udp_answer_limit);
+        if (options->settings.udp_answer_limit != 0) {
+            answer->answers_max =
+                min_of(answer->answers_max, (uint32_t)options->settings.udp_answer_limit);
         }
     }
     answer->out.max -= opt_size(answer->renderer->zone, answer->query, answer->plan);
@@ -355,12 +356,12 @@ static bool answer_is_truncated(const struct answer *answer, enum dns_transport 
     if (!answer->cut || answer->n_answers == 0) {
         return answer->cut;
     }
-    switch (answer->renderer->zone->options.truncate) {
-        case DNS_TRUNCATE_NEVER:
+    switch (answer->renderer->zone->options.settings.enable_truncate) {
+        case CONFIG_OFF:
             return false;
-        case DNS_TRUNCATE_ALWAYS:
+        case CONFIG_ON:
             return true;
-        case DNS_TRUNCATE_SRV:
+        case CONFIG_UNSET:
             break;
     }
     /* Clients that judge no answers may not reach us by TCP; the next one brings them others. */
@@ -379,7 +380,7 @@ size_t dns_answer_render(struct dns_renderer *renderer,
                             .query = query,
                             .plan = plan,
                             .now = now,
-                            .compress = !options->disable_compression};
+                            .compress = !options->settings.disable_compression};
     answer.out.p = out;
     answer_limits_set(&answer, transport);
     size_t room = answer.out.max;
@@ -388,7 +389,7 @@ size_t dns_answer_render(struct dns_renderer *renderer,
     sections_put(&answer);
     uint16_t flags = answer_flags(query, (enum dns_rcode)plan->rcode);
     flags |= (uint16_t)(plan->rcode != DNS_RCODE_REFUSED ? DNS_FLAG_AA : 0);
-    flags |= (uint16_t)(options->n_recursors != 0 ? DNS_FLAG_RA : 0);
+    flags |= (uint16_t)(options->settings.recursors.n != 0 ? DNS_FLAG_RA : 0);
     flags |= (uint16_t)(answer_is_truncated(&answer, transport) ? DNS_FLAG_TC : 0);
     if (query->edns) {
         answer.out.max = room + opt_size(renderer->zone, query, plan);
@@ -486,7 +487,7 @@ size_t dns_answer_complete(struct dns_renderer *renderer,
 {
     struct dns_record last;
     renderer->wanted_len = 0;
-    if (renderer->zone->options.n_recursors == 0) {
+    if (renderer->zone->options.settings.recursors.n == 0) {
         return len;
     }
     dns_poke_u16(response + 2, reply_flags(response) | DNS_FLAG_RA);

@@ -106,10 +106,10 @@ static void soa_put(struct answer *answer, uint8_t owner)
     dns_out_bytes(&answer->out, "\12hostmaster", 11);
     suffix_put(answer, domain, answer->compress);
     dns_out_u32(&answer->out, answer->now);
-    dns_out_u32(&answer->out, options->soa_refresh);
-    dns_out_u32(&answer->out, options->soa_retry);
-    dns_out_u32(&answer->out, options->soa_expire);
-    dns_out_u32(&answer->out, options->soa_min_ttl);
+    dns_out_u32(&answer->out, (uint32_t)options->settings.soa_refresh);
+    dns_out_u32(&answer->out, (uint32_t)options->settings.soa_retry);
+    dns_out_u32(&answer->out, (uint32_t)options->settings.soa_expire);
+    dns_out_u32(&answer->out, (uint32_t)options->settings.soa_min_ttl);
 }
 
 static void rdata_put(struct answer *answer, const struct dns_rr *rr, struct target *target)

@@ -125,7 +125,7 @@ static int asker_ask(struct dns_asker *asker)
 /* Returns true if a reverse lookup that the servers do not answer can go to a recursor. */
 static bool asker_has_recursors_for_address(const struct dns_asker *asker)
 {
-    return asker->up.reverse && asker->responder->zone.options.n_recursors != 0;
+    return asker->up.reverse && asker->responder->zone.options.settings.recursors.n != 0;
 }
 
 /* Hashes the question, its options, the caller's zone and the agent's token. It omits the ID,
@@ -152,7 +152,7 @@ static uint64_t asker_response_key(struct dns_asker *asker, struct dns_query *qu
 static struct slice asker_find_last_response(struct dns_asker *asker, struct dns_query *query)
 {
     struct dns_responder *responder = asker->responder;
-    if (asker->up.gap == DNS_GAP_NONE || !responder->zone.options.use_cache ||
+    if (asker->up.gap == DNS_GAP_NONE || !responder->zone.options.settings.use_cache ||
         responder->zone.options.acl_down_deny) {
         return slice_of(NULL, 0);
     }
@@ -272,7 +272,7 @@ static void asker_on_forwarded(struct dns_forward_wait *wait, int status, struct
     struct dns_asker *asker = container_of(wait, struct dns_asker, forward);
     const uint8_t *message = (const uint8_t *)response.p;
     uint8_t *out = asker->responder->late;
-    const bool use_cache = asker->responder->zone.options.use_cache;
+    const bool use_cache = asker->responder->zone.options.settings.use_cache;
     const bool has_result =
         status == 0 && (!use_cache || dns_reply_rcode(message) != DNS_RCODE_SERVFAIL);
     const bool usable = has_result && (dns_reply_rcode(message) == DNS_RCODE_NOERROR ||

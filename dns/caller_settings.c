@@ -2,6 +2,11 @@
  * ignores further fields at the end. */
 #include "dns/caller_settings.h"
 
+#define SECOND_NS INT64_C(1000000000)
+
+_Static_assert(CONFIG_UNSET == 0 && CONFIG_OFF == 1 && CONFIG_ON == 2,
+               "enable_truncate is encoded with these values");
+
 static void caller_put_text(struct buf *out, struct slice text)
 {
     buf_add_slice(out, text);
@@ -41,12 +46,12 @@ static void caller_put_ttls(struct buf *out,
     const size_t end = out->len + DNS_CALLER_TTL_BYTES;
     const unsigned passes = caller_matches_label(query, SLICE_LIT("query")) ? 2 : 1;
     for (unsigned pass = 0; pass < passes; pass++) {
-        for (unsigned i = 0; i < options->n_service_ttl; i++) {
-            const struct slice key = slice_str(options->service_ttl[i].name);
+        for (unsigned i = 0; i < options->settings.service_ttl.n; i++) {
+            const struct slice key = slice_str(options->settings.service_ttl.items[i].name);
             if (caller_matches_label(query, key) == (pass == 0) &&
                 out->len + key.len + 1 + sizeof(uint32_t) <= end) {
                 caller_put_text(out, key);
-                buf_put_u32(out, options->service_ttl[i].seconds);
+                buf_put_u32(out, dns_ttl_seconds(options->settings.service_ttl.items[i].ns));
             }
         }
     }
@@ -61,10 +66,10 @@ void dns_caller_settings_encode(struct buf *out,
     buf_put_u16(out, 0);
     caller_put_text(out, slice_str(options->domain));
     caller_put_text(out, slice_str(options->alt_domain));
-    buf_put_u32(out, options->node_ttl);
-    buf_put_u32(out, options->soa_min_ttl);
-    buf_put_u8(out, options->only_passing);
-    buf_put_u8(out, options->node_meta_txt);
+    buf_put_u32(out, dns_ttl_seconds(options->settings.node_ttl_ns));
+    buf_put_u32(out, (uint32_t)options->settings.soa_min_ttl);
+    buf_put_u8(out, options->settings.only_passing);
+    buf_put_u8(out, options->settings.node_meta_txt);
     caller_put_ttls(out, options, query);
     if (!buf_ok(out)) {
         return;
@@ -74,16 +79,16 @@ void dns_caller_settings_encode(struct buf *out,
     buf_put_u16(out, (uint16_t)(end - start - sizeof(uint16_t)));
     out->len = end;
 
-    buf_put_u8(out, (uint8_t)options->truncate);
-    buf_put_u8(out, options->disable_compression);
-    buf_put_u32(out, options->udp_answer_limit);
-    buf_put_u32(out, options->a_record_limit);
-    buf_put_u32(out, options->soa_refresh);
-    buf_put_u32(out, options->soa_retry);
-    buf_put_u32(out, options->soa_expire);
-    buf_put_u8(out, options->limits_stale);
-    buf_put_u64(out, options->max_stale_ms);
-    buf_put_u8(out, options->n_recursors != 0);
+    buf_put_u8(out, (uint8_t)options->settings.enable_truncate);
+    buf_put_u8(out, options->settings.disable_compression);
+    buf_put_u32(out, (uint32_t)options->settings.udp_answer_limit);
+    buf_put_u32(out, (uint32_t)options->settings.a_record_limit);
+    buf_put_u32(out, (uint32_t)options->settings.soa_refresh);
+    buf_put_u32(out, (uint32_t)options->settings.soa_retry);
+    buf_put_u32(out, (uint32_t)options->settings.soa_expire);
+    buf_put_u8(out, dns_limits_stale(&options->settings));
+    buf_put_u64(out, dns_max_stale_ms(&options->settings));
+    buf_put_u8(out, options->settings.recursors.n != 0);
     caller_put_text(out, slice_of(options->node, query->nsid ? zone->nsid_len : 0));
 }
 
@@ -92,16 +97,17 @@ static bool caller_read_plan_inputs(struct dns_caller_settings *out, struct dns_
     struct rd in = rd_of(out->plan_inputs);
     options->domain = caller_read_text(&in);
     options->alt_domain = caller_read_text(&in);
-    options->node_ttl = rd_u32(&in);
-    options->soa_min_ttl = rd_u32(&in);
-    options->only_passing = rd_u8(&in) != 0;
-    options->node_meta_txt = rd_u8(&in) != 0;
-    options->service_ttl = out->ttls;
-    options->n_service_ttl = 0;
-    while (rd_ok(&in) && rd_left(&in) > 0 && options->n_service_ttl < DNS_CALLER_TTLS_MAX) {
-        struct dns_ttl *ttl = &out->ttls[options->n_service_ttl++];
+    options->settings.node_ttl_ns = rd_u32(&in) * SECOND_NS;
+    options->settings.soa_min_ttl = rd_u32(&in);
+    options->settings.only_passing = rd_u8(&in) != 0;
+    options->settings.node_meta_txt = rd_u8(&in) != 0;
+    options->settings.service_ttl.items = out->ttls;
+    options->settings.service_ttl.n = 0;
+    while (rd_ok(&in) && rd_left(&in) > 0 &&
+           options->settings.service_ttl.n < DNS_CALLER_TTLS_MAX) {
+        struct config_ttl *ttl = &out->ttls[options->settings.service_ttl.n++];
         ttl->name = caller_read_text(&in);
-        ttl->seconds = rd_u32(&in);
+        ttl->ns = rd_u32(&in) * SECOND_NS;
     }
     return rd_done(&in);
 }
@@ -115,21 +121,25 @@ bool dns_caller_settings_decode(struct dns_caller_settings *out,
     const size_t plan_size = rd_u16(&in);
     out->plan_inputs = rd_raw(&in, plan_size);
     const uint8_t truncate = rd_u8(&in);
-    options.disable_compression = rd_u8(&in) != 0;
-    options.udp_answer_limit = rd_u32(&in);
-    options.a_record_limit = rd_u32(&in);
-    options.soa_refresh = rd_u32(&in);
-    options.soa_retry = rd_u32(&in);
-    options.soa_expire = rd_u32(&in);
-    options.limits_stale = rd_u8(&in) != 0;
-    options.max_stale_ms = rd_u64(&in);
+    options.settings.disable_compression = rd_u8(&in) != 0;
+    options.settings.udp_answer_limit = rd_u32(&in);
+    options.settings.a_record_limit = rd_u32(&in);
+    options.settings.soa_refresh = rd_u32(&in);
+    options.settings.soa_retry = rd_u32(&in);
+    options.settings.soa_expire = rd_u32(&in);
+    const bool limits_stale = rd_u8(&in) != 0;
+    const uint64_t max_stale_ms = rd_u64(&in);
+    options.settings.allow_stale = true;
+    options.settings.max_stale_ns = limits_stale && max_stale_ms < REG_AGE_UNKNOWN_MS
+                                        ? (int64_t)max_stale_ms * 1000000
+                                        : INT64_MAX;
     const bool has_recursors = rd_u8(&in) != 0;
-    options.n_recursors = has_recursors ? 0 : options.n_recursors;
+    options.settings.recursors.n = has_recursors ? 0 : options.settings.recursors.n;
     options.node = caller_read_text(&in);
-    if (!rd_ok(&in) || encoded.len > DNS_CALLER_SETTINGS_MAX || truncate > DNS_TRUNCATE_ALWAYS ||
+    if (!rd_ok(&in) || encoded.len > DNS_CALLER_SETTINGS_MAX || truncate > CONFIG_ON ||
         !caller_read_plan_inputs(out, &options)) {
         return false;
     }
-    options.truncate = (enum dns_truncate)truncate;
+    options.settings.enable_truncate = (enum config_switch)truncate;
     return dns_zone_init(&out->zone, &options, NULL) == 0;
 }

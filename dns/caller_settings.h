@@ -18,7 +18,7 @@ enum {
 struct dns_caller_settings {
     struct dns_zone zone;
     struct slice plan_inputs;
-    struct dns_ttl ttls[DNS_CALLER_TTLS_MAX];
+    struct config_ttl ttls[DNS_CALLER_TTLS_MAX];
 };
 
 /* Appends the settings of @zone that @query can need to @out. */

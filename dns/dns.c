@@ -79,7 +79,7 @@ int dns_options_check(const struct dns_options *options, struct errmsg *e)
     int rc = dns_recursors_init(&rs, options, e);
     for (unsigned i = 0; rc == 0 && options->address != NULL && i < rs.n; i++) {
         if (dns_would_bind(options->address, options->port, &rs.addr[i])) {
-            rc = refuse_itself(options->recursors[i], e);
+            rc = refuse_itself(options->settings.recursors.items[i], e);
         }
     }
     return rc;
@@ -94,7 +94,7 @@ static int recursors_of(const struct dns *dns,
     int rc = dns_recursors_init(rs, options, e);
     for (unsigned i = 0; rc == 0 && dns->sockets.udp >= 0 && i < rs->n; i++) {
         if (dns_sockets_are(&dns->sockets, &rs->addr[i])) {
-            rc = refuse_itself(options->recursors[i], e);
+            rc = refuse_itself(options->settings.recursors.items[i], e);
         }
     }
     return rc;

@@ -16,6 +16,7 @@
 #include "base/err.h"
 #include "base/tls/tls_identity.h"
 #include "registry/acl/acl_config.h"
+#include "registry/dns_settings.h"
 #include "registry/port.h"
 #include "registry/query/query.h"
 #include "registry/zones/zone_map.h"
@@ -26,24 +27,9 @@ struct reg_federation;
 struct reg_tunnel;
 struct rates;
 
-struct dns_ttl {
-    const char *name; /* exact name, "prefix*" or "*" */
-    uint32_t seconds;
-};
-
-/* How many full answers over UDP a network gets. */
-struct dns_limit {
-    struct rates *rates;
-    unsigned per_s; /* 0: no limit */
-};
-
-/* When an answer that lacks records has the TC bit, which has the asker come again over TCP. One
- * address of several is enough for most; but SRV records tell the ports and weights of all. */
-enum dns_truncate { DNS_TRUNCATE_SRV, DNS_TRUNCATE_NEVER, DNS_TRUNCATE_ALWAYS };
-
-/* dns_config and its neighbours; borrowed, must outlive the instances. Zeroed fields mean Consul's
- * defaults, but for the ones marked. */
+/* The pointers are borrowed, and must outlive the instances. */
 struct dns_options {
+    struct dns_settings settings;
     const char *address;        /* IP literal to bind; NULL: only tunnels are served */
     uint16_t port;              /* 0 = the kernel picks (dns_port() tells) */
     const char *domain;         /* "consul." */
@@ -52,31 +38,10 @@ struct dns_options {
     const char *node;           /* this server's node name, for NS and SOA */
     const char *server_service; /* "consul": its instances are the name servers */
     struct zone_map caller_zones; /* the availability zones of clients */
-    uint32_t node_ttl;
-    const struct dns_ttl *service_ttl;
-    unsigned n_service_ttl;
-    bool only_passing;
-    bool use_cache; /* on a client agent: dns/forward/last_responses.h */
-    enum dns_truncate truncate;
-    unsigned udp_answer_limit; /* set 3 for the default */
-    unsigned a_record_limit;
-    bool disable_compression;
-    bool node_meta_txt;                                       /* set true for the default */
-    uint32_t soa_refresh, soa_retry, soa_expire, soa_min_ttl; /* set 3600, 600, 86400, 0 */
-    /* The recursors, which are asked for names outside of the domain: "ip", "ip:port" or
-     * "[ip]:port", at most DNS_RECURSORS_MAX. None: such questions are refused. */
-    const char *const *recursors;
-    unsigned n_recursors;
-    uint32_t recursor_timeout_ms;          /* for each of them; 0 = 2000 */
-    bool recursor_random;                  /* in random order each time, else in the order given */
     struct reg_read_barrier *read_barrier; /* NULL: the store may always answer */
-    /* With @limits_stale, a store that is @max_stale_ms old or older needs a leader's confirmation
-     * for each response. A limit of 0 is allow_stale = false. */
-    bool limits_stale;
-    uint64_t max_stale_ms;
     unsigned files_max;            /* TCP: descriptors from here on are for others; 0 = none are */
     uint64_t cache_bytes;          /* answers that are kept; 0 = 16 MiB, which is also the most */
-    const struct dns_limit *limit; /* may change between two turns of the loop; NULL: none */
+    struct rates *rates;           /* for settings.response_rate; NULL: there is no limit */
     struct acl_config *acl;        /* NULL: ACLs are off */
     bool acl_down_deny;            /* on a client agent, acl.down_policy is "deny" */
     struct tls_identity *tls;      /* DNS over TLS: our certificate; NULL: off */

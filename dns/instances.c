@@ -215,10 +215,10 @@ static bool instances_next_in_any_zone(struct instances *is, struct instance *ou
         struct reg_iter checks;
         reg_lookup_checks(lookup->rd, &checks, &out->service, false);
         dns_health_add(&health, &checks);
-        out->weight =
-            is->prepared != NULL
-                ? prepared_weight(lookup, is->prepared, &out->service, &health)
-                : dns_health_weight(&health, &out->service, lookup->zone->options.only_passing);
+        out->weight = is->prepared != NULL
+                          ? prepared_weight(lookup, is->prepared, &out->service, &health)
+                          : dns_health_weight(&health, &out->service,
+                                              lookup->zone->options.settings.only_passing);
         out->full_weight = out->weight;
         if (out->weight > 0 && is->basis.warm_factor > 0) {
             const int step = (int)reg_warmup_step(lookup->rd, &out->service);

@@ -124,7 +124,7 @@ static bool srv_unit(struct lookup *lookup, const struct instance *in)
         }
     }
     struct dns_ref owner = {.suffix = DNS_REF_TARGET};
-    if (lookup->zone->options.node_meta_txt && reg_list_count(in->node.meta) != 0 &&
+    if (lookup->zone->options.settings.node_meta_txt && reg_list_count(in->node.meta) != 0 &&
         (by_node || lookup_name_ref(lookup, in->node.name, DNS_SUFFIX_NODE, &owner))) {
         lookup_texts_add(lookup, &in->node, &owner, text_to_unit);
     }
@@ -448,7 +448,7 @@ static void plan_node(struct lookup *lookup)
     const struct dns_ask *ask = lookup->ask;
     uint16_t type = ask->type;
     struct reg_node node;
-    lookup->ttl = lookup->zone->options.node_ttl;
+    lookup->ttl = dns_ttl_seconds(lookup->zone->options.settings.node_ttl_ns);
     bool wants_address = type == DNS_TYPE_A || type == DNS_TYPE_AAAA || type == DNS_TYPE_ANY;
     if (ask->plain && !wants_address && type != DNS_TYPE_TXT) {
         lookup_no_data(lookup); /* as Consul, which does not look whether there is such a node */
@@ -471,7 +471,7 @@ static void plan_node(struct lookup *lookup)
     if (dns_plan_units(lookup->builder) == 0) {
         lookup_no_data(lookup);
     }
-    if (wants_address && type != DNS_TYPE_ANY && lookup->zone->options.node_meta_txt) {
+    if (wants_address && type != DNS_TYPE_ANY && lookup->zone->options.settings.node_meta_txt) {
         lookup_texts_add(lookup, &node, &owner, text_to_extra);
     }
 }
@@ -504,7 +504,7 @@ static struct dns_place address_twin(struct lookup *lookup)
 static void plan_addr(struct lookup *lookup)
 {
     const struct dns_ask *ask = lookup->ask;
-    lookup->ttl = lookup->zone->options.node_ttl;
+    lookup->ttl = dns_ttl_seconds(lookup->zone->options.settings.node_ttl_ns);
     dns_plan_begin(lookup->builder, DNS_RCODE_NOERROR);
     struct dns_place place = {.kind = ask->addr_len == 4 ? DNS_PLACE_V4 : DNS_PLACE_V6};
     memcpy(place.ip, ask->addr, ask->addr_len);
@@ -567,7 +567,7 @@ static void plan_reverse(struct lookup *lookup)
             const struct dns_rr soa = lookup_rr_soa(lookup);
             dns_plan_run_add(lookup->builder, DNS_RUN_AUTHORITY, &soa);
         }
-    } else if (lookup->zone->options.n_recursors != 0 && ask->agent == NULL) {
+    } else if (lookup->zone->options.settings.recursors.n != 0 && ask->agent == NULL) {
         /* A recursor may know the address: the responder asks one when it finds this. */
         dns_plan_begin(lookup->builder, DNS_RCODE_REFUSED);
     } else {
@@ -611,7 +611,7 @@ static void plan_zone(struct lookup *lookup)
     const struct dns_ask *ask = lookup->ask;
     size_t domain_at;
     (void)dns_zone_domain(lookup->zone, ask->wire, ask->wire_len, &domain_at); /* only where */
-    lookup->ttl = lookup->zone->options.node_ttl;
+    lookup->ttl = dns_ttl_seconds(lookup->zone->options.settings.node_ttl_ns);
     dns_plan_begin(lookup->builder, DNS_RCODE_NOERROR);
     if (ask->kind == DNS_ASK_SOA) {
         struct dns_rr soa = lookup_rr_soa(lookup);

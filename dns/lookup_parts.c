@@ -137,7 +137,7 @@ struct dns_rr lookup_rr_soa(const struct lookup *lookup)
     const struct dns_ask *ask = lookup->ask;
     size_t at;
     rr.owner.at = ask->apex;
-    rr.ttl = lookup->zone->options.soa_min_ttl;
+    rr.ttl = (uint32_t)lookup->zone->options.settings.soa_min_ttl;
     if (ask->plain) {
         /* As in Consul, alt_domain itself is told to belong to `domain`. */
         bool alt = dns_zone_domain(lookup->zone, ask->wire, ask->wire_len, &at) == DNS_SUFFIX_ALT &&

@@ -92,25 +92,7 @@ int dns_zone_init(struct dns_zone *zone, const struct dns_options *options, stru
 
 void dns_zone_change(struct dns_zone *zone, const struct dns_options *options)
 {
-    struct dns_options *o = &zone->options;
-    o->node_ttl = options->node_ttl;
-    o->service_ttl = options->service_ttl;
-    o->n_service_ttl = options->n_service_ttl;
-    o->only_passing = options->only_passing;
-    o->truncate = options->truncate;
-    o->udp_answer_limit = options->udp_answer_limit;
-    o->a_record_limit = options->a_record_limit;
-    o->disable_compression = options->disable_compression;
-    o->node_meta_txt = options->node_meta_txt;
-    o->soa_refresh = options->soa_refresh;
-    o->soa_retry = options->soa_retry;
-    o->soa_expire = options->soa_expire;
-    o->soa_min_ttl = options->soa_min_ttl;
-    o->limits_stale = options->limits_stale;
-    o->use_cache = options->use_cache;
-    o->max_stale_ms = options->max_stale_ms;
-    o->recursors = options->recursors;
-    o->n_recursors = options->n_recursors;
+    zone->options.settings = options->settings;
 }
 
 enum dns_suffix_id dns_zone_domain(const struct dns_zone *zone,
@@ -130,12 +112,12 @@ uint32_t dns_zone_service_ttl(const struct dns_zone *zone, struct slice service)
 {
     uint32_t ttl = 0;
     size_t best = 0; /* 1 + length of the longest prefix so far */
-    for (unsigned i = 0; i < zone->options.n_service_ttl; i++) {
-        struct slice name = slice_str(zone->options.service_ttl[i].name);
+    for (unsigned i = 0; i < zone->options.settings.service_ttl.n; i++) {
+        struct slice name = slice_str(zone->options.settings.service_ttl.items[i].name);
         bool prefix = name.len != 0 && name.p[name.len - 1] == '*';
         if (!prefix) {
             if (slice_ieq(name, service)) {
-                return zone->options.service_ttl[i].seconds;
+                return dns_ttl_seconds(zone->options.settings.service_ttl.items[i].ns);
             }
             continue;
         }
@@ -143,7 +125,7 @@ uint32_t dns_zone_service_ttl(const struct dns_zone *zone, struct slice service)
         if (n <= service.len && n + 1 > best &&
             slice_ieq(slice_of(name.p, n), slice_of(service.p, n))) {
             best = n + 1;
-            ttl = zone->options.service_ttl[i].seconds;
+            ttl = dns_ttl_seconds(zone->options.settings.service_ttl.items[i].ns);
         }
     }
     return ttl;

@@ -40,8 +40,27 @@ struct dns_zone {
  * datacenter is no DNS name, the domain is longer than DNS_DOMAIN_MAX, or it equals alt_domain. */
 enum { DNS_DOMAIN_MAX = 128 };
 int dns_zone_init(struct dns_zone *zone, const struct dns_options *options, struct errmsg *e);
-/* All of @options counts from now on but addresses, names and rights. */
+/* Applies options->settings. The other options stay as they are. */
 void dns_zone_change(struct dns_zone *zone, const struct dns_options *options);
+
+/* Converts a configured TTL to the seconds of a record. */
+static inline uint32_t dns_ttl_seconds(int64_t ns)
+{
+    const int64_t seconds = ns < 0 ? 0 : ns / 1000000000;
+    return seconds > INT32_MAX ? INT32_MAX : (uint32_t)seconds;
+}
+
+/* Returns the age of the store from which each response needs the leader's confirmation. */
+static inline uint64_t dns_max_stale_ms(const struct dns_settings *settings)
+{
+    const bool may_be_stale = settings->allow_stale && settings->max_stale_ns > 0;
+    return may_be_stale ? (uint64_t)settings->max_stale_ns / 1000000 : 0;
+}
+
+static inline bool dns_limits_stale(const struct dns_settings *settings)
+{
+    return dns_max_stale_ms(settings) < REG_AGE_UNKNOWN_MS;
+}
 
 /* Which domain is the wire name @name of @len bytes in: DNS_SUFFIX_OWN, DNS_SUFFIX_ALT, or
  * DNS_SUFFIX_ROOT for none of ours? *@at is where the domain begins in it. Where one domain is

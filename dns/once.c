@@ -161,8 +161,8 @@ static int once_respond(struct reg_reader *rd,
 {
     struct dns_options own = *options;
     own.acl = NULL;
-    own.n_recursors = 0;
-    own.limit = NULL;
+    own.settings.recursors.n = 0;
+    own.rates = NULL;
     own.caller_zones = (struct zone_map){.agent_zone = question->zone};
     int rc = dns_responder_init(&room->responder, rd, &own, clock_mono_ns(), e);
     if (rc != 0) {

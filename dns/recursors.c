@@ -29,15 +29,18 @@ int dns_recursors_init(struct dns_recursors *rs,
                        const struct dns_options *options,
                        struct errmsg *e)
 {
-    *rs = (struct dns_recursors){.random = options->recursor_random};
-    rs->timeout_ms =
-        options->recursor_timeout_ms != 0 ? options->recursor_timeout_ms : DNS_RECURSOR_TIMEOUT_MS;
-    if (options->n_recursors > DNS_RECURSORS_MAX) {
+    const struct dns_settings *settings = &options->settings;
+    const uint32_t timeout_ms = (uint32_t)(settings->recursor_timeout_ns / 1000000);
+    *rs = (struct dns_recursors){
+        .random = slice_eq(slice_str(settings->recursor_strategy), SLICE_LIT("random")),
+        .timeout_ms = timeout_ms != 0 ? timeout_ms : DNS_RECURSOR_TIMEOUT_MS,
+    };
+    if (settings->recursors.n > DNS_RECURSORS_MAX) {
         return err_set(e, E_INVAL, "recursors: at most %d addresses are allowed",
                        DNS_RECURSORS_MAX);
     }
-    for (; rs->n < options->n_recursors; rs->n++) {
-        const char *text = options->recursors[rs->n];
+    for (; rs->n < settings->recursors.n; rs->n++) {
+        const char *text = settings->recursors.items[rs->n];
         struct sockaddr_storage *address = &rs->addr[rs->n];
         if (!recursor_address_parse(slice_str(text), address)) {
             return err_set(e, E_INVAL,

@@ -105,8 +105,9 @@ void dns_responder_fini(struct dns_responder *responder)
 static bool respond_store_is_too_stale(const struct dns_options *options)
 {
     struct reg_read_barrier *barrier = options->read_barrier;
-    return options->limits_stale && barrier != NULL && !barrier->open(barrier, false) &&
-           barrier->freshness(barrier).age_ms >= options->max_stale_ms;
+    return dns_limits_stale(&options->settings) && barrier != NULL &&
+           !barrier->open(barrier, false) &&
+           barrier->freshness(barrier).age_ms >= dns_max_stale_ms(&options->settings);
 }
 
 void dns_responder_sync(struct dns_responder *responder)
@@ -459,7 +460,7 @@ static bool respond_use_settings(struct dns_responder *responder, struct slice s
     }
     responder->renderer.zone = zone;
     responder->needs_leader = respond_store_is_too_stale(&zone->options);
-    if (zone->options.limits_stale) {
+    if (dns_limits_stale(&zone->options.settings)) {
         reg_reader_sync(responder->rd); /* as in dns_responder_sync() */
     }
     return true;
@@ -588,7 +589,8 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
                           ? respond_plan_find(responder, query, request->from, &plan)
                           : respond_plan_for_agent(responder, query, request, &plan);
     if (!ours) {
-        if (responder->zone.options.n_recursors != 0 && may_relay && request->tunnel == NULL) {
+        if (responder->zone.options.settings.recursors.n != 0 && may_relay &&
+            request->tunnel == NULL) {
             return respond_relay_query(responder);
         }
         *len = dns_answer_refuse(query, DNS_RCODE_REFUSED, true, out);

@@ -119,10 +119,8 @@ int config_find_addresses(struct config_addresses *out, struct config *c, struct
     }
     listen_on_both(out->bind, out->advertised);
     for (size_t i = 0; rc == 0 && i < out->dns.n; i++) {
-        const struct dns_options dns = {.address = out->dns.text[i],
-                                        .port = (uint16_t)c->port_dns,
-                                        .recursors = c->recursors.items,
-                                        .n_recursors = (unsigned)c->recursors.n};
+        const struct dns_options dns = {
+            .address = out->dns.text[i], .port = (uint16_t)c->port_dns, .settings = c->dns};
         rc = out->dns.text[i][0] == '/'
                  ? err_set(e, E_INVAL, "addresses.dns cannot be a unix socket")
                  : dns_options_check(&dns, e);

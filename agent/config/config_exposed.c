@@ -141,7 +141,7 @@ unsigned config_exposed(const struct config *c, const char *out[EXPOSED_MAX])
         out[n++] = between;
     }
     const char *dns = c->addresses_dns != NULL ? c->addresses_dns : c->client_addr;
-    if (c->port_dns > 0 && !is_local(dns) && c->recursors.n > 0 && c->dns_response_rate == 0) {
+    if (c->port_dns > 0 && !is_local(dns) && c->dns.recursors.n > 0 && c->dns.response_rate == 0) {
         out[n++] =
             "DNS is an open resolver and can be used for amplification attacks: set "
             "dns_config.response_rate_limit";

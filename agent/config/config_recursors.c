@@ -54,12 +54,12 @@ static bool is_name(const char *text, char host[HOST_SIZE], const char **port)
 
 static int add_once(struct config *c, const char *recursor)
 {
-    for (size_t i = 0; i < c->recursors.n; i++) {
-        if (strcmp(c->recursors.items[i], recursor) == 0) {
+    for (size_t i = 0; i < c->dns.recursors.n; i++) {
+        if (strcmp(c->dns.recursors.items[i], recursor) == 0) {
             return 0;
         }
     }
-    return config_list_add(c, &c->recursors, recursor);
+    return config_list_add(c, &c->dns.recursors, recursor);
 }
 
 static int add_recursor(struct config *c, const char *text, config_lookup_fn *look)
@@ -84,9 +84,9 @@ static int add_recursor(struct config *c, const char *text, config_lookup_fn *lo
 
 int config_expand_recursors(struct config *c, config_lookup_fn *look, struct errmsg *e)
 {
-    const struct config_list from = c->recursors;
+    const struct config_list from = c->dns.recursors;
     int rc = 0;
-    c->recursors = (struct config_list){NULL, 0};
+    c->dns.recursors = (struct config_list){NULL, 0};
     for (size_t i = 0; rc == 0 && i < from.n; i++) {
         struct buf text = BUF_INIT;
         rc = address_template(&text, "recursors", from.items[i], e);
@@ -108,7 +108,6 @@ int config_finish_recursors(struct config *c, struct errmsg *e)
     if (rc != 0) {
         return rc;
     }
-    const struct dns_options dns = {.recursors = c->recursors.items,
-                                    .n_recursors = (unsigned)c->recursors.n};
+    const struct dns_options dns = {.settings = c->dns};
     return dns_options_check(&dns, e);
 }

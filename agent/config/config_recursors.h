@@ -10,9 +10,9 @@
 /* The first address of @host as text. False: it is not known. May take some seconds. */
 typedef bool config_lookup_fn(const char *host, char address[INET6_ADDRSTRLEN]);
 
-/* Make c->recursors a list of addresses, each of them once: templates are filled in, names looked
- * up by @look. A name that is not found is left out with a warning. E_INVAL: @e names what is
- * neither; E_NOMEM. */
+/* Make c->dns.recursors a list of addresses, each of them once: templates are filled in, names
+ * looked up by @look. A name that is not found is left out with a warning. E_INVAL: @e names what
+ * is neither; E_NOMEM. */
 int config_expand_recursors(struct config *c, config_lookup_fn *look, struct errmsg *e);
 
 /* The same with the system's resolver; then all that belongs to them is checked. */

@@ -22,6 +22,8 @@
 #include "base/version.h"
 #include "registry/cluster.h"
 
+enum { AUDIT_RETRY_MS = 1000 };
+
 /* Templates write "" for an unset variable. */
 static const char *finish_null_if_empty(const char *text)
 {
@@ -76,7 +78,7 @@ static int finish_down_policy(struct config *c, struct errmsg *e)
     }
     for (size_t i = 0; i < sizeof policies / sizeof policies[0]; i++) {
         if (strcasecmp(c->acl_down_policy, policies[i]) == 0) {
-            c->acl_down_deny = strcmp(policies[i], "deny") == 0;
+            c->api.acl_down_deny = strcmp(policies[i], "deny") == 0;
             return 0;
         }
     }
@@ -105,7 +107,9 @@ static int finish_audit(struct config *c, struct errmsg *e)
                        "the owner, not \"%s\"",
                        c->audit_mode);
     }
-    c->audit_mode_bits = (unsigned)mode;
+    c->audit_log.mode = (unsigned)mode;
+    c->audit_log.path = finish_null_if_empty(c->audit_log.path);
+    c->audit_log.retry_ms = AUDIT_RETRY_MS;
     return 0;
 }
 
@@ -318,7 +322,8 @@ static int finish_port(const struct setting *port, struct config *c, struct errm
 {
     const int rc = setting_validate(port, c, e);
     const int64_t number = *(const int64_t *)setting_value(port, c);
-    for (const struct setting *other = settings; rc == 0 && number > 0 && other < port; other++) {
+    for (const struct setting *other = setting_table; rc == 0 && number > 0 && other < port;
+         other++) {
         if (finish_is_port(other) && *(const int64_t *)setting_value(other, c) == number) {
             return err_set(e, E_INVAL, "%s: port %lld is already used for %s", port->name,
                            (long long)number, other->name);
@@ -330,8 +335,8 @@ static int finish_port(const struct setting *port, struct config *c, struct errm
 static int finish_ports(struct config *c, struct errmsg *e)
 {
     int rc = 0;
-    for (size_t i = 0; rc == 0 && i < settings_count; i++) {
-        rc = finish_is_port(&settings[i]) ? finish_port(&settings[i], c, e) : 0;
+    for (size_t i = 0; rc == 0 && i < setting_table_count; i++) {
+        rc = finish_is_port(&setting_table[i]) ? finish_port(&setting_table[i], c, e) : 0;
     }
     if (rc == 0 && c->port_server < 0 && c->server && !c->dev) {
         return err_set(e, E_INVAL, "ports.server: this port cannot be disabled on a server");
@@ -339,12 +344,12 @@ static int finish_ports(struct config *c, struct errmsg *e)
     return rc;
 }
 
-/* A transaction can contain a value of the maximum size. */
+/* A transaction can contain a value of the maximum size. Both values may still be negative. */
 static int finish_transaction_size(struct config *c, struct errmsg *e)
 {
     (void)e;
-    if ((int64_t)c->txn_body_max < (int64_t)c->kv_value_max) {
-        c->txn_body_max = c->kv_value_max;
+    if ((int64_t)c->api.txn_body_max < (int64_t)c->api.kv_value_max) {
+        c->api.txn_body_max = c->api.kv_value_max;
     }
     return 0;
 }
@@ -352,8 +357,8 @@ static int finish_transaction_size(struct config *c, struct errmsg *e)
 static int finish_rows(struct config *c, struct errmsg *e)
 {
     int rc = 0;
-    for (size_t i = 0; rc == 0 && i < settings_count; i++) {
-        rc = setting_validate(&settings[i], c, e);
+    for (size_t i = 0; rc == 0 && i < setting_table_count; i++) {
+        rc = setting_validate(&setting_table[i], c, e);
     }
     return rc;
 }
@@ -384,9 +389,9 @@ static int finish_failure_timeout(struct config *c, struct errmsg *e)
 static int finish_max_stale(struct config *c, struct errmsg *e)
 {
     (void)e;
-    c->never_stale = c->discovery_max_stale_ns == 0;
-    if (c->discovery_max_stale_ns == CONFIG_DURATION_UNSET) {
-        c->discovery_max_stale_ns = 0;
+    c->api.never_stale = c->api.discovery_max_stale_ns == 0;
+    if (c->api.discovery_max_stale_ns == CONFIG_DURATION_UNSET) {
+        c->api.discovery_max_stale_ns = 0;
     }
     return 0;
 }

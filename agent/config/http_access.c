@@ -129,7 +129,7 @@ int http_access_finish(struct config *c, struct errmsg *e)
         .blocked = c->http_block_endpoints.items,
         .n_blocked = c->http_block_endpoints.n,
     };
-    if (c->translate_wan_addrs) {
+    if (c->api.translate_wan_addrs) {
         /* With one datacenter nothing is to be translated; the header says that it would be. */
         c->http_access.route_headers = SLICE_LIT("X-Consul-Translate-Addresses: true\r\n");
     }

@@ -26,30 +26,6 @@ enum { DNS_NETWORKS = 65536 }; /* whose rates are remembered */
 
 /* ---- memory and files ---- */
 
-/* The names stay in @c. NULL without memory. */
-static struct dns_ttl *ttls_of(const struct config *c)
-{
-    const struct config_ttls *t = &c->dns_service_ttl;
-    struct dns_ttl *ttls = calloc(t->n + 1, sizeof *ttls);
-    for (size_t i = 0; ttls != NULL && i < t->n; i++) {
-        int64_t s = t->items[i].ns / 1000000000;
-        uint32_t seconds = s < 0 ? 0 : s > INT32_MAX ? INT32_MAX : (uint32_t)s;
-        ttls[i] = (struct dns_ttl){t->items[i].name, seconds};
-    }
-    return ttls;
-}
-
-static int start_ttls(struct daemon *d, struct errmsg *e)
-{
-    d->ttls = ttls_of(d->config);
-    return d->ttls != NULL ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-}
-
-static void stop_ttls(struct daemon *d)
-{
-    free(d->ttls);
-}
-
 /* The counters take no memory before they are used. */
 static int start_counters(struct daemon *d, struct errmsg *e)
 {
@@ -57,8 +33,8 @@ static int start_counters(struct daemon *d, struct errmsg *e)
     const unsigned files = files_for_many();
     d->clients = clients_new(files - files / 8);
     d->requests = request_limits_new(&o);
-    d->dns_limit.rates = rates_new(DNS_NETWORKS);
-    return d->clients != NULL && d->requests != NULL && d->dns_limit.rates != NULL
+    d->dns_rates = rates_new(DNS_NETWORKS);
+    return d->clients != NULL && d->requests != NULL && d->dns_rates != NULL
                ? 0
                : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
@@ -67,18 +43,18 @@ static void stop_counters(struct daemon *d)
 {
     clients_free(d->clients);
     request_limits_free(d->requests);
-    rates_free(d->dns_limit.rates);
+    rates_free(d->dns_rates);
 }
 
 static int start_pictures(struct daemon *d, struct errmsg *e)
 {
-    d->pictures = health_cache_new();
-    return d->pictures != NULL ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    d->health_cache = health_cache_new();
+    return d->health_cache != NULL ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
 static void stop_pictures(struct daemon *d)
 {
-    health_cache_free(d->pictures);
+    health_cache_free(d->health_cache);
 }
 
 static int start_identities(struct daemon *d, struct errmsg *e)
@@ -118,8 +94,7 @@ static void stop_acl(struct daemon *d)
 
 static int start_audit(struct daemon *d, struct errmsg *e)
 {
-    const struct audit_options o = daemon_audit_options(d->config);
-    return audit_open(&d->audit, d->config->audit ? &o : NULL, e);
+    return audit_open(&d->audit, d->config->audit ? &d->config->audit_log : NULL, e);
 }
 
 static void stop_audit(struct daemon *d)
@@ -239,7 +214,7 @@ static int start_sockets(struct daemon *d, struct errmsg *e)
     d->server.leave = on_leave;
     d->server.left = on_left;
     d->server.reload = on_reload;
-    daemon_permit(d, d->config);
+    daemon_apply_to_serving(d, d->config);
     gauges_declare(&d->stats);
     const struct serve_options o = daemon_serve_options(d);
     return serve_open(&d->serve, &o, e);
@@ -325,7 +300,6 @@ static const struct part {
     void (*stop)(struct daemon *d);
 } parts[] = {
     {"address space", BOTH, start_mapping, NULL},
-    {"TTLs", BOTH, start_ttls, stop_ttls},
     {"counters", BOTH, start_counters, stop_counters},
     {"health snapshots", BOTH, start_pictures, stop_pictures},
     {"certificates", BOTH, start_identities, stop_identities},
@@ -441,7 +415,7 @@ void daemon_stop(struct daemon *d)
             log_trace("agent", "Component stopped: part=\"%s\"", parts[i].name);
         }
     }
-    config_fini(&d->fresh);
+    config_fini(&d->reloaded);
     prober_relay_fini(&d->prober);
     free(d);
 }
@@ -479,20 +453,11 @@ void daemon_retire(struct daemon *d, enum daemon_exit how)
 
 /* ---- while it runs ---- */
 
-struct serving_change {
-    struct daemon *daemon;
-    struct dns_ttl *ttls; /* the new ones, then those of before */
-};
-
 static void change_serving(void *arg)
 {
-    struct serving_change *c = arg;
-    struct daemon *d = c->daemon;
-    struct dns_ttl *was = d->ttls;
-    daemon_permit(d, &d->fresh);
-    d->ttls = c->ttls;
-    c->ttls = was;
-    const struct dns_options o = daemon_dns_options(d, &d->fresh);
+    struct daemon *d = arg;
+    daemon_apply_to_serving(d, &d->reloaded);
+    const struct dns_options o = daemon_dns_options(d, &d->reloaded.dns);
     serve_set_dns(d->serve, &o);
 }
 
@@ -500,7 +465,7 @@ static void change_serving(void *arg)
 static int tell_waiting(const struct daemon *d, struct errmsg *e)
 {
     struct buf keys = BUF_INIT;
-    config_list_restart_changes(&keys, d->config, &d->fresh);
+    config_list_restart_changes(&keys, d->config, &d->reloaded);
     (void)err_set(e, 0, "%.*s", (int)keys.len, keys.len == 0 ? "" : keys.p);
     buf_fini(&keys);
     return 0;
@@ -508,7 +473,7 @@ static int tell_waiting(const struct daemon *d, struct errmsg *e)
 
 int daemon_check_reload(struct daemon *d, const struct config *fresh, struct errmsg *e)
 {
-    const struct dns_options dns = daemon_dns_options(d, fresh);
+    const struct dns_options dns = daemon_dns_options(d, &fresh->dns);
     int rc = serve_accepts_dns(d->serve, &dns, e);
     rc = rc == 0 ? identities_check(&d->identities, fresh, e) : rc;
     return rc == 0 && d->acl != NULL ? acl_setup_check_tokens(fresh, e) : rc;
@@ -540,38 +505,33 @@ static int report_steps(const struct reload_step *steps, size_t count, struct er
 int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
 {
     assert(owner_is_here(&d->owner));
-    struct serving_change serving = {d, ttls_of(fresh)};
-    if (serving.ttls == NULL) {
-        return err_set(e, E_NOMEM, "%s. Applied: only log_level", err_text(E_NOMEM));
-    }
-    struct config was = d->fresh;
+    struct config was = d->reloaded;
     struct config merged =
         *d->config; /* a view: whatever else is new in the files waits for a restart */
     merged.node_meta = fresh->node_meta;
     merged.definitions = fresh->definitions;
     merged.failure_timeout_ns = fresh->failure_timeout_ns;
-    d->fresh = *fresh;
+    d->reloaded = *fresh;
     *fresh = (struct config){0};
-    serve_change(d->serve, change_serving, &serving);
-    free(serving.ttls);
+    serve_change(d->serve, change_serving, d);
     struct reload_step steps[] = {
         {.name = "certificates"},
         {.name = "services, checks and node_meta (retried in the background)"},
         {.name = "watches"},
         {.name = "acl.tokens"},
     };
-    steps[0].rc = identities_set(&d->identities, &d->fresh, &steps[0].why);
+    steps[0].rc = identities_set(&d->identities, &d->reloaded, &steps[0].why);
     if (steps[0].rc == 0) {
-        steps[0].rc = agent_trust_reload(d->trust, &d->fresh, &steps[0].why);
+        steps[0].rc = agent_trust_reload(d->trust, &d->reloaded, &steps[0].why);
     }
     if (d->hc != NULL) {
         hc_reload_system_cas(d->hc);
     }
     if (d->repl != NULL) {
-        repl_set_auto_finalize(d->repl, d->fresh.auto_finalize_s);
+        repl_set_auto_finalize(d->repl, d->reloaded.auto_finalize_s);
     }
     /* The tokens come first, because a client agent registers the definitions with them. */
-    steps[3].rc = d->acl == NULL ? 0 : acl_setup_tokens(d->acl, &d->fresh, &steps[3].why);
+    steps[3].rc = d->acl == NULL ? 0 : acl_setup_tokens(d->acl, &d->reloaded, &steps[3].why);
     steps[1].rc = d->config->server ? reconciler_reload(d->reconciler, &merged, &steps[1].why)
                                     : daemon_reload_client(d, &merged, &steps[1].why);
     if (steps[1].rc == 0 || !d->config->server) {
@@ -579,7 +539,7 @@ int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
     }
     config_fini(&was);
     steps[2].rc =
-        d->watches == NULL ? 0 : watches_set(d->watches, &d->fresh.watches, &steps[2].why);
+        d->watches == NULL ? 0 : watches_set(d->watches, &d->reloaded.watches, &steps[2].why);
     const int rc = report_steps(steps, sizeof steps / sizeof steps[0], e);
     return rc != 0 ? rc : tell_waiting(d, e);
 }
@@ -594,5 +554,5 @@ void daemon_refresh(struct daemon *d)
     } else if (!d->config->dev) {
         datadir_require_state(d->dir);
     }
-    health_cache_expire(d->pictures, clock_mono_ms());
+    health_cache_expire(d->health_cache, clock_mono_ms());
 }

@@ -2,8 +2,8 @@
 #include <time.h>
 
 #include "agent/config/config_addresses.h"
-#include "agent/daemon/daemon_options.h"
 #include "agent/daemon/daemon_parts.h"
+#include "agent/daemon/options.h"
 #include "agent/import/from_consul.h"
 #include "agent/notify.h"
 #include "agent/reconciler/definitions_sync.h"

@@ -4,7 +4,7 @@
 #ifndef AGENT_DAEMON_DAEMON_PARTS_H_
 #define AGENT_DAEMON_DAEMON_PARTS_H_
 
-#include "agent/daemon/daemon_options.h"
+#include "agent/daemon/options.h"
 
 /* ---- daemon.c ---- */
 

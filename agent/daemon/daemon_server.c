@@ -180,18 +180,14 @@ int daemon_await_catch_up(struct daemon *d, struct errmsg *e)
 
 int daemon_start_backups(struct daemon *d, struct errmsg *e)
 {
-    const struct config *c = d->config;
     const struct backups_options o = {
-        .dir = c->backup_path,
-        .interval_ns = c->backup_interval_ns,
-        .retain = (unsigned)c->backup_retain,
-        .history = c->backup_history,
+        .settings = d->config->snapshots,
         .store = d->store,
         .repl = d->repl,
         .node_id = d->id->node_id,
         .address = d->raft_address,
     };
-    return o.dir == NULL || o.dir[0] == '\0' ? 0 : backups_start(&d->backups, &o, e);
+    return slice_str(o.settings.dir).len == 0 ? 0 : backups_start(&d->backups, &o, e);
 }
 
 void daemon_stop_backups(struct daemon *d)
@@ -256,8 +252,8 @@ static struct federation_settings daemon_federation_settings(const struct daemon
         .n_fallback_datacenters = c->fallback_datacenters.n,
         .fallback_services = c->fallback_services.items,
         .n_fallback_services = c->fallback_services.n,
-        .imports_routes = c->route_imports,
-        .translates = c->translate_wan_addrs};
+        .imports_routes = c->api.route_imports,
+        .translates = c->api.translate_wan_addrs};
     struct reg_wan_server *self = &settings.self;
     /* The configuration limits the lengths. */
     (void)snprintf(self->datacenter, sizeof self->datacenter, "%s", c->datacenter);

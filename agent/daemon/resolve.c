@@ -1,6 +1,6 @@
 #include "agent/daemon/resolve.h"
 
-#include "agent/daemon/daemon_options.h"
+#include "agent/daemon/options.h"
 #include "base/text/json_emit.h"
 #include "dns/once.h"
 
@@ -25,8 +25,7 @@ static void resolve_record(void *arg, const struct dns_once_record *record)
 int resolve_as_json(void *arg, struct api_dns_query *query, struct json *j, struct errmsg *e)
 {
     const struct daemon *d = container_of((struct stats *)arg, struct daemon, stats);
-    const struct dns_options options =
-        daemon_dns_options(d, d->fresh.blocks != NULL ? &d->fresh : d->config);
+    const struct dns_options options = daemon_dns_options(d, &d->dns_settings);
     const struct dns_once question = {.name = query->name,
                                       .type = query->type,
                                       .as = query->acl,

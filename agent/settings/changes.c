@@ -12,7 +12,7 @@ void config_list_restart_changes(struct buf *out,
                                  const struct config *fresh)
 {
     const char *separator = "";
-    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+    for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {
         if (s->change != ON_RELOAD &&
             !setting_equal(s, setting_value(s, running), setting_value(s, fresh))) {
             buf_printf(out, "%s%s", separator, s->name);
@@ -21,9 +21,19 @@ void config_list_restart_changes(struct buf *out,
     }
 }
 
+void config_copy_reloadable(void *out, const struct config *c, const void *part, size_t size)
+{
+    const size_t start = (size_t)((const char *)part - (const char *)c);
+    for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {
+        if (s->change == ON_RELOAD && s->offset >= start && s->offset < start + size) {
+            memcpy((char *)out + (s->offset - start), setting_value(s, c), s->size);
+        }
+    }
+}
+
 void config_format_shared(struct buf *out, const struct config *c)
 {
-    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+    for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {
         struct buf value = BUF_INIT;
         if (s->change == SAME_ON_ALL_SERVERS) {
             setting_format(&value, s, setting_value(s, c));

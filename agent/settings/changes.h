@@ -11,6 +11,10 @@ void config_list_restart_changes(struct buf *out,
                                  const struct config *running,
                                  const struct config *fresh);
 
+/* Copies the reloadable settings of one struct. @part is @c or a struct inside it, and @out is
+ * another struct of the same type and @size. Strings and arrays are borrowed from @c. */
+void config_copy_reloadable(void *out, const struct config *c, const void *part, size_t size);
+
 /* Appends a line "name=value" for each non-empty setting that must match on all servers. The format
  * is that of raft/net/shared.h. */
 void config_format_shared(struct buf *out, const struct config *c);

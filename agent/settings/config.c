@@ -17,7 +17,7 @@ struct config_block {
 void config_init(struct config *c, bool dev)
 {
     *c = (struct config){.dev = dev};
-    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+    for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {
         if (setting_is_scalar(s)) {
             memcpy(setting_member(s, c), &s->initial, s->size);
         }

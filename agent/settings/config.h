@@ -12,13 +12,16 @@
 #include <stdint.h>
 
 #include "api/http/access.h"
+#include "api/http/audit/audit_file.h"
 #include "api/http/request_limits.h"
+#include "api/http/settings.h"
 #include "base/err.h"
 #include "base/log/log.h"
 #include "base/net/unix_socket.h"
 #include "base/slice.h"
 #include "base/text/config_value.h"
 #include "base/tls/tls_identity.h"
+#include "registry/dns_settings.h"
 #include "registry/zones/zone_map.h"
 
 enum { CONFIG_ITEMS_MAX = 4096, CONFIG_FILE_MAX = 16 * 1024 * 1024, CONFIG_SERVERS_MAX = 64 };
@@ -78,6 +81,14 @@ struct config_tls {
 struct config_certificates {
     bool enabled;
     int64_t critical_days, warning_days, info_days;
+};
+
+/* The schedule of snapshots: agent/backups.h. */
+struct config_snapshots {
+    const char *dir; /* NULL or "": there is no schedule */
+    int64_t interval_ns;
+    int64_t retain; /* the number of snapshots to keep; 0: all */
+    bool history;   /* they include the history, if this server has one */
 };
 
 struct config {
@@ -150,32 +161,15 @@ struct config {
     int64_t state_max, live_max;
     int64_t history_max, history_ns;
 
-    /* The components. */
-    const char *backup_path; /* NULL or "": there is no schedule */
-    int64_t backup_interval_ns, backup_retain;
-    bool backup_history;
-    int64_t default_query_time_ns, max_query_time_ns, discovery_max_stale_ns;
-    bool never_stale; /* derived */
-    int64_t kv_value_max, txn_body_max, snapshot_max, session_ttl_min_ns;
-    bool translate_wan_addrs, route_imports, unique_service_ids, use_client_address;
-    bool acl_down_deny; /* derived */
-    int64_t http_held_max, http_header_max, https_handshake_ns;
-    int64_t http_read_header_ns, http_read_ns, http_write_ns, http_idle_ns;
-    struct request_rates limits_all, limits_address, limits_token;
+    /* The structs that components receive as a whole. */
+    struct api_settings api;
+    struct api_connection_settings http;
+    struct request_limits_options rate_limits; /* `enforcing` is not used: see limits_mode */
+    struct audit_options audit_log;            /* `mode` and `retry_ms` are derived */
+    struct dns_settings dns;
     bool external_probe, enable_script_checks, enable_local_script_checks, discard_check_output;
     int64_t check_update_interval_ns, check_output_max, check_deregister_min_ns;
-    bool dns_allow_stale, dns_only_passing, dns_use_cache, dns_disable_compression;
-    bool dns_node_meta_txt;
-    int64_t dns_max_stale_ns, dns_node_ttl_ns, dns_recursor_timeout_ns;
-    struct config_ttls dns_service_ttl;
-    enum config_switch dns_enable_truncate;
-    int64_t dns_udp_answer_limit, dns_a_record_limit, dns_response_rate;
-    int64_t dns_soa_refresh, dns_soa_retry, dns_soa_expire, dns_soa_min_ttl;
-    struct config_list recursors;
-    const char *dns_recursor_strategy;
-    const char *audit_path;
-    unsigned audit_mode_bits; /* derived */
-    int64_t audit_rotate_bytes, audit_rotate_ns, audit_files_max;
+    struct config_snapshots snapshots;
 
     /* Access to the HTTP API. */
     const char *registration_scope;

@@ -9,7 +9,7 @@
 
 struct setting_key setting_find(const char *name)
 {
-    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+    for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {
         for (unsigned alias = 0; alias <= SETTING_ALIASES_MAX; alias++) {
             const char *known = alias == 0 ? s->name : s->deprecated[alias - 1];
             if (known != NULL && strcasecmp(known, name) == 0) {
@@ -36,7 +36,7 @@ const char *setting_suggest(const char *name)
     for (size_t i = 0; i < setting_sections_count; i++) {
         suggest_try(&suggestion, setting_sections[i]);
     }
-    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+    for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {
         suggest_try(&suggestion, s->name);
         for (size_t i = 0; i < SETTING_ALIASES_MAX && s->deprecated[i] != NULL; i++) {
             suggest_try(&suggestion, s->deprecated[i]);

@@ -89,8 +89,8 @@ struct setting {
     const char *choices[SETTING_CHOICES_MAX];
 };
 
-extern const struct setting settings[];
-extern const size_t settings_count;
+extern const struct setting setting_table[];
+extern const size_t setting_table_count;
 extern const char *const setting_sections[];
 extern const size_t setting_sections_count;
 

@@ -130,7 +130,7 @@ static void registration_place(struct api_req *r,
     if (command->service.origin == REG_ORIGIN_CLUSTER) {
         registration_avoid_failed_node(r, command);
         shared_ids_assign(r, command, advice);
-    } else if (command->service.address.len == 0 && !r->server->use_client_address) {
+    } else if (command->service.address.len == 0 && !r->server->settings.use_client_address) {
         const struct slice client = api_client(r);
         if (ownership_is_cluster_address(r, client)) {
             advise_no_address(advice, handler_node(r), client);

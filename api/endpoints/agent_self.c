@@ -67,7 +67,7 @@ static void debug_config(struct json *j, const struct api_req *r, const struct r
               J(s->dns_port), J(s->datacenter), J_BOOL(s->scripts_local));
     json_emit(j, "EnableRemoteScriptChecks:?,GRPCPort:-1,GRPCTLSPort:-1,HTTPPort:?",
               J_BOOL(s->scripts_remote), J(s->http_port));
-    json_emit(j, "KVMaxValueSize:?,NodeID:?,NodeName:?", J(s->kv_value_max), J(s->node_id),
+    json_emit(j, "KVMaxValueSize:?,NodeID:?,NodeName:?", J(s->settings.kv_value_max), J(s->node_id),
               J(s->node));
     json_emit(j, "PrimaryDatacenter:?,Revision:?,SerfAdvertiseAddrLAN:",
               J(s->primary_datacenter != NULL ? s->primary_datacenter : s->datacenter),

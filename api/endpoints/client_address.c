@@ -43,7 +43,7 @@ static enum address_class classify_address(struct slice host)
 
 static bool client_address_is_enabled(const struct api_req *r)
 {
-    return r->server->use_client_address && r->server->cluster_owned;
+    return r->server->settings.use_client_address && r->server->cluster_owned;
 }
 
 /* Returns the name of a header that shows a proxy which has not passed on the client's address, or
@@ -101,8 +101,8 @@ bool client_address_fill(struct api_req *r, struct define_service *d, struct adv
 bool client_address_replaces_node(const struct api_req *r, const struct reg_service *s)
 {
     /* A client agent serves lookups from its cache, so its own setting applies there. */
-    const bool is_enabled =
-        r->server->client != NULL ? r->server->use_client_address : client_address_is_enabled(r);
+    const bool is_enabled = r->server->client != NULL ? r->server->settings.use_client_address
+                                                      : client_address_is_enabled(r);
     struct slice source; /* the node of a Kubernetes sync has the address 127.0.0.1 */
     return is_enabled && (s->origin == REG_ORIGIN_CLUSTER ||
                           (s->address.len > 0 && reg_map_get(s->meta, "external-source", &source) &&

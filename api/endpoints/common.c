@@ -109,7 +109,7 @@ void handler_tell_route_errors(struct api_req *r, const struct reg_service *s)
     }
     struct route_verdict v;
     const struct route_sink sink = handler_judge_routes(&v);
-    v.passes_imports = !r->server->route_imports;
+    v.passes_imports = !r->server->settings.route_imports;
     route_publish(s, rules, &sink);
     if (v.errors > 0) {
         struct buf *b = api_buf(r);

@@ -247,11 +247,11 @@ void kv_put(struct api_req *r)
         !u64_param(r, "cas", &op.index, &has_cas) || !api_allowed(r, ACL_KEY, r->tail, ACL_WRITE)) {
         return;
     }
-    if (r->body.len > r->server->kv_value_max) {
+    if (r->body.len > r->server->settings.kv_value_max) {
         api_reply_error(r, 413,
                         "Request body(%zu bytes) too large, max size: %llu bytes. See "
                         "https://www.consul.io/docs/agent/config/config-files#kv_max_value_size.",
-                        r->body.len, (unsigned long long)r->server->kv_value_max);
+                        r->body.len, (unsigned long long)r->server->settings.kv_value_max);
         return;
     }
     if (api_param(r, "acquire", &op.session)) {

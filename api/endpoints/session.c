@@ -239,7 +239,7 @@ void session_create(struct api_req *r)
 {
     struct decode_memory m = handler_memory(r);
     struct define_session_rules rules = {.node = handler_node(r),
-                                         .ttl_min_ns = r->server->session_ttl_min_ns};
+                                         .ttl_min_ns = r->server->settings.session_ttl_min_ns};
     struct define_error e;
     struct creation *creation = api_alloc(r, sizeof *creation);
     /* As Consul: a body without a length in the head is not looked at. */

@@ -264,11 +264,11 @@ static bool parse(struct api_req *r, struct decode_array *ops)
 {
     struct decode_memory m = handler_memory(r);
     struct errmsg e;
-    if (r->body.len > r->server->txn_body_max) {
+    if (r->body.len > r->server->settings.txn_body_max) {
         api_reply_error(r, 413,
                         "Request body(%zu bytes) too large, max size: %llu bytes. See "
                         "https://www.consul.io/docs/agent/config/config-files#txn_max_req_len.",
-                        r->body.len, (unsigned long long)r->server->txn_body_max);
+                        r->body.len, (unsigned long long)r->server->settings.txn_body_max);
         return false;
     }
     if (decode_array_body(&m, r->body, &op_object, "api.TxnOps", "api.TxnOp", ops, &e) != 0) {
@@ -392,7 +392,7 @@ static size_t values_max(const struct api_req *r, const struct txn *t)
             return TXN_RESULTS_MAX;
         }
         if (op->kv.verb == REG_KV_GET || op->kv.verb == REG_KV_GET_OR_EMPTY) {
-            bytes += r->server->kv_value_max;
+            bytes += r->server->settings.kv_value_max;
         }
     }
     return bytes < TXN_RESULTS_MAX ? (size_t)bytes : TXN_RESULTS_MAX;

@@ -12,6 +12,7 @@
 #include "api/history/author_name.h"
 #include "base/net/http_client.h"
 #include "base/text/json_emit.h"
+#include "registry/dns_settings.h"
 #include "registry/history/changelog.h"
 #include "registry/query/visibility.h"
 
@@ -270,23 +271,23 @@ static const char *query_command(const struct explain *x)
 /* Returns the reasons why a DNS response has fewer records than the instances suggest. */
 static struct slice dns_note(const struct explain *x, const struct summary *summary)
 {
-    const struct api_server *server = x->r->server;
+    const struct dns_settings *dns = x->r->server->dns_settings;
     const unsigned returned = summary->passed[STAGE_RETURNED - 1];
     struct buf *text = api_buf(x->r);
     if (x->dns_problem != NULL && summary->passed[STAGE_TAG] == 0 &&
         !acl_may(x->acl, ACL_SERVICE, x->service, ACL_READ)) {
         buf_add_str(text, x->dns_problem); /* no instance reaches the stage that would say so */
     }
-    if (server->dns_addresses != 0 && returned > server->dns_addresses) {
+    if (dns->a_record_limit != 0 && returned > dns->a_record_limit) {
         buf_printf(text,
                    "A response contains at most %u addresses, in random order (a_record_limit). ",
-                   server->dns_addresses);
+                   (unsigned)dns->a_record_limit);
     }
-    if (server->dns_udp_answers != 0 && returned > server->dns_udp_answers) {
+    if (dns->udp_answer_limit != 0 && returned > dns->udp_answer_limit) {
         buf_printf(text,
                    "Clients without EDNS receive %u records over UDP, in random order "
                    "(udp_answer_limit). This limit does not apply over TCP.",
-                   server->dns_udp_answers);
+                   (unsigned)dns->udp_answer_limit);
     }
     return buf_slice(text);
 }

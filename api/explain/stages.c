@@ -9,6 +9,7 @@
 #include "base/text/labels.h"
 #include "registry/acl/acl_rules.h"
 #include "registry/catalog/warmup.h"
+#include "registry/dns_settings.h"
 #include "registry/history/history.h"
 #include "registry/ports.h"
 #include "registry/query/visibility.h"
@@ -50,7 +51,8 @@ void explain_load_gateways(struct explain *x)
 
 static bool checks_exclude(const struct explain *x, const struct reg_service *s)
 {
-    const bool only_passing = x->interface != EXPLAIN_DNS || x->r->server->dns_only_passing;
+    const bool only_passing =
+        x->interface != EXPLAIN_DNS || x->r->server->dns_settings->only_passing;
     struct reg_iter it;
     reg_host_checks(x->r->reader, &it, s);
     if (reg_checks_bar(&it, only_passing)) {

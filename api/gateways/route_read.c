@@ -359,7 +359,7 @@ void routes_put_stored_errors(struct api_req *r, struct json *j)
     struct reg_route_error e;
     reg_route_errors(r->reader, &it);
     while (reg_route_errors_next(&it, &e)) {
-        if (!r->server->route_imports && route_where_is_import(e.where)) {
+        if (!r->server->settings.route_imports && route_where_is_import(e.where)) {
             continue;
         }
         if (e.service.len == 0 && slice_is(e.where, ROUTE_POLICY_KEY)) {
@@ -376,7 +376,7 @@ void routes_put_stored_errors(struct api_req *r, struct json *j)
         put_error(j, e.service, e.where, route_message(e.text).text);
     }
     reg_iter_end(&it);
-    if (!r->server->route_imports) {
+    if (!r->server->settings.route_imports) {
         put_ignored_path_lists(r, j);
     }
     put_findings(r, j);

@@ -186,7 +186,7 @@ static bool copy_swapped(struct copying *c, const struct slice *service)
 
 bool route_is_active(const struct api_req *r, const struct reg_route *route)
 {
-    return !reg_route_is_import(route) || r->server->route_imports;
+    return !reg_route_is_import(route) || r->server->settings.route_imports;
 }
 
 /* Copy the records of the routes that are wanted; their order comes later. */

@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "api/http/access.h"
+#include "api/http/settings.h"
 #include "base/buf.h"
 #include "base/text/json.h"
 #include "registry/acl/acl_book.h"
@@ -82,6 +83,8 @@ enum { API_CLIENT_ADDRS_MAX = 24 };
 
 /* The identity and the settings of this server. The loops only read them. */
 struct api_server {
+    struct api_settings settings;
+    const struct dns_settings *dns_settings;
     struct api_listener local;
     const struct api_endpoint *endpoints; /* api/endpoint_table.h */
     unsigned n_endpoints;
@@ -109,22 +112,12 @@ struct api_server {
     bool is_stopping;       /* it is about to stop, so clients should use another server */
     bool scripts_local, scripts_remote;
     int64_t reap_min_ns;               /* the least DeregisterCriticalServiceAfter; 0: a minute */
-    bool route_imports;                /* the tags for Fabio and Traefik define routes */
     bool cluster_owned;                /* registration_scope is not "node" */
     bool lists_by_host;                /* registration_scope is "host" */
-    bool unique_service_ids;           /* a registration replaces its ID at other addresses */
-    bool use_client_address;           /* api/endpoints/client_address.h */
     struct zone_map zones;             /* for api_caller_zone() */
-    uint64_t kv_value_max;             /* bytes of a KV value */
     uint64_t body_max;                 /* bytes of other bodies; at least 1 MiB */
     uint64_t backlog_max;              /* bytes of log that a restore may leave; 0: 256 MiB */
-    uint64_t snapshot_max;             /* bytes of a snapshot to restore */
-    uint64_t txn_body_max;             /* bytes of a transaction */
-    int64_t wait_default_ns;           /* of a blocking query without ?wait */
-    int64_t wait_max_ns;               /* of any blocking query */
     int32_t output_max;                /* bytes of a check's output */
-    int64_t session_ttl_min_ns;        /* session_ttl_min */
-    int64_t discovery_max_stale_ns;    /* 0: catalog and health reads are not stale by default */
     const struct api_access *access;   /* http_config; NULL: nothing is restricted */
     struct acl_config *acl;            /* NULL: ACLs are off */
     struct audit *audit;               /* NULL: there is no audit log */
@@ -132,9 +125,6 @@ struct api_server {
     struct request_limits *limits;     /* rate limits; NULL: none */
     uint64_t state_max;                /* bytes of the state (request/capacity.h); 0: no limit */
     uint64_t live_max;                 /* checks and sessions; 0: no limit */
-    bool dns_only_passing;             /* dns_config.only_passing */
-    unsigned dns_udp_answers;          /* dns_config.udp_answer_limit; 0: as many as fit */
-    unsigned dns_addresses;            /* dns_config.a_record_limit; 0: no limit */
     struct health_cache *health_cache; /* health snapshots for the console; may be NULL in tests */
     struct reg *store;
     struct reg_proposer *proposer;
@@ -146,11 +136,8 @@ struct api_server {
     struct reg_federation *federation;     /* of a server; may be NULL */
     const char *primary_datacenter;        /* NULL: this one */
     const char *wan_address;               /* for other datacenters; NULL: @address */
-    bool translate_wan_addrs;
-    bool has_route_fallback; /* registry/routes/route_fallback.h */
-    uint64_t hold_ms;        /* rpc_hold_timeout */
-    bool never_stale;        /* discovery_max_stale is set to 0 explicitly */
-    bool acl_down_deny;      /* acl.down_policy is "deny" */
+    bool has_route_fallback;               /* registry/routes/route_fallback.h */
+    uint64_t hold_ms;                      /* rpc_hold_timeout */
     struct api_authority authority;
     struct acl_sealer migration_sealer; /* of a server: seals the token for Consul */
     /* Modulo the number of Consul's addresses, the position of the one that requests use. After a

@@ -14,23 +14,17 @@ struct api_loop;
 struct reg_tunnel;
 
 struct api_listen {
+    struct api_connection_settings settings;
     const char *address;      /* IP literal */
     uint16_t port;            /* 0 = the kernel picks */
     int unix_fd;              /* a unix socket that listens, in place of both; borrowed; 0: none */
     unsigned connections_max; /* on this loop; 0 = 65536 */
-    unsigned header_max;      /* bytes; 0 = 1 MiB */
-    unsigned idle_ms;         /* keep-alive without a request; 0 = 120 s */
-    unsigned header_ms;       /* from the first byte to the last header; 0 = 10 s */
-    unsigned body_ms;         /* for a body, and a second more for each KiB; 0 = 60 s */
-    unsigned send_ms;         /* without progress in sending; 0 = 60 s */
     uint64_t cache_bytes;     /* rendered bodies kept; 0 = 16 MiB */
     /* Connections get no file descriptor from here on: the log, the state and the probes need some,
      * too; 0 = all may be used. */
     unsigned files_max;
-    uint64_t held_max;  /* bytes held for clients, see api/http/request/client_memory.h; 0 = 128 MiB */
     uint64_t names_max; /* bytes of what waiting queries ask for; 0 = 64 MiB */
     struct tls_identity *tls; /* HTTPS: who we are; borrowed. NULL: in the clear */
-    unsigned handshake_ms;    /* from accepting to hands shaken; 0 = 5 s */
     bool tunnels; /* the loop has no listener, and serves only the tunnels of client agents */
 };
 

@@ -44,11 +44,11 @@ static void server_start(struct server *s, struct reg *reg, uint16_t port)
 {
     const struct dns_options o = {.address = "127.0.0.1",
                                   .port = port,
-                                  .udp_answer_limit = 3,
-                                  .node_meta_txt = true,
-                                  .soa_refresh = 3600,
-                                  .soa_retry = 600,
-                                  .soa_expire = 86400};
+                                  .settings.udp_answer_limit = 3,
+                                  .settings.node_meta_txt = true,
+                                  .settings.soa_refresh = 3600,
+                                  .settings.soa_retry = 600,
+                                  .settings.soa_expire = 86400};
     struct errmsg e = {""};
     if (uv_loop_init(&s->loop) != 0 || uv_async_init(&s->loop, &s->stop, on_stop) != 0 ||
         reg_reader_open(reg, NULL, NULL, &s->rd) != 0 ||

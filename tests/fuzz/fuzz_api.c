@@ -109,9 +109,9 @@ static void world_open(void)
     t.server.reload = reload;
     t.server.stats = stats;
     t.server.cluster_owned = true;
-    t.server.route_imports = true;
+    t.server.settings.route_imports = true;
     t.server.output_max = 64;
-    t.server.session_ttl_min_ns = 10 * INT64_C(1000000000);
+    t.server.settings.session_ttl_min_ns = 10 * INT64_C(1000000000);
     t.open[0] = t.open[1] = true;
     test_api_start(&t);
     (void)test_node(&t.store, "one", "10.0.0.1"); /* what is there does not matter much */

@@ -65,15 +65,17 @@ static struct world *world_open(void)
         (void)test_store_apply(&w.store, &cmd, 0);
     }
     buf_fini(&cmd);
-    static const char *const recursors[] = {"10.0.0.53"};
-    struct dns_options o = {
-        .alt_domain = "alt", .udp_answer_limit = 3, .node_meta_txt = true, .node = "node1"};
+    static const char *recursors[] = {"10.0.0.53"};
+    struct dns_options o = {.alt_domain = "alt",
+                            .settings.udp_answer_limit = 3,
+                            .settings.node_meta_txt = true,
+                            .node = "node1"};
     struct errmsg e;
     if (dns_responder_init(&w.r, w.store.rd, &o, 1, &e) != 0) {
         abort();
     }
-    o.recursors = recursors;
-    o.n_recursors = 1;
+    o.settings.recursors.items = recursors;
+    o.settings.recursors.n = 1;
     if (dns_responder_init(&w.relaying, w.store.rd, &o, 1, &e) != 0) {
         abort();
     }

@@ -1,6 +1,7 @@
 /* Sockets of the clients do not block; the loop is turned by whoever waits. */
-#include "tests/support/api.h"
 #include "api/endpoint_table.h"
+#include "registry/dns_settings.h"
+#include "tests/support/api.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -121,7 +122,9 @@ void test_api_init(struct test_api *t)
         .cluster = {.view = cluster_view, .submit = cluster_submit},
         .proposer = {.propose = test_api_propose},
     };
+    static const struct dns_settings dns_settings = {.only_passing = false};
     t->server = (struct api_server){
+        .dns_settings = &dns_settings,
         .endpoints = api_endpoints,
         .n_endpoints = api_endpoints_count,
         .node = "one",
@@ -137,12 +140,12 @@ void test_api_init(struct test_api *t)
         .release = "9.8.7",
         .build_date = "2025-01-01T00:00:00Z",
         .domain = "consul.",
-        .kv_value_max = 512 * 1024,
+        .settings.kv_value_max = 512 * 1024,
         .body_max = 1024 * 1024,
-        .snapshot_max = 1024 * 1024,
-        .txn_body_max = 512 * 1024,
-        .wait_default_ns = 300 * INT64_C(1000000000),
-        .wait_max_ns = 600 * INT64_C(1000000000),
+        .settings.snapshot_max = 1024 * 1024,
+        .settings.txn_body_max = 512 * 1024,
+        .settings.wait_default_ns = 300 * INT64_C(1000000000),
+        .settings.wait_max_ns = 600 * INT64_C(1000000000),
         .leadership = leadership,
         .raft = raft,
         .proposer = &t->proposer,

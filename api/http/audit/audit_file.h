@@ -17,7 +17,7 @@ struct audit_options {
     unsigned mode;         /* of files that it makes */
     uint64_t rotate_bytes; /* 0: whatever its size */
     int64_t rotate_ns;     /* 0: whatever its age */
-    unsigned files_max;    /* old ones that are kept; 0: all */
+    uint64_t files_max;    /* old ones that are kept; 0: all */
     unsigned retry_ms;     /* after what could not be written */
 };
 

@@ -224,7 +224,8 @@ static nghttp2_option *options_new(const struct api_loop *a)
         nghttp2_option_set_stream_reset_rate_limit(o, UINT32_MAX, UINT32_MAX);
         h2_set_tunnel_options(o);
     }
-    nghttp2_option_set_max_continuations(o, a->opts.header_max / FRAME_SIZE + FRAMES_SPARE);
+    nghttp2_option_set_max_continuations(o,
+                                         a->opts.settings.header_max / FRAME_SIZE + FRAMES_SPARE);
     return o;
 }
 
@@ -234,7 +235,7 @@ static int submit_settings(nghttp2_session *session, const struct api_loop *a)
         {NGHTTP2_SETTINGS_MAX_CONCURRENT_STREAMS,
          a->opts.tunnels ? H2_TUNNEL_STREAMS_MAX : H2_STREAMS_MAX},
         {NGHTTP2_SETTINGS_INITIAL_WINDOW_SIZE, H2_WINDOW},
-        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, a->opts.header_max},
+        {NGHTTP2_SETTINGS_MAX_HEADER_LIST_SIZE, (uint32_t)a->opts.settings.header_max},
         {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
     };
     int rc = nghttp2_submit_settings(session, NGHTTP2_FLAG_NONE, all, sizeof all / sizeof all[0]);
@@ -338,13 +339,13 @@ static void h2_set_deadline(struct h2 *h)
     if (h->leaving_s != 0) {
         at_s = h->leaving_s + LEAVE_S;
     } else if (h2_is_idle(h)) {
-        at_s = h->idle_s + loop_seconds(a->opts.idle_ms);
+        at_s = h->idle_s + loop_seconds(a->opts.settings.idle_ns);
     }
-    if (h->head_id != 0 && h->head_s + loop_seconds(a->opts.header_ms) < at_s) {
-        at_s = h->head_s + loop_seconds(a->opts.header_ms);
+    if (h->head_id != 0 && h->head_s + loop_seconds(a->opts.settings.header_ns) < at_s) {
+        at_s = h->head_s + loop_seconds(a->opts.settings.header_ns);
     }
-    if (h->conn->n_writes > 0 && h->blocked_s + loop_seconds(a->opts.send_ms) < at_s) {
-        at_s = h->blocked_s + loop_seconds(a->opts.send_ms);
+    if (h->conn->n_writes > 0 && h->blocked_s + loop_seconds(a->opts.settings.send_ns) < at_s) {
+        at_s = h->blocked_s + loop_seconds(a->opts.settings.send_ns);
     }
     if (!list_empty(&h->owing) && now_s + 1 < at_s) {
         at_s = now_s + 1;
@@ -462,15 +463,16 @@ void h2_expire(struct h2 *h)
     struct list owing;
     struct list *l;
     const bool late = h2_is_late(h);
-    if (h->conn->n_writes > 0 && (late || h->blocked_s + loop_seconds(a->opts.send_ms) <= now_s)) {
+    if (h->conn->n_writes > 0 &&
+        (late || h->blocked_s + loop_seconds(a->opts.settings.send_ns) <= now_s)) {
         conn_close(h->conn);
         return;
     }
-    if (h->head_id != 0 && h->head_s + loop_seconds(a->opts.header_ms) <= now_s) {
+    if (h->head_id != 0 && h->head_s + loop_seconds(a->opts.settings.header_ns) <= now_s) {
         terminate(h, NGHTTP2_ENHANCE_YOUR_CALM);
         return;
     }
-    if (h2_is_idle(h) && h->idle_s + loop_seconds(a->opts.idle_ms) <= now_s) {
+    if (h2_is_idle(h) && h->idle_s + loop_seconds(a->opts.settings.idle_ns) <= now_s) {
         terminate(h, NGHTTP2_NO_ERROR);
         return;
     }

@@ -156,7 +156,7 @@ void conn_close(struct conn *c)
 void conn_progress(struct conn *c)
 {
     if (!c->loop->stopping) {
-        conn_wait(c, loop_seconds(c->loop->opts.send_ms));
+        conn_wait(c, loop_seconds(c->loop->opts.settings.send_ns));
     }
 }
 
@@ -205,7 +205,7 @@ static void end_turn(struct conn *c)
     }
     if (c->n_writes > 0) {
         conn_move(c, CONN_SENDING);
-        conn_wait(c, loop_seconds(c->loop->opts.send_ms));
+        conn_wait(c, loop_seconds(c->loop->opts.settings.send_ns));
     } else if (c->close_after) {
         end_politely(c);
     }
@@ -235,7 +235,7 @@ void conn_sent(struct conn *c)
         return;
     }
     conn_move(c, CONN_HEAD);
-    conn_wait(c, loop_seconds(c->loop->opts.idle_ms));
+    conn_wait(c, loop_seconds(c->loop->opts.settings.idle_ns));
     end_turn(c);
     resume(c);
 }
@@ -272,7 +272,7 @@ static void conn_answer(struct exchange *x, struct answer *answer, bool linger)
     c->keep_alive = c->keep_alive && !linger && !loop_parts(c->loop);
     c->close_after = !c->keep_alive;
     c->linger = linger;
-    conn_wait(c, loop_seconds(c->loop->opts.idle_ms));
+    conn_wait(c, loop_seconds(c->loop->opts.settings.idle_ns));
     conn_emit(c, answer);
     if (!c->consuming) {
         end_turn(c);
@@ -290,7 +290,7 @@ static void stream_out(struct conn *c)
     }
     conn_send(c);
     if (c->state != CONN_CLOSED && c->n_writes > 0) {
-        conn_wait(c, loop_seconds(c->loop->opts.send_ms));
+        conn_wait(c, loop_seconds(c->loop->opts.settings.send_ns));
         weigh(c);
     }
 }
@@ -333,7 +333,7 @@ static void conn_stream_share(struct exchange *x, struct answer *answer, struct 
     assert(c->streaming && c->n_writes == 0 && !c->consuming);
     conn_share(c, answer, part);
     if (c->state != CONN_CLOSED && c->n_writes > 0) {
-        conn_wait(c, loop_seconds(c->loop->opts.send_ms));
+        conn_wait(c, loop_seconds(c->loop->opts.settings.send_ns));
         weigh(c);
     }
 }
@@ -346,7 +346,7 @@ static void conn_stream_end(struct exchange *x)
     c->keep_alive = c->keep_alive && !c->loop->stopping;
     c->close_after = !c->keep_alive;
     conn_move(c, CONN_HEAD);
-    conn_wait(c, loop_seconds(c->loop->opts.idle_ms));
+    conn_wait(c, loop_seconds(c->loop->opts.settings.idle_ns));
     buf_add_str(&c->loop->out, c->minor > 0 ? "0\r\n\r\n" : "");
     end_turn(c);
     resume(c);
@@ -442,7 +442,7 @@ static void begin(struct conn *c, const struct http_head *head)
         return;
     }
     conn_move(c, CONN_BODY);
-    conn_wait(c, loop_seconds(c->loop->opts.body_ms));
+    conn_wait(c, loop_seconds(c->loop->opts.settings.body_ns));
     if (!request_reject_oversized(c->x.request, head->length) && head->expect_continue) {
         buf_add_str(&c->loop->out, "HTTP/1.1 100 Continue\r\n\r\n");
     }
@@ -458,7 +458,8 @@ static size_t step_head(struct conn *c, struct slice in)
     if (rv == E_AGAIN) {
         const bool has_begun = c->parser.looked > 0; /* an empty line is no beginning */
         if (has_begun != had_begun && !c->guest) {
-            conn_wait(c, loop_seconds(has_begun ? c->loop->opts.header_ms : c->loop->opts.idle_ms));
+            conn_wait(c, loop_seconds(has_begun ? c->loop->opts.settings.header_ns
+                                                : c->loop->opts.settings.idle_ns));
         }
         return used;
     }
@@ -675,7 +676,7 @@ static void receive_sealed(struct conn *c, struct slice in)
     }
     conn_send(c); /* what belongs to the handshake, or says why it failed */
     if (c->state != CONN_CLOSED && fresh && tls_ready(c->tls)) {
-        conn_wait(c, loop_seconds(c->loop->opts.idle_ms));
+        conn_wait(c, loop_seconds(c->loop->opts.settings.idle_ns));
         if (tls_speaks(c->tls, "h2")) {
             conn_speak_h2(c);
         }
@@ -783,9 +784,10 @@ static int conn_open(struct conn **out, struct api_loop *a, int fd, struct tls *
     list_init(&c->wheel_link);
     exchange_init(&c->x, &http1, a, NULL);
     list_push(&a->conns, &c->link);
-    http1_init(&c->parser, a->opts.header_max);
+    http1_init(&c->parser, (uint32_t)a->opts.settings.header_max);
     a->stats.connections++;
-    conn_wait(c, loop_seconds(a->opts.tls != NULL ? a->opts.handshake_ms : a->opts.idle_ms));
+    conn_wait(c, loop_seconds(a->opts.tls != NULL ? a->opts.settings.handshake_ns
+                                                  : a->opts.settings.idle_ns));
     if (uv_tcp_open(&c->tcp, fd) != 0) {
         (void)close(fd); /* nothing was written to it */
         conn_close(c);
@@ -847,7 +849,7 @@ int conn_new(struct api_loop *a, int fd, bool full)
     if (a->n_guests < CONN_GUESTS_MAX) {
         a->n_guests++;
         c->guest = true;
-        conn_wait(c, who == NULL ? FIRST_S : loop_seconds(a->opts.handshake_ms));
+        conn_wait(c, who == NULL ? FIRST_S : loop_seconds(a->opts.settings.handshake_ns));
     } else if (who != NULL || is_crowded(a, fd)) {
         conn_close(c); /* telling it would cost a handshake, or time that others need */
     } else {

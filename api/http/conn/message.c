@@ -74,7 +74,7 @@ int exchange_open(struct exchange *x, const struct http_head *head)
 uint64_t exchange_patience_s(const struct exchange *x)
 {
     const struct request *r = x->request;
-    uint64_t most = loop_seconds(x->loop->opts.body_ms);
+    uint64_t most = loop_seconds(x->loop->opts.settings.body_ns);
     uint64_t all = most + (r->pub.body_len + r->body.len) / BODY_RATE_MIN;
     uint64_t took = uv_now(x->loop->uv) / 1000 - x->began_ns / 1000000000;
     uint64_t left = took < all ? all - took : 0;

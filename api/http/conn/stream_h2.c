@@ -323,7 +323,7 @@ void h2_stream_free(struct h2_stream *s)
 void h2_stream_field(struct h2 *h, struct slice name, struct slice value)
 {
     h->head_len += name.len + value.len + FIELD_COST;
-    if (h->head_len > h->conn->loop->opts.header_max) {
+    if (h->head_len > h->conn->loop->opts.settings.header_max) {
         buf_fini(&h->head); /* refused when all of it was there */
         return;
     }
@@ -342,7 +342,7 @@ void h2_stream_begin(struct h2_stream *s, bool whole)
     struct api_loop *a = s->x.loop;
     struct http_head *head = &a->head;
     const char *text;
-    const bool fits = buf_ok(&s->h2->head) && s->h2->head_len <= a->opts.header_max;
+    const bool fits = buf_ok(&s->h2->head) && s->h2->head_len <= a->opts.settings.header_max;
     int status = head_h2_read(buf_slice(&s->h2->head), whole, head, &text);
     if (!fits) {
         status = 431;
@@ -416,7 +416,7 @@ bool h2_stream_take(struct h2_stream *s, size_t n, struct buf *out)
     }
     buf_add(out, s->rest.p, n);
     s->rest = slice_of(s->rest.p + n, s->rest.len - n);
-    s->deadline_s = stream_now_s(s) + loop_seconds(s->x.loop->opts.send_ms);
+    s->deadline_s = stream_now_s(s) + loop_seconds(s->x.loop->opts.settings.send_ns);
     if (s->rest.len == 0) {
         stream_drop(s);
         if (s->streaming) {
@@ -435,7 +435,7 @@ void h2_stream_linger(struct h2_stream *s)
 
 void h2_stream_owe(struct h2_stream *s)
 {
-    stream_wait(s, loop_seconds(s->x.loop->opts.send_ms));
+    stream_wait(s, loop_seconds(s->x.loop->opts.settings.send_ns));
     stream_hold(s, s->piece.cap, true);
 }
 
@@ -469,7 +469,7 @@ void h2_stream_tick(struct h2_stream *s, uint64_t now_s)
         list_remove(&s->turn);
         stream_reset(s, NGHTTP2_NO_ERROR);
     } else if (now_s != UINT64_MAX && !s->coming && may_send(s)) {
-        stream_wait(s, loop_seconds(s->x.loop->opts.send_ms));
+        stream_wait(s, loop_seconds(s->x.loop->opts.settings.send_ns));
     } else {
         stream_expire(&s->x);
     }

@@ -191,7 +191,7 @@ static bool client_route_has_recovery_token(const struct request *r)
 
 static void client_route_find_token(struct request *r)
 {
-    if (r->pub.server->acl_down_deny && loop_is_disconnected(r->loop) &&
+    if (r->pub.server->settings.acl_down_deny && loop_is_disconnected(r->loop) &&
         !client_route_has_recovery_token(r)) {
         api_reply_denied(&r->pub, read_client_explain_denial(r));
         return;

@@ -269,9 +269,10 @@ static const char *call_begin_polling(struct consul_call *call, uint64_t arrived
         return error;
     }
     call->external->wait_ms = 1;
-    const int64_t wait_ns = options.wait_ns > 0 ? options.wait_ns : server->wait_default_ns;
+    const int64_t wait_ns =
+        options.wait_ns > 0 ? options.wait_ns : server->settings.wait_default_ns;
     call->index = options.index;
-    call->deadline_ms = arrived_ms + (uint64_t)MIN(wait_ns, server->wait_max_ns) / 1000000;
+    call->deadline_ms = arrived_ms + (uint64_t)MIN(wait_ns, server->settings.wait_max_ns) / 1000000;
     struct buf *text = api_buf(&r->pub);
     target_shared_query(r->raw_query, true, text);
     call->target = hash64_pair(call->external->path, buf_slice(text));

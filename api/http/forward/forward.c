@@ -524,7 +524,8 @@ static uint64_t forward_remaining_wait_ms(const struct forward *f)
     if (r->read.index == 0 || elapsed_ms < FORWARD_ATTEMPT_MS) {
         return 0;
     }
-    const int64_t wait_ns = r->read.wait_ns > 0 ? r->read.wait_ns : r->pub.server->wait_default_ns;
+    const int64_t wait_ns =
+        r->read.wait_ns > 0 ? r->read.wait_ns : r->pub.server->settings.wait_default_ns;
     const uint64_t wait_ms = (uint64_t)wait_ns / 1000000;
     return wait_ms > elapsed_ms ? wait_ms - elapsed_ms : 1;
 }

@@ -53,7 +53,7 @@ static void forward_request_add_line(const struct request *r,
                    r->pub.server->datacenter);
     }
     /* ?leader selects the default consistency, whatever the server's discovery_max_stale is. */
-    const int64_t max_stale_ns = r->pub.server->discovery_max_stale_ns;
+    const int64_t max_stale_ns = r->pub.server->settings.discovery_max_stale_ns;
     if (changes->sets_consistency && max_stale_ns > 0) {
         buf_printf(out, "%cmax_stale=%" PRId64 "ns", out->len > path_end ? '&' : '?', max_stale_ns);
     } else if (changes->sets_consistency) {
@@ -177,9 +177,9 @@ static uint64_t forward_request_limit_wait(const struct request *r, uint64_t wai
     const struct api_server *own = r->pub.server;
     const bool uses_default = wait_ms == 0 && r->read.wait_ns <= 0;
     const int64_t wanted_ns = wait_ms > 0    ? (int64_t)wait_ms * 1000000
-                              : uses_default ? own->wait_default_ns
+                              : uses_default ? own->settings.wait_default_ns
                                              : r->read.wait_ns;
-    const int64_t limited_ns = MIN(wanted_ns, own->wait_max_ns);
+    const int64_t limited_ns = MIN(wanted_ns, own->settings.wait_max_ns);
     const bool differs =
         limited_ns < wanted_ns || (uses_default && wanted_ns != FORWARD_DEFAULT_WAIT_NS);
     return r->read.index > 0 && differs ? (uint64_t)MAX(limited_ns / 1000000, 1) : wait_ms;
@@ -202,7 +202,7 @@ bool forward_request_head(struct request *r,
         .wait_ms = is_own_read ? forward_request_limit_wait(r, wait_ms) : wait_ms,
         .uncompressed = external != NULL && external->collects,
         .drops_token = forward_request_has_local_token(r),
-        .translates = has_consistency && r->pub.server->translate_wan_addrs,
+        .translates = has_consistency && r->pub.server->settings.translate_wan_addrs,
         .sets_consistency = has_consistency && read_options_is_default_discovery(r) &&
                             !api_flag(&r->pub, "max_stale")};
     forward_request_add_line(r, &changes, out);

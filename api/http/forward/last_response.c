@@ -108,7 +108,7 @@ static bool last_response_is_too_old(struct request *r, uint64_t age_s)
 struct answer *last_response_find(struct request *r, uint64_t index)
 {
     struct api_loop *a = r->loop;
-    if (a->last_responses == NULL || (a->server->acl_down_deny && a->acl_mode.on)) {
+    if (a->last_responses == NULL || (a->server->settings.acl_down_deny && a->acl_mode.on)) {
         return NULL;
     }
     const struct answer *entry = cache_find(a->last_responses, last_response_key(r));

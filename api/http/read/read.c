@@ -179,8 +179,8 @@ static struct slice read_shared_name(struct request *r)
 static uint64_t read_wait_deadline(struct api_loop *a, int64_t wait_ns, const struct acl_who *who)
 {
     const struct api_server *s = a->server;
-    int64_t ns = wait_ns <= 0 ? s->wait_default_ns : wait_ns;
-    ns = ns > s->wait_max_ns ? s->wait_max_ns : ns;
+    int64_t ns = wait_ns <= 0 ? s->settings.wait_default_ns : wait_ns;
+    ns = ns > s->settings.wait_max_ns ? s->settings.wait_max_ns : ns;
     ns += (int64_t)rng_below(&a->rng, (uint64_t)ns / WAIT_JITTER + 1);
     if (who != NULL && who->expires_ns != 0 && who->expires_ns - authorize_now_ns(a) < ns) {
         ns = who->expires_ns - authorize_now_ns(a); /* then it may see nothing any more */

@@ -11,15 +11,15 @@ static bool read_client_uses_cache(const struct request *r)
 
 bool read_client_downgrade(const struct api_loop *a, struct read_options *o)
 {
-    const bool allowed = a->server->client != NULL && !a->server->never_stale && !o->consistent &&
-                         !o->leader && o->max_stale_ns == 0;
+    const bool allowed = a->server->client != NULL && !a->server->settings.never_stale &&
+                         !o->consistent && !o->leader && o->max_stale_ns == 0;
     o->stale = o->stale || allowed;
     return allowed;
 }
 
 static bool read_client_denies_when_down(const struct request *r)
 {
-    return r->pub.server->acl_down_deny && r->pub.acl != NULL;
+    return r->pub.server->settings.acl_down_deny && r->pub.acl != NULL;
 }
 
 bool read_client_needs_servers(const struct request *r)

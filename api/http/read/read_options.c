@@ -44,7 +44,7 @@ bool read_options_is_default_discovery(const struct request *r)
 /* discovery_max_stale makes reads of catalog and health that ask for no level stale ones. */
 static void default_level(const struct request *r, struct read_options *o)
 {
-    const int64_t max_ns = r->loop->server->discovery_max_stale_ns;
+    const int64_t max_ns = r->loop->server->settings.discovery_max_stale_ns;
     if (max_ns > 0 && !o->stale && read_options_is_default_discovery(r)) {
         o->stale = true;
         o->max_stale_ns = max_ns;

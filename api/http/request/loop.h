@@ -129,9 +129,9 @@ struct api_loop {
 };
 
 /* A time-out in whole seconds: the current one has begun already. */
-static inline uint64_t loop_seconds(unsigned ms)
+static inline uint64_t loop_seconds(int64_t ns)
 {
-    return (ms + 999) / 1000 + 1;
+    return ((uint64_t)ns / 1000000 + 999) / 1000 + 1;
 }
 
 /* Is an answer the last one on its connection, whatever the client wants? */

@@ -172,10 +172,10 @@ static uint64_t request_body_limit(const struct request *r)
         return BODY_UNROUTED_MAX;
     }
     if (request_is_upload(r)) {
-        return r->pub.server->snapshot_max;
+        return r->pub.server->settings.snapshot_max;
     }
     if ((endpoint->flags & API_NO_BODY_LIMIT) != 0) {
-        return r->pub.server->kv_value_max;
+        return r->pub.server->settings.kv_value_max;
     }
     return (endpoint->flags & API_SHORT_BODY) != 0 ? BODY_SHORT_MAX : r->pub.server->body_max;
 }

@@ -253,20 +253,27 @@ void api_loop_adopt(struct api_loop *a, struct reg_tunnel *tunnel)
 
 /* ---- start and stop ---- */
 
+/* Returns the timeout @ns, or @default_s if it is below the resolution of a millisecond. */
+static int64_t server_timeout_ns(int64_t ns, int64_t default_s)
+{
+    return ns >= 1000000 ? ns : default_s * 1000000000;
+}
+
 static void fill_in(struct api_listen *to, const struct api_listen *from)
 {
     *to = *from;
+    struct api_connection_settings *s = &to->settings;
+    s->header_max = s->header_max != 0 ? s->header_max : 1024 * 1024;
+    s->held_max = s->held_max != 0 ? s->held_max : 128 * 1024 * 1024;
+    s->handshake_ns = server_timeout_ns(s->handshake_ns, 5);
+    s->header_ns = server_timeout_ns(s->header_ns, 10);
+    s->body_ns = server_timeout_ns(s->body_ns, 60);
+    s->send_ns = server_timeout_ns(s->send_ns, 60);
+    s->idle_ns = server_timeout_ns(s->idle_ns, 120);
     to->connections_max = from->connections_max != 0 ? from->connections_max : 65536;
-    to->header_max = from->header_max != 0 ? from->header_max : 1024 * 1024;
-    to->idle_ms = from->idle_ms != 0 ? from->idle_ms : 120 * 1000;
-    to->header_ms = from->header_ms != 0 ? from->header_ms : 10 * 1000;
-    to->body_ms = from->body_ms != 0 ? from->body_ms : 60 * 1000;
-    to->send_ms = from->send_ms != 0 ? from->send_ms : 60 * 1000;
     to->cache_bytes = from->cache_bytes != 0 ? from->cache_bytes : 16 * 1024 * 1024;
     to->files_max = from->files_max != 0 ? from->files_max : UINT32_MAX;
-    to->held_max = from->held_max != 0 ? from->held_max : 128 * 1024 * 1024;
     to->names_max = from->names_max != 0 ? from->names_max : 64 * 1024 * 1024;
-    to->handshake_ms = from->handshake_ms != 0 ? from->handshake_ms : 5 * 1000;
 }
 
 /* Everything but handles and connections. */
@@ -388,7 +395,7 @@ int api_loop_start(struct api_loop **out,
     fill_in(&a->opts, listen);
     list_init(&a->conns);
     list_init(&a->unsent);
-    client_memory_init(&a->client_memory, a->opts.held_max);
+    client_memory_init(&a->client_memory, a->opts.settings.held_max);
     list_init(&a->requests);
     list_init(&a->requests_free);
     list_init(&a->long_reads);

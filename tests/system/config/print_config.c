@@ -94,7 +94,7 @@ static void print_settings(const struct config *c, const struct config_addresses
                   print_tls(&c->https), "bind_addr", addresses->bind, "advertise_addr",
                   addresses->advertised, "leave_on_terminate", c->leave_on_terminate,
                   "skip_leave_on_interrupt", c->skip_leave_on_interrupt);
-    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+    for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {
         if (json_object_get(out, s->name) == NULL) {
             json_object_set_new(out, s->name, print_value(s->type, setting_value(s, c)));
         }

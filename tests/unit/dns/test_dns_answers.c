@@ -41,11 +41,11 @@ struct world {
     uint8_t out[DNS_MESSAGE_MAX];
 };
 
-static const struct dns_options defaults = {.udp_answer_limit = 3,
-                                            .node_meta_txt = true,
-                                            .soa_refresh = 3600,
-                                            .soa_retry = 600,
-                                            .soa_expire = 86400};
+static const struct dns_options defaults = {.settings.udp_answer_limit = 3,
+                                            .settings.node_meta_txt = true,
+                                            .settings.soa_refresh = 3600,
+                                            .settings.soa_retry = 600,
+                                            .settings.soa_expire = 86400};
 
 static struct world *world_new(const struct dns_options *o)
 {
@@ -557,7 +557,7 @@ static void only_passing_leaves_warnings_out(void **state)
 {
     (void)state;
     struct dns_options o = defaults;
-    o.only_passing = true;
+    o.settings.only_passing = true;
     struct world *w = world_new(&o);
     node_put(w, "n1", "10.0.0.1", NULL, NULL);
     service_put(w, &(struct service){.node = "n1", .id = "a", .name = "a", .status = "warning"});
@@ -907,13 +907,13 @@ static char *relayed(struct world *w,
     return buf_take(&text, &len);
 }
 
-static const char *const one_recursor[] = {"10.0.0.53"};
+static const char *one_recursor[] = {"10.0.0.53"};
 
 static struct world *world_with_recursor(void)
 {
     struct dns_options o = defaults;
-    o.recursors = one_recursor;
-    o.n_recursors = 1;
+    o.settings.recursors.items = one_recursor;
+    o.settings.recursors.n = 1;
     return world_new(&o);
 }
 
@@ -1016,12 +1016,14 @@ static void a_node_is_found_by_its_id_too(void **state)
 static void lifetimes_follow_the_longest_matching_name(void **state)
 {
     (void)state;
-    static const struct dns_ttl ttls[] = {{"*", 5}, {"db*", 33}, {"dbx*", 44}, {"web", 22}};
+    const int64_t second = 1000000000;
+    struct config_ttl ttls[] = {
+        {"*", 5 * second}, {"db*", 33 * second}, {"dbx*", 44 * second}, {"web", 22 * second}};
     struct dns_options o = defaults;
-    o.node_ttl = 11;
-    o.service_ttl = ttls;
-    o.n_service_ttl = 4;
-    o.soa_min_ttl = 60;
+    o.settings.node_ttl_ns = 11 * second;
+    o.settings.service_ttl.items = ttls;
+    o.settings.service_ttl.n = 4;
+    o.settings.soa_min_ttl = 60;
     struct world *w = world_new(&o);
     node_put(w, "n1", "10.0.0.1", NULL, NULL);
     const char *const names[] = {"web", "db", "dbx-1", "webx"};
@@ -1177,6 +1179,8 @@ static void a_server_without_a_state_denies_nothing(void **state)
     struct dns_options o = defaults;
     (void)state;
     o.read_barrier = &read_barrier;
+    o.settings.allow_stale = true;
+    o.settings.max_stale_ns = INT64_MAX;
     struct world *w = world_new(&o);
     ask_one(w, "nobody.service.consul", A, "SERVFAIL qr\n");
     ask_one(w, "example.test", A, "REFUSED qr\n");

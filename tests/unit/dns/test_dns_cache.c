@@ -25,7 +25,7 @@ struct world {
 static int setup(void **state)
 {
     struct world *w = calloc(1, sizeof(*w));
-    const struct dns_options o = {.udp_answer_limit = 3};
+    const struct dns_options o = {.settings.udp_answer_limit = 3};
     struct errmsg e;
     test_store_open(&w->store);
     *state = w;

@@ -48,7 +48,7 @@ static void query_put(struct world *w, const char *name, const char *near)
 
 static struct world *world_new(void)
 {
-    static const struct dns_options o = {.udp_answer_limit = ANSWERS, .node = "n0"};
+    static const struct dns_options o = {.settings.udp_answer_limit = ANSWERS, .node = "n0"};
     struct world *w = calloc(1, sizeof(*w));
     struct errmsg e;
     assert_non_null(w);

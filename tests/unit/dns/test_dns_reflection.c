@@ -42,8 +42,7 @@ static void a_network_shares_its_answers(void **state)
         {"2001:db8:0:101::2", true}, {"2001:db8:0:1ff::3", false}, /* the same /56 */
         {"2001:db8:0:200::1", true}, {"::ffff:10.0.0.9", false},   /* as 10.0.0.9 */
     };
-    struct dns_limit limit = {.rates = rates_new(100), .per_s = 2};
-    const struct dns_options o = {.limit = &limit};
+    struct dns_options o = {.rates = rates_new(100), .settings.response_rate = 2};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct sockaddr_storage from = address(rows[i].from);
         if (dns_reflection_allows(&o, &from, START) != rows[i].allowed) {
@@ -52,11 +51,11 @@ static void a_network_shares_its_answers(void **state)
     }
     const struct sockaddr_storage again = address("10.0.0.200");
     assert_true(dns_reflection_allows(&o, &again, START + 500 * 1000 * 1000));
-    limit.per_s = 0;
+    o.settings.response_rate = 0;
     for (int i = 0; i < 100; i++) {
         assert_true(dns_reflection_allows(&o, &again, START));
     }
-    rates_free(limit.rates);
+    rates_free(o.rates);
 }
 
 static void the_word_to_come_by_tcp_is_no_longer_than_the_question(void **state)

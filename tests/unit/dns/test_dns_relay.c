@@ -50,7 +50,8 @@ static void addresses_have_a_port_or_get_one(void **state)
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct dns_recursors rs;
         struct errmsg e;
-        const struct dns_options o = {.recursors = &rows[i].text, .n_recursors = 1};
+        const char *text = rows[i].text;
+        const struct dns_options o = {.settings.recursors = {&text, 1}};
         int rc = dns_recursors_init(&rs, &o, &e);
         if (rows[i].host == NULL) {
             assert_int_equal(rc, E_INVAL);
@@ -77,9 +78,10 @@ static void too_many_are_refused(void **state)
     for (size_t i = 0; i < sizeof(many) / sizeof(many[0]); i++) {
         many[i] = "10.0.0.1";
     }
-    struct dns_options o = {.recursors = many, .n_recursors = DNS_RECURSORS_MAX};
+    struct dns_options o = {.settings.recursors.items = many,
+                            .settings.recursors.n = DNS_RECURSORS_MAX};
     assert_int_equal(dns_recursors_init(&rs, &o, &e), 0);
-    o.n_recursors++;
+    o.settings.recursors.n++;
     assert_int_equal(dns_recursors_init(&rs, &o, &e), E_INVAL);
 }
 

@@ -172,7 +172,8 @@ static void a_query_finds_the_token_that_was_made_after_it(void **state)
 /* What is there, and what not, is refused alike; recursors are not told of it. */
 static void who_may_see_nothing_denies_nothing(void **state)
 {
-    const struct dns_options o = {.node = "n1", .datacenter = "dc1", .acl = &C, .n_recursors = 1};
+    const struct dns_options o = {
+        .node = "n1", .datacenter = "dc1", .acl = &C, .settings.recursors.n = 1};
     static const char *const names[] = {"web.service.consul", "none.service.consul",
                                         "n1.node.consul", "none.node.consul"};
     struct dns_responder *r = calloc(1, sizeof *r);

@@ -22,7 +22,7 @@ struct bench {
     uint8_t out[DNS_MESSAGE_MAX];
 };
 
-static const struct dns_options defaults = {.udp_answer_limit = 3};
+static const struct dns_options defaults = {.settings.udp_answer_limit = 3};
 
 static struct bench *bench_new(const struct dns_options *o)
 {
@@ -112,7 +112,7 @@ static void an_answer_is_never_empty_never_too_large_and_always_sound(void **sta
     static const uint16_t types[] = {A, SRV};
     for (int compress = 0; compress < 2; compress++) {
         struct dns_options o = defaults;
-        o.disable_compression = compress == 0;
+        o.settings.disable_compression = compress == 0;
         struct bench *t = bench_new(&o);
         for (size_t i = 0; i < 2 * sizeof(instances) / sizeof(instances[0]); i++) {
             unsigned n = instances[i / 2];
@@ -144,7 +144,7 @@ static void sizes_and_numbers_at_random_keep_to_the_rules(void **state)
     struct rng rng;
     rng_seed(&rng, 20);
     struct dns_options o = defaults;
-    o.truncate = DNS_TRUNCATE_ALWAYS;
+    o.settings.enable_truncate = CONFIG_ON;
     struct bench *t = bench_new(&o);
     for (unsigned round = 0; round < 300; round++) {
         unsigned n = round < 100 ? round + 1 : 1 + (unsigned)rng_below(&rng, 5000);
@@ -231,7 +231,7 @@ static void truncation_is_marked_for_srv_or_as_configured(void **state)
         uint16_t type;
         int edns;
         enum dns_transport transport;
-        bool cut[3]; /* by enum dns_truncate */
+        bool cut[3]; /* by enum config_switch */
     } rows[] = {
         {3, A, 0, DNS_UDP, {false, false, false}},
         {4, A, 0, DNS_UDP, {false, false, true}},
@@ -247,7 +247,7 @@ static void truncation_is_marked_for_srv_or_as_configured(void **state)
     };
     for (size_t i = 0; i < 3 * sizeof(rows) / sizeof(rows[0]); i++) {
         struct dns_options o = defaults;
-        o.truncate = (enum dns_truncate)(i % 3);
+        o.settings.enable_truncate = (enum config_switch)(i % 3);
         struct bench *t = bench_new(&o);
         struct dns_plan *plan = plan_of(t, rows[i / 3].type, rows[i / 3].instances, 0);
         struct dnsmsg_counts c;
@@ -275,8 +275,8 @@ static void limits_of_configuration_are_kept(void **state)
         {3, 7, A, 0, 3},   {3, 7, A, 4096, 7},  {3, 7, SRV, 4096, 50},
     };
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
-        struct dns_options o = {.udp_answer_limit = rows[i].answer_limit,
-                                .a_record_limit = rows[i].a_limit};
+        struct dns_options o = {.settings.udp_answer_limit = rows[i].answer_limit,
+                                .settings.a_record_limit = rows[i].a_limit};
         struct bench *t = bench_new(&o);
         struct dns_plan *plan = plan_of(t, rows[i].type, 50, 0);
         struct dnsmsg_counts c;

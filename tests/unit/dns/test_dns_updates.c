@@ -49,7 +49,7 @@ static void set_caller(struct world *w, unsigned zone)
 static int setup(void **state)
 {
     struct world *w = calloc(1, sizeof *w);
-    const struct dns_options options = {.node_meta_txt = true,
+    const struct dns_options options = {.settings.node_meta_txt = true,
                                         .caller_zones = zone_map_of_callers()};
     struct errmsg e;
     *state = w;

@@ -232,12 +232,12 @@ static void recursors_may_be_names(void **state)
         struct config c;
         struct errmsg e = {""};
         config_init(&c, false);
-        assert_int_equal(config_list_add(&c, &c.recursors, rows[i].given), 0);
+        assert_int_equal(config_list_add(&c, &c.dns.recursors, rows[i].given), 0);
         assert_int_equal(config_expand_recursors(&c, look_up, &e), 0);
-        assert_int_equal(c.recursors.n, rows[i].becomes == NULL ? 0 : 1);
+        assert_int_equal(c.dns.recursors.n, rows[i].becomes == NULL ? 0 : 1);
         assert_int_equal(c.warnings.n, rows[i].becomes == NULL ? 1 : 0);
         if (rows[i].becomes != NULL) {
-            assert_string_equal(c.recursors.items[0], rows[i].becomes);
+            assert_string_equal(c.dns.recursors.items[0], rows[i].becomes);
         }
         config_fini(&c);
     }
@@ -546,19 +546,19 @@ static void what_consul_calls_a_snapshot_agent_is_a_schedule(void **state)
     struct config c;
     struct errmsg e = {""};
     config_init(&c, true);
-    assert_null(c.backup_path);
-    assert_int_equal(c.backup_interval_ns, INT64_C(3600000000000));
-    assert_int_equal(c.backup_retain, 30);
+    assert_null(c.snapshots.dir);
+    assert_int_equal(c.snapshots.interval_ns, INT64_C(3600000000000));
+    assert_int_equal(c.snapshots.retain, 30);
     static const char text[] =
         "snapshot_agent {\n http_addr = \"127.0.0.1:8500\"\n log { level = \"INFO\" }\n"
         " snapshot { interval = \"2h\" retain = 5 lock_key = \"a\" }\n"
         " local_storage { path = \"/b\" }\n}";
     assert_int_equal(config_load_hcl(&c, slice_str(text), "-hcl", &e), 0);
     assert_int_equal(config_finish(&c, &e), 0);
-    assert_string_equal(c.backup_path, "/b");
-    assert_int_equal(c.backup_interval_ns, INT64_C(7200000000000));
-    assert_int_equal(c.backup_retain, 5);
-    c.backup_retain = 1001;
+    assert_string_equal(c.snapshots.dir, "/b");
+    assert_int_equal(c.snapshots.interval_ns, INT64_C(7200000000000));
+    assert_int_equal(c.snapshots.retain, 5);
+    c.snapshots.retain = 1001;
     assert_int_equal(config_finish(&c, &e), E_INVAL);
     assert_non_null(strstr(e.text, "snapshot_agent.snapshot.retain"));
     config_fini(&c);
@@ -578,11 +578,11 @@ static void a_sink_of_consul_is_the_audit_trail(void **state)
     assert_int_equal(config_load_hcl(&c, slice_str(sink), "-hcl", &e), 0);
     assert_int_equal(config_finish(&c, &e), 0);
     assert_true(c.audit);
-    assert_string_equal(c.audit_path, "data/audit/audit.json");
-    assert_int_equal(c.audit_mode_bits, 0644);
-    assert_int_equal(c.audit_files_max, 7);
-    assert_int_equal(c.audit_rotate_bytes, 1000);
-    assert_int_equal(c.audit_rotate_ns, INT64_C(3600000000000));
+    assert_string_equal(c.audit_log.path, "data/audit/audit.json");
+    assert_int_equal(c.audit_log.mode, 0644);
+    assert_int_equal(c.audit_log.files_max, 7);
+    assert_int_equal(c.audit_log.rotate_bytes, 1000);
+    assert_int_equal(c.audit_log.rotate_ns, INT64_C(3600000000000));
     config_fini(&c);
     static const struct {
         const char *text, *error;
@@ -626,7 +626,7 @@ static void later_sources_win_lists_grow_and_maps_merge(void **state)
     assert_int_equal(config_set_text(&c, "ports.dns", "4", "-dns-port", &e), 0);
     assert_int_equal(config_finish(&c, &e), 0);
     assert_string_equal(c.node_name, "b");
-    assert_int_equal(c.recursors.n, 2);
+    assert_int_equal(c.dns.recursors.n, 2);
     assert_int_equal(c.port_http, 3);
     assert_int_equal(c.port_dns, 4);
     assert_true(c.bootstrap);
@@ -725,10 +725,10 @@ static void the_soa_takes_seconds_or_durations(void **state)
                           " \"service_ttl\": {\"web\": \"10s\", \"*\": \"1s\"}}}",
                           &e),
                      0);
-    assert_int_equal(c.dns_soa_refresh, 1800);
-    assert_int_equal(c.dns_soa_retry, 300);
-    assert_int_equal(c.dns_soa_expire, 86400);
-    assert_int_equal(c.dns_service_ttl.n, 2);
+    assert_int_equal(c.dns.soa_refresh, 1800);
+    assert_int_equal(c.dns.soa_retry, 300);
+    assert_int_equal(c.dns.soa_expire, 86400);
+    assert_int_equal(c.dns.service_ttl.n, 2);
     config_fini(&c);
 }
 
@@ -833,7 +833,7 @@ static void hcl_says_the_same_as_json(void **state)
     assert_string_equal(c.domain, "x");
     assert_int_equal(c.port_http, 8600);
     assert_int_equal(c.node_meta.n, 2);
-    assert_int_equal(c.dns_service_ttl.n, 1);
+    assert_int_equal(c.dns.service_ttl.n, 1);
     assert_int_equal(config_load_hcl(&c, SLICE_LIT("ports {\n htp = 1 }"), "f.hcl", &e), E_INVAL);
     assert_string_equal(e.text,
                         "f.hcl: line 2: invalid config key ports.htp (did you mean ports.http?)");
@@ -858,7 +858,7 @@ static void assert_unique_with_section(const char *name)
 static void every_key_has_one_row_and_a_known_parent(void **state)
 {
     (void)state;
-    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+    for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {
         assert_unique_with_section(s->name);
         assert_ptr_equal(setting_find(s->name).setting, s);
         for (size_t i = 0; i < SETTING_ALIASES_MAX && s->deprecated[i] != NULL; i++) {

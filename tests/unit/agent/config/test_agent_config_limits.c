@@ -37,12 +37,12 @@ static void nothing_and_less_mean_what_consul_makes_of_them(void **state)
         int64_t meant;
     } rows[] = {
         {"\"limits\": {\"http_max_conns_per_client\": -1}", &c.http_max_conns, 0},
-        {"\"limits\": {\"https_handshake_timeout\": \"0s\"}", &c.https_handshake_ns, 600 * SECOND},
-        {"\"http_config\": {\"max_header_bytes\": 0}", &c.http_header_max, 1024 * 1024},
-        {"\"dns_config\": {\"recursor_timeout\": \"0s\"}", &c.dns_recursor_timeout_ns, 2 * SECOND},
+        {"\"limits\": {\"https_handshake_timeout\": \"0s\"}", &c.http.handshake_ns, 600 * SECOND},
+        {"\"http_config\": {\"max_header_bytes\": 0}", (int64_t *)&c.http.header_max, 1024 * 1024},
+        {"\"dns_config\": {\"recursor_timeout\": \"0s\"}", &c.dns.recursor_timeout_ns, 2 * SECOND},
         {"\"performance\": {\"rpc_hold_timeout\": \"0s\"}", &c.rpc_hold_ns, SECOND / 1000},
-        {"\"session_ttl_min\": \"0s\"", &c.session_ttl_min_ns, 10 * SECOND},
-        {"\"session_ttl_min\": \"-1s\"", &c.session_ttl_min_ns, 1},
+        {"\"session_ttl_min\": \"0s\"", &c.api.session_ttl_min_ns, 10 * SECOND},
+        {"\"session_ttl_min\": \"-1s\"", &c.api.session_ttl_min_ns, 1},
         {"\"check_deregister_interval_min\": \"0s\"", &c.check_deregister_min_ns, 1},
         {"\"log_rotate_bytes\": -1", &c.log_rotate_bytes, 0},
     };
@@ -60,10 +60,10 @@ static void a_transaction_may_be_as_long_as_a_value(void **state)
     (void)state;
     struct config c;
     load(&c, "\"limits\": {\"kv_max_value_size\": 3000000}");
-    assert_int_equal(c.txn_body_max, 3000000);
+    assert_int_equal(c.api.txn_body_max, 3000000);
     config_fini(&c);
     load(&c, "\"limits\": {\"kv_max_value_size\": 1000, \"txn_max_req_len\": 2000}");
-    assert_int_equal(c.txn_body_max, 2000);
+    assert_int_equal(c.api.txn_body_max, 2000);
     config_fini(&c);
 }
 

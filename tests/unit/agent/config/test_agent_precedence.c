@@ -72,7 +72,7 @@ static void every_pair_of_names_has_a_precedence(void **state)
 {
     (void)state;
     unsigned pairs = 0;
-    for (const struct setting *s = settings; s < settings + settings_count; s++) {
+    for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {
         for (size_t i = 0; i < SETTING_ALIASES_MAX; i++) {
             if (s->deprecated[i] != NULL && setting_is_scalar(s)) {
                 const struct setting_key old = setting_find(s->deprecated[i]);
@@ -128,8 +128,8 @@ static void list_flags_come_first_and_the_node_name_is_trimmed(void **state)
     struct config c;
     assert_int_equal(setenv("ROLLCALL_LOCAL_CONFIG", text, 1), 0);
     assert_int_equal(config_sources_load(&c, &from, NULL), 0);
-    assert_int_equal(c.recursors.n, 2);
-    assert_string_equal(c.recursors.items[0], "127.0.0.2");
+    assert_int_equal(c.dns.recursors.n, 2);
+    assert_string_equal(c.dns.recursors.items[0], "127.0.0.2");
     assert_string_equal(c.node_name, "a");
     config_fini(&c);
 }

@@ -130,10 +130,10 @@ static void documented_keys_are_taken(void **state)
     if (load_file(&c, "hcl", TEXT(text), &e) != 0 || config_finish(&c, &e) != 0) {
         fail_msg("%s", e.text);
     }
-    assert_int_equal(c.http_read_ns, INT64_C(900000000000));
-    assert_int_equal(c.http_write_ns, INT64_C(900000000000));
-    assert_int_equal(c.http_read_header_ns, INT64_C(5000000000));
-    assert_int_equal(c.http_idle_ns, INT64_C(60000000000));
+    assert_int_equal(c.http.body_ns, INT64_C(900000000000));
+    assert_int_equal(c.http.send_ns, INT64_C(900000000000));
+    assert_int_equal(c.http.header_ns, INT64_C(5000000000));
+    assert_int_equal(c.http.idle_ns, INT64_C(60000000000));
     unsigned told = 0;
     for (size_t i = 0; i < c.given.n; i++) {
         const struct config_setting *setting = &c.given.items[i];

@@ -25,7 +25,7 @@ static int start_server(void **state)
     test_api_init(&api);
     api.server.address = "10.0.0.1";
     api.server.cluster_owned = true;
-    api.server.use_client_address = true;
+    api.server.settings.use_client_address = true;
     api.open[0] = true;
     test_api_start(&api);
     test_client_open(&api, &client);

@@ -8,6 +8,7 @@
 
 #include "api/explain/explain.h"
 #include "registry/acl/acl_rules.h"
+#include "registry/dns_settings.h"
 #include "tests/support/store.h"
 
 static void test_an_instance_is_omitted_at_its_first_failing_stage(void **state)
@@ -35,7 +36,8 @@ static void test_an_instance_is_omitted_at_its_first_failing_stage(void **state)
     (void)test_service(&store, "n1", "warning", "web", "", 80, NULL, "warning");
     (void)test_service(&store, "n1", "critical", "web", "", 80, NULL, "critical");
     (void)test_service(&store, "n1", "bad-address", "web", "a..b", 80, NULL, NULL);
-    const struct api_server server = {.store = store.reg};
+    const struct dns_settings dns = {.only_passing = false};
+    const struct api_server server = {.store = store.reg, .dns_settings = &dns};
     struct api_req request = {.server = &server, .reader = store.rd};
 
     reg_read_begin(store.rd);

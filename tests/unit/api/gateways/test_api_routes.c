@@ -355,7 +355,7 @@ static void tags_of_other_gateways_count_where_that_is_wanted(void **state)
     (void)state;
     test_service(&T.store, "n1", "w", "web", "", 80, "urlprefix-/x", "passing");
     assert_string_equal(test_client_ask(&T, &C, "GET /v1/routes"), "[]");
-    T.server.route_imports = true;
+    T.server.settings.route_imports = true;
     test_service(&T.store, "n1", "w", "web", "", 80, "urlprefix-/y", "passing"); /* look again */
     assert_non_null(strstr(test_client_ask(&T, &C, "GET /v1/routes"), "\"Source\":\"fabio\""));
 }

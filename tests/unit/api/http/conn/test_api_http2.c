@@ -356,7 +356,7 @@ static void a_head_that_is_too_large_is_refused(void **state)
 {
     char path[4096];
     (void)state;
-    t.loop->opts.header_max = 2048;
+    t.loop->opts.settings.header_max = 2048;
     memset(path, 'x', sizeof path - 1);
     memcpy(path, "/v1/kv/", 7);
     path[sizeof path - 1] = '\0';

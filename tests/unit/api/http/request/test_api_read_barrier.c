@@ -391,7 +391,7 @@ static void discovery_max_stale_is_for_catalog_and_health_that_ask_for_nothing(v
     };
     struct test_client c;
     (void)state;
-    t.server.discovery_max_stale_ns = 5 * INT64_C(1000000000);
+    t.server.settings.discovery_max_stale_ns = 5 * INT64_C(1000000000);
     test_client_open(&t, &c);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         unsigned asked = t.n_asked;
