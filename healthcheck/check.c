@@ -139,8 +139,8 @@ void hc_check_stop(struct hc_check *check)
 
 bool hc_check_is_disabled(const struct hc *hc, const struct reg_check *stored)
 {
-    const bool is_allowed =
-        stored->origin == REG_ORIGIN_FILE ? hc->options.scripts_local : hc->options.scripts_remote;
+    const bool is_allowed = stored->origin == REG_ORIGIN_FILE ? hc->options.settings.scripts_local
+                                                              : hc->options.settings.scripts_remote;
     return stored->probe.kind == REG_PROBE_SCRIPT && !is_allowed;
 }
 
@@ -156,7 +156,7 @@ static struct check_row check_describe_row(const struct hc_check *check,
         .change = change,
         .is_disabled = hc_check_is_disabled(hc, stored),
         .interval_min_ns = (uint64_t)hc->options.interval_min_ns,
-        .deregister_min_ns = (uint64_t)hc->options.deregister_min_ns,
+        .deregister_min_ns = (uint64_t)hc->options.settings.deregister_min_ns,
         .records_registrations = hc_store_records_registrations(hc),
     };
     if (change != CHECK_ROW_UPDATED && port != NULL) {

@@ -66,8 +66,8 @@ static void checks_define(struct hc_check *check)
     assert(rc == 0); /* this process has encoded it */
     (void)rc;
     const int32_t own_max = decoded.probe.output_max;
-    const bool is_lower = own_max > 0 && own_max < hc->options.output_max;
-    check->output_max = (size_t)(is_lower ? own_max : hc->options.output_max);
+    const bool is_lower = own_max > 0 && own_max < hc->options.settings.output_max;
+    check->output_max = (size_t)(is_lower ? own_max : hc->options.settings.output_max);
     check->node = decoded.node;
     check->id = decoded.check_id;
     check->service_id = decoded.service_id;

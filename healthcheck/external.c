@@ -108,7 +108,7 @@ void hc_external_read(struct hc *hc)
     struct reg_iter it;
     struct reg_node node;
     struct hc_servers servers;
-    if (!hc->options.external) {
+    if (!hc->options.settings.external) {
         return;
     }
     hc_checks_begin_reading(hc, HC_SCOPE_EXTERNAL);

@@ -15,6 +15,7 @@
 
 #include "base/err.h"
 #include "base/tls/tls_identity.h"
+#include "healthcheck/settings.h"
 #include "registry/core/store.h"
 #include "registry/port.h"
 
@@ -24,19 +25,13 @@ struct reg_remote_prober;
 struct reg_ttl_port;
 
 struct hc_options {
+    struct hc_settings settings;
     struct reg *store;
     struct reg_proposer *proposer;
     const char *node;           /* whose checks to run */
-    int64_t update_interval_ns; /* check_update_interval; 0 = write outputs at once, <0 = 5 min */
-    int32_t output_max;         /* check_output_max_size; 0 = 4096 */
     uint64_t outputs_max;       /* bytes of all outputs that wait to be written; 0 = 256 MiB */
-    bool discard_output;        /* keep none: only a change of the status is written */
     int64_t interval_min_ns;    /* shortest interval; 0 = 1 s */
-    int64_t deregister_min_ns;  /* floor of DeregisterCriticalServiceAfter; 0 = 1 min */
     int64_t reap_interval_ns;   /* how often that is looked at; 0 = 30 s, or the floor if shorter */
-    bool scripts_local;         /* run script checks of files; else they are critical */
-    bool scripts_remote;        /* also those that came over HTTP */
-    bool external;              /* take part in probing what the catalog has on external nodes */
     struct tls_identity *tls;   /* what TLS targets are shown, and by whom they must be vouched for;
                                  * NULL: nothing, and the system's authorities */
     struct reg_remote_prober *peers; /* reaches the other servers; NULL: nothing is confirmed */

@@ -77,7 +77,7 @@ static void publisher_dispatch(struct hc_check *check,
         list_push(&hc->publisher.queue, &publication->link);
     }
     if (actions.start_flush_timer) { /* as in Consul, between 0.5 and 1.5 update intervals */
-        const uint64_t interval_ns = (uint64_t)hc->options.update_interval_ns;
+        const uint64_t interval_ns = (uint64_t)hc->options.settings.update_interval_ns;
         const uint64_t delay_ns = interval_ns / 2 + rng_below(&hc->loop.rng, interval_ns);
         hc_schedule_set(&hc->loop.schedule, &publication->flush_timer, hc_loop_now() + delay_ns);
     }
@@ -108,7 +108,7 @@ void hc_publisher_add(struct hc_check *check)
 {
     struct hc_publication *publication = &check->publication;
     *publication = (struct hc_publication){
-        .write.writes_every_output = check->hc->options.update_interval_ns == 0,
+        .write.writes_every_output = check->hc->options.settings.update_interval_ns == 0,
     };
     hc_timer_init(&publication->flush_timer, on_flush_timer);
     list_init(&publication->link);
@@ -145,7 +145,7 @@ void hc_publisher_take_result(struct hc_check *check, enum reg_status status, st
 {
     const struct hc *hc = check->hc;
     struct hc_publication *publication = &check->publication;
-    if (hc->options.discard_output) {
+    if (hc->options.settings.discard_output) {
         output.len = 0;
     }
     if (hc->publisher.text_bytes > hc->options.outputs_max &&

@@ -150,7 +150,7 @@ static void job_probe(struct job *job, uint64_t limit_ns)
     struct reg_probe *def = &job->view.probe;
     const uint64_t own_ns = hc_remote_timeout_ms(def) * NS_PER_MS;
     def->timeout_ns = (int64_t)(own_ns < limit_ns ? own_ns : limit_ns);
-    const int32_t server_max = job->hc->options.output_max;
+    const int32_t server_max = (int32_t)job->hc->options.settings.output_max;
     const bool own_max = def->output_max > 0 && def->output_max < server_max;
     hc_probe_start(&job->probe, def, (size_t)(own_max ? def->output_max : server_max));
 }
@@ -234,7 +234,7 @@ static int job_load_check(struct job *job, struct rd *query)
     int rc = E_AGAIN;
     reg_read_begin(hc->reader);
     if (reg_check_find(hc->reader, node, id, &check) && hc_probe_goes_out(check.probe.kind)) {
-        rc = check.origin == REG_ORIGIN_CATALOG && !hc->options.external ? E_DENIED : 0;
+        rc = check.origin == REG_ORIGIN_CATALOG && !hc->options.settings.external ? E_DENIED : 0;
         hc_definition_encode(&job->definition, &check);
     }
     reg_read_end(hc->reader);

@@ -22,17 +22,18 @@ enum {
 
 static void options_fill_defaults(struct hc_options *options)
 {
-    options->update_interval_ns =
-        options->update_interval_ns < 0 ? 300000000000 : options->update_interval_ns;
+    struct hc_settings *settings = &options->settings;
+    settings->update_interval_ns =
+        settings->update_interval_ns < 0 ? 300000000000 : settings->update_interval_ns;
     options->outputs_max = options->outputs_max == 0 ? HC_OUTPUTS_DEFAULT : options->outputs_max;
-    options->output_max = options->output_max <= 0 ? HC_OUTPUT_DEFAULT : options->output_max;
+    settings->output_max = settings->output_max <= 0 ? HC_OUTPUT_DEFAULT : settings->output_max;
     options->interval_min_ns =
         options->interval_min_ns <= 0 ? 1000000000 : options->interval_min_ns;
-    options->deregister_min_ns =
-        options->deregister_min_ns <= 0 ? 60000000000 : options->deregister_min_ns;
+    settings->deregister_min_ns =
+        settings->deregister_min_ns <= 0 ? 60000000000 : settings->deregister_min_ns;
     if (options->reap_interval_ns <= 0) {
         options->reap_interval_ns =
-            options->deregister_min_ns < 30000000000 ? options->deregister_min_ns : 30000000000;
+            settings->deregister_min_ns < 30000000000 ? settings->deregister_min_ns : 30000000000;
     }
     if (options->seed == 0) {
         rand_bytes(&options->seed, sizeof options->seed);
@@ -93,7 +94,7 @@ int hc_state_open(struct hc *hc, void (*wake)(void *hc), struct errmsg *e)
                                                .schedule = &hc->loop.schedule,
                                                .node = hc->node,
                                                .is_client_agent = hc_is_client_agent(hc),
-                                               .probes_external_nodes = hc->options.external,
+                                               .probes_external_nodes = hc->options.settings.external,
                                                .read = on_changes_due};
     rc = hc_changes_open(&hc->changes, &changes);
     if (rc != 0) {

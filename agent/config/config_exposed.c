@@ -126,7 +126,7 @@ unsigned config_exposed(const struct config *c, const char *out[EXPOSED_MAX])
             "be intercepted: set ports.https, and set ports.http to -1 or addresses.http to "
             "127.0.0.1";
     }
-    if (c->enable_script_checks && (c->port_http > 0 || c->port_https > 0) && !(acls && denies)) {
+    if (c->checks.scripts_remote && (c->port_http > 0 || c->port_https > 0) && !(acls && denies)) {
         out[n++] =
             "any client of the HTTP API can run programs on this server: use enable_script_checks "
             "only with acl.default_policy \"deny\", or use enable_local_script_checks for checks "

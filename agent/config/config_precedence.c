@@ -232,7 +232,7 @@ void config_warn_of_conflicts(struct config *c)
     precedence_check_merged_block(c, "locality");
     precedence_check_address(c, "advertise_addr", c->advertise_addr);
     precedence_check_address(c, "advertise_addr_wan", c->advertise_addr_wan);
-    if (c->enable_script_checks && !c->enable_local_script_checks) {
+    if (c->checks.scripts_remote && !c->checks.scripts_local) {
         precedence_report_pair(c, "enable_script_checks", "enable_local_script_checks");
     }
 }

@@ -120,7 +120,7 @@ static bool has_scripts(const struct definition *d)
 /* What is taken and cannot work all the same becomes one of the configuration's warnings. */
 static void definition_warn(struct config *c, const struct definition *d, struct slice name)
 {
-    struct advice a = {.reap_min_ns = c->check_deregister_min_ns};
+    struct advice a = {.reap_min_ns = c->checks.deregister_min_ns};
     struct buf text = BUF_INIT;
     if (d->service_body != NULL) {
         advise_service(&a, &d->service);
@@ -247,7 +247,7 @@ static void definition_warn_of_replacement(struct config *c, size_t index)
 int definitions_finish(struct config *c, struct errmsg *e)
 {
     const struct define_rules rules = {
-        .scripts = c->enable_script_checks || c->enable_local_script_checks, .files = true};
+        .scripts = c->checks.scripts_remote || c->checks.scripts_local, .files = true};
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < c->definitions.n; i++) {
         rc = finish_one(c, &rules, &c->definitions.items[i], e);

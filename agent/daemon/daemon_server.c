@@ -121,7 +121,7 @@ int daemon_start_stale_entries(struct daemon *d, struct errmsg *e)
                                             .store = d->store,
                                             .proposer = repl_proposer(d->repl),
                                             .prober = &d->prober.remote,
-                                            .discard_output = d->config->discard_check_output};
+                                            .discard_output = d->config->checks.discard_output};
     return d->server.cluster_owned ? stale_entries_start(&d->stale_entries, &o, e) : 0;
 }
 

@@ -157,16 +157,16 @@ struct api_server daemon_api_server(struct daemon *d)
         .alt_domain = c->alt_domain,
         .ui_path = c->ui ? c->ui_path : NULL,
         .pretty_always = c->dev,
-        .scripts_local = c->enable_local_script_checks || c->enable_script_checks,
-        .scripts_remote = c->enable_script_checks,
+        .scripts_local = c->checks.scripts_local || c->checks.scripts_remote,
+        .scripts_remote = c->checks.scripts_remote,
         .has_route_fallback = c->fallback_datacenters.n > 0,
         .zones = options_zones(d),
         .cluster_owned = c->server && strcmp(c->registration_scope, "node") != 0,
         .lists_by_host = c->server && strcmp(c->registration_scope, "host") == 0,
-        .reap_min_ns = c->check_deregister_min_ns,
+        .reap_min_ns = c->checks.deregister_min_ns,
         .body_max = c->api.txn_body_max > BODY_MAX ? c->api.txn_body_max : BODY_MAX,
         .backlog_max = d->shares.backlog,
-        .output_max = (int32_t)c->check_output_max,
+        .output_max = (int32_t)c->checks.output_max,
         .acl = d->acl == NULL ? NULL : &d->acl->config,
         .audit = d->audit,
         .clients = d->clients,
@@ -278,20 +278,17 @@ struct serve_options daemon_serve_options(const struct daemon *d)
 struct hc_options daemon_hc_options(const struct daemon *d)
 {
     const struct config *c = d->config;
-    return (struct hc_options){
+    struct hc_options options = {
+        .settings = c->checks,
         .store = d->store,
         .proposer = d->proposer,
         .node = c->node_name,
-        .update_interval_ns = c->check_update_interval_ns,
-        .output_max = (int32_t)c->check_output_max,
         .outputs_max = d->shares.outputs,
-        .discard_output = c->discard_check_output,
-        .deregister_min_ns = c->check_deregister_min_ns,
-        .scripts_local = c->enable_local_script_checks || c->enable_script_checks,
-        .scripts_remote = c->enable_script_checks,
-        .external = c->server && c->external_probe,
         .cache = c->server ? NULL : options_client_port(d)->cache,
         .ttls = c->server ? NULL : cluster_client_ttl_port(d->client),
         .tls = d->identities.checks,
     };
+    options.settings.scripts_local = c->checks.scripts_local || c->checks.scripts_remote;
+    options.settings.external = c->checks.external && c->server;
+    return options;
 }

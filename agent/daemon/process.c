@@ -138,7 +138,7 @@ static void process_confine(const struct config *c)
         return;
     }
     const bool may_need_privileges =
-        c->enable_script_checks || c->enable_local_script_checks || watches_need_programs(c);
+        c->checks.scripts_remote || c->checks.scripts_local || watches_need_programs(c);
     may_start_programs = may_need_privileges || config_join_runs_programs(c);
     if (c->confine == CONFIG_UNSET && may_need_privileges && geteuid() != 0) {
         /* ping and sudo would start without the privileges that they live by. */

@@ -344,7 +344,7 @@ void from_consul_step(struct from_consul *import,
     struct consul_target target = {
         .node = slice_str(config->node_name),
         .proposer = proposer,
-        .scripts = config->enable_script_checks,
+        .scripts = config->checks.scripts_remote,
         .named_ports = !config->server || reg_feature_version(store) >= FEATURE_NAMED_PORTS,
         .keep_tokens = !config->server};
     struct errmsg e = {"cannot open a store reader"};

@@ -21,6 +21,7 @@
 #include "base/slice.h"
 #include "base/text/config_value.h"
 #include "base/tls/tls_identity.h"
+#include "healthcheck/settings.h"
 #include "registry/dns_settings.h"
 #include "registry/zones/zone_map.h"
 
@@ -167,8 +168,7 @@ struct config {
     struct request_limits_options rate_limits; /* `enforcing` is not used: see limits_mode */
     struct audit_options audit_log;            /* `mode` and `retry_ms` are derived */
     struct dns_settings dns;
-    bool external_probe, enable_script_checks, enable_local_script_checks, discard_check_output;
-    int64_t check_update_interval_ns, check_output_max, check_deregister_min_ns;
+    struct hc_settings checks;
     struct config_snapshots snapshots;
 
     /* Access to the HTTP API. */

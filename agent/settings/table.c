@@ -194,7 +194,7 @@ const struct setting setting_table[] = {
     {"recursors", STRINGS(dns.recursors), .change = ON_RELOAD},
 
     /* Registrations, sessions and health checks. */
-    {"external_probe", BOOL(external_probe, true), .change = SAME_ON_ALL_SERVERS},
+    {"external_probe", BOOL(checks.external, true), .change = SAME_ON_ALL_SERVERS},
     {"registration_scope", STRING(registration_scope, "cluster"),
      .choices = {"cluster", "host", "node"}, .change = SAME_ON_ALL_SERVERS},
     {"unique_service_ids", BOOL(api.unique_service_ids, false), .change = SAME_ON_ALL_SERVERS},
@@ -202,18 +202,18 @@ const struct setting setting_table[] = {
     {"route_fallback.datacenters", STRINGS(fallback_datacenters)},
     {"route_fallback.services", STRINGS(fallback_services)},
     {"route_imports", BOOL(api.route_imports, false), .change = SAME_ON_ALL_SERVERS},
-    {"enable_script_checks", BOOL(enable_script_checks, false)},
-    {"enable_local_script_checks", BOOL(enable_local_script_checks, false)},
+    {"enable_script_checks", BOOL(checks.scripts_remote, false)},
+    {"enable_local_script_checks", BOOL(checks.scripts_local, false)},
     {"session_ttl_min", DURATION(api.session_ttl_min_ns, 10 * SECOND), RANGE(1, 24 * HOUR),
      .zero = MEANS_DEFAULT, .negative = MEANS_MIN, .tolerance = TOLERATE_ANY,
      .change = SAME_ON_ALL_SERVERS},
-    {"check_update_interval", DURATION(check_update_interval_ns, 5 * MINUTE), RANGE(0, UNLIMITED),
+    {"check_update_interval", DURATION(checks.update_interval_ns, 5 * MINUTE), RANGE(0, UNLIMITED),
      .tolerance = TOLERATE_ANY},
-    {"check_output_max_size", INT(check_output_max, 4096), RANGE(1, MIB),
+    {"check_output_max_size", INT(checks.output_max, 4096), RANGE(1, MIB),
      .tolerance = TOLERATE_POSITIVE},
-    {"check_deregister_interval_min", DURATION(check_deregister_min_ns, MINUTE),
+    {"check_deregister_interval_min", DURATION(checks.deregister_min_ns, MINUTE),
      RANGE(1, UNLIMITED), .zero = MEANS_MIN, .negative = MEANS_MIN},
-    {"discard_check_output", BOOL(discard_check_output, false)},
+    {"discard_check_output", BOOL(checks.discard_output, false)},
     {"enable_agent_tls_for_checks", BOOL(agent_tls_for_checks, false)},
 
     /* Limits. */

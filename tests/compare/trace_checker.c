@@ -23,6 +23,12 @@
 #include "registry/client_agent.h"
 #include "tests/support/store.h"
 
+#if __has_include("healthcheck/settings.h")
+#define SETTING(name) .settings.name
+#else
+#define SETTING(name) .name
+#endif
+
 #define MS ((uint64_t)1000000)
 #define SECOND (1000 * MS)
 #define STEP_NS (7 * MS)
@@ -549,19 +555,20 @@ int main(int argc, char **argv)
     world.store.old_rules = pick(8) == 0;
     queue_init(&world.replies, PENDING_MAX, NULL, NULL);
     const bool is_agent = pick(4) == 0;
-    world.options = (struct hc_options){.store = world.store.reg,
-                                        .proposer = &proposer,
-                                        .node = servers[0],
-                                        .update_interval_ns = (int64_t)(3 * SECOND * pick(3)),
-                                        .outputs_max = pick(8) == 0 ? 1 : 0,
-                                        .discard_output = pick(8) == 0,
-                                        .deregister_min_ns = (int64_t)(5 * SECOND),
-                                        .scripts_remote = pick(2) == 0,
-                                        .external = !is_agent,
-                                        .peers = is_agent || pick(3) == 0 ? NULL : &peers,
-                                        .cache = is_agent ? &cache : NULL,
-                                        .ttls = is_agent ? &ttls : NULL,
-                                        .seed = 1};
+    world.options =
+        (struct hc_options){.store = world.store.reg,
+                            .proposer = &proposer,
+                            .node = servers[0],
+                            SETTING(update_interval_ns) = (int64_t)(3 * SECOND * pick(3)),
+                            .outputs_max = pick(8) == 0 ? 1 : 0,
+                            SETTING(discard_output) = pick(8) == 0,
+                            SETTING(deregister_min_ns) = (int64_t)(5 * SECOND),
+                            SETTING(scripts_remote) = pick(2) == 0,
+                            SETTING(external) = !is_agent,
+                            .peers = is_agent || pick(3) == 0 ? NULL : &peers,
+                            .cache = is_agent ? &cache : NULL,
+                            .ttls = is_agent ? &ttls : NULL,
+                            .seed = 1};
     for (size_t i = 0; i < sizeof servers / sizeof servers[0]; i++) {
         add_node(servers[i], false);
     }

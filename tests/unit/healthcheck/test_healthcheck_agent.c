@@ -148,9 +148,9 @@ static int open_world(void **state)
         .store = w.reg,
         .proposer = &w.proposer,
         .node = "node1",
-        .update_interval_ns = -1,
+        .settings.update_interval_ns = -1,
         .interval_min_ns = 1 * MS,
-        .deregister_min_ns = 1 * MS,
+        .settings.deregister_min_ns = 1 * MS,
         .reap_interval_ns = 5 * MS,
         .seed = 1,
     };
@@ -389,7 +389,7 @@ static void an_output_alone_stays_in_memory(void **state)
 static void an_output_alone_is_stored_after_the_update_interval(void **state)
 {
     (void)state;
-    w.options.update_interval_ns = 20 * MS;
+    w.options.settings.update_interval_ns = 20 * MS;
     start();
     add_ttl(NULL, "mem", 3600000 * MS, 0);
     assert_int_equal(ttl("mem", "passing", "one"), 0);
@@ -400,7 +400,7 @@ static void an_output_alone_is_stored_after_the_update_interval(void **state)
 static void without_an_update_interval_outputs_are_stored_at_once(void **state)
 {
     (void)state;
-    w.options.update_interval_ns = 0;
+    w.options.settings.update_interval_ns = 0;
     start();
     add_ttl(NULL, "mem", 3600000 * MS, 0);
     assert_int_equal(ttl("mem", "passing", "one"), 0);
@@ -475,7 +475,7 @@ static void only_ttl_checks_take_updates(void **state)
 static void a_ttl_that_passes_makes_the_check_critical(void **state)
 {
     (void)state;
-    w.options.update_interval_ns = 0;
+    w.options.settings.update_interval_ns = 0;
     start();
     add_ttl(NULL, "short", 30 * MS, 0);
     wait_stored("short", "critical: TTL expired");
@@ -627,7 +627,7 @@ static void many_checks_run_at_once(void **state)
 static void kinds_that_cannot_run_say_so(void **state)
 {
     (void)state;
-    w.options.update_interval_ns = 0;
+    w.options.settings.update_interval_ns = 0;
     start();
     const struct reg_probe p = {.kind = REG_PROBE_DOCKER, .interval_ns = 1 * MS};
     add_check(NULL, "s", &p, "critical");
@@ -651,8 +651,8 @@ static void scripts_do_not_run_unless_enabled(void **state)
 {
     (void)state;
     struct buf args = BUF_INIT;
-    w.options.update_interval_ns = 0;
-    w.options.scripts_local = true; /* those of files only */
+    w.options.settings.update_interval_ns = 0;
+    w.options.settings.scripts_local = true; /* those of files only */
     start();
     add_script(&args, REG_ORIGIN_AGENT);
     wait_stored("s",
@@ -667,8 +667,8 @@ static void scripts_run_where_they_are_enabled(void **state)
 {
     (void)state;
     struct buf args = BUF_INIT;
-    w.options.update_interval_ns = 0;
-    w.options.scripts_remote = true;
+    w.options.settings.update_interval_ns = 0;
+    w.options.settings.scripts_remote = true;
     start();
     add_script(&args, REG_ORIGIN_AGENT);
     wait_stored("s", "passing: hello\n");
@@ -870,7 +870,7 @@ static void servers_share_the_checks_of_external_nodes(void **state)
     pthread_t taker;
     assert_int_equal(pthread_create(&taker, NULL, take_connections, &fd), 0);
     (void)snprintf(target, sizeof target, "127.0.0.1:%u", port);
-    w.options.external = true;
+    w.options.settings.external = true;
     add_server("node1", "passing");
     add_server("node2", "passing");
     add_external("quiet", "false", target);
@@ -899,7 +899,7 @@ static void what_somebody_else_wrote_of_an_external_check_is_seen_before_it_is_r
     pthread_t taker;
     assert_int_equal(pthread_create(&taker, NULL, take_connections, &fd), 0);
     (void)snprintf(target, sizeof target, "127.0.0.1:%u", port);
-    w.options.external = true;
+    w.options.settings.external = true;
     add_server("node1", "passing");
     add_external("ext", "true", target);
     start();
@@ -930,7 +930,7 @@ static void external_checks_are_left_alone_where_that_is_switched_off(void **sta
 static void an_alias_follows_another_service(void **state)
 {
     (void)state;
-    w.options.update_interval_ns = 0;
+    w.options.settings.update_interval_ns = 0;
     start();
     add_ttl("main", "m", 3600000 * MS, 0);
     assert_int_equal(ttl("m", "passing", ""), 0);
@@ -951,7 +951,7 @@ static void an_alias_follows_another_service(void **state)
 static void an_alias_of_another_node_follows_that_node(void **state)
 {
     (void)state;
-    w.options.update_interval_ns = 0;
+    w.options.settings.update_interval_ns = 0;
     start();
     const struct reg_probe p = {.kind = REG_PROBE_ALIAS, .alias_node = SLICE_LIT("other")};
     add_check("side", "follow", &p, "critical");
@@ -997,7 +997,7 @@ static void add_elsewhere(const char *id, const char *address, const char *statu
 static void an_alias_finds_its_service_on_another_server(void **state)
 {
     (void)state;
-    w.options.update_interval_ns = 0;
+    w.options.settings.update_interval_ns = 0;
     add_server("node1", "passing");
     add_server("node2", "passing");
     start();

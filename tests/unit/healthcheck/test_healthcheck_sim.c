@@ -290,7 +290,7 @@ static void begin(struct server *s)
     const struct hc_options o = {.store = w.store.reg,
                                  .proposer = &s->proposer,
                                  .node = s->name,
-                                 .update_interval_ns = -1,
+                                 .settings.update_interval_ns = -1,
                                  .seed = rng_next(&w.rng) | 1};
     s->hc = calloc(1, sizeof *s->hc);
     assert_non_null(s->hc);

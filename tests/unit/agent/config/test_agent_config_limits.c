@@ -43,7 +43,7 @@ static void nothing_and_less_mean_what_consul_makes_of_them(void **state)
         {"\"performance\": {\"rpc_hold_timeout\": \"0s\"}", &c.rpc_hold_ns, SECOND / 1000},
         {"\"session_ttl_min\": \"0s\"", &c.api.session_ttl_min_ns, 10 * SECOND},
         {"\"session_ttl_min\": \"-1s\"", &c.api.session_ttl_min_ns, 1},
-        {"\"check_deregister_interval_min\": \"0s\"", &c.check_deregister_min_ns, 1},
+        {"\"check_deregister_interval_min\": \"0s\"", &c.checks.deregister_min_ns, 1},
         {"\"log_rotate_bytes\": -1", &c.log_rotate_bytes, 0},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {

@@ -143,7 +143,7 @@ static void defaults_that_differ_from_consul(void **state)
     assert_int_equal(config_finish(&c, NULL), 0);
     assert_int_equal(c.raft_multiplier, 1);
     assert_int_equal(c.leave_drain_ns, 0);
-    assert_int_equal(c.check_deregister_min_ns, 5);
+    assert_int_equal(c.checks.deregister_min_ns, 5);
     config_fini(&c);
 }
 
