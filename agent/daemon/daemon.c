@@ -13,7 +13,6 @@
 
 #include "agent/daemon/daemon_parts.h"
 #include "agent/gauges.h"
-#include "agent/settings/changes.h"
 #include "base/clock.h"
 #include "base/files.h"
 #include "base/log/log.h"
@@ -292,7 +291,6 @@ static void stop_watches(struct daemon *d)
 /* Starting walks down, stopping walks up. A row without `start` is there for its place in stopping.
  * When a part fails to start, all rows are stopped: each stop function takes a part that never
  * began, or began by half. */
-enum part_role { SERVER = 1, CLIENT = 2, BOTH = SERVER | CLIENT };
 static const struct part {
     const char *name;
     enum part_role role;
@@ -351,16 +349,11 @@ static const struct part {
 };
 enum { PARTS = sizeof parts / sizeof parts[0] };
 
-static bool part_applies(const struct part *part, const struct daemon *d)
-{
-    return part->role == BOTH || part->role == (d->config->server ? SERVER : CLIENT);
-}
-
 static int start_parts(struct daemon *d, struct errmsg *e)
 {
     for (size_t i = 0; i < PARTS; i++) {
         d->n_started = i;
-        if (parts[i].start == NULL || !part_applies(&parts[i], d)) {
+        if (parts[i].start == NULL || !daemon_has_role(d, parts[i].role)) {
             continue;
         }
         int rc = parts[i].start(d, e);
@@ -407,7 +400,7 @@ void daemon_stop(struct daemon *d)
     }
     assert(owner_is_here(&d->owner));
     for (size_t i = PARTS; i-- > 0;) {
-        if (parts[i].stop == NULL || !part_applies(&parts[i], d)) {
+        if (parts[i].stop == NULL || !daemon_has_role(d, parts[i].role)) {
             continue;
         }
         parts[i].stop(d);
@@ -452,97 +445,6 @@ void daemon_retire(struct daemon *d, enum daemon_exit how)
 }
 
 /* ---- while it runs ---- */
-
-static void change_serving(void *arg)
-{
-    struct daemon *d = arg;
-    daemon_apply_to_serving(d, &d->reloaded);
-    const struct dns_options o = daemon_dns_options(d, &d->reloaded.dns);
-    serve_set_dns(d->serve, &o);
-}
-
-/* More keys than fit into @e are cut: the first ones lead to the others. */
-static int tell_waiting(const struct daemon *d, struct errmsg *e)
-{
-    struct buf keys = BUF_INIT;
-    config_list_restart_changes(&keys, d->config, &d->reloaded);
-    (void)err_set(e, 0, "%.*s", (int)keys.len, keys.len == 0 ? "" : keys.p);
-    buf_fini(&keys);
-    return 0;
-}
-
-int daemon_check_reload(struct daemon *d, const struct config *fresh, struct errmsg *e)
-{
-    const struct dns_options dns = daemon_dns_options(d, &fresh->dns);
-    int rc = serve_accepts_dns(d->serve, &dns, e);
-    rc = rc == 0 ? identities_check(&d->identities, fresh, e) : rc;
-    return rc == 0 && d->acl != NULL ? acl_setup_check_tokens(fresh, e) : rc;
-}
-
-struct reload_step {
-    const char *name;
-    int rc;
-    struct errmsg why;
-};
-
-/* Returns the first error of @steps. @e then has its cause, and lists the outcome of each step. */
-static int report_steps(const struct reload_step *steps, size_t count, struct errmsg *e)
-{
-    const struct reload_step *first = NULL;
-    char lists[2][ERRMSG_SIZE / 2] = {"log_level, DNS settings, client limits", ""};
-    for (size_t i = 0; i < count; i++) {
-        char *list = lists[steps[i].rc != 0];
-        const size_t len = strlen(list);
-        (void)snprintf(list + len, sizeof lists[0] - len, "%s%s", len > 0 ? ", " : "",
-                       steps[i].name); /* all names together fit */
-        first = first == NULL && steps[i].rc != 0 ? &steps[i] : first;
-    }
-    return first == NULL ? 0
-                         : err_set(e, first->rc, "%.280s. Applied: %s. Failed: %s", first->why.text,
-                                   lists[0], lists[1]);
-}
-
-int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
-{
-    assert(owner_is_here(&d->owner));
-    struct config was = d->reloaded;
-    struct config merged =
-        *d->config; /* a view: whatever else is new in the files waits for a restart */
-    merged.node_meta = fresh->node_meta;
-    merged.definitions = fresh->definitions;
-    merged.failure_timeout_ns = fresh->failure_timeout_ns;
-    d->reloaded = *fresh;
-    *fresh = (struct config){0};
-    serve_change(d->serve, change_serving, d);
-    struct reload_step steps[] = {
-        {.name = "certificates"},
-        {.name = "services, checks and node_meta (retried in the background)"},
-        {.name = "watches"},
-        {.name = "acl.tokens"},
-    };
-    steps[0].rc = identities_set(&d->identities, &d->reloaded, &steps[0].why);
-    if (steps[0].rc == 0) {
-        steps[0].rc = agent_trust_reload(d->trust, &d->reloaded, &steps[0].why);
-    }
-    if (d->hc != NULL) {
-        hc_reload_system_cas(d->hc);
-    }
-    if (d->repl != NULL) {
-        repl_set_auto_finalize(d->repl, d->reloaded.auto_finalize_s);
-    }
-    /* The tokens come first, because a client agent registers the definitions with them. */
-    steps[3].rc = d->acl == NULL ? 0 : acl_setup_tokens(d->acl, &d->reloaded, &steps[3].why);
-    steps[1].rc = d->config->server ? reconciler_reload(d->reconciler, &merged, &steps[1].why)
-                                    : daemon_reload_client(d, &merged, &steps[1].why);
-    if (steps[1].rc == 0 || !d->config->server) {
-        steps[1].name = "services, checks, node_meta";
-    }
-    config_fini(&was);
-    steps[2].rc =
-        d->watches == NULL ? 0 : watches_set(d->watches, &d->reloaded.watches, &steps[2].why);
-    const int rc = report_steps(steps, sizeof steps / sizeof steps[0], e);
-    return rc != 0 ? rc : tell_waiting(d, e);
-}
 
 void daemon_refresh(struct daemon *d)
 {

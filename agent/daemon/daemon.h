@@ -72,13 +72,14 @@ int daemon_start(struct daemon **out,
  * HTTP or HTTPS port is in use, so that the import sees the last registrations of the Consul agent.
  */
 void daemon_await_consul_agent(struct config *config);
-/* Returns an error if daemon_reload() could not use @fresh. Changes nothing. */
-int daemon_check_reload(struct daemon *d, const struct config *fresh, struct errmsg *e);
-/* Take over from @fresh, which is finished, what can change while running (ON_RELOAD in
- * table.c), after daemon_check_reload(). *@fresh belongs to @d then, and is empty. Waits for
- * the log. 0: @e lists what else has changed since the start, if anything. On an error, @e says
- * which parts were applied and which failed. */
-int daemon_reload(struct daemon *d, struct config *fresh, struct errmsg *e);
+/* Returns an error if a component cannot use the finished configuration @fresh. Changes nothing. */
+int daemon_prepare_reload(struct daemon *d, const struct config *fresh, struct errmsg *e);
+/* Applies the reloadable settings of @fresh, after daemon_prepare_reload() has accepted it. @d
+ * takes the memory of @fresh, and leaves it empty. The call waits for the writes to the catalog.
+ *
+ * After 0, @e lists the settings that have changed since the start and need a restart. After an
+ * error, it lists the steps that were applied and those that failed. */
+int daemon_commit_reload(struct daemon *d, struct config *fresh, struct errmsg *e);
 /* Now and then: take over certificates whose files have changed, and let go what nobody uses. */
 void daemon_refresh(struct daemon *d);
 /* Before daemon_stop(): hand leadership over, so that the others need not miss us first, or

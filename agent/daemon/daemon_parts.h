@@ -6,6 +6,13 @@
 
 #include "agent/daemon/options.h"
 
+enum part_role { SERVER = 1, CLIENT = 2, BOTH = SERVER | CLIENT };
+
+static inline bool daemon_has_role(const struct daemon *d, enum part_role role)
+{
+    return role == BOTH || role == (d->config->server ? SERVER : CLIENT);
+}
+
 /* ---- daemon.c ---- */
 
 /* Makes the serving threads report that this agent is about to stop. */

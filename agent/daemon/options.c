@@ -85,7 +85,6 @@ void daemon_apply_to_serving(struct daemon *d, const struct config *c)
     /* Other threads may be reading the settings that need a restart, so those are not written. */
     config_copy_reloadable(&d->server.settings, c, &c->api, sizeof c->api);
     d->access = c->http_access;
-    d->access.route_headers = d->config->http_access.route_headers;
     d->dns_settings = c->dns;
 
     const struct request_limits_options limits = daemon_request_limits(c);

@@ -165,39 +165,22 @@ static void warn_of_exposure(const struct config *c)
     }
 }
 
-/* What a reload must know before it changes anything. */
-static int process_load_again(const struct config_sources *from,
-                              struct config *c,
-                              enum log_level *level,
-                              struct errmsg *e)
-{
-    int rc = config_sources_reload(c, from, e);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = config_log_level(c, level, e);
-    return rc == 0 ? check_programs(c, e) : rc;
-}
-
-/* HUP: log level, node metadata, services, checks, watches, certificates and what clients may do
- * change without a restart. */
+/* Reads all sources again, and applies the reloadable settings: see daemon_reload.c. */
 static enum reload_result process_reload(const struct config_sources *from, struct daemon *d)
 {
     struct config c;
     struct errmsg e = {""};
-    enum log_level level = LOG_LEVEL_INFO;
     notify("RELOADING=1");
     reload_begin();
-    int rc = process_load_again(from, &c, &level, &e);
-    rc = rc == 0 ? daemon_check_reload(d, &c, &e) : rc;
+    int rc = config_sources_reload(&c, from, &e);
+    rc = rc == 0 ? check_programs(&c, &e) : rc;
+    rc = rc == 0 ? daemon_prepare_reload(d, &c, &e) : rc;
     if (rc != 0) {
         const struct errmsg cause = e;
         (void)err_set(&e, rc, "%.480s. No changes were applied", cause.text);
     } else {
         size_t n = c.definitions.n;
-        log_set_level(level);
-        banner_log_warnings(&c, false);
-        rc = daemon_reload(d, &c, &e); /* takes what is in it */
+        rc = daemon_commit_reload(d, &c, &e);
         if (rc == 0) {
             log_info("agent", "Configuration reloaded: definitions=%zu", n);
         }

@@ -31,6 +31,23 @@ void config_copy_reloadable(void *out, const struct config *c, const void *part,
     }
 }
 
+struct config config_after_reload(const struct config *running, const struct config *fresh)
+{
+    struct config next = *running;
+    config_copy_reloadable(&next, fresh, fresh, sizeof next);
+    next.given = fresh->given;
+    next.warnings = fresh->warnings;
+    next.blocks = NULL;
+
+    /* The members that are derived from reloadable settings. */
+    next.auto_finalize_s = fresh->auto_finalize_s;
+    next.https = fresh->https;
+    next.rpc = fresh->rpc;
+    next.http_access = fresh->http_access;
+    next.http_access.route_headers = running->http_access.route_headers; /* translate_wan_addrs */
+    return next;
+}
+
 void config_format_shared(struct buf *out, const struct config *c)
 {
     for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {

@@ -15,6 +15,10 @@ void config_list_restart_changes(struct buf *out,
  * another struct of the same type and @size. Strings and arrays are borrowed from @c. */
 void config_copy_reloadable(void *out, const struct config *c, const void *part, size_t size);
 
+/* Returns @running with the reloadable settings and the warnings of @fresh. The result borrows
+ * from both, and owns no memory. */
+struct config config_after_reload(const struct config *running, const struct config *fresh);
+
 /* Appends a line "name=value" for each non-empty setting that must match on all servers. The format
  * is that of raft/net/shared.h. */
 void config_format_shared(struct buf *out, const struct config *c);
