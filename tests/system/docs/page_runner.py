@@ -87,8 +87,9 @@ def is_server_configuration(text):
     """Parse a JSON document or JSON lines. Return whether all top-level keys are settings."""
     is_json_lines = text.startswith('{"') and '\n{"' in text
     documents = [json.loads(each) for each in (text.splitlines() if is_json_lines else [text])]
-    source = (ROOT / "agent/config/config_keys.c").read_text()
-    keys = re.findall(r'^    (?:USED|QUIET|LATER)\("([^".]+)', source, re.MULTILINE)
+    page = (ROOT / "docs/reference/configuration.md").read_text()
+    lists = "".join(re.findall(r"<!-- keys: \w+ -->(.*?)<!-- end -->", page, re.DOTALL))
+    keys = re.findall(r"`([a-z0-9_]+)[.`]", lists)
     return isinstance(documents[0], dict) and set(documents[0]) <= set(keys)
 
 

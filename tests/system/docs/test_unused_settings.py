@@ -8,22 +8,22 @@ import subprocess
 import pytest
 
 from tests.support.harness import ROOT
-from tests.system.docs.test_settings import LISTS, page_list, quoted, source_settings, table_rows
+from tests.system.docs.setting_rows import types_by_name
+from tests.system.docs.test_settings import page_list, quoted, table_rows
 
 SECRET = "s3cr3t-value"
 REPORT = re.compile(r"^(?:Note|Warning): (.+?): (\S+) has no effect: (.+)$", re.MULTILINE)
-IGNORED = source_settings("QUIET|LATER")
-USED = source_settings(LISTS["USED"])
+WITHOUT_EFFECT = ("ignored", "unimplemented")
 # A valid value of each type.
 VALUES = {
-    **dict.fromkeys(("STRING", "SECRET", "ADDRESS"), ""),
-    **dict.fromkeys(("BOOL", "SWITCH"), False),
-    **dict.fromkeys(("INT", "SECONDS"), 0),
-    "NUMBER": 1,
-    **dict.fromkeys(("MAP", "TTLS", "SINK"), {}),
-    **dict.fromkeys(("STRINGS", "SERVICES", "CHECKS", "WATCHES"), []),
-    "DURATION": "1m",
-    "ANY": {"nested": {"token": SECRET}},
+    "string": "",
+    "bool": False,
+    **dict.fromkeys(("int", "seconds"), 0),
+    "number": 1,
+    **dict.fromkeys(("map", "durations", "object"), {}),
+    **dict.fromkeys(("strings", "service", "check", "watch"), []),
+    "duration": "1m",
+    "any": {"nested": {"token": SECRET}},
 }
 # Values for the settings that reject the one of their type.
 REQUIRED = {
@@ -76,17 +76,18 @@ def unused(binary, tmp_path):
 
 
 def every_setting(server):
-    values = {name: VALUES[kind] for name, kind in {**USED, **IGNORED}.items()}
+    values = {name: VALUES[kind] for name, kind in types_by_name("used", *WITHOUT_EFFECT).items()}
     return {**values, **REQUIRED, "server": server}
 
 
 @pytest.mark.parametrize("server", [True, False])
 def test_each_setting_that_the_page_calls_ineffective_is_named(unused, server):
-    documented = {*quoted(page_list("keys: QUIET")), *quoted(page_list("keys: LATER"))}
-    for names, *_, description in table_rows(page_list("keys: USED")):
+    documented = {*quoted(page_list("keys: ignored")), *quoted(page_list("keys: unimplemented"))}
+    for names, *_, description in table_rows(page_list("keys: used")):
         if re.search("without effect|setting has no effect|^Not supported", description):
             documented.update(quoted(names))
-    assert IGNORED.keys() < documented <= unused(every_setting(server)).keys()
+    without_effect = types_by_name(*WITHOUT_EFFECT).keys()
+    assert without_effect < documented <= unused(every_setting(server)).keys()
 
 
 @pytest.mark.parametrize(("role", "prefix"), [("server", "On servers"), ("client", "On a client")])
@@ -96,9 +97,10 @@ def test_settings_of_one_role_are_named_in_the_other(unused, role, prefix):
     always = {name for name, reason in unused(every_setting(role == "server")).items()
               if reason == reasons.get(name)}
     patterns = quoted(page_list(f"role: {role}"))
-    listed = {name for pattern in patterns for name in fnmatch.filter(USED, pattern)}
+    used = types_by_name("used")
+    listed = {name for pattern in patterns for name in fnmatch.filter(used, pattern)}
     assert named == listed - always
-    rows = table_rows(page_list("keys: USED"))
+    rows = table_rows(page_list("keys: used"))
     described = {name for row in rows if row[3].startswith(prefix) for name in quoted(row[0])}
     rejected = {"auto_encrypt.allow_tls", "auto_encrypt.tls"}  # an error in the other role
     assert described - rejected <= named
@@ -108,7 +110,7 @@ def test_each_pattern_of_a_rule_matches_a_setting():
     source = (ROOT / "agent/config/config_unused.c").read_text()
     source = re.sub(r'"\n\s+"', "", source)
     rules = re.findall(r'^ {8}\{.*?,\s+"([^"]+)",\s+"', source, re.MULTILINE | re.DOTALL)
-    names = [*USED, *IGNORED]
+    names = types_by_name("used", *WITHOUT_EFFECT)
     patterns = {each for rule in rules for each in rule.split()}
     in_definitions = {each for each in patterns if each.startswith(("service.", "check."))}
     assert len(rules) > 30
