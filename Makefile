@@ -139,6 +139,8 @@ $(B)/$(1)/tests/fuzz/replay_%: $(B)/$(1)/tests/fuzz/fuzz_%.o $(B)/$(1)/tests/fuz
 	$$(Q)$(2) $(3) $$(FAST_LINK) -o $$@ $$^ $$(LIBS) -lcmocka
 endef
 %/test_agent_helper_threads: WRAP := -Wl,--wrap=pthread_create,--wrap=sem_wait
+%/test_agent_reload: WRAP = $(addprefix -Wl$(comma)--wrap=,\
+	$(shell sed -n 's/^WRAP(\(.*\));/\1/p' tests/unit/agent/daemon/test_agent_reload.c))
 %/test_api_evicted_lookup: WRAP := -Wl,--wrap=reg_cache_contains,--wrap=forward_start
 %/test_api_id_race: WRAP := -Wl,--wrap=reg_read_end
 %/test_client_memory: WRAP := -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup

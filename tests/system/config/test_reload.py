@@ -15,6 +15,17 @@ def test_settings_that_need_a_restart_have_no_effect(server):
     assert node.get(f"/v1/x/dns?name={node.name}.node.consul")["Answer"]
 
 
+def test_a_recursor_that_is_the_agent_itself_changes_nothing(server):
+    node = server()
+    own_address = f"{node.host}:{node.config['ports']['dns']}"
+    node.config.update(recursors=[own_address], services=[{"name": "web"}])
+    node.write_config()
+    response = node.request("PUT", "/v1/agent/reload")
+    assert response.status == 500
+    assert "No changes were applied" in response.text
+    assert node.get("/v1/agent/services") == {}
+
+
 def test_a_token_that_is_too_long_changes_nothing(server):
     node = server(acl=True)
     node.config["acl"]["tokens"]["default"] = "x" * 5000
