@@ -1,5 +1,5 @@
 /* As in Consul 1.21: what a port's own stanza does not say, `tls.defaults` says for it. The older
- * flat keys are other names for the same fields (config_keys.c). */
+ * flat keys are other names for the same fields (agent/settings/table.c). */
 #include "agent/config/config_tls.h"
 
 #include <stdio.h>
