@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "agent/config/config_load.h"
+#include "agent/settings/changes.h"
 #include "base/net/ip.h"
 #include "cluster/certificates/signer.h"
 #include "transport/keyring.h"
@@ -201,13 +202,12 @@ static int tls_finish_rpc(struct config *c, struct errmsg *e)
     return rc != 0 ? rc : check("internal_rpc", &c->rpc, e);
 }
 
-int config_finish_tls(struct config *c, struct errmsg *e)
+static int tls_finish_https(struct config *c, struct errmsg *e)
 {
-    int rc = tls_finish_rpc(c, e);
-    if (rc != 0 || (c->port_https < 0 && c->port_dns_tls < 0)) {
-        return rc;
+    if (c->port_https < 0 && c->port_dns_tls < 0) {
+        return 0;
     }
-    rc = merge(c, "https", &c->tls_https, &c->https, e);
+    int rc = merge(c, "https", &c->tls_https, &c->https, e);
     c->https.verify_outgoing = false; /* nobody is called from there */
     c->https.alpn = c->http2 ? "h2,http/1.1" : "http/1.1";
     if (rc == 0 && c->rpc.automatic && c->https.cert_file[0] == '\0') {
@@ -221,5 +221,28 @@ int config_finish_tls(struct config *c, struct errmsg *e)
         c->port_https = -1;
         c->port_dns_tls = -1;
     }
+    return rc;
+}
+
+int config_finish_tls(struct config *c, struct errmsg *e)
+{
+    const int rc = tls_finish_rpc(c, e);
+    return rc != 0 ? rc : tls_finish_https(c, e);
+}
+
+int config_rederive_tls(struct config *fresh, const struct config *running, struct errmsg *e)
+{
+    struct config next = config_after_reload(running, fresh);
+    next.rpc = next.https = (struct tls_settings){.ca_file = NULL};
+    next.warnings = (struct config_list){NULL, 0}; /* @fresh has its own */
+    next.blocks = fresh->blocks;                   /* the new strings belong to @fresh */
+    int rc = tls_finish_rpc(&next, e);
+    /* If @fresh disables the TLS ports, they keep their settings until the restart. */
+    if (rc == 0 && fresh->https.cert_file != NULL) {
+        rc = tls_finish_https(&next, e);
+    }
+    fresh->blocks = next.blocks;
+    fresh->rpc = next.rpc;
+    fresh->https = next.https;
     return rc;
 }

@@ -72,8 +72,9 @@ int daemon_start(struct daemon **out,
  * HTTP or HTTPS port is in use, so that the import sees the last registrations of the Consul agent.
  */
 void daemon_await_consul_agent(struct config *config);
-/* Returns an error if a component cannot use the finished configuration @fresh. Changes nothing. */
-int daemon_prepare_reload(struct daemon *d, const struct config *fresh, struct errmsg *e);
+/* Adapts the TLS settings of the finished configuration @fresh to the running agent. Returns an
+ * error if a component cannot use the result. Changes no component. */
+int daemon_prepare_reload(struct daemon *d, struct config *fresh, struct errmsg *e);
 /* Applies the reloadable settings of @fresh, after daemon_prepare_reload() has accepted it. @d
  * takes the memory of @fresh, and leaves it empty. The call waits for the writes to the catalog.
  *

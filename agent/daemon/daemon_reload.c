@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent/config/config_tls.h"
 #include "agent/daemon/banner.h"
 #include "agent/daemon/daemon_parts.h"
 #include "agent/settings/changes.h"
@@ -130,11 +131,11 @@ enum { RELOAD_STEPS = sizeof reload_steps / sizeof reload_steps[0] };
 
 /* ---- the two phases ---- */
 
-int daemon_prepare_reload(struct daemon *d, const struct config *fresh, struct errmsg *e)
+int daemon_prepare_reload(struct daemon *d, struct config *fresh, struct errmsg *e)
 {
     assert(owner_is_here(&d->owner));
+    int rc = config_rederive_tls(fresh, d->config, e);
     const struct config next = config_after_reload(d->config, fresh);
-    int rc = 0;
     for (size_t i = 0; rc == 0 && i < RELOAD_STEPS; i++) {
         const struct reload_step *step = &reload_steps[i];
         if (step->prepare != NULL && daemon_has_role(d, step->role)) {

@@ -39,7 +39,7 @@ struct config config_after_reload(const struct config *running, const struct con
     next.warnings = fresh->warnings;
     next.blocks = NULL;
 
-    /* The members that are derived from reloadable settings. */
+    /* The members that are derived from reloadable settings. For TLS, see config_rederive_tls(). */
     next.auto_finalize_s = fresh->auto_finalize_s;
     next.https = fresh->https;
     next.rpc = fresh->rpc;

@@ -171,3 +171,13 @@ def test_tutorial_configuration_forms_a_cluster_that_serves_https(cluster, tutor
     wait_formed(servers)
     result = curl(servers[0], pki.ca, pair=pki.client)
     assert result.returncode == 0 and ":" in result.stdout, result.stderr
+
+
+@pytest.mark.parametrize("setting", ["datacenter", "domain"])
+def test_reload_keeps_the_name_that_certificates_must_have(server, extended_pki, setting):
+    node = server(config=peer_tls(extended_pki, extended_pki.server))
+    node.config[setting] = "other"
+    node.reload()
+    node.wait_logged(f'keys="{setting}"')
+    second = start_joining(server, node, "second", peer_tls(extended_pki, extended_pki.server))
+    wait_formed([node, second])

@@ -463,14 +463,37 @@ static void the_prepare_phase_changes_nothing_wherever_it_fails(void **state)
     stop(&agent);
 }
 
+/* With these settings, the TLS settings of the components depend on the role and the datacenter. */
+#define MUTUAL_TLS "tls { defaults { verify_incoming = true, verify_server_hostname = true } }\n"
+
+/* Returns false if the configuration is invalid. */
+static bool assert_no_effect(struct agent *agent, const char *change, const struct buf *base)
+{
+    char text[sizeof MUTUAL_TLS + CHANGE_SIZE];
+    (void)snprintf(text, sizeof text, MUTUAL_TLS "%s", change);
+    const bool is_valid = reload(agent, text);
+    if (!has_state(agent->daemon, base)) {
+        fail_msg("a reload has applied %s", change);
+    }
+    return is_valid;
+}
+
 static void a_reload_applies_no_setting_that_needs_a_restart(void **state)
 {
     (void)state;
     struct agent agent;
-    start(&agent, "");
+    start(&agent, MUTUAL_TLS);
     struct buf base = describe(agent.daemon);
-    assert_true(reload(&agent, "translate_wan_addrs = true max_query_time = \"1s\""));
-    assert_true(has_state(agent.daemon, &base));
+    for (const struct setting *s = setting_table; s < setting_table + setting_table_count; s++) {
+        /* Of two valid values, at least one differs from the running one. */
+        int remaining = s->change == ON_RELOAD ? 0 : 2;
+        for (size_t i = 0; remaining > 0 && i < SETTING_CHOICES_MAX + CANDIDATES; i++) {
+            char change[CHANGE_SIZE];
+            write_candidate(change, s, i);
+            remaining -= change[0] != '\0' && assert_no_effect(&agent, change, &base);
+        }
+    }
+    assert_true(assert_no_effect(&agent, "ports { https = -1 }", &base));
     buf_fini(&base);
     stop(&agent);
 }
