@@ -78,7 +78,7 @@ static int reload_commit_replication(struct daemon *d, const struct config *next
 
 static int reload_prepare_tokens(struct daemon *d, const struct config *next, struct errmsg *e)
 {
-    return d->acl == NULL ? 0 : acl_setup_check_tokens(next, e);
+    return d->acl == NULL ? 0 : acl_setup_check_tokens(d->acl, next, e);
 }
 
 static int reload_commit_tokens(struct daemon *d, const struct config *next, struct errmsg *e)

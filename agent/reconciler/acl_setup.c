@@ -114,7 +114,12 @@ static void acl_setup_list_tokens(const struct config *c, const char *out[ACL_OW
     out[ACL_OWN_DNS] = c->acl_token_dns;
 }
 
-int acl_setup_check_tokens(const struct config *c, struct errmsg *e)
+static bool acl_setup_persists(const struct acl_setup *s, const struct config *c)
+{
+    return c->acl_keep_tokens && s->tokens[0] != '\0';
+}
+
+int acl_setup_check_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e)
 {
     const char *tokens[ACL_OWN_TOKENS];
     acl_setup_list_tokens(c, tokens);
@@ -123,7 +128,10 @@ int acl_setup_check_tokens(const struct config *c, struct errmsg *e)
             return err_set(e, E_TOOBIG, "the token is longer than %d bytes", ACL_SECRET_MAX);
         }
     }
-    return 0;
+    struct acl_own_tokens persisted;
+    const int rc = acl_setup_persists(s, c) ? acl_setup_load_tokens(s, &persisted, e) : 0;
+    explicit_bzero(&persisted, sizeof persisted);
+    return rc;
 }
 
 int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e)
@@ -131,8 +139,7 @@ int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg 
     const char *tokens[ACL_OWN_TOKENS];
     acl_setup_list_tokens(c, tokens);
     enum acl_own_conflict conflicts[ACL_OWN_TOKENS];
-    const bool persists = c->acl_keep_tokens && s->tokens[0] != '\0';
-    const int rc = acl_own_reload(&s->config, tokens, persists, conflicts, e);
+    const int rc = acl_own_reload(&s->config, tokens, acl_setup_persists(s, c), conflicts, e);
     for (int i = 0; i < ACL_OWN_TOKENS; i++) {
         if (conflicts[i] == ACL_OWN_IGNORED_CONFIGURED) {
             log_warn("acl",

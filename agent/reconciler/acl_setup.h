@@ -22,8 +22,8 @@ struct acl_setup {
  * the file of the tokens cannot be used, @e says why. */
 int acl_setup_init(struct acl_setup *s, const struct config *c, const char *dir, struct errmsg *e);
 void acl_setup_fini(struct acl_setup *s);
-/* Returns E_TOOBIG if acl_setup_tokens() would reject a token of @c. */
-int acl_setup_check_tokens(const struct config *c, struct errmsg *e);
+/* Returns the error that acl_setup_tokens() would return, and changes nothing. */
+int acl_setup_check_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e);
 /* Applies the persisted tokens and those of @c, and logs their conflicts. Other threads may use the
  * tokens meanwhile. For the precedence and the errors, see acl_own_reload(). */
 int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e);

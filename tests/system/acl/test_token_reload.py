@@ -70,3 +70,18 @@ def test_persisted_tokens_take_precedence(node):
     path.unlink()
     node.reload()
     assert accepted(node) == ["file"]
+
+
+def test_damaged_token_file_changes_nothing(node):
+    configure(node, True, agent_recovery="file")
+    (node.data_dir / "acl-tokens.json").write_text("{")
+    node.config["acl"]["tokens"]["agent_recovery"] = "edited"
+    node.config["http_config"] = {"response_headers": {"X-Reloaded": "yes"}}
+    node.write_config()
+    response = node.request("PUT", "/v1/agent/reload")
+    assert response.status == 500 and "No changes were applied" in response.text
+    assert accepted(node) == ["file"]
+    assert "X-Reloaded" not in node.request("GET", "/v1/agent/self").headers
+
+    configure(node, False)
+    assert accepted(node) == ["edited"]

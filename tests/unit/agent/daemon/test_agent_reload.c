@@ -220,10 +220,10 @@ int wrap_tls_identity_set(struct tls_identity *i, const struct tls_settings *s, 
 }
 
 WRAP(acl_setup_check_tokens);
-int wrap_acl_setup_check_tokens(const struct config *c, struct errmsg *e)
+int wrap_acl_setup_check_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e)
 {
     const int rc = inject_failure(e);
-    return rc != 0 ? rc : real_acl_setup_check_tokens(c, e);
+    return rc != 0 ? rc : real_acl_setup_check_tokens(s, c, e);
 }
 
 static void describe_access(struct buf *out, const struct api_access *access)
