@@ -85,16 +85,17 @@ static struct api_listen serve_http_limits(const struct serve_options *o)
                                .files_max = o->files_max};
 }
 
-/* Tunnels keep the default idle timeout, which is longer than that of the agents. Otherwise this
- * server could close a tunnel just as an agent sends a write on it. */
+/* Tunnels have a fixed idle timeout, which is longer than that of the agents. Otherwise this server
+ * could close a tunnel just as an agent sends a write on it. */
+#define TUNNEL_IDLE_NS (120 * INT64_C(1000000000))
+
 static int serve_adopt_http(struct loop *l, struct reg_tunnel *tunnel, struct errmsg *e)
 {
     if (l->tunnel_api == NULL) {
         const struct serve_options *o = &l->serve->o;
         struct api_listen listen = serve_http_limits(o);
         listen.tunnels = true;
-        listen.settings.idle_ns = 0;
-        listen.settings.handshake_ns = 0;
+        listen.settings.idle_ns = TUNNEL_IDLE_NS;
         const int rc = api_loop_start(&l->tunnel_api, &l->thread.loop, o->server, l->reader,
                                       &l->replies, &listen, e);
         if (rc != 0) {

@@ -29,7 +29,7 @@ struct repl_options {
     unsigned election_ms;      /* 0 = 500 */
     unsigned heartbeat_ms;     /* 0 = 100 */
     uint64_t snapshot_bytes;   /* log bytes after which a checkpoint is made; 0 = 16 MiB */
-    uint64_t snapshot_entries; /* the same in entries; 0 = 32768 */
+    uint64_t snapshot_entries; /* the same in entries; 0 = no limit */
     uint64_t trailing_bytes;   /* log bytes kept behind a checkpoint; 0 = 4 MiB */
     unsigned queue_max;        /* proposals waiting; 0 = 65536 */
     unsigned hold_ms;          /* how long to wait for a leader (rpc_hold_timeout); 0 = 7000 */

@@ -34,7 +34,6 @@ enum {
     DEAD_MS = 60000,
     INSTALL_MS = 5000, /* a snapshot message without an answer is sent again after this */
     SNAPSHOT_BYTES = 16 * 1024 * 1024,
-    SNAPSHOT_ENTRIES = 32768,
     TRAILING_BYTES = 4 * 1024 * 1024,
     QUEUE_MAX = 65536,
     CATCH_UP_ROUNDS = 100,
@@ -199,7 +198,7 @@ static void repl_set_options(struct repl *repl, const struct repl_options *optio
     repl->options.snapshot_bytes =
         options->snapshot_bytes != 0 ? options->snapshot_bytes : SNAPSHOT_BYTES;
     repl->options.snapshot_entries =
-        options->snapshot_entries != 0 ? options->snapshot_entries : SNAPSHOT_ENTRIES;
+        options->snapshot_entries != 0 ? options->snapshot_entries : UINT64_MAX;
     repl->options.trailing_bytes =
         options->trailing_bytes != 0 ? options->trailing_bytes : TRAILING_BYTES;
     repl->options.queue_max = options->queue_max != 0 ? options->queue_max : QUEUE_MAX;

@@ -373,11 +373,9 @@ static int finish_failure_timeout(struct config *c, struct errmsg *e)
         return 0;
     }
     const struct setting *range = setting_find("agent_failure_timeout").setting;
-    const int64_t multiplier = c->gossip_suspicion_mult > 0 ? c->gossip_suspicion_mult : 4;
-    const int64_t interval =
-        c->gossip_probe_interval_ns > 0 ? c->gossip_probe_interval_ns : CONFIG_SECOND;
-    const int64_t timeout =
-        c->gossip_probe_timeout_ns > 0 ? c->gossip_probe_timeout_ns : CONFIG_SECOND / 2;
+    const int64_t multiplier = c->gossip_suspicion_mult;
+    const int64_t interval = c->gossip_probe_interval_ns;
+    const int64_t timeout = c->gossip_probe_timeout_ns;
     const int64_t probe = timeout > interval ? timeout : interval;
     const bool exceeds_max = probe >= range->max || multiplier > (range->max - probe) / interval;
     const int64_t total = exceeds_max ? range->max : probe + multiplier * interval;

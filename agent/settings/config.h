@@ -149,13 +149,13 @@ struct config {
     int64_t reconnect_ns;
     int64_t advertise_reconnect_ns; /* 0: the servers' reconnect_ns applies */
     int64_t failure_timeout_ns;     /* if it is unset, config_finish() derives it from gossip_lan */
-    int64_t gossip_probe_interval_ns, gossip_probe_timeout_ns, gossip_suspicion_mult; /* 0: unset */
+    int64_t gossip_probe_interval_ns, gossip_probe_timeout_ns, gossip_suspicion_mult;
     int64_t dead_server_ns;
     struct config_autopilot autopilot;
 
     /* Replication and storage. */
     int64_t raft_multiplier;
-    int64_t raft_snapshot_threshold; /* 0: the default of raft/ */
+    int64_t raft_snapshot_threshold;
     int64_t rpc_hold_ns;
     const char *auto_finalize;
     uint32_t auto_finalize_s; /* derived: a delay, or REG_FINALIZE_NEVER */

@@ -81,6 +81,7 @@ struct setting {
     /* For numbers and durations. There is no range if @max is 0. */
     enum setting_wording wording;
     int64_t min, max;
+    int64_t zero_below; /* a positive value below this is treated as zero */
     enum setting_special zero, negative;
     enum setting_tolerance tolerance;
 

@@ -16,6 +16,7 @@
 #define MIB (1024 * KIB)
 #define GIB (1024 * MIB)
 #define UNLIMITED (INT64_MAX / 4) /* sums of such values do not overflow */
+#define TTL_MAX (INT32_MAX * CONFIG_SECOND)
 #define VALUE_SIZE_MAX (REG_COMMAND_SIZE_MAX - 64 * KIB)
 
 /* Names a member of struct config. It does not compile unless the member has one of the listed C
@@ -40,6 +41,8 @@
 #define PORT(member, value)                                                         \
     INT(member, value), RANGE(-1, 65535), .zero = MEANS_MIN, .negative = MEANS_MIN, \
         .wording = AS_PORT
+#define TIMEOUT(member, value) \
+    DURATION(member, value), RANGE(0, 24 * HOUR), .zero = MEANS_DEFAULT, .zero_below = MILLISECOND
 
 #define RANGE(least, most) .min = (least), .max = (most)
 
@@ -110,9 +113,12 @@ const struct setting setting_table[] = {
     {"agent_failure_timeout", DURATION(failure_timeout_ns, CONFIG_DURATION_UNSET),
      RANGE(5 * SECOND, HOUR), .zero = MEANS_ITSELF, .wording = AS_FAILURE_TIMEOUT,
      .change = ON_RELOAD},
-    {"gossip_lan.probe_interval", DURATION(gossip_probe_interval_ns, 0), .change = ON_RELOAD},
-    {"gossip_lan.probe_timeout", DURATION(gossip_probe_timeout_ns, 0), .change = ON_RELOAD},
-    {"gossip_lan.suspicion_mult", INT(gossip_suspicion_mult, 0), .change = ON_RELOAD},
+    {"gossip_lan.probe_interval", DURATION(gossip_probe_interval_ns, SECOND), .zero = MEANS_DEFAULT,
+     .negative = MEANS_DEFAULT, .change = ON_RELOAD},
+    {"gossip_lan.probe_timeout", DURATION(gossip_probe_timeout_ns, 500 * MILLISECOND),
+     .zero = MEANS_DEFAULT, .negative = MEANS_DEFAULT, .change = ON_RELOAD},
+    {"gossip_lan.suspicion_mult", INT(gossip_suspicion_mult, 4), .zero = MEANS_DEFAULT,
+     .negative = MEANS_DEFAULT, .change = ON_RELOAD},
     {"read_replica", BOOL(non_voter, false), .deprecated = {"non_voting_server"}},
     {"upgrade.auto_finalize", STRING(auto_finalize, "72h"), .change = ON_RELOAD},
     {"autopilot.cleanup_dead_servers", BOOL(autopilot.cleanup_dead_servers, true)},
@@ -129,8 +135,8 @@ const struct setting setting_table[] = {
     {"autopilot.upgrade_version_tag", STRING(autopilot.upgrade_version_tag, "")},
 
     /* Raft and threads. */
-    {"raft_snapshot_threshold", INT(raft_snapshot_threshold, 0), RANGE(0, INT32_MAX),
-     .tolerance = TOLERATE_ANY},
+    {"raft_snapshot_threshold", INT(raft_snapshot_threshold, 32768), RANGE(0, INT32_MAX),
+     .zero = MEANS_DEFAULT, .tolerance = TOLERATE_ANY},
     {"performance.raft_multiplier", INT(raft_multiplier, 1), RANGE(1, 10), .zero = MEANS_DEFAULT,
      .wording = AS_MULTIPLIER, .change = SAME_ON_ALL_SERVERS},
     {"performance.leave_drain_time", DURATION(leave_drain_ns, 0), RANGE(0, HOUR)},
@@ -148,10 +154,10 @@ const struct setting setting_table[] = {
     {"http_config.http2", BOOL(http2, true), .change = ON_RELOAD},
     {"http_config.max_header_bytes", INT(http.header_max, MIB), RANGE(KIB, 16 * MIB),
      .zero = MEANS_DEFAULT, .negative = MEANS_DEFAULT, .tolerance = TOLERATE_ANY},
-    {"http_config.read_header_timeout", DURATION(http.header_ns, 0), RANGE(0, 24 * HOUR)},
-    {"http_config.read_timeout", DURATION(http.body_ns, 0), RANGE(0, 24 * HOUR)},
-    {"http_config.write_timeout", DURATION(http.send_ns, 0), RANGE(0, 24 * HOUR)},
-    {"http_config.idle_timeout", DURATION(http.idle_ns, 0), RANGE(0, 24 * HOUR)},
+    {"http_config.read_header_timeout", TIMEOUT(http.header_ns, 10 * SECOND)},
+    {"http_config.read_timeout", TIMEOUT(http.body_ns, MINUTE)},
+    {"http_config.write_timeout", TIMEOUT(http.send_ns, MINUTE)},
+    {"http_config.idle_timeout", TIMEOUT(http.idle_ns, 2 * MINUTE)},
     {"default_query_time", DURATION(api.wait_default_ns, 5 * MINUTE), RANGE(1, 24 * HOUR),
      .tolerance = TOLERATE_ANY},
     {"max_query_time", DURATION(api.wait_max_ns, 10 * MINUTE), RANGE(1, 24 * HOUR),
@@ -164,7 +170,7 @@ const struct setting setting_table[] = {
     {"dns_config.allow_stale", BOOL(dns.allow_stale, true), .change = ON_RELOAD},
     /* It has no range, because released versions accept any duration. */
     {"dns_config.max_stale", DURATION(dns.max_stale_ns, 87600 * HOUR), .change = ON_RELOAD},
-    {"dns_config.node_ttl", DURATION(dns.node_ttl_ns, 0), RANGE(0, SECOND *INT32_MAX),
+    {"dns_config.node_ttl", DURATION(dns.node_ttl_ns, 0), RANGE(0, TTL_MAX),
      .tolerance = TOLERATE_ANY, .change = ON_RELOAD},
     {"dns_config.service_ttl", TTLS(dns.service_ttl), .change = ON_RELOAD},
     {"dns_config.enable_truncate", SWITCH(dns.enable_truncate), .change = ON_RELOAD},
@@ -230,6 +236,7 @@ const struct setting setting_table[] = {
     {"limits.state_max_size", INT(state_max, 8 * GIB), RANGE(16 * MIB, 12 * GIB),
      .change = ON_RELOAD},
     {"limits.state_max_live", INT(live_max, 1000000), RANGE(1000, INT32_MAX), .change = ON_RELOAD},
+    /* The default depends on the machine's memory: see daemon_serve_options(). */
     {"limits.http_max_held_size", INT(http.held_max, 0), RANGE(8 * MIB, 1024 * GIB)},
     {"limits.request_limits.mode", STRING(limits_mode, "disabled"),
      .choices = {"disabled", "permissive", "enforcing"}, .change = ON_RELOAD},

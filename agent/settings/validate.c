@@ -48,7 +48,8 @@ static int validate_range(const struct setting *s, struct config *c, struct errm
     const int64_t corrected = *value <= 0 && s->min > 0 ? s->initial.number : nearest;
     config_warn(c, "%s: %lld is out of range; using %lld", s->name, (long long)*value,
                 (long long)corrected);
-    *value = corrected;
+    /* A corrected 0 has the same meaning as a configured one. */
+    *value = corrected == 0 && s->zero == MEANS_DEFAULT ? s->initial.number : corrected;
     return 0;
 }
 
@@ -57,6 +58,9 @@ static int validate_integer(const struct setting *s, struct config *c, struct er
     int64_t *value = setting_member(s, c);
     if (*value == s->initial.number) {
         return 0;
+    }
+    if (*value > 0 && *value < s->zero_below) {
+        *value = 0;
     }
     const enum setting_special if_not_positive = *value == 0 ? s->zero : s->negative;
     const enum setting_special meaning = *value > 0 ? CHECK_RANGE : if_not_positive;

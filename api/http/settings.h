@@ -23,16 +23,15 @@ struct api_settings {
     bool acl_down_deny;             /* derived: acl.down_policy is "deny" */
 };
 
-/* The limits of connections. They need a restart. For 0, api_loop_start() uses the given default.
- */
+/* The limits of connections. They need a restart, and all must be positive. */
 struct api_connection_settings {
-    uint64_t header_max;  /* bytes; 1 MiB */
-    uint64_t held_max;    /* bytes held for clients (request/client_memory.h); 128 MiB */
-    int64_t handshake_ns; /* from accepting a connection to the end of the TLS handshake; 5 s */
-    int64_t header_ns;    /* from the first byte to the last header; 10 s */
-    int64_t body_ns;      /* for a body, plus 1 s for each KiB; 60 s */
-    int64_t send_ns;      /* without progress in sending; 60 s */
-    int64_t idle_ns;      /* between two requests; 120 s */
+    uint64_t header_max;  /* bytes */
+    uint64_t held_max;    /* bytes held for clients: request/client_memory.h */
+    int64_t handshake_ns; /* from accepting a connection to the end of the TLS handshake */
+    int64_t header_ns;    /* from the first byte to the last header */
+    int64_t body_ns;      /* for a body, plus 1 s for each KiB */
+    int64_t send_ns;      /* without progress in sending */
+    int64_t idle_ns;      /* between two requests */
 };
 
 #endif

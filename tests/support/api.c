@@ -157,7 +157,15 @@ void test_api_init(struct test_api *t)
 
 void test_api_start(struct test_api *t)
 {
-    const struct api_listen listen = {.address = "127.0.0.1"};
+    const int64_t second_ns = 1000000000;
+    const struct api_listen listen = {.address = "127.0.0.1",
+                                      .settings = {.header_max = 1024 * 1024,
+                                                   .held_max = 128 * 1024 * 1024,
+                                                   .handshake_ns = 5 * second_ns,
+                                                   .header_ns = 10 * second_ns,
+                                                   .body_ns = 60 * second_ns,
+                                                   .send_ns = 60 * second_ns,
+                                                   .idle_ns = 120 * second_ns}};
     struct errmsg e;
     test_store_open(&t->store);
     need(reg_reader_open(t->store.reg, NULL, NULL, &t->reader) == 0, "no reader");

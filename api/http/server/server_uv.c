@@ -253,23 +253,9 @@ void api_loop_adopt(struct api_loop *a, struct reg_tunnel *tunnel)
 
 /* ---- start and stop ---- */
 
-/* Returns the timeout @ns, or @default_s if it is below the resolution of a millisecond. */
-static int64_t server_timeout_ns(int64_t ns, int64_t default_s)
-{
-    return ns >= 1000000 ? ns : default_s * 1000000000;
-}
-
 static void fill_in(struct api_listen *to, const struct api_listen *from)
 {
     *to = *from;
-    struct api_connection_settings *s = &to->settings;
-    s->header_max = s->header_max != 0 ? s->header_max : 1024 * 1024;
-    s->held_max = s->held_max != 0 ? s->held_max : 128 * 1024 * 1024;
-    s->handshake_ns = server_timeout_ns(s->handshake_ns, 5);
-    s->header_ns = server_timeout_ns(s->header_ns, 10);
-    s->body_ns = server_timeout_ns(s->body_ns, 60);
-    s->send_ns = server_timeout_ns(s->send_ns, 60);
-    s->idle_ns = server_timeout_ns(s->idle_ns, 120);
     to->connections_max = from->connections_max != 0 ? from->connections_max : 65536;
     to->cache_bytes = from->cache_bytes != 0 ? from->cache_bytes : 16 * 1024 * 1024;
     to->files_max = from->files_max != 0 ? from->files_max : UINT32_MAX;

@@ -14,7 +14,7 @@ UNSET = {
     "dns_config.recursor_strategy": ("sequential", None),
     "limits.http_max_conns_per_client": (200, None),
     "performance.leave_drain_time": ("5s", None),
-    "raft_snapshot_threshold": (16384, None),
+    "raft_snapshot_threshold": (16384, 32768),
     "reconnect_timeout": (None, "72h"),
     "session_ttl_min": (None, "10s"),
 }

@@ -45,6 +45,15 @@ static void nothing_and_less_mean_what_consul_makes_of_them(void **state)
         {"\"session_ttl_min\": \"-1s\"", &c.api.session_ttl_min_ns, 1},
         {"\"check_deregister_interval_min\": \"0s\"", &c.checks.deregister_min_ns, 1},
         {"\"log_rotate_bytes\": -1", &c.log_rotate_bytes, 0},
+        {"\"http_config\": {\"idle_timeout\": \"0s\"}", &c.http.idle_ns, 120 * SECOND},
+        {"\"http_config\": {\"read_timeout\": \"999us\"}", &c.http.body_ns, 60 * SECOND},
+        {"\"http_config\": {\"read_timeout\": \"1ms\"}", &c.http.body_ns, SECOND / 1000},
+        {"\"raft_snapshot_threshold\": 0", &c.raft_snapshot_threshold, 32768},
+        {"\"raft_snapshot_threshold\": -1", &c.raft_snapshot_threshold, 32768},
+        {"\"gossip_lan\": {\"probe_interval\": \"2s\", \"suspicion_mult\": 0}",
+         &c.failure_timeout_ns, 10 * SECOND},
+        {"\"gossip_lan\": {\"probe_interval\": \"-1s\", \"suspicion_mult\": 9}",
+         &c.failure_timeout_ns, 10 * SECOND},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         load(&c, rows[i].stanza);

@@ -355,7 +355,6 @@ static void on_tunnel_loop_stopped(void *arg)
 
 static void a_server_rejects_local_endpoints_on_a_tunnel(void **state)
 {
-    const struct api_listen listen = {.tunnels = true};
     struct test_api server;
     struct api_loop *loop;
     struct reg_tunnel *tunnel = calloc(1, sizeof *tunnel);
@@ -363,6 +362,7 @@ static void a_server_rejects_local_endpoints_on_a_tunnel(void **state)
     (void)state;
     test_api_init(&server);
     test_api_start(&server);
+    const struct api_listen listen = {.settings = server.loop->opts.settings, .tunnels = true};
     assert_int_equal(api_loop_start(&loop, &server.uv, &server.server, server.reader,
                                     &server.replies, &listen, NULL),
                      0);
