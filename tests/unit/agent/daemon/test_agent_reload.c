@@ -1,8 +1,9 @@
 /* A reload has the same result as a fresh start, and its prepare phase changes nothing.
  *
- * The tests run a real daemon without ports, and take the reloadable settings from the rows. The
+ * The tests run a real daemon of each role without ports, and take the settings from the rows. The
  * linker passes the calls that configure a component through the functions below, which record
  * their arguments. A new row needs no edit here, unless it reaches its component by a new call. */
+#include <fnmatch.h>
 #include <ftw.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -16,6 +17,7 @@
 
 #include "agent/config/loader.h"
 #include "agent/daemon/state.h"
+#include "agent/reconciler/definitions_sync.h"
 #include "agent/settings/setting.h"
 #include "registry/storage/selftest.h"
 
@@ -26,7 +28,17 @@
 
 /* ---- the values that the components have received ---- */
 
-enum record { DNS, RATES, CONNECTIONS, FAILURE_TIMEOUT, FINALIZE, CATALOG, WATCHES, RECORDS };
+enum record {
+    DNS,
+    RATES,
+    CONNECTIONS,
+    FAILURE_TIMEOUT,
+    FINALIZE,
+    NODE,
+    DEFINITIONS,
+    WATCHES,
+    RECORDS
+};
 static struct buf records[RECORDS];
 
 enum { IDENTITIES_MAX = 64 };
@@ -142,12 +154,18 @@ void wrap_repl_set_auto_finalize(struct repl *repl, uint32_t delay_s)
     real_repl_set_auto_finalize(repl, delay_s);
 }
 
+static void record_definitions(const struct config *c)
+{
+    struct buf *out = new_record(DEFINITIONS);
+    for (size_t i = 0; i < c->definitions.n; i++) {
+        buf_printf(out, "definition=%s\n", c->definitions.items[i].text);
+    }
+}
+
 static void record_catalog(const struct config *c)
 {
-    DESCRIBE(new_record(CATALOG), &c->node_meta, node_meta);
-    for (size_t i = 0; i < c->definitions.n; i++) {
-        buf_printf(&records[CATALOG], "definition=%s\n", c->definitions.items[i].text);
-    }
+    DESCRIBE(new_record(NODE), &c->node_meta, node_meta);
+    record_definitions(c);
 }
 
 WRAP(reconciler_new);
@@ -164,6 +182,45 @@ int wrap_reconciler_reload(struct reconciler *r, const struct config *config, st
 {
     record_catalog(config);
     return real_reconciler_reload(r, config, e);
+}
+
+WRAP(client_node_new);
+struct client_node *wrap_client_node_new(const struct config *c,
+                                         const char *node_id,
+                                         struct address_monitor *address)
+{
+    DESCRIBE(new_record(NODE), &c->node_meta, node_meta);
+    return real_client_node_new(c, node_id, address);
+}
+
+WRAP(client_node_set_config);
+void wrap_client_node_set_config(struct client_node *node, const struct config *c)
+{
+    DESCRIBE(new_record(NODE), &c->node_meta, node_meta);
+    real_client_node_set_config(node, c);
+}
+
+/* On a server, the reconciler's thread also calls this function. */
+WRAP(definitions_sync);
+int wrap_definitions_sync(const struct config *c,
+                          const char *node,
+                          struct reg *store,
+                          struct reg_proposer *proposer,
+                          bool *written,
+                          struct errmsg *e)
+{
+    if (!c->server) {
+        record_definitions(c);
+    }
+    return real_definitions_sync(c, node, store, proposer, written, e);
+}
+
+/* It would wait for a server. */
+WRAP(cluster_client_connect);
+void wrap_cluster_client_connect(struct cluster_client *client, unsigned wait_ms)
+{
+    (void)client;
+    (void)wait_ms;
 }
 
 /* No watch runs, because the daemon has no port. */
@@ -271,7 +328,7 @@ static bool has_state(struct daemon *d, const struct buf *expected)
 
 static const char base_text[] =
     "node_name = \"n1\" log_level = \"ERR\" serving_threads = 1 acl { enabled = true }\n"
-    "ports { server = -1, https = 8501 }\n"
+    "bind_addr = \"127.0.0.1\" ports { https = 8501 }\n"
     "tls { defaults { ca_file = \"ca\", cert_file = \"cert\", key_file = \"key\" } }\n";
 
 /* Each reloadable setting gets the first of these values that is valid and has an effect. */
@@ -295,7 +352,9 @@ static const char *const candidates[] = {
 };
 enum { CANDIDATES = sizeof candidates / sizeof candidates[0], CHANGE_SIZE = 192 };
 
-static char directory[] = "/tmp/rollcall-test-XXXXXX";
+/* The role and the data directory of the current group of tests. */
+static bool is_server;
+static char directory[32];
 
 struct agent {
     struct config config;
@@ -308,7 +367,8 @@ struct agent {
 static bool load(struct config *c, const char *change)
 {
     struct errmsg e = {""};
-    config_init(c, true);
+    config_init(c, is_server); /* only -dev allows a server without a port */
+    c->port_server = is_server ? -1 : c->port_server;
     c->data_dir = directory;
     assert_int_equal(config_load_hcl(c, slice_str(base_text), "base", &e), 0);
     return config_load_hcl(c, slice_str(change), "change", &e) == 0 && config_finish(c, &e) == 0;
@@ -323,7 +383,8 @@ static void start(struct agent *agent, const char *change)
     log_set_level(level); /* as process.c does */
     memset(tls_records, 0, sizeof tls_records);
     is_starting = true;
-    if (datadir_open(&agent->dir, directory, DATADIR_SERVER, &e) != 0 ||
+    if (datadir_open(&agent->dir, directory, is_server ? DATADIR_SERVER : DATADIR_CLIENT, &e) !=
+            0 ||
         daemon_identify(&agent->id, &agent->config, &agent->dir, &e) != 0 ||
         daemon_start(&agent->daemon, &agent->config, &agent->dir, &agent->id,
                      &(struct daemon_hooks){.import = NULL}, &e) != 0) {
@@ -375,6 +436,20 @@ static void write_candidate(char text[CHANGE_SIZE], const struct setting *s, siz
     }
 }
 
+/* Returns true if the reference says that @s has no effect in the current role. */
+static bool is_unused(const struct setting *s)
+{
+    static const char *const only_on_servers[] = {"agent_failure_timeout", "gossip_lan.*",
+                                                  "upgrade.auto_finalize", "limits.state_max_*",
+                                                  "tls.internal_rpc.verify_incoming"};
+    for (size_t i = 0; !is_server && i < sizeof only_on_servers / sizeof only_on_servers[0]; i++) {
+        if (fnmatch(only_on_servers[i], s->name, 0) == 0) {
+            return true;
+        }
+    }
+    return strcmp(s->name, "tls.https.verify_outgoing") == 0;
+}
+
 static void find_change(struct agent *agent, const struct setting *s, const struct buf *base)
 {
     struct change *change = &changes[n_changes];
@@ -387,12 +462,13 @@ static void find_change(struct agent *agent, const struct setting *s, const stru
             return;
         }
     }
-    if (strcmp(s->name, "tls.https.verify_outgoing") != 0) { /* it is documented to have none */
+    if (!is_unused(s)) {
         fail_msg("a reload of %s has no effect on a component", s->name);
     }
 }
 
-/* Fills `changes` once. Every reloadable setting must have an effect, which its removal undoes. */
+/* Fills `changes` once for each role. Every reloadable setting must have an effect, which its
+ * removal undoes. */
 static void find_changes(void)
 {
     if (n_changes > 0) {
@@ -494,6 +570,11 @@ static void a_reload_applies_no_setting_that_needs_a_restart(void **state)
         }
     }
     assert_true(assert_no_effect(&agent, "ports { https = -1 }", &base));
+
+    is_server = !is_server; /* load() reads it */
+    const bool is_valid = assert_no_effect(&agent, "", &base);
+    is_server = !is_server;
+    assert_true(is_valid);
     buf_fini(&base);
     stop(&agent);
 }
@@ -501,6 +582,8 @@ static void a_reload_applies_no_setting_that_needs_a_restart(void **state)
 static int set_up(void **state)
 {
     (void)state;
+    strcpy(directory, "/tmp/rollcall-test-XXXXXX");
+    n_changes = 0;
     changes = calloc(setting_table_count, sizeof *changes);
     return changes != NULL && mkdtemp(directory) != NULL ? 0 : -1;
 }
@@ -520,6 +603,9 @@ static int tear_down(void **state)
         buf_fini(&changes[i].state);
     }
     free(changes);
+    for (size_t i = 0; i < RECORDS; i++) {
+        buf_fini(&records[i]);
+    }
     return nftw(directory, remove_entry, 16, FTW_DEPTH | FTW_PHYS);
 }
 
@@ -530,5 +616,8 @@ int main(void)
         cmocka_unit_test(the_prepare_phase_changes_nothing_wherever_it_fails),
         cmocka_unit_test(a_reload_applies_no_setting_that_needs_a_restart),
     };
-    return cmocka_run_group_tests(tests, set_up, tear_down);
+    is_server = true;
+    const int failures = cmocka_run_group_tests_name("server", tests, set_up, tear_down);
+    is_server = false;
+    return failures + cmocka_run_group_tests_name("client agent", tests, set_up, tear_down);
 }
