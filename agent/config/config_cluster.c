@@ -233,7 +233,7 @@ static int check_mode(const struct config *c, struct errmsg *e)
     if (c->dev && c->bootstrap_expect > 1) {
         return err_set(e, E_INVAL, "'bootstrap_expect > 0' not allowed in dev mode");
     }
-    if (c->server && c->auto_encrypt_ask) {
+    if (c->server && c->auto_encrypt_tls) {
         return err_set(e, E_INVAL,
                        "auto_encrypt.tls can only be used on a client; on a server, use "
                        "auto_encrypt.allow_tls");

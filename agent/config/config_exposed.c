@@ -151,8 +151,8 @@ unsigned config_exposed(const struct config *c, const char *out[EXPOSED_MAX])
             "a TLS private key (key_file) is readable by all users of this machine: run chmod o-r "
             "on it";
     }
-    if (c->secret_shown != NULL) {
-        out[n++] = c->secret_shown;
+    if (c->secret_warning != NULL) {
+        out[n++] = c->secret_warning;
     }
     return n;
 }

@@ -191,7 +191,7 @@ static int config_list_entry(struct config *c,
     if (files->n == DIRECTORY_FILES_MAX) {
         return err_set(e, E_TOOBIG, "%s: more than %d files", directory, DIRECTORY_FILES_MAX);
     }
-    files->items = config_grown(c, files->items, files->n, sizeof files->items[0]);
+    files->items = config_grow(c, files->items, files->n, sizeof files->items[0]);
     files->items[files->n++] = config_strdup(c, path);
     return 0;
 }

@@ -264,12 +264,12 @@ bool config_is_set(const json_t *v)
 /* A secret was read: may others read it, too? */
 static void tell_shown(const struct place *p, const char *path)
 {
-    if (p->c->readable_file != NULL && p->c->secret_shown == NULL) {
+    if (p->c->readable_file != NULL && p->c->secret_warning == NULL) {
         size_t size = strlen(path) + 2 * strlen(p->c->readable_file) + 100;
         char *text = config_alloc(p->c, size);
         (void)snprintf(text, size, "all users of this machine can read %s in %s: run chmod o-r %s",
                        path, p->c->readable_file, p->c->readable_file); /* it fits */
-        p->c->secret_shown = text;
+        p->c->secret_warning = text;
     }
 }
 

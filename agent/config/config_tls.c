@@ -196,7 +196,7 @@ static int tls_finish_rpc(struct config *c, struct errmsg *e)
         c->rpc.verify_incoming = false; /* a client agent does not listen on the server port */
     }
     rc = c->server ? tls_check_server_key(c, e) : 0;
-    if (rc == 0 && !c->server && c->auto_encrypt_ask) {
+    if (rc == 0 && !c->server && c->auto_encrypt_tls) {
         rc = tls_finish_auto_encrypt(c, e);
     }
     return rc != 0 ? rc : check("internal_rpc", &c->rpc, e);

@@ -23,18 +23,18 @@ static const char unused_surprises[] =
 
 void config_record_setting(const struct place *p, const char *path, bool is_on)
 {
-    struct config_settings *given = &p->c->given;
+    struct config_given_keys *given = &p->c->given;
     const char *origin = NULL;
     for (size_t n = given->n; n > 0 && strcmp(given->items[n - 1].origin, p->origin) == 0; n--) {
-        struct config_setting *earlier = &given->items[n - 1];
+        struct config_given_key *earlier = &given->items[n - 1];
         origin = earlier->origin;
         if (strcmp(earlier->path, path) == 0) {
             earlier->is_on = earlier->is_on || is_on;
             return;
         }
     }
-    given->items = config_grown(p->c, given->items, given->n, sizeof given->items[0]);
-    given->items[given->n++] = (struct config_setting){
+    given->items = config_grow(p->c, given->items, given->n, sizeof given->items[0]);
+    given->items[given->n++] = (struct config_given_key){
         .path = path,
         .origin = origin != NULL ? origin : config_strdup(p->c, p->origin),
         .is_on = is_on,
@@ -158,7 +158,7 @@ static const char *unused_feature_reason(const struct config *c, const char *pat
         {unused_is_empty(c->audit_log.path), "audit.mode audit.rotate_*", "audit.path is not set"},
         {c->expect != 1 || c->founds, "bootstrap_strict",
          "it applies only with bootstrap_expect = 1 and without bootstrap"},
-        {!c->auto_encrypt_ask, "auto_encrypt.*_san", "auto_encrypt.tls is false"},
+        {!c->auto_encrypt_tls, "auto_encrypt.*_san", "auto_encrypt.tls is false"},
         {c->port_serf_wan < 0, "*_join_wan route_fallback.*", "ports.serf_wan is disabled"},
         {c->fallback_datacenters.n == 0, "route_fallback.services",
          "route_fallback.datacenters is empty"},
@@ -189,7 +189,7 @@ static const char *unused_feature_reason(const struct config *c, const char *pat
 void config_find_unused(struct config *c)
 {
     for (size_t i = 0; i < c->given.n; i++) {
-        struct config_setting *setting = &c->given.items[i];
+        struct config_given_key *setting = &c->given.items[i];
         const struct setting_key key = setting_find(setting->path);
         if (key.name != NULL && key.effect != SETTING_USED) {
             setting->reason = unused_ignored_reason(&key);

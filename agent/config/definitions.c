@@ -81,7 +81,7 @@ static int definition_add(const struct place *p,
     if (service) {
         definition_warn_of_numbering(p, body);
     }
-    all->items = config_grown(c, all->items, all->n, sizeof all->items[0]);
+    all->items = config_grow(c, all->items, all->n, sizeof all->items[0]);
     all->items[all->n++] = (struct definition){.origin = origin_of(p, key),
                                                .text = kept,
                                                .service_body = service ? body : NULL,

@@ -50,7 +50,7 @@ static bool finish_switch(enum config_switch given, bool fallback)
 static int finish_role(struct config *c, struct errmsg *e)
 {
     (void)e;
-    c->server = finish_switch(c->server_said, c->server);
+    c->server = finish_switch(c->server_given, c->server);
     c->leave_on_terminate = finish_switch(c->leave_on_terminate_given, !c->server);
     c->skip_leave_on_interrupt = finish_switch(c->skip_leave_on_interrupt_given, c->server);
     return 0;

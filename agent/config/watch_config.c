@@ -418,7 +418,7 @@ static int add_one(const struct place *p, const char *key, json_t *v)
     if (all->n == WATCHES_MAX) {
         return err_set(p->e, E_TOOBIG, "%s: %s: more than %d watches", p->origin, key, WATCHES_MAX);
     }
-    all->items = config_grown(p->c, all->items, all->n, sizeof all->items[0]);
+    all->items = config_grow(p->c, all->items, all->n, sizeof all->items[0]);
     all->items[all->n++] = (struct watch_definition){
         .type = config_strdup(p->c, w.type),
         .path = path,

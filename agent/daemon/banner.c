@@ -116,7 +116,7 @@ void banner_print_hints(const struct config *c, const struct daemon_identity *id
 void banner_log_warnings(const struct config *c, bool with_notes)
 {
     for (size_t i = 0; i < c->given.n; i++) {
-        const struct config_setting *setting = &c->given.items[i];
+        const struct config_given_key *setting = &c->given.items[i];
         if (setting->warn || (with_notes && setting->reason != NULL)) {
             LOG_IF(setting->warn ? LOG_LEVEL_WARN : LOG_LEVEL_INFO, "agent",
                    "Setting has no effect: key=%s source=\"%s\" reason=\"%s\"", setting->path,

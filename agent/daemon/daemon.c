@@ -45,13 +45,13 @@ static void stop_counters(struct daemon *d)
     rates_free(d->dns_rates);
 }
 
-static int start_pictures(struct daemon *d, struct errmsg *e)
+static int start_health_cache(struct daemon *d, struct errmsg *e)
 {
     d->health_cache = health_cache_new();
     return d->health_cache != NULL ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
-static void stop_pictures(struct daemon *d)
+static void stop_health_cache(struct daemon *d)
 {
     health_cache_free(d->health_cache);
 }
@@ -299,7 +299,7 @@ static const struct part {
 } parts[] = {
     {"address space", BOTH, start_mapping, NULL},
     {"counters", BOTH, start_counters, stop_counters},
-    {"health snapshots", BOTH, start_pictures, stop_pictures},
+    {"health snapshots", BOTH, start_health_cache, stop_health_cache},
     {"certificates", BOTH, start_identities, stop_identities},
     /* Before the store: a port that is taken is told at once. */
     {"port check", BOTH, probe_ports, NULL},

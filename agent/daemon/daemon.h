@@ -44,8 +44,8 @@ enum daemon_exit {
     DAEMON_LEAVE
 };
 
-/* Work out identity: expand addresses, find the advertised one, read or make the node id.
- * E_INVAL, E_NOTFOUND, E_UNSUPPORTED and I/O errors: @e names the key or file. */
+/* Expands the addresses, selects the advertised one, and reads or creates the node ID. Returns 0,
+ * E_INVAL, E_NOTFOUND, E_UNSUPPORTED or an I/O error; @e then names the setting or the file. */
 int daemon_identify(struct daemon_identity *id,
                     struct config *c,
                     const struct datadir *d,
@@ -58,10 +58,9 @@ bool daemon_find_better_address(const struct daemon *d, char out[ADDRESS_SIZE]);
 /* Writes the advertised address. That of a client agent can change while it runs. */
 void daemon_current_address(const struct daemon *d, char out[ADDRESS_SIZE]);
 
-/* Start everything; returns when requests are answered. A server that leads at once (a cluster of
- * one) has its own entries in the catalog by then; any other answers "No cluster leader" until
- * there is one. All arguments are borrowed until daemon_stop(). On an error nothing runs, and @e is
- * one line for a person. */
+/* Starts all components, and returns when they serve requests. The only server of a cluster has its
+ * own entries in the catalog by then. Other servers return "No cluster leader" until there is one.
+ * All arguments are borrowed until daemon_stop(). After an error, no component runs. */
 int daemon_start(struct daemon **out,
                  const struct config *c,
                  const struct datadir *d,
@@ -81,14 +80,13 @@ int daemon_prepare_reload(struct daemon *d, struct config *fresh, struct errmsg 
  * After 0, @e lists the settings that have changed since the start and need a restart. After an
  * error, it lists the steps that were applied and those that failed. */
 int daemon_commit_reload(struct daemon *d, struct config *fresh, struct errmsg *e);
-/* Now and then: take over certificates whose files have changed, and let go what nobody uses. */
+/* Runs the periodic tasks of the main thread, such as loading changed certificate files. */
 void daemon_refresh(struct daemon *d);
-/* Before daemon_stop(): hand leadership over, so that the others need not miss us first, or
- * leave the cluster for good. Requests are still answered, for performance.leave_drain_time
- * at least, and clients are told to connect elsewhere. Takes at most some 11 s or that time,
- * whatever is longer; what does not succeed is logged. */
+/* Transfers the leadership or leaves the cluster. Call it before daemon_stop(). The agent serves
+ * requests for at least performance.leave_drain_time, and tells clients to connect elsewhere. The
+ * call lasts at most that time or about 11 s, whichever is longer, and logs its failures. */
 void daemon_retire(struct daemon *d, enum daemon_exit how);
-/* Stop answering, finish what is in the log, close the store. NULL is fine. */
+/* Stops serving, applies the rest of the log, and closes the store. @d may be NULL. */
 void daemon_stop(struct daemon *d);
 
 #endif

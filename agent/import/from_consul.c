@@ -75,7 +75,7 @@ static int import_copy_tokens(const struct from_consul *import, struct errmsg *e
     if (json_object_size(import->dir.tokens) == 0) {
         return 0;
     }
-    if (!import->config->acl_keep_tokens) {
+    if (!import->config->acl_persist_tokens) {
         log_warn(IMPORT_LOG,
                  "The tokens in Consul's acl-tokens.json are not used, because "
                  "acl.enable_token_persistence is not set. Set them in acl.tokens if the agent "

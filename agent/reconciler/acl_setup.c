@@ -116,7 +116,7 @@ static void acl_setup_list_tokens(const struct config *c, const char *out[ACL_OW
 
 static bool acl_setup_persists(const struct acl_setup *s, const struct config *c)
 {
-    return c->acl_keep_tokens && s->tokens[0] != '\0';
+    return c->acl_persist_tokens && s->tokens[0] != '\0';
 }
 
 int acl_setup_check_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e)

@@ -86,7 +86,7 @@ const char *config_secret(struct config *c, const char *text)
                          : memcpy(config_adopt_block(c, block), text, size);
 }
 
-void *config_grown(struct config *c, void *items, size_t count, size_t item_size)
+void *config_grow(struct config *c, void *items, size_t count, size_t item_size)
 {
     const bool is_full = (count & (count - 1)) == 0; /* the capacity is a power of two */
     if (!is_full) {
@@ -101,7 +101,7 @@ int config_list_add(struct config *c, struct config_list *list, const char *valu
     if (list->n >= CONFIG_ITEMS_MAX) {
         return E_TOOBIG;
     }
-    list->items = config_grown(c, list->items, list->n, sizeof list->items[0]);
+    list->items = config_grow(c, list->items, list->n, sizeof list->items[0]);
     list->items[list->n++] = config_strdup(c, value);
     return 0;
 }
@@ -117,7 +117,7 @@ int config_map_set(struct config *c, struct config_map *map, const char *key, co
     if (map->n >= CONFIG_ITEMS_MAX) {
         return E_TOOBIG;
     }
-    map->items = config_grown(c, map->items, map->n, sizeof map->items[0]);
+    map->items = config_grow(c, map->items, map->n, sizeof map->items[0]);
     map->items[map->n++] = (struct config_pair){config_strdup(c, key), config_strdup(c, value)};
     return 0;
 }
@@ -133,7 +133,7 @@ int config_ttl_set(struct config *c, struct config_ttls *ttls, const char *name,
     if (ttls->n >= CONFIG_ITEMS_MAX) {
         return E_TOOBIG;
     }
-    ttls->items = config_grown(c, ttls->items, ttls->n, sizeof ttls->items[0]);
+    ttls->items = config_grow(c, ttls->items, ttls->n, sizeof ttls->items[0]);
     ttls->items[ttls->n++] = (struct config_ttl){config_strdup(c, name), ns};
     return 0;
 }

@@ -47,7 +47,7 @@ struct watch_definitions {
 };
 
 /* A key that one file or flag contains. */
-struct config_setting {
+struct config_given_key {
     const char *path;
     const char *origin; /* the file or flag */
     bool is_on;         /* its value does not disable a feature */
@@ -55,8 +55,8 @@ struct config_setting {
     bool warn;          /* derived: it has no effect, and the user probably expects one */
 };
 
-struct config_settings {
-    struct config_setting *items;
+struct config_given_keys {
+    struct config_given_key *items;
     size_t n;
 };
 
@@ -127,8 +127,8 @@ struct config {
     int64_t port_https, port_grpc, port_grpc_tls, port_dns_tls;
 
     /* Forming and joining a cluster. */
-    enum config_switch server_said;
-    bool server;    /* derived; before config_finish(), the default of server_said */
+    enum config_switch server_given;
+    bool server;    /* derived; before config_finish(), the default of server_given */
     bool bootstrap; /* config_finish() also sets it if bootstrap_expect is 1 */
     bool founds;    /* derived: `bootstrap` was given, so the server looks for no cluster */
     int64_t bootstrap_expect;
@@ -178,7 +178,7 @@ struct config {
     bool http2;
     struct config_list http_block_endpoints, http_allow_write_from, http_allowed_hosts;
     struct config_map http_response_headers;
-    struct api_access http_access; /* derived from the two lines above */
+    struct api_access http_access; /* derived from the lists and the headers */
 
     /* TLS and encryption. */
     struct config_tls tls_defaults, tls_https, tls_rpc;
@@ -187,7 +187,7 @@ struct config {
     struct config_certificates certificates;
     bool agent_tls_for_checks;
     bool auto_encrypt_allow; /* a server issues certificates */
-    bool auto_encrypt_ask;   /* a client agent requests one */
+    bool auto_encrypt_tls;   /* a client agent requests one */
     struct config_list auto_encrypt_dns_san, auto_encrypt_ip_san;
     bool connect_enabled;
     const char *encrypt, *encrypt_servers; /* NULL or "": there is no key */
@@ -201,7 +201,7 @@ struct config {
     const char *acl_down_policy;    /* NULL: "extend-cache" */
     bool acl_key_list;
     bool acl_replace_with_primary;
-    bool acl_keep_tokens;
+    bool acl_persist_tokens;
     bool acl_readable; /* the secrets of tokens are stored encrypted, not only hashed */
     const char *acl_management;
     const char *acl_token_default, *acl_token_agent, *acl_token_recovery, *acl_token_replication,
@@ -223,9 +223,9 @@ struct config {
     struct watch_definitions watches;
 
     /* The findings of loading, for the log and `rollcall validate`. */
-    struct config_settings given; /* each key, once for each source that contains it */
+    struct config_given_keys given; /* each key, once for each source that contains it */
     struct config_list warnings;
-    const char *secret_shown; /* a warning about a secret in a world-readable file, or NULL */
+    const char *secret_warning; /* a warning about a secret in a world-readable file, or NULL */
 
     /* Private: the state of loading. */
     const char *readable_file; /* the current file, if it is world-readable */
@@ -254,7 +254,7 @@ const char *config_strdup(struct config *c, const char *text);
 const char *config_secret(struct config *c, const char *text);
 /* Returns @items, or a copy, with space for one more item. Only this function may have allocated
  * @items. */
-void *config_grown(struct config *c, void *items, size_t count, size_t item_size);
+void *config_grow(struct config *c, void *items, size_t count, size_t item_size);
 
 /* These copy their arguments. They return E_TOOBIG above CONFIG_ITEMS_MAX items. */
 int config_list_add(struct config *c, struct config_list *list, const char *value);

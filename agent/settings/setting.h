@@ -43,10 +43,11 @@ enum setting_change {
 };
 
 /* Whether a deprecated name overrides the current name of an earlier source. In one source, the
- * current name takes precedence. */
+ * current name takes precedence. A weaker value is a less secure one, such as "allow". */
 enum setting_alias_rule { ALIAS_OVERRIDES, ALIAS_UNLESS_WEAKER, ALIAS_NEVER };
 
-/* The meaning of zero or of a negative value. */
+/* The meaning of zero or of a negative value. CHECK_RANGE: it has no special meaning. MEANS_ITSELF:
+ * it is valid although it is outside the range. The others replace it. */
 enum setting_special { CHECK_RANGE, MEANS_ITSELF, MEANS_DEFAULT, MEANS_MIN, MEANS_MAX };
 
 /* The values outside the range that Consul accepts. They are corrected with a warning, so that

@@ -307,7 +307,7 @@ static void validate_warn(const struct config *c, const struct config_sources *f
         (void)cli_error("Warning: %s", c->warnings.items[i]);
     }
     for (size_t i = 0; i < c->given.n; i++) {
-        const struct config_setting *setting = &c->given.items[i];
+        const struct config_given_key *setting = &c->given.items[i];
         if (setting->reason != NULL) {
             (void)cli_error("%s: %s: %s has no effect: %s", setting->warn ? "Warning" : "Note",
                             setting->origin, setting->path, setting->reason);
@@ -318,7 +318,7 @@ static void validate_warn(const struct config *c, const struct config_sources *f
             "Warning: these files do not set data_dir, so the agent must be started with "
             "-data-dir");
     }
-    if (from->server && c->server && c->server_said == CONFIG_UNSET) {
+    if (from->server && c->server && c->server_given == CONFIG_UNSET) {
         (void)cli_error(
             "Warning: these files do not set server, so the agent must be started with -server. "
             "You can pass the agent's flags to this command too");

@@ -807,7 +807,7 @@ static void files_that_others_may_change_are_refused_and_secrets_they_see_are_na
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         assert_int_equal(chmod(dir, rows[i].dir) + chmod(file, rows[i].file), 0);
         assert_int_equal(load_path(&c, file), rows[i].by_file);
-        assert_int_equal(c.secret_shown != NULL, rows[i].shown);
+        assert_int_equal(c.secret_warning != NULL, rows[i].shown);
         config_fini(&c);
         assert_int_equal(load_path(&c, link), rows[i].by_file);
         config_fini(&c);

@@ -136,7 +136,7 @@ static void documented_keys_are_taken(void **state)
     assert_int_equal(c.http.idle_ns, INT64_C(60000000000));
     unsigned told = 0;
     for (size_t i = 0; i < c.given.n; i++) {
-        const struct config_setting *setting = &c.given.items[i];
+        const struct config_given_key *setting = &c.given.items[i];
         assert_true(setting->reason == NULL ||
                     strcmp(setting->path, "auto_encrypt.allow_tls") != 0); /* it has an effect */
         told += setting->warn && strcmp(setting->path, "raft_prevote_disabled") == 0;
