@@ -34,7 +34,7 @@ struct daemon_hooks {
     int (*reload)(struct errmsg *e);
     void (*left)(void);              /* the response to a leave request has been sent */
     void (*on_twin)(const char *at); /* of a server: see reconciler.h; may be NULL */
-    void (*on_clone)(void); /* of a client agent: a live node has the same ID; may be NULL */
+    void (*on_clone)(void);     /* of a client agent: a live node has the same ID; may be NULL */
     struct from_consul *import; /* the registrations of -from-consul; may be NULL */
 };
 
@@ -52,7 +52,8 @@ int daemon_identify(struct daemon_identity *id,
                     struct errmsg *e);
 
 /* Returns true if a server should restart with the advertised address @out, because the address
- * that it detected at its start is wrong or lost. A literal address in the configuration never changes. */
+ * that it detected at its start is wrong or lost. A literal address in the configuration never
+ * changes. */
 bool daemon_find_better_address(const struct daemon *d, char out[ADDRESS_SIZE]);
 
 /* Writes the advertised address. That of a client agent can change while it runs. */
