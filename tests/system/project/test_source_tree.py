@@ -94,7 +94,7 @@ INDEPENDENT = {"raft", "cluster", "healthcheck", "dns", "api"}
 # These counts may only fall. Lower a limit when a change reduces its count.
 MUTUAL_CALLS_MAX = 1
 MUTUAL_INCLUDES_MAX = 1
-SHARED_NAMES_MAX = 406
+SHARED_NAMES_MAX = 380
 
 FILES_IN_FOLDER_MAX = 52
 DEFINITION = re.compile(r"^(?!#|typedef)[a-z][^\n;={}]*?\b(\w+)\((?:[^;{}]*?)\)\n\{", re.MULTILINE)
