@@ -9,9 +9,10 @@
  *
  * Rule 4 does not apply to checks. Without cluster ownership, only the agent's node is searched.
  *
- * The store does not record deregistered check IDs, so rule 2 cannot detect the repeated removal of
- * a check. Such a removal skips rule 5 if the caller's address has its own instance with the
- * check's service ID. Rule 3 still applies, because a check without a suffix has no other ID. */
+ * The store does not record deregistered check IDs, so rule 2 cannot detect a late request for a
+ * check. If the caller's address has its own instance with the check's service ID, a default ID
+ * such as "service:web" therefore skips rules 3 and 5, and any removal skips rule 5. Rule 3 applies
+ * to other IDs, because a check without a suffix has no other ID. */
 #include "api/agent/resolver/resolver.h"
 
 #include <string.h>
@@ -178,6 +179,30 @@ static bool resolver_exact_check(struct reg_reader *reader,
     return is_local;
 }
 
+static bool resolver_has_own(struct reg_reader *reader,
+                             const struct resolver_caller *caller,
+                             struct slice service_id)
+{
+    struct reg_iter it;
+    struct reg_service own;
+    /* A registrar or NAT has no instance at all, and its heartbeats need only this lookup. */
+    reg_owned_at(reader, &it, caller->address);
+    const bool has_any = reg_instances_next(&it, &own);
+    reg_iter_end(&it);
+    return has_any && reg_owned_find_of(reader, caller->address, service_id, caller->acl, &own);
+}
+
+/* Returns true if @id is "service:" and @service_id, with or without a further ":". */
+static bool resolver_is_default_id(struct slice id, struct slice service_id)
+{
+    const struct slice prefix = SLICE_LIT("service:");
+    if (!slice_starts(id, prefix) || !slice_starts(slice_from(id, prefix.len), service_id)) {
+        return false;
+    }
+    const struct slice rest = slice_from(id, prefix.len + service_id.len);
+    return rest.len == 0 || rest.p[0] == ':';
+}
+
 /* Applies rule 5, and sets *@service_id to the ID of the check's instance without its suffix. */
 static bool resolver_sole_check(struct reg_reader *reader,
                                 const struct resolver_caller *caller,
@@ -191,9 +216,7 @@ static bool resolver_sole_check(struct reg_reader *reader,
         return false;
     }
     *service_id = reg_owned_said(service.id, service.address);
-    struct reg_service own;
-    return !caller->removes_check ||
-           !reg_owned_find_of(reader, caller->address, *service_id, caller->acl, &own);
+    return !caller->removes_check || !resolver_has_own(reader, caller, *service_id);
 }
 
 /* The store records deregistered service IDs, so rule 2 needs the instance of a matching check. */
@@ -212,8 +235,10 @@ enum target_match resolver_find_check(struct reg_reader *reader,
     } else if (!resolver_sole_check(reader, caller, id, out, &service_id)) {
         return TARGET_MISSING;
     }
-    return resolver_was_deregistered(reader, caller, service_id) ? TARGET_MISSING
-                                                                 : TARGET_OTHER_HOST;
+    const bool means_own = resolver_was_deregistered(reader, caller, service_id) ||
+                           (caller->cluster_owned && resolver_is_default_id(id, service_id) &&
+                            resolver_has_own(reader, caller, service_id));
+    return means_own ? TARGET_MISSING : TARGET_OTHER_HOST;
 }
 
 struct slice resolver_check_id(struct reg_reader *reader,

@@ -119,3 +119,24 @@ def test_a_host_with_its_own_instance_can_remove_a_check_that_it_added_to_anothe
     assert check_ids(node) == ["queue"]
     assert deregister_check(node, SECOND) == 200
     assert check_ids(node) == []
+
+
+def register_with_check(node, host, name, check):
+    body = {"Name": name, "Address": host, "Port": 80, "Check": check}
+    node.put("/v1/agent/service/register", body, headers={"X-Forwarded-For": host})
+
+
+def test_a_default_check_id_never_selects_the_check_of_another_host(server):
+    def heartbeat(host):
+        path = "/v1/agent/check/pass/service:web"
+        return node.request("PUT", path, headers={"X-Forwarded-For": host}).status
+
+    node = server()
+    for host in (FIRST, SECOND):
+        register_with_check(node, host, "web", {"TTL": "1h"})
+    for removed, other in ((SECOND, FIRST), (FIRST, SECOND)):
+        assert deregister_check(node, removed, "service:web") == 200
+        assert [heartbeat(removed), deregister_check(node, removed, "service:web")] == [404, 404]
+        assert [check["Status"] for check in node.get("/v1/health/checks/web")] == ["critical"]
+        assert [heartbeat(other), heartbeat("10.0.0.9")] == [200, 200]
+        register_with_check(node, removed, "web", {"TTL": "1h"})
