@@ -114,6 +114,23 @@ static void alias_watch(struct hc_check *check, struct slice node, bool lost)
     check->alias_key = reg_watch_key(kind, name);
 }
 
+/* Returns true if @target is at another host than the alias's instance @own, and only shares its ID
+ * with the instance that the alias means. Both conditions are needed, because an alias may also
+ * follow a service that runs on one host only, or that has moved to another. */
+static bool alias_belongs_to_other_host(struct reg_reader *reader,
+                                        const struct reg_service *own,
+                                        const struct reg_service *target)
+{
+    struct reg_service counterpart;
+    if (own->origin != REG_ORIGIN_CLUSTER || target->origin != REG_ORIGIN_CLUSTER ||
+        reg_owned_same(own, target)) {
+        return false;
+    }
+    return reg_owned_departed(reader, own->address, target->id) &&
+           reg_owned_find_of(reader, target->address, reg_owned_said(own->id, own->address), NULL,
+                             &counterpart);
+}
+
 /* Find the service that the alias means; *@node is where it is looked for, and then where it is. */
 static bool alias_find(struct hc_check *check,
                        struct slice id,
@@ -131,7 +148,8 @@ static bool alias_find(struct hc_check *check,
         *node = found->node; /* a sidecar means the service on its own host */
         return true;
     }
-    if (!reg_owned_find_beside(reader, *node, id, has ? own.address : slice_of("", 0), found)) {
+    if (!reg_owned_find_beside(reader, *node, id, has ? own.address : slice_of("", 0), found) ||
+        (has && alias_belongs_to_other_host(reader, &own, found))) {
         return false;
     }
     *node = found->node;

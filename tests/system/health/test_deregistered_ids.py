@@ -140,3 +140,20 @@ def test_a_default_check_id_never_selects_the_check_of_another_host(server):
         assert [check["Status"] for check in node.get("/v1/health/checks/web")] == ["critical"]
         assert [heartbeat(other), heartbeat("10.0.0.9")] == [200, 200]
         register_with_check(node, removed, "web", {"TTL": "1h"})
+
+
+def test_an_alias_does_not_follow_another_host_after_its_target_is_deregistered(server):
+    def passing():
+        entries = node.get("/v1/health/service/sidecar?passing")
+        return {entry["Service"]["Address"] for entry in entries}
+
+    node, without_target = server(), "10.0.0.9"
+    for host in (FIRST, SECOND):
+        register(node, host)
+    for host in (FIRST, SECOND, without_target):
+        register_with_check(node, host, "sidecar", {"AliasService": "web"})
+    until("all aliases pass", lambda: passing() == {FIRST, SECOND, without_target})
+    assert deregister(node, SECOND) == 200
+    until("one alias fails", lambda: passing() == {FIRST, without_target})
+    register(node, SECOND)
+    until("it recovers", lambda: passing() == {FIRST, SECOND, without_target})
