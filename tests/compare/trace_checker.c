@@ -24,9 +24,9 @@
 #include "tests/support/store.h"
 
 #if __has_include("healthcheck/settings.h")
-#define SETTING(name) .settings.name
+#define SETTINGS world.options.settings
 #else
-#define SETTING(name) .name
+#define SETTINGS world.options
 #endif
 
 #define MS ((uint64_t)1000000)
@@ -555,20 +555,20 @@ int main(int argc, char **argv)
     world.store.old_rules = pick(8) == 0;
     queue_init(&world.replies, PENDING_MAX, NULL, NULL);
     const bool is_agent = pick(4) == 0;
-    world.options =
-        (struct hc_options){.store = world.store.reg,
-                            .proposer = &proposer,
-                            .node = servers[0],
-                            SETTING(update_interval_ns) = (int64_t)(3 * SECOND * pick(3)),
-                            .outputs_max = pick(8) == 0 ? 1 : 0,
-                            SETTING(discard_output) = pick(8) == 0,
-                            SETTING(deregister_min_ns) = (int64_t)(5 * SECOND),
-                            SETTING(scripts_remote) = pick(2) == 0,
-                            SETTING(external) = !is_agent,
-                            .peers = is_agent || pick(3) == 0 ? NULL : &peers,
-                            .cache = is_agent ? &cache : NULL,
-                            .ttls = is_agent ? &ttls : NULL,
-                            .seed = 1};
+    world.options = (struct hc_options){.store = world.store.reg,
+                                        .proposer = &proposer,
+                                        .node = servers[0],
+                                        .cache = is_agent ? &cache : NULL,
+                                        .ttls = is_agent ? &ttls : NULL,
+                                        .seed = 1};
+    /* In an initializer, the order of the random numbers would depend on that of the members. */
+    world.options.outputs_max = pick(8) == 0 ? 1 : 0;
+    world.options.peers = is_agent || pick(3) == 0 ? NULL : &peers;
+    SETTINGS.update_interval_ns = (int64_t)(3 * SECOND * pick(3));
+    SETTINGS.discard_output = pick(8) == 0;
+    SETTINGS.deregister_min_ns = (int64_t)(5 * SECOND);
+    SETTINGS.scripts_remote = pick(2) == 0;
+    SETTINGS.external = !is_agent;
     for (size_t i = 0; i < sizeof servers / sizeof servers[0]; i++) {
         add_node(servers[i], false);
     }
