@@ -256,12 +256,13 @@ static void record_tls(const struct tls_identity *identity, const struct tls_set
 /* The configured files do not exist, so every identity gets empty settings. The identities that the
  * prepare phase creates on trial are not recorded. */
 static bool is_starting;
+static const struct tls_settings empty_tls;
 
 WRAP(tls_identity_new);
 int wrap_tls_identity_new(struct tls_identity **out, const struct tls_settings *s, struct errmsg *e)
 {
     int rc = inject_failure(e);
-    rc = rc != 0 ? rc : real_tls_identity_new(out, &(struct tls_settings){.ca_file = NULL}, e);
+    rc = rc != 0 ? rc : real_tls_identity_new(out, &empty_tls, e);
     if (rc == 0 && is_starting) {
         record_tls(*out, s);
     }
@@ -271,7 +272,9 @@ int wrap_tls_identity_new(struct tls_identity **out, const struct tls_settings *
 WRAP(tls_identity_set);
 int wrap_tls_identity_set(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e)
 {
-    (void)e;
+    if (s == &empty_tls) { /* tls_identity_new() calls this function, unless it is inlined there */
+        return real_tls_identity_set(i, s, e);
+    }
     record_tls(i, s);
     return 0;
 }
