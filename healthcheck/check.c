@@ -2,9 +2,11 @@
 #include "healthcheck/check.h"
 
 #include "base/log/log.h"
+#include "base/log/metrics.h"
 #include "healthcheck/checker.h"
 #include "healthcheck/lifecycle/ttl.h"
 #include "registry/cache/ttl_port.h"
+#include "registry/catalog/connection_watch.h"
 
 #define MS_NS ((uint64_t)1000000)
 #define DISABLED_OUTPUT                                                                   \
@@ -26,7 +28,10 @@ void hc_definition_encode(struct buf *out, const struct reg_check *row)
  * that starts now. */
 static struct check_context check_read_context(struct hc *hc, bool with_stalls)
 {
-    struct check_context context = {.lost_ns = hc->loop.schedule.lost_ns, .spread = &hc->spread};
+    struct check_context context = {.lost_ns = hc->loop.schedule.lost_ns,
+                                    .spread = &hc->spread,
+                                    .budget = &hc->budget,
+                                    .is_busy = hc_pool_is_busy(&hc->pool)};
     if (with_stalls) {
         const struct reg_proposer_status status = reg_proposer_status(hc->options.proposer);
         context.stalled_ns = hc_stalled_ns(hc, &status);
@@ -81,6 +86,43 @@ static void check_publish(struct hc_check *check, enum check_publication kind, s
     hc_publisher_take_result(check, check->state.status, output);
 }
 
+/* The metadata is read for each probe, because it can change without the check's row. */
+static bool check_watches_connection(const struct hc_check *check)
+{
+    struct hc *hc = check->hc;
+    struct reg_service service;
+    bool is_enabled = hc->options.settings.connection_watch;
+    if (check->kind != REG_PROBE_HTTP && check->kind != REG_PROBE_GRPC &&
+        check->kind != REG_PROBE_H2PING) {
+        return false;
+    }
+    if (check->service_id.len > 0) {
+        reg_read_begin(hc->reader);
+        if (reg_service_find(hc->reader, check->node, check->service_id, &service)) {
+            (void)reg_connection_watch(&service, &is_enabled); /* an invalid value is ignored */
+        }
+        reg_read_end(hc->reader);
+    }
+    return is_enabled;
+}
+
+static void check_start_probe(struct hc_check *check, bool may_keep_connection)
+{
+    struct hc *hc = check->hc;
+    const struct extra_probes *extra = &check->state.probe.extra;
+    const bool is_extra = extra->running != EXTRA_NONE;
+    const struct hc_pool_request request = {
+        .definition = buf_slice(&check->def),
+        .output_max = check->output_max,
+        .due_ns = is_extra ? extra->due_ns : check->state.deadline_ns,
+        .keeps_connection = may_keep_connection && check_watches_connection(check),
+    };
+    if (is_extra) {
+        metrics_count(hc->extra_metric, 1);
+    }
+    hc_pool_submit(&check->pool_entry, &request);
+}
+
 /* Applies @event and performs its actions. @output is that of a result or heartbeat. */
 static struct check_actions check_dispatch(struct hc_check *check,
                                            const struct check_event *event,
@@ -95,11 +137,13 @@ static struct check_actions check_dispatch(struct hc_check *check,
     const uint64_t deadline_ns = check->state.deadline_ns;
     struct reg_ttl_port *port = check_ttl_port(check);
     if (actions.set_timer) {
-        hc_schedule_set(&hc->loop.schedule, &check->timer, deadline_ns);
+        hc_schedule_set(&hc->loop.schedule, &check->timer, check_timer_ns(&check->state));
     }
     if (actions.start_probe) {
-        hc_pool_submit(&hc->pool, &check->pool_entry, buf_slice(&check->def), check->output_max,
-                       deadline_ns);
+        check_start_probe(check, actions.may_keep_connection);
+    }
+    if (actions.close_connection) {
+        hc_pool_close_watch(&check->pool_entry);
     }
     if (actions.ttl_restarted && port != NULL) {
         port->renew(port, check->id, (deadline_ns - context.now_ns) / MS_NS);
@@ -155,6 +199,7 @@ static struct check_row check_describe_row(const struct hc_check *check,
         .stored = stored,
         .change = change,
         .is_disabled = hc_check_is_disabled(hc, stored),
+        .has_early_probes = hc->options.settings.early_probes && hc_probe_goes_out(check->kind),
         .interval_min_ns = (uint64_t)hc->options.interval_min_ns,
         .deregister_min_ns = (uint64_t)hc->options.settings.deregister_min_ns,
         .records_registrations = hc_store_records_registrations(hc),
@@ -196,8 +241,14 @@ bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *r
 {
     const bool stalled = hc_stalled_since(check->hc, result->lost_ns);
     const struct check_event event = {.kind = stalled ? CHECK_PROBE_STALLED : CHECK_PROBE_ENDED,
-                                      .duration_ns = result->duration_ns};
+                                      .duration_ns = result->duration_ns,
+                                      .outcome = result->outcome};
     return check_dispatch(check, &event, slice_of(NULL, 0)).use_result;
+}
+
+void hc_check_connection_closed(struct hc_check *check)
+{
+    check_send(check, (struct check_event){.kind = CHECK_CONNECTION_CLOSED}, slice_of(NULL, 0));
 }
 
 void hc_check_result(struct hc_check *check, enum reg_status status, struct slice output)

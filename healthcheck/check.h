@@ -75,8 +75,10 @@ void hc_check_take_row(struct hc_check *check,
                        enum check_row_change change);
 /* Reports that the check was registered again. */
 void hc_check_registered(struct hc_check *check);
-/* Reports the end of a probe. Returns false if its result must be discarded. */
+/* Reports the end of a probe. Returns false if its result does not apply. */
 bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *result);
+/* Reports that the target has closed the watched connection. */
+void hc_check_connection_closed(struct hc_check *check);
 /* Reports the result of a probe or an alias. */
 void hc_check_result(struct hc_check *check, enum reg_status status, struct slice output);
 /* Reports the success of another server's probe, after this server's probe has failed. */

@@ -101,7 +101,7 @@ static struct hc_check *checks_add(struct hc *hc, const struct reg_check *stored
     checks_define(check);
     hc_check_init(check);
     hc_publisher_add(check);
-    hc_pool_entry_init(&check->pool_entry);
+    hc_pool_entry_init(&hc->pool, &check->pool_entry);
     hc_alias_init(check);
     hash_table_insert(&hc->checks.by_id, &check->by_id, checks_hash(check->node, check->id));
     check->reading = hc->checks.readings[checks_scope_of(check)];

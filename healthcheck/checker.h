@@ -46,6 +46,8 @@ struct hc {
     struct hc_confirmer confirmer;
     struct hc_sessions sessions;
     uint64_t spread;            /* check.c: see struct check_context */
+    struct extra_budget budget; /* check.c */
+    unsigned extra_metric;      /* probing.c */
     struct list external_nodes; /* external.c */
     struct list remote_jobs;    /* remote.c */
     unsigned n_rounds;          /* round.c: those that wait for a reply */

@@ -1,7 +1,8 @@
-/*     pool ──► hc_probing_done() ──► confirm.c ──► hc_check_result() */
+/*     pool ──► on_probing_done() ──► confirm.c ──► hc_check_result() */
 #include "healthcheck/probing.h"
 
 #include "base/log/log.h"
+#include "base/log/metrics.h"
 #include "healthcheck/checker.h"
 
 /* Logs a result that is critical, or differs from the previous one. */
@@ -23,14 +24,36 @@ static void probing_log(struct hc_check *check, const struct hc_pool_result *res
               result->probe->why);
 }
 
-void hc_probing_done(struct hc_pool_entry *entry, const struct hc_pool_result *result)
+static void on_probing_done(struct hc_pool_entry *entry, const struct hc_pool_result *result)
 {
     struct hc_check *check = container_of(entry, struct hc_check, pool_entry);
+    if (result->outcome.overlap == HC_OVERLAP_RELEASED) {
+        log_debug("agent",
+                  "Closed a watched connection, because the target did not respond beside it: "
+                  "node=%.*s check=%.*s",
+                  SLICE_ARGS(check->node), SLICE_ARGS(check->id));
+    }
     if (hc_check_probe_ended(check, result)) {
         probing_log(check, result);
         hc_confirm_result(check, result->probe);
         hc_publisher_flush(check->hc);
     }
+}
+
+static void on_probing_watch_ended(struct hc_pool_entry *entry)
+{
+    hc_check_connection_closed(container_of(entry, struct hc_check, pool_entry));
+}
+
+void hc_probing_init(struct hc *hc)
+{
+    static const struct hc_pool_callbacks callbacks = {.done = on_probing_done,
+                                                       .watch_ended = on_probing_watch_ended};
+    hc_pool_init(&hc->pool, &hc->loop, &callbacks);
+    hc->extra_metric = metrics_declare(
+        &(struct metric_spec){.kind = METRIC_COUNTER,
+                              .name = "rollcall.check.extra_probes_total",
+                              .help = "Early probes and probes of the connection watch."});
 }
 
 void hc_probing_cancel(struct hc_check *check)

@@ -4,8 +4,8 @@
 
 #include "healthcheck/check.h"
 
-/* The callback of the pool. */
-void hc_probing_done(struct hc_pool_entry *entry, const struct hc_pool_result *result);
+/* Prepares the pool of @hc. */
+void hc_probing_init(struct hc *hc);
 /* Cancels the probe of @check, and the confirmation of an earlier result. */
 void hc_probing_cancel(struct hc_check *check);
 

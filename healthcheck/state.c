@@ -62,7 +62,7 @@ int hc_state_init(struct hc *hc, const struct hc_options *options, void (*wake)(
     hc->node_text = node;
     hc->node = slice_str(node);
     options_fill_defaults(&hc->options);
-    hc_pool_init(&hc->pool, &hc->loop, hc_probing_done);
+    hc_probing_init(hc);
     hc_proposals_init(&hc->proposals, options->proposer, &hc->replies, &hc->loop.schedule,
                       on_proposal_capacity);
     hc_publisher_init(&hc->publisher);

@@ -213,6 +213,8 @@ const struct setting setting_table[] = {
     {"session_ttl_min", DURATION(api.session_ttl_min_ns, 10 * SECOND), RANGE(1, 24 * HOUR),
      .zero = MEANS_DEFAULT, .negative = MEANS_MIN, .tolerance = TOLERATE_ANY,
      .change = SAME_ON_ALL_SERVERS},
+    {"check_early_probes", BOOL(checks.early_probes, true)},
+    {"check_connection_watch", BOOL(checks.connection_watch, false)},
     {"check_update_interval", DURATION(checks.update_interval_ns, 5 * MINUTE), RANGE(0, UNLIMITED),
      .tolerance = TOLERATE_ANY},
     {"check_output_max_size", INT(checks.output_max, 4096), RANGE(1, MIB),

@@ -11,6 +11,7 @@
 #include "api/json/registration.h"
 #include "base/duration.h"
 #include "base/net/url.h"
+#include "registry/catalog/connection_watch.h"
 #include "registry/catalog/warmup.h"
 #include "registry/zones/zone.h"
 
@@ -182,6 +183,11 @@ void advise_service(struct advice *a, const struct reg_service *s)
     if (reg_map_get(s->meta, "warmup", &warmup) && warmup.len > 0 && reg_warmup_ns(s) == 0) {
         say(a, "Meta warmup \"%s\" has no effect: use a duration from 1s to 1h, such as 60s",
             show(warmup).text);
+    }
+    bool is_watched;
+    if (!reg_connection_watch(s, &is_watched)) {
+        say(a, "Meta " REG_CONNECTION_WATCH_KEY " \"%s\" has no effect: use true or false",
+            show(reg_map_value(s->meta, REG_CONNECTION_WATCH_KEY)).text);
     }
     judge_zone(a, s);
     struct rd it = reg_list_iter(s->tagged);

@@ -120,6 +120,46 @@ static uint64_t probes_next(const struct check_state *state,
                : (next_ns + PROBE_GRID_NS / 2) / PROBE_GRID_NS * PROBE_GRID_NS;
 }
 
+static struct extra_context probes_extra_context(const struct step *step)
+{
+    const struct check_state *state = step->state;
+    return (struct extra_context){.now_ns = step->context->now_ns,
+                                  .status = state->status,
+                                  .threshold = &state->probe.threshold,
+                                  .has_early_probes = state->definition.has_early_probes};
+}
+
+uint64_t check_timer_ns(const struct check_state *state)
+{
+    const struct extra_probes *extra = &state->probe.extra;
+    return extra->wanted == EXTRA_NONE ? state->deadline_ns
+                                       : MIN(state->deadline_ns, extra->due_ns);
+}
+
+static void probes_wait_until(struct step *step, uint64_t deadline_ns)
+{
+    step_wait_until(step, CHECK_WAITING, deadline_ns);
+    step->actions.close_connection = !extra_may_hold_connection(&step->state->probe.extra);
+}
+
+/* Moves the timer if an event may have asked for an extra probe. */
+static void probes_follow_extra(struct step *step)
+{
+    const struct check_state *state = step->state;
+    if (state->phase == CHECK_WAITING && state->probe.extra.wanted != EXTRA_NONE) {
+        step->actions.set_timer = true;
+    }
+}
+
+static void probes_register(struct step *step)
+{
+    const struct extra_context context = probes_extra_context(step);
+    if (!step->state->probe.is_urgent) {
+        extra_registered(&step->state->probe.extra, &context);
+        probes_follow_extra(step);
+    }
+}
+
 static void probes_start(struct step *step)
 {
     struct check_state *state = step->state;
@@ -132,26 +172,82 @@ static void probes_start(struct step *step)
     const uint64_t window_ns =
         state->probe.is_urgent ? MIN(interval_ns, URGENT_PROBE_NS) : interval_ns;
     step_wait_until(step, CHECK_WAITING, probes_spread(step->context, window_ns));
+    if (step->event->kind != CHECK_RESUMED || basis == CHECK_BASIS_INITIAL) {
+        probes_register(step);
+    }
+}
+
+static void probes_reach_deadline(struct step *step)
+{
+    struct check_state *state = step->state;
+    struct extra_probes *extra = &state->probe.extra;
+    const struct extra_context context = probes_extra_context(step);
+    if (extra->wanted == EXTRA_NONE || context.now_ns >= state->deadline_ns) {
+        extra_start_regular(extra);
+    } else if (!extra_start(extra, &context, step->context->budget, step->context->is_busy)) {
+        probes_wait_until(step, state->deadline_ns);
+        return;
+    }
+    state->phase = CHECK_PROBING;
+    step->actions.start_probe = true;
+    step->actions.may_keep_connection = extra_may_keep_connection(extra, &context);
 }
 
 /* A response that waited through a stall may be outdated, so the probe is repeated. The next result
  * is always used. Otherwise an overloaded server would never report one. */
-static void probes_end(struct step *step)
+static void probes_end_regular(struct step *step, uint64_t duration_ns)
 {
     struct check_state *state = step->state;
     const bool discard = step->event->kind == CHECK_PROBE_STALLED && !state->probe.was_discarded;
-    const uint64_t next_ns = probes_next(state, step->context, step->event->duration_ns);
+    const uint64_t next_ns = probes_next(state, step->context, duration_ns);
     state->probe.is_urgent = false;
     state->probe.was_discarded = discard;
     step->actions.use_result = !discard;
-    step_wait_until(step, CHECK_WAITING, discard ? step->context->now_ns : next_ns);
+    probes_wait_until(step, discard ? step->context->now_ns : next_ns);
+}
+
+/* An extra probe that is still running at the deadline becomes the regular probe, so it never
+ * delays the detection of a frozen target. */
+static void probes_end(struct step *step)
+{
+    struct check_state *state = step->state;
+    struct extra_probes *extra = &state->probe.extra;
+    const struct extra_context context = probes_extra_context(step);
+    uint64_t duration_ns = step->event->duration_ns;
+    if (extra->running != EXTRA_NONE && context.now_ns >= state->deadline_ns) {
+        extra_start_regular(extra);
+        duration_ns = context.now_ns - state->deadline_ns;
+    }
+    const bool is_regular = extra->running == EXTRA_NONE;
+    const bool applies = extra_probe_ended(extra, &context, step->event->outcome);
+    if (is_regular) {
+        probes_end_regular(step, duration_ns);
+    } else {
+        step->actions.use_result = applies && step->event->kind != CHECK_PROBE_STALLED;
+        probes_wait_until(step, state->deadline_ns);
+    }
+}
+
+static void probes_connection_closed(struct step *step)
+{
+    const struct extra_context context = probes_extra_context(step);
+    extra_connection_closed(&step->state->probe.extra, &context);
+    probes_follow_extra(step);
 }
 
 static void probes_count_result(struct step *step)
 {
+    struct check_state *state = step->state;
+    const bool was_critical = state->status == REG_CRITICAL;
     enum reg_status status;
-    if (hc_threshold_step(&step->state->probe.threshold, step->event->status, &status)) {
-        step_publish(step, status, CHECK_PUBLISH_OUTPUT);
+    if (!hc_threshold_step(&state->probe.threshold, step->event->status, &status)) {
+        return;
+    }
+    step_publish(step, status, CHECK_PUBLISH_OUTPUT);
+    if (status == REG_CRITICAL) {
+        const struct extra_context context = probes_extra_context(step);
+        extra_failed(&state->probe.extra, &context, !was_critical);
+        probes_follow_extra(step);
     }
 }
 
@@ -169,8 +265,14 @@ static void step_probed(struct step *step)
     struct check_state *state = step->state;
     switch (step->event->kind) {
         case CHECK_DEADLINE:
-            step->actions.start_probe = state->phase == CHECK_WAITING;
-            state->phase = CHECK_PROBING;
+            if (state->phase == CHECK_WAITING) {
+                probes_reach_deadline(step);
+            }
+            break;
+        case CHECK_CONNECTION_CLOSED:
+            if (state->phase == CHECK_WAITING) { /* otherwise the running probe decides */
+                probes_connection_closed(step);
+            }
             break;
         case CHECK_PROBE_ENDED:
         case CHECK_PROBE_STALLED:
@@ -187,6 +289,7 @@ static void step_probed(struct step *step)
             break;
         case CHECK_REGISTERED:
             countdown_stop(state); /* as in Consul, the next critical result starts it */
+            probes_register(step);
             break;
         default:
             break;
@@ -318,6 +421,7 @@ static void step_start(struct step *step)
     state->definition = *definition;
     state->probe.threshold = event->start.threshold;
     state->probe.is_urgent = state->probe.is_urgent || event->kind == CHECK_MOVED;
+    extra_redefine(&state->probe.extra);
     countdown_stop(state); /* as in Consul, a new definition restarts it */
     state->countdown.is_inherited =
         continues && event->status == REG_CRITICAL && event->start.inherits_countdown;
@@ -386,6 +490,7 @@ struct check_actions check_step(struct check_state *state,
         case CHECK_DEADLINE:
         case CHECK_PROBE_ENDED:
         case CHECK_PROBE_STALLED:
+        case CHECK_CONNECTION_CLOSED:
         case CHECK_RESULT:
         case CHECK_REACHED:
         case CHECK_HEARTBEAT:

@@ -8,12 +8,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "healthcheck/lifecycle/extra_probes.h"
 #include "healthcheck/lifecycle/threshold.h"
 #include "registry/port.h"
 
 enum check_phase {
     CHECK_UNSTARTED,   /* a zeroed state */
-    CHECK_WAITING,     /* the next probe starts at the deadline */
+    CHECK_WAITING,     /* the next regular probe starts at the deadline */
     CHECK_PROBING,     /* a probe runs, or waits for the pool */
     CHECK_TTL_STARTED, /* the TTL ends at the deadline, and no heartbeat has arrived */
     CHECK_TTL_RENEWED, /* the TTL of the last heartbeat ends at the deadline */
@@ -28,6 +29,7 @@ enum check_type { CHECK_TYPE_PROBE, CHECK_TYPE_TTL, CHECK_TYPE_ALIAS };
 struct check_definition {
     enum check_type type;
     bool is_disabled;
+    bool has_early_probes;
     uint64_t period_ns;           /* the TTL, or else the interval */
     uint64_t deregister_after_ns; /* 0: the check never deregisters its instance */
 };
@@ -60,9 +62,10 @@ enum check_event_kind {
     CHECK_OVERWRITTEN, /* the status in the store applies, because this node has no newer result */
     CHECK_DEADLINE,
     CHECK_PROBE_ENDED,
-    CHECK_PROBE_STALLED, /* a probe has ended, and this thread was stalled while it ran */
-    CHECK_RESULT,        /* of an alias, or of a probe after any confirmation */
-    CHECK_REACHED,       /* another server's probe has succeeded where this server's failed */
+    CHECK_PROBE_STALLED,     /* a probe has ended, and this thread was stalled while it ran */
+    CHECK_CONNECTION_CLOSED, /* the target has closed the watched connection */
+    CHECK_RESULT,            /* of an alias, or of a probe after any confirmation */
+    CHECK_REACHED,           /* another server's probe has succeeded where this server's failed */
     CHECK_HEARTBEAT
 };
 
@@ -70,6 +73,7 @@ struct check_event {
     enum check_event_kind kind;
     enum reg_status status; /* of the check at its start, or of a row, result or heartbeat */
     uint64_t duration_ns;   /* of a probe */
+    struct hc_probe_outcome outcome;
     struct check_start start;
 };
 
@@ -80,6 +84,8 @@ struct check_context {
     uint64_t lost_ns;           /* the sum of the delays of the probe thread's timers */
     struct reg_contact contact; /* whether this node accepts heartbeats */
     uint64_t *spread; /* a sequence that spreads probes over time; a step may advance it */
+    struct extra_budget *budget; /* a step may use it */
+    bool is_busy;                /* the pool has no room for extra probes */
 };
 
 enum check_publication {
@@ -93,20 +99,23 @@ enum check_publication {
 struct check_actions {
     enum check_publication publish; /* the output to publish with the state's status */
     bool expedite_output;           /* write the next changed output without a delay */
-    bool set_timer;                 /* send CHECK_DEADLINE at the state's deadline */
+    bool set_timer;                 /* send CHECK_DEADLINE at check_timer_ns() */
     bool start_probe;
-    bool use_result;        /* the result of the probe that has ended is valid */
-    bool ttl_restarted;     /* a client agent saves the deadline */
-    bool countdown_started; /* check_deregistration_is_due() must be called periodically */
+    bool may_keep_connection; /* that probe may leave a watched connection */
+    bool close_connection;    /* close the watched connection, if there is one */
+    bool use_result;          /* the result of the probe that has ended is valid */
+    bool ttl_restarted;       /* a client agent saves the deadline */
+    bool countdown_started;   /* check_deregistration_is_due() must be called periodically */
 };
 
 struct check_state {
     enum check_phase phase;
     enum reg_status status;
     struct check_definition definition;
-    uint64_t deadline_ns; /* in CHECK_PROBING: when the probe was due */
+    uint64_t deadline_ns; /* of the TTL or of the regular probe, also while that runs */
     struct {
         struct hc_threshold threshold;
+        struct extra_probes extra;
         bool is_urgent;     /* the check has moved or has a placeholder, and no probe has ended */
         bool was_discarded; /* the last result was discarded because of a stall */
     } probe;
@@ -127,6 +136,9 @@ struct check_state {
 struct check_actions check_step(struct check_state *state,
                                 const struct check_event *event,
                                 const struct check_context *context);
+
+/* Returns when the next CHECK_DEADLINE is due: at the deadline, or earlier for an extra probe. */
+uint64_t check_timer_ns(const struct check_state *state);
 
 /* Returns false if check_step() does not read stalled_ns and contact for @event. Reading them takes
  * a lock, which a passing probe avoids. */

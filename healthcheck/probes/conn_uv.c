@@ -1,7 +1,6 @@
 /*   CLOSED ──► RESOLVING ──► CONNECTING ──► TUNNEL ──► HANDSHAKE ──► OPEN
- *      │                      ▲        │                              ▲
- *      │                      └────────┘ the next address             │
- *      └──► RESUMING, a socket that rested ───────────────────────────┘
+ *                             ▲        │
+ *                             └────────┘ the next address
  *
  * An IP address skips RESOLVING. TUNNEL is for proxies only, HANDSHAKE for TLS only. A connection
  * may end in each of these states (ENDED), and be closed in every state (CLOSING, then CLOSED).
@@ -120,8 +119,7 @@ static void on_timer(struct hc_timer *timer, uint64_t now_ns)
         on_connected(c); /* hc_socket_open() has completed the connection */
         return;
     }
-    uint64_t owed =
-        c->state == HC_CONN_RESUMING ? 0 : hc_schedule_owed(&c->loop->schedule, &c->lost_mark);
+    uint64_t owed = hc_schedule_owed(&c->loop->schedule, &c->lost_mark);
     if (owed > 0) { /* this thread stood still: the answer may wait unread */
         c->deadline_ns += owed;
         hc_schedule_set(&c->loop->schedule, timer, now_ns + owed);
@@ -130,10 +128,6 @@ static void on_timer(struct hc_timer *timer, uint64_t now_ns)
     assert(c->state != HC_CONN_CLOSED);
     assert(c->state != HC_CONN_ENDED);
     switch (c->state) {
-        case HC_CONN_RESUMING:
-            hc_schedule_set(&c->loop->schedule, &c->timer, c->deadline_ns);
-            conn_open(c);
-            return;
         case HC_CONN_RESOLVING:
             (void)err_set(&c->error, E_TIMEOUT, "dial tcp: lookup %.*s: i/o timeout",
                           (int)c->host.len, c->host.p);
@@ -208,6 +202,7 @@ static void conn_decrypt(struct hc_conn *c, struct slice in)
     while (n > 0 && conn_is_open(c)) {
         n = tls_read(c->socket->tls, &in, c->loop->plain, HC_PLAIN_SIZE, &c->out, &c->error);
         if (n > 0) {
+            c->unread = in;
             c->on_data(c, slice_of(c->loop->plain, (size_t)n));
         }
     }
@@ -481,21 +476,6 @@ static void conn_look_up(struct hc_conn *c, struct slice zone, uint16_t port)
     }
 }
 
-/* Use the socket that an earlier connection left open, unless the peer has closed it since. */
-static bool conn_use_resting(struct hc_conn *c, struct hc_socket *sock)
-{
-    if (sock == NULL || !hc_socket_wake(sock)) {
-        hc_socket_close(sock);
-        return false;
-    }
-    c->socket = sock;
-    sock->ready = on_ready;
-    sock->user = c;
-    c->state = HC_CONN_RESUMING;
-    hc_schedule_set(&c->loop->schedule, &c->timer, 0);
-    return true;
-}
-
 void hc_conn_start(struct hc_conn *c, const struct hc_conn_options *options)
 {
     assert(owner_is_here(&c->loop->owner));
@@ -515,10 +495,7 @@ void hc_conn_start(struct hc_conn *c, const struct hc_conn_options *options)
     c->haste = false;
     c->gave_up = false;
     c->refused = false;
-    c->resumed = conn_use_resting(c, options->resting);
-    if (!c->resumed) {
-        conn_look_up(c, options->zone, options->port);
-    }
+    conn_look_up(c, options->zone, options->port);
 }
 
 void hc_conn_write(struct hc_conn *c, struct slice s)
@@ -547,16 +524,15 @@ void hc_conn_close(struct hc_conn *c, void (*closed)(struct hc_conn *c))
     hc_schedule_set(&c->loop->schedule, &c->timer, 0);
 }
 
-struct hc_socket *hc_conn_rest(struct hc_conn *c)
+struct hc_watch *hc_conn_keep(struct hc_conn *c, nghttp2_session *session)
 {
     struct hc_socket *sock = c->socket;
-    bool quiet =
-        conn_is_open(c) && c->out.len == 0 && (sock->tls == NULL || tls_is_idle(sock->tls));
-    if (!quiet || !hc_socket_rest(sock)) {
+    if (!conn_is_open(c) || c->out.len > 0) {
+        nghttp2_session_del(session);
         return NULL;
     }
     c->socket = NULL;
-    return sock;
+    return hc_watch_new(sock, session, sock->tls == NULL ? slice_of(NULL, 0) : c->unread);
 }
 
 bool hc_conn_is_h2(const struct hc_conn *c)

@@ -1,7 +1,7 @@
 /* One client connection: look the name up, connect, open a proxy's tunnel and TLS where wanted,
  * then carry bytes both ways; all before one deadline.
  *
- * Owns its socket, which it may take over from an earlier connection and leave to a later one.
+ * Owns its socket, until hc_conn_keep() gives it to a watch.
  * Tries the addresses of a name in turn. Errors come as text in Go's words, since they become the
  * output of checks. Probe thread only. Used inside this folder only.
  *
@@ -20,6 +20,7 @@
 #include "healthcheck/probes/loop_uv.h"
 #include "healthcheck/probes/resolve_uv.h"
 #include "healthcheck/probes/socket_uv.h"
+#include "healthcheck/probes/watch.h"
 
 enum {
     HC_CONN_OUT_MAX = 8 * 1024 * 1024, /* bytes that may wait to be sent */
@@ -42,9 +43,6 @@ struct hc_conn_options {
     uint64_t deadline_ns;      /* on hc_loop_now()'s clock */
     /* The CONNECT request, as a whole, for the proxy at @host; empty: there is no proxy. Copied. */
     struct slice tunnel;
-    /* A socket that an earlier connection to the same host and port, by the same proxy, left open;
-     * taken over, and used if it is still open. May be NULL. */
-    struct hc_socket *resting;
 };
 
 struct hc_conn {
@@ -56,12 +54,10 @@ struct hc_conn {
     void (*on_end)(struct hc_conn *c, int status);
     struct errmsg error;
     enum hc_cause cause; /* of the end; set before on_end */
-    bool resumed; /* it uses `resting`, which the peer may have closed just now */
     /* Private. */
     struct hc_loop *loop;
     enum hc_conn_state {
         HC_CONN_CLOSED,
-        HC_CONN_RESUMING, /* on_open follows at once */
         HC_CONN_RESOLVING,
         HC_CONN_CONNECTING,
         HC_CONN_TUNNEL, /* CONNECT was sent to the proxy */
@@ -84,6 +80,7 @@ struct hc_conn {
     bool gave_up; /* one of them had no more time */
     bool refused; /* one of them refused the connection, or the peer reset it */
     struct hc_tls_options tls_options;
+    struct slice unread; /* during on_data: the received bytes that are not yet decrypted */
     struct buf out;  /* what the socket did not take yet */
     struct buf head; /* CONNECT, then the answer to it */
     void (*closed)(struct hc_conn *c);
@@ -101,10 +98,9 @@ void hc_conn_write(struct hc_conn *c, struct slice s);
 /* Close in any state; @closed follows later, never inside this call. While closing already, @closed
  * replaces the callback given before. */
 void hc_conn_close(struct hc_conn *c, void (*closed)(struct hc_conn *c));
-/* Take the socket out of an open connection, to rest until a later one uses it; the connection is
- * then to be closed. NULL, and nothing changes, when bytes are still on their way or too many
- * sockets rest already. */
-struct hc_socket *hc_conn_rest(struct hc_conn *c);
+/* Moves the socket of an open connection to a watch, and takes over @session, which may be NULL. Call
+ * it in on_data, and then close the connection. Returns NULL if the socket cannot be watched. */
+struct hc_watch *hc_conn_keep(struct hc_conn *c, nghttp2_session *session);
 /* True when TLS is on and the peer chose HTTP/2. */
 bool hc_conn_is_h2(const struct hc_conn *c);
 

@@ -1,4 +1,5 @@
-/* nghttp2 leaves bytes to us. Its callbacks have many arguments; the kinds get what they need. */
+/* nghttp2 leaves bytes to us. Its callbacks have many arguments; the kinds get what they need. Their
+ * probe is NULL when the session belongs to a watched connection (watch.h). */
 #include "healthcheck/probes/h2_session.h"
 
 #include <string.h>
@@ -15,7 +16,7 @@ static int on_header(nghttp2_session *s,
     (void)s;
     (void)flags;
     struct hc_probe *probe = arg;
-    if (frame->hd.stream_id == probe->h2.stream && probe->h2.events->field != NULL) {
+    if (probe != NULL && frame->hd.stream_id == probe->h2.stream && probe->h2.events->field != NULL) {
         probe->h2.events->field(probe, slice_of((const char *)name, name_len),
                                 slice_of((const char *)value, value_len));
     }
@@ -32,7 +33,7 @@ static int on_chunk(nghttp2_session *s,
     (void)s;
     (void)flags;
     struct hc_probe *probe = arg;
-    const bool good = stream != probe->h2.stream || probe->h2.events->part == NULL ||
+    const bool good = probe == NULL || stream != probe->h2.stream || probe->h2.events->part == NULL ||
                       probe->h2.events->part(probe, slice_of((const char *)data, n));
     return good ? 0 : NGHTTP2_ERR_CALLBACK_FAILURE;
 }
@@ -41,6 +42,9 @@ static int on_frame(nghttp2_session *s, const nghttp2_frame *frame, void *arg)
 {
     (void)s;
     struct hc_probe *probe = arg;
+    if (probe == NULL) {
+        return 0;
+    }
     if (frame->hd.type == NGHTTP2_PING && (frame->hd.flags & NGHTTP2_FLAG_ACK)) {
         probe->h2.pong = true;
     } else if (frame->hd.type == NGHTTP2_HEADERS && frame->hd.stream_id == probe->h2.stream &&
@@ -54,7 +58,7 @@ static int on_stream_close(nghttp2_session *s, int32_t stream, uint32_t error, v
 {
     (void)s;
     struct hc_probe *probe = arg;
-    if (stream == probe->h2.stream) {
+    if (probe != NULL && stream == probe->h2.stream) {
         probe->h2.closed = true;
         probe->h2.reset_code = error;
     }
@@ -73,6 +77,9 @@ static ssize_t on_send_body(nghttp2_session *s,
     (void)stream;
     (void)source;
     struct hc_probe *probe = arg;
+    if (probe == NULL) {
+        return NGHTTP2_ERR_CALLBACK_FAILURE;
+    }
     size_t n = probe->scratch.len - probe->h2.sent;
     n = n < size ? n : size;
     memcpy(to, probe->scratch.p + probe->h2.sent, n);

@@ -104,8 +104,8 @@ int hc_loop_init(struct hc_loop *loop, uint64_t seed, struct errmsg *e)
     struct rlimit lim;
     bool known = getrlimit(RLIMIT_NOFILE, &lim) == 0;
     *loop = (struct hc_loop){.armed_ms = UINT64_MAX, .files_max = files_for_many()};
-    loop->resting_max =
-        known && lim.rlim_cur / 3 < HC_RESTING_MAX ? (unsigned)(lim.rlim_cur / 3) : HC_RESTING_MAX;
+    loop->watches_max =
+        known && lim.rlim_cur / 3 < HC_WATCHES_MAX ? (unsigned)(lim.rlim_cur / 3) : HC_WATCHES_MAX;
     hc_schedule_init(&loop->schedule);
     rng_seed(&loop->rng, seed);
     loop->read = malloc(HC_READ_SIZE);

@@ -23,8 +23,7 @@ enum {
     HC_READ_SIZE = 64 * 1024,  /* one read from a socket */
     HC_PLAIN_SIZE = 16 * 1024, /* one decrypted TLS record */
     HC_TURN_TIMERS = 512,      /* timers that fire in one turn of the loop */
-    HC_RESTING_MAX = 65536     /* sockets that rest between two probes; also at most a third of
-                                * the descriptors that the process may have */
+    HC_WATCHES_MAX = 65536 /* watched connections; also at most a third of the file descriptors */
 };
 
 struct hc_resolver;
@@ -42,9 +41,9 @@ struct hc_loop {
     atomic_bool own_tls_stale;    /* set by any thread: read the system's CAs again */
     uint64_t own_tls_due_ms;      /* when to check whether their file has changed */
     struct proxies proxies;
-    unsigned n_resting; /* sockets that rest between two probes (socket_uv.h) */
-    unsigned resting_max;
-    unsigned files_max; /* none rests on a descriptor from here on: base/files.h */
+    unsigned n_watches; /* watch.h */
+    unsigned watches_max;
+    unsigned files_max; /* no watch gets a descriptor from this one on: base/files.h */
     struct rng rng;
     uint64_t wake_by_ns; /* when the loop went to wait: until when, at the latest */
     uint64_t armed_ms;   /* what `timer` waits for, on the loop's clock; UINT64_MAX: nothing */

@@ -1,11 +1,15 @@
 /*     hc_pool_submit() ──► queue ──► pool_start_waiting() ──► probe ──► on_probe_done() ──► done()
  *
  * A run has its own copy of the definition, because a canceled probe reads it until its sockets are
- * closed. */
+ * closed.
+ *
+ * Every probe opens a new connection. The watched connection of the previous probe stays open
+ * meanwhile, unless the probe takes so long that the target may be waiting for that connection. */
 #include "healthcheck/probes/pool.h"
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/resource.h>
 
 #include "base/log/metrics.h"
@@ -18,6 +22,10 @@ enum {
 
 #define POOL_QUICK_NS ((uint64_t)1000000000)
 #define POOL_RETRY_NS ((uint64_t)1000000000) /* after a failed allocation */
+/* A watched connection stays open beside a probe for twice the duration of the previous probe and
+ * this margin, but no longer than the maximum or half of the timeout. */
+#define POOL_OVERLAP_MARGIN_NS ((uint64_t)100000000)
+#define POOL_OVERLAP_MAX_NS ((uint64_t)500000000)
 
 struct hc_run {
     struct hc_probe probe;
@@ -28,6 +36,8 @@ struct hc_run {
     struct reg_check decoded; /* points into definition */
     uint64_t started_ns;
     uint64_t lost_ns;
+    struct hc_timer overlap_timer; /* set while the entry has a watched connection */
+    bool has_released_watch;
     bool is_slow;
 };
 
@@ -71,23 +81,103 @@ static void pool_recycle(struct hc_run *run)
     }
 }
 
+/* ---- watched connections ---- */
+
+void hc_pool_close_watch(struct hc_pool_entry *entry)
+{
+    if (entry->watch != NULL) {
+        metrics_gauge_add(entry->pool->watched_metric, -1);
+        hc_watch_close(entry->watch);
+        entry->watch = NULL;
+    }
+}
+
+static void on_watch_ended(void *arg)
+{
+    struct hc_pool_entry *entry = arg;
+    hc_pool_close_watch(entry);
+    entry->pool->callbacks->watch_ended(entry);
+}
+
+/* Replaces the watched connection of @entry with that of its ended @probe, if there is one. */
+static void pool_replace_watch(struct hc_pool_entry *entry, struct hc_probe *probe)
+{
+    hc_pool_close_watch(entry);
+    entry->watch = probe->watch;
+    probe->watch = NULL;
+    if (entry->watch != NULL) {
+        metrics_gauge_add(entry->pool->watched_metric, 1);
+        hc_watch_start(entry->watch, on_watch_ended, entry);
+    }
+}
+
+static void on_overlap_timer(struct hc_timer *timer, uint64_t now_ns)
+{
+    (void)now_ns;
+    struct hc_run *run = container_of(timer, struct hc_run, overlap_timer);
+    if (run->entry != NULL && run->entry->watch != NULL && run->probe.state == HC_PROBE_RUNNING) {
+        run->has_released_watch = true;
+        hc_pool_close_watch(run->entry);
+    }
+}
+
+static void pool_limit_overlap(struct hc_run *run)
+{
+    const uint64_t half_timeout_ns = (run->probe.deadline_ns - run->started_ns) / 2;
+    const uint64_t expected_ns = 2 * run->entry->last_duration_ns + POOL_OVERLAP_MARGIN_NS;
+    hc_schedule_set(&run->pool->loop->schedule, &run->overlap_timer,
+                    run->started_ns + MIN(expected_ns, MIN(half_timeout_ns, POOL_OVERLAP_MAX_NS)));
+}
+
+/* ---- probes ---- */
+
+static bool pool_is_quick(const struct hc_pool_entry *entry)
+{
+    return entry->last_duration_ns < POOL_QUICK_NS;
+}
+
+static enum hc_reply pool_reply_of(const struct hc_probe *probe)
+{
+    if (probe->status != REG_CRITICAL) {
+        return probe->silent ? HC_REPLY_NONE : HC_REPLY_SUCCEEDED;
+    }
+    if (probe->cause == HC_CAUSE_UNREACHED) {
+        return HC_REPLY_NONE;
+    }
+    return probe->refused ? HC_REPLY_REFUSED : HC_REPLY_FAILED;
+}
+
+static struct hc_probe_outcome pool_outcome_of(const struct hc_run *run)
+{
+    const enum hc_overlap kept = run->entry->watch != NULL ? HC_OVERLAP_OPEN : HC_OVERLAP_NONE;
+    return (struct hc_probe_outcome){
+        .reply = pool_reply_of(&run->probe),
+        .overlap = run->has_released_watch ? HC_OVERLAP_RELEASED : kept,
+        .is_watched = run->probe.watch != NULL,
+    };
+}
+
 static void on_probe_done(struct hc_probe *probe)
 {
     struct hc_run *run = container_of(probe, struct hc_run, probe);
     struct hc_pool *pool = run->pool;
-    const struct hc_pool_result result = {.probe = probe,
-                                          .definition = &run->decoded.probe,
-                                          .duration_ns = hc_loop_now() - run->started_ns,
-                                          .lost_ns = run->lost_ns};
-    assert(probe->resting == NULL); /* the next probe of this run may have another target */
+    struct hc_pool_result result = {.probe = probe,
+                                    .definition = &run->decoded.probe,
+                                    .duration_ns = hc_loop_now() - run->started_ns,
+                                    .lost_ns = run->lost_ns};
+    hc_schedule_clear(&pool->loop->schedule, &run->overlap_timer);
     if (!probe->canceled) {
         metrics_observe_ns(pool->duration_metric, result.duration_ns);
     }
     if (run->entry != NULL) {
+        result.outcome = pool_outcome_of(run);
         run->entry->run = NULL;
-        run->entry->is_quick = result.duration_ns < POOL_QUICK_NS;
-        pool->done(run->entry, &result);
+        run->entry->last_duration_ns = result.duration_ns;
+        pool_replace_watch(run->entry, probe);
+        pool->callbacks->done(run->entry, &result);
     }
+    hc_watch_close(probe->watch); /* the entry was canceled after the probe had its result */
+    probe->watch = NULL;
     pool_uncount(pool, run->is_slow);
     pool_recycle(run);
     pool_start_waiting(pool);
@@ -107,6 +197,7 @@ static struct hc_run *pool_take_run(struct hc_pool *pool, struct slice definitio
         }
         run->pool = pool;
         list_init(&run->link);
+        hc_timer_init(&run->overlap_timer, on_overlap_timer);
         hc_probe_init(&run->probe, pool->loop, on_probe_done);
     }
     buf_add_slice(&run->definition, definition);
@@ -120,7 +211,7 @@ static struct hc_run *pool_take_run(struct hc_pool *pool, struct slice definitio
 /* Starts the probe of the waiting @entry. Returns false without memory. */
 static bool pool_start(struct hc_pool *pool, struct hc_pool_entry *entry)
 {
-    struct hc_run *run = pool_take_run(pool, entry->definition);
+    struct hc_run *run = pool_take_run(pool, entry->request.definition);
     if (run == NULL) {
         return false;
     }
@@ -131,13 +222,17 @@ static bool pool_start(struct hc_pool *pool, struct hc_pool_entry *entry)
     list_push(&pool->running, &run->link);
     entry->run = run;
     run->entry = entry;
-    run->is_slow = !entry->is_quick;
+    run->is_slow = !pool_is_quick(entry);
+    run->has_released_watch = false;
     run->started_ns = hc_loop_now();
     run->lost_ns = pool->loop->schedule.lost_ns;
     pool_count(pool, run->is_slow);
-    metrics_observe_ns(pool->late_metric, run->started_ns - entry->due_ns);
-    run->probe.again_ns = 0; /* an idle connection blocks a single-threaded target */
-    hc_probe_start(&run->probe, &run->decoded.probe, entry->output_max);
+    metrics_observe_ns(pool->late_metric, run->started_ns - entry->request.due_ns);
+    run->probe.keeps_connection = entry->request.keeps_connection;
+    hc_probe_start(&run->probe, &run->decoded.probe, entry->request.output_max);
+    if (entry->watch != NULL) {
+        pool_limit_overlap(run);
+    }
     return true;
 }
 
@@ -155,7 +250,8 @@ static struct hc_pool_entry *pool_next(const struct hc_pool *pool)
     struct hc_pool_entry *quick = pool_first_of(&pool->quick_queue);
     struct hc_pool_entry *slow =
         pool->n_slow < pool->max - pool->max / 4 ? pool_first_of(&pool->slow_queue) : NULL;
-    return slow != NULL && (quick == NULL || slow->due_ns < quick->due_ns) ? slow : quick;
+    return slow != NULL && (quick == NULL || slow->request.due_ns < quick->request.due_ns) ? slow
+                                                                                           : quick;
 }
 
 /* Fails the oldest probe when it has run for HC_PATIENCE_NS. If it were only canceled, a check
@@ -196,30 +292,29 @@ static void on_pool_timer(struct hc_timer *timer, uint64_t now_ns)
     pool_start_waiting(container_of(timer, struct hc_pool, timer));
 }
 
-void hc_pool_entry_init(struct hc_pool_entry *entry)
+void hc_pool_entry_init(struct hc_pool *pool, struct hc_pool_entry *entry)
 {
-    *entry = (struct hc_pool_entry){0};
+    *entry = (struct hc_pool_entry){.pool = pool, .last_duration_ns = UINT64_MAX};
     list_init(&entry->link);
 }
 
-void hc_pool_submit(struct hc_pool *pool,
-                    struct hc_pool_entry *entry,
-                    struct slice definition,
-                    size_t output_max,
-                    uint64_t due_ns)
+void hc_pool_submit(struct hc_pool_entry *entry, const struct hc_pool_request *request)
 {
+    struct hc_pool *pool = entry->pool;
     assert(entry->run == NULL);
-    entry->definition = definition;
-    entry->output_max = output_max;
-    entry->due_ns = due_ns;
-    list_push(entry->is_quick ? &pool->quick_queue : &pool->slow_queue, &entry->link);
+    entry->request = *request;
+    list_push(pool_is_quick(entry) ? &pool->quick_queue : &pool->slow_queue, &entry->link);
     pool_start_waiting(pool);
+    if (entry->run == NULL) { /* its wait has no limit, and the connection may block the target */
+        hc_pool_close_watch(entry);
+    }
 }
 
 void hc_pool_cancel(struct hc_pool_entry *entry)
 {
     struct hc_run *run = entry->run;
     list_remove(&entry->link);
+    hc_pool_close_watch(entry);
     if (run != NULL) {
         entry->run = NULL;
         run->entry = NULL;
@@ -263,9 +358,11 @@ static unsigned pool_metric(enum metric_kind kind, const char *name, const char 
     return metrics_declare(&(struct metric_spec){.kind = kind, .name = name, .help = help});
 }
 
-void hc_pool_init(struct hc_pool *pool, struct hc_loop *loop, hc_pool_done *done)
+void hc_pool_init(struct hc_pool *pool,
+                  struct hc_loop *loop,
+                  const struct hc_pool_callbacks *callbacks)
 {
-    *pool = (struct hc_pool){.max = pool_size(), .loop = loop, .done = done};
+    *pool = (struct hc_pool){.max = pool_size(), .loop = loop, .callbacks = callbacks};
     list_init(&pool->quick_queue);
     list_init(&pool->slow_queue);
     list_init(&pool->running);
@@ -278,6 +375,8 @@ void hc_pool_init(struct hc_pool *pool, struct hc_loop *loop, hc_pool_done *done
         "Delay between the scheduled and the actual start of a probe, in milliseconds.");
     pool->running_metric =
         pool_metric(METRIC_GAUGE, "rollcall.check.running", "Probes in progress.");
+    pool->watched_metric =
+        pool_metric(METRIC_GAUGE, "rollcall.check.watched", "Checks whose connection is watched.");
 }
 
 void hc_pool_fini(struct hc_pool *pool)

@@ -1,13 +1,15 @@
 /* The probe pool: runs the probes that are due, within a limit.
  *
- * An idle check has no probe, and therefore no socket or buffer. When all probes are in use,
- * entries wait in the order in which they became due. A target that does not respond holds its
- * probe until the timeout, so slow entries get only three quarters of the pool. Probe thread only.
+ * An idle check has no probe and no buffer, and at most a watched connection. When all probes are
+ * in use, entries wait in the order in which they became due. A target that does not respond holds
+ * its probe until the timeout, so slow entries get only three quarters of the pool. Probe thread
+ * only.
  */
 #ifndef HEALTHCHECK_PROBES_POOL_H_
 #define HEALTHCHECK_PROBES_POOL_H_
 
 #include "base/list.h"
+#include "healthcheck/probes/outcome.h"
 #include "healthcheck/probes/probe.h"
 
 enum { HC_POOL_MAX = 4096 }; /* probes at once; also at most half of the file descriptors */
@@ -15,34 +17,46 @@ enum { HC_POOL_MAX = 4096 }; /* probes at once; also at most half of the file de
 /* A probe that has run for this long fails if other entries wait. */
 #define HC_PATIENCE_NS ((uint64_t)30000000000)
 
+struct hc_pool;
 struct hc_run;
+
+struct hc_pool_request {
+    struct slice definition; /* an encoded reg_check, borrowed until the probe has ended */
+    size_t output_max;
+    uint64_t due_ns;
+    bool keeps_connection; /* after a success, the entry watches the connection */
+};
 
 /* The place of one check in the pool. All members are private. */
 struct hc_pool_entry {
     struct list link;   /* in a queue of the pool */
     struct hc_run *run; /* NULL: no probe is running */
-    struct slice definition;
-    size_t output_max;
-    uint64_t due_ns;
-    bool is_quick; /* its last probe took less than a second */
+    struct hc_pool *pool;
+    struct hc_watch *watch; /* of the last probe, until the next one ends; may be NULL */
+    struct hc_pool_request request;
+    uint64_t last_duration_ns; /* UINT64_MAX: no probe has ended */
 };
 
 /* A probe that has ended. The pointers are valid during the callback. */
 struct hc_pool_result {
     const struct hc_probe *probe;
     const struct reg_probe *definition;
+    struct hc_probe_outcome outcome;
     uint64_t duration_ns;
     uint64_t lost_ns; /* of the schedule, when the probe started */
 };
 
-typedef void hc_pool_done(struct hc_pool_entry *entry, const struct hc_pool_result *result);
+struct hc_pool_callbacks {
+    void (*done)(struct hc_pool_entry *entry, const struct hc_pool_result *result);
+    void (*watch_ended)(struct hc_pool_entry *entry); /* the target has closed the connection */
+};
 
 struct hc_pool {
     unsigned max;
     unsigned n_running; /* including reservations */
     /* Private. */
     struct hc_loop *loop;
-    hc_pool_done *done;
+    const struct hc_pool_callbacks *callbacks;
     struct list quick_queue;
     struct list slow_queue;
     struct list running; /* the oldest first */
@@ -54,22 +68,28 @@ struct hc_pool {
     unsigned duration_metric;
     unsigned late_metric;
     unsigned running_metric;
+    unsigned watched_metric;
 };
 
-void hc_pool_init(struct hc_pool *pool, struct hc_loop *loop, hc_pool_done *done);
+void hc_pool_init(struct hc_pool *pool,
+                  struct hc_loop *loop,
+                  const struct hc_pool_callbacks *callbacks);
 /* Frees the idle probes. No entry may be waiting, and n_running must be 0. */
 void hc_pool_fini(struct hc_pool *pool);
 
-void hc_pool_entry_init(struct hc_pool_entry *entry);
-/* Runs a probe for the idle @entry as soon as possible, and calls done() later. @definition is an
- * encoded reg_check, and is borrowed until then. */
-void hc_pool_submit(struct hc_pool *pool,
-                    struct hc_pool_entry *entry,
-                    struct slice definition,
-                    size_t output_max,
-                    uint64_t due_ns);
-/* Makes @entry idle at once. done() is not called for its probe. */
+/* Returns true if half of the probes are in use. The others are left to regular probes. */
+static inline bool hc_pool_is_busy(const struct hc_pool *pool)
+{
+    return pool->n_running >= pool->max / 2;
+}
+
+void hc_pool_entry_init(struct hc_pool *pool, struct hc_pool_entry *entry);
+/* Runs a probe for the idle @entry as soon as possible, and calls done() later. */
+void hc_pool_submit(struct hc_pool_entry *entry, const struct hc_pool_request *request);
+/* Makes @entry idle at once, and closes its watched connection. done() is not called. */
 void hc_pool_cancel(struct hc_pool_entry *entry);
+/* Closes the watched connection of @entry, if it has one. */
+void hc_pool_close_watch(struct hc_pool_entry *entry);
 
 /* Counts a probe for another server against the limits. Returns false if there is no capacity. */
 bool hc_pool_reserve(struct hc_pool *pool, bool urgent);

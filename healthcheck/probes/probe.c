@@ -161,7 +161,16 @@ void hc_probe_finish(struct hc_probe *probe, enum reg_status status)
         return;
     }
     probe->status = status;
+    probe->refused = probe->conn.state == HC_CONN_ENDED && probe->conn.refused && probe->conn.cause == HC_CAUSE_REJECTED;
     probe_stop(probe);
+}
+
+void hc_probe_keep_connection(struct hc_probe *probe)
+{
+    if (probe->keeps_connection && probe->conn.state == HC_CONN_OPEN) {
+        probe->watch = hc_conn_keep(&probe->conn, probe->h2.session);
+        probe->h2.session = NULL;
+    }
 }
 
 void hc_probe_fail(struct hc_probe *probe, const char *text)

@@ -28,9 +28,6 @@ enum {
     HC_GRPC_RESPONSE_MAX = 4096    /* bytes of a health response; more is a protocol error */
 };
 
-/* A connection that will be older than this at the next run is not kept for it. */
-#define HC_CONN_AGE_NS ((uint64_t)60000000000)
-
 #define HC_USER_AGENT "Consul Health Check"
 
 struct hc_probe;
@@ -57,7 +54,6 @@ struct hc_http {
     bool keep;             /* ask the target to leave the connection open */
     bool reusable;         /* the HTTP/1 headers allow another request after this response */
     bool kept;             /* it leaves it open, and its response is complete */
-    bool heard;            /* bytes have come */
     bool at_proxy;         /* the tunnel through the proxy is not open yet */
     bool has_location;
     bool headers_done;
@@ -123,12 +119,11 @@ struct hc_probe {
     bool silent; /* a UDP probe passed without a response */
     bool canceled;
     char why[HC_WHY_SIZE]; /* of the status, for the log: hc_probe_note(); empty without debug */
-    /* For kinds that can use a connection again (HTTP). `again_ns`, set before each run: when the
-     * next run of the same definition will be; 0: keep no connection. `resting`: the connection
-     * that the last run left open, which the probe takes over. After done() it is the one that this
-     * run left open, for the caller to keep or to close. */
-    uint64_t again_ns;
-    struct hc_socket *resting;
+    bool refused; /* the target refused or reset a TCP connection */
+    /* If the caller sets keeps_connection, a successful HTTP, gRPC or H2PING probe leaves its
+     * connection in `watch`, where that is possible. done() must take it and reset the member. */
+    bool keeps_connection;
+    struct hc_watch *watch;
     /* Private. */
     const struct hc_probe_kind *kind;
     enum { HC_PROBE_IDLE, HC_PROBE_RUNNING, HC_PROBE_STOPPING } state;
@@ -170,6 +165,9 @@ void hc_probe_cancel(struct hc_probe *probe);
 
 /* The answer is in probe->output: stop and report it. Ignored when it is stopping already. */
 void hc_probe_finish(struct hc_probe *probe, enum reg_status status);
+/* Moves the idle connection and any HTTP/2 session to probe->watch, if the caller has asked for that.
+ * Call it directly before a successful hc_probe_finish(). */
+void hc_probe_keep_connection(struct hc_probe *probe);
 /* As hc_probe_finish() with critical and the output @text, which is the note, too. */
 void hc_probe_fail(struct hc_probe *probe, const char *text);
 /* Say in the log why the status is what it is; the first note of a run counts. No header, no body,

@@ -80,6 +80,7 @@ static void grpc_result(struct hc_probe *probe)
         buf_add_str(&probe->output, "gRPC check ");
         buf_add_slice(&probe->output, probe->def->target);
         buf_add_str(&probe->output, ": success");
+        hc_probe_keep_connection(probe);
         hc_probe_finish(probe, REG_PASSING);
     } else {
         const char *name = hc_grpc_serving_text(status);
@@ -204,6 +205,7 @@ static void on_data(struct hc_conn *c, struct slice data)
     if (h2->ping_only && h2->pong) {
         hc_probe_note(probe, "ping acknowledged");
         buf_add_str(&probe->output, "HTTP2 ping was successful");
+        hc_probe_keep_connection(probe);
         hc_probe_finish(probe, REG_PASSING);
     } else if (!h2->ping_only && h2->closed) {
         grpc_result(probe);

@@ -5,11 +5,8 @@
  *                          ▲                                            │
  *                          └─ on_conn_closed ◄─ http_follow_redirect ◄──┘
  *
- * A probe closes its connection, unless the caller sets `again_ns`. The connection then serves one
- * more run. Only a new one shows that the target still accepts connections, that its name resolves
- * and that its certificate is valid. If the target closes a reused connection during the request,
- * the request is sent again on a new one. Reuse is therefore limited to GET and HEAD without a
- * body.
+ * Every probe opens a new connection. Only that shows that the target still accepts connections, that
+ * its name resolves and that its certificate is valid.
  *
  * http_head.c parses the headers, and http_response.h only finds the end of the body.
  * The reader's callback only notes what it sees. Connections are closed and opened after
@@ -53,13 +50,11 @@ static void http_finish(struct hc_probe *probe)
     buf_add_slice(&probe->output, buf_slice(&probe->reason));
     buf_add_str(&probe->output, " Output: ");
     hc_tail_write(&probe->tail, &probe->output);
-    if (http->kept && http->redirects == 0 && !probe->conn.resumed &&
-        probe->again_ns < probe->conn.socket->opened_ns + HC_CONN_AGE_NS) {
-        probe->resting = hc_conn_rest(&probe->conn);
+    const enum reg_status status = code >= 200 && code <= 299 ? REG_PASSING : code == 429 ? REG_WARNING : REG_CRITICAL;
+    if (status != REG_CRITICAL && (probe->h2.session == NULL ? http->kept : http->keep && probe->h2.closed)) {
+        hc_probe_keep_connection(probe);
     }
-    hc_probe_finish(probe, code >= 200 && code <= 299 ? REG_PASSING
-                           : code == 429              ? REG_WARNING
-                                                      : REG_CRITICAL);
+    hc_probe_finish(probe, status);
 }
 
 /* ---- the response ---- */
@@ -225,7 +220,6 @@ static void on_data(struct hc_conn *c, struct slice data)
 {
     struct hc_probe *probe = container_of(c, struct hc_probe, conn);
     struct hc_http *http = &probe->http;
-    http->heard = true;
     if (probe->h2.session != NULL) {
         on_data_h2(probe, data);
         return;
@@ -254,9 +248,7 @@ static void on_end(struct hc_conn *c, int status)
 {
     struct hc_probe *probe = container_of(c, struct hc_probe, conn);
     struct hc_http *http = &probe->http;
-    if (c->resumed && !http->heard && status != E_TIMEOUT) {
-        hc_conn_close(c, on_conn_closed); /* it was closing when we wrote */
-    } else if (http->headers_done) {      /* the body is as long as it got */
+    if (http->headers_done) { /* the body is as long as it got */
         http->complete = true;
         http_decide(probe);
     } else if (status == E_TIMEOUT) {
@@ -289,7 +281,6 @@ static void http_reset_response(struct hc_probe *probe)
     http->has_location = false;
     http->head_bytes = 0;
     http->kept = false;
-    http->heard = false;
     buf_reset(&probe->reason);
     buf_reset(&probe->text);
     hc_tail_reset(&probe->tail, probe->output_max);
@@ -313,6 +304,8 @@ static void http_send_request(struct hc_probe *probe)
         http_fail(probe, proxy->error.text);
         return;
     }
+    /* The connection to a proxy stays open when the target stops. */
+    http->keep = probe->keeps_connection && proxy == NULL && !hc_http_wants_close(probe->def);
     const struct url *via = proxy == NULL ? &http->url : &proxy->url;
     const struct hc_http_request request = {
         .method = http->method,
@@ -353,9 +346,7 @@ static void http_send_request(struct hc_probe *probe)
                 .alpn = "http/1.1,h2"},
         .deadline_ns = probe->deadline_ns,
         .tunnel = buf_slice(&tunnel),
-        .resting = probe->resting,
     };
-    probe->resting = NULL;
     hc_conn_start(&probe->conn, &options);
     buf_fini(&tunnel);
 }
@@ -368,9 +359,6 @@ static void http_start(struct hc_probe *probe)
         .own_host = true,
         .same_site = true,
     };
-    probe->http.keep =
-        probe->again_ns != 0 && probe->def->body.len == 0 && !hc_http_wants_close(probe->def) &&
-        (slice_is(probe->http.method, "GET") || slice_is(probe->http.method, "HEAD"));
     probe->conn.on_open = on_open;
     probe->conn.on_data = on_data;
     probe->conn.on_end = on_end;

@@ -17,11 +17,6 @@
 static void on_poll(uv_poll_t *handle, int status, int events)
 {
     struct hc_socket *sock = container_of(handle, struct hc_socket, poll);
-    if (sock->rests) {                   /* the peer closed it, or sent what nobody asked for */
-        (void)uv_poll_stop(&sock->poll); /* always succeeds */
-        sock->dead = true;
-        return;
-    }
     if (status < 0) { /* an error waits in the socket: the user meets it there */
         events = sock->events;
         sock->events = 0; /* libuv has stopped watching */
@@ -48,7 +43,6 @@ int hc_socket_open(struct hc_socket **out, struct hc_loop *loop, const union hc_
     sock->loop = loop;
     sock->to = *to;
     sock->connected = EINPROGRESS;
-    sock->opened_ns = hc_loop_now();
     sock->fd = socket(to->any.sa_family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (sock->fd < 0) {
         rc = -errno;
@@ -82,32 +76,10 @@ err_after_alloc:
 
 void hc_socket_watch(struct hc_socket *sock, int events)
 {
-    assert(!sock->dead);
     if (sock->events != events) {
         (void)uv_poll_start(&sock->poll, events, on_poll); /* fails only for a closing handle */
         sock->events = events;
     }
-}
-
-bool hc_socket_rest(struct hc_socket *sock)
-{
-    assert(!sock->rests);
-    if (sock->loop->n_resting >= sock->loop->resting_max ||
-        (unsigned)sock->fd >= sock->loop->files_max) {
-        return false;
-    }
-    hc_socket_watch(sock, UV_READABLE);
-    sock->rests = true;
-    sock->loop->n_resting++;
-    return true;
-}
-
-bool hc_socket_wake(struct hc_socket *sock)
-{
-    assert(sock->rests);
-    sock->rests = false;
-    sock->loop->n_resting--;
-    return !sock->dead;
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -119,9 +91,6 @@ void hc_socket_close(struct hc_socket *sock)
 {
     if (sock == NULL) {
         return;
-    }
-    if (sock->rests) {
-        (void)hc_socket_wake(sock); /* it goes in either case */
     }
     tls_conn_free(sock->tls);
     /* Stop the poll handle first, then close: libuv then takes the descriptor's number out of

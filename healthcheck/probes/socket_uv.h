@@ -1,10 +1,9 @@
 /* A TCP socket in the probe loop, and the TLS session on it.
  *
- * Serves one connection (conn_uv.h) at a time. Between two connections it may rest: then the loop
- * only notes if the peer closes it, and hc_socket_wake() tells. Probe thread only. Used inside this
+ * Belongs to a connection (conn_uv.h) or a watch (watch.h). Probe thread only. Used inside this
  * folder only.
  *
- * Invariant: ready() is never called while the socket rests, nor after hc_socket_close(). */
+ * Invariant: ready() is never called after hc_socket_close(). */
 #ifndef HEALTHCHECK_SOCKET_UV_H_
 #define HEALTHCHECK_SOCKET_UV_H_
 
@@ -20,17 +19,14 @@ struct hc_socket {
     int connected;   /* errno of connecting; EINPROGRESS while that goes on */
     struct tls *tls; /* NULL: in the clear */
     union hc_addr to;
-    uint64_t opened_ns;
+    struct hc_loop *loop;
     /* One of the events that hc_socket_watch() asked for has come (UV_READABLE, UV_WRITABLE). May
      * close the socket. */
     void (*ready)(void *user, int events);
     void *user;
     /* Private. */
-    struct hc_loop *loop;
     uv_poll_t poll;
     int events; /* what is waited for */
-    bool rests;
-    bool dead; /* the peer closed it while it rested */
 };
 
 /* Begin to connect; when ready() says UV_WRITABLE, `connected` tells how it went. It can be 0 at
@@ -38,10 +34,6 @@ struct hc_socket {
 int hc_socket_open(struct hc_socket **out, struct hc_loop *loop, const union hc_addr *to);
 /* Call ready() each time one of @events comes, until the next call of this. */
 void hc_socket_watch(struct hc_socket *sock, int events);
-/* Let it rest. False, and nothing changes, when too many rest already. */
-bool hc_socket_rest(struct hc_socket *sock);
-/* End the rest. False: the peer has closed it, and all that is left to do is hc_socket_close(). */
-bool hc_socket_wake(struct hc_socket *sock);
 /* Close and free it. NULL is fine. */
 void hc_socket_close(struct hc_socket *sock);
 

@@ -53,10 +53,11 @@ void hc_conn_close(struct hc_conn *c, void (*closed)(struct hc_conn *c))
     c->closed = closed;
 }
 
-struct hc_socket *hc_conn_rest(struct hc_conn *c)
+struct hc_watch *hc_conn_keep(struct hc_conn *c, nghttp2_session *session)
 {
     assert(c->state == HC_CONN_OPEN);
-    return NULL; /* too many rest already */
+    nghttp2_session_del(session);
+    return NULL; /* the limit is reached */
 }
 
 bool hc_conn_is_h2(const struct hc_conn *c)
@@ -161,6 +162,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (probe.done == NULL) {
         hc_schedule_init(&loop.schedule);
         hc_probe_init(&probe, &loop, on_done);
+        probe.keeps_connection = true;
     }
     enum reg_status whole = run(&defs[i], answer, slice_of(NULL, 0));
     enum reg_status parts =

@@ -534,7 +534,7 @@ static void close_any(uv_handle_t *h, void *arg)
 static int tear_down(void **state)
 {
     (void)state;
-    hc_socket_close(probe.resting);
+    hc_watch_close(probe.watch);
     hc_probe_fini(&probe);
     uv_walk(&loop.uv, close_any, NULL);
     hc_loop_fini(&loop);
@@ -555,7 +555,7 @@ static void run(const struct reg_probe *def)
 }
 
 /* Run @def; `*` at the end of @want stands for anything. */
-static void expect(const struct reg_probe *def, enum reg_status status, const char *want)
+static inline void expect(const struct reg_probe *def, enum reg_status status, const char *want)
 {
     run(def);
     size_t n = strlen(want);

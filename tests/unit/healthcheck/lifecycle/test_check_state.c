@@ -94,6 +94,7 @@ static const char *const transitions[PHASES][EVENTS] = {
     [CHECK_UNSTARTED] = {[CHECK_OVERWRITTEN] = "new "},
     [CHECK_WAITING] = {[CHECK_OVERWRITTEN] = "wait ",
                        [CHECK_DEADLINE] = "probe P",
+                       [CHECK_CONNECTION_CLOSED] = "wait T",
                        [CHECK_RESULT] = "wait Co",
                        [CHECK_REACHED] = "wait Co"},
     [CHECK_PROBING] = {[CHECK_OVERWRITTEN] = "probe ",

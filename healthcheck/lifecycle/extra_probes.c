@@ -1,0 +1,286 @@
+/* docs/reference/checks.md and docs/reference/limits.md state the constants of this file. */
+#include "healthcheck/lifecycle/extra_probes.h"
+
+#include <sys/param.h>
+
+#define MS_NS ((uint64_t)1000000)
+#define SECOND_NS (1000 * MS_NS)
+
+/* The pause between early probes is a quarter of the age of their series, within these limits. */
+#define EARLY_PAUSE_MIN_NS (50 * MS_NS)
+#define EARLY_PAUSE_MAX_NS (750 * MS_NS)
+#define SERIES_LENGTH_NS (120 * SECOND_NS)
+/* Registrations within this time after the start of a series belong to it. */
+#define SERIES_GRACE_NS SECOND_NS
+
+/* A server that reloads can reset a connection that arrives just then. A watch probe arrives at
+ * exactly that moment, so its failure is repeated after this pause. */
+#define REPEAT_PAUSE_NS (100 * MS_NS)
+/* If a timer fires this late, the probe thread is overloaded, and the probe waits for a pause. */
+#define LATE_NS (100 * MS_NS)
+#define BUSY_PAUSE_NS (250 * MS_NS)
+
+/* The first pause of a watch. Each later one is four times as long, up to 64 minutes. */
+#define WATCH_PAUSE_NS (15 * SECOND_NS)
+enum { WATCH_PAUSE_STEPS = 4 };
+
+/* A rate of one use per cost_ns, after a burst of uses. */
+struct extra_rate {
+    uint64_t cost_ns;
+    unsigned burst;
+};
+
+static const struct extra_rate outage_rate = {60 * SECOND_NS, 6};
+static const struct extra_rate check_watch_rate = {SECOND_NS, 6};
+static const struct extra_rate node_rate = {SECOND_NS / 2000, 2000};
+/* Repeated early probes leave half of the burst to the first probes of new checks. */
+static const struct extra_rate node_again_rate = {SECOND_NS / 2000, 1000};
+
+/* ---- limits ---- */
+
+static uint64_t limit_debt_ns(struct extra_limit limit, uint64_t now_ns)
+{
+    return limit.repaid_ns - MIN(limit.repaid_ns, now_ns);
+}
+
+/* Counts a use and returns true, or returns false if that would exceed @rate. */
+static bool limit_take(struct extra_limit *limit, struct extra_rate rate, uint64_t now_ns)
+{
+    const uint64_t debt_ns = limit_debt_ns(*limit, now_ns) + rate.cost_ns;
+    if (debt_ns > rate.burst * rate.cost_ns) {
+        return false;
+    }
+    limit->repaid_ns = now_ns + debt_ns;
+    return true;
+}
+
+/* An outage also counts above the limit, so the target flaps until a minute passes without one. */
+static void outages_count(struct extra_probes *extra, uint64_t now_ns)
+{
+    const uint64_t debt_ns = limit_debt_ns(extra->outages, now_ns);
+    extra->outages.repaid_ns =
+        now_ns + MIN(debt_ns, outage_rate.burst * outage_rate.cost_ns) + outage_rate.cost_ns;
+}
+
+static bool outages_are_frequent(const struct extra_probes *extra, uint64_t now_ns)
+{
+    return limit_debt_ns(extra->outages, now_ns) > outage_rate.burst * outage_rate.cost_ns;
+}
+
+static void extra_want(struct extra_probes *extra, enum extra_purpose purpose, uint64_t due_ns)
+{
+    extra->wanted = purpose;
+    extra->due_ns = due_ns;
+}
+
+/* ---- early probes ---- */
+
+static bool early_is_useful(const struct extra_context *context, enum extra_purpose purpose)
+{
+    const struct hc_threshold *threshold = context->threshold;
+    /* The first result of a new check applies at any threshold. */
+    const bool is_at_threshold =
+        purpose == EXTRA_FIRST && threshold->successes >= threshold->success_before_passing;
+    return context->has_early_probes && context->status != REG_PASSING &&
+           (threshold->success_before_passing <= 1 || is_at_threshold);
+}
+
+static uint64_t early_next_ns(const struct extra_probes *extra, uint64_t now_ns)
+{
+    const uint64_t pause_ns = (now_ns - extra->series_started_ns) / 4;
+    return now_ns + MIN(MAX(pause_ns, EARLY_PAUSE_MIN_NS), EARLY_PAUSE_MAX_NS);
+}
+
+/* Wants the next probe of the series, unless the series is over. */
+static void early_continue(struct extra_probes *extra, const struct extra_context *context)
+{
+    const uint64_t now_ns = context->now_ns;
+    if (extra->wanted == EXTRA_NONE && extra->has_series && early_is_useful(context, EXTRA_AGAIN) &&
+        now_ns - extra->series_started_ns < SERIES_LENGTH_NS &&
+        !outages_are_frequent(extra, now_ns)) {
+        extra_want(extra, EXTRA_AGAIN, early_next_ns(extra, now_ns));
+    }
+}
+
+void extra_registered(struct extra_probes *extra, const struct extra_context *context)
+{
+    const uint64_t now_ns = context->now_ns;
+    if (!early_is_useful(context, EXTRA_FIRST)) {
+        return;
+    }
+    if (extra->series_started_ns == 0 || now_ns - extra->series_started_ns >= SERIES_GRACE_NS) {
+        outages_count(extra, now_ns);
+        extra->series_started_ns = now_ns;
+        extra->due_ns = now_ns;
+    } else if (extra->wanted != EXTRA_FIRST) { /* frequent registrations share their probes */
+        extra->due_ns = MAX(now_ns, MIN(extra->due_ns, now_ns) + EARLY_PAUSE_MIN_NS);
+    }
+    extra->has_series = true;
+    extra->wanted = outages_are_frequent(extra, now_ns) ? EXTRA_NONE : EXTRA_FIRST;
+}
+
+void extra_failed(struct extra_probes *extra, const struct extra_context *context, bool is_change)
+{
+    const bool starts_series = extra->was_refused && (is_change || !extra->has_series);
+    if (is_change || starts_series) {
+        outages_count(extra, context->now_ns);
+    }
+    if (starts_series) {
+        extra->has_series = true;
+        extra->series_started_ns = context->now_ns;
+        early_continue(extra, context);
+    }
+}
+
+/* ---- watch probes ---- */
+
+static void watch_pause(struct extra_probes *extra, uint64_t now_ns)
+{
+    extra->watch_resumes_ns = now_ns + (WATCH_PAUSE_NS << (2U * extra->n_watch_pauses));
+    if (extra->n_watch_pauses < WATCH_PAUSE_STEPS) {
+        extra->n_watch_pauses++;
+    }
+}
+
+/* Wants a watch probe at once. A target that needs too many of them is not watched for a while. */
+static void watch_want(struct extra_probes *extra, enum extra_purpose purpose, uint64_t now_ns)
+{
+    if (limit_take(&extra->watch_probes, check_watch_rate, now_ns)) {
+        extra_want(extra, purpose, now_ns);
+    } else {
+        watch_pause(extra, now_ns);
+    }
+}
+
+/* A target that serves one connection at a time is blocked by a watched connection. A connection is
+ * therefore held only if the target has responded to a probe beside it. */
+static void watch_verify(struct extra_probes *extra,
+                         enum extra_purpose purpose,
+                         struct hc_probe_outcome outcome,
+                         uint64_t now_ns)
+{
+    const bool was_verified = extra->is_verified;
+    if (outcome.reply != HC_REPLY_SUCCEEDED || outcome.overlap == HC_OVERLAP_RELEASED) {
+        extra->is_verified = false;
+    } else if (outcome.overlap == HC_OVERLAP_OPEN) {
+        extra->is_verified = true;
+        extra->n_watch_pauses = purpose == EXTRA_NONE ? 0 : extra->n_watch_pauses;
+    }
+    if (outcome.overlap == HC_OVERLAP_RELEASED && !was_verified) {
+        watch_pause(extra, now_ns);
+    } else if (outcome.is_watched && !extra->is_verified) {
+        watch_want(extra, EXTRA_VERIFY, now_ns);
+    }
+}
+
+void extra_connection_closed(struct extra_probes *extra, const struct extra_context *context)
+{
+    if (extra->wanted == EXTRA_NONE && extra_may_keep_connection(extra, context)) {
+        watch_want(extra, EXTRA_CLOSED, context->now_ns);
+    }
+}
+
+bool extra_may_keep_connection(const struct extra_probes *extra,
+                               const struct extra_context *context)
+{
+    return context->threshold->failures_before_critical <= 1 &&
+           context->now_ns >= extra->watch_resumes_ns &&
+           !outages_are_frequent(extra, context->now_ns);
+}
+
+bool extra_may_hold_connection(const struct extra_probes *extra)
+{
+    return extra->is_verified || extra->wanted == EXTRA_VERIFY;
+}
+
+/* ---- all extra probes ---- */
+
+void extra_redefine(struct extra_probes *extra)
+{
+    *extra = (struct extra_probes){.due_ns = extra->due_ns,
+                                   .series_started_ns = extra->series_started_ns,
+                                   .outages = extra->outages,
+                                   .watch_probes = extra->watch_probes};
+}
+
+static bool extra_take_budget(struct extra_budget *budget,
+                              enum extra_purpose purpose,
+                              uint64_t now_ns)
+{
+    switch (purpose) {
+        case EXTRA_FIRST:
+            return limit_take(&budget->early, node_rate, now_ns);
+        case EXTRA_AGAIN:
+            return limit_take(&budget->early, node_again_rate, now_ns);
+        case EXTRA_VERIFY:
+        case EXTRA_CLOSED:
+            return limit_take(&budget->watch, node_rate, now_ns);
+        case EXTRA_REPEAT: /* it follows a probe that was counted */
+            return true;
+        case EXTRA_NONE:
+            break;
+    }
+    return false;
+}
+
+bool extra_start(struct extra_probes *extra,
+                 const struct extra_context *context,
+                 struct extra_budget *budget,
+                 bool is_busy)
+{
+    const enum extra_purpose purpose = extra->wanted;
+    const bool is_early = purpose == EXTRA_FIRST || purpose == EXTRA_AGAIN;
+    extra->wanted = EXTRA_NONE;
+    if (is_early && !early_is_useful(context, purpose)) {
+        return false;
+    }
+    const bool is_late = context->now_ns > extra->due_ns + LATE_NS;
+    if (!is_busy && !is_late && extra_take_budget(budget, purpose, context->now_ns)) {
+        extra->running = purpose;
+        return true;
+    }
+    if (purpose == EXTRA_AGAIN) {
+        early_continue(extra, context);
+    } else if (purpose != EXTRA_VERIFY) { /* an unverified connection must not wait */
+        extra_want(extra, purpose, context->now_ns + BUSY_PAUSE_NS);
+    }
+    return false;
+}
+
+void extra_start_regular(struct extra_probes *extra)
+{
+    extra->wanted = EXTRA_NONE;
+    extra->running = EXTRA_NONE;
+}
+
+bool extra_probe_ended(struct extra_probes *extra,
+                       const struct extra_context *context,
+                       struct hc_probe_outcome outcome)
+{
+    const enum extra_purpose purpose = extra->running;
+    const bool has_succeeded = outcome.reply == HC_REPLY_SUCCEEDED;
+    extra->running = EXTRA_NONE;
+    extra->wanted = has_succeeded ? EXTRA_NONE : extra->wanted;
+    extra->due_ns = MAX(extra->due_ns, context->now_ns);
+    extra->was_refused = outcome.reply == HC_REPLY_REFUSED;
+    extra->has_series = extra->has_series && (extra->was_refused || extra->wanted == EXTRA_FIRST);
+    watch_verify(extra, purpose, outcome, context->now_ns);
+    early_continue(extra, context);
+    switch (purpose) {
+        case EXTRA_FIRST:
+        case EXTRA_AGAIN:
+            return has_succeeded;
+        case EXTRA_VERIFY:
+        case EXTRA_CLOSED:
+            /* A server that reloads can be slow, so a timeout is left to the regular probes. */
+            if (!has_succeeded && outcome.reply != HC_REPLY_NONE) {
+                extra_want(extra, EXTRA_REPEAT, context->now_ns + REPEAT_PAUSE_NS);
+            }
+            return false;
+        case EXTRA_REPEAT:
+            return !has_succeeded;
+        case EXTRA_NONE:
+            break;
+    }
+    return false;
+}

@@ -1,0 +1,96 @@
+/* Extra probes: those that run between the regular probes of a check. Pure.
+ *
+ * An early probe looks for the first success of a target that is starting. A watch probe looks for
+ * a failure after the target has closed a watched connection. An extra result is used only where
+ * one result decides the status, and extra probes never move the regular ones. Thresholds therefore
+ * keep their meaning. README.md has the diagram.
+ *
+ * Only check_state.c calls these functions. */
+#ifndef HEALTHCHECK_LIFECYCLE_EXTRA_PROBES_H_
+#define HEALTHCHECK_LIFECYCLE_EXTRA_PROBES_H_
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "healthcheck/lifecycle/threshold.h"
+#include "healthcheck/probes/outcome.h"
+
+enum extra_purpose {
+    EXTRA_NONE,
+    EXTRA_FIRST,  /* early: the check was registered */
+    EXTRA_AGAIN,  /* early: the target has refused the last connection */
+    EXTRA_VERIFY, /* watch: tests whether the watched connection blocks other clients */
+    EXTRA_CLOSED, /* watch: the target has closed the watched connection */
+    EXTRA_REPEAT  /* watch: the last watch probe has failed */
+};
+
+/* A rate limit. Each use adds its cost, and the debt shrinks with time. */
+struct extra_limit {
+    uint64_t repaid_ns; /* when the debt reaches zero */
+};
+
+/* The limits that all checks of a node share. */
+struct extra_budget {
+    struct extra_limit early;
+    struct extra_limit watch;
+};
+
+/* The inputs of one call. */
+struct extra_context {
+    uint64_t now_ns;
+    enum reg_status status;
+    const struct hc_threshold *threshold;
+    bool has_early_probes;
+};
+
+/* The state of one check. A zeroed one has no extra probe. */
+struct extra_probes {
+    enum extra_purpose wanted; /* the next extra probe */
+    enum extra_purpose running;
+    uint64_t due_ns;            /* of the wanted probe */
+    uint64_t series_started_ns; /* when the last series of early probes started */
+    uint64_t watch_resumes_ns;  /* no connection is kept before this time */
+    struct extra_limit outages; /* failures and registrations; above its limit, the target flaps */
+    struct extra_limit watch_probes;
+    uint8_t n_watch_pauses;
+    bool was_refused; /* the target has refused the last probe */
+    bool has_series;  /* a series has started since the last probe that was not refused */
+    bool is_verified; /* the target has responded beside a watched connection */
+};
+
+/* Prepares for a new definition. The limits continue, so that frequent changes cannot avoid them.
+ */
+void extra_redefine(struct extra_probes *extra);
+
+/* Reports a registration of the check. */
+void extra_registered(struct extra_probes *extra, const struct extra_context *context);
+
+/* Reports a failure that has made the check critical, if @is_change, or has kept it so. */
+void extra_failed(struct extra_probes *extra, const struct extra_context *context, bool is_change);
+
+/* Reports that the target has closed the watched connection. */
+void extra_connection_closed(struct extra_probes *extra, const struct extra_context *context);
+
+/* Starts the wanted probe, which is due, and returns true. Otherwise it postpones or drops the
+ * probe. No extra probe starts on a node that @is_busy. */
+bool extra_start(struct extra_probes *extra,
+                 const struct extra_context *context,
+                 struct extra_budget *budget,
+                 bool is_busy);
+
+/* Reports the start of a regular probe, which replaces the wanted one. */
+void extra_start_regular(struct extra_probes *extra);
+
+/* Returns true if the probe that starts now may keep its connection. */
+bool extra_may_keep_connection(const struct extra_probes *extra,
+                               const struct extra_context *context);
+
+/* Returns true if the check may hold a watched connection until its next probe ends. */
+bool extra_may_hold_connection(const struct extra_probes *extra);
+
+/* Reports the end of any probe. Returns true if it was an extra probe whose result applies. */
+bool extra_probe_ended(struct extra_probes *extra,
+                       const struct extra_context *context,
+                       struct hc_probe_outcome outcome);
+
+#endif

@@ -1,0 +1,27 @@
+/* The facts about an ended probe that decide on extra probes. */
+#ifndef HEALTHCHECK_PROBES_OUTCOME_H_
+#define HEALTHCHECK_PROBES_OUTCOME_H_
+
+#include <stdbool.h>
+
+enum hc_reply {
+    HC_REPLY_NONE,    /* the target was not reached, or a UDP target was silent */
+    HC_REPLY_REFUSED, /* it refused or reset a TCP connection */
+    HC_REPLY_FAILED,  /* it has caused another failure */
+    HC_REPLY_SUCCEEDED
+};
+
+/* What became of the watched connection of an earlier probe, while this probe ran. */
+enum hc_overlap {
+    HC_OVERLAP_NONE,    /* there was none, or the target closed it */
+    HC_OVERLAP_OPEN,    /* it stayed open */
+    HC_OVERLAP_RELEASED /* the pool closed it, because it may have blocked this probe */
+};
+
+struct hc_probe_outcome {
+    enum hc_reply reply;
+    enum hc_overlap overlap;
+    bool is_watched; /* the connection of this probe is now watched */
+};
+
+#endif

@@ -1,0 +1,477 @@
+/* Early probes and the connection watch, with the status machine, modelled targets and a simulated
+ * clock. Each step of the clock delivers the events that check.c and the pool would send. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+#include "base/rand.h"
+#include "healthcheck/lifecycle/check_state.h"
+
+#define MS ((uint64_t)1000000)
+#define SECOND (1000 * MS)
+#define MINUTE (60 * SECOND)
+#define STEP (10 * MS)
+#define INTERVAL (10 * SECOND)
+#define TIMEOUT (5 * SECOND)
+#define OVERLAP (100 * MS)
+
+enum { MANY = 10000 };
+
+struct instance {
+    /* The target. */
+    enum hc_reply reply; /* HC_REPLY_NONE: its probes run into the timeout */
+    uint64_t idle_ns;    /* it closes an idle connection after this time; 0: never */
+    bool is_single_threaded;
+    /* The pool. */
+    bool is_watched;
+    uint64_t watched_ns;
+    bool keeps_connection;
+    bool is_blocked;
+    uint64_t started_ns;
+    uint64_t timer_ns; /* of the probe's end, or of the check */
+    /* The check, and what the tests observe. */
+    struct check_state check;
+    unsigned n_extra;
+    unsigned n_regular;
+    unsigned n_changes;
+    uint64_t blocked_ns;
+};
+
+static struct {
+    uint64_t spread;
+    struct extra_budget budget;
+    struct check_context context;
+    bool has_early_probes;
+    bool has_watch;
+    struct reg_probe limits;
+    unsigned n_instances;
+    struct instance instances[MANY];
+} world;
+
+static struct instance *const one = &world.instances[0];
+
+static int set_up(void **unused)
+{
+    (void)unused;
+    world.spread = 0;
+    world.budget = (struct extra_budget){0};
+    world.context = (struct check_context){
+        .now_ns = 1000 * SECOND, .spread = &world.spread, .budget = &world.budget};
+    world.has_early_probes = true;
+    world.has_watch = true;
+    world.limits = (struct reg_probe){0};
+    world.n_instances = 0;
+    return 0;
+}
+
+static struct check_actions send(struct instance *instance, struct check_event event)
+{
+    const enum reg_status before = instance->check.status;
+    const struct check_actions actions = check_step(&instance->check, &event, &world.context);
+    instance->n_changes += instance->check.status != before;
+    instance->is_watched = instance->is_watched && !actions.close_connection;
+    if (actions.set_timer) {
+        instance->timer_ns = check_timer_ns(&instance->check);
+    }
+    if (actions.start_probe) {
+        const bool is_extra = instance->check.probe.extra.running != EXTRA_NONE;
+        instance->n_extra += is_extra;
+        instance->n_regular += !is_extra;
+        instance->keeps_connection = actions.may_keep_connection && world.has_watch;
+        instance->is_blocked = instance->is_single_threaded && instance->is_watched;
+        instance->started_ns = world.context.now_ns;
+        instance->timer_ns = world.context.now_ns + (instance->reply == HC_REPLY_NONE ? TIMEOUT
+                                                     : instance->is_blocked           ? OVERLAP
+                                                                                      : 0);
+    }
+    return actions;
+}
+
+static void end_probe(struct instance *instance)
+{
+    const bool has_succeeded = instance->reply == HC_REPLY_SUCCEEDED;
+    const enum hc_overlap kept = instance->is_watched ? HC_OVERLAP_OPEN : HC_OVERLAP_NONE;
+    instance->is_watched = has_succeeded && instance->keeps_connection;
+    instance->watched_ns = world.context.now_ns;
+    /* An extra probe that ends after the deadline replaces the regular one. */
+    instance->n_regular += instance->check.probe.extra.running != EXTRA_NONE &&
+                           world.context.now_ns >= instance->check.deadline_ns;
+    const struct check_event ended = {
+        .kind = CHECK_PROBE_ENDED,
+        .duration_ns = world.context.now_ns - instance->started_ns,
+        .outcome = {.reply = instance->reply,
+                    .overlap = instance->is_blocked ? HC_OVERLAP_RELEASED : kept,
+                    .is_watched = instance->is_watched}};
+    if (send(instance, ended).use_result) {
+        send(instance, (struct check_event){.kind = CHECK_RESULT,
+                                            .status = has_succeeded ? REG_PASSING : REG_CRITICAL});
+    }
+}
+
+static void close_connection(struct instance *instance)
+{
+    if (instance->is_watched) {
+        instance->is_watched = false;
+        send(instance, (struct check_event){.kind = CHECK_CONNECTION_CLOSED});
+    }
+}
+
+static void crash(struct instance *instance)
+{
+    instance->reply = HC_REPLY_REFUSED;
+    close_connection(instance);
+}
+
+static void step_instance(struct instance *instance)
+{
+    const uint64_t now_ns = world.context.now_ns;
+    if (instance->idle_ns != 0 && now_ns >= instance->watched_ns + instance->idle_ns) {
+        close_connection(instance);
+    }
+    instance->blocked_ns += instance->is_watched && instance->is_single_threaded ? STEP : 0;
+    if (now_ns < instance->timer_ns) {
+        return;
+    }
+    if (instance->check.phase == CHECK_PROBING) {
+        end_probe(instance);
+    } else {
+        send(instance, (struct check_event){.kind = CHECK_DEADLINE});
+    }
+}
+
+static void advance(uint64_t length_ns)
+{
+    for (uint64_t passed_ns = 0; passed_ns < length_ns; passed_ns += STEP) {
+        world.context.now_ns += STEP;
+        for (unsigned i = 0; i < world.n_instances; i++) {
+            step_instance(&world.instances[i]);
+        }
+    }
+}
+
+static void define(struct instance *instance, enum check_event_kind kind, enum reg_status status)
+{
+    struct check_event event = {
+        .kind = kind,
+        .status = status,
+        .start = {.definition = {.period_ns = INTERVAL,
+                                 .has_early_probes = world.has_early_probes,
+                                 .deregister_after_ns = MINUTE},
+                  .basis = status == REG_CRITICAL && kind == CHECK_CREATED ? CHECK_BASIS_INITIAL
+                                                                           : CHECK_BASIS_RESULT}};
+    hc_threshold_init(&event.start.threshold, &world.limits);
+    instance->is_watched = false;
+    send(instance, event);
+}
+
+static struct instance *add(enum hc_reply reply)
+{
+    struct instance *instance = &world.instances[world.n_instances++];
+    *instance = (struct instance){.reply = reply};
+    define(instance, CHECK_CREATED, REG_CRITICAL);
+    instance->n_changes = 0;
+    return instance;
+}
+
+/* Returns the time until the check of @instance has @status. */
+static uint64_t time_until(const struct instance *instance, enum reg_status status)
+{
+    uint64_t passed_ns = 0;
+    for (; instance->check.status != status; passed_ns += STEP) {
+        assert_true(passed_ns < 10 * MINUTE);
+        advance(STEP);
+    }
+    return passed_ns;
+}
+
+static void advance_past_regular_probe(struct instance *instance)
+{
+    const unsigned n_regular = instance->n_regular;
+    while (instance->n_regular == n_regular || instance->check.phase != CHECK_WAITING) {
+        advance(STEP);
+    }
+}
+
+static void a_start_a_crash_and_a_return_are_followed(void **unused)
+{
+    (void)unused;
+    assert_in_range(time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING), 0, 2 * STEP);
+    for (uint64_t outage_ns = SECOND; outage_ns < 2 * MINUTE; outage_ns *= 3) {
+        advance(MINUTE + outage_ns);
+        crash(one);
+        assert_in_range(time_until(one, REG_CRITICAL), 0, 150 * MS);
+        advance(outage_ns);
+        one->reply = HC_REPLY_SUCCEEDED;
+        assert_in_range(time_until(one, REG_PASSING), 0, 800 * MS);
+    }
+}
+
+static void the_settings_restore_the_regular_schedule(void **unused)
+{
+    (void)unused;
+    world.has_early_probes = false;
+    world.has_watch = false;
+    add(HC_REPLY_REFUSED);
+    advance(MINUTE);
+    send(one, (struct check_event){.kind = CHECK_REGISTERED});
+    one->reply = HC_REPLY_SUCCEEDED;
+    advance(MINUTE);
+    crash(one);
+    advance(MINUTE);
+    assert_int_equal(one->n_changes, 2);
+    assert_int_equal(one->n_extra, 0);
+}
+
+static void early_probes_end_and_a_registration_restarts_them(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_REFUSED);
+    advance(SECOND);
+    assert_false(one->check.countdown.is_running); /* only a regular failure starts it */
+    advance(2 * MINUTE);
+    const unsigned n_extra = one->n_extra;
+    assert_in_range(n_extra, 100, 180);
+    advance(60 * MINUTE);
+    assert_int_equal(one->n_extra, n_extra);
+    advance_past_regular_probe(one);
+    one->reply = HC_REPLY_SUCCEEDED;
+    send(one, (struct check_event){.kind = CHECK_REGISTERED});
+    assert_in_range(time_until(one, REG_PASSING), 0, 2 * STEP);
+}
+
+static void only_refusals_are_probed_again(void **unused)
+{
+    (void)unused;
+    const struct instance *failing = add(HC_REPLY_FAILED);
+    const struct instance *unreached = add(HC_REPLY_NONE);
+    advance(5 * MINUTE);
+    assert_int_equal(failing->n_extra, 1);
+    assert_int_equal(unreached->n_extra, 1);
+}
+
+static void a_restart_of_the_node_starts_no_early_probes(void **unused)
+{
+    (void)unused;
+    *one = (struct instance){.reply = HC_REPLY_FAILED};
+    world.n_instances = 1;
+    define(one, CHECK_RESUMED, REG_CRITICAL);
+    advance(MINUTE);
+    assert_int_equal(one->n_extra, 0);
+}
+
+static void frequent_registrations_are_limited(void **unused)
+{
+    (void)unused;
+    const struct instance *redefined = add(HC_REPLY_FAILED);
+    struct instance *repeated = add(HC_REPLY_FAILED);
+    for (uint64_t passed_ns = 0; passed_ns < 5 * MINUTE; passed_ns += 3 * STEP) {
+        define(one, CHECK_REDEFINED, REG_CRITICAL);
+        send(repeated, (struct check_event){.kind = CHECK_REGISTERED});
+        advance(3 * STEP);
+    }
+    assert_in_range(redefined->n_extra, 1, 130);
+    assert_in_range(repeated->n_extra, 1, 130);
+}
+
+static void a_reload_changes_no_status(void **unused)
+{
+    (void)unused;
+    static const enum hc_reply glitches[] = {HC_REPLY_SUCCEEDED, HC_REPLY_REFUSED, HC_REPLY_FAILED,
+                                             HC_REPLY_NONE};
+    time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+    for (size_t i = 0; i < sizeof glitches / sizeof glitches[0]; i++) {
+        advance_past_regular_probe(one);
+        advance(SECOND);
+        assert_true(one->is_watched);
+        one->reply = glitches[i];
+        close_connection(one);
+        advance(glitches[i] == HC_REPLY_NONE ? TIMEOUT + 50 * MS : 50 * MS);
+        one->reply = HC_REPLY_SUCCEEDED;
+    }
+    advance(MINUTE);
+    assert_int_equal(one->n_changes, 1);
+}
+
+static void idle_closes_keep_the_watch_for_an_hour(void **unused)
+{
+    (void)unused;
+    for (uint64_t idle_s = 2; idle_s <= 12; idle_s++) {
+        add(HC_REPLY_SUCCEEDED)->idle_ns = idle_s * SECOND;
+    }
+    advance(60 * MINUTE + 500 * MS);
+    for (unsigned i = 0; i < world.n_instances; i++) {
+        struct instance *instance = &world.instances[i];
+        assert_int_equal(instance->n_changes, 1);
+        assert_in_range(instance->n_regular, 359, 361);
+        assert_in_range(instance->n_extra, 0, 60 * MINUTE / instance->idle_ns + 2);
+        crash(instance);
+        assert_in_range(time_until(instance, REG_CRITICAL), 0, 150 * MS);
+    }
+}
+
+static void a_target_that_closes_at_once_returns_to_its_interval(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_SUCCEEDED)->idle_ns = 1;
+    add(HC_REPLY_SUCCEEDED)->idle_ns = 200 * MS;
+    advance(60 * MINUTE);
+    assert_in_range(world.instances[0].n_extra, 1, 50);
+    assert_in_range(world.instances[1].n_extra, 1, 50);
+}
+
+static void a_single_threaded_target_is_not_left_blocked(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_SUCCEEDED)->is_single_threaded = true;
+    advance(60 * MINUTE);
+    assert_in_range(one->blocked_ns, 0, 5 * (OVERLAP + 2 * STEP));
+    one->blocked_ns = 0;
+    world.context.is_busy = true; /* a connection that cannot be verified is closed */
+    advance(130 * MINUTE);
+    assert_in_range(one->blocked_ns, 0, 130 * MINUTE / INTERVAL * STEP);
+    assert_int_equal(one->n_changes, 1);
+}
+
+static void a_flapping_target_returns_to_its_interval(void **unused)
+{
+    (void)unused;
+    time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+    unsigned n_extra = 0;
+    for (unsigned cycle = 0; cycle < 300; cycle++) {
+        n_extra = cycle == 10 ? one->n_extra : n_extra;
+        advance(1500 * MS);
+        crash(one);
+        advance(1500 * MS);
+        one->reply = HC_REPLY_SUCCEEDED;
+    }
+    assert_int_equal(one->n_extra, n_extra);
+    advance(3 * MINUTE);
+    crash(one);
+    assert_in_range(time_until(one, REG_CRITICAL), 0, 150 * MS);
+}
+
+static void an_extra_probe_does_not_delay_a_timeout(void **unused)
+{
+    (void)unused;
+    time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+    advance_past_regular_probe(one);
+    advance(INTERVAL - SECOND);
+    one->reply = HC_REPLY_NONE;
+    close_connection(one);
+    assert_in_range(time_until(one, REG_CRITICAL), 0, TIMEOUT + SECOND);
+}
+
+/* A status must not change until the target has been in its state for one interval less than the
+ * threshold, however it registers, crashes and closes connections. */
+static void thresholds_keep_their_time(void **unused)
+{
+    struct rng rng;
+    for (uint64_t seed = 1; seed <= 45; seed++) {
+        set_up(unused);
+        rng_seed(&rng, seed);
+        const uint64_t n_successes = 1 + seed % 3;
+        const uint64_t n_failures = 1 + seed / 3 % 3;
+        world.limits = (struct reg_probe){.success_before_passing = (int32_t)n_successes,
+                                          .failures_before_critical = (int32_t)n_failures};
+        time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+        for (unsigned round = 0; round < 10; round++) {
+            advance(3 * MINUTE + rng_below(&rng, INTERVAL));
+            crash(one);
+            const uint64_t failed_ns = time_until(one, REG_CRITICAL) + 5 * STEP;
+            assert_in_range(failed_ns, (n_failures - 1) * INTERVAL, n_failures * INTERVAL + SECOND);
+            advance(rng_below(&rng, 2 * INTERVAL));
+            one->reply = HC_REPLY_SUCCEEDED;
+            send(one, (struct check_event){.kind = CHECK_REGISTERED});
+            const uint64_t passed_ns = time_until(one, REG_PASSING) + 5 * STEP;
+            assert_in_range(passed_ns, (n_successes - 1) * INTERVAL,
+                            n_successes * INTERVAL + SECOND);
+        }
+    }
+}
+
+static unsigned count_extra(void)
+{
+    unsigned total = 0;
+    for (unsigned i = 0; i < world.n_instances; i++) {
+        total += world.instances[i].n_extra;
+    }
+    return total;
+}
+
+static void assert_all(enum reg_status status)
+{
+    for (unsigned i = 0; i < world.n_instances; i++) {
+        assert_int_equal(world.instances[i].check.status, status);
+    }
+}
+
+static void many_instances_share_the_limits(void **unused)
+{
+    (void)unused;
+    world.has_watch = false;
+    for (unsigned i = 0; i < MANY - 1; i++) {
+        add(HC_REPLY_REFUSED);
+    }
+    advance(8 * SECOND);
+    assert_in_range(count_extra(), 8 * 1000, 9 * 2000);
+    assert_in_range(time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING), 0, 2 * STEP);
+
+    world.has_watch = true;
+    for (unsigned i = 0; i < MANY; i++) {
+        world.instances[i].reply = HC_REPLY_SUCCEEDED;
+    }
+    advance(INTERVAL + SECOND);
+    assert_all(REG_PASSING);
+    advance(INTERVAL);
+
+    const unsigned n_before = count_extra();
+    for (unsigned i = 0; i < MANY; i++) {
+        crash(&world.instances[i]);
+    }
+    advance(5 * SECOND);
+    assert_all(REG_CRITICAL);
+    assert_in_range(count_extra() - n_before, MANY, 3 * 6 * 2000);
+}
+
+static void an_overloaded_node_runs_only_regular_probes(void **unused)
+{
+    (void)unused;
+    world.context.is_busy = true;
+    assert_in_range(time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING), 0, INTERVAL);
+    assert_int_equal(one->n_extra, 0);
+
+    world.context.is_busy = false;
+    advance_past_regular_probe(one);
+    advance(SECOND);
+    close_connection(one);
+    world.context.now_ns += SECOND; /* the timer fires late */
+    assert_false(send(one, (struct check_event){.kind = CHECK_DEADLINE}).start_probe);
+}
+
+#define TEST(name) cmocka_unit_test_setup(name, set_up)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(a_start_a_crash_and_a_return_are_followed),
+        TEST(the_settings_restore_the_regular_schedule),
+        TEST(early_probes_end_and_a_registration_restarts_them),
+        TEST(only_refusals_are_probed_again),
+        TEST(a_restart_of_the_node_starts_no_early_probes),
+        TEST(frequent_registrations_are_limited),
+        TEST(a_reload_changes_no_status),
+        TEST(idle_closes_keep_the_watch_for_an_hour),
+        TEST(a_target_that_closes_at_once_returns_to_its_interval),
+        TEST(a_single_threaded_target_is_not_left_blocked),
+        TEST(a_flapping_target_returns_to_its_interval),
+        TEST(an_extra_probe_does_not_delay_a_timeout),
+        TEST(thresholds_keep_their_time),
+        TEST(many_instances_share_the_limits),
+        TEST(an_overloaded_node_runs_only_regular_probes),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
