@@ -6,6 +6,7 @@ import socket
 
 import pytest
 
+from tests.support.gauges import metric
 from tests.support.harness import until
 from tests.support.network import ip
 from tests.support.probe_target import HANG, RESET, Target
@@ -45,11 +46,6 @@ def owners(server, query=""):
 def status_of(server, name):
     checks = server.get("/v1/health/checks/web")
     return {each["Status"] for each in checks if each["ServiceID"] == name}
-
-
-def metric(server, name):
-    text = server.request("GET", "/v1/agent/metrics?format=prometheus").text
-    return float(re.search(rf"^{re.escape(name)} (\S+)$", text, re.MULTILINE).group(1))
 
 
 def confirmations(server, result):
