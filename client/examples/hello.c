@@ -10,6 +10,7 @@
 #include <pthread.h>
 #include <rollcall.h>
 #include <signal.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,14 +24,16 @@ struct hello {
     const char *id;
 };
 
-static void answer(int fd, const char *id)
+/* Returns true if the connection stays open. That of a health check does, so that a registry with
+ * check_connection_watch notices at once when this process exits. */
+static bool answer(int fd, const char *id)
 {
     char request[REQUEST_MAX + 1];
     size_t len = 0;
     while (len < REQUEST_MAX) {
         ssize_t n = recv(fd, request + len, REQUEST_MAX - len, 0);
         if (n <= 0) {
-            return; /* gone, or too slow */
+            return false; /* gone, or too slow */
         }
         len += (size_t)n;
         request[len] = '\0';
@@ -47,12 +50,15 @@ static void answer(int fd, const char *id)
         status = "404 Not Found";
         snprintf(body, sizeof body, "Ask for /hello/<name>\n");
     }
+    const bool stays_open = strncmp(request, "GET /health HTTP/1.1", 20) == 0 &&
+                            strstr(request, "Connection: close") == NULL;
     char reply[512];
     int n = snprintf(reply, sizeof reply,
                      "HTTP/1.1 %s\r\nContent-Type: text/plain\r\nContent-Length: %zu\r\n"
-                     "Connection: close\r\n\r\n%s",
-                     status, strlen(body), body);
+                     "Connection: %s\r\n\r\n%s",
+                     status, strlen(body), stays_open ? "keep-alive" : "close", body);
     (void)send(fd, reply, (size_t)n, MSG_NOSIGNAL); /* who does not listen gets nothing */
+    return stays_open;
 }
 
 static void *serve(void *arg)
@@ -63,7 +69,8 @@ static void *serve(void *arg)
         int fd = accept(h->listener, NULL, NULL);
         if (fd >= 0) {
             setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-            answer(fd, h->id);
+            while (answer(fd, h->id)) {
+            }
             close(fd);
         }
     }
