@@ -151,12 +151,19 @@ static void probes_follow_extra(struct step *step)
     }
 }
 
+/* A registration can also cancel the wanted probe. The timer then returns to the deadline. */
 static void probes_register(struct step *step)
 {
+    struct check_state *state = step->state;
+    struct extra_probes *extra = &state->probe.extra;
     const struct extra_context context = probes_extra_context(step);
-    if (!step->state->probe.is_urgent) {
-        extra_registered(&step->state->probe.extra, &context);
-        probes_follow_extra(step);
+    const bool was_wanted = extra->wanted != EXTRA_NONE;
+    if (state->probe.is_urgent) {
+        return;
+    }
+    extra_registered(extra, &context);
+    if (state->phase == CHECK_WAITING && (was_wanted || extra->wanted != EXTRA_NONE)) {
+        probes_wait_until(step, state->deadline_ns);
     }
 }
 

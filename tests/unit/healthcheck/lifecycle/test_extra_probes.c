@@ -277,6 +277,20 @@ static void frequent_registrations_are_limited(void **unused)
     assert_in_range(repeated->n_extra, 1, 130);
 }
 
+static void a_registration_above_the_limit_starts_no_regular_probe(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_REFUSED);
+    advance_past_regular_probe(one);
+    const unsigned n_regular = one->n_regular;
+    for (unsigned i = 0; i < 8; i++) { /* one of them cancels the wanted early probe */
+        send(one, (struct check_event){.kind = CHECK_REGISTERED});
+        advance(1100 * MS);
+    }
+    assert_int_equal(one->check.probe.extra.wanted, EXTRA_NONE);
+    assert_int_equal(one->n_regular, n_regular);
+}
+
 static void a_reload_changes_no_status(void **unused)
 {
     (void)unused;
@@ -463,6 +477,7 @@ int main(void)
         TEST(only_refusals_are_probed_again),
         TEST(a_restart_of_the_node_starts_no_early_probes),
         TEST(frequent_registrations_are_limited),
+        TEST(a_registration_above_the_limit_starts_no_regular_probe),
         TEST(a_reload_changes_no_status),
         TEST(idle_closes_keep_the_watch_for_an_hour),
         TEST(a_target_that_closes_at_once_returns_to_its_interval),
