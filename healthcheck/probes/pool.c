@@ -129,6 +129,16 @@ static void pool_limit_overlap(struct hc_run *run)
                     run->started_ns + MIN(expected_ns, MIN(half_timeout_ns, POOL_OVERLAP_MAX_NS)));
 }
 
+/* A watched connection can delay the next probe by half of its timeout. If @run has needed more
+ * than a third, that delay could make a healthy target fail, so its connection is closed. */
+static void pool_close_slow_connection(struct hc_run *run, uint64_t duration_ns)
+{
+    if (duration_ns > (run->probe.deadline_ns - run->started_ns) / 3) {
+        hc_watch_close(run->probe.watch);
+        run->probe.watch = NULL;
+    }
+}
+
 /* ---- probes ---- */
 
 static bool pool_is_quick(const struct hc_pool_entry *entry)
@@ -170,6 +180,7 @@ static void on_probe_done(struct hc_probe *probe)
         metrics_observe_ns(pool->duration_metric, result.duration_ns);
     }
     if (run->entry != NULL) {
+        pool_close_slow_connection(run, result.duration_ns);
         result.outcome = pool_outcome_of(run);
         run->entry->run = NULL;
         run->entry->last_duration_ns = result.duration_ns;

@@ -10,6 +10,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 
 import pytest
 
@@ -43,9 +44,15 @@ class KeepAlive(http.server.BaseHTTPRequestHandler):
         self.end_headers()
 
 
+class Slow(KeepAlive):
+    def do_GET(self):
+        time.sleep(1.1)  # over a third of the check's timeout
+        super().do_GET()
+
+
 @contextlib.contextmanager
-def web_thread(server_type=http.server.ThreadingHTTPServer):
-    with server_type(("127.0.0.1", 0), KeepAlive) as web:
+def web_thread(server_type=http.server.ThreadingHTTPServer, handler=KeepAlive):
+    with server_type(("127.0.0.1", 0), handler) as web:
         web.connections = []
         threading.Thread(target=web.serve_forever, args=[0.01], daemon=True).start()
         yield web
@@ -162,6 +169,16 @@ def test_a_single_threaded_target_keeps_serving(server):
             client.request("GET", "/")
             assert client.getresponse().status == 200
     assert stored(node, "web")["Status"] == "passing"
+
+
+def test_a_target_that_is_close_to_its_timeout_is_not_watched(server):
+    """A second probe would wait for the watched connection, and could time out."""
+    node = server(config=WATCH)
+    with web_thread(http.server.HTTPServer, Slow) as web:
+        register(node, "web", http_check(web.server_port, Timeout="3s"))
+        wait_status(node, "web", "passing")
+        wait_watched(node, 0, 1)
+    assert metric(node, EXTRA_PROBES) == 1
 
 
 @pytest.mark.parametrize("setting", [False, True])
