@@ -511,6 +511,13 @@ void hc_conn_write(struct hc_conn *c, struct slice s)
     conn_send_pending(c);
 }
 
+void hc_conn_end_output(struct hc_conn *c)
+{
+    if (c->out.len == 0) {
+        (void)shutdown(c->socket->fd, SHUT_WR); /* an error shows in the next read */
+    }
+}
+
 void hc_conn_close(struct hc_conn *c, void (*closed)(struct hc_conn *c))
 {
     c->closed = closed;

@@ -95,6 +95,8 @@ void hc_conn_fini(struct hc_conn *c);
 void hc_conn_start(struct hc_conn *c, const struct hc_conn_options *options);
 /* Send @s (copied). Only when open; failures come through on_end. */
 void hc_conn_write(struct hc_conn *c, struct slice s);
+/* Signals to the peer of an open connection that no more bytes follow, unless some are unsent. */
+void hc_conn_end_output(struct hc_conn *c);
 /* Close in any state; @closed follows later, never inside this call. While closing already, @closed
  * replaces the callback given before. */
 void hc_conn_close(struct hc_conn *c, void (*closed)(struct hc_conn *c));

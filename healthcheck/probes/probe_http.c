@@ -116,6 +116,10 @@ static int http_read_head(struct hc_probe *probe, struct slice *data)
     http->gzip = head.gzip;
     http->headers_done = true;
     http_begin_body(http, &head);
+    /* Only a close ends this body, but the target may be waiting for another request. */
+    if (http->reusable && head.framing == HC_HTTP_UNTIL_CLOSE && !http->reader.complete) {
+        hc_conn_end_output(&probe->conn);
+    }
     return 0;
 }
 

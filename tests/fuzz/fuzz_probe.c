@@ -47,6 +47,11 @@ void hc_conn_write(struct hc_conn *c, struct slice s)
     assert(c->state == HC_CONN_OPEN && (s.len == 0 || s.p != NULL));
 }
 
+void hc_conn_end_output(struct hc_conn *c)
+{
+    assert(c->state == HC_CONN_OPEN);
+}
+
 void hc_conn_close(struct hc_conn *c, void (*closed)(struct hc_conn *c))
 {
     c->state = HC_CONN_CLOSING;

@@ -50,6 +50,13 @@ class Slow(KeepAlive):
         super().do_GET()
 
 
+class WithoutLength(KeepAlive):
+    def do_GET(self):
+        self.send_response_only(200)
+        self.end_headers()
+        self.wfile.write(b"healthy")
+
+
 @contextlib.contextmanager
 def web_thread(server_type=http.server.ThreadingHTTPServer, handler=KeepAlive):
     with server_type(("127.0.0.1", 0), handler) as web:
@@ -179,6 +186,16 @@ def test_a_target_that_is_close_to_its_timeout_is_not_watched(server):
         wait_status(node, "web", "passing")
         wait_watched(node, 0, 1)
     assert metric(node, EXTRA_PROBES) == 1
+
+
+def test_a_response_without_a_length_does_not_wait_for_the_timeout(server):
+    """The target waits for another request, while the probe waits for the end of the body."""
+    node = server(config=WATCH)
+    with web_thread(handler=WithoutLength) as web:
+        register(node, "web", http_check(web.server_port, Timeout="1h"))
+        wait_status(node, "web", "passing")
+    assert stored(node, "web")["Output"].endswith("Output: healthy")
+    assert metric(node, WATCHED) == 0
 
 
 @pytest.mark.parametrize("setting", [False, True])
