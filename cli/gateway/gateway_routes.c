@@ -198,10 +198,15 @@ int gateway_routes_choose(struct gateway_routes *r, struct http_answer *a, struc
     return routes_render_before(r, a, e);
 }
 
+bool gateway_routes_are_new(const struct gateway_routes *r)
+{
+    return r->newer == NEWER_NONE && r->runs != NULL && r->now != NULL &&
+           !route_lists_same(r->runs, r->now);
+}
+
 int gateway_routes_refuse(struct gateway_routes *r, struct http_answer *a, struct errmsg *e)
 {
-    if (r->newer != NEWER_NONE || r->runs == NULL || r->now == NULL ||
-        route_lists_same(r->runs, r->now)) {
+    if (!gateway_routes_are_new(r)) {
         return E_NOTFOUND;
     }
     r->refused = r->index;

@@ -60,6 +60,8 @@ int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e)
 /* The rendering @a has come. If it has to be another one its body is changed, and @r->newer says
  * why. An error: that could not be done, and @a is as it was. */
 int gateway_routes_choose(struct gateway_routes *r, struct http_answer *a, struct errmsg *e);
+/* Returns whether the chosen routes differ from the gateway's known routes. */
+bool gateway_routes_are_new(const struct gateway_routes *r);
 /* The check has refused what was chosen. 0: @a is now what to try instead; E_NOTFOUND: there is
  * nothing else; or another error. */
 int gateway_routes_refuse(struct gateway_routes *r, struct http_answer *a, struct errmsg *e);

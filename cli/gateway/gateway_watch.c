@@ -2,21 +2,29 @@
  * gateway. */
 #include "cli/gateway/gateway_watch.h"
 
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/clock.h"
+#include "base/vector.h"
 #include "cli/child_posix.h"
 #include "cli/command.h"
 #include "cli/gateway/legacy_ca_file.h"
 #include "cli/gateway/own_config.h"
 
 enum {
-    GATHER_S = 1, /* changes gather meanwhile; a gateway that reloads is not told again */
     WAIT_S = 60,  /* for news; also what is refused is tried again after that time */
     LOOK_S = 5,   /* ... whether what waits may go */
     SAY_EACH = 60 /* of the same complaint: once in so many times */
+};
+
+/* The pauses between two requests for the configuration. */
+enum {
+    PAUSE_UPDATE_MS = 1000, /* after an update or a failure; it limits the rate of reloads */
+    PAUSE_ROUTES_MS = 200,  /* before new routes apply, for the first status of their instance */
+    PAUSE_IDLE_MS = 50,     /* after a response that changed nothing */
+    IDLE_BYTES_PER_MS = 4096 /* extends that pause, because the server renders each response */
 };
 
 static const struct slice none = {NULL, 0};
@@ -51,6 +59,7 @@ static int run_command(struct gateway_watch *w)
 {
     const struct child c = {.args = w->command, .n_args = w->n_command, .input = -1};
     struct errmsg e;
+    w->next = WATCH_AFTER_UPDATE;
     if (w->n_command == 0 || child_run(&c, w->file.limit_s, NULL, &e) == 0) {
         w->told = true;
         return 0;
@@ -100,6 +109,7 @@ static enum placed watch_place(struct gateway_watch *w, struct http_answer *a)
     if (w->ca_file_ambiguous) {
         w->ca_file_ambiguous = !legacy_ca_file_warn_if_ambiguous(w->rendering);
     }
+    w->next = WATCH_AFTER_UPDATE;
     if (gateway_file_put(&w->file, text, &e) == 0) {
         move_body(&w->written, a);
         w->any = true;
@@ -163,12 +173,17 @@ static int watch_settle(struct gateway_watch *w, uint64_t index)
     return 0;
 }
 
-/* Returns 0, or 1 when something is to be tried again soon. */
-static int watch_follow(struct gateway_watch *w, struct http_answer *a)
+/* Returns 0, or 1 when something is to be tried again soon. With @may_defer, new routes are left
+ * for the next call, so that a registration and its first status cause one reload. */
+static int watch_follow(struct gateway_watch *w, struct http_answer *a, bool may_defer)
 {
     struct errmsg e;
     enum placed placed = PLACE_FAILED;
     int rc = gateway_routes_choose(&w->routes, a, &e);
+    if (rc == 0 && may_defer && gateway_routes_are_new(&w->routes)) {
+        w->next = WATCH_AFTER_NEW_ROUTES;
+        return 0;
+    }
     if (rc == 0 || (w->routes.percent == 0 && w->routes.newer == NEWER_NONE)) {
         placed = watch_place(w, a); /* where nothing waits the newest will do */
     }
@@ -179,6 +194,18 @@ static int watch_follow(struct gateway_watch *w, struct http_answer *a)
         (void)watch_complain_kept(w, "Error selecting routes", &e);
     }
     return placed == PLACED ? watch_settle(w, a->index) : placed == PLACE_FAILED;
+}
+
+/* Returns the pause before the next request. */
+static int watch_pause_ms(const struct gateway_watch *w)
+{
+    if (w->next == WATCH_AFTER_NEW_ROUTES) {
+        return PAUSE_ROUTES_MS;
+    }
+    if (w->next == WATCH_AFTER_UPDATE || w->pause_s > 0) {
+        return PAUSE_UPDATE_MS;
+    }
+    return (int)MIN(PAUSE_IDLE_MS + (w->written.len / IDLE_BYTES_PER_MS), (size_t)PAUSE_UPDATE_MS);
 }
 
 void gateway_watch_forever(struct gateway_watch *w)
@@ -198,7 +225,9 @@ void gateway_watch_forever(struct gateway_watch *w)
         if (w->inventory.refresh_ms != 0 && wait_s > INVENTORY_DELAY_S) {
             wait_s = INVENTORY_DELAY_S;
         }
-        if (index > 0) {
+        const bool deferred = w->next == WATCH_AFTER_NEW_ROUTES;
+        w->next = WATCH_AFTER_UPDATE; /* a failed request has the same pause */
+        if (index > 0 && !deferred) {
             cli_param_wait(q, index, cli_sprintf(call, "%us", wait_s));
         }
         if (gateway_rendering(q, w->file.path, &e) != 0 ||
@@ -215,11 +244,12 @@ void gateway_watch_forever(struct gateway_watch *w)
         } else {
             index = a->index;
             gateway_limits_print(&w->limits, a);
-            const bool good = watch_follow(w, a) == 0;
+            w->next = WATCH_AFTER_NO_CHANGE;
+            const bool good = watch_follow(w, a, w->any && w->pause_s == 0 && !deferred) == 0;
             w->pause_s = good ? 0 : w->pause_s == 0 ? 1 : w->pause_s * 2;
             w->pause_s = w->pause_s < WAIT_S ? w->pause_s : WAIT_S;
         }
         cli_release(call, mark);
-        (void)sleep(GATHER_S); /* a signal that does not end us may shorten it */
+        (void)poll(NULL, 0, watch_pause_ms(w)); /* waking early is harmless */
     }
 }

@@ -3,7 +3,10 @@
  *
  * A registry that does not answer, or answers what the gateway refuses, changes nothing: the
  * gateway goes on with what it has. What failed is tried again, after a second at first, later
- * after up to a minute, and at once when the routes change. */
+ * after up to a minute, and at once when the routes change.
+ *
+ * The first change after a quiet second applies at once. The changes of the second after an update
+ * are batched. gateway_watch.c lists the pauses. */
 #ifndef CLI_GATEWAY_WATCH_H_
 #define CLI_GATEWAY_WATCH_H_
 
@@ -11,6 +14,9 @@
 #include "cli/gateway/gateway_limits.h"
 #include "cli/gateway/gateway_routes.h"
 #include "cli/gateway/inventory.h"
+
+/* The result of the last response, which determines the pause before the next request. */
+enum watch_next { WATCH_AFTER_NO_CHANGE, WATCH_AFTER_NEW_ROUTES, WATCH_AFTER_UPDATE };
 
 struct gateway_watch {
     const struct cli_request *rendering; /* the model of the request for the configuration */
@@ -30,6 +36,7 @@ struct gateway_watch {
     struct buf refused;
     uint64_t again_ms; /* when what was refused is tried again */
     unsigned pause_s;  /* until the next try of what failed; 0: nothing did */
+    enum watch_next next;
     struct errmsg said;
     unsigned times; /* that it would have been said */
 };
