@@ -67,11 +67,10 @@ class Driver(Gateway):
             "=auto": shlex.quote("=" + shlex.join([*nginx, "-t"])) + self.setup_flags(),
         }
         command = with_places(snippet("nginx", "rollcall routes render -watch"), places)
-        reload = {"nginx -s reload": shlex.join([*nginx, "-s", "reload"])}
         if "reload.sh" not in command:  # an earlier guide
-            return with_places(command, reload)
+            return with_places(command, {"nginx -s reload": shlex.join([*nginx, "-s", "reload"])})
         script = snippet("nginx", "# /etc/nginx/reload.sh")
-        script = with_places(script, {"/run/nginx.pid": self.path("pid"), **reload})
+        script = with_places(script, {"/run/nginx.pid": self.path("pid")})
         return with_places(command, {"/etc/nginx/reload.sh": self.write("reload.sh", script)})
 
     def start(self, registry: Server, folder: str) -> None:
