@@ -9,13 +9,14 @@ from pathlib import Path
 from string import Template
 
 from tests.bench import chart
+from tests.bench.cases_delays import EVENTS, GATEWAYS
 from tests.bench.kit import Row, Wrong
 from tests.bench.rounds import significant
 
 # The cases that the page shows.
 CASES = (
     "ref-nginx peers production-* sizing growth churn knot-* watch-8000 parked-one checks-2000 "
-    "feed-10000 agents agents-5000"
+    "feed-10000 agents agents-5000 delays"
 )
 HEADLINES = re.compile(r"(?<=<!-- headline ratios -->\n\n)(\|.*\n)+")
 OPERATIONS = {"write": "Writes", "read": "Reads", "consistent": "Consistent reads"}
@@ -108,6 +109,38 @@ def comparison_table(results: Results) -> str:
     return table(["Measurement", "Rollcall", "Peer", "Its result", "Rollcall is"], lines)
 
 
+def delay_table(results: Results) -> str:
+    """Return the delays of each variant. A gateway that was not measured has no line."""
+    variants = {
+        "default": "Rollcall",
+        "watch": "Rollcall with `check_connection_watch`",
+        "consul": "Consul",
+    }
+    lookups = {"passing": "`?passing` at a server", "dns": "DNS at a client agent"}
+    points = lookups | {name: label for name, (label, _) in GATEWAYS.items()}
+    lines = []
+    for variant, title in variants.items():
+        lines.append([f"**{title}**", *[""] * len(EVENTS)])
+        for point, label in points.items():
+            names = [f"delays-{event}-{point}-{variant}" for event in EVENTS]
+            if point in lookups or names[0] in results.rows:
+                lines.append([label, *(results.row(name).figure for name in names)])
+    return table(["Until the result is right", "Registers", "Killed", "Restarts", "Freezes"], lines)
+
+
+def delay_headlines(results: Results) -> list[list[str]]:
+    def line(label: str, event: str, variant: str) -> list[str]:
+        rows = (results.row(f"delays-{event}-passing-{each}") for each in (variant, "consul"))
+        return [label, *(row.figure for row in rows), ""]
+
+    return [
+        line("A new instance is returned", "register", "default"),
+        line("A killed instance is omitted, with `check_connection_watch`", "kill", "watch"),
+        line("A restarted instance is returned", "restart", "default"),
+        line("A frozen instance is omitted", "freeze", "default"),
+    ]
+
+
 def headline_table(results: Results) -> str:
     headlines = [
         Comparison("Writes at the leader", "production-http-write-leader"),
@@ -116,9 +149,9 @@ def headline_table(results: Results) -> str:
         Comparison("Memory of a server", "peers-3-memory", words=("less", "more")),
         Comparison("Failover", "peers-3-failover", words=None),
     ]
+    lines = [[line.label, *results.cells(line, "Consul")] for line in headlines]
     lines = [
-        [line.label, *(cell.partition(" (")[0] for cell in results.cells(line, "Consul"))]
-        for line in headlines
+        [cell.partition(" (")[0] for cell in line] for line in lines + delay_headlines(results)
     ]
     return table(["Three servers", "Rollcall", "Consul", "Rollcall is"], lines) + "\n"
 
@@ -158,6 +191,7 @@ def write(root: Path, rows: list[Row], facts: dict[str, str]) -> None:
     page = Template(template).substitute(
         facts | growth_facts(rows),
         comparisons=comparison_table(results),
+        delays=delay_table(results),
         other_load=f"{max(row.others for row in rows):.0%}",
     )
     readme = HEADLINES.sub(headline_table(results), (root / "README.md").read_text())
