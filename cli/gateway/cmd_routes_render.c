@@ -257,7 +257,7 @@ static int render_print(struct cli_request *q, struct gateway_limits *limits)
     if (v->ca_file_ambiguous) {
         (void)legacy_ca_file_warn_if_ambiguous(q);
     }
-    if (gateway_rendering(q, NULL, &e) != 0 || own_config_merge(v->merge, text, &e) != 0) {
+    if (gateway_rendering(q, NULL, NULL, &e) != 0 || own_config_merge(v->merge, text, &e) != 0) {
         return cli_error("Error rendering routes: %s", e.text);
     }
     gateway_limits_print(limits, &q->response);

@@ -133,7 +133,7 @@ static void add_lines(struct buf *out,
     }
 }
 
-void gateway_names_resolve(struct buf *text, struct slice before, gateway_look_up *look_up)
+size_t gateway_names_resolve(struct buf *text, struct slice before, gateway_look_up *look_up)
 {
     struct buf out = BUF_INIT;
     struct slice rest = buf_slice(text);
@@ -142,12 +142,12 @@ void gateway_names_resolve(struct buf *text, struct slice before, gateway_look_u
     struct slice more;
     size_t n;
     if (rest.len == 0 || memmem(rest.p, rest.len, mark.p, mark.len) == NULL) {
-        return;
+        return 0;
     }
     struct gateway_name *names = collect_names(rest, &n);
     if (names == NULL) {
         text->failed = true;
-        return;
+        return 0;
     }
     if (n > 0) {
         look_up(names, n);
@@ -167,9 +167,10 @@ void gateway_names_resolve(struct buf *text, struct slice before, gateway_look_u
     free(names);
     buf_fini(text);
     *text = out;
+    return n;
 }
 
-void gateway_names_settle(struct buf *text, const char *file)
+size_t gateway_names_settle(struct buf *text, const char *file)
 {
     struct buf before = BUF_INIT;
     FILE *f = file == NULL ? NULL : fopen(file, "re");
@@ -181,6 +182,7 @@ void gateway_names_settle(struct buf *text, const char *file)
     if (f != NULL) {
         (void)fclose(f); /* was only read */
     }
-    gateway_names_resolve(text, buf_slice(&before), gateway_look_up_names);
+    const size_t n_names = gateway_names_resolve(text, buf_slice(&before), gateway_look_up_names);
     buf_fini(&before);
+    return n_names;
 }

@@ -11,13 +11,16 @@
 
 enum { AGAIN_MS = 60 * 1000 };
 
-int gateway_rendering(struct cli_request *q, const char *file, struct errmsg *e)
+int gateway_rendering(struct cli_request *q, const char *file, size_t *n_names, struct errmsg *e)
 {
     const int rc = cli_perform(q, e);
     if (rc != 0) {
         return rc;
     }
-    gateway_names_settle(&q->response.body, file);
+    const size_t n = gateway_names_settle(&q->response.body, file);
+    if (n_names != NULL) {
+        *n_names = n;
+    }
     return buf_ok(&q->response.body) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
@@ -170,7 +173,7 @@ static int routes_render_before(const struct gateway_routes *r,
     struct buf *body = cli_buf(q->call);
     int rc = route_lists_differ(r->runs, r->now, body);
     q->body = buf_slice(body);
-    rc = rc != 0 ? err_set(e, rc, "%s", err_text(rc)) : gateway_rendering(q, r->of, e);
+    rc = rc != 0 ? err_set(e, rc, "%s", err_text(rc)) : gateway_rendering(q, r->of, NULL, e);
     if (rc == 0) {
         const struct buf newest = a->body;
         a->body = q->response.body;

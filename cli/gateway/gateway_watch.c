@@ -24,7 +24,8 @@ enum {
     PAUSE_UPDATE_MS = 1000, /* after an update or a failure; it limits the rate of reloads */
     PAUSE_ROUTES_MS = 200,  /* before new routes apply, for the first status of their instance */
     PAUSE_IDLE_MS = 50,     /* after a response that changed nothing */
-    IDLE_BYTES_PER_MS = 4096 /* extends that pause, because the server renders each response */
+    IDLE_BYTES_PER_MS = 4096, /* extends that pause, because the server renders each response */
+    IDLE_MS_PER_NAME = 25 /* extends it too, because each response needs DNS queries */
 };
 
 static const struct slice none = {NULL, 0};
@@ -135,7 +136,7 @@ int gateway_watch_once(struct gateway_watch *w)
 {
     struct cli_request *q = cli_request_like(w->rendering, "GET");
     struct errmsg e;
-    if (gateway_rendering(q, w->file.path, &e) != 0) {
+    if (gateway_rendering(q, w->file.path, NULL, &e) != 0) {
         return cli_error("Error rendering routes: %s", e.text);
     }
     gateway_limits_print(&w->limits, &q->response);
@@ -197,7 +198,7 @@ static int watch_follow(struct gateway_watch *w, struct http_answer *a, bool may
 }
 
 /* Returns the pause before the next request. */
-static int watch_pause_ms(const struct gateway_watch *w)
+static int watch_pause_ms(const struct gateway_watch *w, size_t n_names)
 {
     if (w->next == WATCH_AFTER_NEW_ROUTES) {
         return PAUSE_ROUTES_MS;
@@ -205,7 +206,8 @@ static int watch_pause_ms(const struct gateway_watch *w)
     if (w->next == WATCH_AFTER_UPDATE || w->pause_s > 0) {
         return PAUSE_UPDATE_MS;
     }
-    return (int)MIN(PAUSE_IDLE_MS + (w->written.len / IDLE_BYTES_PER_MS), (size_t)PAUSE_UPDATE_MS);
+    const size_t work_ms = (w->written.len / IDLE_BYTES_PER_MS) + (n_names * IDLE_MS_PER_NAME);
+    return (int)MIN(PAUSE_IDLE_MS + work_ms, (size_t)PAUSE_UPDATE_MS);
 }
 
 void gateway_watch_forever(struct gateway_watch *w)
@@ -217,6 +219,7 @@ void gateway_watch_forever(struct gateway_watch *w)
         struct cli_request *q = cli_request_like(w->rendering, "GET");
         struct http_answer *a = &q->response;
         struct errmsg e;
+        size_t n_names = 0;
         const unsigned report_s = gateway_report_send(&w->report);
         unsigned wait_s = w->pause_s > 0                     ? w->pause_s
                           : w->routes.newer == NEWER_WAITING ? LOOK_S
@@ -230,7 +233,7 @@ void gateway_watch_forever(struct gateway_watch *w)
         if (index > 0 && !deferred) {
             cli_param_wait(q, index, cli_sprintf(call, "%us", wait_s));
         }
-        if (gateway_rendering(q, w->file.path, &e) != 0 ||
+        if (gateway_rendering(q, w->file.path, &n_names, &e) != 0 ||
             inventory_check(&w->inventory, a, &e) != 0) {
             (void)watch_complain_kept(w, "Error rendering routes", &e);
             if (a->status == 403) {
@@ -250,6 +253,6 @@ void gateway_watch_forever(struct gateway_watch *w)
             w->pause_s = w->pause_s < WAIT_S ? w->pause_s : WAIT_S;
         }
         cli_release(call, mark);
-        (void)poll(NULL, 0, watch_pause_ms(w)); /* waking early is harmless */
+        (void)poll(NULL, 0, watch_pause_ms(w, n_names)); /* waking early is harmless */
     }
 }
