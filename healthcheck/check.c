@@ -86,23 +86,34 @@ static void check_publish(struct hc_check *check, enum check_publication kind, s
     hc_publisher_take_result(check, check->state.status, output);
 }
 
-/* The metadata is read for each probe, because it can change without the check's row. */
-static bool check_watches_connection(const struct hc_check *check)
+static bool check_can_be_watched(const struct hc_check *check)
+{
+    return check->kind == REG_PROBE_HTTP || check->kind == REG_PROBE_GRPC ||
+           check->kind == REG_PROBE_H2PING;
+}
+
+/* Returns true if the connection watch applies to @check. Call it in a read transaction. */
+static bool check_read_watch(const struct hc_check *check)
 {
     struct hc *hc = check->hc;
     struct reg_service service;
     bool is_enabled = hc->options.settings.connection_watch;
-    if (check->kind != REG_PROBE_HTTP && check->kind != REG_PROBE_GRPC &&
-        check->kind != REG_PROBE_H2PING) {
+    if (check->service_id.len > 0 &&
+        reg_service_find(hc->reader, check->node, check->service_id, &service)) {
+        (void)reg_connection_watch(&service, &is_enabled); /* an invalid value is ignored */
+    }
+    return is_enabled;
+}
+
+/* The metadata is read for each probe, because it can change without the check's row. */
+static bool check_watches_connection(const struct hc_check *check)
+{
+    if (!check_can_be_watched(check)) {
         return false;
     }
-    if (check->service_id.len > 0) {
-        reg_read_begin(hc->reader);
-        if (reg_service_find(hc->reader, check->node, check->service_id, &service)) {
-            (void)reg_connection_watch(&service, &is_enabled); /* an invalid value is ignored */
-        }
-        reg_read_end(hc->reader);
-    }
+    reg_read_begin(check->hc->reader);
+    const bool is_enabled = check_read_watch(check);
+    reg_read_end(check->hc->reader);
     return is_enabled;
 }
 
@@ -200,6 +211,8 @@ static struct check_row check_describe_row(const struct hc_check *check,
         .change = change,
         .is_disabled = hc_check_is_disabled(hc, stored),
         .has_early_probes = hc->options.settings.early_probes && hc_probe_goes_out(check->kind),
+        .is_watched =
+            change != CHECK_ROW_UPDATED && check_can_be_watched(check) && check_read_watch(check),
         .interval_min_ns = (uint64_t)hc->options.interval_min_ns,
         .deregister_min_ns = (uint64_t)hc->options.settings.deregister_min_ns,
         .records_registrations = hc_store_records_registrations(hc),
@@ -241,6 +254,7 @@ bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *r
 {
     const bool stalled = hc_stalled_since(check->hc, result->lost_ns);
     const struct check_event event = {.kind = stalled ? CHECK_PROBE_STALLED : CHECK_PROBE_ENDED,
+                                      .status = result->probe->status,
                                       .duration_ns = result->duration_ns,
                                       .outcome = result->outcome};
     return check_dispatch(check, &event, slice_of(NULL, 0)).use_result;

@@ -66,6 +66,7 @@ static struct check_definition row_definition(const struct check_row *row)
         .type = probe->kind == REG_PROBE_ALIAS ? CHECK_TYPE_ALIAS : CHECK_TYPE_PROBE,
         .is_disabled = row->is_disabled,
         .has_early_probes = row->has_early_probes,
+        .starts_watched = row->is_watched,
         .period_ns = MAX((uint64_t)MAX(probe->interval_ns, 0), row->interval_min_ns),
     };
     if (probe->kind == REG_PROBE_TTL) {

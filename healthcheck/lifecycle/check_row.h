@@ -21,6 +21,7 @@ struct check_row {
     enum check_row_change change;
     bool is_disabled;      /* it is a script that this node may not run */
     bool has_early_probes; /* they are enabled, and it is a network check */
+    bool is_watched;       /* the connection watch applies to it */
     uint64_t interval_min_ns;
     uint64_t deregister_min_ns;
     uint64_t saved_ttl_ns;      /* the rest of a TTL from before a reboot, or 0 */

@@ -182,6 +182,10 @@ static void probes_start(struct step *step)
     if (step->event->kind != CHECK_RESUMED || basis == CHECK_BASIS_INITIAL) {
         probes_register(step);
     }
+    if (state->definition.starts_watched && !state->probe.is_urgent) {
+        const struct extra_context context = probes_extra_context(step);
+        extra_attach(&state->probe.extra, &context);
+    }
 }
 
 static void probes_reach_deadline(struct step *step)
@@ -213,6 +217,19 @@ static void probes_end_regular(struct step *step, uint64_t duration_ns)
     probes_wait_until(step, discard ? step->context->now_ns : next_ns);
 }
 
+/* A regular probe soon after a success could exceed a rate limit of the target. It moves by half an
+ * interval, which keeps checks spread, and never leaves more than an interval between two probes.
+ */
+static void probes_end_extra(struct step *step, bool applies)
+{
+    const struct check_state *state = step->state;
+    const uint64_t half_ns = state->definition.period_ns / 2;
+    step->actions.use_result = applies && step->event->kind != CHECK_PROBE_STALLED;
+    const bool moves = step->actions.use_result && step->event->status != REG_CRITICAL &&
+                       state->deadline_ns < step->context->now_ns + half_ns;
+    probes_wait_until(step, state->deadline_ns + (moves ? half_ns : 0));
+}
+
 /* An extra probe that is still running at the deadline becomes the regular probe, so it never
  * delays the detection of a frozen target. */
 static void probes_end(struct step *step)
@@ -226,12 +243,14 @@ static void probes_end(struct step *step)
         duration_ns = context.now_ns - state->deadline_ns;
     }
     const bool is_regular = extra->running == EXTRA_NONE;
-    const bool applies = extra_probe_ended(extra, &context, step->event->outcome);
-    if (is_regular) {
+    const enum extra_verdict verdict =
+        extra_probe_ended(extra, &context, step->event->outcome, step->event->status);
+    if (verdict == EXTRA_RETRY) {
+        probes_wait_until(step, context.now_ns + EXTRA_REPEAT_PAUSE_NS);
+    } else if (is_regular) {
         probes_end_regular(step, duration_ns);
     } else {
-        step->actions.use_result = applies && step->event->kind != CHECK_PROBE_STALLED;
-        probes_wait_until(step, state->deadline_ns);
+        probes_end_extra(step, verdict == EXTRA_APPLY);
     }
 }
 
@@ -251,6 +270,9 @@ static void probes_count_result(struct step *step)
         return;
     }
     step_publish(step, status, CHECK_PUBLISH_OUTPUT);
+    if (state->probe.extra.is_provisional) { /* a short restart must not deregister the instance */
+        countdown_stop(state);
+    }
     if (status == REG_CRITICAL) {
         const struct extra_context context = probes_extra_context(step);
         extra_failed(&state->probe.extra, &context, !was_critical);

@@ -30,6 +30,7 @@ struct check_definition {
     enum check_type type;
     bool is_disabled;
     bool has_early_probes;
+    bool starts_watched;          /* the connection watch applies when the check starts */
     uint64_t period_ns;           /* the TTL, or else the interval */
     uint64_t deregister_after_ns; /* 0: the check never deregisters its instance */
 };
@@ -71,7 +72,7 @@ enum check_event_kind {
 
 struct check_event {
     enum check_event_kind kind;
-    enum reg_status status; /* of the check at its start, or of a row, result or heartbeat */
+    enum reg_status status; /* of the check at its start, or of a row, probe, result or heartbeat */
     uint64_t duration_ns;   /* of a probe */
     struct hc_probe_outcome outcome;
     struct check_start start;

@@ -13,9 +13,6 @@
 /* Registrations within this time after the start of a series belong to it. */
 #define SERIES_GRACE_NS SECOND_NS
 
-/* A server that reloads can reset a connection that arrives just then. A watch probe arrives at
- * exactly that moment, so its failure is repeated after this pause. */
-#define REPEAT_PAUSE_NS (100 * MS_NS)
 /* If a timer fires this late, the probe thread is overloaded, and the probe waits for a pause. */
 #define LATE_NS (100 * MS_NS)
 #define BUSY_PAUSE_NS (250 * MS_NS)
@@ -75,13 +72,20 @@ static void extra_want(struct extra_probes *extra, enum extra_purpose purpose, u
 
 /* ---- early probes ---- */
 
-static bool early_is_useful(const struct extra_context *context, enum extra_purpose purpose)
+static bool extra_is_early(enum extra_purpose purpose)
+{
+    return purpose == EXTRA_FIRST || purpose == EXTRA_AGAIN;
+}
+
+static bool early_is_useful(const struct extra_probes *extra,
+                            const struct extra_context *context,
+                            enum extra_purpose purpose)
 {
     const struct hc_threshold *threshold = context->threshold;
     /* The first result of a new check applies at any threshold. */
     const bool is_at_threshold =
         purpose == EXTRA_FIRST && threshold->successes >= threshold->success_before_passing;
-    return context->has_early_probes && context->status != REG_PASSING &&
+    return (context->has_early_probes || extra->is_provisional) && context->status != REG_PASSING &&
            (threshold->success_before_passing <= 1 || is_at_threshold);
 }
 
@@ -95,9 +99,10 @@ static uint64_t early_next_ns(const struct extra_probes *extra, uint64_t now_ns)
 static void early_continue(struct extra_probes *extra, const struct extra_context *context)
 {
     const uint64_t now_ns = context->now_ns;
-    if (extra->wanted == EXTRA_NONE && extra->has_series && early_is_useful(context, EXTRA_AGAIN) &&
+    if (extra->wanted == EXTRA_NONE && extra->has_series &&
+        early_is_useful(extra, context, EXTRA_AGAIN) &&
         now_ns - extra->series_started_ns < SERIES_LENGTH_NS &&
-        !outages_are_frequent(extra, now_ns)) {
+        (extra->is_provisional || !outages_are_frequent(extra, now_ns))) {
         extra_want(extra, EXTRA_AGAIN, early_next_ns(extra, now_ns));
     }
 }
@@ -105,7 +110,7 @@ static void early_continue(struct extra_probes *extra, const struct extra_contex
 void extra_registered(struct extra_probes *extra, const struct extra_context *context)
 {
     const uint64_t now_ns = context->now_ns;
-    if (!early_is_useful(context, EXTRA_FIRST)) {
+    if (!early_is_useful(extra, context, EXTRA_FIRST)) {
         return;
     }
     if (extra->series_started_ns == 0 || now_ns - extra->series_started_ns >= SERIES_GRACE_NS) {
@@ -121,7 +126,8 @@ void extra_registered(struct extra_probes *extra, const struct extra_context *co
 
 void extra_failed(struct extra_probes *extra, const struct extra_context *context, bool is_change)
 {
-    const bool starts_series = extra->was_refused && (is_change || !extra->has_series);
+    const bool starts_series =
+        (extra->was_refused || extra->is_provisional) && (is_change || !extra->has_series);
     if (is_change || starts_series) {
         outages_count(extra, context->now_ns);
     }
@@ -152,24 +158,37 @@ static void watch_want(struct extra_probes *extra, enum extra_purpose purpose, u
     }
 }
 
-/* A target that serves one connection at a time is blocked by a watched connection. A connection is
- * therefore held only if the target has responded to a probe beside it. */
+/* A watched connection and its probes can block a target, or exceed its limit of connections or
+ * requests. A connection is therefore held only if a second probe has succeeded beside it. */
 static void watch_verify(struct extra_probes *extra,
                          enum extra_purpose purpose,
                          struct hc_probe_outcome outcome,
                          uint64_t now_ns)
 {
-    const bool was_verified = extra->is_verified;
-    if (outcome.reply != HC_REPLY_SUCCEEDED || outcome.overlap == HC_OVERLAP_RELEASED) {
+    const bool has_succeeded = outcome.reply == HC_REPLY_SUCCEEDED;
+    const bool has_harmed = (outcome.overlap == HC_OVERLAP_RELEASED && !extra->is_verified) ||
+                            (purpose == EXTRA_VERIFY && !has_succeeded) ||
+                            (purpose == EXTRA_CLOSED && outcome.reply == HC_REPLY_FAILED) ||
+                            (extra->suspects_watch && has_succeeded);
+    extra->suspects_watch =
+        purpose == EXTRA_NONE && !has_succeeded && outcome.overlap == HC_OVERLAP_OPEN;
+    if (!has_succeeded || has_harmed || outcome.overlap == HC_OVERLAP_RELEASED) {
         extra->is_verified = false;
     } else if (outcome.overlap == HC_OVERLAP_OPEN) {
         extra->is_verified = true;
         extra->n_watch_pauses = purpose == EXTRA_NONE ? 0 : extra->n_watch_pauses;
     }
-    if (outcome.overlap == HC_OVERLAP_RELEASED && !was_verified) {
+    if (has_harmed) {
         watch_pause(extra, now_ns);
     } else if (outcome.is_watched && !extra->is_verified) {
         watch_want(extra, EXTRA_VERIFY, now_ns);
+    }
+}
+
+void extra_attach(struct extra_probes *extra, const struct extra_context *context)
+{
+    if (context->status == REG_PASSING && extra_may_keep_connection(extra, context)) {
+        watch_want(extra, EXTRA_ATTACH, context->now_ns);
     }
 }
 
@@ -184,6 +203,7 @@ bool extra_may_keep_connection(const struct extra_probes *extra,
                                const struct extra_context *context)
 {
     return context->threshold->failures_before_critical <= 1 &&
+           context->threshold->success_before_passing <= 1 &&
            context->now_ns >= extra->watch_resumes_ns &&
            !outages_are_frequent(extra, context->now_ns);
 }
@@ -212,6 +232,7 @@ static bool extra_take_budget(struct extra_budget *budget,
             return limit_take(&budget->early, node_rate, now_ns);
         case EXTRA_AGAIN:
             return limit_take(&budget->early, node_again_rate, now_ns);
+        case EXTRA_ATTACH:
         case EXTRA_VERIFY:
         case EXTRA_CLOSED:
             return limit_take(&budget->watch, node_rate, now_ns);
@@ -229,9 +250,8 @@ bool extra_start(struct extra_probes *extra,
                  bool is_busy)
 {
     const enum extra_purpose purpose = extra->wanted;
-    const bool is_early = purpose == EXTRA_FIRST || purpose == EXTRA_AGAIN;
     extra->wanted = EXTRA_NONE;
-    if (is_early && !early_is_useful(context, purpose)) {
+    if (extra_is_early(purpose) && !early_is_useful(extra, context, purpose)) {
         return false;
     }
     const bool is_late = context->now_ns > extra->due_ns + LATE_NS;
@@ -253,34 +273,47 @@ void extra_start_regular(struct extra_probes *extra)
     extra->running = EXTRA_NONE;
 }
 
-bool extra_probe_ended(struct extra_probes *extra,
-                       const struct extra_context *context,
-                       struct hc_probe_outcome outcome)
+/* Only a target that has stopped fails by a watch probe. An error or a timeout can be the effect of
+ * a rate limit or a reload, and is left to the regular probes. */
+static enum extra_verdict watch_verdict(struct extra_probes *extra,
+                                        enum extra_purpose purpose,
+                                        enum hc_reply reply,
+                                        uint64_t now_ns)
+{
+    if (purpose == EXTRA_CLOSED && reply == HC_REPLY_REFUSED) {
+        extra_want(extra, EXTRA_REPEAT, now_ns + EXTRA_REPEAT_PAUSE_NS);
+    }
+    /* The address of a container disappears soon after its process. */
+    extra->is_provisional =
+        purpose == EXTRA_REPEAT && (reply == HC_REPLY_REFUSED || reply == HC_REPLY_NONE);
+    return reply == HC_REPLY_SUCCEEDED || extra->is_provisional ? EXTRA_APPLY : EXTRA_IGNORE;
+}
+
+enum extra_verdict extra_probe_ended(struct extra_probes *extra,
+                                     const struct extra_context *context,
+                                     struct hc_probe_outcome outcome,
+                                     enum reg_status status)
 {
     const enum extra_purpose purpose = extra->running;
+    const bool is_watch = purpose != EXTRA_NONE && !extra_is_early(purpose);
+    if (is_watch && outcome.reply == HC_REPLY_SUCCEEDED && status != context->status) {
+        outcome.reply = HC_REPLY_FAILED; /* such as status 429 */
+    }
     const bool has_succeeded = outcome.reply == HC_REPLY_SUCCEEDED;
     extra->running = EXTRA_NONE;
     extra->wanted = has_succeeded ? EXTRA_NONE : extra->wanted;
     extra->due_ns = MAX(extra->due_ns, context->now_ns);
     extra->was_refused = outcome.reply == HC_REPLY_REFUSED;
-    extra->has_series = extra->has_series && (extra->was_refused || extra->wanted == EXTRA_FIRST);
+    extra->is_provisional = extra->is_provisional && !has_succeeded && purpose != EXTRA_NONE;
+    extra->has_series = extra->has_series && (extra->was_refused || extra->is_provisional ||
+                                              extra->wanted == EXTRA_FIRST);
     watch_verify(extra, purpose, outcome, context->now_ns);
     early_continue(extra, context);
-    switch (purpose) {
-        case EXTRA_FIRST:
-        case EXTRA_AGAIN:
-            return has_succeeded;
-        case EXTRA_VERIFY:
-        case EXTRA_CLOSED:
-            /* A server that reloads can be slow, so a timeout is left to the regular probes. */
-            if (!has_succeeded && outcome.reply != HC_REPLY_NONE) {
-                extra_want(extra, EXTRA_REPEAT, context->now_ns + REPEAT_PAUSE_NS);
-            }
-            return false;
-        case EXTRA_REPEAT:
-            return !has_succeeded;
-        case EXTRA_NONE:
-            break;
+    if (is_watch) {
+        return watch_verdict(extra, purpose, outcome.reply, context->now_ns);
     }
-    return false;
+    if (purpose == EXTRA_NONE) {
+        return extra->suspects_watch ? EXTRA_RETRY : EXTRA_APPLY;
+    }
+    return has_succeeded ? EXTRA_APPLY : EXTRA_IGNORE;
 }

@@ -1,9 +1,8 @@
 /* Extra probes: those that run between the regular probes of a check. Pure.
  *
- * An early probe looks for the first success of a target that is starting. A watch probe looks for
- * a failure after the target has closed a watched connection. An extra result is used only where
- * one result decides the status, and extra probes never move the regular ones. Thresholds therefore
- * keep their meaning. README.md has the diagram.
+ * An early probe looks for the first success of a target that is starting. A watch probe tests
+ * whether the target has stopped, after it has closed a watched connection. Extra probes run only
+ * where one result decides the status, so thresholds keep their meaning. README.md has the diagram.
  *
  * Only check_state.c calls these functions. */
 #ifndef HEALTHCHECK_LIFECYCLE_EXTRA_PROBES_H_
@@ -18,11 +17,23 @@
 enum extra_purpose {
     EXTRA_NONE,
     EXTRA_FIRST,  /* early: the check was registered */
-    EXTRA_AGAIN,  /* early: the target has refused the last connection */
+    EXTRA_AGAIN,  /* early: the target has refused the last probe, or its failure is provisional */
+    EXTRA_ATTACH, /* watch: opens the first connection of a check that is already passing */
     EXTRA_VERIFY, /* watch: tests whether the watched connection blocks other clients */
     EXTRA_CLOSED, /* watch: the target has closed the watched connection */
-    EXTRA_REPEAT  /* watch: the last watch probe has failed */
+    EXTRA_REPEAT  /* watch: the target has refused the last watch probe */
 };
+
+/* What to do with the result of a probe. */
+enum extra_verdict {
+    EXTRA_IGNORE,
+    EXTRA_APPLY,
+    EXTRA_RETRY /* a watched connection may have caused the failure of this regular probe */
+};
+
+/* A server that reloads can reset a connection that arrives just then, and one at its connection
+ * limit needs a moment to notice a close. A failed probe is therefore repeated after this pause. */
+#define EXTRA_REPEAT_PAUSE_NS ((uint64_t)100000000)
 
 /* A rate limit. Each use adds its cost, and the debt shrinks with time. */
 struct extra_limit {
@@ -53,9 +64,11 @@ struct extra_probes {
     struct extra_limit outages; /* failures and registrations; above its limit, the target flaps */
     struct extra_limit watch_probes;
     uint8_t n_watch_pauses;
-    bool was_refused; /* the target has refused the last probe */
-    bool has_series;  /* a series has started since the last probe that was not refused */
-    bool is_verified; /* the target has responded beside a watched connection */
+    bool was_refused;    /* the target has refused the last probe */
+    bool has_series;     /* a series has started since the last probe that was not refused */
+    bool is_provisional; /* the last probe has failed, but no regular one has */
+    bool suspects_watch; /* the last probe has failed beside a watched connection */
+    bool is_verified;    /* the target has responded beside a watched connection */
 };
 
 /* Prepares for a new definition. The limits continue, so that frequent changes cannot avoid them.
@@ -64,6 +77,9 @@ void extra_redefine(struct extra_probes *extra);
 
 /* Reports a registration of the check. */
 void extra_registered(struct extra_probes *extra, const struct extra_context *context);
+
+/* Reports the start of a check that is to be watched. */
+void extra_attach(struct extra_probes *extra, const struct extra_context *context);
 
 /* Reports a failure that has made the check critical, if @is_change, or has kept it so. */
 void extra_failed(struct extra_probes *extra, const struct extra_context *context, bool is_change);
@@ -88,9 +104,10 @@ bool extra_may_keep_connection(const struct extra_probes *extra,
 /* Returns true if the check may hold a watched connection until its next probe ends. */
 bool extra_may_hold_connection(const struct extra_probes *extra);
 
-/* Reports the end of any probe. Returns true if it was an extra probe whose result applies. */
-bool extra_probe_ended(struct extra_probes *extra,
-                       const struct extra_context *context,
-                       struct hc_probe_outcome outcome);
+/* Reports the end of any probe, whose result is @status. */
+enum extra_verdict extra_probe_ended(struct extra_probes *extra,
+                                     const struct extra_context *context,
+                                     struct hc_probe_outcome outcome,
+                                     enum reg_status status);
 
 #endif

@@ -61,6 +61,7 @@ static void conn_end(struct hc_conn *c, int status)
     hc_socket_close(c->socket);
     c->socket = NULL;
     c->cause = conn_cause(c, status);
+    c->was_dropped = c->cause != HC_CAUSE_UNREACHED && (status == E_CONN || status == E_EOF);
     c->state = HC_CONN_ENDED;
     c->on_end(c, status); /* may close us */
 }

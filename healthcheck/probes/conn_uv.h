@@ -54,6 +54,7 @@ struct hc_conn {
     void (*on_end)(struct hc_conn *c, int status);
     struct errmsg error;
     enum hc_cause cause; /* of the end; set before on_end */
+    bool was_dropped; /* the peer has refused, reset or closed it; set before on_end */
     /* Private. */
     struct hc_loop *loop;
     enum hc_conn_state {

@@ -6,8 +6,8 @@
 
 enum hc_reply {
     HC_REPLY_NONE,    /* the target was not reached, or a UDP target was silent */
-    HC_REPLY_REFUSED, /* it refused or reset a TCP connection */
-    HC_REPLY_FAILED,  /* it has caused another failure */
+    HC_REPLY_REFUSED, /* it refused, reset or closed a TCP connection before its response */
+    HC_REPLY_FAILED,  /* it has responded with an error */
     HC_REPLY_SUCCEEDED
 };
 

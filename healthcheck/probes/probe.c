@@ -104,6 +104,7 @@ void hc_probe_start(struct hc_probe *probe, const struct reg_probe *def, size_t 
     probe->canceled = false;
     probe->cause = HC_CAUSE_TARGET;
     probe->silent = false;
+    probe->refused = false;
     probe->why[0] = '\0';
     probe->state = HC_PROBE_RUNNING;
     probe->kind->start(probe);
@@ -161,7 +162,6 @@ void hc_probe_finish(struct hc_probe *probe, enum reg_status status)
         return;
     }
     probe->status = status;
-    probe->refused = probe->conn.state == HC_CONN_ENDED && probe->conn.refused && probe->conn.cause == HC_CAUSE_REJECTED;
     probe_stop(probe);
 }
 

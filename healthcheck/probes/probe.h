@@ -119,7 +119,7 @@ struct hc_probe {
     bool silent; /* a UDP probe passed without a response */
     bool canceled;
     char why[HC_WHY_SIZE]; /* of the status, for the log: hc_probe_note(); empty without debug */
-    bool refused; /* the target refused or reset a TCP connection */
+    bool refused; /* the target refused, reset or closed the connection before its response */
     /* If the caller sets keeps_connection, a successful HTTP, gRPC or H2PING probe leaves its
      * connection in `watch`, where that is possible. done() must take it and reset the member. */
     bool keeps_connection;

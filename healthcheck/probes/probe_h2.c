@@ -243,6 +243,7 @@ static void on_end(struct hc_conn *c, int status)
 {
     struct hc_probe *probe = container_of(c, struct hc_probe, conn);
     probe->cause = c->cause;
+    probe->refused = c->was_dropped;
     if (status == E_TIMEOUT && probe->h2.ping_only) {
         h2_ping_failed(probe, "context deadline exceeded");
     } else if (status == E_TIMEOUT) {

@@ -261,6 +261,7 @@ static void on_end(struct hc_conn *c, int status)
                   "context deadline exceeded (Client.Timeout exceeded while awaiting headers)");
     } else {
         probe->cause = http->at_proxy && status == E_CONN ? HC_CAUSE_UNREACHED : c->cause;
+        probe->refused = c->was_dropped;
         if (http->at_proxy && status == E_CONN) {
             err_prefix(&c->error, "proxyconnect tcp");
         }

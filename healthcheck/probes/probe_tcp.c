@@ -24,6 +24,7 @@ static void on_end(struct hc_conn *c, int status)
     (void)status; /* the text says it */
     struct hc_probe *probe = container_of(c, struct hc_probe, conn);
     probe->cause = c->cause;
+    probe->refused = c->was_dropped;
     hc_probe_fail(probe, c->error.text);
 }
 

@@ -17,7 +17,7 @@ import pytest
 from tests.support.gauges import metric
 from tests.support.harness import until
 from tests.support.ports import free_ports
-from tests.system.health.probe_helpers import SERVING, grpc, targets
+from tests.system.health.probe_helpers import SERVING, grpc, http1, targets
 
 NEVER = "100000h"
 WATCH = {"check_connection_watch": True}
@@ -118,6 +118,17 @@ def test_each_network_check_is_probed_at_once_and_no_script(server, tmp_path):
             wait_status(node, name, "passing")
     assert not (tmp_path / "ran").exists()
     assert metric(node, WATCHED) == 0
+
+
+def test_a_close_without_a_response_is_repeated_and_an_error_is_not(server):
+    node = server()
+    with targets() as target:
+        failing = target(http1({"/": b"HTTP/1.0 503 Busy\r\n\r\nThe close ends this body."}))
+        closing = target(http1({"/": b""}))
+        register(node, "failing", http_check(failing.port))
+        register(node, "closing", http_check(closing.port))
+        until("repeated probes", lambda: len(closing.requests) >= 4 and failing.requests)
+    assert len(failing.requests) <= 2  # the registration and its new row can each cause a probe
 
 
 def test_a_setting_turns_early_probes_off(server):

@@ -26,6 +26,9 @@ struct instance {
     enum hc_reply reply; /* HC_REPLY_NONE: its probes run into the timeout */
     uint64_t idle_ns;    /* it closes an idle connection after this time; 0: never */
     bool is_single_threaded;
+    bool has_one_slot;   /* it refuses a second connection */
+    uint64_t spacing_ns; /* it responds with an error to a request that follows a success sooner */
+    uint64_t served_ns;
     /* The pool. */
     bool is_watched;
     uint64_t watched_ns;
@@ -91,9 +94,26 @@ static struct check_actions send(struct instance *instance, struct check_event e
     return actions;
 }
 
+static enum hc_reply take_reply(struct instance *instance)
+{
+    if (instance->reply != HC_REPLY_SUCCEEDED) {
+        return instance->reply;
+    }
+    if (instance->has_one_slot && instance->is_watched) {
+        return HC_REPLY_REFUSED;
+    }
+    if (world.context.now_ns < instance->served_ns + instance->spacing_ns) {
+        return HC_REPLY_FAILED;
+    }
+    instance->served_ns = world.context.now_ns;
+    return HC_REPLY_SUCCEEDED;
+}
+
 static void end_probe(struct instance *instance)
 {
-    const bool has_succeeded = instance->reply == HC_REPLY_SUCCEEDED;
+    const enum hc_reply reply = take_reply(instance);
+    const bool has_succeeded = reply == HC_REPLY_SUCCEEDED;
+    const enum reg_status status = has_succeeded ? REG_PASSING : REG_CRITICAL;
     const enum hc_overlap kept = instance->is_watched ? HC_OVERLAP_OPEN : HC_OVERLAP_NONE;
     instance->is_watched = has_succeeded && instance->keeps_connection;
     instance->watched_ns = world.context.now_ns;
@@ -102,13 +122,13 @@ static void end_probe(struct instance *instance)
                            world.context.now_ns >= instance->check.deadline_ns;
     const struct check_event ended = {
         .kind = CHECK_PROBE_ENDED,
+        .status = status,
         .duration_ns = world.context.now_ns - instance->started_ns,
-        .outcome = {.reply = instance->reply,
+        .outcome = {.reply = reply,
                     .overlap = instance->is_blocked ? HC_OVERLAP_RELEASED : kept,
                     .is_watched = instance->is_watched}};
     if (send(instance, ended).use_result) {
-        send(instance, (struct check_event){.kind = CHECK_RESULT,
-                                            .status = has_succeeded ? REG_PASSING : REG_CRITICAL});
+        send(instance, (struct check_event){.kind = CHECK_RESULT, .status = status});
     }
 }
 
@@ -160,6 +180,7 @@ static void define(struct instance *instance, enum check_event_kind kind, enum r
         .status = status,
         .start = {.definition = {.period_ns = INTERVAL,
                                  .has_early_probes = world.has_early_probes,
+                                 .starts_watched = world.has_watch,
                                  .deregister_after_ns = MINUTE},
                   .basis = status == REG_CRITICAL && kind == CHECK_CREATED ? CHECK_BASIS_INITIAL
                                                                            : CHECK_BASIS_RESULT}};
@@ -298,6 +319,7 @@ static void a_reload_changes_no_status(void **unused)
                                              HC_REPLY_NONE};
     time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
     for (size_t i = 0; i < sizeof glitches / sizeof glitches[0]; i++) {
+        advance(MINUTE); /* an error pauses the watch */
         advance_past_regular_probe(one);
         advance(SECOND);
         assert_true(one->is_watched);
@@ -320,8 +342,8 @@ static void idle_closes_keep_the_watch_for_an_hour(void **unused)
     for (unsigned i = 0; i < world.n_instances; i++) {
         struct instance *instance = &world.instances[i];
         assert_int_equal(instance->n_changes, 1);
-        assert_in_range(instance->n_regular, 359, 361);
-        assert_in_range(instance->n_extra, 0, 60 * MINUTE / instance->idle_ns + 2);
+        assert_in_range(instance->n_regular + instance->n_extra, 359,
+                        60 * MINUTE / instance->idle_ns + 363);
         crash(instance);
         assert_in_range(time_until(instance, REG_CRITICAL), 0, 150 * MS);
     }
@@ -348,6 +370,79 @@ static void a_single_threaded_target_is_not_left_blocked(void **unused)
     advance(130 * MINUTE);
     assert_in_range(one->blocked_ns, 0, 130 * MINUTE / INTERVAL * STEP);
     assert_int_equal(one->n_changes, 1);
+}
+
+static void limits_of_a_target_cause_no_failure(void **unused)
+{
+    (void)unused;
+    for (unsigned i = 0; i < 20; i++) { /* their regular probes have different phases */
+        add(HC_REPLY_SUCCEEDED)->spacing_ns = 4 * SECOND;
+        add(HC_REPLY_SUCCEEDED)->has_one_slot = true;
+    }
+    struct instance *later = add(HC_REPLY_SUCCEEDED);
+    struct instance *idle = add(HC_REPLY_SUCCEEDED);
+    idle->idle_ns = 2 * SECOND;
+    advance(MINUTE);
+    later->has_one_slot = true; /* other clients have taken the rest */
+    idle->spacing_ns = 3 * SECOND;
+    advance(30 * MINUTE);
+    for (unsigned i = 0; i < world.n_instances; i++) {
+        assert_int_equal(world.instances[i].n_changes, 1);
+    }
+    assert_in_range(later->n_extra, 1, 10);
+}
+
+static void an_error_is_found_within_an_interval(void **unused)
+{
+    for (uint64_t idle_s = 0; idle_s <= 12; idle_s++) {
+        set_up(unused);
+        add(HC_REPLY_SUCCEEDED)->idle_ns = idle_s * SECOND;
+        advance(MINUTE + idle_s * 700 * MS);
+        one->reply = HC_REPLY_FAILED;
+        assert_in_range(time_until(one, REG_CRITICAL), 0, INTERVAL + 200 * MS);
+    }
+}
+
+static void a_short_restart_is_a_short_failure(void **unused)
+{
+    (void)unused;
+    world.has_early_probes = false;
+    time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+    advance(SECOND);
+    crash(one);
+    advance(SECOND);
+    assert_int_equal(one->check.status, REG_CRITICAL);
+    assert_false(one->check.countdown.is_running);
+    one->reply = HC_REPLY_FAILED; /* it warms up */
+    advance(2 * SECOND);
+    one->reply = HC_REPLY_SUCCEEDED;
+    assert_in_range(time_until(one, REG_PASSING), 0, 800 * MS);
+
+    advance(SECOND);
+    crash(one);
+    advance(INTERVAL);
+    assert_true(one->check.countdown.is_running);
+
+    world.limits.success_before_passing = 3; /* its return would take three intervals */
+    struct instance *slow = add(HC_REPLY_SUCCEEDED);
+    advance(MINUTE);
+    assert_false(slow->is_watched);
+}
+
+static void a_passing_check_is_watched_from_its_start(void **unused)
+{
+    (void)unused;
+    static const enum check_event_kind kinds[] = {CHECK_CREATED, CHECK_RESUMED, CHECK_REDEFINED};
+    for (size_t i = 0; i < 2 * sizeof kinds / sizeof kinds[0]; i++) {
+        const bool is_listening = i % 2 == 0;
+        *one = (struct instance){.reply = is_listening ? HC_REPLY_SUCCEEDED : HC_REPLY_REFUSED};
+        world.n_instances = 1;
+        define(one, kinds[i / 2], REG_PASSING);
+        advance(200 * MS);
+        assert_int_equal(one->n_regular, 0);
+        assert_int_equal(one->is_watched, is_listening);
+        assert_int_equal(one->check.status, REG_PASSING);
+    }
 }
 
 static void a_flapping_target_returns_to_its_interval(void **unused)
@@ -482,6 +577,10 @@ int main(void)
         TEST(idle_closes_keep_the_watch_for_an_hour),
         TEST(a_target_that_closes_at_once_returns_to_its_interval),
         TEST(a_single_threaded_target_is_not_left_blocked),
+        TEST(limits_of_a_target_cause_no_failure),
+        TEST(an_error_is_found_within_an_interval),
+        TEST(a_short_restart_is_a_short_failure),
+        TEST(a_passing_check_is_watched_from_its_start),
         TEST(a_flapping_target_returns_to_its_interval),
         TEST(an_extra_probe_does_not_delay_a_timeout),
         TEST(thresholds_keep_their_time),
