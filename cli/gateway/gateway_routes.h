@@ -38,7 +38,8 @@ struct gateway_routes {
 };
 
 /* Sends the request @q for a rendering, and processes its host names (gateway_names.h). @file is
- * the gateway's, or NULL. Sets *@n_names, unless that is NULL. Returns the errors of cli_perform(). */
+ * the gateway's, or NULL. Sets *@n_names, unless that is NULL. Returns the errors of cli_perform().
+ */
 int gateway_rendering(struct cli_request *q, const char *file, size_t *n_names, struct errmsg *e);
 
 /* The first five fields are set, the others zeroed; @path, which is borrowed, is that of the

@@ -21,11 +21,11 @@ enum {
 
 /* The pauses between two requests for the configuration. */
 enum {
-    PAUSE_UPDATE_MS = 1000, /* after an update or a failure; it limits the rate of reloads */
-    PAUSE_ROUTES_MS = 200,  /* before new routes apply, for the first status of their instance */
-    PAUSE_IDLE_MS = 50,     /* after a response that changed nothing */
+    PAUSE_UPDATE_MS = 1000,   /* after an update or a failure; it limits the rate of reloads */
+    PAUSE_ROUTES_MS = 200,    /* before new routes apply, for the first status of their instance */
+    PAUSE_IDLE_MS = 50,       /* after a response that changed nothing */
     IDLE_BYTES_PER_MS = 4096, /* extends that pause, because the server renders each response */
-    IDLE_MS_PER_NAME = 25 /* extends it too, because each response needs DNS queries */
+    IDLE_MS_PER_NAME = 25     /* extends it too, because each response needs DNS queries */
 };
 
 static const struct slice none = {NULL, 0};

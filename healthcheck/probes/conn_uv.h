@@ -54,7 +54,7 @@ struct hc_conn {
     void (*on_end)(struct hc_conn *c, int status);
     struct errmsg error;
     enum hc_cause cause; /* of the end; set before on_end */
-    bool was_dropped; /* the peer has refused, reset or closed it; set before on_end */
+    bool was_dropped;    /* the peer has refused, reset or closed it; set before on_end */
     /* Private. */
     struct hc_loop *loop;
     enum hc_conn_state {
@@ -101,8 +101,9 @@ void hc_conn_end_output(struct hc_conn *c);
 /* Close in any state; @closed follows later, never inside this call. While closing already, @closed
  * replaces the callback given before. */
 void hc_conn_close(struct hc_conn *c, void (*closed)(struct hc_conn *c));
-/* Moves the socket of an open connection to a watch, and takes over @session, which may be NULL. Call
- * it in on_data, and then close the connection. Returns NULL if the socket cannot be watched. */
+/* Moves the socket of an open connection to a watch, and takes over @session, which may be NULL.
+ * Call it in on_data, and then close the connection. Returns NULL if the socket cannot be watched.
+ */
 struct hc_watch *hc_conn_keep(struct hc_conn *c, nghttp2_session *session);
 /* True when TLS is on and the peer chose HTTP/2. */
 bool hc_conn_is_h2(const struct hc_conn *c);

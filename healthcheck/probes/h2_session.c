@@ -1,5 +1,5 @@
-/* nghttp2 leaves bytes to us. Its callbacks have many arguments; the kinds get what they need. Their
- * probe is NULL when the session belongs to a watched connection (watch.h). */
+/* nghttp2 leaves bytes to us. Its callbacks have many arguments; the kinds get what they need.
+ * Their probe is NULL when the session belongs to a watched connection (watch.h). */
 #include "healthcheck/probes/h2_session.h"
 
 #include <string.h>
@@ -16,7 +16,8 @@ static int on_header(nghttp2_session *s,
     (void)s;
     (void)flags;
     struct hc_probe *probe = arg;
-    if (probe != NULL && frame->hd.stream_id == probe->h2.stream && probe->h2.events->field != NULL) {
+    if (probe != NULL && frame->hd.stream_id == probe->h2.stream &&
+        probe->h2.events->field != NULL) {
         probe->h2.events->field(probe, slice_of((const char *)name, name_len),
                                 slice_of((const char *)value, value_len));
     }
@@ -33,7 +34,8 @@ static int on_chunk(nghttp2_session *s,
     (void)s;
     (void)flags;
     struct hc_probe *probe = arg;
-    const bool good = probe == NULL || stream != probe->h2.stream || probe->h2.events->part == NULL ||
+    const bool good = probe == NULL || stream != probe->h2.stream ||
+                      probe->h2.events->part == NULL ||
                       probe->h2.events->part(probe, slice_of((const char *)data, n));
     return good ? 0 : NGHTTP2_ERR_CALLBACK_FAILURE;
 }

@@ -165,8 +165,8 @@ void hc_probe_cancel(struct hc_probe *probe);
 
 /* The answer is in probe->output: stop and report it. Ignored when it is stopping already. */
 void hc_probe_finish(struct hc_probe *probe, enum reg_status status);
-/* Moves the idle connection and any HTTP/2 session to probe->watch, if the caller has asked for that.
- * Call it directly before a successful hc_probe_finish(). */
+/* Moves the idle connection and any HTTP/2 session to probe->watch, if the caller has asked for
+ * that. Call it directly before a successful hc_probe_finish(). */
 void hc_probe_keep_connection(struct hc_probe *probe);
 /* As hc_probe_finish() with critical and the output @text, which is the note, too. */
 void hc_probe_fail(struct hc_probe *probe, const char *text);

@@ -5,8 +5,8 @@
  *                          ▲                                            │
  *                          └─ on_conn_closed ◄─ http_follow_redirect ◄──┘
  *
- * Every probe opens a new connection. Only that shows that the target still accepts connections, that
- * its name resolves and that its certificate is valid.
+ * Every probe opens a new connection. Only that shows that the target still accepts connections,
+ * that its name resolves and that its certificate is valid.
  *
  * http_head.c parses the headers, and http_response.h only finds the end of the body.
  * The reader's callback only notes what it sees. Connections are closed and opened after
@@ -50,8 +50,11 @@ static void http_finish(struct hc_probe *probe)
     buf_add_slice(&probe->output, buf_slice(&probe->reason));
     buf_add_str(&probe->output, " Output: ");
     hc_tail_write(&probe->tail, &probe->output);
-    const enum reg_status status = code >= 200 && code <= 299 ? REG_PASSING : code == 429 ? REG_WARNING : REG_CRITICAL;
-    if (status != REG_CRITICAL && (probe->h2.session == NULL ? http->kept : http->keep && probe->h2.closed)) {
+    const enum reg_status status = code >= 200 && code <= 299 ? REG_PASSING
+                                   : code == 429              ? REG_WARNING
+                                                              : REG_CRITICAL;
+    if (status != REG_CRITICAL &&
+        (probe->h2.session == NULL ? http->kept : http->keep && probe->h2.closed)) {
         hc_probe_keep_connection(probe);
     }
     hc_probe_finish(probe, status);
