@@ -327,6 +327,7 @@ void tx_read_free(struct tx *tx)
         tx_mvcc_release(tx, NULL);
         mvcc_tail_end(tx);
         mvcc_reader_free(tx->reader);
+        cursor_cache_fini(&tx->cursors);
         mdb_txn_abort(tx->txn);
         tables_unref(tx->t); /* after its last transaction */
         free(tx);
@@ -364,6 +365,7 @@ void tx_read_end(struct tx *tx)
     tx_mvcc_release(tx, NULL);
     mvcc_tail_end(tx);
     mvcc_reader_end(tx->reader);
+    cursor_cache_reset(&tx->cursors);
     mdb_txn_reset(tx->txn);
 }
 
@@ -373,14 +375,27 @@ bool tx_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
                                       : tables_get(tx, t, key, value);
 }
 
+/* The writer uses no cached cursors, because LMDB would adjust them at each write. */
+static struct cached_cursor *tables_take_cursor(struct tx *tx, enum table t)
+{
+    return tx->reader != NULL && !tx->aside
+               ? cursor_cache_take(&tx->cursors, tx->txn, t, tx->t->dbi[t])
+               : NULL;
+}
+
 bool tables_get(struct tx *tx, enum table t, struct slice key, struct slice *value)
 {
     if (key.len == 0) { /* LMDB refuses empty keys: nothing is stored under one */
         return false;
     }
     MDB_val k = val_of(key);
-    MDB_val v;
-    int rc = mdb_get(tx->txn, tables_dbi(tx, t), &k, &v);
+    MDB_val v = {0, NULL};
+    struct cached_cursor *cached = tables_take_cursor(tx, t);
+    const int rc = cached != NULL ? mdb_cursor_get(cached->cursor, &k, &v, MDB_SET)
+                                  : mdb_get(tx->txn, tables_dbi(tx, t), &k, &v);
+    if (cached != NULL) {
+        cursor_cache_release(cached);
+    }
     if (rc == MDB_NOTFOUND) {
         return false;
     }
@@ -554,7 +569,13 @@ uint64_t tx_size(struct tx *tx)
     return bytes;
 }
 
-/* A cursor is an MDB_cursor, or a struct mvcc_cursor if its lowest bit is set. */
+/* A cursor is an MDB_cursor, a struct mvcc_cursor if its lowest bit is set, or a struct
+ * cached_cursor if its second bit is set. */
+static struct cached_cursor *tables_cached_cursor(void *cursor)
+{
+    return ((uintptr_t)cursor & 2) != 0 ? (void *)((char *)cursor - 2) : NULL;
+}
+
 static struct mvcc_cursor *history_cursor(void *cursor)
 {
     const uintptr_t p = (uintptr_t)cursor;
@@ -572,6 +593,10 @@ void *tx_cursor_in(struct tx *tx, enum table t, struct slice within)
     if (tx->at != 0) {
         return (char *)mvcc_cursor(tx, t, within) + 1;
     }
+    struct cached_cursor *cached = tables_take_cursor(tx, t);
+    if (cached != NULL) {
+        return (char *)cached + 2;
+    }
     tables_must(mdb_cursor_open(tx->txn, tables_dbi(tx, t), &c), "read (cursor)");
     return c;
 }
@@ -579,8 +604,11 @@ void *tx_cursor_in(struct tx *tx, enum table t, struct slice within)
 void tx_cursor_free(void *cursor)
 {
     struct mvcc_cursor *history = history_cursor(cursor);
+    struct cached_cursor *cached = tables_cached_cursor(cursor);
     if (history != NULL) {
         mvcc_cursor_free(history);
+    } else if (cached != NULL) {
+        cursor_cache_release(cached);
     } else if (cursor != NULL) {
         mdb_cursor_close(cursor);
     }
@@ -593,7 +621,8 @@ static bool cursor_get(void *cursor,
                        struct slice *value)
 {
     MDB_val v = {0, NULL}; /* LMDB returns success without a value on some damaged pages */
-    int rc = mdb_cursor_get(cursor, &k, &v, op);
+    const struct cached_cursor *cached = tables_cached_cursor(cursor);
+    int rc = mdb_cursor_get(cached != NULL ? cached->cursor : cursor, &k, &v, op);
     if (rc == MDB_NOTFOUND) {
         return false;
     }

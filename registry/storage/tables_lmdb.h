@@ -8,6 +8,7 @@
 #include <stdatomic.h>
 
 #include "base/hash_map.h"
+#include "registry/storage/cursor_cache.h"
 #include "registry/storage/mvcc_full_version.h"
 #include "registry/storage/sums.h"
 
@@ -79,6 +80,7 @@ struct tx {
     struct mvcc_reader *reader;     /* mvcc_reader_lmdb.c; NULL: the writer's */
     struct mvcc_tail *tail; /* a reader's: the journal's end when it began, or NULL; and ... */
     unsigned tail_rows;     /* ... so much of that */
+    struct cursor_cache cursors; /* a reader's */
 };
 
 /* Return the handle of @t, or of its shadow table while tx_aside() is set. */
