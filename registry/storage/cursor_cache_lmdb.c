@@ -1,11 +1,12 @@
-/* The cursor of a read-only transaction outlives it, and mdb_cursor_renew() binds it to the next. */
+/* The cursor of a read-only transaction outlives it, and mdb_cursor_renew() binds it to the next.
+ */
 #include "registry/storage/cursor_cache.h"
 
 #include <stdlib.h>
 
 /* Each value is the number of a slot, plus 1. */
-static const uint8_t cursor_cache_slot_of[TABLE_COUNT] = {
-    [T_NODES] = 1, [T_SERVICES] = 2, [T_BY_NAME] = 3, [T_CHECKS] = 4, [T_BY_INSTANCE] = 5};
+static const uint8_t cursor_cache_slot_of[TABLE_COUNT] =
+    {[T_NODES] = 1, [T_SERVICES] = 2, [T_BY_NAME] = 3, [T_CHECKS] = 4, [T_BY_INSTANCE] = 5};
 
 static struct cached_cursor *cursor_cache_open(MDB_txn *txn, MDB_dbi dbi)
 {

@@ -37,8 +37,10 @@ static bool is_plain(struct slice s)
 static void append(struct key *k, struct slice s, bool fold)
 {
     assert(k->len + s.len <= sizeof k->p);
+    char *out = k->p + k->len;
+    k->len += s.len;
     for (size_t i = 0; i < s.len; i++) {
-        k->p[k->len++] = fold ? slice_lower(s.p[i]) : s.p[i];
+        out[i] = fold ? slice_lower(s.p[i]) : s.p[i];
     }
 }
 

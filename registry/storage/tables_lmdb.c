@@ -5,6 +5,7 @@
 #include "registry/storage/tables_lmdb.h"
 
 #include <assert.h>
+#include <endian.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -92,6 +93,31 @@ static struct slice slice_of_val(MDB_val v)
     return slice_of(v.mv_data, v.mv_size);
 }
 
+/* Orders keys exactly as LMDB does by default, so that any version can read the file. Most keys are
+ * too short to repay a call of memcmp(). */
+static int tables_compare(const MDB_val *a, const MDB_val *b)
+{
+    const unsigned char *p = a->mv_data;
+    const unsigned char *q = b->mv_data;
+    const size_t n = a->mv_size < b->mv_size ? a->mv_size : b->mv_size;
+    size_t i = 0;
+    for (; i + sizeof(uint64_t) <= n; i += sizeof(uint64_t)) {
+        uint64_t x;
+        uint64_t y;
+        memcpy(&x, p + i, sizeof x);
+        memcpy(&y, q + i, sizeof y);
+        if (x != y) {
+            return be64toh(x) < be64toh(y) ? -1 : 1;
+        }
+    }
+    for (; i < n; i++) {
+        if (p[i] != q[i]) {
+            return p[i] - q[i];
+        }
+    }
+    return (a->mv_size > n) - (b->mv_size > n);
+}
+
 static int open_tables(struct tables *t, bool read_only)
 {
     MDB_txn *txn;
@@ -103,6 +129,8 @@ static int open_tables(struct tables *t, bool read_only)
         rc = mdb_dbi_open(txn, table_names[i], read_only ? 0 : MDB_CREATE, &t->dbi[i]);
         if (rc == MDB_NOTFOUND) { /* only read, and of a version that had fewer tables */
             rc = 0;
+        } else if (rc == 0 && i != T_KV) { /* its keys can share long prefixes */
+            rc = mdb_set_compare(txn, t->dbi[i], tables_compare);
         }
     }
     if (rc == 0 && t->dbi[T_VERSIONS] != 0) {
