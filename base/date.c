@@ -1,32 +1,53 @@
 /* Days are counted from 1 March of the year 0, so that the leap day is the last of a year. */
 #include "base/date.h"
 
-#include <time.h>
-
 #include "base/err.h"
 
 enum { DAY_S = 86400 };
 #define NS_IN_S INT64_C(1000000000)
 
+static int64_t days_of(int64_t year, int64_t month, int64_t day)
+{
+    int64_t y = month > 2 ? year : year - 1;
+    int64_t m = month > 2 ? month - 3 : month + 9;
+    return 365 * y + y / 4 - y / 100 + y / 400 + (153 * m + 2) / 5 + day - 1 - 719468;
+}
+
+/* Writes the last @n digits of @value to @out, and then @after. Returns the next position. */
+static char *date_put_digits(char *out, int64_t value, size_t n, char after)
+{
+    for (size_t i = n; i-- > 0; value /= 10) {
+        out[i] = (char)('0' + value % 10);
+    }
+    out[n] = after;
+    return out + n + 1;
+}
+
+/* Every check in a response has a date. gmtime_r() would take a lock that all threads share, and
+ * strftime() and printf() cost as much as the rest of the check. */
 void date_format(struct buf *b, int64_t ns)
 {
-    time_t s = (time_t)(ns / NS_IN_S);
-    int64_t rest = ns % NS_IN_S;
-    struct tm tm;
-    char text[40];
-    if (rest < 0 || gmtime_r(&s, &tm) == NULL) {
-        s = 0;
-        rest = 0;
-        (void)gmtime_r(&s, &tm); /* the epoch has a date */
+    ns = ns % NS_IN_S < 0 ? 0 : ns;
+    const int64_t second = (ns / NS_IN_S % DAY_S + DAY_S) % DAY_S;
+    const int64_t days = (ns / NS_IN_S - second) / DAY_S;
+    int64_t year = 1971 + days / 365; /* at most two too high */
+    while (days_of(year, 1, 1) > days) {
+        year--;
     }
-    buf_add(b, text, strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%S", &tm));
-    if (rest != 0) {
-        unsigned digits = 9;
-        for (; rest % 10 == 0; rest /= 10) {
-            digits--;
-        }
-        buf_printf(b, ".%0*lld", (int)digits, (long long)rest);
+    int64_t month = (days - days_of(year, 1, 1)) / 31 + 1; /* exact, or one too low */
+    month += month < 12 && days_of(year, month + 1, 1) <= days;
+    char text[sizeof "2006-01-02T15:04:05.999999999Z"];
+    char *end = date_put_digits(text, year, 4, '-');
+    end = date_put_digits(end, month, 2, '-');
+    end = date_put_digits(end, days - days_of(year, month, 1) + 1, 2, 'T');
+    end = date_put_digits(end, second / 3600, 2, ':');
+    end = date_put_digits(end, second / 60 % 60, 2, ':');
+    end = date_put_digits(end, second % 60, 2, '.');
+    end = date_put_digits(end, ns % NS_IN_S, 9, '0');
+    while (end[-1] == '0') {
+        end--;
     }
+    buf_add(b, text, (size_t)(end - text) - (end[-1] == '.'));
     buf_add_char(b, 'Z');
 }
 
@@ -39,13 +60,6 @@ static bool number(struct slice s, size_t at, size_t n, char after, int64_t *v)
     }
     *v = (int64_t)value;
     return after == '\0' || s.p[at + n] == after;
-}
-
-static int64_t days_of(int64_t year, int64_t month, int64_t day)
-{
-    int64_t y = month > 2 ? year : year - 1;
-    int64_t m = month > 2 ? month - 3 : month + 9;
-    return 365 * y + y / 4 - y / 100 + y / 400 + (153 * m + 2) / 5 + day - 1 - 719468;
 }
 
 /* "Z", "+02:00" to seconds. */

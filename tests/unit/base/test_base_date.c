@@ -2,6 +2,7 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
+#include <time.h>
 
 #include <cmocka.h>
 
@@ -34,6 +35,22 @@ static void a_moment_is_written_as_it_was_read(void **state)
     }
 }
 
+static void every_day_is_formatted_as_by_strftime(void **state)
+{
+    const int64_t last = INT64_MAX / 1000000000;
+    struct buf b = BUF_INIT;
+    (void)state;
+    for (time_t second = -last; second <= last; second += 86399) {
+        struct tm tm;
+        char expected[32];
+        assert_true(strftime(expected, sizeof expected, "%FT%TZ", gmtime_r(&second, &tm)) > 0);
+        buf_reset(&b);
+        date_format(&b, second * 1000000000);
+        assert_true(slice_is(buf_slice(&b), expected));
+    }
+    buf_fini(&b);
+}
+
 static void what_is_no_moment_is_refused(void **state)
 {
     (void)state;
@@ -58,6 +75,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_moment_is_written_as_it_was_read),
+        cmocka_unit_test(every_day_is_formatted_as_by_strftime),
         cmocka_unit_test(what_is_no_moment_is_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
