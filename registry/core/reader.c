@@ -1,5 +1,6 @@
 /* An inbox holds up to INBOX_MAX change sets. A reader that does not look for longer than that is
- * told once that everything may have changed: it loses its cache, never a change. */
+ * told once that everything may have changed: it loses its cache, never a change. An idle reader is
+ * therefore woken when its inbox is half full. */
 #include "registry/core/reader.h"
 
 #include <sys/param.h>
@@ -83,7 +84,11 @@ static void deliver(struct reg_reader *rd, struct reg_changes *c)
         rd->overflow = true;
     }
     rd->inbox_index = c->index;
+    const bool is_half_full = rd->n_inbox == INBOX_MAX / 2;
     pthread_mutex_unlock(&rd->lock);
+    if (is_half_full && rd->wake != NULL) {
+        rd->wake(rd->wake_arg);
+    }
 }
 
 void readers_announce(struct reg *r, struct reg_changes *c)
