@@ -3,12 +3,14 @@
  * connections to the other servers, and what the process takes by itself. */
 #include "agent/machine.h"
 
+#include <sys/param.h>
+
 #include <sched.h>
 #include <unistd.h>
 
 #include "agent/cgroup.h"
 
-enum { MIB = 1024 * 1024, THREAD_MIN = 32 * MIB, THREADS_MAX = 64 };
+enum { MIB = 1024 * 1024, THREAD_MIN = 32 * MIB, THREADS_MAX = 64, CACHES_MAX = 96 * MIB };
 
 /* The processors that this process may run on, which a container can bound, too. */
 static unsigned machine_processors(void)
@@ -62,6 +64,7 @@ void machine_share(struct machine_shares *out, const struct machine *m, unsigned
         .answers = machine_part(m, 16, http, 16, 256),
         .names = machine_part(m, 32, http, 64, 256),
         .dns = machine_part(m, 32, dns, 16, 256),
+        .caches = MIN(m->memory / 16 + m->memory / 32, CACHES_MAX),
         .backlog = machine_part(m, 4, 1, 256, 16384),
         .outputs = machine_part(m, 8, 1, 256, 1024),
     };

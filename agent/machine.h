@@ -20,6 +20,7 @@ struct machine_shares {
     uint64_t answers; /* kept there for equal requests */
     uint64_t names;   /* of queries that wait there */
     uint64_t dns;     /* answers of DNS kept by one listener on one thread */
+    uint64_t caches;  /* HTTP and DNS response caches of all threads together */
     uint64_t backlog; /* log that a restore leaves between two checkpoints */
     uint64_t outputs; /* of checks, that wait to be written */
 };

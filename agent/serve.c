@@ -19,6 +19,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/cache_budget.h"
 #include "base/log/log.h"
 #include "base/mailbox.h"
 #include "registry/client_agent.h"
@@ -49,6 +50,7 @@ struct loop {
 struct serve {
     struct serve_options o;
     struct dns_options dns[ADDRESSES_MAX];
+    struct cache_budget *cache_budget;
     struct loop *loops;
     unsigned n_loops;                /* opened */
     atomic_uint next_loop;           /* for the next tunnel */
@@ -77,10 +79,12 @@ static void on_listener_stopped(void *arg)
 }
 
 /* Returns the settings that all HTTP loops share. */
-static struct api_listen serve_http_limits(const struct serve_options *o)
+static struct api_listen serve_http_limits(const struct serve *s)
 {
+    const struct serve_options *o = &s->o;
     return (struct api_listen){.settings = o->http_settings,
                                .cache_bytes = o->http_cache_bytes,
+                               .cache_budget = s->cache_budget,
                                .names_max = o->http_names_max,
                                .files_max = o->files_max};
 }
@@ -93,7 +97,7 @@ static int serve_adopt_http(struct loop *l, struct reg_tunnel *tunnel, struct er
 {
     if (l->tunnel_api == NULL) {
         const struct serve_options *o = &l->serve->o;
-        struct api_listen listen = serve_http_limits(o);
+        struct api_listen listen = serve_http_limits(l->serve);
         listen.tunnels = true;
         listen.settings.idle_ns = TUNNEL_IDLE_NS;
         const int rc = api_loop_start(&l->tunnel_api, &l->thread.loop, o->server, l->reader,
@@ -112,6 +116,7 @@ static int serve_adopt_dns(struct loop *l, struct reg_tunnel *tunnel, struct err
     if (l->n_dns == 0 && l->tunnel_dns == NULL) {
         struct dns_options options = l->serve->o.dns_options;
         options.address = NULL;
+        options.cache_budget = l->serve->cache_budget;
         const int rc = dns_start(&l->tunnel_dns, &l->thread.loop, l->reader, &options, e);
         if (rc != 0) {
             return rc;
@@ -273,7 +278,7 @@ static int serve_open_listeners(struct serve *s, struct loop *l, struct errmsg *
     const struct serve_options *o = &s->o;
     for (size_t i = 0; i < o->http->n + o->https->n; i++) {
         bool tls = i >= o->http->n;
-        struct api_listen listen = serve_http_limits(o);
+        struct api_listen listen = serve_http_limits(s);
         listen.address = tls ? o->https->text[i - o->http->n] : o->http->text[i];
         listen.port = tls ? o->https_port : o->http_port;
         listen.unix_fd = s->unix_fds[i];
@@ -359,17 +364,21 @@ int serve_open(struct serve **out, const struct serve_options *o, struct errmsg 
     int rc = 0;
     struct serve *s = calloc(1, sizeof *s);
     struct loop *loops = calloc(o->threads, sizeof *loops);
-    if (s == NULL || loops == NULL) {
+    struct cache_budget *cache_budget = cache_budget_new(o->caches_max);
+    if (s == NULL || loops == NULL || cache_budget == NULL) {
         free(s);
         free(loops);
+        cache_budget_free(cache_budget);
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     s->o = *o;
     s->loops = loops;
+    s->cache_budget = cache_budget;
     (void)pthread_barrier_init(&s->gate, NULL, o->threads + 1); /* fails only for attributes */
     for (size_t i = 0; i < o->dns->n; i++) {
         s->dns[i] = o->dns_options;
         s->dns[i].address = o->dns->text[i];
+        s->dns[i].cache_budget = cache_budget;
     }
     rc = serve_open_unix(s, e);
     while (rc == 0 && s->n_loops < o->threads) {
@@ -451,6 +460,7 @@ void serve_stop(struct serve *s)
     }
     serve_close_unix(s);
     (void)pthread_barrier_destroy(&s->gate); /* nobody is left at it */
+    cache_budget_free(s->cache_budget);
     free(s->loops);
     free(s);
 }

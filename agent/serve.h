@@ -23,6 +23,7 @@ struct serve_options {
     uint16_t http_port;
     struct api_connection_settings http_settings; /* for each of the threads */
     uint64_t http_cache_bytes, http_names_max;    /* see struct api_listen */
+    uint64_t caches_max; /* bytes of all HTTP and DNS response caches */
     unsigned files_max;
     const struct addresses *https; /* the same, encrypted; n 0 = no HTTPS */
     uint16_t https_port;

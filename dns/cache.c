@@ -3,14 +3,22 @@
  * watch key can guard carries the index that the reader had seen, and counts for that one only. */
 #include "dns/cache.h"
 
+#include <sys/param.h>
+
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/cache_budget.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/intrusive/hash_table.h"
 #include "base/list.h"
 #include "base/rand.h"
+
+enum {
+    ENTRY_OVERHEAD = 96,    /* bytes of the allocator's headers and of hash buckets */
+    SECOND_CHANCES_MAX = 4096 /* for one eviction */
+};
 
 struct entry;
 
@@ -44,7 +52,10 @@ struct dns_cache {
     struct list by_age; /* oldest first */
     struct hash_table entries;
     size_t bytes;
-    size_t bytes_max;
+    size_t bytes_max, entries_max; /* they grow for names that recur */
+    size_t plan_size_max;
+    struct cache_budget *budget; /* NULL: the limits do not grow */
+    uint64_t reported;           /* cache_budget_update() */
     unsigned refused;       /* cache_admits() */
     struct dns_plan *loose; /* the plan put last, when it could not be kept */
 };
@@ -90,10 +101,27 @@ struct dns_cache *dns_cache_new(struct reg_reader *rd, uint64_t bytes_max)
         cache->rd = rd;
         cache->bytes_max = bytes_max == 0 || bytes_max > DNS_CACHE_BYTES_MAX ? DNS_CACHE_BYTES_MAX
                                                                              : (size_t)bytes_max;
+        cache->entries_max = DNS_CACHE_ENTRIES_MAX;
+        cache->plan_size_max = cache->bytes_max / 4;
         rand_bytes(&cache->seed, sizeof cache->seed);
         list_init(&cache->by_age);
     }
     return cache;
+}
+
+void dns_cache_use_budget(struct dns_cache *cache, struct cache_budget *budget)
+{
+    assert(cache->entries.len == 0);
+    cache->budget = budget;
+    cache->seed = cache_budget_seed(budget);
+}
+
+/* Reports the size of the cache, and returns the size that the budget allows. */
+static uint64_t cache_report(struct dns_cache *cache)
+{
+    return cache->budget == NULL
+               ? UINT64_MAX
+               : cache_budget_update(cache->budget, &cache->reported, cache->bytes);
 }
 
 /* What was used meanwhile has another turn: names that are asked for once do not push it out. */
@@ -101,7 +129,7 @@ static void oldest_drop(struct dns_cache *cache)
 {
     assert(!list_empty(&cache->by_age));
     struct entry *entry = container_of(cache->by_age.next, struct entry, age);
-    while (entry->used) {
+    for (unsigned i = 0; entry->used && i < SECOND_CHANCES_MAX; i++) {
         entry->used = false;
         list_remove(&entry->age);
         list_push(&cache->by_age, &entry->age);
@@ -113,8 +141,18 @@ static void oldest_drop(struct dns_cache *cache)
 void dns_cache_clear(struct dns_cache *cache)
 {
     while (cache->entries.len > 0) {
+        entry_drop(container_of(cache->by_age.next, struct entry, age));
+    }
+    (void)cache_report(cache); /* an empty cache is within any limit */
+}
+
+void dns_cache_trim(struct dns_cache *cache)
+{
+    const uint64_t allowed = cache_report(cache);
+    while (cache->bytes > allowed) {
         oldest_drop(cache);
     }
+    (void)cache_report(cache); /* the next call applies the new limit */
 }
 
 void dns_cache_free(struct dns_cache *cache)
@@ -167,7 +205,7 @@ struct dns_plan *dns_cache_find_outdated(struct dns_cache *cache, struct dns_ask
 
 size_t dns_cache_plan_size_max(const struct dns_cache *cache)
 {
-    return cache->bytes_max / 4;
+    return cache->plan_size_max;
 }
 
 struct dns_plan *dns_cache_find(struct dns_cache *cache, const struct dns_ask *ask)
@@ -199,7 +237,7 @@ static struct entry *cache_entry_new(struct dns_cache *cache,
     entry->cache = cache;
     entry->index = deps->any_change ? reg_reader_seen(cache->rd) : UINT64_MAX;
     entry->plan = plan;
-    entry->size = size + plan->size;
+    entry->size = ENTRY_OVERHEAD + size + plan->size;
     entry->type = ask->type;
     entry->plain = ask->plain;
     entry->zone_key = ask->zone_key;
@@ -238,12 +276,32 @@ static bool entry_subscribe(struct entry *entry, const struct dns_deps *deps)
 
 /* A full cache admits every 16th plan of a missing name. A flood of random names then evicts few
  * entries, and a name that is queried often is soon admitted. */
-static bool cache_admits(struct dns_cache *cache, const struct dns_plan *plan)
+static bool cache_admits(struct dns_cache *cache, const struct dns_plan *plan, bool replaces)
 {
-    if (cache->entries.len == DNS_CACHE_ENTRIES_MAX && plan->rcode == DNS_RCODE_NXDOMAIN) {
+    if (!replaces && cache->entries.len >= DNS_CACHE_ENTRIES_MAX &&
+        plan->rcode == DNS_RCODE_NXDOMAIN) {
         return ++cache->refused % 16 == 0;
     }
     return plan->size <= dns_cache_plan_size_max(cache);
+}
+
+/* Evicts entries until @entry fits, or the cache is empty. If its name exists and has found a cache
+ * full before, the cache grows instead, as far as the budget allows. */
+static void cache_make_room(struct dns_cache *cache, const struct entry *entry, uint64_t hash)
+{
+    const size_t bytes = cache->bytes + entry->size;
+    const uint64_t allowed = cache_report(cache);
+    const bool is_full = cache->entries.len >= cache->entries_max || bytes > cache->bytes_max;
+    if (is_full && cache->budget != NULL && bytes <= allowed &&
+        entry->plan->rcode != DNS_RCODE_NXDOMAIN && cache_budget_recurs(cache->budget, hash)) {
+        cache->entries_max = MAX(cache->entries_max, cache->entries.len + 1);
+        cache->bytes_max = MAX(cache->bytes_max, bytes);
+    }
+    while (cache->entries.len >= cache->entries_max ||
+           (cache->entries.len > 0 &&
+            cache->bytes + entry->size > MIN(cache->bytes_max, allowed))) {
+        oldest_drop(cache);
+    }
 }
 
 struct dns_plan *dns_cache_put(struct dns_cache *cache,
@@ -254,12 +312,13 @@ struct dns_plan *dns_cache_put(struct dns_cache *cache,
     dns_plan_free(cache->loose);
     cache->loose = NULL;
     struct entry *entry = entry_find(cache, ask);
-    if (entry != NULL) { /* it was touched */
+    const bool replaces = entry != NULL;
+    if (replaces) { /* it was touched */
         entry->plan = entry->plan == plan ? NULL : entry->plan;
         entry_drop(entry);
         entry = NULL;
     }
-    if (!deps->asker && cache_admits(cache, plan)) {
+    if (!deps->asker && cache_admits(cache, plan, replaces)) {
         entry = cache_entry_new(cache, ask, plan, deps);
     }
     if (entry == NULL || !entry_subscribe(entry, deps)) {
@@ -267,13 +326,12 @@ struct dns_plan *dns_cache_put(struct dns_cache *cache,
         cache->loose = plan;
         return plan;
     }
-    while (cache->entries.len >= DNS_CACHE_ENTRIES_MAX ||
-           (cache->entries.len > 0 && cache->bytes + entry->size > cache->bytes_max)) {
-        oldest_drop(cache);
-    }
-    hash_table_insert(&cache->entries, &entry->node, ask_hash(cache, ask));
+    const uint64_t hash = ask_hash(cache, ask);
+    cache_make_room(cache, entry, hash);
+    hash_table_insert(&cache->entries, &entry->node, hash);
     list_push(&cache->by_age, &entry->age);
     cache->bytes += entry->size;
+    (void)cache_report(cache); /* the next call applies the new limit */
     return plan;
 }
 

@@ -1,9 +1,10 @@
 /* Plans that are kept until a change touches what they were made from.
  *
  * Keyed by the lower-cased name and the type of the question; transport, sizes, flags and spelling
- * are matters of rendering. A look-up in the cache reads no store and allocates nothing. Bounded by
- * DNS_CACHE_ENTRIES_MAX entries and DNS_CACHE_BYTES_MAX bytes, or fewer where memory is short; the
- * oldest goes first that was not used.
+ * are matters of rendering. A look-up in the cache reads no store and allocates nothing. The limits
+ * start at DNS_CACHE_ENTRIES_MAX entries and DNS_CACHE_BYTES_MAX bytes, or fewer where memory is
+ * short. With a budget, they grow for existing names that recur. The oldest unused entry is evicted
+ * first.
  *
  * An entry is not found any more when reg_reader_sync() has fired one of its subscriptions; so the
  * owner calls that before it looks here. Used from the reader's thread only. */
@@ -18,11 +19,17 @@ enum {
     DNS_LATE_MAX_MS = 1000
 };
 
+struct cache_budget;
 struct dns_cache;
 
 /* @bytes_max: 0 or more than DNS_CACHE_BYTES_MAX is that. Returns NULL without memory. */
 struct dns_cache *dns_cache_new(struct reg_reader *rd, uint64_t bytes_max);
 void dns_cache_free(struct dns_cache *cache); /* NULL is fine */
+/* Lets the empty @cache grow within @budget, which must outlive it. Call dns_cache_trim()
+ * periodically afterwards. */
+void dns_cache_use_budget(struct dns_cache *cache, struct cache_budget *budget);
+/* Evicts the entries whose memory other caches of the budget need. */
+void dns_cache_trim(struct dns_cache *cache);
 
 /* The kept plan for @ask (initialised, not necessarily parsed), or NULL. Borrowed until the next
  * call of this file or of reg_reader_sync(). */

@@ -19,6 +19,7 @@ struct dns {
     struct dns_tcp *tls; /* NULL: off */
     struct dns_tcp *tunnels; /* NULL until the first one, unless there are no sockets */
     uv_loop_t *loop;
+    uv_timer_t trim; /* it runs from the end of dns_start(), and counts in @n_open */
     struct dns_relay *relay;
     struct dns_datacenters datacenters;
     struct dns_sockets sockets; /* `udp` and the others own the descriptors */
@@ -66,6 +67,26 @@ static void on_socket_stopped(void *arg)
         return;
     }
     dns_relay_close(dns->relay, on_relay_closed, dns);
+}
+
+static void dns_on_trim(uv_timer_t *timer)
+{
+    dns_cache_trim(container_of(timer, struct dns, trim)->responder.cache);
+}
+
+static void dns_on_trim_closed(uv_handle_t *handle)
+{
+    on_socket_stopped(container_of((uv_timer_t *)handle, struct dns, trim));
+}
+
+/* An instance without queries must also release the memory that other caches need. */
+static void dns_start_trim(struct dns *dns)
+{
+    enum { TRIM_MS = 10000 };
+    (void)uv_timer_init(dns->loop, &dns->trim); /* these never fail */
+    (void)uv_timer_start(&dns->trim, dns_on_trim, TRIM_MS, TRIM_MS);
+    uv_unref((uv_handle_t *)&dns->trim);
+    dns->n_open++;
 }
 
 static int refuse_itself(const char *recursor, struct errmsg *e)
@@ -247,6 +268,7 @@ int dns_start(struct dns **out,
     if (rc != 0) { /* @dns frees itself when the sockets are closed */
         return err_set(e, rc, "dns: cannot serve port %u: %s", (unsigned)port, err_text(rc));
     }
+    dns_start_trim(dns);
     *out = dns;
     return 0;
 
@@ -284,6 +306,7 @@ void dns_stop(struct dns *dns, void (*cb)(void *arg), void *arg)
     assert(owner_is_here(&dns->responder.owner));
     dns->on_stopped = cb;
     dns->arg = arg;
+    uv_close((uv_handle_t *)&dns->trim, dns_on_trim_closed);
     sockets_stop(dns);
 }
 

@@ -22,6 +22,7 @@
 #include "registry/zones/zone_map.h"
 
 struct dns;
+struct cache_budget;
 struct reg_client;
 struct reg_federation;
 struct reg_tunnel;
@@ -40,7 +41,8 @@ struct dns_options {
     struct zone_map caller_zones; /* the availability zones of clients */
     struct reg_read_barrier *read_barrier; /* NULL: the store may always answer */
     unsigned files_max;            /* TCP: descriptors from here on are for others; 0 = none are */
-    uint64_t cache_bytes;          /* answers that are kept; 0 = 16 MiB, which is also the most */
+    uint64_t cache_bytes;          /* the cache's first limit; 0 = 16 MiB, which is also the most */
+    struct cache_budget *cache_budget; /* NULL: the cache does not grow beyond that limit */
     struct rates *rates;           /* for settings.response_rate; NULL: there is no limit */
     struct acl_config *acl;        /* NULL: ACLs are off */
     bool acl_down_deny;            /* on a client agent, acl.down_policy is "deny" */

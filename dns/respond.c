@@ -76,6 +76,9 @@ int dns_responder_init(struct dns_responder *responder,
         dns_rights_fini(&responder->rights);
         return err_set(e, E_NOMEM, "dns: out of memory");
     }
+    if (options->cache_budget != NULL) {
+        dns_cache_use_budget(responder->cache, options->cache_budget);
+    }
     responder->rights.cache = options->client != NULL ? rd : NULL;
     respond_metrics_declare(responder, options->node);
     dns_plan_builder_init(&responder->builder);

@@ -260,6 +260,7 @@ struct serve_options daemon_serve_options(const struct daemon *d)
         .http_port = daemon_port(c->port_http),
         .http_settings = c->http,
         .http_cache_bytes = d->shares.answers,
+        .caches_max = c->cache_max > 0 ? (uint64_t)c->cache_max : d->shares.caches,
         .http_names_max = d->shares.names,
         .files_max = files_for_many(),
         .https = &d->id->https,

@@ -160,6 +160,7 @@ struct config {
     const char *auto_finalize;
     uint32_t auto_finalize_s; /* derived: a delay, or REG_FINALIZE_NEVER */
     int64_t state_max, live_max;
+    int64_t cache_max;
     int64_t history_max, history_ns;
 
     /* The structs that components receive as a whole. */

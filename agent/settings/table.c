@@ -238,7 +238,8 @@ const struct setting setting_table[] = {
     {"limits.state_max_size", INT(state_max, 8 * GIB), RANGE(16 * MIB, 12 * GIB),
      .change = ON_RELOAD},
     {"limits.state_max_live", INT(live_max, 1000000), RANGE(1000, INT32_MAX), .change = ON_RELOAD},
-    /* The default depends on the machine's memory: see daemon_serve_options(). */
+    /* These two defaults depend on the machine's memory: see daemon_serve_options(). */
+    {"limits.cache_max_size", INT(cache_max, 0), RANGE(1 * MIB, 1024 * GIB)},
     {"limits.http_max_held_size", INT(http.held_max, 0), RANGE(8 * MIB, 1024 * GIB)},
     {"limits.request_limits.mode", STRING(limits_mode, "disabled"),
      .choices = {"disabled", "permissive", "enforcing"}, .change = ON_RELOAD},

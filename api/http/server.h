@@ -11,6 +11,7 @@
 #include "base/tls/tls_identity.h"
 
 struct api_loop;
+struct cache_budget;
 struct reg_tunnel;
 
 struct api_listen {
@@ -19,7 +20,8 @@ struct api_listen {
     uint16_t port;            /* 0 = the kernel picks */
     int unix_fd;              /* a unix socket that listens, in place of both; borrowed; 0: none */
     unsigned connections_max; /* on this loop; 0 = 65536 */
-    uint64_t cache_bytes;     /* rendered bodies kept; 0 = 16 MiB */
+    uint64_t cache_bytes;     /* uncompressed responses in the cache; 0 = 16 MiB */
+    struct cache_budget *cache_budget; /* borrowed; NULL: the cache has only @cache_bytes */
     /* Connections get no file descriptor from here on: the log, the state and the probes need some,
      * too; 0 = all may be used. */
     unsigned files_max;

@@ -1,16 +1,32 @@
-/* How: a hash table with a limited number of buckets, entries also in one list by last use
- * (newest last). A touched entry frees itself inside the callback. */
+/* A hash table, and two lists in the order of use (newest last). An entry of the plain list has its
+ * body. An entry of the packed list has only an LZ4 copy of the body, which is about an eighth of a
+ * list of instances. Both kinds keep their subscriptions, and a touched entry frees itself inside
+ * the callback.
+ *
+ *     cache_put() ─► plain ── evicted again ──► packed ─► freed
+ *                    │  ▲                         │
+ *     evicted first ─┤  └────── cache_find() ─────┘
+ *                    ▼
+ *                  freed */
 #include "api/http/read/cache.h"
 
+#include <sys/param.h>
+
 #include <assert.h>
+#include <lz4.h>
 #include <stdlib.h>
 
+#include "base/cache_budget.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/intrusive/hash_table.h"
 #include "base/rand.h"
 
-enum { BUCKETS_MAX = 32768 }; /* 256 KiB; about one for each small response in 16 MiB */
+enum {
+    ENTRY_OVERHEAD = 128,    /* bytes of the allocator's headers and of hash buckets */
+    SHRINK_MAX = 128 * 1024, /* the spare capacity of a larger body is mostly untouched pages */
+    PLAIN_PART = 4           /* plain entries keep this part of the limit when it is reached */
+};
 
 struct entry {
     struct hash_node node;
@@ -20,6 +36,9 @@ struct entry {
     uint64_t until_ms; /* 0: as long as nothing is touched */
     struct reg_sub subs[API_WATCH_MAX];
     unsigned n_subs;
+    bool is_packed;
+    char *lz4; /* NULL until it is first packed; kept afterwards, so it is compressed once */
+    int lz4_len, body_len;
     size_t key_len;
     char key[];
 };
@@ -27,10 +46,13 @@ struct entry {
 struct cache {
     struct reg_watch *watch;
     uint64_t seed; /* of the hashes: clients choose the keys */
-    uint64_t bytes;
-    uint64_t bytes_max;
+    struct cache_budget *budget; /* NULL: no entry is packed */
+    uint64_t reported;           /* cache_budget_update() */
+    uint64_t bytes, bytes_max;
+    uint64_t packed_bytes; /* the part of @bytes in the packed list */
+    uint64_t plain_max;
     uint64_t hits;
-    struct list used;
+    struct list plain, packed;
     struct hash_table entries;
 };
 
@@ -39,32 +61,61 @@ struct cache *cache_new(struct reg_watch *watch, uint64_t bytes_max)
     struct cache *c = calloc(1, sizeof *c);
     if (c != NULL) {
         c->watch = watch;
-        c->bytes_max = bytes_max;
-        c->entries.buckets_max = BUCKETS_MAX;
+        c->bytes_max = c->plain_max = bytes_max;
         rand_bytes(&c->seed, sizeof c->seed);
-        list_init(&c->used);
+        list_init(&c->plain);
+        list_init(&c->packed);
     }
     return c;
+}
+
+void cache_use_budget(struct cache *c, struct cache_budget *budget)
+{
+    assert(c->bytes == 0);
+    c->budget = budget;
+    c->seed = cache_budget_seed(budget);
+}
+
+static void cache_report(struct cache *c)
+{
+    if (c->budget != NULL) {
+        c->bytes_max = cache_budget_update(c->budget, &c->reported, c->bytes);
+    }
 }
 
 /* The size grows when the answer is compressed: answer_pack() adds that to the cache's total. */
 static size_t entry_size(const struct entry *e)
 {
-    return sizeof *e + e->key_len + answer_size(e->answer);
+    return ENTRY_OVERHEAD + sizeof *e + e->key_len + (size_t)e->lz4_len + answer_size(e->answer);
+}
+
+/* Appends @e to its list, and adds it to the totals. */
+static void cache_link(struct cache *c, struct entry *e)
+{
+    list_push(e->is_packed ? &c->packed : &c->plain, &e->used);
+    c->bytes += entry_size(e);
+    c->packed_bytes += e->is_packed ? entry_size(e) : 0;
+}
+
+static void cache_unlink(struct cache *c, struct entry *e)
+{
+    assert(c->bytes >= entry_size(e));
+    list_remove(&e->used);
+    c->bytes -= entry_size(e);
+    c->packed_bytes -= e->is_packed ? entry_size(e) : 0;
 }
 
 static void drop(struct entry *e)
 {
     struct cache *c = e->cache;
     hash_table_remove(&c->entries, &e->node);
-    list_remove(&e->used);
+    cache_unlink(c, e);
     for (unsigned i = 0; i < e->n_subs; i++) {
         reg_watch_remove(c->watch, &e->subs[i]);
     }
-    assert(c->bytes >= entry_size(e));
-    c->bytes -= entry_size(e);
     e->answer->cached_total = NULL;
     answer_unref(e->answer);
+    free(e->lz4);
     free(e);
 }
 
@@ -79,9 +130,11 @@ void cache_free(struct cache *c)
 
 void cache_clear(struct cache *c)
 {
-    while (!list_empty(&c->used)) {
-        drop(container_of(c->used.next, struct entry, used));
+    struct hash_cursor cursor = {0};
+    for (struct hash_node *node; (node = hash_table_next(&c->entries, &cursor)) != NULL;) {
+        drop(container_of(node, struct entry, node));
     }
+    cache_report(c);
 }
 
 static struct entry *find(struct cache *c, uint64_t hash, struct slice key)
@@ -95,12 +148,93 @@ static struct entry *find(struct cache *c, uint64_t hash, struct slice key)
     return NULL;
 }
 
-/* Drop the least recently used entries until @more bytes fit. */
+/* Replaces the body of the unlinked entry @e by its compressed copy. Without memory, it does not. */
+static void cache_pack(struct entry *e)
+{
+    struct buf *body = &e->answer->body;
+    if (e->lz4 == NULL) {
+        const int bound = LZ4_compressBound((int)body->len);
+        char *scratch = malloc((size_t)bound);
+        const int len =
+            scratch != NULL ? LZ4_compress_default(body->p, scratch, (int)body->len, bound) : 0;
+        e->lz4 = len > 0 ? malloc((size_t)len) : NULL;
+        if (e->lz4 != NULL) {
+            memcpy(e->lz4, scratch, (size_t)len);
+            e->lz4_len = len;
+            e->body_len = (int)body->len;
+        }
+        free(scratch);
+    }
+    e->is_packed = e->lz4 != NULL;
+    if (e->is_packed) {
+        buf_fini(body);
+    }
+}
+
+/* Restores the body of the unlinked entry @e. Without memory, it stays packed. */
+static void cache_unpack(struct entry *e)
+{
+    const size_t len = (size_t)e->body_len;
+    char *body = malloc(len);
+    if (body != NULL) {
+        const int restored = LZ4_decompress_safe(e->lz4, body, e->lz4_len, e->body_len);
+        assert(restored == e->body_len);
+        e->answer->body = (struct buf){.p = body, .len = len, .cap = len};
+        e->is_packed = false;
+    }
+}
+
+/* Packs the plain entry @e if its key recurs, and drops it otherwise. A body that is being sent, or
+ * that is in a file, cannot be packed. */
+static void cache_evict_plain(struct cache *c, struct entry *e)
+{
+    const struct answer *a = e->answer;
+    if (c->budget != NULL && a->refs == 1 && a->body.home == NULL && a->body.len > 0 &&
+        (e->lz4 != NULL || cache_budget_recurs(c->budget, e->node.hash))) {
+        cache_unlink(c, e);
+        cache_pack(e);
+        cache_link(c, e);
+    }
+    if (!e->is_packed) {
+        drop(e);
+    }
+}
+
+/* Evicts the least recently used entries until a plain entry of @more bytes fits. */
 static void make_room(struct cache *c, size_t more)
 {
-    while (c->bytes + more > c->bytes_max && !list_empty(&c->used)) {
-        drop(container_of(c->used.next, struct entry, used));
+    while (c->bytes > 0) {
+        const bool is_full = c->bytes + more > c->bytes_max;
+        const uint64_t plain = c->bytes - c->packed_bytes + more;
+        const uint64_t plain_max =
+            is_full ? MIN(c->plain_max, c->bytes_max / PLAIN_PART) : c->plain_max;
+        if (!list_empty(&c->plain) && plain > plain_max) {
+            cache_evict_plain(c, container_of(c->plain.next, struct entry, used));
+        } else if (is_full) {
+            const struct list *from = list_empty(&c->packed) ? &c->plain : &c->packed;
+            drop(container_of(from->next, struct entry, used));
+        } else {
+            break;
+        }
     }
+}
+
+void cache_trim(struct cache *c)
+{
+    cache_report(c);
+    make_room(c, 0);
+    cache_report(c);
+}
+
+/* Moves the packed entry @e to the plain list. Returns false without memory. */
+static bool cache_promote(struct cache *c, struct entry *e)
+{
+    cache_report(c);
+    cache_unlink(c, e); /* so that it is not evicted */
+    make_room(c, entry_size(e) + (size_t)e->body_len);
+    cache_unpack(e);
+    cache_link(c, e);
+    return !e->is_packed;
 }
 
 struct answer *cache_find(struct cache *c, struct slice key)
@@ -111,13 +245,13 @@ struct answer *cache_find(struct cache *c, struct slice key)
         drop(e);
         e = NULL;
     }
-    if (e == NULL) {
+    if (e == NULL || (e->is_packed && !cache_promote(c, e))) {
         return NULL;
     }
     c->hits++;
-    if (c->used.prev != &e->used) {
+    if (c->plain.prev != &e->used) {
         list_remove(&e->used);
-        list_push(&c->used, &e->used);
+        list_push(&c->plain, &e->used);
     }
     return e->answer;
 }
@@ -153,15 +287,22 @@ static struct entry *entry_new(struct cache *c, struct slice key, struct answer 
     a->cached_total = &c->bytes;
     memcpy(e->key, key.p, key.len);
     hash_table_insert(&c->entries, &e->node, hash64(c->seed, key));
-    list_push(&c->used, &e->used);
-    c->bytes += entry_size(e);
+    cache_link(c, e);
     return e;
 }
 
 void cache_put(struct cache *c, struct slice key, struct answer *a, const struct api_resource *res)
 {
-    size_t size = sizeof(struct entry) + key.len + answer_size(a);
-    if (key.len == 0 || a->cached_total != NULL || size > c->bytes_max / 8) {
+    if (key.len == 0 || a->cached_total != NULL) {
+        return;
+    }
+    if (a->refs == 1 && a->body.cap <= SHRINK_MAX) {
+        buf_shrink(&a->head);
+        buf_shrink(&a->body);
+    }
+    cache_report(c);
+    const size_t size = ENTRY_OVERHEAD + sizeof(struct entry) + key.len + answer_size(a);
+    if (size > c->plain_max / 8 || size > c->bytes_max) {
         return;
     }
     struct entry *old = find(c, hash64(c->seed, key), key);
@@ -173,6 +314,7 @@ void cache_put(struct cache *c, struct slice key, struct answer *a, const struct
     if (e == NULL) {
         return;
     }
+    cache_report(c);
     e->until_ms = res->keep_ms == 0 ? 0 : clock_mono_ms() + res->keep_ms;
     for (unsigned i = 0; i < res->n_watch; i++) {
         e->subs[i].touched = on_touched[i];

@@ -11,17 +11,23 @@
 #include "api/http/endpoint.h"
 
 struct cache;
+struct cache_budget;
 
 /* NULL without memory. @watch outlives the cache. */
 struct cache *cache_new(struct reg_watch *watch, uint64_t bytes_max);
+/* Lets the empty cache @c hold compressed entries beyond its @bytes_max, and limits its whole size
+ * by @budget, which must outlive it. Call cache_trim() periodically afterwards. */
+void cache_use_budget(struct cache *c, struct cache_budget *budget);
+/* Evicts the entries whose memory other caches of the budget need. */
+void cache_trim(struct cache *c);
 void cache_free(struct cache *c);
 void cache_clear(struct cache *c);
 
-/* The entry under @key, borrowed; NULL when there is none. */
+/* The entry under @key, borrowed until the next call; NULL when there is none. */
 struct answer *cache_find(struct cache *c, struct slice key);
 /* Keep @a (one more reference) under @key until a key of @res is touched, or its time is over.
  * Keeps nothing when memory is short, @key is empty, @a is cached already, or @a alone is above an
- * eighth of the limit. */
+ * eighth of the limit. The buffers of @a may move if the caller holds its only reference. */
 void cache_put(struct cache *c, struct slice key, struct answer *a, const struct api_resource *res);
 
 uint64_t cache_hits(const struct cache *c);

@@ -182,6 +182,7 @@ static void on_tick(uv_timer_t *timer)
 {
     struct api_loop *a = container_of(timer, struct api_loop, tick);
     give_back(a);
+    cache_trim(a->cache);
     list_cache_expire(a->lists);
     capacity_look(a);
     read_recheck_ahead(a);
@@ -395,6 +396,9 @@ int api_loop_start(struct api_loop **out,
     a->measure = measure_new(server->endpoints, server->n_endpoints);
     a->blocking = blocking_new(reg_reader_watch(reader), a->opts.names_max);
     a->cache = cache_new(reg_reader_watch(reader), a->opts.cache_bytes);
+    if (a->cache != NULL && a->opts.cache_budget != NULL) {
+        cache_use_budget(a->cache, a->opts.cache_budget);
+    }
     a->lists = list_cache_new(a->opts.cache_bytes);
     a->read_buf = malloc(LOOP_READ_SIZE);
     a->plain = malloc(LOOP_PLAIN_SIZE);

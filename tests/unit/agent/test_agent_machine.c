@@ -157,6 +157,7 @@ static void parts_get_along_with_what_there_is(void **state)
         assert_int_equal(threads, rows[i].threads);
         machine_share(&s, &m, threads, threads);
         assert_int_equal(s.held / MIB, rows[i].held_mib);
+        assert_true(s.caches <= 96 * MIB && s.caches <= rows[i].memory / 32 * 3);
         assert_true(rows[i].memory < 64 * MIB ||
                     threads * (s.held + s.answers + s.names + s.dns) + s.outputs <=
                         rows[i].memory * 5 / 8);

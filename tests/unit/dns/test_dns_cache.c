@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include "base/cache_budget.h"
 #include "dns/respond.h"
 #include "tests/support/dnsmsg.h"
 #include "tests/support/store.h"
@@ -18,6 +19,7 @@ enum { A = 1, PTR = 12, SRV = 33 };
 struct world {
     struct test_store store;
     struct dns_responder r;
+    struct cache_budget *budget;
     uint8_t out[DNS_MESSAGE_MAX];
     struct dnsmsg_counts last;
 };
@@ -36,6 +38,7 @@ static int teardown(void **state)
 {
     struct world *w = *state;
     dns_responder_fini(&w->r);
+    cache_budget_free(w->budget);
     test_store_close(&w->store);
     free(w);
     return 0;
@@ -247,6 +250,84 @@ static void large_plans_push_older_ones_out_by_their_bytes(void **state)
     dns_plan_builder_fini(&b);
 }
 
+enum { MANY_NAMES = DNS_CACHE_ENTRIES_MAX + 1000 };
+
+/* Queries @MANY_NAMES names that start with @prefix. Returns the number of misses. */
+static unsigned query_many(struct world *w, const char *prefix, const char *kind)
+{
+    unsigned misses = 0;
+    for (unsigned i = 0; i < MANY_NAMES; i++) {
+        char name[64];
+        (void)snprintf(name, sizeof name, "%s%04x.%s.consul", prefix, i, kind);
+        misses += !cached(w, name, A);
+    }
+    return misses;
+}
+
+static void use_budget(struct world *w, uint64_t bytes)
+{
+    w->budget = cache_budget_new(bytes);
+    dns_cache_use_budget(w->r.cache, w->budget);
+}
+
+static void cache_grows_only_for_existing_names_that_recur(void **state)
+{
+    struct world *w = *state;
+    use_budget(w, DNS_CACHE_BYTES_MAX);
+    (void)query_many(w, "0a00", "addr.dc1");
+    for (int round = 0; round < 3; round++) {
+        (void)query_many(w, "missing", "node");
+    }
+    assert_in_range(dns_cache_entries(w->r.cache), 1, DNS_CACHE_ENTRIES_MAX + 5);
+    for (int round = 0; round < 8; round++) {
+        (void)query_many(w, "0a00", "addr.dc1");
+    }
+    assert_int_equal(query_many(w, "0a00", "addr.dc1"), 0);
+}
+
+static void cache_stays_within_its_budget_and_yields_memory(void **state)
+{
+    enum { BUDGET = 512 * 1024 };
+    struct world *w = *state;
+    uint64_t other = 0;
+    use_budget(w, BUDGET);
+    (void)query_many(w, "0a00", "addr.dc1");
+    assert_in_range(dns_cache_bytes(w->r.cache), BUDGET * 3 / 4, BUDGET);
+    (void)cache_budget_update(w->budget, &other, BUDGET / 2);
+    dns_cache_trim(w->r.cache);
+    assert_in_range(dns_cache_bytes(w->r.cache), BUDGET / 4, BUDGET / 2);
+}
+
+static void count_wake(void *count)
+{
+    ++*(unsigned *)count;
+}
+
+static void idle_reader_keeps_its_cache_through_many_writes(void **state)
+{
+    struct world *w = *state;
+    const struct dns_options o = {.settings.udp_answer_limit = 3};
+    struct reg_reader *rd;
+    unsigned wakes = 0;
+    node(w, "n1", "10.0.0.1");
+    dns_responder_fini(&w->r);
+    assert_int_equal(reg_reader_open(w->store.reg, count_wake, &wakes, &rd), 0);
+    assert_int_equal(dns_responder_init(&w->r, rd, &o, 1, NULL), 0);
+    assert_false(cached(w, "n1.node.consul", A));
+    for (unsigned i = 0; i < 1100; i++) {
+        const unsigned before = wakes;
+        (void)test_put(&w->store, "key", i % 2 == 0 ? "a" : "b");
+        if (wakes > before) {
+            reg_reader_sync(rd);
+        }
+    }
+    assert_true(cached(w, "n1.node.consul", A));
+    assert_int_equal(wakes, 4);
+    dns_responder_fini(&w->r);
+    reg_reader_close(rd);
+    assert_int_equal(dns_responder_init(&w->r, w->store.rd, &o, 1, NULL), 0);
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, setup, teardown)
@@ -262,6 +343,9 @@ int main(void)
         TEST(when_there_is_no_time_large_services_are_late_and_small_ones_are_not),
         TEST(names_that_are_not_ours_take_no_room),
         TEST(large_plans_push_older_ones_out_by_their_bytes),
+        TEST(cache_grows_only_for_existing_names_that_recur),
+        TEST(cache_stays_within_its_budget_and_yields_memory),
+        TEST(idle_reader_keeps_its_cache_through_many_writes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
