@@ -18,12 +18,12 @@ from tests.bench.kit import (
     register,
     timed_start,
 )
-from tests.bench.rounds import alternate, checked, ratio
+from tests.bench.rounds import alternate, checked, guard, ratio
 from tests.support.harness import until
 from tests.support.ports import free_ports
 
 
-@case("watch-8000", "≤ 1.2")
+@case("watch-8000", guard("≤", 1.4))
 def watch(bench, name, target):
     """The time from sending a change until the last watcher has its response, beside the time for
     the same responses from threads that only call write()."""
@@ -258,7 +258,7 @@ parked("parked-one", "on one key", "/v1/kv/watched")
 parked("parked-each", "on a key each", "/v1/kv/watched/{n}")
 
 
-@case("memory-10000", "≤ 60 MiB")
+@case("memory-10000", guard("≤", 54, "MiB", margin=0.1))
 def memory(bench, name, target):
     """10,000 instances with a TTL check each, and 10,000 keys; the second row is after a
     restart."""

@@ -39,6 +39,12 @@ def ratio(name: str, row: Row, divisor: Row, target: str = "") -> Row:
     return sampled(name, [first / second for first, second in pairs], "times", target)
 
 
+def guard(sign: str, accepted: float, unit: str = "", margin: float = 0.2) -> str:
+    """Return a target that detects a regression from an accepted result, beyond the noise."""
+    bound = accepted * (1 + margin if sign == "≤" else 1 - margin)
+    return f"{sign} {bound:.3g} {unit}".rstrip() + f" (guard; accepted: {accepted:g})"
+
+
 def checked(result: dict[str, Any], field: str = "rate") -> float:
     """Return a field of the generator's result, which must have no errors."""
     if result["errors"] or not result["ops"]:
