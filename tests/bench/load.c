@@ -11,8 +11,9 @@
  *     bench-load disk  DIR                   fdatasync after appends of 4 KiB
  *
  * and for all: -c CONNECTIONS, -t THREADS, -w WARM-UP and -d DURATION in seconds, -n COUNT (instead
- * of a duration), -p PID of the server, for http also -R requests a second, -H HEADER and -T for
- * TLS. Texts are templates (load.h);
+ * of a duration), -p PID of the server, for http also -H HEADER and -T for TLS. For http and dns,
+ * -f sets the number of the first request, and -R the requests a second. With -D and a single
+ * request in flight, a stall counts for every request that was due meanwhile. Texts are templates (load.h);
  * a body "@FILE" is read from there. One line of JSON goes to the output; the exit status
  * tells whether there is one. */
 #include <pthread.h>
@@ -50,6 +51,22 @@ static void sleep_until(uint64_t ns)
                                 .tv_nsec = (long)(ns % 1000000000U)};
     while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &at, NULL) != 0) {
     }
+}
+
+uint64_t load_keep_pace(const struct worker *w, uint64_t began_ns, uint64_t n, uint64_t now)
+{
+    if (w->options->rate <= 0) {
+        return now;
+    }
+    const uint64_t due = began_ns + (uint64_t)((double)n * 1e9 / w->options->rate);
+    if (due <= now) {
+        return w->options->from_due ? due : now;
+    }
+    if (due >= w->end_ns) {
+        return now;
+    }
+    sleep_until(due);
+    return load_now_ns();
 }
 
 struct crew {
@@ -150,6 +167,12 @@ static bool option(struct load_options *o, int letter, const char *arg)
         case 'e':
             o->want = arg;
             return true;
+        case 'f':
+            o->first = strtoull(arg, NULL, 10);
+            return true;
+        case 'D':
+            o->from_due = true;
+            return true;
         case 'l':
             o->length = strtol(arg, NULL, 10);
             return true;
@@ -230,7 +253,7 @@ int main(int argc, char **argv)
     int letter;
     optind = 2;
     while (argc > 2 &&
-           (letter = getopt(argc, argv, "a:b:c:d:e:E:H:l:m:n:p:q:r:R:s:t:Tu:U:w:W:y:")) != -1) {
+           (letter = getopt(argc, argv, "a:b:c:d:De:E:f:H:l:m:n:p:q:r:R:s:t:Tu:U:w:W:y:")) != -1) {
         if (letter == '?' || !option(&o, letter, optarg)) {
             return usage();
         }

@@ -20,7 +20,9 @@ struct load_options {
     unsigned window;  /* DNS: queries in flight for each socket, 1..LOAD_WINDOW_MAX */
     double warm_s;    /* answers before this are checked, not counted */
     double seconds;   /* then this long is measured */
-    double rate;      /* HTTP: requests a second, of all; 0: as fast as they are answered */
+    double rate;      /* requests a second, of all; 0: as fast as they are answered */
+    bool from_due;    /* with a rate: the latency of a late request starts when it was due */
+    uint64_t first;   /* is added to the number of each request in templates */
     uint64_t count;   /* not 0: stop after so many requests, and measure them all */
     pid_t server;     /* whose CPU time to read; 0: nobody's */
     int status;       /* the expected HTTP status, or DNS response code */
@@ -70,15 +72,15 @@ struct tally {
 /* Count an error; keeps the text of the first. */
 void tally_fail(struct tally *t, const char *fmt, ...) __attribute__((format(printf, 2, 3)));
 
-/* A text with counters in it: {n} the number of the request, {n%K} and {n/K}, each as 8 digits, so
- * that the length never changes and JSON strings, keys and DNS labels can hold them. */
+/* A text with counters in it: {n} the number of the request, {n%K}, {n/K} and {n+K}, each as 8
+ * digits, so that the length never changes and JSON strings, keys and DNS labels can hold them. */
 struct template
 {
     char *text; /* with zeros where the counters go */
     size_t len;
     struct counter {
         size_t at;
-        char op; /* 0, '%' or '/' */
+        char op; /* 0, '%', '/' or '+' */
         uint64_t k;
     } counters[256];
     size_t n_counters;
@@ -141,6 +143,10 @@ struct worker {
     uint64_t *next;    /* the number of the next request, shared */
     struct tally tally;
 };
+
+/* With a rate, sleeps until request @n of a run that started at @began_ns is due. Returns the time
+ * from which its latency is measured. */
+uint64_t load_keep_pace(const struct worker *w, uint64_t began_ns, uint64_t n, uint64_t now);
 
 /* Bodies of worker threads: they end when the time or the count is over, or after too many errors.
  */

@@ -29,6 +29,7 @@ struct dns_socket {
 };
 
 struct dns_loop {
+    uint64_t began_ns;
     struct worker *w;
     const struct load_options *o;
     struct dns_socket *sockets;
@@ -85,12 +86,12 @@ static void query_put(struct dns_loop *l,
     char *p = l->out_data[i];
     memcpy(p, l->query, l->query_len);
     sock->slots[s].generation++;
-    sock->slots[s].sent_ns = now;
+    const uint64_t n = __atomic_fetch_add(l->w->next, 1, __ATOMIC_RELAXED);
+    sock->slots[s].sent_ns = load_keep_pace(l->w, l->began_ns, n, now);
     p[0] = (char)sock->slots[s].generation;
     p[1] = (char)s;
     if (l->name.n_counters > 0) {
-        uint64_t n = __atomic_fetch_add(l->w->next, 1, __ATOMIC_RELAXED);
-        template_number(&l->name, p + HEADER + 1, n);
+        template_number(&l->name, p + HEADER + 1, l->o->first + n);
     }
     l->out_iov[i] = (struct iovec){.iov_base = p, .iov_len = l->query_len};
 }
@@ -228,6 +229,7 @@ void load_dns_work(struct worker *w)
         abort();
     }
     l->w = w;
+    l->began_ns = load_now_ns();
     l->o = w->options;
     template_init(&l->name, l->o->name);
     for (size_t i = 0; i < BATCH; i++) {

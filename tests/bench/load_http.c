@@ -6,7 +6,6 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "tests/bench/load.h"
@@ -82,19 +81,6 @@ static ssize_t conn_receive(const struct http_conn *c, char *p, size_t n)
     return total > 0 ? (ssize_t)total : -1;
 }
 
-/* Wait until it is the turn of request @n, if there is a rate; late ones go at once. */
-static uint64_t keep_pace(struct http_loop *l, uint64_t n, uint64_t now)
-{
-    uint64_t due = l->o->rate > 0 ? l->began_ns + (uint64_t)((double)n * 1e9 / l->o->rate) : 0;
-    if (due <= now || due >= l->w->end_ns) {
-        return now;
-    }
-    const struct timespec pause = {.tv_sec = (time_t)((due - now) / 1000000000U),
-                                   .tv_nsec = (long)((due - now) % 1000000000U)};
-    (void)nanosleep(&pause, NULL); /* shorter: the next one waits longer */
-    return load_now_ns();
-}
-
 /* Send the next request, or rest when the run is over. */
 static void conn_next(struct http_loop *l, struct http_conn *c, uint64_t now)
 {
@@ -103,8 +89,8 @@ static void conn_next(struct http_loop *l, struct http_conn *c, uint64_t now)
         conn_close(l, c);
         return;
     }
-    now = keep_pace(l, n, now);
-    template_number(&l->request, l->out, n);
+    now = load_keep_pace(l->w, l->began_ns, n, now);
+    template_number(&l->request, l->out, l->o->first + n);
     response_reset(&c->response);
     c->sent_ns = now;
     if (!conn_send(c, l->out, l->request.len)) {

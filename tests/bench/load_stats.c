@@ -87,7 +87,7 @@ static size_t counter_parse(const char *p, struct counter *c)
     c->op = 0;
     c->k = 1;
     const char *end = p + 2;
-    if (*end == '%' || *end == '/') {
+    if (*end == '%' || *end == '/' || *end == '+') {
         c->op = *end;
         char *after;
         c->k = strtoull(end + 1, &after, 10);
@@ -133,6 +133,7 @@ void template_number(const struct template *t, char *copy, uint64_t n)
     for (size_t i = 0; i < t->n_counters; i++) {
         const struct counter *c = &t->counters[i];
         uint64_t v = c->op == '%' ? n % c->k : c->op == '/' ? n / c->k : n;
+        v += c->op == '+' ? c->k : 0;
         for (size_t d = TEMPLATE_DIGITS; d-- > 0; v /= 10) {
             copy[c->at + d] = (char)('0' + v % 10);
         }
