@@ -5,7 +5,7 @@
  * reserve of one eighth, and the larger ones shrink at their next update. Every cache must
  * therefore be updated periodically.
  *
- * The budget also remembers about 65,000 recent keys. A cache grows only for a key that recurs, so
+ * The budget also records about 65,000 recent keys. A cache grows only for a key that recurs, so
  * unique requests do not enlarge it. All functions are lock-free, and any thread may call them. */
 #ifndef BASE_CACHE_BUDGET_H_
 #define BASE_CACHE_BUDGET_H_
