@@ -185,6 +185,7 @@ static struct answer *read_evaluate(struct request *r,
 {
     struct reg_reader *reader = r->pub.reader;
     struct answer *answer = NULL;
+    const size_t extra_len = r->extra.len;
     *res = (struct api_resource){.status = 200};
     reg_read_begin(reader);
     (void)reg_read_as(reader, r->pub.acl);
@@ -208,6 +209,9 @@ static struct answer *read_evaluate(struct request *r,
     }
     *cut = *cut || reg_read_cut(reader);
     reg_read_end(reader);
+    if (*cut && r->extra.len > extra_len) {
+        r->extra.len = extra_len; /* the next evaluation adds these headers again */
+    }
     return answer;
 }
 

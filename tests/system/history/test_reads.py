@@ -310,3 +310,11 @@ def test_history_starts_again_after_it_was_disabled(server):
     node.restart()
     advance_index(node)
     assert status_of(node, "GET", path) == 410
+
+
+def test_read_that_moves_to_a_thread_has_each_header_once(server):
+    node = server()
+    node.put("/v1/kv/key", b"1")
+    index = node.request("GET", "/v1/kv/key").headers["X-Consul-Index"]
+    response = node.request("GET", f"/v1/x/explain?service=consul&at={index}")
+    assert (response.status, response.headers.get_all("X-Rollcall-At")) == (200, [index])
