@@ -10,7 +10,7 @@
 
 #include "agent/cgroup.h"
 
-enum { MIB = 1024 * 1024, THREAD_MIN = 32 * MIB, THREADS_MAX = 64, CACHES_MAX = 96 * MIB };
+enum { MIB = 1024 * 1024, THREAD_MIN = 32 * MIB, THREADS_MAX = 16, CACHES_MAX = 96 * MIB };
 
 /* The processors that this process may run on, which a container can bound, too. */
 static unsigned machine_processors(void)

@@ -29,7 +29,8 @@ struct machine_shares {
 void machine_read(struct machine *out, const char *proc);
 
 /* How many threads serve, unless the configuration says: one for each core, and fewer where they
- * would have too little memory. */
+ * would have too little memory. The default is at most 16, because each thread has its own lookup
+ * statistics and its own copy of the cached responses. */
 unsigned machine_threads(const struct machine *m);
 
 /* @http and @dns: listeners on all threads together, each at least 1. */

@@ -148,7 +148,7 @@ static void parts_get_along_with_what_there_is(void **state)
         unsigned cores, threads, held_mib;
     } rows[] = {
         {UINT64_C(64) << 30, 8, 8, 128},    {256 * MIB, 64, 8, 8}, {256 * MIB, 2, 2, 32},
-        {UINT64_C(64) << 30, 256, 64, 128}, {16 * MIB, 4, 1, 4},
+        {UINT64_C(64) << 30, 256, 16, 128}, {16 * MIB, 4, 1, 4},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         const struct machine m = {.memory = rows[i].memory, .cores = rows[i].cores};
