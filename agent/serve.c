@@ -19,9 +19,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/cache_budget.h"
 #include "base/log/log.h"
 #include "base/mailbox.h"
+#include "base/process/cache_budget.h"
 #include "registry/client_agent.h"
 
 /* Replies are bounded by the requests that wait for them, so the queue never refuses one. */

@@ -8,11 +8,11 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "base/cache_budget.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/intrusive/hash_table.h"
 #include "base/list.h"
+#include "base/process/cache_budget.h"
 #include "base/rand.h"
 
 enum {
@@ -117,7 +117,7 @@ void dns_cache_use_budget(struct dns_cache *cache, struct cache_budget *budget)
 }
 
 /* Reports the size of the cache, and returns the size that the budget allows. */
-static uint64_t cache_report(struct dns_cache *cache)
+static uint64_t cache_update_budget(struct dns_cache *cache)
 {
     return cache->budget == NULL
                ? UINT64_MAX
@@ -143,16 +143,16 @@ void dns_cache_clear(struct dns_cache *cache)
     while (cache->entries.len > 0) {
         entry_drop(container_of(cache->by_age.next, struct entry, age));
     }
-    (void)cache_report(cache); /* an empty cache is within any limit */
+    (void)cache_update_budget(cache); /* an empty cache is within any limit */
 }
 
 void dns_cache_trim(struct dns_cache *cache)
 {
-    const uint64_t allowed = cache_report(cache);
+    const uint64_t allowed = cache_update_budget(cache);
     while (cache->bytes > allowed) {
         oldest_drop(cache);
     }
-    (void)cache_report(cache); /* the next call applies the new limit */
+    (void)cache_update_budget(cache); /* the next call applies the new limit */
 }
 
 void dns_cache_free(struct dns_cache *cache)
@@ -290,7 +290,7 @@ static bool cache_admits(struct dns_cache *cache, const struct dns_plan *plan, b
 static void cache_make_room(struct dns_cache *cache, const struct entry *entry, uint64_t hash)
 {
     const size_t bytes = cache->bytes + entry->size;
-    const uint64_t allowed = cache_report(cache);
+    const uint64_t allowed = cache_update_budget(cache);
     const bool is_full = cache->entries.len >= cache->entries_max || bytes > cache->bytes_max;
     if (is_full && cache->budget != NULL && bytes <= allowed &&
         entry->plan->rcode != DNS_RCODE_NXDOMAIN && cache_budget_recurs(cache->budget, hash)) {
@@ -331,7 +331,7 @@ struct dns_plan *dns_cache_put(struct dns_cache *cache,
     hash_table_insert(&cache->entries, &entry->node, hash);
     list_push(&cache->by_age, &entry->age);
     cache->bytes += entry->size;
-    (void)cache_report(cache); /* the next call applies the new limit */
+    (void)cache_update_budget(cache); /* the next call applies the new limit */
     return plan;
 }
 

@@ -111,7 +111,7 @@ struct config {
     const char *alt_domain; /* may be NULL */
     const char *pid_file;
     enum config_switch confine; /* CONFIG_UNSET: unless a program may need privileges */
-    int64_t serving_threads;    /* 0: one for each core */
+    int64_t serving_threads;    /* 0: machine_threads() */
     bool ui;
     const char *ui_path; /* config_finish() adds a slash at both ends */
     const char *ui_dir;

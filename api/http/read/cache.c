@@ -16,10 +16,10 @@
 #include <lz4.h>
 #include <stdlib.h>
 
-#include "base/cache_budget.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/intrusive/hash_table.h"
+#include "base/process/cache_budget.h"
 #include "base/rand.h"
 
 enum {

@@ -22,7 +22,7 @@ UNLIMITED = (2**63 - 1) // 4
 # With these defaults, the value depends on other settings, and the page describes it in words.
 UNSET = (None, "", -(2**63))
 # The rows of these settings have the default 0, and the value depends on the machine.
-DERIVED_DEFAULTS = {"limits.http_max_held_size"}
+DERIVED_DEFAULTS = {"limits.cache_max_size", "limits.http_max_held_size"}
 FILE_SUFFIXES = (".json", ".hcl", ".log", ".pem", ".crt", ".key", ".md")
 CHART_VALUES = {"tls.secret"}  # they start like a setting
 NOT_SETTINGS = {"lan_ipv4", "wan_ipv4", "consul_agent_tls_cert_expiry", "base_path", "api_path"}

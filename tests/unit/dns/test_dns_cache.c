@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "base/cache_budget.h"
+#include "base/process/cache_budget.h"
 #include "dns/respond.h"
 #include "tests/support/dnsmsg.h"
 #include "tests/support/store.h"

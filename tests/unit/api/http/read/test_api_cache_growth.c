@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "api/http/read/cache.h"
-#include "base/cache_budget.h"
+#include "base/process/cache_budget.h"
 
 enum { PLAIN_BYTES = 256 * 1024, BUDGET_BYTES = 1024 * 1024, LINES = 400, SERVICES = 200 };
 

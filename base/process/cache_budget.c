@@ -1,6 +1,6 @@
 /* Recent keys are 16-bit tags in sets of four. A new tag shifts the oldest out of its set. Threads
  * can overwrite each other's tags, which only delays growth. */
-#include "base/cache_budget.h"
+#include "base/process/cache_budget.h"
 
 #include <sys/param.h>
 

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "base/cache_budget.h"
 #include "base/hash.h"
+#include "base/process/cache_budget.h"
 
 enum { TOTAL = 64 * 1024, SHARED = TOTAL / 8 * 7, CACHES = 64 };
 

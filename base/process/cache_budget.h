@@ -7,8 +7,8 @@
  *
  * The budget also records about 65,000 recent keys. A cache grows only for a key that recurs, so
  * unique requests do not enlarge it. All functions are lock-free, and any thread may call them. */
-#ifndef BASE_CACHE_BUDGET_H_
-#define BASE_CACHE_BUDGET_H_
+#ifndef BASE_PROCESS_CACHE_BUDGET_H_
+#define BASE_PROCESS_CACHE_BUDGET_H_
 
 #include <stdbool.h>
 #include <stdint.h>
