@@ -13,8 +13,8 @@
  * and for all: -c CONNECTIONS, -t THREADS, -w WARM-UP and -d DURATION in seconds, -n COUNT (instead
  * of a duration), -p PID of the server, for http also -H HEADER and -T for TLS. For http and dns,
  * -f sets the number of the first request, and -R the requests a second. With -D and a single
- * request in flight, a stall counts for every request that was due meanwhile. Texts are templates (load.h);
- * a body "@FILE" is read from there. One line of JSON goes to the output; the exit status
+ * request in flight, a stall counts for every request that was due meanwhile. Texts are templates
+ * (load.h); a body "@FILE" is read from there. One line of JSON goes to the output; the exit status
  * tells whether there is one. */
 #include <pthread.h>
 #include <stdio.h>
