@@ -34,6 +34,7 @@ class Catalog:
         self.bench, self.server, self.count = bench, server, count
         self.service = f"web-{{n%{count // 10}}}"
         self.node = f"host-{{n%{count // 10}}}"
+        self.prefix = "web"  # of the IDs of the instances that a deployment replaces
         self.versions = itertools.count()
         self.lookups = 0  # each run continues with the next service, so that all are read
         services = count // 10
@@ -47,8 +48,8 @@ class Catalog:
         check = {"CheckID": instance, "ServiceID": instance, "Name": "up", "Status": "passing"}
         return {"Node": self.node, "Address": "10.0.0.1", "Service": service, "Check": check}
 
-    def registration(self, prefix: str = "web") -> str:
-        return json.dumps(self.records(f"{prefix}-{{n%{self.count}}}"))
+    def registration(self) -> str:
+        return json.dumps(self.records(f"{self.prefix}-{{n%{self.count}}}"))
 
     def transaction(self) -> str:
         """Return a transaction that creates a whole service, which is faster than registrations."""
@@ -108,12 +109,12 @@ class Catalog:
             raise Wrong(f"the snapshot of {self.count} instances has only {size} bytes")
 
     def deploy(self) -> None:
-        """Replace instances by new ones, and those again by instances with the original IDs."""
+        """Register instances with new IDs, and deregister the old ones."""
         amount = ("-n", min(self.count, DEPLOYED))
-        for old, new in (("web", "new"), ("new", "web")):
-            self.write(REGISTER, self.registration(new), *amount)
-            removal = {"Node": self.node, "ServiceID": f"{old}-{{n}}"}
-            self.write("/v1/catalog/deregister", json.dumps(removal), *amount)
+        removal = {"Node": self.node, "ServiceID": f"{self.prefix}-{{n}}"}
+        self.prefix = "new" if self.prefix == "web" else "web"
+        self.write(REGISTER, self.registration(), *amount)
+        self.write("/v1/catalog/deregister", json.dumps(removal), *amount)
 
     def latencies(self, work: Callable[[], None] | None) -> dict[str, dict]:
         """Send paced lookups of both kinds. The work repeats from before the first to the last."""
@@ -169,7 +170,7 @@ def sizing(bench: Bench, name: str, _target: str) -> list[Row]:
         for kind, target in RATIO_TARGETS.items():
             for catalog in catalogs.values():
                 catalog.warm_up(kind)
-            rates = in_turns(kind, partial(Catalog.lookup_rate, kind=kind), "/s", 9)
+            rates = in_turns(kind, partial(Catalog.lookup_rate, kind=kind), "/s", 7)
             rows.append(ratio(f"{name}-{kind}-ratio", rates[100_000], rates[1_000], target))
         for size, catalog in catalogs.items():
             for label, used in catalog.usage():
