@@ -198,8 +198,8 @@ static struct instance *add(enum hc_reply reply)
     return instance;
 }
 
-/* Returns the time until the check of @instance has @status. */
-static uint64_t time_until(const struct instance *instance, enum reg_status status)
+/* Advances the clock. Returns the time until the check of @instance has @status. */
+static uint64_t run_until(const struct instance *instance, enum reg_status status)
 {
     uint64_t passed_ns = 0;
     for (; instance->check.status != status; passed_ns += STEP) {
@@ -220,14 +220,14 @@ static void advance_past_regular_probe(struct instance *instance)
 static void a_start_a_crash_and_a_return_are_followed(void **unused)
 {
     (void)unused;
-    assert_in_range(time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING), 0, 2 * STEP);
+    assert_in_range(run_until(add(HC_REPLY_SUCCEEDED), REG_PASSING), 0, 2 * STEP);
     for (uint64_t outage_ns = SECOND; outage_ns < 2 * MINUTE; outage_ns *= 3) {
         advance(MINUTE + outage_ns);
         crash(one);
-        assert_in_range(time_until(one, REG_CRITICAL), 0, 150 * MS);
+        assert_in_range(run_until(one, REG_CRITICAL), 0, 150 * MS);
         advance(outage_ns);
         one->reply = HC_REPLY_SUCCEEDED;
-        assert_in_range(time_until(one, REG_PASSING), 0, 800 * MS);
+        assert_in_range(run_until(one, REG_PASSING), 0, 800 * MS);
     }
 }
 
@@ -261,7 +261,7 @@ static void early_probes_end_and_a_registration_restarts_them(void **unused)
     advance_past_regular_probe(one);
     one->reply = HC_REPLY_SUCCEEDED;
     send(one, (struct check_event){.kind = CHECK_REGISTERED});
-    assert_in_range(time_until(one, REG_PASSING), 0, 2 * STEP);
+    assert_in_range(run_until(one, REG_PASSING), 0, 2 * STEP);
 }
 
 static void only_refusals_are_probed_again(void **unused)
@@ -317,7 +317,7 @@ static void a_reload_changes_no_status(void **unused)
     (void)unused;
     static const enum hc_reply glitches[] = {HC_REPLY_SUCCEEDED, HC_REPLY_REFUSED, HC_REPLY_FAILED,
                                              HC_REPLY_NONE};
-    time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+    run_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
     for (size_t i = 0; i < sizeof glitches / sizeof glitches[0]; i++) {
         advance(MINUTE); /* an error pauses the watch */
         advance_past_regular_probe(one);
@@ -345,7 +345,7 @@ static void idle_closes_keep_the_watch_for_an_hour(void **unused)
         assert_in_range(instance->n_regular + instance->n_extra, 359,
                         60 * MINUTE / instance->idle_ns + 363);
         crash(instance);
-        assert_in_range(time_until(instance, REG_CRITICAL), 0, 150 * MS);
+        assert_in_range(run_until(instance, REG_CRITICAL), 0, 150 * MS);
     }
 }
 
@@ -399,7 +399,7 @@ static void an_error_is_found_within_an_interval(void **unused)
         add(HC_REPLY_SUCCEEDED)->idle_ns = idle_s * SECOND;
         advance(MINUTE + idle_s * 700 * MS);
         one->reply = HC_REPLY_FAILED;
-        assert_in_range(time_until(one, REG_CRITICAL), 0, INTERVAL + 200 * MS);
+        assert_in_range(run_until(one, REG_CRITICAL), 0, INTERVAL + 200 * MS);
     }
 }
 
@@ -407,7 +407,7 @@ static void a_short_restart_is_a_short_failure(void **unused)
 {
     (void)unused;
     world.has_early_probes = false;
-    time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+    run_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
     advance(SECOND);
     crash(one);
     advance(SECOND);
@@ -416,7 +416,7 @@ static void a_short_restart_is_a_short_failure(void **unused)
     one->reply = HC_REPLY_FAILED; /* it warms up */
     advance(2 * SECOND);
     one->reply = HC_REPLY_SUCCEEDED;
-    assert_in_range(time_until(one, REG_PASSING), 0, 800 * MS);
+    assert_in_range(run_until(one, REG_PASSING), 0, 800 * MS);
 
     advance(SECOND);
     crash(one);
@@ -448,7 +448,7 @@ static void a_passing_check_is_watched_from_its_start(void **unused)
 static void a_flapping_target_returns_to_its_interval(void **unused)
 {
     (void)unused;
-    time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+    run_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
     unsigned n_extra = 0;
     for (unsigned cycle = 0; cycle < 300; cycle++) {
         n_extra = cycle == 10 ? one->n_extra : n_extra;
@@ -460,18 +460,18 @@ static void a_flapping_target_returns_to_its_interval(void **unused)
     assert_int_equal(one->n_extra, n_extra);
     advance(3 * MINUTE);
     crash(one);
-    assert_in_range(time_until(one, REG_CRITICAL), 0, 150 * MS);
+    assert_in_range(run_until(one, REG_CRITICAL), 0, 150 * MS);
 }
 
 static void an_extra_probe_does_not_delay_a_timeout(void **unused)
 {
     (void)unused;
-    time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+    run_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
     advance_past_regular_probe(one);
     advance(INTERVAL - SECOND);
     one->reply = HC_REPLY_NONE;
     close_connection(one);
-    assert_in_range(time_until(one, REG_CRITICAL), 0, TIMEOUT + SECOND);
+    assert_in_range(run_until(one, REG_CRITICAL), 0, TIMEOUT + SECOND);
 }
 
 /* A status must not change until the target has been in its state for one interval less than the
@@ -486,16 +486,16 @@ static void thresholds_keep_their_time(void **unused)
         const uint64_t n_failures = 1 + seed / 3 % 3;
         world.limits = (struct reg_probe){.success_before_passing = (int32_t)n_successes,
                                           .failures_before_critical = (int32_t)n_failures};
-        time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+        run_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
         for (unsigned round = 0; round < 10; round++) {
             advance(3 * MINUTE + rng_below(&rng, INTERVAL));
             crash(one);
-            const uint64_t failed_ns = time_until(one, REG_CRITICAL) + 5 * STEP;
+            const uint64_t failed_ns = run_until(one, REG_CRITICAL) + 5 * STEP;
             assert_in_range(failed_ns, (n_failures - 1) * INTERVAL, n_failures * INTERVAL + SECOND);
             advance(rng_below(&rng, 2 * INTERVAL));
             one->reply = HC_REPLY_SUCCEEDED;
             send(one, (struct check_event){.kind = CHECK_REGISTERED});
-            const uint64_t passed_ns = time_until(one, REG_PASSING) + 5 * STEP;
+            const uint64_t passed_ns = run_until(one, REG_PASSING) + 5 * STEP;
             assert_in_range(passed_ns, (n_successes - 1) * INTERVAL,
                             n_successes * INTERVAL + SECOND);
         }
@@ -527,7 +527,7 @@ static void many_instances_share_the_limits(void **unused)
     }
     advance(8 * SECOND);
     assert_in_range(count_extra(), 8 * 1000, 9 * 2000);
-    assert_in_range(time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING), 0, 2 * STEP);
+    assert_in_range(run_until(add(HC_REPLY_SUCCEEDED), REG_PASSING), 0, 2 * STEP);
 
     world.has_watch = true;
     for (unsigned i = 0; i < MANY; i++) {
@@ -550,7 +550,7 @@ static void an_overloaded_node_runs_only_regular_probes(void **unused)
 {
     (void)unused;
     world.context.is_busy = true;
-    assert_in_range(time_until(add(HC_REPLY_SUCCEEDED), REG_PASSING), 0, INTERVAL);
+    assert_in_range(run_until(add(HC_REPLY_SUCCEEDED), REG_PASSING), 0, INTERVAL);
     assert_int_equal(one->n_extra, 0);
 
     world.context.is_busy = false;
