@@ -180,7 +180,7 @@ static void watch_verify(struct extra_probes *extra,
     }
     if (has_harmed) {
         watch_pause(extra, now_ns);
-    } else if (outcome.is_watched && !extra->is_verified) {
+    } else if (outcome.is_watched && !extra->is_verified && !extra->suspects_watch) {
         watch_want(extra, EXTRA_VERIFY, now_ns);
     }
 }
@@ -296,7 +296,10 @@ enum extra_verdict extra_probe_ended(struct extra_probes *extra,
 {
     const enum extra_purpose purpose = extra->running;
     const bool is_watch = purpose != EXTRA_NONE && !extra_is_early(purpose);
-    if (is_watch && outcome.reply == HC_REPLY_SUCCEEDED && status != context->status) {
+    const bool may_be_limited = is_watch
+                                    ? status != context->status
+                                    : status == REG_WARNING && outcome.overlap == HC_OVERLAP_OPEN;
+    if (may_be_limited && outcome.reply == HC_REPLY_SUCCEEDED) {
         outcome.reply = HC_REPLY_FAILED; /* such as status 429 */
     }
     const bool has_succeeded = outcome.reply == HC_REPLY_SUCCEEDED;

@@ -26,7 +26,9 @@ struct instance {
     enum hc_reply reply; /* HC_REPLY_NONE: its probes run into the timeout */
     uint64_t idle_ns;    /* it closes an idle connection after this time; 0: never */
     bool is_single_threaded;
-    bool has_one_slot;   /* it refuses a second connection */
+    bool has_one_slot;  /* it refuses a second connection */
+    bool warns_if_full; /* it responds to a second connection with status 429 */
+    bool always_warns;
     uint64_t spacing_ns; /* it responds with an error to a request that follows a success sooner */
     uint64_t served_ns;
     /* The pool. */
@@ -113,7 +115,10 @@ static void end_probe(struct instance *instance)
 {
     const enum hc_reply reply = take_reply(instance);
     const bool has_succeeded = reply == HC_REPLY_SUCCEEDED;
-    const enum reg_status status = has_succeeded ? REG_PASSING : REG_CRITICAL;
+    const bool warns = instance->always_warns || (instance->warns_if_full && instance->is_watched);
+    const enum reg_status status = !has_succeeded ? REG_CRITICAL
+                                   : warns        ? REG_WARNING
+                                                  : REG_PASSING;
     const enum hc_overlap kept = instance->is_watched ? HC_OVERLAP_OPEN : HC_OVERLAP_NONE;
     instance->is_watched = has_succeeded && instance->keeps_connection;
     instance->watched_ns = world.context.now_ns;
@@ -392,6 +397,31 @@ static void limits_of_a_target_cause_no_failure(void **unused)
     assert_in_range(later->n_extra, 1, 10);
 }
 
+static void a_limit_of_connections_causes_no_warning(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_SUCCEEDED);
+    advance(MINUTE);
+    assert_true(one->is_watched);
+    one->warns_if_full = true; /* other clients have taken the rest */
+    advance(30 * MINUTE);
+    assert_int_equal(one->check.status, REG_PASSING);
+    assert_int_equal(one->n_changes, 1);
+    assert_in_range(one->n_extra, 1, 10);
+}
+
+static void a_warning_of_the_target_itself_applies(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_SUCCEEDED);
+    advance(MINUTE);
+    one->always_warns = true;
+    assert_in_range(time_until(one, REG_WARNING), 0, INTERVAL + 200 * MS);
+    advance(30 * MINUTE);
+    assert_int_equal(one->n_changes, 2);
+    assert_in_range(one->n_regular + one->n_extra, 180, 200);
+}
+
 static void an_error_is_found_within_an_interval(void **unused)
 {
     for (uint64_t idle_s = 0; idle_s <= 12; idle_s++) {
@@ -578,6 +608,8 @@ int main(void)
         TEST(a_target_that_closes_at_once_returns_to_its_interval),
         TEST(a_single_threaded_target_is_not_left_blocked),
         TEST(limits_of_a_target_cause_no_failure),
+        TEST(a_limit_of_connections_causes_no_warning),
+        TEST(a_warning_of_the_target_itself_applies),
         TEST(an_error_is_found_within_an_interval),
         TEST(a_short_restart_is_a_short_failure),
         TEST(a_passing_check_is_watched_from_its_start),
