@@ -20,6 +20,8 @@
 /* The first pause of a watch. Each later one is four times as long, up to 64 minutes. */
 #define WATCH_PAUSE_NS (15 * SECOND_NS)
 enum { WATCH_PAUSE_STEPS = 4 };
+/* After this time without a pause, the next one counts as the first. */
+#define WATCH_RECOVERY_NS (600 * SECOND_NS)
 
 /* A rate of one use per cost_ns, after a burst of uses. */
 struct extra_rate {
@@ -142,6 +144,9 @@ void extra_failed(struct extra_probes *extra, const struct extra_context *contex
 
 static void watch_pause(struct extra_probes *extra, uint64_t now_ns)
 {
+    if (now_ns > extra->watch_resumes_ns + WATCH_RECOVERY_NS) {
+        extra->n_watch_pauses = 0;
+    }
     extra->watch_resumes_ns = now_ns + (WATCH_PAUSE_NS << (2U * extra->n_watch_pauses));
     if (extra->n_watch_pauses < WATCH_PAUSE_STEPS) {
         extra->n_watch_pauses++;
@@ -176,7 +181,6 @@ static void watch_verify(struct extra_probes *extra,
         extra->is_verified = false;
     } else if (outcome.overlap == HC_OVERLAP_OPEN) {
         extra->is_verified = true;
-        extra->n_watch_pauses = purpose == EXTRA_NONE ? 0 : extra->n_watch_pauses;
     }
     if (has_harmed) {
         watch_pause(extra, now_ns);

@@ -416,7 +416,7 @@ static void a_warning_of_the_target_itself_applies(void **unused)
     add(HC_REPLY_SUCCEEDED);
     advance(MINUTE);
     one->always_warns = true;
-    assert_in_range(time_until(one, REG_WARNING), 0, INTERVAL + 200 * MS);
+    assert_in_range(run_until(one, REG_WARNING), 0, INTERVAL + 200 * MS);
     advance(30 * MINUTE);
     assert_int_equal(one->n_changes, 2);
     assert_in_range(one->n_regular + one->n_extra, 180, 200);
@@ -430,6 +430,23 @@ static void an_error_is_found_within_an_interval(void **unused)
         advance(MINUTE + idle_s * 700 * MS);
         one->reply = HC_REPLY_FAILED;
         assert_in_range(run_until(one, REG_CRITICAL), 0, INTERVAL + 200 * MS);
+    }
+}
+
+static void rare_errors_pause_the_watch_briefly(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_SUCCEEDED)->idle_ns = 2 * SECOND;
+    for (unsigned i = 0; i < 6; i++) {
+        advance(20 * MINUTE);
+        one->reply = HC_REPLY_FAILED;
+        advance(2100 * MS);
+        one->reply = HC_REPLY_SUCCEEDED;
+        assert_false(one->is_watched);
+        advance(30 * SECOND);
+        crash(one);
+        assert_in_range(run_until(one, REG_CRITICAL), 0, 150 * MS);
+        one->reply = HC_REPLY_SUCCEEDED;
     }
 }
 
@@ -611,6 +628,7 @@ int main(void)
         TEST(a_limit_of_connections_causes_no_warning),
         TEST(a_warning_of_the_target_itself_applies),
         TEST(an_error_is_found_within_an_interval),
+        TEST(rare_errors_pause_the_watch_briefly),
         TEST(a_short_restart_is_a_short_failure),
         TEST(a_passing_check_is_watched_from_its_start),
         TEST(a_flapping_target_returns_to_its_interval),
