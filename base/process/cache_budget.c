@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "base/log/metrics.h"
 #include "base/rand.h"
 
 enum { SETS = 16384, TAG_BITS = 16, RESERVE_PART = 8 };
@@ -14,6 +15,7 @@ enum { SETS = 16384, TAG_BITS = 16, RESERVE_PART = 8 };
 struct cache_budget {
     uint64_t bytes_max;
     uint64_t seed;
+    unsigned metric;
     _Atomic uint64_t bytes;
     atomic_uint caches;            /* that are not empty */
     _Atomic uint64_t recent[SETS]; /* untouched until a cache is full */
@@ -25,6 +27,10 @@ struct cache_budget *cache_budget_new(uint64_t bytes_max)
     if (budget != NULL) {
         budget->bytes_max = bytes_max;
         rand_bytes(&budget->seed, sizeof budget->seed);
+        budget->metric = metrics_declare(&(struct metric_spec){
+            .kind = METRIC_GAUGE,
+            .name = "rollcall.response_cache.bytes",
+            .help = "Size of the HTTP and DNS response caches of all threads."});
     }
     return budget;
 }
@@ -43,6 +49,7 @@ uint64_t cache_budget_update(struct cache_budget *budget, uint64_t *reported, ui
     }
     /* The difference wraps around when the cache shrinks. */
     const uint64_t others = atomic_fetch_add(&budget->bytes, bytes - *reported) - *reported;
+    metrics_gauge_add(budget->metric, (int64_t)(bytes - *reported));
     *reported = bytes;
 
     const uint64_t shared = budget->bytes_max - budget->bytes_max / RESERVE_PART;

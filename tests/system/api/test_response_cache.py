@@ -2,6 +2,8 @@
 
 import pytest
 
+from tests.support.gauges import metric
+
 pytestmark = pytest.mark.ci
 
 SERVICES = 40
@@ -43,6 +45,7 @@ def test_compressed_responses_follow_writes_and_permissions(server):
     # Uncompressed, the 80 responses would need 1.6 MB.
     assert count_misses() == 2 * SERVICES
     assert [count_misses() for _ in range(4)][-1] == 0
+    assert 20_000 < metric(node, "rollcall_response_cache_bytes") <= 1 << 20
 
     register(node, 3, "a", "x")
     expected["a"][3] = [("a", "x" * 20_000)]
