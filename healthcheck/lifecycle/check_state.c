@@ -10,6 +10,8 @@
 #define MS_NS ((uint64_t)1000000)
 /* An urgent probe starts within this time, instead of within its interval. */
 #define URGENT_PROBE_NS (250 * MS_NS)
+/* No regular probe starts within this time after a successful extra one. */
+#define EXTRA_DISTANCE_NS (3000 * MS_NS)
 /* Probes start at multiples of this time if their interval is much longer. They then share a
  * wake-up of the thread, and find the CPU's caches filled. */
 #define PROBE_GRID_NS (20 * MS_NS)
@@ -217,17 +219,28 @@ static void probes_end_regular(struct step *step, uint64_t duration_ns)
     probes_wait_until(step, discard ? step->context->now_ns : next_ns);
 }
 
-/* A regular probe soon after a success could exceed a rate limit of the target. It moves by half an
- * interval, which keeps checks spread, and never leaves more than an interval between two probes.
+/* Returns the deadline after a successful extra probe. A regular probe soon afterward could exceed
+ * a rate limit of the target. It is normally skipped, which keeps checks that start together
+ * spread. Closes recur, so their probes must never leave more than an interval until the next one.
  */
-static void probes_end_extra(struct step *step, bool applies)
+static uint64_t probes_after_extra(const struct step *step, enum extra_purpose purpose)
 {
     const struct check_state *state = step->state;
-    const uint64_t half_ns = state->definition.period_ns / 2;
+    const uint64_t interval_ns = state->definition.period_ns;
+    const uint64_t remaining_ns = state->deadline_ns - step->context->now_ns;
+    if (purpose == EXTRA_CLOSED || purpose == EXTRA_REPEAT) {
+        return state->deadline_ns + (remaining_ns < interval_ns / 2 ? interval_ns / 2 : 0);
+    }
+    const bool is_near = remaining_ns < MIN(interval_ns / 2, EXTRA_DISTANCE_NS);
+    return state->deadline_ns + (is_near ? interval_ns : 0);
+}
+
+static void probes_end_extra(struct step *step, enum extra_purpose purpose, bool applies)
+{
     step->actions.use_result = applies && step->event->kind != CHECK_PROBE_STALLED;
-    const bool moves = step->actions.use_result && step->event->status != REG_CRITICAL &&
-                       state->deadline_ns < step->context->now_ns + half_ns;
-    probes_wait_until(step, state->deadline_ns + (moves ? half_ns : 0));
+    const bool has_succeeded = step->actions.use_result && step->event->status != REG_CRITICAL;
+    probes_wait_until(step,
+                      has_succeeded ? probes_after_extra(step, purpose) : step->state->deadline_ns);
 }
 
 /* An extra probe that is still running at the deadline becomes the regular probe, so it never
@@ -242,15 +255,15 @@ static void probes_end(struct step *step)
         extra_start_regular(extra);
         duration_ns = context.now_ns - state->deadline_ns;
     }
-    const bool is_regular = extra->running == EXTRA_NONE;
+    const enum extra_purpose purpose = extra->running;
     const enum extra_verdict verdict =
         extra_probe_ended(extra, &context, step->event->outcome, step->event->status);
     if (verdict == EXTRA_RETRY) {
         probes_wait_until(step, context.now_ns + EXTRA_REPEAT_PAUSE_NS);
-    } else if (is_regular) {
+    } else if (purpose == EXTRA_NONE) {
         probes_end_regular(step, duration_ns);
     } else {
-        probes_end_extra(step, verdict == EXTRA_APPLY);
+        probes_end_extra(step, purpose, verdict == EXTRA_APPLY);
     }
 }
 

@@ -381,7 +381,7 @@ static void limits_of_a_target_cause_no_failure(void **unused)
 {
     (void)unused;
     for (unsigned i = 0; i < 20; i++) { /* their regular probes have different phases */
-        add(HC_REPLY_SUCCEEDED)->spacing_ns = 4 * SECOND;
+        add(HC_REPLY_SUCCEEDED)->spacing_ns = 2900 * MS;
         add(HC_REPLY_SUCCEEDED)->has_one_slot = true;
     }
     struct instance *later = add(HC_REPLY_SUCCEEDED);
@@ -593,6 +593,22 @@ static void many_instances_share_the_limits(void **unused)
     assert_in_range(count_extra() - n_before, MANY, 3 * 6 * 2000);
 }
 
+static void checks_that_start_together_stay_spread(void **unused)
+{
+    (void)unused;
+    unsigned n_due[INTERVAL / SECOND] = {0};
+    for (unsigned i = 0; i < 500; i++) {
+        add(HC_REPLY_SUCCEEDED);
+    }
+    advance(2 * INTERVAL);
+    for (unsigned i = 0; i < world.n_instances; i++) {
+        n_due[world.instances[i].check.deadline_ns % INTERVAL / SECOND]++;
+    }
+    for (size_t i = 0; i < sizeof n_due / sizeof n_due[0]; i++) {
+        assert_in_range(n_due[i], 40, 60);
+    }
+}
+
 static void an_overloaded_node_runs_only_regular_probes(void **unused)
 {
     (void)unused;
@@ -635,6 +651,7 @@ int main(void)
         TEST(an_extra_probe_does_not_delay_a_timeout),
         TEST(thresholds_keep_their_time),
         TEST(many_instances_share_the_limits),
+        TEST(checks_that_start_together_stay_spread),
         TEST(an_overloaded_node_runs_only_regular_probes),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
