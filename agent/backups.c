@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/log/problems.h"
 #include "base/log/progress.h"
 #include "base/log/task_metric.h"
 #include "base/worker.h"
@@ -26,6 +27,7 @@ struct backups {
     pthread_mutex_t lock; /* of the next two */
     bool stopping;
     struct reg_snapshot *snapshot; /* being written */
+    _Atomic uint64_t due_ms; /* like @next_ms, but a failure does not change it; 0: a follower */
     /* The thread's. */
     bool leads;
     uint64_t next_ms; /* monotonic: when the next one is due */
@@ -103,7 +105,11 @@ static uint64_t backups_run(struct backups *b)
         metrics_gauge_set(b->metric_saved, (double)(clock_wall_ns() / 1000000000));
         log_info("agent", "Saved a scheduled snapshot: path=%s took_ms=%" PRIu64, file.path,
                  clock_mono_ms() - began_ms);
-        task_set_failing(DIRECTORY_TASK, file.diverted);
+        task_set_error(DIRECTORY_TASK, file.diverted
+                                           ? "the directory holds the snapshots of another cluster"
+                                           : NULL);
+        problem_clear(CONDITION_BACKUP_FAILED, SLICE_LIT(""));
+        b->due_ms = began_ms + interval_ms;
     }
     if (rc == E_CANCELED) {
         return UINT64_MAX;
@@ -112,6 +118,8 @@ static uint64_t backups_run(struct backups *b)
     if (rc != 0) {
         metrics_count(b->metric_failures, 1);
         log_error("agent", "Failed to save a scheduled snapshot: error=\"%s\"", e.text);
+        problem_report(FROM_COMPONENT, CONDITION_BACKUP_FAILED, SLICE_LIT(""),
+                       "The last scheduled snapshot has failed: %s", e.text);
         return clock_mono_ms() + (interval_ms < RETRY_MAX_MS ? interval_ms : RETRY_MAX_MS);
     }
     return began_ms + interval_ms;
@@ -136,7 +144,9 @@ static uint64_t backups_step(struct worker *worker)
         b->leads = info.leader;
         b->next_ms = b->leads ? backups_first_due(b) : 0;
         task_set_failing(TASK, false);
-        task_set_failing(DIRECTORY_TASK, false);
+        task_set_error(DIRECTORY_TASK, NULL);
+        problem_clear(CONDITION_BACKUP_FAILED, SLICE_LIT(""));
+        b->due_ms = b->next_ms;
     } else if (b->leads && clock_mono_ms() >= b->next_ms) {
         b->next_ms = backups_run(b);
     }
@@ -167,6 +177,13 @@ int backups_start(struct backups **out, const struct backups_options *o, struct 
     }
     *out = b;
     return 0;
+}
+
+uint64_t backups_overdue_ms(const struct backups *b)
+{
+    const uint64_t due_ms = b->due_ms;
+    const uint64_t now_ms = clock_mono_ms();
+    return due_ms != 0 && now_ms > due_ms ? now_ms - due_ms : 0;
 }
 
 void backups_stop(struct backups *b)

@@ -25,6 +25,9 @@ struct backups_options {
 
 /* Begin. E_NOMEM. A folder that cannot be had is a failure like any other, and stops no start. */
 int backups_start(struct backups **out, const struct backups_options *o, struct errmsg *e);
+/* Returns for how long a snapshot has been due, but not saved. It is 0 on a follower. Any thread.
+ */
+uint64_t backups_overdue_ms(const struct backups *b);
 /* End, also in the middle of a snapshot, of which nothing is left. NULL is fine. */
 void backups_stop(struct backups *b);
 

@@ -2,7 +2,6 @@
  * answers is answered on the port beside it, too. */
 #include "agent/identities.h"
 
-#include <stdio.h>
 #include <sys/stat.h>
 #include <time.h>
 
@@ -10,6 +9,7 @@
 #include "base/err.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/log/problems.h"
 #include "base/tls/check_verify.h"
 #include "base/tls/tls_expiry.h"
 
@@ -143,7 +143,12 @@ int identities_check(struct identities *all, const struct config *c, struct errm
 
 int identities_set(struct identities *all, const struct config *c, struct errmsg *e)
 {
-    return for_each_identity(all, c, tls_identity_set, e);
+    static const char *const ports[] = {"internal_rpc", "checks", "https", "dns_tls"};
+    const int rc = for_each_identity(all, c, tls_identity_set, e);
+    for (size_t i = 0; rc == 0 && i < sizeof ports / sizeof *ports; i++) {
+        problem_clear(CONDITION_CERTIFICATE_UNREADABLE, slice_str(ports[i]));
+    }
+    return rc;
 }
 
 static void refresh_one(struct tls_identity *i, const char *name)
@@ -152,11 +157,12 @@ static void refresh_one(struct tls_identity *i, const char *name)
     bool changed = false;
     int rc = i == NULL ? 0 : tls_identity_refresh(i, &changed, &e);
     if (rc != 0) {
-        log_error("agent.tls",
-                  "Failed to reload changed certificates, keeping the previous ones: port=%s "
-                  "error=\"%s\"",
-                  name, e.text);
+        problem_report(
+            FROM_COMPONENT, CONDITION_CERTIFICATE_UNREADABLE, slice_str(name),
+            "Failed to reload changed certificates, keeping the previous ones for %s: %s", name,
+            e.text);
     } else if (changed) {
+        problem_clear(CONDITION_CERTIFICATE_UNREADABLE, slice_str(name));
         log_info("agent.tls", "Reloaded certificates: port=%s", name);
     }
 }
@@ -164,19 +170,6 @@ static void refresh_one(struct tls_identity *i, const char *name)
 static int64_t ends_s(struct tls_identity *i)
 {
     return i == NULL ? INT64_MAX : tls_identity_ends_s(i);
-}
-
-enum urgency { DISTANT, NOTICE, WARNING, CRITICAL, EXPIRED, URGENCIES };
-
-static enum urgency urgency_of(const struct config_certificates *c, int64_t left_s)
-{
-    const int64_t days = left_s / DAY_S;
-    return left_s < 0                           ? EXPIRED
-           : !c->enabled || left_s == INT64_MAX ? DISTANT
-           : days < c->critical_days            ? CRITICAL
-           : days < c->warning_days             ? WARNING
-           : days < c->info_days                ? NOTICE
-                                                : DISTANT;
 }
 
 /* Everything that expires at one port. */
@@ -194,47 +187,14 @@ static struct port_expiry port_expiry_read(struct tls_identity *i, const char *p
     return (struct port_expiry){port, ends_s(i), chain, tls_crl_expiry(i)};
 }
 
-static void log_soon(enum urgency urgency,
-                     const char *what,
-                     const char *port,
-                     int64_t left_s,
-                     const char *more)
+/* Nearer expiries are problems (agent/status/). */
+static void log_distant_expiry(const struct config_certificates *c, const struct port_expiry *p)
 {
-    static const char soon[] = "%s expires soon: port=%s days=%lld%s";
-    const long long days = left_s / DAY_S;
-    if (urgency == CRITICAL) {
-        log_error("agent.tls", soon, what, port, days, more);
-    } else if (urgency == WARNING) {
-        log_warn("agent.tls", soon, what, port, days, more);
-    } else if (urgency == NOTICE) {
-        log_info("agent.tls", soon, what, port, days, more);
-    }
-}
-
-/* Else the first sign would be servers and clients that cannot connect, all on the same day. */
-static void tell_end(const struct config_certificates *c, const struct port_expiry *p)
-{
-    if (p->own_s < 0) {
-        log_error("agent.tls", "The certificate has expired. Install a new one: port=%s", p->port);
-    }
-    log_soon(urgency_of(c, p->own_s), "The certificate", p->port, p->own_s, "");
-    if (p->chain.left_s < p->own_s) {
-        char subject[TLS_EXPIRY_NAME_SIZE + 16];
-        (void)snprintf(subject, sizeof subject, " subject=\"%s\"", p->chain.name); /* fits */
-        if (p->chain.left_s < 0) {
-            log_error("agent.tls",
-                      "A CA certificate has expired, so new connections fail. Renew or replace the "
-                      "CA: port=%s%s",
-                      p->port, subject);
-        }
-        log_soon(urgency_of(c, p->chain.left_s), "A CA certificate", p->port, p->chain.left_s,
-                 subject);
-    }
-    if (c->enabled && p->crl.left_s < 0) {
-        log_warn("agent.tls",
-                 "A CRL has expired. It still applies, but may lack recent revocations. Install a "
-                 "new one: port=%s issuer=\"%s\"",
-                 p->port, p->crl.name);
+    const int64_t days = p->chain.left_s / DAY_S;
+    if (c->enabled && days < c->info_days && days >= c->warning_days && days >= c->critical_days) {
+        log_info("agent.tls", "%s expires soon: port=%s days=%lld subject=\"%s\"",
+                 p->chain.left_s < p->own_s ? "A CA certificate" : "The certificate", p->port,
+                 (long long)days, p->chain.name);
     }
 }
 
@@ -296,13 +256,10 @@ void identities_refresh(struct identities *all)
         port_expiry_read(c->https.automatic ? NULL : all->https, "https");
     const struct config_certificates *limits = &all->config->certificates;
     measure_ends(all, &rpc, &https);
-    const unsigned urgency = urgency_of(limits, least(rpc.chain.left_s, https.chain.left_s)) +
-                             (least(rpc.crl.left_s, https.crl.left_s) < 0 ? URGENCIES : 0U);
-    if (now_ms >= all->warn_ms || urgency != all->urgency) {
+    if (now_ms >= all->warn_ms) {
         all->warn_ms = now_ms + DAY_S * 1000;
-        all->urgency = urgency;
-        tell_end(limits, &rpc);
-        tell_end(limits, &https);
+        log_distant_expiry(limits, &rpc);
+        log_distant_expiry(limits, &https);
     }
 }
 

@@ -17,7 +17,6 @@ struct identities {
     struct tls_identity *rpc;    /* always there; without a certificate it speaks in the clear */
     const struct config *config; /* private: how their ends are told of */
     uint64_t warn_ms;            /* private: when to do so again */
-    unsigned urgency;            /* private: at the last report; a change is reported at once */
     bool had_crl;                /* private */
 };
 
@@ -29,7 +28,7 @@ int identities_check(struct identities *all, const struct config *c, struct errm
 /* Take new settings; what cannot be read leaves its port as it was. */
 int identities_set(struct identities *all, const struct config *c, struct errmsg *e);
 /* Look whether files have changed, and read them again; the outcome goes to the log, and once a day
- * which certificates end soon. Sets the metrics of how long they last. */
+ * which certificates end within info_days. Sets the metrics of how long they last. */
 void identities_refresh(struct identities *all);
 /* Reads the files of a new automatic certificate. Any thread may call it. */
 void identities_reread(struct identities *all);

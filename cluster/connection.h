@@ -118,6 +118,9 @@ const char *cluster_conn_certified_node(const struct cluster_conn *conn);
 int cluster_conn_verify_datacenter(const struct cluster_conn *conn,
                                    const char *datacenter,
                                    struct errmsg *e);
+/* Returns the Unix time in seconds at which the certificate of the handshake expires. Returns
+ * INT64_MAX if the peer had none, or an automatic one. */
+int64_t cluster_conn_certificate_end_s(const struct cluster_conn *conn);
 /* Returns the peer's IP address as text. */
 const char *cluster_conn_peer(const struct cluster_conn *conn);
 

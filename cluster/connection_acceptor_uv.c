@@ -9,6 +9,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/log/problems.h"
 #include "base/mailbox.h"
 #include "base/net/ip.h"
 #include "cluster/admission.h"
@@ -87,6 +88,10 @@ static void acceptor_on_failed(void *owner, const struct cluster_conn_error *err
     conn->acceptor->rejected++;
     if (error->status != E_EOF && error->status != E_CONN) { /* not: the agent has gone */
         acceptor_log_rejection(conn->acceptor, conn->peer, error->why.text);
+    }
+    if (error->status == E_DENIED) {
+        problem_report(FROM_EVENT, CONDITION_AGENT_REJECTED, slice_str(conn->peer),
+                       "This server rejects connections from %s: %s", conn->peer, error->why.text);
     }
     acceptor_drop(conn);
 }

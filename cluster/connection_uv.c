@@ -9,6 +9,8 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "base/clock.h"
+#include "base/tls/tls_expiry.h"
 #include "cluster/connection_parts.h"
 
 enum { QUEUE_MAX = 2 * FRAME_MAX, LINGER_MS = 1000, RECEIVING_INTERVAL_MS = 500 };
@@ -333,6 +335,13 @@ int cluster_conn_verify_datacenter(const struct cluster_conn *conn,
                        datacenter, name);
     }
     return 0;
+}
+
+int64_t cluster_conn_certificate_end_s(const struct cluster_conn *conn)
+{
+    const bool has_own = (conn->flags & HANDSHAKE_TLS) != 0 && conn->certified_node[0] == '\0';
+    const int64_t left_s = has_own ? tls_peer_expiry(conn->link.stream.tls).left_s : INT64_MAX;
+    return left_s == INT64_MAX ? left_s : clock_wall_ns() / 1000000000 + left_s;
 }
 
 const char *cluster_conn_peer(const struct cluster_conn *conn)

@@ -22,6 +22,7 @@ enum {
     AGENT_CLUSTER_ID = 16,        /* bytes */
     AGENT_TICKET = 16,            /* bytes */
     AGENT_HELLO_MAX = 128 * 1024, /* bytes of a payload before the agent is admitted */
+    AGENT_PROBLEMS_MAX = 8192,    /* bytes of a payload */
     AGENT_COMMANDS_MAX = 64,      /* in one AGENT_CALL_PROPOSE */
     AGENT_CALLS_MAX = 16          /* in flight on one connection */
 };
@@ -39,7 +40,10 @@ enum agent_frame {
     AGENT_UPDATE,
     AGENT_CALL,
     AGENT_RESPONSE,
-    AGENT_FORGET /* only between servers (federation/wan_protocol.h) */
+    AGENT_FORGET, /* only between servers (federation/wan_protocol.h) */
+    /* All problems of an agent (base/log/problems.h), after each change. It requires
+     * FEATURE_PROBLEM_REPORTS. */
+    AGENT_PROBLEMS
 };
 
 /* The tokens of an agent's configuration. Each may be empty. */

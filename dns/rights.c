@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/log/problems.h"
 #include "dns/forward/forwarder_uv.h"
 #include "registry/acl/acl_salts.h"
 #include "registry/cache/cache.h"
@@ -34,12 +35,18 @@ static void tell_missing(struct dns_rights *rights, struct slice secret)
     unsigned char hash[REG_ACL_HASH];
     bool gone = rights->who == NULL && secret.len > 0 && acl_book_hash(rights->book, secret, hash);
     bool none = rights->who != NULL && rights->who->anonymous && !acl_book_mode(rights->book).allow;
-    if ((gone || none) &&
-        atomic_exchange(&rights->config->dns_missed, rights->version) != rights->version) {
-        log_warn("dns", "%s: hint=\"set a token with: rollcall acl set-agent-token dns\"",
-                 gone ? "DNS returns no records because its token was deleted or has expired"
-                      : "DNS has no token on this server and returns only records that the "
-                        "anonymous token can read");
+    if (none && atomic_exchange(&rights->config->dns_missed, rights->version) != rights->version) {
+        log_warn("dns",
+                 "DNS has no token on this server and returns only records that the anonymous "
+                 "token can read: hint=\"set a token with: rollcall acl set-agent-token dns\"");
+    }
+    /* While the token is missing, this runs for every query. */
+    if (gone && clock_mono_ms() >= rights->report_ms) {
+        rights->report_ms = clock_mono_ms() + 1000;
+        problem_report(FROM_EVENT, CONDITION_DNS_TOKEN, SLICE_LIT(""),
+                       "DNS returns no records because its token was deleted or has expired");
+    } else if (rights->who != NULL) {
+        problem_clear(CONDITION_DNS_TOKEN, SLICE_LIT(""));
     }
 }
 

@@ -17,6 +17,7 @@ struct dns_rights {
     struct acl_who *who;
     struct acl *nobody;
     unsigned version;
+    uint64_t report_ms; /* when a missing token is next reported as a problem */
 };
 
 /* @config may be NULL: ACLs are off. False: without memory; call dns_rights_fini() all the same. */

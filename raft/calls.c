@@ -44,6 +44,7 @@ static const struct call_type {
     [CALL_PEER] = {relay_serve_peer, RELAY_SILENT_MS, 0, 0},
     [CALL_LOOKUPS] = {lookup_merge_serve, LOOKUPS_TIMEOUT_MS, RELAYS_MAX, 0},
     [CALL_CLOCK] = {clock_offset_serve, CORE_ASK_MS, 0, 0},
+    [CALL_PROBLEMS] = {problem_exchange_serve, CORE_ASK_MS, RELAYS_MAX, 0},
     [CALL_MEMBERSHIP] = {leader_calls_serve, 3000, 0, 0},
 };
 

@@ -32,6 +32,7 @@ enum call_kind {
     CALL_PEER = 21,      /* u64 raft id => u32 ms since it was heard, bytes hello, status */
     CALL_LOOKUPS = 24,   /* => report, as in registry/lookups/lookup_report.h */
     CALL_CLOCK = 26,     /* => u64 Unix time in ns */
+    CALL_PROBLEMS = 27,  /* => u8 it has a snapshot schedule, problems as in base/log/problems.h */
     CALL_MEMBERSHIP = 28 /* request => response, as in cluster/server/membership_protocol.h */
 };
 

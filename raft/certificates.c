@@ -2,8 +2,6 @@
  *
  * Existing connections outlive their certificates, so such a cluster looks healthy. A server that
  * restarts could not connect to the affected server, or to any if it is affected itself. */
-#include <stdio.h>
-
 #include "base/tls/tls_expiry.h"
 #include "base/tls/tls_identity.h"
 #include "raft/core.h"
@@ -24,16 +22,17 @@ void certificates_step(struct repl *repl)
 
 void certificates_judge(const struct repl *repl, struct reg_cluster_view *view)
 {
-    for (unsigned i = 0; i < view->n && view->not_settled[0] == '\0'; i++) {
+    for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *s = &view->servers[i];
         const struct peer *peer = repl->peers == NULL ? NULL : peers_find(repl->peers, s->raft_id);
         const bool reported = peer != NULL && peer->has_status && peer->status.tls_expired &&
                               s->voter && s->status == REG_SERVER_ALIVE;
         if (s->self ? repl->certificates.expired : reported) {
-            (void)snprintf(view->not_settled, REG_WHY,
-                           "The certificate or CA of a server has expired, so a restarted server "
-                           "could not reconnect: %.100s",
-                           s->name);
+            reg_view_add_problem(
+                view, CONDITION_CANNOT_RECONNECT, s,
+                "The certificate or CA of a server has expired, so a restarted server "
+                "could not reconnect: %.100s",
+                s->name);
         }
     }
 }

@@ -6,13 +6,12 @@
 #include <math.h>
 
 #include "base/clock.h"
-#include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/log/problems.h"
 #include "raft/core.h"
 
 enum {
     CLOCK_ROUND_MS = 5000,
-    CLOCK_WARN_MS = 5 * 60 * 1000,
     CLOCK_OFFSET_MAX_S = 30 /* as in the alert RollcallClockOffset */
 };
 
@@ -23,22 +22,19 @@ int clock_offset_serve(struct repl *repl, struct incoming_call *call)
     return 0;
 }
 
-static void clock_offset_report(struct clock_offset *state, uint64_t now_ms)
+static void clock_offset_report(struct clock_offset *state, bool is_alone)
 {
     const double offset_s =
         state->n_samples == 0 ? 0 : state->samples_s[(state->n_samples - 1) / 2];
     const bool is_wrong = fabs(offset_s) > (double)CLOCK_OFFSET_MAX_S;
     metrics_gauge_set(state->metric, offset_s);
-    if (is_wrong && now_ms >= state->warn_ms) {
-        state->warn_ms = now_ms + CLOCK_WARN_MS;
-        log_warn("raft",
-                 "The clock of this server differs from the other servers, so tokens and "
-                 "certificates expire at the wrong time. Synchronize the clocks with NTP: "
-                 "offset_s=%+.0f compared_servers=%u",
-                 offset_s, state->n_samples);
-    } else if (!is_wrong && state->n_samples > 0 && state->warn_ms != 0) {
-        state->warn_ms = 0;
-        log_info("raft", "The clock of this server agrees with the other servers again");
+    if (is_wrong) {
+        problem_report(FROM_COMPONENT, CONDITION_CLOCK_OFFSET, SLICE_LIT(""),
+                       "The clock of this server differs from the other servers by %+.0f s, so "
+                       "tokens and certificates expire at the wrong time",
+                       offset_s);
+    } else if (state->n_samples > 0 || is_alone) {
+        problem_clear(CONDITION_CLOCK_OFFSET, SLICE_LIT(""));
     }
 }
 
@@ -60,7 +56,7 @@ static void on_clock(const struct outgoing_call *call, int status, struct slice 
         state->samples_s[i] = offset_s;
     }
     if (--state->n_pending == 0) {
-        clock_offset_report(state, now_ms);
+        clock_offset_report(state, false);
     }
 }
 
@@ -92,6 +88,6 @@ void clock_offset_step(struct repl *repl)
         }
     }
     if (state->n_pending == 0) {
-        clock_offset_report(state, now_ms);
+        clock_offset_report(state, repl->view.n <= 1);
     }
 }

@@ -28,7 +28,11 @@ static void schedule(struct compactor_task *task, int rc, const struct errmsg *e
     if (rc == 0) {
         task->retry_ms = 0;
     }
-    task_set_failing(task->name, rc == E_BUSY ? task->retry_ms != 0 : rc != 0);
+    if (rc == E_BUSY) { /* an earlier error remains */
+        task_set_failing(task->name, task->retry_ms != 0);
+    } else {
+        task_set_error(task->name, rc != 0 ? error->text : NULL);
+    }
     if (rc == 0 || rc == E_BUSY) {
         return;
     }
@@ -69,7 +73,7 @@ static uint64_t compactor_step(struct worker *worker)
     struct compactor *c = container_of(worker, struct compactor, worker);
     struct reg *store = c->store;
     if (!erasure_is_pending(store)) {
-        task_set_failing(c->erase.name, false);
+        task_set_error(c->erase.name, NULL);
     } else if (clock_mono_ms() >= c->erase.due_ms) {
         run_erasure(store, &c->erase);
     }

@@ -20,6 +20,7 @@
  *     status.c     the term and the stalls of the core, for threads that propose commands
  *     freshness.c  the age of the store, for stale reads
  *     disk.c       nearly full disks
+ *     problem_exchange.c  the problems of the other servers
  *     retire.c     this server is about to stop
  *
  * After each event everything that may have become possible is tried, in core_step(). */
@@ -123,7 +124,6 @@ struct freshness {
 struct disk {
     bool low;             /* nearly full */
     uint64_t check_ms;    /* time of the next measurement */
-    uint64_t warn_ms;     /* time of the next warning */
     uint64_t transfer_ms; /* earliest time of the next leadership transfer */
 };
 
@@ -132,8 +132,17 @@ struct clock_offset {
     unsigned n_samples;
     unsigned n_pending; /* calls of this round */
     uint64_t round_ms;  /* time of the next round */
-    uint64_t warn_ms;   /* time of the next warning; 0: the clock agrees */
     unsigned metric;
+};
+
+struct problem_exchange {
+    uint64_t step_ms; /* time of the next step */
+    struct problem_peer {
+        uint64_t raft_id;
+        uint64_t call_ms;     /* time of the next call */
+        uint64_t response_ms; /* 0: it has not responded */
+        bool has_backups;
+    } peers[PEERS_MAX]; /* in the order of peers_at() */
 };
 
 struct certificates {
@@ -313,6 +322,7 @@ struct repl {
     struct erasure erasure;
     struct certificates certificates;
     struct clock_offset clock_offset;
+    struct problem_exchange problem_exchange;
     struct reads reads;
     struct calls calls;
     struct list renewals; /* renew.c: heartbeats that wait for their next call */
@@ -420,17 +430,24 @@ void clock_offset_init(struct repl *repl);
 void clock_offset_step(struct repl *repl);
 int clock_offset_serve(struct repl *repl, struct incoming_call *call);
 
+/* ---- problem_exchange.c ---- */
+
+void problem_exchange_step(struct repl *repl);
+int problem_exchange_serve(struct repl *repl, struct incoming_call *call);
+/* Sets `has_sent_problems` in @view, and adds the problems that follow from comparing servers. */
+void problem_exchange_judge(struct repl *repl, struct reg_cluster_view *view);
+
 /* ---- certificates.c ---- */
 
 void certificates_step(struct repl *repl);
-/* Sets `not_settled` of @view if the chain of this server or of a voter has expired. Readiness is
+/* Adds a problem to @view if the chain of this server or of a voter has expired. Readiness is
  * not affected, so call it after ready_judge(). */
 void certificates_judge(const struct repl *repl, struct reg_cluster_view *view);
 
 /* ---- disk.c ---- */
 
 void disk_step(struct repl *repl);
-/* Sets `disks_full` of @view, and `not_settled` if a voter's disk is nearly full. Readiness is not
+/* Sets `disks_full` of @view, and adds a problem if a voter's disk is nearly full. Readiness is not
  * affected, so call it after ready_judge(). */
 void disk_judge(struct reg_cluster_view *view);
 

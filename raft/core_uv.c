@@ -183,6 +183,7 @@ void core_step(struct repl *repl)
         reads_step(repl);
         ping_step(repl);
         clock_offset_step(repl);
+        problem_exchange_step(repl);
         relay_step(repl);
         leader_calls_publish(repl);
         calls_step(repl);

@@ -2,24 +2,20 @@
  *
  * Every write reaches every disk through replication, so a server gains nothing by rejecting only
  * the writes of its own clients. A server with a nearly full disk therefore keeps serving. It
- * warns, reports the condition in its status, and transfers leadership. The cluster rejects growth
+ * reports the condition in its status, and transfers leadership. The cluster rejects growth
  * only when its quorum depends on such a server. */
-#include <inttypes.h>
-#include <stdio.h>
-
+#include "registry/disk/disk.h"
 #include "base/log/log.h"
 #include "raft/core.h"
 #include "registry/core/capacity.h"
-#include "registry/disk/disk.h"
 
 enum {
     DISK_CHECK_MS = 1000,
-    DISK_WARN_MS = 5 * 60 * 1000,
     DISK_TRANSFER_MS = 10000,          /* between attempts: each pauses writes for up to a second */
     DISK_HYSTERESIS = 16 * 1024 * 1024 /* the log allocates and frees whole segments */
 };
 
-static void disk_measure(struct repl *repl, uint64_t now_ms)
+static void disk_measure(struct repl *repl)
 {
     struct disk *disk = &repl->disk;
     struct reg_space space;
@@ -28,18 +24,7 @@ static void disk_measure(struct repl *repl, uint64_t now_ms)
         return; /* no reader slot was free, so nothing was measured */
     }
     const uint64_t needed = capacity_disk_needed(space.used) + (disk->low ? DISK_HYSTERESIS : 0);
-    const bool low = space.left < needed;
-    if (low && (!disk->low || now_ms >= disk->warn_ms)) {
-        disk->warn_ms = now_ms + DISK_WARN_MS;
-        log_warn("raft",
-                 "The disk is nearly full, and this server exits when it is full. Free some space "
-                 "or enlarge the disk: available_bytes=%" PRIu64 " required_bytes=%" PRIu64,
-                 space.left, capacity_disk_needed(space.used) + DISK_HYSTERESIS);
-    } else if (!low && disk->low) {
-        log_info("raft", "The disk has enough free space again: available_bytes=%" PRIu64,
-                 space.left);
-    }
-    disk->low = low;
+    disk->low = space.left < needed;
 }
 
 /* Returns a healthy voter with free disk space, or NULL. */
@@ -79,7 +64,7 @@ void disk_step(struct repl *repl)
     /* The transfer follows the previous measurement. Other disks that filled at the same time are
      * known by now. */
     const bool was_low = disk->low;
-    disk_measure(repl, now_ms);
+    disk_measure(repl);
     if (was_low && disk->low && core_leads(repl)) {
         disk_transfer_leadership(repl, now_ms);
     }
@@ -99,11 +84,8 @@ void disk_judge(struct reg_cluster_view *view)
             continue;
         }
         voter_is_low = true;
-        if (view->not_settled[0] == '\0') {
-            (void)snprintf(view->not_settled, REG_WHY,
-                           "The disk of a server is nearly full: %.100s (%.100s)", s->name,
-                           s->address);
-        }
+        reg_view_add_problem(view, CONDITION_DISK_FULL, s, "The disk is nearly full: %s (%s)",
+                             s->name, s->address);
     }
     view->disks_full = voter_is_low && with_space <= voters / 2;
 }

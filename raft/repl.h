@@ -26,6 +26,7 @@ struct repl_options {
     uint64_t id;               /* Raft id, not 0; derived from the node id */
     const char *address;       /* "host:port" of this server's port 8300 */
     bool sync;                 /* false: no fdatasync (only for -dev) */
+    bool has_backups;          /* this server has a snapshot schedule */
     unsigned election_ms;      /* 0 = 500 */
     unsigned heartbeat_ms;     /* 0 = 100 */
     uint64_t snapshot_bytes;   /* log bytes after which a checkpoint is made; 0 = 16 MiB */

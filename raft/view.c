@@ -239,9 +239,11 @@ static void view_judge_address(struct repl *repl, struct reg_cluster_view *view)
                        "The host does not have this server's address %.64s. Restore it, or check "
                        "bind_addr and advertise_addr and restart the server",
                        repl->options.host); /* it fits */
-        memcpy(view->not_settled, view->not_ready, REG_WHY);
+        reg_view_add_problem(view, CONDITION_ADDRESS_LOST, NULL, "%s", view->not_ready);
     }
 }
+
+static void view_explain_no_leader(struct repl *repl, struct reg_cluster_view *view);
 
 void view_rebuild(struct repl *repl)
 {
@@ -282,6 +284,8 @@ void view_rebuild(struct repl *repl)
     divergence_judge(repl, view);
     view_judge_address(repl, view);
     upgrade_judge(view);
+    problem_exchange_judge(repl, view);
+    view_explain_no_leader(repl, view);
     pthread_mutex_lock(&repl->lock);
     repl->view = *view;
     pthread_mutex_unlock(&repl->lock);
@@ -336,18 +340,8 @@ static unsigned view_list_waiting(const struct repl *repl, struct waiting_server
     return n;
 }
 
-void view_tell_waiting(struct repl *repl)
+static void view_describe_waiting(struct repl *repl, struct buf *text)
 {
-    const uint64_t now = core_now_ms(repl);
-    if (repl->view.leader_id != 0 || repl->peers == NULL || atomic_load(&repl->stopping)) {
-        repl->waiting_ms = 0;
-        return;
-    }
-    if (repl->waiting_ms == 0 || now < repl->waiting_ms) {
-        repl->waiting_ms = repl->waiting_ms == 0 ? now + WAITING_MS : repl->waiting_ms;
-        return;
-    }
-    repl->waiting_ms = now + WAITING_MS;
     struct waiting_server servers[PEERS_MAX];
     uint64_t voters[FOLLOWERS_MAX];
     const struct refusal *refusal = peers_refusal(repl->peers);
@@ -360,8 +354,42 @@ void view_tell_waiting(struct repl *repl)
                                     .expect = repl->options.expect,
                                     .servers = servers,
                                     .n = view_list_waiting(repl, servers)};
+    waiting_tell(text, &waiting);
+}
+
+/* Copies to the view what the log says this server is waiting for. */
+static void view_explain_no_leader(struct repl *repl, struct reg_cluster_view *view)
+{
+    static const char key[] = " waiting_for=\"";
+    if (view->leader_id != 0 || repl->peers == NULL) {
+        return;
+    }
     struct buf text = BUF_INIT;
-    waiting_tell(&text, &waiting);
+    view_describe_waiting(repl, &text);
+    buf_add_char(&text, '\0');
+    const char *goal = buf_ok(&text) ? strstr(text.p, key) : NULL;
+    if (goal != NULL) {
+        goal += strlen(key);
+        (void)snprintf(view->waiting_for, sizeof view->waiting_for, "%.*s",
+                       (int)strcspn(goal, "\""), goal); /* it may be truncated */
+    }
+    buf_fini(&text);
+}
+
+void view_tell_waiting(struct repl *repl)
+{
+    const uint64_t now = core_now_ms(repl);
+    if (repl->view.leader_id != 0 || repl->peers == NULL || atomic_load(&repl->stopping)) {
+        repl->waiting_ms = 0;
+        return;
+    }
+    if (repl->waiting_ms == 0 || now < repl->waiting_ms) {
+        repl->waiting_ms = repl->waiting_ms == 0 ? now + WAITING_MS : repl->waiting_ms;
+        return;
+    }
+    repl->waiting_ms = now + WAITING_MS;
+    struct buf text = BUF_INIT;
+    view_describe_waiting(repl, &text);
     if (buf_ok(&text)) {
         log_warn("raft", "No cluster leader, writes are unavailable: %.*s", (int)text.len, text.p);
     }

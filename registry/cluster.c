@@ -1,5 +1,7 @@
 #include "registry/cluster.h"
 
+#include <stdarg.h>
+#include <stdio.h>
 #include <string.h>
 
 /* The more there it is, the smaller. */
@@ -54,4 +56,45 @@ bool reg_server_is_expected(const struct reg_cluster_view *view, const struct re
 {
     return server->configured ||
            (server->status != REG_SERVER_LEFT && !reg_server_replaced(view, server));
+}
+
+void reg_view_add_problem(struct reg_cluster_view *view,
+                          enum condition condition,
+                          const struct reg_server *server,
+                          const char *format,
+                          ...)
+{
+    struct reg_view_problem added = {.condition = condition};
+    if (server != NULL) {
+        memcpy(added.subject, server->name[0] != '\0' ? server->name : server->address,
+               sizeof added.subject);
+    }
+    unsigned at = 0;
+    for (; at < view->n_problems && view->problems[at].condition <= condition; at++) {
+        if (view->problems[at].condition == condition &&
+            strcmp(view->problems[at].subject, added.subject) == 0) {
+            return;
+        }
+    }
+    if (at == REG_VIEW_PROBLEMS_MAX) {
+        return;
+    }
+    va_list arguments;
+    va_start(arguments, format);
+    (void)vsnprintf(added.cause, sizeof added.cause, format, arguments); /* it may be truncated */
+    va_end(arguments);
+    view->n_problems += view->n_problems < REG_VIEW_PROBLEMS_MAX;
+    memmove(&view->problems[at + 1], &view->problems[at],
+            (view->n_problems - 1 - at) * sizeof added);
+    view->problems[at] = added;
+}
+
+const char *reg_view_unsafe_cause(const struct reg_cluster_view *view)
+{
+    for (unsigned i = 0; i < view->n_problems; i++) {
+        if ((conditions[view->problems[i].condition].flags & UNSAFE_RESTART) != 0) {
+            return view->problems[i].cause;
+        }
+    }
+    return "";
 }

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
+#include "base/log/conditions.h"
 #include "registry/erasure_status.h"
 #include "registry/port.h"
 
@@ -64,7 +65,16 @@ struct reg_server {
     uint32_t finalize_wait_s;
     bool has_report;          /* @required_version is known */
     uint8_t required_version; /* releases with a lower feature version cannot open its data */
+    bool has_sent_problems;   /* its recent problems are known (base/log/problems.h) */
 };
+
+/* A problem that a server finds in its view of the cluster. */
+struct reg_view_problem {
+    enum condition condition;
+    char subject[128]; /* the name or address of a server, or "" */
+    char cause[REG_WHY + 128];
+};
+enum { REG_VIEW_PROBLEMS_MAX = 12 };
 
 struct reg_cluster_view {
     bool healthy;               /* every configured server is, and there is a leader */
@@ -75,10 +85,10 @@ struct reg_cluster_view {
     uint64_t term;
     unsigned n;
     struct reg_server servers[REG_SERVERS_MAX]; /* sorted by name; ourselves among them */
-    /* May clients be sent to this server? May another one be stopped now? raft/membership/ready.h
-     * has the rules. Without a `not_...` text it is so. */
-    char not_ready[REG_WHY];
-    char not_settled[REG_WHY];
+    char not_ready[REG_WHY]; /* why no clients may be sent here (raft/membership/ready.h), or "" */
+    char waiting_for[REG_WHY]; /* without a leader, what an election needs; may be "" */
+    unsigned n_problems;
+    struct reg_view_problem problems[REG_VIEW_PROBLEMS_MAX]; /* in the order of their conditions */
     bool leader_elsewhere;  /* a server that this one reaches is ready and has a leader */
     bool quorum_elsewhere;  /* the same, or the servers that it cannot reach may have a quorum */
     uint8_t cluster_id[16]; /* zeros until this server is a member of a cluster */
@@ -87,6 +97,16 @@ struct reg_cluster_view {
     uint32_t finalize_wait_s; /* the longest of all servers */
     uint8_t feature_version;  /* the highest of all servers */
 };
+
+/* Adds a problem of @server, which may be NULL, unless it has one of @condition. A full list drops
+ * the problem with the last condition. */
+void reg_view_add_problem(struct reg_cluster_view *view,
+                          enum condition condition,
+                          const struct reg_server *server,
+                          const char *format,
+                          ...) __attribute__((format(printf, 4, 5)));
+/* Returns the cause of the first problem that makes a restart unsafe, or "". */
+const char *reg_view_unsafe_cause(const struct reg_cluster_view *view);
 
 /* Is @x an earlier life of another server, one of the same name that is alive, or that was there
  * after it? */

@@ -110,6 +110,8 @@ enum {
     FEATURE_LOCAL_ACL_DELETION = 14,   /* an ACL deletion can apply to one datacenter only */
     FEATURE_MIRROR_PROBE = 14,         /* a client agent waits for the mirror before a denial */
     FEATURE_MOVE_NOTICE = 14,          /* the move of an instance raises REG_W_INSTANCES */
+    FEATURE_PROBLEM_REPORTS = 14,      /* servers and agents exchange their problems */
+    FEATURE_GATEWAY_INSTANCES = 14,    /* a gateway's report says whether it lists instances */
 
     FEATURE_VERSION = 14 /* of this program: the highest value above */
 };

@@ -236,6 +236,25 @@ static void stop_checks(struct daemon *d)
     hc_stop(d->hc);
 }
 
+static int start_status(struct daemon *d, struct errmsg *e)
+{
+    const struct status_options options = {
+        .stats = &d->stats,
+        .identities = &d->identities,
+        .limits = &d->status_limits,
+        .proposer = d->proposer,
+        .read_barrier = d->read_barrier,
+        .members = d->server.members,
+        .backups = d->backups,
+    };
+    return status_monitor_start(&d->status, &options, e);
+}
+
+static void stop_status(struct daemon *d)
+{
+    status_monitor_stop(d->status);
+}
+
 static int start_serving(struct daemon *d, struct errmsg *e)
 {
     return serve_start(d->serve, e);
@@ -337,11 +356,13 @@ static const struct part {
     {"definitions", CLIENT, daemon_register_definitions, NULL},
     {"Consul import", CLIENT, daemon_import_registrations, NULL},
     {"first connection", CLIENT, daemon_connect, NULL},
+    {"scheduled snapshots", SERVER, daemon_start_backups, daemon_stop_backups},
+    /* Before the serving threads, so that no response lacks a problem. */
+    {"status monitor", BOTH, start_status, stop_status},
     {"serving threads", BOTH, start_serving, stop_serving},
     /* It passes tunnels to the serving threads. */
     {"agent listener thread", SERVER, daemon_start_listener, daemon_stop_listener},
     {"reconciler", SERVER, daemon_start_reconciler, NULL},
-    {"scheduled snapshots", SERVER, daemon_start_backups, daemon_stop_backups},
     {"migration", SERVER, daemon_start_migrator, daemon_stop_migrator},
     {"watches", BOTH, start_watches, end_watches}, /* they ask the serving threads */
     /* Stops first, and in daemon_retire() already: it would write what is about to change. */

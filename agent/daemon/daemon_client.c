@@ -128,7 +128,7 @@ void daemon_stop_connection(struct daemon *d)
 static int daemon_sync_definitions(struct daemon *d, const struct config *config, struct errmsg *e)
 {
     const int rc = definitions_sync(config, config->node_name, d->store, d->proposer, NULL, e);
-    task_set_failing("definitions", rc != 0);
+    task_set_error("definitions", rc != 0 ? e->text : NULL);
     return rc;
 }
 

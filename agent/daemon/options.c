@@ -30,6 +30,7 @@ struct repl_options daemon_repl_options(const struct daemon *d)
         .id = raft_id_of(slice_str(d->id->node_id)),
         .address = d->raft_address,
         .sync = !c->dev,
+        .has_backups = slice_str(c->snapshots.dir).len > 0,
         .election_ms = ELECTION_MS * (unsigned)c->raft_multiplier,
         .heartbeat_ms = HEARTBEAT_MS * (unsigned)c->raft_multiplier,
         .snapshot_entries = (uint64_t)c->raft_snapshot_threshold,
@@ -95,6 +96,7 @@ void daemon_apply_to_serving(struct daemon *d, const struct config *c)
     if (d->listener != NULL) { /* the servers enforce these limits for client agents too */
         d->server.state_max = mapping_state_max(d->map_size, (uint64_t)c->state_max);
         d->server.live_max = (uint64_t)c->live_max;
+        status_limits_set(&d->status_limits, d->server.state_max, d->server.live_max);
         agent_listener_set_limits(d->listener, d->server.state_max, d->server.live_max);
         agent_listener_set_failure_timeout(d->listener,
                                            (uint32_t)(c->failure_timeout_ns / 1000000));

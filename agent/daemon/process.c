@@ -29,6 +29,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/log_copy.h"
+#include "base/log/problems.h"
 #include "base/process/reload_signal.h"
 #include "base/process/spawn.h"
 
@@ -178,7 +179,10 @@ static enum reload_result process_reload(const struct config_sources *from, stru
     if (rc != 0) {
         const struct errmsg cause = e;
         (void)err_set(&e, rc, "%.480s. No changes were applied", cause.text);
+        problem_report(FROM_COMPONENT, CONDITION_RELOAD_FAILED, SLICE_LIT(""),
+                       "The last reload has failed: %s", e.text);
     } else {
+        problem_clear(CONDITION_RELOAD_FAILED, SLICE_LIT("")); /* a task reports a later error */
         size_t n = c.definitions.n;
         rc = daemon_commit_reload(d, &c, &e);
         if (rc == 0) {

@@ -16,6 +16,7 @@
 #include "agent/reconciler/reconciler.h"
 #include "agent/serve.h"
 #include "agent/stats.h"
+#include "agent/status/status_monitor.h"
 #include "agent/token_secrets.h"
 #include "agent/watches/watches.h"
 #include "api/console/health/health_cache.h"
@@ -57,6 +58,7 @@ struct daemon {
     struct address_monitor *address;
     struct prober_relay prober;
     struct hc *hc;
+    struct status_monitor *status;
     struct serve *serve;
     struct watches *watches; /* NULL if HTTP and HTTPS are disabled */
 
@@ -85,6 +87,7 @@ struct daemon {
 
     /* The values that components borrow. */
     struct stats stats;
+    struct status_limits status_limits;
     struct api_server server;
     struct api_access access;
     struct dns_settings dns_settings;

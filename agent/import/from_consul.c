@@ -360,7 +360,7 @@ void from_consul_step(struct from_consul *import,
         log_error(IMPORT_LOG, "The import is incomplete, retrying: error=\"%s\"", e.text);
     }
     import->failure_logged = rc != 0;
-    task_set_failing("import", rc != 0);
+    task_set_error("import", rc != 0 ? e.text : NULL);
 }
 
 /* ---- without the flag ---- */

@@ -157,7 +157,7 @@ static int reconciler_run_task(struct reconciler *r,
         log_info("agent", "A background task has recovered: task=%s", task->name);
     }
     if (rc != 0 || status->failures > 0) {
-        task_set_failing(task->name, rc != 0);
+        task_set_error(task->name, rc != 0 ? error.text : NULL);
     }
     status->failures = rc == 0 ? 0 : status->failures + 1;
     status->error = error;

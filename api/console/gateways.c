@@ -35,22 +35,9 @@ const char *gateways_problem(struct api_req *r,
                              const struct gateway_record *gateway,
                              enum gateway_state state)
 {
-    if (state == GATEWAY_WAITING) {
-        return "is delaying the new configuration until other gateways have run it";
-    }
-    if (state == GATEWAY_OUTDATED) {
-        return "has not applied the latest routes";
-    }
-    if (state != GATEWAY_REFUSED) {
-        return state == GATEWAY_SILENT ? "has not reported for 15 minutes" : "";
-    }
     struct buf *text = api_buf(r);
-    struct rj_value value;
-    if (rj_member(gateway->raw[REPORT_REFUSED], "Error", &value) && value.type == RJ_STRING) {
-        rj_text(&value, text);
-    }
-    return handler_printf(r, "rejected the new configuration: %.*s", (int)text->len,
-                          text->len > 0 ? text->p : "");
+    gateway_record_explain(text, gateway, state);
+    return handler_printf(r, "%.*s", SLICE_ARGS(buf_slice(text)));
 }
 
 void gateways_find(struct api_req *r, struct api_resource *res)
@@ -90,12 +77,13 @@ void gateways_render(struct api_req *r, struct buf *out)
     const struct route_table *table = historical ? NULL : route_table(r);
     struct gateway_record *gateways;
     const unsigned n = table != NULL ? gateways_visible(r, &gateways) : 0;
-    const uint64_t due_index = n > 0 ? gateway_due_index(r->reader, clock_wall_ns()) : 0;
+    const struct gateway_due due =
+        n > 0 ? gateway_due_of(r->reader, r->server->settings.route_imports, clock_wall_ns())
+              : (struct gateway_due){0};
     struct json j = json_to(out);
     json_arr(&j);
     for (unsigned i = 0; i < n; i++) {
-        const enum gateway_state state =
-            gateway_record_state(&gateways[i], due_index, clock_wall_ns());
+        const enum gateway_state state = gateway_record_state(&gateways[i], due, clock_wall_ns());
         json_emit(&j, "{Name:?,Kind:?,State:?", J(gateways[i].name),
                   J_RAW(gateways[i].raw[REPORT_FORMAT]), J(gateway_state_names[state]));
         json_emit(&j, "Synced:?,Routes:?,Error:?}", J_TIME_MS(synced_ns(&gateways[i]) / 1000000),

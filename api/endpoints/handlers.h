@@ -9,6 +9,7 @@
 void status_leader(struct api_req *r);
 void status_ready(struct api_req *r);
 void status_settled(struct api_req *r);
+void operator_status_get(struct api_req *r);
 /* GET status/cluster */
 void status_cluster(struct api_req *r);
 /* GET status/peers */

@@ -2,6 +2,7 @@
  * off. */
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
+#include "base/log/problems.h"
 #include "base/net/readiness.h"
 #include "base/text/json.h"
 #include "base/vector.h"
@@ -112,14 +113,30 @@ void status_ready(struct api_req *r)
                  status_repeat_ms(r, view));
 }
 
+/* Describes the first problem of a client agent that makes a restart unsafe. The endpoint needs no
+ * token, so the text does not name the agent. */
+static void status_find_unsafe_agent(void *arg, const struct problem *problem)
+{
+    const char **reason = arg;
+    if (problem->is_of_agent && (conditions[problem->condition].flags & UNSAFE_RESTART) != 0) {
+        *reason =
+            "The certificate or CA of a client agent has expired, so it could not reconnect after "
+            "a restart; run rollcall status";
+    }
+}
+
 void status_settled(struct api_req *r)
 {
     /* A stalled server does not update its view. */
     const struct reg_contact contact = reg_proposer_status(r->server->proposer).contact;
     const bool stalled = contact.state != REG_CONTACT_OK && contact.cause == REG_CAUSE_STALLED;
-    status_reply(r, "Settled",
-                 stalled ? reg_contact_text(contact.cause) : handler_cluster(r)->not_settled,
-                 READINESS_NEVER);
+    const char *reason =
+        stalled ? reg_contact_text(contact.cause) : reg_view_unsafe_cause(handler_cluster(r));
+    if (reason[0] == '\0') {
+        bool is_cut[CONDITION_COUNT];
+        problems_each(status_find_unsafe_agent, &reason, is_cut);
+    }
+    status_reply(r, "Settled", reason, READINESS_NEVER);
 }
 
 void mesh_disabled(struct api_req *r)

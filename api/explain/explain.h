@@ -57,7 +57,7 @@ struct explain {
     unsigned n_routes;
     const struct gateway_record *gateways;
     unsigned n_gateways;
-    uint64_t due_index; /* gateway_due_index() */
+    struct gateway_due due;
 };
 
 /* The evaluation of one instance. */

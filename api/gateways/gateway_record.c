@@ -34,6 +34,7 @@ bool gateway_record_read(const struct reg_kv *e, struct gateway_record *out)
     }
     struct rj_value flag;
     out->reports_each_index = rj_member(e->value, REPORT_EACH_INDEX, &flag);
+    out->lists_instances = rj_member(e->value, REPORT_INSTANCES, &flag);
     return out->name.len > 0 && out->raw[REPORT_FORMAT].len > 0 && out->raw[REPORT_INDEX].len > 0 &&
            out->raw[REPORT_SINCE].len > 0 &&
            gateway_record_date(out->raw[REPORT_SEEN], &out->seen_ns);
@@ -87,22 +88,71 @@ uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns)
     return last.index;
 }
 
-/* Other programs report an index without an effect on them only with their periodic report. */
-static bool is_outdated(const struct gateway_record *p, uint64_t due_index, int64_t now_ns)
+/* The store keeps only the last index of a service, so a service that has changed again within
+ * GATEWAY_OUTDATED_S is not compared yet. */
+struct gateway_due gateway_due_of(struct reg_reader *rd, bool imports, int64_t now_ns)
 {
+    struct gateway_due due = {.routes = gateway_due_index(rd, now_ns)};
+    struct reg_history history;
+    reg_history(rd, &history);
+    const uint64_t then = reg_index_at(rd, (now_ns - GATEWAY_OUTDATED_S * s_ns) / 1000000);
+    /* Without history, the limit wraps around, and every change is due. */
+    const uint64_t limit = then != 0 ? then : history.from_index - 1;
+    const struct acl *caller = reg_read_as(rd, NULL);
+    struct slice previous = {NULL, 0};
+    struct reg_iter it;
+    struct reg_route route;
+    reg_routes(rd, &it, slice_of(NULL, 0));
+    while (reg_routes_next(&it, &route)) {
+        if ((imports || !reg_route_is_import(&route)) && route.modify_index <= limit &&
+            !slice_eq(route.service, previous)) {
+            const uint64_t index = reg_index(rd, REG_W_SERVICE, route.service);
+            due.instances = MAX(due.instances, index <= limit ? index : 0);
+            previous = route.service;
+        }
+    }
+    reg_iter_end(&it);
+    (void)reg_read_as(rd, caller);
+    return due;
+}
+
+/* Other programs report an index without an effect on them only with their periodic report. */
+static bool is_outdated(const struct gateway_record *p, struct gateway_due due, int64_t now_ns)
+{
+    const uint64_t due_index = MAX(due.routes, p->lists_instances ? due.instances : 0);
     const int64_t allowed_s = GATEWAY_OUTDATED_S + (p->reports_each_index ? 0 : GATEWAY_PERIOD_S);
     return gateway_record_index(p) < due_index && now_ns - p->seen_ns > allowed_s * s_ns;
 }
 
 enum gateway_state gateway_record_state(const struct gateway_record *p,
-                                        uint64_t due_index,
+                                        struct gateway_due due,
                                         int64_t now_ns)
 {
     return now_ns - p->seen_ns > GATEWAY_SILENT_S * s_ns ? GATEWAY_SILENT
            : p->raw[REPORT_REFUSED].len > 0              ? GATEWAY_REFUSED
            : p->raw[REPORT_WAITING].len > 0              ? GATEWAY_WAITING
-           : is_outdated(p, due_index, now_ns)           ? GATEWAY_OUTDATED
+           : is_outdated(p, due, now_ns)                 ? GATEWAY_OUTDATED
                                                          : GATEWAY_CURRENT;
+}
+
+void gateway_record_explain(struct buf *out,
+                            const struct gateway_record *p,
+                            enum gateway_state state)
+{
+    struct rj_value error;
+    if (state == GATEWAY_WAITING) {
+        buf_add_str(out, "is delaying the new configuration until other gateways have run it");
+    } else if (state == GATEWAY_OUTDATED) {
+        buf_add_str(out, p->lists_instances ? "has not applied the latest routes or instances"
+                                            : "has not applied the latest routes");
+    } else if (state == GATEWAY_SILENT) {
+        buf_add_str(out, "has not reported for 15 minutes");
+    } else if (state == GATEWAY_REFUSED) {
+        buf_add_str(out, "rejected the new configuration: ");
+        if (rj_member(p->raw[REPORT_REFUSED], "Error", &error) && error.type == RJ_STRING) {
+            rj_text(&error, out);
+        }
+    }
 }
 
 bool gateway_record_next(struct reg_iter *it,

@@ -22,6 +22,7 @@ enum report_member {
 };
 extern const char *const report_members[REPORT_MEMBERS];
 #define REPORT_EACH_INDEX "EachIndex" /* stores X-Rollcall-Each-Index, and is not shown */
+#define REPORT_INSTANCES "Instances"  /* likewise X-Rollcall-Instances */
 
 /* Views of the key and its value. */
 struct gateway_record {
@@ -29,6 +30,13 @@ struct gateway_record {
     struct slice raw[REPORT_MEMBERS]; /* as JSON; empty: null, or absent */
     int64_t seen_ns;
     bool reports_each_index;
+    bool lists_instances; /* its index includes those of the services that have routes */
+};
+
+/* The indexes that a gateway should have reported by now. */
+struct gateway_due {
+    uint64_t routes;
+    uint64_t instances; /* if it lists instances */
 };
 
 /* False: the key holds no report. */
@@ -44,9 +52,15 @@ bool gateway_record_forgotten(const struct gateway_record *p, int64_t now_ns);
 uint64_t gateway_record_index(const struct gateway_record *p);
 /* Returns the index of the last route change that every gateway should have reported by now. */
 uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns);
+/* Likewise, also for the changes of instances. @imports is the setting route_imports. */
+struct gateway_due gateway_due_of(struct reg_reader *rd, bool imports, int64_t now_ns);
 enum gateway_state gateway_record_state(const struct gateway_record *p,
-                                        uint64_t due_index,
+                                        struct gateway_due due,
                                         int64_t now_ns);
+/* Appends why a gateway in @state lacks the newest routes. The text follows its name. */
+void gateway_record_explain(struct buf *out,
+                            const struct gateway_record *p,
+                            enum gateway_state state);
 /* Its members, in the open object. */
 void gateway_record_members(struct json *j, const struct gateway_record *p);
 /* The member @m of the object @o, such as one of raw[] that is an object itself; empty: there is

@@ -10,16 +10,19 @@
 const char *const gateway_state_names[GATEWAY_STATES] = {"current", "refused", "waiting", "silent",
                                                          "outdated"};
 
-void gateway_reports_count(struct reg_reader *rd, int64_t now_ns, unsigned n[GATEWAY_STATES])
+void gateway_reports_count(struct reg_reader *rd,
+                           bool imports,
+                           int64_t now_ns,
+                           unsigned n[GATEWAY_STATES])
 {
     struct reg_iter it;
     struct gateway_record p;
     unsigned seen = 0;
-    const uint64_t due_index = gateway_due_index(rd, now_ns);
+    const struct gateway_due due = gateway_due_of(rd, imports, now_ns);
     memset(n, 0, GATEWAY_STATES * sizeof *n);
     reg_kvs(rd, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, now_ns, &p)) {
-        n[gateway_record_state(&p, due_index, now_ns)]++;
+        n[gateway_record_state(&p, due, now_ns)]++;
     }
     reg_iter_end(&it);
 }
@@ -40,13 +43,14 @@ void routes_gateways_render(struct api_req *r, struct buf *out)
     struct gateway_record p;
     unsigned seen = 0;
     const struct acl *as = reg_read_as(r->reader, NULL); /* keys are not what the caller asks for */
-    const uint64_t due_index = gateway_due_index(r->reader, now_ns);
+    const struct gateway_due due =
+        gateway_due_of(r->reader, r->server->settings.route_imports, now_ns);
     json_arr(&j);
     reg_kvs(r->reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, now_ns, &p)) {
         if (acl_may(r->acl, ACL_SERVICE, p.name, ACL_READ)) {
             json_emit(&j, "{Name:?,State:?", J(p.name),
-                      J(gateway_state_names[gateway_record_state(&p, due_index, now_ns)]));
+                      J(gateway_state_names[gateway_record_state(&p, due, now_ns)]));
             gateway_record_members(&j, &p);
             json_obj_end(&j);
         }

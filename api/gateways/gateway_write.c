@@ -24,6 +24,7 @@ struct report_in {
     const struct newer_in *refused;
     const struct newer_in *waiting;
     bool each_index;
+    bool lists_instances;
 };
 
 static const struct decode_field newer_fields[] = {
@@ -105,6 +106,9 @@ static void encode_report(struct buf *out, const struct report_in *in, struct sl
               J_DATE(since_of(in->since, since_at(before, in->index), now_ns)), J_DATE(now_ns));
     if (in->each_index) {
         json_emit(&j, "?:?", J(REPORT_EACH_INDEX), J_BOOL(true));
+    }
+    if (in->lists_instances) {
+        json_emit(&j, "?:?", J(REPORT_INSTANCES), J_BOOL(true));
     }
     put_newer(&j, REPORT_REFUSED, in->refused, was.raw[REPORT_REFUSED], now_ns);
     put_newer(&j, REPORT_WAITING, in->waiting, was.raw[REPORT_WAITING], now_ns);
@@ -248,6 +252,8 @@ void routes_gateway_put(struct api_req *r)
         return;
     } else {
         in->each_index = slice_is(api_header(r, "X-Rollcall-Each-Index"), "true");
+        in->lists_instances = slice_is(api_header(r, "X-Rollcall-Instances"), "true") &&
+                              reg_feature_version(r->server->store) >= FEATURE_GATEWAY_INSTANCES;
     }
     r->user = in;
     api_await_fresh(r, false, store_report);

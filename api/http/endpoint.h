@@ -635,7 +635,8 @@ enum api_endpoint_flags {
     API_BY_AGENT = 8388608,  /* a read that depends on handler_node() even without ?near=_agent */
     /* A write handler that reads no record, and has no effect other than one proposal. A follower
      * then needs no read barrier to authorize it, but may run it twice (authorize.c). */
-    API_ONE_PROPOSAL = 16777216
+    API_ONE_PROPOSAL = 16777216,
+    API_REGISTERS = 33554432 /* a rejection is reported as a problem (base/log/problems.h) */
 };
 
 /* The permission that an endpoint requires. GET needs read access, and other methods write. */

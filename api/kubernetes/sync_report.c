@@ -21,16 +21,22 @@ enum {
     SCANNED_KEYS_MAX = 4 * KUBE_CLUSTERS_MAX
 };
 
-struct sync_view sync_view_of(const struct api_req *r)
+struct sync_view sync_view_of_reader(struct reg_reader *reader, struct reg_proposer *proposer)
 {
-    const struct reg_proposer_status status = reg_proposer_status(r->server->proposer);
+    const struct reg_proposer_status status = reg_proposer_status(proposer);
     return (struct sync_view){
-        .reader = r->reader,
-        .acl = r->acl,
+        .reader = reader,
         .now_ms = clock_mono_ms(),
         .interrupted_ms = MAX(status.contact.interrupted_ms, status.stalls.ended_ms),
-        .timeout_index = reg_index_at(r->reader, clock_wall_ns() / 1000000 - TIMEOUT_MS),
+        .timeout_index = reg_index_at(reader, clock_wall_ns() / 1000000 - TIMEOUT_MS),
     };
+}
+
+struct sync_view sync_view_of(const struct api_req *r)
+{
+    struct sync_view view = sync_view_of_reader(r->reader, r->server->proposer);
+    view.acl = r->acl;
+    return view;
 }
 
 static uint64_t sync_status_count(const json_t *status, const char *name)
@@ -109,19 +115,22 @@ static bool sync_has_expired(const struct sync_view *view, struct slice cluster)
            slice_is(check.status, "critical");
 }
 
+bool sync_is_visible(const struct acl *acl, struct slice cluster)
+{
+    char key[KEY_LENGTH_MAX];
+    return acl_may(acl, ACL_KEY, sync_key(key, cluster, KUBE_LOCK_SUFFIX), ACL_READ) &&
+           acl_may(acl, ACL_KEY, sync_key(key, cluster, KUBE_STATUS_SUFFIX), ACL_READ);
+}
+
 bool sync_report_find(const struct sync_view *view, struct slice cluster, struct sync_report *out)
 {
-    if (!kube_cluster_name_is_valid(cluster)) {
+    if (!kube_cluster_name_is_valid(cluster) || !sync_is_visible(view->acl, cluster)) {
         return false;
     }
     char lock_text[KEY_LENGTH_MAX];
     char status_text[KEY_LENGTH_MAX];
     const struct slice lock_key = sync_key(lock_text, cluster, KUBE_LOCK_SUFFIX);
     const struct slice status_key = sync_key(status_text, cluster, KUBE_STATUS_SUFFIX);
-    if (!acl_may(view->acl, ACL_KEY, lock_key, ACL_READ) ||
-        !acl_may(view->acl, ACL_KEY, status_key, ACL_READ)) {
-        return false;
-    }
 
     struct reg_kv lock;
     struct reg_kv stored;

@@ -34,6 +34,12 @@ struct sync_view {
 /* Returns the view for the reader and the permissions of @r. */
 struct sync_view sync_view_of(const struct api_req *r);
 
+/* Returns the view of everything for a thread without a request. */
+struct sync_view sync_view_of_reader(struct reg_reader *reader, struct reg_proposer *proposer);
+
+/* Returns true if @acl may read both keys of @cluster. */
+bool sync_is_visible(const struct acl *acl, struct slice cluster);
+
 /* Returns false if there is no such sync. */
 bool sync_report_find(const struct sync_view *view, struct slice cluster, struct sync_report *out);
 

@@ -4,6 +4,7 @@
 
 #include <stdint.h>
 
+struct tls;
 struct tls_identity;
 
 enum { TLS_EXPIRY_NAME_SIZE = 128 };
@@ -17,6 +18,9 @@ struct tls_expiry {
  * chain any more, or when the last trusted CA has expired. An old CA that remains in a bundle
  * during a rotation matters only if the chain has no alternative. @identity may be NULL. */
 struct tls_expiry tls_chain_expiry(struct tls_identity *identity);
+
+/* Returns the expiry of the certificate that the peer of @session has presented. */
+struct tls_expiry tls_peer_expiry(const struct tls *session);
 
 /* Returns the earliest nextUpdate among the newest revocation lists of each issuer. */
 struct tls_expiry tls_crl_expiry(struct tls_identity *identity);

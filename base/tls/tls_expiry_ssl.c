@@ -7,6 +7,7 @@
 #include <stdbool.h>
 #include <time.h>
 
+#include "base/tls/tls.h"
 #include "base/tls/tls_identity.h"
 
 enum { DAY_S = 86400, CHAINS_MAX = 8 };
@@ -140,6 +141,12 @@ struct tls_expiry tls_chain_expiry(struct tls_identity *identity)
         ssl == NULL ? never : earlier(own_chain_expiry(ssl), scan_store(ssl, last_ca_expiry));
     SSL_free(ssl);
     return expiry;
+}
+
+struct tls_expiry tls_peer_expiry(const struct tls *session)
+{
+    const X509 *certificate = tls_peer_certificate(session);
+    return certificate == NULL ? never : certificate_expiry(certificate);
 }
 
 struct tls_expiry tls_crl_expiry(struct tls_identity *identity)

@@ -2,6 +2,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "api/gateways/formats/formats.h"
 #include "cli/child_posix.h"
 #include "cli/gateway/gateway_flags.h"
 #include "cli/gateway/gateway_watch.h"
@@ -274,6 +275,7 @@ static int render_watch(struct cli_call *call, struct gateway_watch *w)
     cli_param(list, "service", v->service);
     cli_param(list, "gateway", v->gateway);
     gateway_report_init(&w->report, call, call->args[0], v->gateway);
+    w->report.lists_instances = format_lists_instances(call->args[0], v->endpoints);
     w->inventory = (struct inventory){.call = call, .service = v->service, .gateway = v->gateway};
     w->routes.rendering = w->rendering;
     w->routes.list = list;

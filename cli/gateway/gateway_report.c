@@ -105,7 +105,9 @@ static unsigned report_send(const struct gateway_report *r)
     q->body = slice_str(cli_string(body));
     q->any_status = true;
     /* Earlier servers ignore a header, but would reject a new parameter or field. */
-    q->client.headers = "X-Rollcall-Each-Index: true\r\n";
+    q->client.headers = r->lists_instances
+                            ? "X-Rollcall-Each-Index: true\r\nX-Rollcall-Instances: true\r\n"
+                            : "X-Rollcall-Each-Index: true\r\n";
     if (!cli_try(q)) {
         return AGAIN_S; /* the next request for the routes reports the error */
     }

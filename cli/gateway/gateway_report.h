@@ -14,6 +14,7 @@ struct gateway_report {
     struct cli_call *call; /* borrowed, as the next */
     const char *format;
     char name[REPORT_NAME_SIZE];
+    bool lists_instances; /* the indexes that it reports include those of instances */
     /* Private. */
     uint64_t index; /* what it runs; 0: nothing yet */
     int64_t since_ns;

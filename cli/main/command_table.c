@@ -108,6 +108,7 @@
     X(cli_snapshot_inspect)              \
     X(cli_snapshot_restore)              \
     X(cli_snapshot_save)                 \
+    X(cli_status)                        \
     X(cli_tls_ca_create)                 \
     X(cli_tls_cert_create)               \
     X(cli_troubleshoot_ports)            \

@@ -89,6 +89,7 @@ static int sync_open(struct sync *s, const struct sync_options *options, struct 
         .guard = options->guard};
     options->call->client.progress_s = REGISTRY_TIMEOUT_S;
     gateway_report_init(&s->report, options->call, options->driver->name, options->api->owner);
+    s->report.lists_instances = true; /* see format_lists_instances() */
     struct cli_request *list = cli_get(options->call, "/v1/routes");
     cli_param(list, "gateway", options->api->owner);
     s->guard.list = list;

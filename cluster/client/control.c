@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/log/log.h"
+#include "base/log/problems.h"
 #include "registry/cache/cache.h"
 #include "registry/lookups/agent_lookups.h"
 
@@ -37,6 +38,24 @@ static void control_send_heartbeat(struct control *control, bool is_periodic)
     }
     (void)control_send_frame(control, AGENT_HEARTBEAT, buf_slice(&report)); /* see send_error */
     buf_fini(&report);
+}
+
+static void control_send_problems(struct control *control, uint64_t now_ms)
+{
+    const uint64_t version = problems_version();
+    if (control->feature_version < FEATURE_PROBLEM_REPORTS ||
+        version == control->problems_version || now_ms < control->next_problems_ms) {
+        return;
+    }
+    struct buf problems = BUF_INIT;
+    problems_encode(&problems, AGENT_PROBLEMS_MAX);
+    if (buf_ok(&problems)) {
+        control->problems_version = version;
+        control->next_problems_ms = now_ms + REPORT_MIN_MS;
+        (void)control_send_frame(control, AGENT_PROBLEMS,
+                                 buf_slice(&problems)); /* see send_error */
+    }
+    buf_fini(&problems);
 }
 
 static int control_link_send(struct server_link *self, enum agent_frame type, struct slice payload)
@@ -253,6 +272,7 @@ void control_adopt(struct control *control,
                    welcome->server.len == 0 ? "" : welcome->server.p);
     control->feature_version = welcome->status.feature_version;
     control->upgrade_ms = 0;
+    control->problems_version = 0;
     control_set_cluster(control, welcome);
     control_apply_status(control, &welcome->status);
     control->next_heartbeat_ms = now_ms + control->times.heartbeat_ms + HEARTBEAT_WAIT_MS;
@@ -339,6 +359,7 @@ static void control_update_connection(struct control *control, uint64_t now_ms)
         control->next_report_ms = now_ms + REPORT_MIN_MS;
         control_send_heartbeat(control, false);
     }
+    control_send_problems(control, now_ms);
     control_update_health(control, now_ms);
     control_update_phase(control, now_ms);
     if (control->send_error != 0) {

@@ -60,8 +60,10 @@ struct control {
     int send_error; /* a frame was lost, so the connection must be closed */
     uint64_t opened_ms;
     uint64_t next_heartbeat_ms;
-    uint64_t next_report_ms; /* the earliest time for an additional heartbeat with lookups */
-    uint32_t leader_age_ms;  /* of the last heartbeat */
+    uint64_t next_report_ms;   /* the earliest time for an additional heartbeat with lookups */
+    uint64_t problems_version; /* as last sent on this connection; 0: there were none */
+    uint64_t next_problems_ms; /* the earliest time for sending them again */
+    uint32_t leader_age_ms;    /* of the last heartbeat */
 };
 
 void control_init(struct control *control);

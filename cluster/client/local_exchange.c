@@ -7,6 +7,7 @@
 #include "cluster/client/local_parts.h"
 
 #include "base/log/log.h"
+#include "base/log/problems.h"
 #include "registry/query/members.h"
 
 enum {
@@ -108,6 +109,9 @@ static void exchange_on_rejection(struct local_node *node,
         return; /* the entry has changed again */
     }
     exchange_back_off(node, exchange_retry_of(entry, sent->action), BACKOFF_DOUBLINGS_MAX);
+    problem_report(FROM_EVENT, CONDITION_REGISTRATION_REJECTED, entry->key.id,
+                   "The servers reject a change of the %s %.*s: %.*s", local_entry_noun(entry),
+                   SLICE_ARGS(entry->key.id), SLICE_ARGS(result->text));
     if (!entry->logged) {
         entry->logged = true;
         log_error(LOCAL_LOG,
@@ -481,6 +485,9 @@ static void exchange_settle(struct local_node *node, struct local_entry *entry)
     }
     entry->pending = false;
     entry->status_pending = false;
+    if (entry->logged) {
+        problem_clear(CONDITION_REGISTRATION_REJECTED, entry->key.id);
+    }
     entry->logged = false;
     entry->retry = (struct local_retry){0};
     entry->status_retry = (struct local_retry){0};

@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 
+#include "base/log/problems.h"
 #include "cluster/client/local_state.h"
 #include "registry/cache/cache.h"
 #include "registry/catalog/maintenance.h"
@@ -158,6 +159,9 @@ static void change_record_definition(struct local_entry *entry, bool present, ui
     entry->sequence = sequence;
     entry->synced_index = 0;
     entry->retry = (struct local_retry){0};
+    if (entry->logged) {
+        problem_clear(CONDITION_REGISTRATION_REJECTED, entry->key.id);
+    }
     entry->logged = false;
 }
 

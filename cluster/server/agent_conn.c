@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/log/problems.h"
 #include "registry/lookups/agent_lookups.h"
 
 enum {
@@ -89,6 +90,12 @@ static void agent_conn_on_refused(void *owner, const struct agent_refusal *refus
                  SLICE_ARGS(agent->hello.node.name), cluster_conn_peer(agent->conn),
                  SLICE_ARGS(refusal->text));
     }
+    if (refusal->reason != AGENT_REFUSED_BUSY && agent->purpose == CLUSTER_CONTROL) {
+        const char *address = cluster_conn_peer(agent->conn);
+        problem_report(FROM_EVENT, CONDITION_AGENT_REJECTED, slice_str(address),
+                       "This server rejects the client agent at %s: %.*s", address,
+                       SLICE_ARGS(refusal->text));
+    }
     agent_conn_send_refusal(agent, *refusal);
     agent_conn_close(agent, MEMBER_CLOSED);
 }
@@ -165,6 +172,7 @@ static void agent_conn_on_admitted(void *owner)
         MIN(agent->hello.feature_version, agent->feature_version) < FEATURE_AGENT_LOOKUPS;
     agent_lookups_add_old_agents(listener->options.store, agent->omits_lookups);
     heartbeats_add(agent);
+    agent_problems_begin(agent);
     cluster_conn_admit(agent->conn);
     agent_conn_send_welcome(agent);
     log_debug("agent.listener", "A client agent connected: node=%.*s address=%s",
@@ -370,6 +378,8 @@ static void agent_conn_on_frame(void *owner, uint8_t type, struct slice payload)
     } else if (admitted && type == AGENT_HEARTBEAT && payload.len > 0) {
         agent_lookups_count(agent->listener->reader, payload, agent->hello.node.address,
                             clock_wall_ns() / 1000000000);
+    } else if (admitted && type == AGENT_PROBLEMS && payload.len <= AGENT_PROBLEMS_MAX) {
+        agent_problems_on_frame(agent, payload);
     } else if (type != AGENT_HEARTBEAT) {
         agent_conn_refuse(agent, AGENT_REFUSED_OTHER,
                           "the agent sent an unexpected message of type %u", type);
@@ -464,6 +474,7 @@ static void agent_conn_free(struct agent_conn *agent)
     }
     cluster_conn_close(agent->conn);
     listener_erase(&agent->hello_bytes);
+    buf_fini(&agent->problems);
     vector_fini(&agent->tunnels);
     free(agent);
     listener->n_connections--;

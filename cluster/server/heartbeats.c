@@ -146,6 +146,7 @@ static void heartbeats_on_tick(uv_timer_t *timer)
     heartbeats_close_silent(listener);
     heartbeats_send_due(listener);
     heartbeats_poll_pending(listener);
+    agent_problems_renew(listener);
 }
 
 void heartbeats_update_timer(struct agent_listener *listener)

@@ -65,6 +65,9 @@ struct agent_conn {
     bool has_ticket;
     bool omits_lookups;      /* it was admitted below FEATURE_AGENT_LOOKUPS */
     uint8_t feature_version; /* of the cluster when the agent joined */
+    struct buf problems;     /* the last AGENT_PROBLEMS */
+    /* Of an agent that cannot report its problems: cluster_conn_certificate_end_s(). */
+    int64_t certificate_end_s;
     struct member *member;
     struct subscriber *subscriber;
     struct agent_calls calls;
@@ -126,6 +129,8 @@ struct agent_listener {
     struct agent_status status; /* points into view */
     uint64_t status_digest;     /* of the status that all agents have */
     unsigned next_alternative;  /* the server to suggest next */
+
+    uint64_t problems_due_ms; /* agent_problems.c */
 
     /* agent_proposals.c */
     struct reg_decoded *decoded; /* NULL until the first proposal */
@@ -204,6 +209,14 @@ int agent_proposals_add(struct pending_call *call, struct slice body);
 bool agent_proposals_in_flight(const struct proposal_batch *batch);
 /* Frees the batch of @call, if it has one. */
 void agent_proposals_free(struct pending_call *call);
+
+/* ---- agent_problems.c ---- */
+
+/* Begins to report the problems of an agent that was just admitted. */
+void agent_problems_begin(struct agent_conn *agent);
+void agent_problems_on_frame(struct agent_conn *agent, struct slice payload);
+/* Reports the problems of all admitted agents again, if that is due. */
+void agent_problems_renew(struct agent_listener *listener);
 
 /* ---- heartbeats.c ---- */
 

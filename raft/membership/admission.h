@@ -66,7 +66,7 @@ void admission_on_transfer(struct repl *repl, uint64_t from, uint64_t index, uin
 _Noreturn void divergence_exit(struct repl *repl, const char *cause, const char *other_server);
 /* Compares this server with the reachable ones. Exits the process if this server has diverged. */
 void divergence_check(struct repl *repl);
-/* Sets `not_settled` and `not_ready` of @view. Call it after ready_judge(). */
+/* Adds the problems of divergence to @view, and sets `not_ready`. Call it after ready_judge(). */
 void divergence_judge(const struct repl *repl, struct reg_cluster_view *view);
 
 #endif

@@ -220,14 +220,14 @@ void divergence_judge(const struct repl *repl, struct reg_cluster_view *view)
     const struct admission *admission = &repl->admission;
     for (unsigned i = 0; i < view->n; i++) {
         if (view->servers[i].raft_id == admission->dispute_id) {
-            (void)snprintf(view->not_settled, REG_WHY,
-                           "Another server serves different data; see the log: %s",
-                           view->servers[i].name);
+            reg_view_add_problem(view, CONDITION_DIVERGED, &view->servers[i],
+                                 "Another server serves different data; see the log: %s",
+                                 view->servers[i].name);
         }
     }
     if (admission->overruled_since_ms != 0) {
         (void)snprintf(view->not_ready, REG_WHY,
                        "This server's data has diverged from the cluster");
-        memcpy(view->not_settled, view->not_ready, REG_WHY);
+        reg_view_add_problem(view, CONDITION_DIVERGED, NULL, "%s", view->not_ready);
     }
 }

@@ -15,23 +15,19 @@ static const struct reg_server *ready_self(const struct reg_cluster_view *view)
     return NULL;
 }
 
-static void ready_say(char out[REG_WHY], const char *why)
-{
-    (void)snprintf(out, REG_WHY, "%s", why);
-}
-
-/* Does @self take part? Else @why says what is missing. */
-static bool ready_takes_part(const struct reg_cluster_view *view,
+/* Returns true if @self takes part. */
+static bool ready_takes_part(struct reg_cluster_view *view,
                              const struct ready_state *state,
-                             const struct reg_server *self,
-                             char why[REG_WHY])
+                             const struct reg_server *self)
 {
     if (view->leader_id == 0) {
-        ready_say(why, "No cluster leader");
+        reg_view_add_problem(view, CONDITION_NO_LEADER, NULL, "No cluster leader");
     } else if (!state->filled) {
-        ready_say(why, "This server has not caught up with the leader yet");
+        reg_view_add_problem(view, CONDITION_SERVER_JOINING, self,
+                             "This server has not caught up with the leader yet");
     } else if (self == NULL || (!self->voter && !(state->non_voter && self->configured))) {
-        ready_say(why, "This server is not a voter yet");
+        reg_view_add_problem(view, CONDITION_SERVER_JOINING, self,
+                             "This server is not a voter yet");
     } else {
         return true;
     }
@@ -39,52 +35,64 @@ static bool ready_takes_part(const struct reg_cluster_view *view,
 }
 
 /* The catalog has one node of each name, so the second server of a name soon ends. */
-static bool ready_is_twin(const struct reg_cluster_view *view,
-                          const struct reg_server *self,
-                          char why[REG_WHY])
+static bool ready_is_twin(struct reg_cluster_view *view, const struct reg_server *self)
 {
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *s = &view->servers[i];
         if (!s->self && s->status == REG_SERVER_ALIVE && strcasecmp(s->name, self->name) == 0) {
-            (void)snprintf(why, REG_WHY, "Another server has the same node name: %s (%s)", s->name,
-                           s->address);
+            reg_view_add_problem(view, CONDITION_DUPLICATE_NAME, s,
+                                 "Another server has the same node name: %s (%s)", s->name,
+                                 s->address);
             return true;
         }
     }
     return false;
 }
 
-/* Are all voters well? */
-static bool ready_all_well(const struct reg_cluster_view *view, char why[REG_WHY])
+static void ready_add_unhealthy(struct reg_cluster_view *view,
+                                const struct reg_server *server,
+                                const char *state)
 {
+    reg_view_add_problem(view, CONDITION_VOTER_UNHEALTHY, server, "Another server %s: %s (%s)",
+                         state, server->name[0] == '\0' ? "unknown" : server->name,
+                         server->address);
+}
+
+/* Are all voters well? */
+static bool ready_all_well(struct reg_cluster_view *view)
+{
+    bool all_well = true;
     for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *s = &view->servers[i];
         if (s->self && s->unavailable) {
-            ready_say(why, "This server cannot keep up with the leader");
-            return false;
+            all_well = false;
+            reg_view_add_problem(view, CONDITION_VOTER_UNHEALTHY, s,
+                                 "This server cannot keep up with the leader");
         }
         if (s->voter && !s->self && (s->stopping || !s->healthy || s->unavailable || s->indirect)) {
-            (void)snprintf(why, REG_WHY, "Another server %s: %s (%s)",
-                           s->status != REG_SERVER_ALIVE ? "is unreachable"
-                           : s->stopping                 ? "is shutting down"
-                           : s->indirect                 ? "is reachable only through the leader"
-                                                         : "is lagging behind the leader",
-                           s->name[0] == '\0' ? "unknown" : s->name, s->address);
-            return false;
+            all_well = false;
+            ready_add_unhealthy(view, s,
+                                s->status != REG_SERVER_ALIVE ? "is unreachable"
+                                : s->stopping                 ? "is shutting down"
+                                : s->indirect ? "is reachable only through the leader"
+                                              : "is lagging behind the leader");
         }
     }
-    return true;
+    return all_well;
 }
 
 /* A server is declared failed only after two seconds, but a restart is unsafe from the first sign. */
 static void ready_judge_contact(struct reg_cluster_view *view)
 {
     enum { SILENT_MS = 750 }; /* three status messages */
-    for (unsigned i = 0; i < view->n && view->not_settled[0] == '\0'; i++) {
+    for (unsigned i = 0; i < view->n; i++) {
         const struct reg_server *s = &view->servers[i];
-        if (s->voter && (s->refuses || s->last_contact_ms > SILENT_MS)) {
-            (void)snprintf(view->not_settled, REG_WHY,
-                           "Another server is unreachable: %.100s (%.100s)", s->name, s->address);
+        const bool has_failed = s->status == REG_SERVER_FAILED;
+        if (s->voter && (has_failed || s->refuses || s->last_contact_ms > SILENT_MS)) {
+            ready_add_unhealthy(view, s, "is unreachable");
+        } else if (has_failed && reg_server_is_expected(view, s)) {
+            reg_view_add_problem(view, CONDITION_SERVER_FAILED, s, "A server has failed: %s (%s)",
+                                 s->name[0] == '\0' ? "unknown" : s->name, s->address);
         }
     }
 }
@@ -118,15 +126,15 @@ static void ready_judge_size(struct reg_cluster_view *view, unsigned min_quorum)
         absent = "see rollcall members on the other server";
     }
     view->missing_voters = voters < TOLERANT_MIN && intended >= TOLERANT_MIN ? intended - voters : 0;
-    if (view->missing_voters > 0 && view->not_settled[0] == '\0') {
-        (void)snprintf(view->not_settled, REG_WHY,
-                       "A restart would lose the quorum: the cluster has %u of %u voters. %s%.127s",
-                       voters, intended,
-                       absent != NULL ? "A server is down or not a voter yet: "
-                                      : "Add a server, or lower ",
-                       absent != NULL           ? absent
-                       : intended == min_quorum ? "autopilot.min_quorum"
-                                                : "bootstrap_expect");
+    if (view->missing_voters > 0 && voters > 0) {
+        reg_view_add_problem(
+            view, CONDITION_TOO_FEW_VOTERS, NULL,
+            "A restart would lose the quorum: the cluster has %u of %u voters. %s%.127s", voters,
+            intended,
+            absent != NULL ? "A server is down or not a voter yet: " : "Add a server, or lower ",
+            absent != NULL           ? absent
+            : intended == min_quorum ? "autopilot.min_quorum"
+                                     : "bootstrap_expect");
     }
 }
 
@@ -171,28 +179,33 @@ static bool ready_quorum_may_be_elsewhere(const struct reg_cluster_view *view)
     return candidates > voters / 2;
 }
 
+void ready_set_not_ready(struct reg_cluster_view *view)
+{
+    (void)snprintf(view->not_ready, REG_WHY, "%.255s", reg_view_unsafe_cause(view)); /* it fits */
+}
+
 bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state)
 {
     const struct reg_server *self = ready_self(view);
     const bool stopping = self != NULL && self->stopping;
     view->not_ready[0] = '\0';
-    view->not_settled[0] = '\0';
-    const bool part = ready_takes_part(view, state, self, view->not_settled);
-    const bool fits = part && !ready_is_twin(view, self, view->not_settled);
-    const bool settled = fits && ready_all_well(view, view->not_settled);
+    view->n_problems = 0;
+    const bool part = ready_takes_part(view, state, self);
+    const bool fits = part && !ready_is_twin(view, self);
+    const bool settled = fits && ready_all_well(view);
     const bool others = ready_others_serve(view);
     const bool outside = view->leader_id != 0 && !part && others;
     const bool serves = settled || (fits && !others) || (state->serves && !outside);
     view->leader_elsewhere = ready_leader_is_elsewhere(view);
     view->quorum_elsewhere = view->leader_elsewhere || ready_quorum_may_be_elsewhere(view);
     if (!serves) {
-        ready_say(view->not_ready, view->not_settled);
+        ready_set_not_ready(view);
     }
     ready_judge_contact(view);
     ready_judge_size(view, state->min_quorum);
     if (stopping) {
-        ready_say(view->not_ready, "This server is shutting down");
-        ready_say(view->not_settled, "This server is shutting down");
+        reg_view_add_problem(view, CONDITION_SERVER_STOPPING, self, "This server is shutting down");
+        ready_set_not_ready(view);
     }
     return serves;
 }

@@ -31,8 +31,10 @@ struct ready_state {
     unsigned min_quorum;
 };
 
-/* Fills in `not_ready`, `not_settled`, `missing_voters`, `leader_elsewhere` and `quorum_elsewhere`
+/* Fills in `not_ready`, `problems`, `missing_voters`, `leader_elsewhere` and `quorum_elsewhere`
  * of @view, whose other fields are set. Returns whether this server is ready but for stopping. */
 bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state);
+/* Makes this server not ready, with the cause of the first problem that makes a restart unsafe. */
+void ready_set_not_ready(struct reg_cluster_view *view);
 
 #endif

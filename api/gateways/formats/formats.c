@@ -69,6 +69,14 @@ static const char *format_list(struct api_req *r, const char *prefix, unsigned f
     return buf_ok(text) ? text->p : prefix;
 }
 
+bool format_lists_instances(const char *name, const char *endpoints)
+{
+    const struct route_format *format = format_find(slice_str(name));
+    return format != NULL && (format->policy_section != NULL ||
+                              (endpoints != NULL ? strcmp(endpoints, "inline") == 0
+                                                 : (format->flags & FORMAT_INLINE) != 0));
+}
+
 /* Sets the watch keys and the status of a request whose parameters are valid. */
 static void format_find_resource(struct api_req *r,
                                  struct api_resource *res,

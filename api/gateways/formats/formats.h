@@ -6,6 +6,9 @@
 
 /* Returns the format called @name, or NULL. */
 const struct route_format *format_find(struct slice name);
+/* Returns true if the index of the format @name changes with instances. @endpoints is the value of
+ * that parameter, or NULL. */
+bool format_lists_instances(const char *name, const char *endpoints);
 /* The `checks_scopes` function for a gateway in which no mechanism receives the scopes. */
 bool format_checks_no_scopes(const struct reg_route *route, struct slice auth_by);
 

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
+#include "base/log/problems.h"
 #include "base/thread.h"
 
 enum { WAITING_MAX = 4 * 1024 * 1024 }; /* bytes */
@@ -62,6 +63,8 @@ static bool look_up(struct audit *a)
     if (lost > a->told) {
         log_error("audit", "Audit log records were dropped: lines=%llu",
                   (unsigned long long)(lost - a->told));
+        problem_report(FROM_EVENT, CONDITION_AUDIT_FAILING, SLICE_LIT("dropped"),
+                       "Lines of the audit log were dropped");
         a->told = lost;
     }
     return stop;
@@ -83,6 +86,8 @@ static void write_file(struct audit *a)
         if (rc != E_AGAIN && !failing) {
             failing = true;
             log_error("audit", "Cannot write the audit log, retrying: error=\"%s\"", e.text);
+            problem_report(FROM_COMPONENT, CONDITION_AUDIT_FAILING, SLICE_LIT(""),
+                           "The audit log cannot be written: %s", e.text);
         }
         if (stop && lines.len >= left) {
             log_error("audit", "Stopped before the last audit log records were written: bytes=%zu",
@@ -92,6 +97,9 @@ static void write_file(struct audit *a)
         left = lines.len;
         stop = look_up(a);
         audit_file_wait(&a->file, rc);
+    }
+    if (failing) {
+        problem_clear(CONDITION_AUDIT_FAILING, SLICE_LIT(""));
     }
     if (failing) {
         log_info("audit", "Writing the audit log succeeded again");

@@ -8,6 +8,7 @@
 #include "api/http/request/authorize.h"
 #include "api/http/request/etag.h"
 #include "api/http/request/event_stream.h"
+#include "base/log/problems.h"
 
 static const char text_plain[] = "text/plain; charset=utf-8";
 
@@ -84,12 +85,27 @@ void response_add_index(const struct request *r, struct answer *a, uint64_t inde
 
 /* ---- Sending ---- */
 
+/* A service that ignores this error runs without a registration. */
+static void response_report_rejection(struct request *r, const struct answer *answer)
+{
+    const struct api_endpoint *endpoint = r->pub.endpoint;
+    if ((answer->status == 400 || answer->status == 403 || answer->status == 507) &&
+        endpoint != NULL && (endpoint->flags & API_REGISTERS) != 0 &&
+        (r->pub.server->client == NULL || endpoint->on_client == ON_CLIENT_LOCAL)) {
+        const struct slice client = api_client(&r->pub);
+        problem_report(FROM_EVENT, CONDITION_REGISTRATION_REJECTED, client,
+                       "A registration from %.*s was rejected with status %d: %.*s",
+                       SLICE_ARGS(client), answer->status, SLICE_ARGS(buf_slice(&answer->body)));
+    }
+}
+
 static void response_send(struct request *r, struct answer *answer, bool discards_body)
 {
     struct exchange *x = r->exchange;
     const bool is_refusal = answer->status == 403 || answer->status == 409; /* 409: a transaction */
     assert(!r->has_responded);
     request_audit(r, answer->status, is_refusal ? buf_slice(&answer->body) : SLICE_LIT(""));
+    response_report_rejection(r, answer);
     r->has_responded = true;
     answer = event_stream_convert_error(r, etag_check(r, answer));
     buf_add_slice(&answer->head, buf_slice(&r->extra));

@@ -3,6 +3,19 @@
 groups:
   - name: rollcall
     rules:
+      # The conditions in the pattern have an alert of their own, which also works with earlier releases.
+      - alert: RollcallProblem
+        expr: max by (job, condition, severity) (rollcall_condition{severity!="notice", condition!~"diverged|no_leader|voter_unhealthy|too_few_voters|server_failed|disk_full|disk_filling|cannot_reconnect|certificate_expired|certificate_expiring|crl_expired|clock_offset|backup_failed|agent_disconnected|agent_failed|datacenter_unreachable|acl_replication|migration|sync_outdated|sync_errors|gateway_outdated|task_failing|audit_failing"} unless on (job, instance) rollcall_client_disconnected_seconds) > 0
+        for: 5m
+        annotations:
+          summary: The Rollcall cluster has the problem {{ $labels.condition }}
+          description: Run "rollcall status" for the cause and the next step.
+      - alert: RollcallAgentProblem
+        expr: sum by (job, condition, severity) (rollcall_agents_condition) > 0
+        for: 5m
+        annotations:
+          summary: Rollcall client agents have the problem {{ $labels.condition }}
+          description: Run "rollcall status" for the agents, the cause and the next step.
       - alert: RollcallServerDown
         expr: up == 0 and on (job, instance) max_over_time(rollcall_http_connections[1d]) >= 0 unless on (job, instance) max_over_time(rollcall_client_disconnected_seconds[1d])
         for: 1m

@@ -10,7 +10,7 @@ import re
 import time
 
 from tests.packaging.deploy.shipped import DEPLOY, run
-from tests.support.harness import ROOT
+from tests.support.harness import ROOT, until
 
 RULES = DEPLOY / "monitoring/alerts.yaml"
 OUTPUT = ROOT / "build/deploy/alerts"
@@ -48,7 +48,14 @@ class Recording:
         return {server.name: Scrape(server, self.names) for server in servers}
 
     def record_healthy(self, *servers):
-        self.healthy = self.scrape(servers)
+        """Record a time without problems. Those of the start would otherwise last 6 minutes."""
+
+        def is_healthy():
+            self.healthy = self.scrape(servers)
+            series = [each for scrape in self.healthy.values() for each in scrape.series.items()]
+            return not any(value for name, value in series if "server_joining" in name)
+
+        until("the end of the start", is_healthy)
 
     def record_faulty(self, *servers):
         """The first and the last call determine the rates of counters."""

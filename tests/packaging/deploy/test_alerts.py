@@ -220,6 +220,27 @@ def test_definition_is_rejected(metrics, server):
     metrics.check_alerts()
 
 
+@fires("Problem")
+def test_state_is_nearly_full(metrics, server):
+    node = server(config={"limits": {"state_max_size": 16 << 20}})
+    metrics.record_healthy(node)
+    for number in range(47):
+        node.put(f"/v1/kv/{number}", os.urandom(300000))
+    until("the metric", lambda: metrics.total(node, "state_filling"))
+    metrics.check_alerts()
+
+
+@fires("AgentProblem")
+def test_agent_that_is_not_scraped_has_an_invalid_configuration(metrics, server, client_agent):
+    node = server()
+    agent = client_agent(node)
+    metrics.record_healthy(node)
+    agent.config_path.write_text("{")
+    agent.output("reload", status=1)
+    until("the metric", lambda: metrics.total(node, "rollcall_agents_condition"))
+    metrics.check_alerts()
+
+
 @fires("ClockOffset")
 def test_clock_is_behind(metrics, cluster, tmp_path):
     clocks, servers = Clocks(tmp_path), cluster(own_addresses=True, start=False)

@@ -177,7 +177,7 @@ def test_automatic_certificate_serves_https_and_nothing_else(server, client_agen
     connection.close()
     assert presented >= {"host.agent.dc1.consul", "localhost", "host.example", "192.0.2.1"}
     assert_forwards(agent)
-    assert not agent.logged("expires soon")
+    assert not agent.logged("expires")
 
     node.tls = pki.context(pair)
     with pytest.raises(OSError):

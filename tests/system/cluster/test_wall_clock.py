@@ -157,5 +157,5 @@ def test_only_the_server_with_the_wrong_clock_reports_it(cluster, leads, wrong_s
     until("the metrics", lambda: [offset_hours(node) for node in servers] == expected)
     if not leads:
         clocks[wrong].shift()
-        wrong.wait_logged("The clock of this server agrees")
+        wrong.wait_logged("Problem resolved: condition=clock_offset")
         assert [node for node in servers if node.logged("The clock of this server")] == [wrong]

@@ -75,6 +75,7 @@ LAYERS = [
     ["agent/import"],
     ["agent/watches"],
     ["agent"],
+    ["agent/status"],
     ["agent/daemon"],
     ["cli"],
     ["cli/acl"],

@@ -9,6 +9,7 @@ import pytest
 from tests.support.harness import until
 from tests.system.console.helpers import NO_HISTORY
 from tests.system.routes.watcher import publish, wait_state, watcher_factory
+from tests.system.status.problems import wait_healthy, wait_problem
 
 GRACE_S = 15
 
@@ -79,6 +80,29 @@ def test_only_a_stopped_gateway_becomes_outdated(watch):
     assert states(node) == expected
     publish(node, "/newest", service="other")  # nor does a change of the same route
     assert states(node) == expected
+
+
+@pytest.mark.ci
+def test_a_stopped_gateway_that_lists_instances_misses_their_changes(watch):
+    node, start = watch
+    publish(node, "/kept")
+    watchers = [
+        start("stopped", target="nginx"),
+        start("discovering", "-endpoints=discovery", target="nginx"),
+    ]
+    start("running", target="nginx")
+    start("other", target="nginx", service="other")
+    for name in ("stopped", "discovering", "running", "other"):
+        wait_state(node, name, "current")
+    for watcher in watchers:
+        watcher.process.kill()
+    node.put("/v1/agent/service/maintenance/kept?enable=true")
+    time.sleep(GRACE_S)  # the states may differ only after this time
+    expected = dict.fromkeys(("discovering", "running", "other"), "current")
+    until("the states", lambda: states(node) == expected | {"stopped": "outdated"})
+    assert "instances" in wait_problem(node, "gateway_outdated", Subject="stopped")["Cause"]
+    start("stopped", target="nginx")
+    wait_healthy(node)
 
 
 @pytest.mark.ci

@@ -113,7 +113,7 @@ def test_chain_expiry_follows_the_certificates_in_use(server, pki):
         assert days_left(node, "rollcall_tls_chain_expiry") == days, case
         assert days_left(node, "consul_agent_tls_cert_expiry") == 365
         node.stop()
-        logged = re.findall(r'expires soon: .* subject="/CN=(\w+)"', node.log())
+        logged = re.findall(r"A CA certificate of .* expires in .*: /CN=(\w+)", node.log())
         assert logged == ([named] if named else []), case
 
 

@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from tests.support.gauges import metric
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.system.tls.helpers import (
     WAIT_S,
@@ -39,11 +40,12 @@ def test_only_configured_curves_are_accepted(node, pki, curve, accepted):
 
 
 def test_certificate_expiry_is_in_the_log_and_the_metrics(node):
-    warning = "[WARN]  agent.tls: The certificate expires soon: port=https days=19"
-    node.wait_logged(warning, timeout_s=WAIT_S)
-    metrics = node.request("GET", "/v1/agent/metrics?format=prometheus").text
-    pattern = r'^consul_agent_tls_cert_expiry\{datacenter="dc1",node="node1"\} (\S+)$'
-    assert 19 < float(re.search(pattern, metrics, re.M)[1]) / 86400 < 20
+    (line,) = node.wait_logged("[WARN]", "condition=certificate_renewal_due", "subject=https")
+    assert re.search("expires in (19|20) days", line)
+    series = 'consul_agent_tls_cert_expiry{datacenter="dc1",node="node1"}'
+    path = "/v1/agent/metrics?format=prometheus"
+    until("the metric", lambda: series in node.request("GET", path).text, WAIT_S)
+    assert 19 < metric(node, series) / 86400 < 20
 
 
 def test_command_without_the_https_scheme_gets_an_explanation(node, pki):

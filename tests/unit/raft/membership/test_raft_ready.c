@@ -46,7 +46,7 @@ static void judge(struct reg_cluster_view v,
 {
     bool serves = ready_judge(&v, state);
     assert_says(v.not_ready, not_ready);
-    assert_says(v.not_settled, not_settled);
+    assert_says(reg_view_unsafe_cause(&v), not_settled);
     assert_true(serves || not_ready[0] != '\0');
 }
 

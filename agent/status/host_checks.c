@@ -1,0 +1,105 @@
+/* The problems that only this agent can find: those of its certificates, its disk and its backups.
+ *
+ * A client agent sends its problems after each change, so the causes contain only rounded numbers.
+ */
+#include "agent/status/checks.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "base/tls/tls_expiry.h"
+#include "registry/core/capacity.h"
+
+enum {
+    DAY_S = 86400,
+    SERVER_DISK_MIN = 400 * 1000 * 1000, /* bytes, as in the alert RollcallDiskFull */
+    AGENT_DISK_MIN = 20 * 1000 * 1000,
+    BACKUP_LATE_MIN_MS = 10 * 1000
+};
+
+static void status_check_certificate(const struct config *config,
+                                     struct tls_identity *identity,
+                                     const char *port,
+                                     bool is_server_port)
+{
+    const struct config_certificates *limits = &config->certificates;
+    /* The chain is read first, so that it never seems to expire before the certificate itself. */
+    const struct tls_expiry chain = tls_chain_expiry(identity);
+    const char *noun =
+        chain.left_s < tls_identity_ends_s(identity) - 1 ? "A CA certificate" : "The certificate";
+    const int64_t days = chain.left_s / DAY_S;
+    if (chain.left_s < 0) {
+        /* Replication reports the same fault of a server's port to all servers. */
+        const struct tls_rules rules = tls_identity_rules(identity);
+        const bool is_needed = is_server_port && (rules.dials || rules.demands);
+        problem_report(FROM_HOST,
+                       is_needed && !config->server ? CONDITION_CANNOT_RECONNECT
+                                                    : CONDITION_CERTIFICATE_EXPIRED,
+                       slice_str(port), "%s has expired, so new connections of %s fail: %s", noun,
+                       port, chain.name);
+    } else if (limits->enabled && days < MAX(limits->warning_days, limits->critical_days)) {
+        problem_report(FROM_HOST,
+                       days < limits->critical_days ? CONDITION_CERTIFICATE_EXPIRING
+                                                    : CONDITION_CERTIFICATE_RENEWAL_DUE,
+                       slice_str(port), "%s of %s expires in %s: %s", noun, port,
+                       status_duration((uint64_t)chain.left_s).text, chain.name);
+    }
+    const struct tls_expiry crl = tls_crl_expiry(identity);
+    if (limits->enabled && crl.left_s < 0) {
+        problem_report(FROM_HOST, CONDITION_CRL_EXPIRED, slice_str(port),
+                       "A CRL has expired. It still applies to %s, but may lack recent "
+                       "revocations: %s",
+                       port, crl.name);
+    }
+}
+
+static bool status_view_has_own_disk(const struct reg_cluster_view *view)
+{
+    for (const struct reg_server *s = view->servers; s < view->servers + view->n; s++) {
+        if (s->self) {
+            return s->voter && s->disk_low;
+        }
+    }
+    return false;
+}
+
+static void status_check_disk(const struct status_options *options,
+                              const struct reg_cluster_view *view)
+{
+    const uint64_t least = view != NULL ? SERVER_DISK_MIN : AGENT_DISK_MIN;
+    if (capacity_disk(options->stats->store) < least &&
+        (view == NULL || !status_view_has_own_disk(view))) {
+        problem_report(FROM_HOST, CONDITION_DISK_FILLING, SLICE_LIT(""),
+                       "The disk of the data directory has less than %" PRIu64 " MB of free space",
+                       least / 1000000);
+    }
+}
+
+/* A backup is old when a whole further interval has passed, so a slow one is no problem. */
+static void status_check_backups(const struct status_options *options)
+{
+    const uint64_t interval_ms = (uint64_t)options->stats->config->snapshots.interval_ns / 1000000;
+    const uint64_t overdue_ms = backups_overdue_ms(options->backups);
+    if (overdue_ms > MAX(interval_ms, BACKUP_LATE_MIN_MS)) {
+        problem_report(FROM_HOST, CONDITION_BACKUP_OLD, SLICE_LIT(""),
+                       "The scheduled snapshot has been overdue for %s",
+                       status_duration(overdue_ms / 1000).text);
+    }
+}
+
+void status_check_host(const struct status_options *options, const struct reg_cluster_view *view)
+{
+    const struct config *config = options->stats->config;
+    /* The other identities use the same files. An automatic certificate always expires soon. */
+    if (!config->rpc.automatic) {
+        status_check_certificate(config, options->identities->rpc, "internal_rpc", true);
+    }
+    if (!config->https.automatic && options->identities->https != NULL) {
+        status_check_certificate(config, options->identities->https, "https", false);
+    }
+    status_check_disk(options, view);
+    if (options->backups != NULL) {
+        status_check_backups(options);
+    }
+}

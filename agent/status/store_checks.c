@@ -1,0 +1,204 @@
+/* The problems that every server finds in the replicated state, and in its links to other
+ * datacenters. Each scan ends after one more problem than a condition can hold. */
+#include "agent/status/checks.h"
+
+#include <inttypes.h>
+
+#include "api/gateways/gateway_record.h"
+#include "api/kubernetes/sync_report.h"
+#include "base/clock.h"
+#include "registry/core/capacity.h"
+#include "registry/operator/migration.h"
+#include "registry/routes/route_import.h"
+#include "registry/routes/route_message.h"
+
+enum {
+    FILLING_PERCENT = 80,
+    ACL_LAG_MAX_S = 60,
+    GATEWAY_WAITING_MAX_S = 3600 /* a canary's delay is minutes */
+};
+
+/* ---- the size of the state ---- */
+
+static void status_check_limit(const char *setting, uint64_t used, uint64_t limit)
+{
+    if (limit != 0 && used > limit) {
+        problem_report(FROM_STORE, CONDITION_STATE_FULL, slice_str(setting),
+                       "The state is full, so new registrations fail: it exceeds %s = %" PRIu64,
+                       setting, limit);
+    } else if (limit != 0 && (double)used * 100 >= (double)limit * FILLING_PERCENT) {
+        problem_report(FROM_STORE, CONDITION_STATE_FILLING, slice_str(setting),
+                       "The state has reached %.0f%% of %s = %" PRIu64,
+                       (double)used * 100 / (double)limit, setting, limit);
+    }
+}
+
+/* ---- client agents ---- */
+
+static void status_check_agents(struct reg_members *members, struct reg_reader *reader)
+{
+    uint32_t all = 0;
+    uint32_t failed = 0;
+    if (members != NULL) {
+        members->count(members, &all, &failed);
+    }
+    if (failed == 0) {
+        return;
+    }
+    unsigned found = 0;
+    struct reg_iter it;
+    struct reg_check check;
+    reg_state_checks(reader, &it, SLICE_LIT("critical"));
+    while (found <= PROBLEMS_PER_CONDITION && reg_checks_next(&it, &check)) {
+        if (slice_is(check.check_id, REG_SERF_HEALTH) &&
+            reg_node_is_client_agent(reader, check.node)) {
+            found++;
+            problem_report(FROM_STORE, CONDITION_AGENT_FAILED, check.node,
+                           "The client agent %.*s is unreachable, so its instances are critical",
+                           SLICE_ARGS(check.node));
+        }
+    }
+    reg_iter_end(&it);
+}
+
+/* ---- gateways and routes ---- */
+
+static bool status_gateway_waits_too_long(const struct gateway_record *gateway, int64_t now_ns)
+{
+    int64_t since_ns;
+    return gateway_record_date(gateway_record_member(gateway->raw[REPORT_WAITING], REPORT_SINCE),
+                               &since_ns) &&
+           now_ns / 1000000000 - since_ns / 1000000000 > GATEWAY_WAITING_MAX_S;
+}
+
+static void status_check_gateways(struct reg_reader *reader, bool imports)
+{
+    const int64_t now_ns = clock_wall_ns();
+    struct buf text = BUF_INIT;
+    struct gateway_record gateway;
+    struct reg_iter it;
+    unsigned seen = 0;
+    reg_kvs(reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
+    const bool has_gateways = gateway_record_next(&it, &seen, now_ns, &gateway);
+    reg_iter_end(&it);
+    if (!has_gateways) {
+        return; /* the scan of the routes is not needed */
+    }
+    const struct gateway_due due = gateway_due_of(reader, imports, now_ns);
+    seen = 0;
+    reg_kvs(reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
+    while (gateway_record_next(&it, &seen, now_ns, &gateway)) {
+        const enum gateway_state state = gateway_record_state(&gateway, due, now_ns);
+        if (state == GATEWAY_WAITING ? status_gateway_waits_too_long(&gateway, now_ns)
+                                     : state != GATEWAY_CURRENT) {
+            buf_reset(&text);
+            gateway_record_explain(&text, &gateway, state);
+            problem_report(FROM_STORE, CONDITION_GATEWAY_OUTDATED, gateway.name,
+                           "The gateway %.*s %.*s", SLICE_ARGS(gateway.name),
+                           SLICE_ARGS(buf_slice(&text)));
+        }
+    }
+    reg_iter_end(&it);
+    buf_fini(&text);
+}
+
+/* Reports the first error of each service. A gateway reports an invalid policy itself. */
+static void status_check_routes(struct reg_reader *reader, bool imports)
+{
+    struct slice previous = {NULL, 0};
+    unsigned found = 0;
+    struct reg_iter it;
+    struct reg_route_error error;
+    reg_route_errors(reader, &it);
+    while (found <= PROBLEMS_PER_CONDITION && reg_route_errors_next(&it, &error)) {
+        if ((!imports && route_where_is_import(error.where)) ||
+            (error.service.len == 0 && slice_is(error.where, ROUTE_POLICY_KEY)) ||
+            (found > 0 && slice_eq(error.service, previous))) {
+            continue;
+        }
+        found++;
+        previous = error.service;
+        problem_report(FROM_STORE, CONDITION_ROUTE_REJECTED, error.service,
+                       "A route%s%.*s was rejected (%.*s): %s", error.service.len > 0 ? " of " : "",
+                       SLICE_ARGS(error.service), SLICE_ARGS(error.where),
+                       route_message(error.text).text);
+    }
+    reg_iter_end(&it);
+}
+
+/* ---- other systems ---- */
+
+static void status_check_sync(void *arg, const struct sync_report *sync)
+{
+    (void)arg;
+    if (sync->is_outdated) {
+        problem_report(FROM_STORE, CONDITION_SYNC_OUTDATED, slice_str(sync->cluster),
+                       "The instances of Kubernetes cluster %s are out of date: %s", sync->cluster,
+                       sync->reason);
+    } else if (sync->errors > 0) {
+        problem_report(FROM_STORE, CONDITION_SYNC_ERRORS, slice_str(sync->cluster),
+                       "The sync of Kubernetes cluster %s reports errors for %" PRIu64 " Service%s",
+                       sync->cluster, sync->errors, sync->errors == 1 ? "" : "s");
+    }
+}
+
+static void status_check_migration(struct reg_reader *reader)
+{
+    struct reg_migration state;
+    struct reg_migration_report report;
+    reg_migration_get(reader, &state);
+    reg_migration_get_report(reader, &report);
+    if (state.phase != MIGRATION_OFF && report.error.len > 0) {
+        problem_report(FROM_STORE, CONDITION_MIGRATION, SLICE_LIT(""),
+                       "The migration from Consul has an error: %.*s", SLICE_ARGS(report.error));
+    } else if (migration_has_mirror(&state, &report) &&
+               migration_lag_ms(&report, clock_wall_ns() / 1000000) > MIGRATION_LAG_MAX_MS) {
+        problem_report(FROM_STORE, CONDITION_MIGRATION, SLICE_LIT(""),
+                       "The mirror of Consul is more than %d s behind",
+                       MIGRATION_LAG_MAX_MS / 1000);
+    }
+}
+
+static void status_check_federation(struct reg_federation *federation)
+{
+    struct reg_datacenter others[REG_DATACENTERS_MAX];
+    const unsigned count = federation->datacenters(federation, others);
+    for (const struct reg_datacenter *other = others; other < others + count; other++) {
+        if (other->n_reachable == 0) {
+            problem_report(FROM_STORE, CONDITION_DATACENTER_UNREACHABLE, slice_str(other->name),
+                           "The datacenter %s is unreachable: %s", other->name, other->why);
+        }
+    }
+    const struct reg_acl_replication acls = federation->acl_replication(federation);
+    const int64_t lag_s = (clock_wall_ns() - acls.last_success_ns) / 1000000000;
+    if (acls.last_error_ns > acls.last_success_ns) {
+        problem_report(FROM_STORE, CONDITION_ACL_REPLICATION, SLICE_LIT(""),
+                       "ACL replication fails, so deleted global tokens still work here: %s",
+                       acls.last_error);
+    } else if (acls.last_success_ns != 0 && lag_s > ACL_LAG_MAX_S) {
+        problem_report(FROM_STORE, CONDITION_ACL_REPLICATION, SLICE_LIT(""),
+                       "ACL replication is more than %d s behind", ACL_LAG_MAX_S);
+    }
+}
+
+void status_check_store(const struct status_options *options, struct reg_reader *reader)
+{
+    const bool imports = options->stats->config->api.route_imports;
+    struct reg_capacity capacity;
+    reg_capacity(reader, &capacity);
+    status_check_limit("limits.state_max_size", capacity.state, options->limits->state_max);
+    status_check_limit("limits.state_max_live", capacity.live, options->limits->live_max);
+
+    reg_read_begin(reader);
+    status_check_agents(options->members, reader);
+    status_check_gateways(reader, imports);
+    status_check_routes(reader, imports);
+    const struct sync_view syncs = sync_view_of_reader(reader, options->proposer);
+    (void)sync_reports_each(&syncs, status_check_sync, NULL); /* nothing is hidden */
+    status_check_migration(reader);
+    reg_read_end(reader);
+
+    if (options->stats->federation != NULL) {
+        status_check_federation(options->stats->federation);
+    }
+}

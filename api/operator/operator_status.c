@@ -1,0 +1,115 @@
+/* GET /v1/x/status: the problems that this server knows (base/log/problems.h). It reads no record
+ * and passes no read barrier, so it works without a leader. */
+#include "api/endpoints/common.h"
+#include "api/endpoints/handlers.h"
+#include "api/kubernetes/sync_report.h"
+#include "base/log/problems.h"
+#include "base/text/json_emit.h"
+
+static bool status_may_read_all(const struct acl *acl, enum acl_resource resource)
+{
+    return acl == NULL || acl_check_all(acl, resource, ACL_READ);
+}
+
+static bool status_is_visible(const struct acl *acl, const struct problem *problem)
+{
+    const struct slice subject = slice_str(problem->subject);
+    if (problem->is_of_agent && !acl_may(acl, ACL_NODE, slice_str(problem->node), ACL_READ)) {
+        return false;
+    }
+    switch (conditions[problem->condition].access) {
+        case NEEDS_OPERATOR:
+            return acl_may(acl, ACL_OPERATOR, SLICE_LIT(""), ACL_READ);
+        case NEEDS_SERVICE:
+            return acl_may(acl, ACL_SERVICE, subject, ACL_READ);
+        case NEEDS_INSTANCES:
+            return status_may_read_all(acl, ACL_NODE) &&
+                   (subject.len > 0 ? acl_may(acl, ACL_SERVICE, subject, ACL_READ)
+                                    : status_may_read_all(acl, ACL_SERVICE));
+        case NEEDS_ALL_SERVICES:
+            return acl_may(acl, ACL_OPERATOR, SLICE_LIT(""), ACL_READ) &&
+                   status_may_read_all(acl, ACL_SERVICE) && status_may_read_all(acl, ACL_NODE);
+        case NEEDS_NODE:
+            return acl_may(acl, ACL_NODE, subject, ACL_READ);
+        case NEEDS_SYNC_KEYS:
+            return sync_is_visible(acl, subject);
+    }
+    return false;
+}
+
+/* It runs under the lock of all problems, so it only copies. */
+static void status_copy_problem(void *copies, const struct problem *problem)
+{
+    buf_add(copies, problem, sizeof *problem);
+}
+
+static void status_put_problem(struct api_req *r, struct json *j, const struct problem *problem)
+{
+    const struct condition_row *row = &conditions[problem->condition];
+    const char *node = problem->node[0] != '\0'        ? problem->node
+                       : problem->source == FROM_STORE ? ""
+                                                       : r->server->node;
+    json_emit(j, "{Condition:?,Severity:?,Node:?,Subject:?,Cause:?", J(row->name),
+              J(severity_names[row->severity]), J(node), J(problem->subject), J(problem->cause));
+    json_emit(j, "NextStep:?,Since:?,UnsafeToRestart:?}", J(row->next_step),
+              J_TIME_MS(problem->since_ms), J_BOOL((row->flags & UNSAFE_RESTART) != 0));
+}
+
+/* Writes the live servers whose own problems are unknown. */
+static void status_put_unchecked(struct api_req *r, struct json *j)
+{
+    const struct reg_cluster_view *view = handler_cluster(r);
+    json_arr_member(j, "UncheckedServers");
+    for (const struct reg_server *s = view->servers; s < view->servers + view->n; s++) {
+        if (!s->self && s->status == REG_SERVER_ALIVE && !s->has_sent_problems &&
+            acl_may(r->acl, ACL_OPERATOR, SLICE_LIT(""), ACL_READ)) {
+            json_cstr(j, s->name);
+        }
+    }
+    json_arr_end(j);
+}
+
+void operator_status_get(struct api_req *r)
+{
+    if (api_denial_any(r, ACL_SERVICE) != NULL && api_denial_any(r, ACL_NODE) != NULL &&
+        !api_allowed(r, ACL_OPERATOR, SLICE_LIT(""), ACL_READ)) {
+        return;
+    }
+    struct buf *copies = api_buf(r);
+    bool is_cut[CONDITION_COUNT];
+    bool is_listed[CONDITION_COUNT] = {false};
+    bool has_hidden = false;
+    problems_each(status_copy_problem, copies, is_cut);
+    const struct problem *problems = (const void *)copies->p;
+    const size_t count = copies->len / sizeof *problems;
+
+    struct json j = json_to(api_buf(r));
+    json_emit(&j, "{Server:?,Problems:[", J(r->server->node));
+    for (enum severity severity = 0; severity < SEVERITY_COUNT; severity++) {
+        for (size_t i = 0; i < count; i++) {
+            if (conditions[problems[i].condition].severity != severity) {
+                continue;
+            }
+            const bool is_visible = status_is_visible(r->acl, &problems[i]);
+            if (is_visible) {
+                status_put_problem(r, &j, &problems[i]);
+                is_listed[problems[i].condition] = true;
+            }
+            has_hidden = has_hidden || !is_visible;
+        }
+    }
+    json_emit(&j, "],CutConditions:[");
+    for (int condition = 0; condition < CONDITION_COUNT; condition++) {
+        if (is_cut[condition] && is_listed[condition]) {
+            json_cstr(&j, conditions[condition].name);
+        }
+    }
+    json_arr_end(&j);
+    status_put_unchecked(r, &j);
+    json_emit(&j, "FilteredByACLs:?}", J_BOOL(has_hidden));
+    if (buf_ok(copies) && buf_ok(j.b)) {
+        api_reply_json(r, buf_slice(j.b));
+    } else {
+        api_reply_error(r, 500, "%s", err_text(E_NOMEM));
+    }
+}

@@ -1,0 +1,115 @@
+/* A new row also needs a line in docs/reference/conditions.md. Names are part of the API and of the
+ * metrics, so they never change. */
+#include "base/log/conditions.h"
+
+const char *const severity_names[SEVERITY_COUNT] = {"critical", "warning", "notice"};
+
+#define ROW(id, name, severity, access, flags, log_after_s, next_step) \
+    [CONDITION_##id] = {name, SEVERITY_##severity, NEEDS_##access, flags, log_after_s, next_step}
+
+/* clang-format off */
+const struct condition_row conditions[CONDITION_COUNT] = {
+    ROW(ADDRESS_LOST, "address_lost", CRITICAL, OPERATOR, UNSAFE_RESTART | SOURCE_LOGS, 0,
+        "Restore the address, or correct bind_addr and advertise_addr and restart the server."),
+    ROW(DIVERGED, "diverged", CRITICAL, OPERATOR, UNSAFE_RESTART, 10,
+        "Read the logs of the servers to find the wrong one. Back up its data directory, empty "
+        "it and let the server rejoin."),
+    ROW(SERVER_STOPPING, "server_stopping", NOTICE, OPERATOR, UNSAFE_RESTART, 60,
+        "Wait until the server is back before you stop another one."),
+    ROW(NO_LEADER, "no_leader", CRITICAL, OPERATOR, UNSAFE_RESTART | SOURCE_LOGS, 0,
+        "Check that a quorum of the servers is running, and that they reach each other on "
+        "ports.server."),
+    ROW(SERVER_JOINING, "server_joining", WARNING, OPERATOR, UNSAFE_RESTART, 120,
+        "Wait for the server to catch up. If it does not, read its log and the leader's."),
+    ROW(DUPLICATE_NAME, "duplicate_name", CRITICAL, OPERATOR, UNSAFE_RESTART, 10,
+        "Give each server its own node_name, and restart it."),
+    ROW(VOTER_UNHEALTHY, "voter_unhealthy", WARNING, OPERATOR, UNSAFE_RESTART, 30,
+        "Start the server, or check its disk, CPU and network. `rollcall operator autopilot "
+        "state` has the details."),
+    ROW(TOO_FEW_VOTERS, "too_few_voters", WARNING, OPERATOR, UNSAFE_RESTART, 60,
+        "Start or replace the missing server. If it is gone for good, run `rollcall force-leave "
+        "NAME`."),
+    ROW(DISK_FULL, "disk_full", CRITICAL, OPERATOR, UNSAFE_RESTART, 0,
+        "Free some space or enlarge the disk. The server exits when the disk is full."),
+    ROW(CANNOT_RECONNECT, "cannot_reconnect", CRITICAL, OPERATOR, UNSAFE_RESTART | ON_AGENTS, 0,
+        "Replace the certificate or CA files on that host before you restart any server."),
+    ROW(SERVER_FAILED, "server_failed", WARNING, OPERATOR, 0, 60,
+        "Start or replace the server. If it is gone for good, run `rollcall force-leave NAME`."),
+    ROW(SETTING_DIFFERS, "setting_differs", WARNING, OPERATOR, SOURCE_LOGS, 0,
+        "Set the same value on all servers, and restart the changed ones."),
+    ROW(CLOCK_OFFSET, "clock_offset", WARNING, OPERATOR, 0, 0,
+        "Synchronize the clocks of the servers with NTP."),
+    ROW(MIXED_RELEASES, "mixed_releases", NOTICE, OPERATOR, 0, 600,
+        "Complete the upgrade or the rollback. `rollcall operator upgrade status` lists the "
+        "releases."),
+    ROW(UPGRADE_PENDING, "upgrade_pending", NOTICE, OPERATOR, SOURCE_LOGS, 0,
+        "Run `rollcall operator upgrade finalize` if you will not roll back. Otherwise roll "
+        "back before the finalization."),
+    ROW(CERTIFICATE_EXPIRED, "certificate_expired", CRITICAL, OPERATOR, ON_AGENTS, 0,
+        "Replace the certificate files. No restart is needed."),
+    ROW(CERTIFICATE_EXPIRING, "certificate_expiring", CRITICAL, OPERATOR, ON_AGENTS, 0,
+        "Replace the certificate files. No restart is needed."),
+    ROW(CERTIFICATE_RENEWAL_DUE, "certificate_renewal_due", WARNING, OPERATOR, ON_AGENTS, 0,
+        "Replace the certificate files. No restart is needed."),
+    ROW(CERTIFICATE_UNREADABLE, "certificate_unreadable", WARNING, OPERATOR, ON_AGENTS, 0,
+        "Correct the files. The agent cannot start with them."),
+    ROW(CRL_EXPIRED, "crl_expired", WARNING, OPERATOR, ON_AGENTS, 0,
+        "Install a new CRL in ca_file."),
+    ROW(STATE_FULL, "state_full", CRITICAL, OPERATOR, 0, 0,
+        "Delete data, or raise the limit on all servers and reload them."),
+    ROW(STATE_FILLING, "state_filling", WARNING, OPERATOR, 0, 0,
+        "Delete data, or raise the limit on all servers and reload them."),
+    ROW(DISK_FILLING, "disk_filling", WARNING, OPERATOR, ON_AGENTS, 0,
+        "Free some space or enlarge the disk."),
+    ROW(BACKUP_FAILED, "backup_failed", WARNING, OPERATOR, SOURCE_LOGS, 0,
+        "Check the snapshot directory on that server. `rollcall snapshot save` makes a backup "
+        "now."),
+    ROW(BACKUP_OLD, "backup_old", WARNING, OPERATOR, 0, 60,
+        "Give every server the same snapshot schedule. `rollcall snapshot save` makes a backup "
+        "now."),
+    ROW(AGENT_DISCONNECTED, "agent_disconnected", CRITICAL, OPERATOR, 0, 60,
+        "Run `rollcall status` on a server, and check that this host reaches ports.server."),
+    ROW(AGENT_REJECTED, "agent_rejected", WARNING, OPERATOR, 0, 60,
+        "Correct the agent's certificate, key, token or name, as the cause says."),
+    ROW(AGENT_FAILED, "agent_failed", WARNING, NODE, 0, 120,
+        "Start the agent, or remove its node with `rollcall force-leave NAME`."),
+    ROW(DATACENTER_UNREACHABLE, "datacenter_unreachable", CRITICAL, OPERATOR, 0, 60,
+        "Run `rollcall members -wan`, and check ports.server between the datacenters."),
+    ROW(ACL_REPLICATION, "acl_replication", CRITICAL, OPERATOR, 0, 60,
+        "Check the replication token and the connection to the primary datacenter."),
+    ROW(MIGRATION, "migration", CRITICAL, OPERATOR, 0, 60,
+        "Run `rollcall follow status`."),
+    ROW(SYNC_OUTDATED, "sync_outdated", CRITICAL, SYNC_KEYS, 0, 0,
+        "Read the log of the sync. For a retired cluster, run `rollcall kubernetes sync "
+        "-cluster=NAME -purge`."),
+    ROW(SYNC_ERRORS, "sync_errors", WARNING, SYNC_KEYS, 0, 60,
+        "Run `rollcall kubernetes status` for the Services and their errors."),
+    ROW(GATEWAY_OUTDATED, "gateway_outdated", WARNING, SERVICE, 0, 30,
+        "Run `rollcall routes gateways`, and read the log of the gateway's updater. For a "
+        "retired gateway, run `rollcall kv delete rollcall/gateways/NAME`."),
+    ROW(ROUTE_REJECTED, "route_rejected", WARNING, INSTANCES, 0, 30,
+        "Correct the route. GET /v1/routes/errors lists all errors."),
+    ROW(REGISTRATION_REJECTED, "registration_rejected", WARNING, ALL_SERVICES, ON_AGENTS, 60,
+        "Correct the registration or its token, and register again."),
+    ROW(DNS_TOKEN, "dns_token", CRITICAL, OPERATOR, ON_AGENTS, 0,
+        "Set a token with `rollcall acl set-agent-token dns`."),
+    ROW(RELOAD_FAILED, "reload_failed", WARNING, OPERATOR, ON_AGENTS | SOURCE_LOGS, 0,
+        "Correct the files, check them with `rollcall validate`, and reload. The agent may not "
+        "start with them."),
+    ROW(TASK_FAILING, "task_failing", WARNING, OPERATOR, ON_AGENTS | SOURCE_LOGS, 0,
+        "Read the log of that agent. The other tasks continue."),
+    ROW(AUDIT_FAILING, "audit_failing", WARNING, OPERATOR, ON_AGENTS | SOURCE_LOGS, 0,
+        "Check the audit log's file and disk. Lines are dropped when 4 MiB are waiting."),
+};
+/* clang-format on */
+
+bool condition_find(struct slice name, enum condition *out)
+{
+    for (int condition = 0; condition < CONDITION_COUNT; condition++) {
+        if (slice_is(name, conditions[condition].name)) {
+            *out = (enum condition)condition;
+            return true;
+        }
+    }
+    return false;
+}

@@ -1,0 +1,185 @@
+/* status: lists the present and coming problems of the cluster. */
+#include "base/clock.h"
+#include "base/date.h"
+#include "base/escape.h"
+#include "base/log/conditions.h"
+#include "cli/show.h"
+#include "cli/terminal.h"
+
+enum { SHOWN_PER_CONDITION = 3, EXIT_PROBLEMS = 1, EXIT_UNKNOWN = 2 };
+
+struct status_values {
+    bool all;
+    const char *format;
+};
+
+static const struct flag status_flags[] = {
+    {"all", FLAG_BOOL, offsetof(struct status_values, all), NULL,
+     "List every problem, instead of the first three of each condition."},
+    {"format", FLAG_STRING, offsetof(struct status_values, format), "{pretty|json}",
+     "Output format: pretty (default) or json."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+static void status_add_problem(struct buf *out, const json_t *problem)
+{
+    const char *node = object_str(problem, "Node");
+    int64_t since_ns = clock_wall_ns();
+    (void)date_parse(slice_str(object_str(problem, "Since")), &since_ns); /* else it is new */
+    const long long minutes = (clock_wall_ns() / 1000000000 - since_ns / 1000000000) / 60;
+    buf_add_str(out, "  ");
+    escape_add(out, slice_str(node), ESCAPE_FIELD);
+    buf_add_str(out, node[0] != '\0' ? ": " : "");
+    escape_add(out, slice_str(object_str(problem, "Cause")), ESCAPE_FIELD);
+    if (minutes >= 48 * 60) {
+        buf_printf(out, " (for %lld days)", minutes / 60 / 24);
+    } else if (minutes >= 120) {
+        buf_printf(out, " (for %lld h)", minutes / 60);
+    } else if (minutes > 0) {
+        buf_printf(out, " (for %lld min)", minutes);
+    }
+    buf_add_char(out, '\n');
+}
+
+static bool status_is_cut(const json_t *root, const char *condition)
+{
+    const json_t *cut = json_object_get(root, "CutConditions");
+    for (size_t i = 0; i < json_array_size(cut); i++) {
+        if (strcmp(array_str(cut, i), condition) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Appends the problems of one condition, which begin at @first. Returns the next position. */
+static size_t status_add_condition(struct buf *out, const json_t *root, size_t first, bool all)
+{
+    const json_t *problems = json_object_get(root, "Problems");
+    const json_t *head = json_array_get(problems, first);
+    const char *condition = object_str(head, "Condition");
+    escape_line(out, "%s: %s%s", object_str(head, "Severity"), condition,
+                object_bool(head, "UnsafeToRestart") ? " (do not restart a server)" : "");
+    size_t end = first;
+    for (; end < json_array_size(problems) &&
+           strcmp(object_str(json_array_get(problems, end), "Condition"), condition) == 0;
+         end++) {
+        if (all || end - first < SHOWN_PER_CONDITION) {
+            status_add_problem(out, json_array_get(problems, end));
+        }
+    }
+    const bool is_cut = status_is_cut(root, condition);
+    if (!all && end - first > SHOWN_PER_CONDITION) {
+        buf_printf(out, "  and %s%zu more; -all lists them\n", is_cut ? "over " : "",
+                   end - first - SHOWN_PER_CONDITION);
+    } else if (is_cut) {
+        buf_add_str(out, "  and more, which appear when these are fixed\n");
+    }
+    escape_line(out, "  Next step: %s", object_str(head, "NextStep"));
+    return end;
+}
+
+/* Prints on standard error why the list may be incomplete. */
+static void status_report_gaps(struct cli_call *call, const json_t *root)
+{
+    const json_t *unchecked = json_object_get(root, "UncheckedServers");
+    if (json_array_size(unchecked) > 0) {
+        struct buf *names = cli_buf(call);
+        array_join(names, unchecked, ", ");
+        (void)cli_error(
+            "Warning: these servers have not reported their own problems and those of their client "
+            "agents: %s. Run this command on each of them. Servers report only after the upgrade "
+            "is finalized.",
+            cli_string(names));
+    }
+    if (object_bool(root, "FilteredByACLs")) {
+        (void)cli_error(
+            "Some problems are hidden, because the token is not allowed to read them. It needs "
+            "operator:read, and read access to all nodes, all services and the keys below "
+            "rollcall/kubernetes/.");
+    }
+}
+
+/* A client agent without a server cannot forward the request. Returns the response that describes
+ * this problem, or NULL if @failed has another cause. */
+static json_t *status_of_disconnected_agent(struct cli_call *call, const struct cli_request *failed)
+{
+    struct cli_request *q = cli_request(call, "GET", "/v1/status/ready");
+    cli_param_if(q, true, "leader");
+    q->any_status = true;
+    if (failed->response.status < 500 || !cli_try(q) || q->response.status != 503) {
+        return NULL;
+    }
+    const struct condition_row *row = &conditions[CONDITION_AGENT_DISCONNECTED];
+    struct buf *since = cli_buf(call);
+    date_format(since, clock_wall_ns());
+    return json_pack(
+        "{ss s[{ss ss ss ss ss+ ss ss sb}] s[] s[] sb}", "Server", "", "Problems", "Condition",
+        row->name, "Severity", severity_names[row->severity], "Node", "", "Subject", "", "Cause",
+        "The agent cannot reach the servers, and its results may be out of date: ",
+        object_str(cli_json(q), "Reason"), "NextStep", row->next_step, "Since", cli_string(since),
+        "UnsafeToRestart", false, "CutConditions", "UncheckedServers", "FilteredByACLs", false);
+}
+
+static int status_show(struct cli_call *call, const json_t *root)
+{
+    const struct status_values *v = call->values;
+    const size_t count = json_array_size(json_object_get(root, "Problems"));
+    const bool has_problems = count > 0 || object_bool(root, "FilteredByACLs");
+    int failure;
+    if (cli_format_is_json(v->format)) {
+        failure = cli_show_json(call, v->format, root, NULL);
+    } else {
+        for (size_t at = 0; at < count;) {
+            buf_add_str(&call->out, at > 0 ? "\n" : "");
+            at = status_add_condition(&call->out, root, at, v->all);
+        }
+        /* A scheduled job then prints nothing while the cluster is healthy. */
+        buf_add_str(&call->out, !has_problems && terminal_width() > 0 ? "No problems.\n" : "");
+        failure = cli_flush(call);
+    }
+    status_report_gaps(call, root);
+    return failure != 0 ? EXIT_UNKNOWN : has_problems ? EXIT_PROBLEMS : 0;
+}
+
+static int status_run(struct cli_call *call)
+{
+    const struct status_values *v = call->values;
+    if (!cli_format_is_valid(v->format)) {
+        (void)cli_error("-format: must be pretty or json, not \"%s\"", v->format);
+        return EXIT_UNKNOWN;
+    }
+    struct cli_request *q = cli_get(call, "/v1/x/status");
+    if (cli_try(q) && json_is_array(json_object_get(q->json, "Problems"))) {
+        return status_show(call, q->json);
+    }
+    json_t *root = q->rc != 0 ? status_of_disconnected_agent(call, q) : NULL;
+    if (root != NULL) {
+        const int status = status_show(call, root);
+        json_decref(root);
+        return status;
+    }
+    if (q->rc == 0 || q->response.status == 404) {
+        (void)cli_error("The agent has no status. It may be Consul or an earlier release.");
+    } else if (cli_send(q, "Error reading the status")) { /* it adds hints to the error */
+        return status_show(call, q->json);
+    }
+    return EXIT_UNKNOWN;
+}
+
+const struct cli_command cli_status = {
+    .name = "status",
+    .synopsis = "List the present and coming problems of the cluster",
+    .help =
+        "Lists the problems of the servers, client agents, gateways and syncs, each with its cause "
+        "and the next step. It works without a leader. The exit status is 0 if there is no "
+        "problem, 1 if there is one, and 2 if the status cannot be read. Unhealthy services are "
+        "not listed; use `rollcall explain` for them.",
+    .example =
+        "rollcall status\n"
+        "rollcall status -format=json",
+    .flags = status_flags,
+    .values_size = sizeof(struct status_values),
+    .api = CLI_QUERY_API,
+    .run = status_run,
+};

@@ -1,0 +1,90 @@
+/* Adds the problems of the connected client agents to those of this server (base/log/problems.h).
+ *
+ * An agent sends all of its problems after each change. The listener repeats them while the agent
+ * is connected, and they expire afterwards.
+ *
+ * An agent of an earlier release sends none, so the certificate of its handshake is checked
+ * instead. That is not done for other agents, because a renewal does not replace the connection. */
+#include "cluster/server/listener_private.h"
+
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/log/problems.h"
+#include "base/tls/tls_identity.h"
+
+enum { RENEW_MS = 2000, EXPIRING_S = 7 * 86400 };
+
+static bool agent_problems_need_certificate(const struct agent_listener *listener)
+{
+    struct tls_identity *tls = listener->options.trust->tls;
+    return tls != NULL && tls_identity_rules(tls).demands;
+}
+
+/* Without verify_incoming, an agent with an expired certificate can still reconnect. */
+static void agent_problems_allow_restart(struct problem *problem)
+{
+    if (problem->condition == CONDITION_CANNOT_RECONNECT) {
+        problem->condition = CONDITION_CERTIFICATE_EXPIRED;
+    }
+}
+
+static void agent_problems_check_handshake(const struct agent_conn *agent, int64_t now_s)
+{
+    if (agent->certificate_end_s >= now_s + EXPIRING_S) {
+        return;
+    }
+    const bool has_expired = agent->certificate_end_s < now_s;
+    struct problem problem = {
+        .condition = has_expired ? CONDITION_CANNOT_RECONNECT : CONDITION_CERTIFICATE_EXPIRING,
+        .source = FROM_AGENT,
+        .is_of_agent = true,
+        .subject = "internal_rpc"};
+    /* Both fit. */
+    (void)snprintf(problem.node, sizeof problem.node, "%.*s", SLICE_ARGS(agent->hello.node.name));
+    (void)snprintf(problem.cause, sizeof problem.cause,
+                   "The certificate with which this client agent connected %s. If you have already "
+                   "renewed it, restart the agent, so that the server sees the new one",
+                   has_expired ? "has expired" : "expires within 7 days");
+    problem_add(&problem);
+}
+
+static void agent_problems_import(const struct agent_conn *agent, bool needs_certificate)
+{
+    problems_import(buf_slice(&agent->problems), FROM_AGENT, agent->hello.node.name,
+                    needs_certificate ? NULL : agent_problems_allow_restart);
+}
+
+void agent_problems_begin(struct agent_conn *agent)
+{
+    const bool sends_problems =
+        MIN(agent->hello.feature_version, agent->feature_version) >= FEATURE_PROBLEM_REPORTS;
+    agent->certificate_end_s =
+        sends_problems ? INT64_MAX : cluster_conn_certificate_end_s(agent->conn);
+    problem_clear(CONDITION_AGENT_REJECTED, slice_str(cluster_conn_peer(agent->conn)));
+}
+
+void agent_problems_on_frame(struct agent_conn *agent, struct slice payload)
+{
+    buf_fini(&agent->problems);
+    buf_add_slice(&agent->problems, payload); /* without memory, the agent has no problems */
+    agent_problems_import(agent, agent_problems_need_certificate(agent->listener));
+}
+
+void agent_problems_renew(struct agent_listener *listener)
+{
+    if (listener->tick_ms < listener->problems_due_ms) {
+        return;
+    }
+    listener->problems_due_ms = listener->tick_ms + RENEW_MS;
+    const bool needs_certificate = agent_problems_need_certificate(listener);
+    const int64_t now_s = clock_wall_ns() / 1000000000;
+    const struct list *head = &listener->by_heartbeat;
+    for (struct list *link = head->next; link != head; link = link->next) {
+        const struct agent_conn *agent = container_of(link, struct agent_conn, link);
+        agent_problems_import(agent, needs_certificate);
+        if (needs_certificate) {
+            agent_problems_check_handshake(agent, now_s);
+        }
+    }
+}

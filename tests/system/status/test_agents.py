@@ -1,0 +1,115 @@
+"""The servers list the problems of client agents."""
+
+import shutil
+import signal
+
+import pytest
+
+from tests.support.harness import until
+from tests.support.pki import ExtendedPki
+from tests.system.status.problems import (
+    is_settled,
+    problems,
+    wait_counted,
+    wait_healthy,
+    wait_problem,
+)
+
+pytestmark = pytest.mark.ci
+
+VERIFY = {"verify_incoming": True, "verify_server_hostname": True}
+LIFETIME_S = 8
+
+
+@pytest.fixture
+def pki(release_binary, tmp_path):
+    created = ExtendedPki(release_binary, tmp_path / "pki")
+    created.trusted = created.ca  # its CRL has expired
+    return created
+
+
+def tls(pki, pair, **settings):
+    stanza = pki.stanza(pair, **VERIFY | settings)
+    return {"tls": {"internal_rpc": stanza}, "accept_client_agents": True}
+
+
+def short_lived(pki):
+    return pki.sign("short", names="DNS:client.dc1.consul", days=(-1, LIFETIME_S / 86400))
+
+
+def renew(pki, pair):
+    for source, target in zip(pki.client, pair, strict=True):
+        shutil.copy(source, target)
+
+
+def test_an_expired_certificate_prevents_a_restart_until_it_is_renewed(cluster, client_agent, pki):
+    servers = cluster(size=2, config=tls(pki, pki.server))
+    wait_healthy(*servers)
+    pair = short_lived(pki)
+    agent = client_agent(servers, name="host", config=tls(pki, pair))
+    until("a warning", lambda: any(s.logged("node=host", "expires in") for s in servers))
+    for node in servers:
+        wait_problem(node, "cannot_reconnect", Node="host", UnsafeToRestart=True)
+        reason = node.output("ready", "-settled", status=1)
+        assert "client agent has expired" in reason and "host" not in reason
+    (connected,) = (node for node in servers if node.logged("condition=cannot_reconnect"))
+    wait_counted(connected, "cannot_reconnect", "critical", 1, "rollcall_agents_condition")
+
+    renew(pki, pair)
+    wait_healthy(*servers)
+    assert all(map(is_settled, servers)) and agent.output("status") == ""
+    assert len(agent.logged("Connected to a server")) == 1  # it still has the old handshake
+
+
+def test_an_unchecked_certificate_does_not_prevent_a_restart(server, client_agent, pki):
+    node = server(config=tls(pki, pki.server, verify_incoming=False, verify_server_hostname=False))
+    client_agent(node, name="host", config=tls(pki, pki.expired))
+    wait_problem(node, "certificate_expired", Node="host")
+    assert is_settled(node)
+
+
+def test_the_certificate_of_an_earlier_release_is_checked(
+    server, client_agent, previous_binary, pki
+):
+    node = server(config=tls(pki, pki.server))
+    pair = short_lived(pki)
+    agent = client_agent(node, name="host", binary=previous_binary, config=tls(pki, pair))
+    assert "restart the agent" in wait_problem(node, "cannot_reconnect", Node="host")["Cause"]
+    assert not is_settled(node)
+    renew(pki, pair)
+    agent.restart()
+    wait_healthy(node)
+
+
+def test_an_agent_that_cannot_connect_is_listed_on_both_sides(server, client_agent, pki):
+    node = server(config=tls(pki, pki.server))
+    agent = client_agent(node, name="host", start=False, config=tls(pki, pki.expired))
+    agent.start(wait=False)
+    assert "expired" in wait_problem(node, "agent_rejected")["Cause"]
+    agent.wait_listening()
+    assert "agent_disconnected" in agent.output("status", status=1)
+    wait_counted(agent, "agent_disconnected", "critical", 1)
+
+    agent.kill()
+    agent.config.update(tls(pki, pki.client))
+    agent.start()
+    wait_healthy(node)
+    agent.kill()
+    wait_problem(node, "agent_failed", Subject="host")
+    assert is_settled(node)
+
+
+def test_a_rejected_service_of_a_file_is_listed_until_it_has_a_token(server, client_agent):
+    node = server(acl=True)
+    token = node.create_token('node "host" { policy = "write" }')
+    config = {"acl": {"tokens": {"agent": token}}, "service": {"name": "web"}}
+    agent = client_agent(node, name="host", acl=True, start=False, config=config)
+    agent.start(wait=False)
+    problem = wait_problem(node, "registration_rejected", Node="host", Subject="web")
+    assert "service:write" in problem["Cause"]
+    assert not problems(node, token=node.create_token('operator = "read"'))
+
+    agent.config["service"]["token"] = node.create_token('service "web" { policy = "write" }')
+    agent.write_config()
+    agent.signal(signal.SIGHUP)
+    wait_healthy(node)
