@@ -123,7 +123,7 @@ static void set_state(const struct stats *s, struct reg_reader *reader)
     unsigned gateways[GATEWAY_STATES];
     reg_read_begin(reader);
     reg_count(reader, &n);
-    gateway_reports_count(reader, s->config->api.route_imports, clock_wall_ns(), gateways);
+    gateway_reports_count(reader, clock_wall_ns(), gateways);
     reg_read_end(reader);
     gauges_set_one(s, GAUGE_NODES, (double)n.nodes);
     gauges_set_one(s, GAUGE_SERVICES, (double)n.services);

@@ -16,7 +16,7 @@ enum {
 int problem_exchange_serve(struct repl *repl, struct incoming_call *call)
 {
     buf_put_u8(&call->response, repl->options.has_backups);
-    problems_encode(&call->response, RESPONSE_SIZE_MAX);
+    problems_encode(&call->response, PROBLEMS_PER_CONDITION, RESPONSE_SIZE_MAX);
     return 0;
 }
 

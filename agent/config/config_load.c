@@ -213,8 +213,10 @@ static int load_json(struct config *c, struct slice text, const char *origin, st
                        why.line);
     }
     if (root == NULL) {
-        return err_set(e, E_INVAL, "%s: line %d, column %d: %s%s", origin, why.line, why.column,
-                       why.text, json_remedy(why.text));
+        const char *quoted = strstr(why.text, " near '\""); /* that string can be a secret */
+        const int length = quoted != NULL ? (int)(quoted - why.text) : (int)strlen(why.text);
+        return err_set(e, E_INVAL, "%s: line %d, column %d: %.*s%s", origin, why.line, why.column,
+                       length, why.text, json_remedy(why.text));
     }
     return place_root(c, root, origin, text, e);
 }

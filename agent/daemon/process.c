@@ -179,8 +179,10 @@ static enum reload_result process_reload(const struct config_sources *from, stru
     if (rc != 0) {
         const struct errmsg cause = e;
         (void)err_set(&e, rc, "%.480s. No changes were applied", cause.text);
+        /* The error can quote the configuration, so it stays on this host. */
         problem_report(FROM_COMPONENT, CONDITION_RELOAD_FAILED, SLICE_LIT(""),
-                       "The last reload has failed: %s", e.text);
+                       "The last reload has rejected the configuration. The log of this agent has "
+                       "the error");
     } else {
         problem_clear(CONDITION_RELOAD_FAILED, SLICE_LIT("")); /* a task reports a later error */
         size_t n = c.definitions.n;

@@ -18,26 +18,28 @@ enum {
     BACKUP_LATE_MIN_MS = 10 * 1000
 };
 
+/* An automatic certificate always expires soon, so only the trusted CAs are checked for it. */
 static void status_check_certificate(const struct config *config,
                                      struct tls_identity *identity,
                                      const char *port,
-                                     bool is_server_port)
+                                     const struct tls_settings *settings)
 {
     const struct config_certificates *limits = &config->certificates;
-    /* The chain is read first, so that it never seems to expire before the certificate itself. */
-    const struct tls_expiry chain = tls_chain_expiry(identity);
-    const char *noun =
-        chain.left_s < tls_identity_ends_s(identity) - 1 ? "A CA certificate" : "The certificate";
+    const struct tls_expiry chain =
+        settings->automatic ? tls_ca_expiry(identity) : tls_chain_expiry(identity);
+    /* The clock can advance by a second between the two calls. */
+    const bool is_ca = settings->automatic || chain.left_s < tls_identity_ends_s(identity) - 1;
+    const char *noun = is_ca ? "A CA certificate" : "The certificate";
     const int64_t days = chain.left_s / DAY_S;
     if (chain.left_s < 0) {
         /* Replication reports the same fault of a server's port to all servers. */
-        const struct tls_rules rules = tls_identity_rules(identity);
-        const bool is_needed = is_server_port && (rules.dials || rules.demands);
+        const bool connects =
+            !config->server && settings == &config->rpc && tls_identity_rules(identity).dials;
+        const bool trusts_no_ca = connects && tls_ca_expiry(identity).left_s < 0;
         problem_report(FROM_HOST,
-                       is_needed && !config->server ? CONDITION_CANNOT_RECONNECT
-                                                    : CONDITION_CERTIFICATE_EXPIRED,
-                       slice_str(port), "%s has expired, so new connections of %s fail: %s", noun,
-                       port, chain.name);
+                       connects ? CONDITION_CANNOT_RECONNECT : CONDITION_CERTIFICATE_EXPIRED,
+                       slice_str(trusts_no_ca ? PROBLEM_SUBJECT_CA : port),
+                       "%s has expired, so new connections of %s fail: %s", noun, port, chain.name);
     } else if (limits->enabled && days < MAX(limits->warning_days, limits->critical_days)) {
         problem_report(FROM_HOST,
                        days < limits->critical_days ? CONDITION_CERTIFICATE_EXPIRING
@@ -91,12 +93,10 @@ static void status_check_backups(const struct status_options *options)
 void status_check_host(const struct status_options *options, const struct reg_cluster_view *view)
 {
     const struct config *config = options->stats->config;
-    /* The other identities use the same files. An automatic certificate always expires soon. */
-    if (!config->rpc.automatic) {
-        status_check_certificate(config, options->identities->rpc, "internal_rpc", true);
-    }
+    /* The other identities use the same files. */
+    status_check_certificate(config, options->identities->rpc, "internal_rpc", &config->rpc);
     if (!config->https.automatic && options->identities->https != NULL) {
-        status_check_certificate(config, options->identities->https, "https", false);
+        status_check_certificate(config, options->identities->https, "https", &config->https);
     }
     status_check_disk(options, view);
     if (options->backups != NULL) {

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "registry/core/capacity.h"
 #include "registry/operator/migration.h"
+#include "registry/routes/due_instances.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_message.h"
 
@@ -84,7 +85,8 @@ static void status_check_gateways(struct reg_reader *reader, bool imports)
     if (!has_gateways) {
         return; /* the scan of the routes is not needed */
     }
-    const struct gateway_due due = gateway_due_of(reader, imports, now_ns);
+    due_instances_sample(reader, imports, clock_mono_ms(), GATEWAY_OUTDATED_S * 1000);
+    const struct gateway_due due = gateway_due_of(reader, now_ns);
     seen = 0;
     reg_kvs(reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, now_ns, &gateway)) {

@@ -78,8 +78,7 @@ void gateways_render(struct api_req *r, struct buf *out)
     struct gateway_record *gateways;
     const unsigned n = table != NULL ? gateways_visible(r, &gateways) : 0;
     const struct gateway_due due =
-        n > 0 ? gateway_due_of(r->reader, r->server->settings.route_imports, clock_wall_ns())
-              : (struct gateway_due){0};
+        n > 0 ? gateway_due_of(r->reader, clock_wall_ns()) : (struct gateway_due){0};
     struct json j = json_to(out);
     json_arr(&j);
     for (unsigned i = 0; i < n; i++) {

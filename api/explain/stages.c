@@ -41,8 +41,7 @@ void explain_load_gateways(struct explain *x)
     const unsigned n = reg_read_is_historical(x->r->reader) ? 0 : gateways_visible(x->r, &all);
     x->gateways = all;
     if (n > 0) {
-        x->due =
-            gateway_due_of(x->r->reader, x->r->server->settings.route_imports, clock_wall_ns());
+        x->due = gateway_due_of(x->r->reader, clock_wall_ns());
     }
     for (unsigned i = 0; i < n; i++) {
         if (gateway_record_state(&all[i], x->due, clock_wall_ns()) != GATEWAY_CURRENT &&

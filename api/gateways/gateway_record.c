@@ -5,6 +5,7 @@
 
 #include "base/date.h"
 #include "registry/history/history.h"
+#include "registry/routes/due_instances.h"
 
 static const int64_t s_ns = 1000000000;
 
@@ -88,32 +89,9 @@ uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns)
     return last.index;
 }
 
-/* The store keeps only the last index of a service, so a service that has changed again within
- * GATEWAY_OUTDATED_S is not compared yet. */
-struct gateway_due gateway_due_of(struct reg_reader *rd, bool imports, int64_t now_ns)
+struct gateway_due gateway_due_of(struct reg_reader *rd, int64_t now_ns)
 {
-    struct gateway_due due = {.routes = gateway_due_index(rd, now_ns)};
-    struct reg_history history;
-    reg_history(rd, &history);
-    const uint64_t then = reg_index_at(rd, (now_ns - GATEWAY_OUTDATED_S * s_ns) / 1000000);
-    /* Without history, the limit wraps around, and every change is due. */
-    const uint64_t limit = then != 0 ? then : history.from_index - 1;
-    const struct acl *caller = reg_read_as(rd, NULL);
-    struct slice previous = {NULL, 0};
-    struct reg_iter it;
-    struct reg_route route;
-    reg_routes(rd, &it, slice_of(NULL, 0));
-    while (reg_routes_next(&it, &route)) {
-        if ((imports || !reg_route_is_import(&route)) && route.modify_index <= limit &&
-            !slice_eq(route.service, previous)) {
-            const uint64_t index = reg_index(rd, REG_W_SERVICE, route.service);
-            due.instances = MAX(due.instances, index <= limit ? index : 0);
-            previous = route.service;
-        }
-    }
-    reg_iter_end(&it);
-    (void)reg_read_as(rd, caller);
-    return due;
+    return (struct gateway_due){gateway_due_index(rd, now_ns), due_instances_index()};
 }
 
 /* Other programs report an index without an effect on them only with their periodic report. */

@@ -52,8 +52,8 @@ bool gateway_record_forgotten(const struct gateway_record *p, int64_t now_ns);
 uint64_t gateway_record_index(const struct gateway_record *p);
 /* Returns the index of the last route change that every gateway should have reported by now. */
 uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns);
-/* Likewise, also for the changes of instances. @imports is the setting route_imports. */
-struct gateway_due gateway_due_of(struct reg_reader *rd, bool imports, int64_t now_ns);
+/* Likewise, also for the changes of instances. */
+struct gateway_due gateway_due_of(struct reg_reader *rd, int64_t now_ns);
 enum gateway_state gateway_record_state(const struct gateway_record *p,
                                         struct gateway_due due,
                                         int64_t now_ns);

@@ -10,15 +10,12 @@
 const char *const gateway_state_names[GATEWAY_STATES] = {"current", "refused", "waiting", "silent",
                                                          "outdated"};
 
-void gateway_reports_count(struct reg_reader *rd,
-                           bool imports,
-                           int64_t now_ns,
-                           unsigned n[GATEWAY_STATES])
+void gateway_reports_count(struct reg_reader *rd, int64_t now_ns, unsigned n[GATEWAY_STATES])
 {
     struct reg_iter it;
     struct gateway_record p;
     unsigned seen = 0;
-    const struct gateway_due due = gateway_due_of(rd, imports, now_ns);
+    const struct gateway_due due = gateway_due_of(rd, now_ns);
     memset(n, 0, GATEWAY_STATES * sizeof *n);
     reg_kvs(rd, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, now_ns, &p)) {
@@ -43,8 +40,7 @@ void routes_gateways_render(struct api_req *r, struct buf *out)
     struct gateway_record p;
     unsigned seen = 0;
     const struct acl *as = reg_read_as(r->reader, NULL); /* keys are not what the caller asks for */
-    const struct gateway_due due =
-        gateway_due_of(r->reader, r->server->settings.route_imports, now_ns);
+    const struct gateway_due due = gateway_due_of(r->reader, now_ns);
     json_arr(&j);
     reg_kvs(r->reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, now_ns, &p)) {

@@ -27,11 +27,7 @@ enum gateway_state {
 };
 extern const char *const gateway_state_names[GATEWAY_STATES];
 
-/* How many gateways are in each state at @now_ns (wall clock). Inside a bracket of the reader.
- * @imports is the setting route_imports. */
-void gateway_reports_count(struct reg_reader *rd,
-                           bool imports,
-                           int64_t now_ns,
-                           unsigned n[GATEWAY_STATES]);
+/* How many gateways are in each state at @now_ns (wall clock). Inside a bracket of the reader. */
+void gateway_reports_count(struct reg_reader *rd, int64_t now_ns, unsigned n[GATEWAY_STATES]);
 
 #endif

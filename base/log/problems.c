@@ -149,8 +149,8 @@ static void condition_mark_cut(enum condition condition, enum problem_source sou
     *cut_ms = until_ms > *cut_ms ? until_ms : *cut_ms;
 }
 
-/* Returns a free slot, or NULL. Problems of other servers yield, because those servers log and
- * count them. */
+/* Returns a free slot, or NULL. The problems of other servers yield to those of client agents, and
+ * both to those of this process, because other agents log and count them too. */
 static struct slot *slot_new(const struct problem *problem)
 {
     struct condition_state *state = &states[problem->condition];
@@ -160,8 +160,10 @@ static struct slot *slot_new(const struct problem *problem)
     if (state->slots == NULL) {
         return NULL;
     }
-    for (unsigned i = state->count; state->count == PROBLEMS_PER_CONDITION && i-- > 0;) {
-        if (problem->source != FROM_SERVER && state->slots[i].problem.source == FROM_SERVER) {
+    for (unsigned i = state->count;
+         state->count == PROBLEMS_PER_CONDITION && problem->source != FROM_SERVER && i-- > 0;) {
+        const enum problem_source other = state->slots[i].problem.source;
+        if (other >= FROM_AGENT && other > problem->source) {
             slot_remove(&state->slots[i]);
         }
     }
@@ -338,17 +340,19 @@ static void problem_encode(struct buf *out, const struct problem *problem, uint8
     buf_put_u64(out, (uint64_t)problem->since_ms);
 }
 
-void problems_encode(struct buf *out, size_t size_max)
+void problems_encode(struct buf *out, unsigned count_max, size_t size_max)
 {
     const size_t end = out->len + size_max;
     pthread_mutex_lock(&lock);
     for (int condition = 0; condition < CONDITION_COUNT; condition++) {
         const struct condition_state *state = &states[condition];
         bool is_cut = false;
+        unsigned count = 0;
         for (unsigned i = 0; i < state->count && !is_cut; i++) {
             const struct problem *problem = &state->slots[i].problem;
             if (problem->source >= FROM_HOST && problem->source != FROM_SERVER) {
-                is_cut = out->len + sizeof *problem + CUT_RECORDS_SIZE > end;
+                is_cut =
+                    count++ == count_max || out->len + sizeof *problem + CUT_RECORDS_SIZE > end;
                 if (!is_cut) {
                     problem_encode(out, problem, problem->is_of_agent ? RECORD_OF_AGENT : 0);
                 }

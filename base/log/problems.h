@@ -16,6 +16,9 @@ enum {
     PROBLEM_CAUSE_SIZE = 512
 };
 
+/* The subject of CONDITION_CANNOT_RECONNECT if a client agent cannot verify the servers. */
+#define PROBLEM_SUBJECT_CA "ca_file"
+
 /* The source of a problem decides when it ends, and whether other agents receive it. */
 enum problem_source {
     /* These end with the first problems_end_round() without a report. Every server finds those of
@@ -66,8 +69,9 @@ void problems_each(void (*each)(void *arg, const struct problem *problem),
 /* Returns a number that changes whenever a problem is added, changed or ended. */
 uint64_t problems_version(void);
 
-/* Appends the problems that other agents cannot find themselves, up to @size_max bytes. */
-void problems_encode(struct buf *out, size_t size_max);
+/* Appends the problems that other agents cannot find themselves, up to @count_max of each
+ * condition and @size_max bytes. */
+void problems_encode(struct buf *out, unsigned count_max, size_t size_max);
 /* Adds the problems that the agent @node has encoded. @source is FROM_AGENT or FROM_SERVER. If
  * @adjust is not NULL, it may change each problem first. Unknown conditions are skipped, and
  * decoding ends at malformed input. */

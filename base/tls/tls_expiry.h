@@ -19,6 +19,9 @@ struct tls_expiry {
  * during a rotation matters only if the chain has no alternative. @identity may be NULL. */
 struct tls_expiry tls_chain_expiry(struct tls_identity *identity);
 
+/* Returns when the last trusted CA expires. */
+struct tls_expiry tls_ca_expiry(struct tls_identity *identity);
+
 /* Returns the expiry of the certificate that the peer of @session has presented. */
 struct tls_expiry tls_peer_expiry(const struct tls *session);
 

@@ -143,6 +143,14 @@ struct tls_expiry tls_chain_expiry(struct tls_identity *identity)
     return expiry;
 }
 
+struct tls_expiry tls_ca_expiry(struct tls_identity *identity)
+{
+    SSL *ssl = identity == NULL ? NULL : tls_identity_begin(identity, TLS_SERVER);
+    const struct tls_expiry expiry = ssl == NULL ? never : scan_store(ssl, last_ca_expiry);
+    SSL_free(ssl);
+    return expiry;
+}
+
 struct tls_expiry tls_peer_expiry(const struct tls *session)
 {
     const X509 *certificate = tls_peer_certificate(session);

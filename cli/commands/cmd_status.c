@@ -107,7 +107,8 @@ static json_t *status_of_disconnected_agent(struct cli_call *call, const struct 
     struct cli_request *q = cli_request(call, "GET", "/v1/status/ready");
     cli_param_if(q, true, "leader");
     q->any_status = true;
-    if (failed->response.status < 500 || !cli_try(q) || q->response.status != 503) {
+    if (failed->response.status < 500 || failed->client.datacenter != NULL || !cli_try(q) ||
+        q->response.status != 503) {
         return NULL;
     }
     const struct condition_row *row = &conditions[CONDITION_AGENT_DISCONNECTED];

@@ -15,6 +15,7 @@ enum {
     HEARTBEAT_MAX_MS = 60000,
     HEARTBEAT_WAIT_MS = 500, /* for the server's heartbeat, before the agent sends its own */
     REPORT_MIN_MS = 400,     /* between two reports of new consumers */
+    PROBLEMS_SENT = 3,       /* of each condition; the server reads them every 2 s */
     MOVE_MAX_MS = 1000,      /* for which reads wait while the agent moves to another server */
     UPGRADE_SPREAD_MS = 10,  /* for each agent of the datacenter */
     SHORT_LIVED_MS = 2000    /* a connection that ends this soon counts as a rejection */
@@ -48,7 +49,7 @@ static void control_send_problems(struct control *control, uint64_t now_ms)
         return;
     }
     struct buf problems = BUF_INIT;
-    problems_encode(&problems, AGENT_PROBLEMS_MAX);
+    problems_encode(&problems, PROBLEMS_SENT, AGENT_PROBLEMS_MAX);
     if (buf_ok(&problems)) {
         control->problems_version = version;
         control->next_problems_ms = now_ms + REPORT_MIN_MS;

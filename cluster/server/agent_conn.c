@@ -442,16 +442,20 @@ void agent_conn_accept(void *arg, struct cluster_conn *conn, enum cluster_purpos
 
 /* ---- closing ---- */
 
+void agent_conn_redirect(struct agent_conn *agent, const char *reason)
+{
+    const struct agent_refusal refusal = {.reason = AGENT_REFUSED_BUSY, .text = slice_str(reason)};
+    if (agent->state != CONN_DETACHING) {
+        agent_conn_send_refusal(agent, refusal);
+    }
+    agent_conn_close(agent, MEMBER_SERVER_STOPPING);
+}
+
 static void agent_conn_close_list(struct list *agents)
 {
-    const struct agent_refusal refusal = {.reason = AGENT_REFUSED_BUSY,
-                                          .text = SLICE_LIT("the server is stopping")};
     while (!list_empty(agents)) {
-        struct agent_conn *agent = container_of(agents->next, struct agent_conn, link);
-        if (agent->state != CONN_DETACHING) {
-            agent_conn_send_refusal(agent, refusal);
-        }
-        agent_conn_close(agent, MEMBER_SERVER_STOPPING);
+        agent_conn_redirect(container_of(agents->next, struct agent_conn, link),
+                            "the server is stopping");
     }
 }
 

@@ -4,7 +4,8 @@
  * is connected, and they expire afterwards.
  *
  * An agent of an earlier release sends none, so the certificate of its handshake is checked
- * instead. That is not done for other agents, because a renewal does not replace the connection. */
+ * instead. A renewal does not replace the connection, so the listener ends it shortly before that
+ * certificate would become a problem. The next handshake shows the agent's present one. */
 #include "cluster/server/listener_private.h"
 
 #include <stdio.h>
@@ -13,7 +14,10 @@
 #include "base/log/problems.h"
 #include "base/tls/tls_identity.h"
 
-enum { RENEW_MS = 2000, EXPIRING_S = 7 * 86400 };
+enum {
+    RENEW_MS = 2000,
+    RECHECK_MARGIN_S = 300 /* leaves time to reconnect with a certificate that was not renewed */
+};
 
 static bool agent_problems_need_certificate(const struct agent_listener *listener)
 {
@@ -21,17 +25,22 @@ static bool agent_problems_need_certificate(const struct agent_listener *listene
     return tls != NULL && tls_identity_rules(tls).demands;
 }
 
-/* Without verify_incoming, an agent with an expired certificate can still reconnect. */
+/* Without verify_incoming, only an expired CA prevents an agent from reconnecting. */
 static void agent_problems_allow_restart(struct problem *problem)
 {
-    if (problem->condition == CONDITION_CANNOT_RECONNECT) {
+    if (problem->condition == CONDITION_CANNOT_RECONNECT &&
+        strcmp(problem->subject, PROBLEM_SUBJECT_CA) != 0) {
         problem->condition = CONDITION_CERTIFICATE_EXPIRED;
     }
 }
 
-static void agent_problems_check_handshake(const struct agent_conn *agent, int64_t now_s)
+static void agent_problems_check_handshake(struct agent_conn *agent, int64_t now_s)
 {
-    if (agent->certificate_end_s >= now_s + EXPIRING_S) {
+    if (now_s >= agent->recheck_s && now_s < agent->certificate_end_s - RECHECK_MARGIN_S / 10) {
+        agent_conn_redirect(agent, "the server checks the agent's certificate again");
+        return;
+    }
+    if (agent->certificate_end_s >= now_s + agent->listener->options.certificate_warning_s) {
         return;
     }
     const bool has_expired = agent->certificate_end_s < now_s;
@@ -43,9 +52,9 @@ static void agent_problems_check_handshake(const struct agent_conn *agent, int64
     /* Both fit. */
     (void)snprintf(problem.node, sizeof problem.node, "%.*s", SLICE_ARGS(agent->hello.node.name));
     (void)snprintf(problem.cause, sizeof problem.cause,
-                   "The certificate with which this client agent connected %s. If you have already "
-                   "renewed it, restart the agent, so that the server sees the new one",
-                   has_expired ? "has expired" : "expires within 7 days");
+                   "The certificate with which this client agent connected %s. After a renewal, "
+                   "this agent needs a restart, because its release cannot report the new one",
+                   has_expired ? "has expired" : "expires soon");
     problem_add(&problem);
 }
 
@@ -61,6 +70,12 @@ void agent_problems_begin(struct agent_conn *agent)
         MIN(agent->hello.feature_version, agent->feature_version) >= FEATURE_PROBLEM_REPORTS;
     agent->certificate_end_s =
         sends_problems ? INT64_MAX : cluster_conn_certificate_end_s(agent->conn);
+    const int64_t now_s = clock_wall_ns() / 1000000000;
+    const int64_t expiry_s = agent->certificate_end_s - RECHECK_MARGIN_S;
+    const int64_t warning_s = expiry_s - agent->listener->options.certificate_warning_s;
+    agent->recheck_s = now_s + RECHECK_MARGIN_S < warning_s  ? warning_s
+                       : now_s + RECHECK_MARGIN_S < expiry_s ? expiry_s
+                                                             : INT64_MAX;
     problem_clear(CONDITION_AGENT_REJECTED, slice_str(cluster_conn_peer(agent->conn)));
 }
 
@@ -80,8 +95,9 @@ void agent_problems_renew(struct agent_listener *listener)
     const bool needs_certificate = agent_problems_need_certificate(listener);
     const int64_t now_s = clock_wall_ns() / 1000000000;
     const struct list *head = &listener->by_heartbeat;
-    for (struct list *link = head->next; link != head; link = link->next) {
-        const struct agent_conn *agent = container_of(link, struct agent_conn, link);
+    for (struct list *link = head->next, *next; link != head; link = next) {
+        next = link->next; /* a redirection removes the link */
+        struct agent_conn *agent = container_of(link, struct agent_conn, link);
         agent_problems_import(agent, needs_certificate);
         if (needs_certificate) {
             agent_problems_check_handshake(agent, now_s);

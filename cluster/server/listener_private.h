@@ -68,6 +68,7 @@ struct agent_conn {
     struct buf problems;     /* the last AGENT_PROBLEMS */
     /* Of an agent that cannot report its problems: cluster_conn_certificate_end_s(). */
     int64_t certificate_end_s;
+    int64_t recheck_s; /* Unix time at which such an agent must reconnect */
     struct member *member;
     struct subscriber *subscriber;
     struct agent_calls calls;
@@ -168,6 +169,8 @@ void agent_conn_refuse(struct agent_conn *agent,
                        enum agent_refusal_reason reason,
                        const char *format,
                        ...) __attribute__((format(printf, 3, 4)));
+/* Closes the connection without a fault, so that the agent connects again at once. */
+void agent_conn_redirect(struct agent_conn *agent, const char *reason);
 /* Marks the connection as closed. A second call does nothing. */
 void agent_conn_close(struct agent_conn *agent, enum member_loss loss);
 /* Advances a connection in `pending`, or refuses it after its timeout. */

@@ -39,7 +39,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     bool is_cut[CONDITION_COUNT];
     problems_each(check_problem, counts, is_cut);
     struct buf encoded = BUF_INIT;
-    problems_encode(&encoded, ENCODED_MAX);
+    problems_encode(&encoded, PROBLEMS_PER_CONDITION, ENCODED_MAX);
     assert(buf_ok(&encoded) && encoded.len <= ENCODED_MAX);
     buf_fini(&encoded);
 

@@ -101,6 +101,8 @@ def test_a_stopped_gateway_that_lists_instances_misses_their_changes(watch):
     expected = dict.fromkeys(("discovering", "running", "other"), "current")
     until("the states", lambda: states(node) == expected | {"stopped": "outdated"})
     assert "instances" in wait_problem(node, "gateway_outdated", Subject="stopped")["Cause"]
+    node.put("/v1/agent/service/maintenance/kept?enable=false")  # it does not restart the time
+    assert states(node) == expected | {"stopped": "outdated"}
     start("stopped", target="nginx")
     wait_healthy(node)
 

@@ -5,6 +5,7 @@ import signal
 
 import pytest
 
+from tests.support.clock_shim import Clocks
 from tests.support.harness import until
 from tests.support.pki import ExtendedPki
 from tests.system.status.problems import (
@@ -19,6 +20,7 @@ pytestmark = pytest.mark.ci
 
 VERIFY = {"verify_incoming": True, "verify_server_hostname": True}
 LIFETIME_S = 8
+KEY = "YWFhYWFhYWFhYWFhYWFhYQ=="
 
 
 @pytest.fixture
@@ -74,11 +76,43 @@ def test_the_certificate_of_an_earlier_release_is_checked(
     node = server(config=tls(pki, pki.server))
     pair = short_lived(pki)
     agent = client_agent(node, name="host", binary=previous_binary, config=tls(pki, pair))
-    assert "restart the agent" in wait_problem(node, "cannot_reconnect", Node="host")["Cause"]
+    assert "needs a restart" in wait_problem(node, "cannot_reconnect", Node="host")["Cause"]
     assert not is_settled(node)
     renew(pki, pair)
     agent.restart()
     wait_healthy(node)
+
+
+def test_a_renewed_certificate_of_an_earlier_release_is_no_problem(
+    server, client_agent, previous_binary, pki, tmp_path
+):
+    clocks = Clocks(tmp_path)
+    node = server(config=tls(pki, pki.server), env=clocks.env)
+    pair = pki.sign("daily", names="DNS:client.dc1.consul", days=(-1, 1))
+    agent = client_agent(node, name="host", binary=previous_binary, config=tls(pki, pair))
+    wait_problem(node, "certificate_expiring", Node="host")
+    renew(pki, pair)
+    agent.reload()
+    clocks.shift(wall_s=86400 - 200)
+    until("a new handshake", lambda: len(agent.logged("Connected to a server")) == 2)
+    clocks.shift(wall_s=2 * 86400)
+    wait_healthy(node)
+    assert is_settled(node) and not node.logged("serfHealth", "critical")
+
+
+@pytest.mark.parametrize("automatic", [False, True])
+def test_an_expired_ca_of_an_agent_prevents_a_restart(
+    server, client_agent, pki, tmp_path, automatic
+):
+    config = tls(pki, pki.server, verify_incoming=automatic, verify_server_hostname=automatic)
+    node = server(config=config | {"auto_encrypt": {"allow_tls": automatic}, "encrypt": KEY})
+    clocks = Clocks(tmp_path)
+    config = {"ca_file": pki.ca, "verify_outgoing": True, "auto_encrypt": {"tls": automatic}}
+    client_agent(node, name="host", config=config | {"encrypt": KEY}, env=clocks.env)
+    wait_healthy(node)
+    clocks.shift(wall_s=20 * 365 * 86400)
+    wait_problem(node, "cannot_reconnect", Node="host", Subject="ca_file")
+    assert not is_settled(node)
 
 
 def test_an_agent_that_cannot_connect_is_listed_on_both_sides(server, client_agent, pki):

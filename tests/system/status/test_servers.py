@@ -14,8 +14,9 @@ pytestmark = pytest.mark.ci
 
 
 def fail_reload(node):
-    node.config_path.write_text("{")
+    node.config_path.write_text('{"encrypt": "secret}\n')
     assert node.request("PUT", "/v1/agent/reload").status != 200
+    assert node.wait_logged("Failed to reload", "line 1") and not node.logged('"secret')
 
 
 def test_problems_reach_all_servers_with_and_without_a_leader(cluster):

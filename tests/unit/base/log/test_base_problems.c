@@ -89,7 +89,7 @@ static void an_encoding_that_is_too_small_marks_the_condition_as_cut(void **stat
     struct buf encoded = BUF_INIT;
     report_many(FROM_HOST, CONDITION_TASK_FAILING, PROBLEMS_PER_CONDITION);
     assert_false(find(CONDITION_TASK_FAILING).is_cut);
-    problems_encode(&encoded, 4096);
+    problems_encode(&encoded, PROBLEMS_PER_CONDITION, 4096);
     assert_in_range(encoded.len, 1, 4096);
     problems_end_round(FROM_HOST);
     problems_end_round(FROM_HOST);
@@ -102,12 +102,12 @@ static void an_encoding_that_is_too_small_marks_the_condition_as_cut(void **stat
     buf_fini(&encoded);
 }
 
-static void own_problems_displace_those_of_other_servers(void **state)
+static void own_problems_displace_those_of_other_agents(void **state)
 {
     (void)state;
     struct buf encoded = BUF_INIT;
     report_many(FROM_HOST, CONDITION_AGENT_REJECTED, PROBLEMS_PER_CONDITION);
-    problems_encode(&encoded, 65536);
+    problems_encode(&encoded, PROBLEMS_PER_CONDITION, 65536);
     problems_end_round(FROM_HOST);
     problems_end_round(FROM_HOST);
 
@@ -121,6 +121,14 @@ static void own_problems_displace_those_of_other_servers(void **state)
     const struct found found = find(CONDITION_AGENT_REJECTED);
     assert_int_equal(found.count, PROBLEMS_PER_CONDITION);
     assert_string_equal(found.last.subject, "own");
+
+    for (unsigned i = 0; i < PROBLEMS_PER_CONDITION; i++) {
+        struct problem of_agent = {CONDITION_CRL_EXPIRED, FROM_AGENT, .cause = "cause"};
+        (void)snprintf(of_agent.node, sizeof of_agent.node, "%u", i);
+        problem_add(&of_agent);
+    }
+    problem_report(FROM_COMPONENT, CONDITION_CRL_EXPIRED, SLICE_LIT("own"), "cause");
+    assert_string_equal(find(CONDITION_CRL_EXPIRED).last.subject, "own");
     buf_fini(&encoded);
 }
 
@@ -131,7 +139,7 @@ int main(void)
         cmocka_unit_test(a_problem_ends_with_the_first_round_that_omits_it),
         cmocka_unit_test(a_long_cause_is_cut_between_characters),
         cmocka_unit_test(an_encoding_that_is_too_small_marks_the_condition_as_cut),
-        cmocka_unit_test(own_problems_displace_those_of_other_servers),
+        cmocka_unit_test(own_problems_displace_those_of_other_agents),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
