@@ -9,6 +9,8 @@ void console_overview_find(struct api_req *r, struct api_resource *res);
 void console_overview_render(struct api_req *r, struct buf *out);
 void console_service_find(struct api_req *r, struct api_resource *res);
 void console_service_render(struct api_req *r, struct buf *out);
+void service_metrics_find(struct api_req *r, struct api_resource *res);
+void service_metrics_render(struct api_req *r, struct buf *out);
 void console_histogram_find(struct api_req *r, struct api_resource *res);
 void console_histogram_render(struct api_req *r, struct buf *out);
 void console_search_find(struct api_req *r, struct api_resource *res);

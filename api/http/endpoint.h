@@ -633,6 +633,9 @@ enum api_endpoint_flags {
     API_LOOKUPS = 2097152,   /* a read that shows consumers: api/http/read/read_lookups.h */
     API_BY_ZONE = 4194304,   /* a read that may call api_caller_zone() */
     API_BY_AGENT = 8388608,  /* a read that depends on handler_node() even without ?near=_agent */
+    /* A read for a scraper, which has a short timeout. If it cannot pass the read barrier, it
+     * returns 503, and does not wait for the hold timeout once the leader is lost. */
+    API_SCRAPE = 33554432,
     /* A write handler that reads no record, and has no effect other than one proposal. A follower
      * then needs no read barrier to authorize it, but may run it twice (authorize.c). */
     API_ONE_PROPOSAL = 16777216,

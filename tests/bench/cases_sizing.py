@@ -5,6 +5,7 @@ from __future__ import annotations
 import itertools
 import json
 import threading
+import time
 import urllib.request
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -181,3 +182,25 @@ def sizing(bench: Bench, name: str, _target: str) -> list[Row]:
         in_turns("start", Catalog.start_ms, "ms", 5)
         in_turns("register", Catalog.register_rate, "/s", 5)
     return rows
+
+
+@case("service-metrics")
+def service_metrics(bench: Bench, name: str, _target: str) -> list[Row]:
+    """Scrape 10,000 services of ten instances, and change one instance before each scrape."""
+    with bench.server(CONFIG) as server:
+        catalog = Catalog(bench, server, 100 if bench.quick else 100_000)
+        _, before = memory_of(server)
+        times_ms = []
+        for _ in range(11):
+            catalog.write(REGISTER, catalog.registration(), "-n", 1)
+            started = time.monotonic()
+            response = server.request("GET", "/v1/x/metrics/services")
+            times_ms.append((time.monotonic() - started) * 1e3)
+            if response.text.count('state="passing"} 10\n') != catalog.count // 10:
+                raise Wrong(f"the scrape lacks services: {response.text[:200]}")
+        return [
+            sampled(f"{name}-first", times_ms[:1], "ms"),
+            sampled(f"{name}-later", times_ms[1:], "ms"),
+            sampled(f"{name}-size", [len(response.body) / MIB], "MiB"),
+            sampled(f"{name}-memory", [(memory_of(server)[1] - before) / MIB], "MiB"),
+        ]

@@ -11,6 +11,7 @@
 enum {
     HISTORICAL_MAX = 8,
     IDLE_MS = 60000,
+    SCRAPE_IDLE_MS = 300000,   /* Prometheus needs a sample at least this often */
     DIFF_DECODE_MAX = 100000,  /* changes; more would take longer than reading every instance */
     FLAPPING_DECODE_MAX = 5000 /* changes; the next build continues with older changes */
 };
@@ -19,7 +20,7 @@ struct health_cache {
     pthread_mutex_t lock, build_lock;
     struct health_snapshot *snapshots[1 + HISTORICAL_MAX]; /* the current snapshot is the first */
     unsigned next_historical;                              /* the slot to replace */
-    _Atomic uint64_t used_ms;
+    _Atomic uint64_t used_ms, historical_ms, scraped_ms;   /* the last request of each kind, or 0 */
     struct transition_cache transitions;
 };
 
@@ -36,16 +37,28 @@ struct health_cache *health_cache_new(void)
 
 void health_cache_expire(struct health_cache *cache, uint64_t now_ms)
 {
-    if (now_ms <= cache->used_ms + IDLE_MS) {
+    if (now_ms <= cache->historical_ms + IDLE_MS) {
         return;
     }
+    const bool keeps_current =
+        now_ms <= cache->used_ms + IDLE_MS ||
+        (cache->scraped_ms != 0 && now_ms <= cache->scraped_ms + SCRAPE_IDLE_MS);
     pthread_mutex_lock(&cache->lock);
-    for (int i = 0; i <= HISTORICAL_MAX; i++) {
+    for (int i = keeps_current ? 1 : 0; i <= HISTORICAL_MAX; i++) {
         health_snapshot_unref(cache->snapshots[i]);
         cache->snapshots[i] = NULL;
     }
     pthread_mutex_unlock(&cache->lock);
-    transition_cache_clear(&cache->transitions);
+    if (!keeps_current) {
+        transition_cache_clear(&cache->transitions);
+    }
+}
+
+void health_cache_note_scrape(struct health_cache *cache)
+{
+    if (cache != NULL) {
+        cache->scraped_ms = clock_mono_ms();
+    }
 }
 
 void health_cache_free(struct health_cache *cache)
@@ -169,6 +182,9 @@ struct health_snapshot *health_cache_get(struct health_cache *cache,
     const bool rough = query->rough && reg_read_is_historical(query->rd);
     bool exact;
     cache->used_ms = clock_mono_ms();
+    if (reg_read_is_historical(query->rd)) {
+        cache->historical_ms = cache->used_ms;
+    }
     struct health_snapshot *nearest = find_nearest(cache, query->rd, rough, &exact);
     if (exact) {
         return nearest;

@@ -1,4 +1,4 @@
-/* The health snapshots that a server keeps while a console is open: the current snapshot, and the
+/* The health snapshots that a server keeps for consoles and scrapers: the current snapshot, and the
  * most recently built historical snapshots. A missing snapshot is derived from the nearest cached
  * snapshot on the worker for large reads, never on a serving loop. Any thread. */
 #ifndef API_CONSOLE_HEALTH_HEALTH_CACHE_H_
@@ -26,8 +26,12 @@ struct health_snapshot *health_cache_get(struct health_cache *cache,
 /* Return the cache for transitions_load(). */
 struct transition_cache *health_cache_transitions(struct health_cache *cache);
 
-/* Free the cached data after a minute without requests. Call it periodically with the monotonic
- * time. */
+/* Keep the current snapshot for the next five minutes, so that the next scrape only updates it.
+ * Accepts NULL. */
+void health_cache_note_scrape(struct health_cache *cache);
+
+/* Free the cached data after a minute without requests, except the data that a scrape keeps. Only
+ * historical reads keep historical snapshots. Call it periodically with the monotonic time. */
 void health_cache_expire(struct health_cache *cache, uint64_t now_ms);
 
 #endif

@@ -102,8 +102,10 @@ void read_barrier_tick(struct request *r)
     if (!r->wait.is_at_barrier || server->client != NULL) {
         return;
     }
+    const bool ends_without_leader =
+        r->wait.type->ends_without_leader || (r->pub.endpoint->flags & API_SCRAPE) != 0;
     if (uv_now(r->loop->uv) - r->wait.began_ms >= reg_hold_limit_ms(server->hold_ms) ||
-        (r->wait.type->ends_without_leader && !read_barrier_expects_leader(r->loop))) {
+        (ends_without_leader && !read_barrier_expects_leader(r->loop))) {
         request_wake(r, E_NOTLEADER);
     }
 }
@@ -119,6 +121,8 @@ void read_barrier_refuse(struct request *r, int status)
         request_reject_busy(r);
     } else if (server->client != NULL) {
         request_fail(r, 500, request_explain_outage(r));
+    } else if ((r->pub.endpoint->flags & API_SCRAPE) != 0) {
+        request_reject(r, 503, "This server has no leader or is catching up. Use another server.");
     } else if (contact.state == REG_CONTACT_OK) {
         request_fail(r, 500, "No cluster leader");
     } else { /* A heartbeat reports the cause. Consul reports a missing leader with 500. */
