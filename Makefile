@@ -25,7 +25,8 @@ CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox e2fsprogs mount jq victor
                  lua-cjson knot-dnsutils ldnsutils haproxy socat prometheus caddy xfsprogs clang mmdebstrap \
                  nftables
 LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base \
-                 knot chromium buildah rpm qemu-user iptables python3-grpcio gunicorn uvicorn
+                 knot chromium buildah rpm qemu-user iptables python3-grpcio gunicorn uvicorn \
+                 prometheus-alertmanager
 
 WARN := -Wall -Wextra -Wpedantic -Wshadow -Wconversion -Wstrict-prototypes -Wmissing-prototypes \
         -Wold-style-definition -Wimplicit-fallthrough -Wformat=2 -Wcast-qual -Wwrite-strings \

@@ -219,3 +219,108 @@ groups:
         annotations:
           summary: The servers reject registrations of Rollcall client agent {{ $labels.instance }}
           description: These services or checks are missing from the catalog, usually because their token lacks permission. The agent's log names them.
+
+  # The health of the registered services. It needs the `-services` job of scrape.yaml.
+  #
+  # Each service alert has two parts. The first keeps a firing alert, with its labels, until a scrape shows that the problem
+  # has ended. An election or a new owner therefore does not resolve it. The second part starts an alert, unless another
+  # alert describes the outage better. The rules depend on their order.
+  - name: rollcall-services
+    rules:
+      - record: rollcall:service_instances
+        expr: max by (job, datacenter, service_name, state) (rollcall_service_instances)
+      - record: rollcall:service_instances:all
+        expr: sum without (state) (rollcall:service_instances)
+      - record: rollcall:service_instances:failing
+        expr: sum without (state) (rollcall:service_instances{state=~"critical|away"})
+      - record: rollcall:service_routes
+        expr: max by (job, datacenter, service_name) (rollcall_service_routes)
+      # The most recent owner that is not empty. It outlives the instances of a service by an hour.
+      - record: rollcall:service_owner:seen
+        expr: max by (job, datacenter, service_name, owner) (timestamp(rollcall_service_info{owner!=""}) or rollcall_service_info)
+      - record: rollcall:service_owner
+        expr: topk by (job, service_name) (1, last_over_time(rollcall:service_owner:seen[1h]))
+      # These three are 0 or 1 while the service has instances, and are absent otherwise.
+      - record: rollcall:service_down
+        expr: |
+          (sum without (state) (rollcall:service_instances{state=~"passing|warning"}) == bool 0)
+            * (rollcall:service_instances:failing > bool 0) and rollcall:service_instances:all > 0
+      - record: rollcall:service_degraded
+        expr: 2 * rollcall:service_instances:failing >= bool (rollcall:service_instances:all > 0)
+      - record: rollcall:service_without_backend
+        expr: |
+          (sum without (state) (rollcall:service_instances{state="passing"}) == bool 0)
+            * (rollcall:service_routes > bool 0) and rollcall:service_instances:all > 0
+      # A service that was down only briefly, such as a job that starts as critical, is not expected to stay.
+      - record: rollcall:service_expected
+        expr: |
+          rollcall:service_routes > 0
+          or rollcall:service_down == 1 and on (job, service_name) ALERTS{alertname="RollcallServiceDown", alertstate="firing"}
+      # No instance is known. This is also true while no server can be scraped.
+      - record: rollcall:service_missing
+        expr: |
+          (max_over_time(rollcall:service_expected[1h]) or last_over_time(rollcall:service_down[1h]) == 1)
+            unless rollcall:service_instances:all > 0
+      # A server has been scraped without a failure, so an absent service has been deregistered.
+      - record: rollcall:service_scrape_stable
+        expr: max by (job) (min_over_time(up{rollcall_scrape="services"}[2m]) and up == 1) == 1
+
+      # This alert comes first, so that it resolves before the alert that inhibits it.
+      - alert: RollcallServiceGone
+        expr: |
+          max by (job, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceGone", alertstate="firing"})
+            and on (job, service_name) (rollcall:service_down == 1 or rollcall:service_missing)
+          or on (job, service_name) rollcall:service_owner
+            and on (job, service_name) rollcall:service_missing
+            and on (job) up{rollcall_scrape="services"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Service {{ $labels.service_name }} has lost all its instances in {{ $labels.datacenter }}
+          description: The service was down or had routes, and its last instance was deregistered. Run "rollcall explain {{ $labels.service_name }}" for the cause.
+      - alert: RollcallServiceDown
+        expr: |
+          max by (job, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceDown", alertstate="firing"})
+            and on (job, service_name) (rollcall:service_down == 1 or rollcall:service_missing)
+          or on (job, service_name) rollcall:service_owner
+            and on (job, service_name) rollcall:service_down == 1
+            unless on (job, service_name) ALERTS{alertname="RollcallServiceGone", alertstate="firing"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Service {{ $labels.service_name }} has no healthy instance in {{ $labels.datacenter }}
+          description: Lookups of healthy instances return nothing. Run "rollcall explain {{ $labels.service_name }}" for the cause.
+      - alert: RollcallRouteWithoutBackend
+        expr: |
+          max by (job, datacenter, service_name, owner) (ALERTS{alertname="RollcallRouteWithoutBackend", alertstate="firing"})
+            and on (job, service_name) (rollcall:service_without_backend == 1 or rollcall:service_missing
+              or last_over_time(rollcall:service_without_backend[1h]) == 1 unless on (job) rollcall:service_scrape_stable)
+          or on (job, service_name) rollcall:service_owner
+            and on (job, service_name) (rollcall:service_without_backend == 1 unless rollcall:service_down == 1)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The routes of service {{ $labels.service_name }} have no backend in {{ $labels.datacenter }}
+          description: Gateways use only passing instances, and omit those with a warning or in maintenance. Run "rollcall explain {{ $labels.service_name }}" for the cause.
+      - alert: RollcallServiceDegraded
+        expr: |
+          max by (job, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceDegraded", alertstate="firing"})
+            and on (job, service_name) (rollcall:service_degraded == 1 or rollcall:service_missing
+              or last_over_time(rollcall:service_degraded[1h]) == 1 unless on (job) rollcall:service_scrape_stable)
+          or on (job, service_name) rollcall:service_owner
+            and on (job, service_name) (rollcall:service_degraded == 1
+              unless rollcall:service_down == 1 unless rollcall:service_without_backend == 1)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: At least half of the instances of service {{ $labels.service_name }} fail in {{ $labels.datacenter }}
+          description: The remaining instances receive all requests. Run "rollcall explain {{ $labels.service_name }}" for the cause.
+      - alert: RollcallServiceScrapeFails
+        expr: |
+          max by (job) (up{rollcall_scrape="services"}) == 0
+            unless on (job) label_replace(ALERTS{alertname=~"RollcallAllDown|RollcallNoLeader", alertstate="firing"}, "job", "$1-services", "job", "(.+)")
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus cannot scrape the service metrics of any Rollcall server
+          description: New service outages raise no alert. Prometheus's list of targets has the error. After a 403, give the token service:read and node:read.

@@ -135,7 +135,9 @@ serviceMonitor:
   enabled: false
   interval: 15s
   labels: {} # the labels that your Prometheus selects
-  tokenSecret: "" # with ACLs: the name of a Secret whose key `token` holds a token with agent:read
+  services: true # also scrape the health of each service, in the job NAME-services
+  # With ACLs: the name of a Secret whose key `token` holds a token with agent:read, service:read and node:read.
+  tokenSecret: ""
 alerts:
   enabled: false
   labels: {}

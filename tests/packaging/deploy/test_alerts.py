@@ -111,7 +111,8 @@ def fill_disk(node, folder, free_bytes):
 
 
 def test_each_alert_has_a_test():
-    assert sorted(re.findall(r"alert: Rollcall(\w+)", RULES.read_text())) == sorted(TESTED_ALERTS)
+    rules = RULES.read_text().partition("- name: rollcall-services")[0]  # test_service_rules.py
+    assert sorted(re.findall(r"alert: Rollcall(\w+)", rules)) == sorted(TESTED_ALERTS)
 
 
 @fires("ServerDown", "ServerMissing", "NoFaultTolerance")

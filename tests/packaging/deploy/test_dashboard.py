@@ -142,7 +142,7 @@ def prometheus(program, servers, kubernetes_api, tmp_path_factory):
     config = (DEPLOY / "monitoring/scrape.yaml").read_text()
     for number, node in enumerate(servers, 1):
         config = config.replace(f"10.0.0.{number}:", f"{node.host}:")
-    assert config.count("{role: pod}") == 1 and "10.0.0." not in config
+    assert config.count("{role: pod}") == 2 and "10.0.0." not in config
     config = config.replace("{role: pod}", f'{{role: pod, api_server: "{kubernetes_api}"}}')
     config = "global: {scrape_interval: 1s, scrape_timeout: 1s}\n" + config
     created = Prometheus(program, tmp_path_factory.mktemp("prometheus"))

@@ -224,6 +224,20 @@ def test_chart_defaults_render_the_manifests():
     assert render_chart({}) == manifests()
 
 
+def test_chart_scrapes_the_services_in_a_job_of_their_own():
+    def endpoints(**values):
+        monitor = {"enabled": True, "tokenSecret": "token", **values}
+        rendered = by_kind(render_chart({"serviceMonitor": monitor}))
+        return rendered["ServiceMonitor"]["spec"]["endpoints"]
+
+    servers, services = endpoints()
+    assert services["path"] == "/v1/x/metrics/services"
+    assert services["authorization"] == servers["authorization"]
+    labels = {rule["targetLabel"]: rule.get("replacement") for rule in services["relabelings"]}
+    assert labels == {"instance": None, "job": "$1-services", "rollcall_scrape": "services"}
+    assert endpoints(services=False) == [servers]
+
+
 def test_chart_settings_sort_before_every_file_of_a_secret():
     volumes = {v["name"]: v for v in rendered_pod(manifests())["spec"]["volumes"]}
     [file] = volumes["config"]["projected"]["sources"][0]["downwardAPI"]["items"]
@@ -581,5 +595,8 @@ def test_dashboard_uses_only_exported_metrics(server):
     dashboard = (DEPLOY / "monitoring/grafana-dashboard.json").read_text()
     used = set(re.findall(r"\b((?:consul|rollcall|process)_\w+)\b(?=\{)", dashboard))
     assert len(used) > 15
-    text = server().request("GET", "/v1/agent/metrics?format=prometheus").text
+    node = server()
+    node.put("/v1/agent/service/register", {"Name": "web"})
+    paths = ("/v1/agent/metrics?format=prometheus", "/v1/x/metrics/services")
+    text = "".join(node.request("GET", path).text for path in paths)
     assert used - set(re.findall(r"^(\w+)", text, re.MULTILINE)) == set()

@@ -12,10 +12,16 @@ spec:
   selector:
     matchLabels: {{- toYaml $labels | nindent 6 }}
   endpoints:
+    {{- $monitor := . }}
+    {{- range $services := ternary (list false true) (list false) (.services | default false) }}
     - port: {{ ternary "http" "https" $plain }}
+      {{- if $services }}
+      path: /v1/x/metrics/services
+      {{- else }}
       path: /v1/agent/metrics
       params: {format: [prometheus]}
-      interval: {{ .interval }}
+      {{- end }}
+      interval: {{ $monitor.interval }}
       {{- if not $plain }}
       scheme: https
       tlsConfig:
@@ -26,11 +32,17 @@ spec:
         keySecret: {name: {{ quote . }}, key: tls.key}
         {{- end }}
       {{- end }}
-      {{- with .tokenSecret }}
+      {{- with $monitor.tokenSecret }}
       authorization: {credentials: {name: {{ quote . }}, key: token}}
       {{- end }}
       relabelings: # a pod's name is stable, but its address is not
         - {sourceLabels: [__meta_kubernetes_pod_name], targetLabel: instance}
+        {{- if $services }}
+        # In the servers' job, a failed scrape would look like a failed server.
+        - {sourceLabels: [job], targetLabel: job, replacement: "$1-services"}
+        - {targetLabel: rollcall_scrape, replacement: services}
+        {{- end }}
+    {{- end }}
 {{- end }}
 {{- end }}
 {{- if (.Values.alerts | default dict).enabled }}
