@@ -73,9 +73,19 @@ struct flight {
     uint64_t began_ns;
 };
 
+/* The series of a thread's load, and its previous sample. */
+struct saturation {
+    unsigned id;
+    uint64_t sampled_ns, idle_ns;
+};
+
 /* Series, by base/log/metrics.h. */
 struct repl_metrics {
     unsigned apply, commands, commit_time, leader, follower, forwarded, turn;
+    unsigned candidate, last_contact, install;
+    struct saturation core_saturation, fsm_saturation;
+    bool was_candidate, was_in_pre_vote; /* at the previous step */
+    uint64_t election_ms;                /* the start of the election timer at that step */
 };
 
 struct propose {
@@ -262,6 +272,7 @@ enum core_handover { HANDOVER_NONE, HANDOVER_WANTED, HANDOVER_DONE };
 
 struct install {
     bool busy;
+    uint64_t began_ns;           /* when the message arrived */
     struct raft_message message; /* held until its state is here */
     struct snapshot_token token; /* its own */
     char address[WIRE_ADDRESS];  /* its sender's */
@@ -605,6 +616,15 @@ void install_message(struct repl *repl, struct raft_message *message);
 void install_step(struct repl *repl);
 void install_stop(struct repl *repl);
 bool install_sending(void *arg); /* machine_options.sending */
+
+/* ---- repl_metrics.c ---- */
+
+/* Declares the series. Call it before the loop runs. */
+void repl_metrics_init(struct repl *repl);
+/* Counts an election that has started since the previous step. Call it before `led` is updated. */
+void repl_metrics_count_elections(struct repl *repl);
+/* Samples the contact with the followers and the load of the threads. Call it at each beat. */
+void repl_metrics_sample(struct repl *repl);
 
 /* ---- view.c ---- */
 

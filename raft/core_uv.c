@@ -171,6 +171,7 @@ void core_step(struct repl *repl)
     status_step(repl);
     server_key_step(repl);
     own_keys_step(repl); /* who is told that it leads writes what is sealed */
+    repl_metrics_count_elections(repl);
     core_track_leadership(repl);
     if (atomic_load(&repl->stopping)) {
         core_step_stopping(repl);
@@ -232,6 +233,7 @@ static void on_beat(uv_timer_t *timer)
     if (!repl->closed) {
         view_rebuild(repl);
         view_tell_waiting(repl);
+        repl_metrics_sample(repl);
     }
 }
 

@@ -52,12 +52,15 @@ static void fsm_rest(struct fsm *fsm)
 static bool fsm_next_batch(struct fsm *fsm, struct list *out, bool untidy)
 {
     pthread_mutex_lock(&fsm->lock);
+    fsm->idle_since_ns = clock_mono_ns();
     if (untidy && list_empty(&fsm->entries) && fsm->install == NULL && !fsm->stopping) {
         fsm_rest(fsm);
     }
     while (!untidy && list_empty(&fsm->entries) && fsm->install == NULL && !fsm->stopping) {
         pthread_cond_wait(&fsm->more, &fsm->lock);
     }
+    fsm->idle_ns += clock_mono_ns() - fsm->idle_since_ns;
+    fsm->idle_since_ns = 0;
     size_t bytes = 0;
     while (!list_empty(&fsm->entries) && bytes < FSM_TXN_BYTES) {
         struct list *link = list_pop(&fsm->entries);
@@ -188,7 +191,11 @@ static void fsm_put_in_place(struct fsm *fsm)
     struct errmsg why = {""};
     uint64_t index = 0;
     uint64_t term = 0;
+    const uint64_t began_ns = clock_mono_ns();
     int status = reg_install(fsm->store, path, &why);
+    if (status == 0) {
+        metrics_gauge_set(fsm->metric_restore, (double)(clock_mono_ns() - began_ns) / 1e6);
+    }
     reg_applied(fsm->store, &index, &term);
     free(path);
     pthread_mutex_lock(&fsm->lock);
@@ -236,6 +243,11 @@ int fsm_start(struct fsm *fsm,
         .kind = METRIC_SUMMARY,
         .name = "consul.raft.fsm.apply",
         .help = "Time to apply and commit one batch of log entries, in milliseconds.",
+    });
+    fsm->metric_restore = metrics_declare(&(struct metric_spec){
+        .kind = METRIC_GAUGE,
+        .name = "consul.raft.fsm.lastRestoreDuration",
+        .help = "Time to install the last state received from the leader, in milliseconds.",
     });
     fsm->results = calloc(REG_BATCH_COMMANDS_MAX, sizeof *fsm->results);
     if (fsm->results == NULL || reclaim_start(&fsm->reclaim, store) != 0) {
@@ -400,4 +412,13 @@ uint64_t fsm_committed(struct fsm *fsm)
     uint64_t index = fsm->committed;
     pthread_mutex_unlock(&fsm->lock);
     return index;
+}
+
+uint64_t fsm_idle_ns(struct fsm *fsm)
+{
+    pthread_mutex_lock(&fsm->lock);
+    const uint64_t current_ns = fsm->idle_since_ns == 0 ? 0 : clock_mono_ns() - fsm->idle_since_ns;
+    const uint64_t total_ns = fsm->idle_ns + current_ns;
+    pthread_mutex_unlock(&fsm->lock);
+    return total_ns;
 }

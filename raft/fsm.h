@@ -60,7 +60,9 @@ struct fsm {
     uint64_t durable;       /* reg_durable_index() when it was last looked at, ... */
     size_t undurable_bytes; /* ... and what was applied since it moved */
     size_t undurable_entries;
-    unsigned metric_apply; /* series */
+    unsigned metric_apply, metric_restore; /* series */
+    uint64_t idle_ns;                      /* the total of the thread's completed waits */
+    uint64_t idle_since_ns;                /* the start of its current wait, or 0 */
 };
 
 /* Entries up to @committed are in the store. @progress is called, on any thread, when fsm_full()
@@ -108,5 +110,8 @@ void fsm_wait(struct fsm *fsm, uint64_t index);
 void fsm_drain(struct fsm *fsm);
 /* Any thread. */
 uint64_t fsm_committed(struct fsm *fsm);
+
+/* Returns the total time for which the thread has waited for work. Any thread. */
+uint64_t fsm_idle_ns(struct fsm *fsm);
 
 #endif

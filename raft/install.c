@@ -10,7 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/log/log.h"
+#include "base/log/metrics.h"
 #include "base/thread.h"
 #include "raft/core.h"
 #include "raft/installing.h"
@@ -42,6 +44,7 @@ static void install_deliver(struct repl *repl)
     s->busy = false;
     repl->guard.fetching = false;
     m.server_address = s->address;
+    metrics_observe_ns(repl->metrics.install, clock_mono_ns() - s->began_ns);
     admission_on_transfer(repl, m.server_id, m.install_snapshot.last_index,
                           m.install_snapshot.last_term);
     io_deliver(&repl->io, &m);
@@ -105,6 +108,7 @@ void install_message(struct repl *repl, struct raft_message *m)
     }
     const struct peer *from = peers_find(repl->peers, m->server_id);
     s->busy = true;
+    s->began_ns = clock_mono_ns();
     s->message = *m;
     (void)snprintf(s->address, sizeof s->address, "%s",
                    from == NULL ? "" : from->address); /* of the same size */

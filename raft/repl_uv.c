@@ -18,7 +18,6 @@
 #include "base/clock.h"
 #include "base/durable.h"
 #include "base/log/log.h"
-#include "base/log/metrics.h"
 #include "base/thread.h"
 #include "base/version.h"
 #include "raft/admission/files.h"
@@ -206,31 +205,6 @@ static void repl_set_options(struct repl *repl, const struct repl_options *optio
     repl->options.dead_ms = options->dead_ms != 0 ? options->dead_ms : DEAD_MS;
 }
 
-static unsigned repl_declare_metric(enum metric_kind kind, const char *name, const char *help)
-{
-    return metrics_declare(&(struct metric_spec){.kind = kind, .name = name, .help = help});
-}
-
-static void repl_declare_metrics(struct repl_metrics *metrics)
-{
-    metrics->apply =
-        repl_declare_metric(METRIC_COUNTER, "consul.raft.apply", "Log entries proposed.");
-    metrics->commands = repl_declare_metric(METRIC_COUNTER, "rollcall.raft.commands",
-                                            "Commands in the proposed log entries.");
-    metrics->commit_time =
-        repl_declare_metric(METRIC_SUMMARY, "consul.raft.commitTime",
-                            "Time from proposing a log entry to committing it, in milliseconds.");
-    metrics->forwarded = repl_declare_metric(METRIC_COUNTER, "rollcall.raft.forwarded",
-                                             "Commands forwarded to the leader.");
-    metrics->turn =
-        repl_declare_metric(METRIC_SUMMARY, "rollcall.raft.turn",
-                            "Busy time of one iteration of the Raft event loop, in milliseconds.");
-    metrics->leader = repl_declare_metric(METRIC_COUNTER, "consul.raft.state.leader",
-                                          "Number of times this server became leader.");
-    metrics->follower = repl_declare_metric(METRIC_COUNTER, "consul.raft.state.follower",
-                                            "Number of times this server lost leadership.");
-}
-
 /* A list of our own of the addresses to join. */
 static int repl_copy_join(struct repl *repl, const struct repl_options *options)
 {
@@ -309,7 +283,7 @@ static struct repl *repl_new(const struct repl_options *options)
     }
     repl_init_loop(repl);
     repl_fill_hello(repl);
-    repl_declare_metrics(&repl->metrics);
+    repl_metrics_init(repl);
     repl->lock_fd = -1;
     repl->proposer = (struct reg_proposer){.propose = propose_push, .backlog = propose_backlog};
     repl->read_barrier = (struct reg_read_barrier){

@@ -51,8 +51,11 @@ static void debug_config(struct json *j, const struct api_req *r, const struct r
     const struct reg_server *self = handler_self(v);
     json_emit(j, "DebugConfig:{ACLTokens:{EnablePersistence:?},ACLsEnabled:?,AdvertiseAddrLAN:?",
               J_BOOL(s->acl != NULL && acl_own_persists(s->acl)), J_BOOL(r->acl != NULL), J(s->address));
-    json_emit(j, "BindAddr:?,Bootstrap:?,BuildDate:?,CheckOutputMaxSize:?,ClientAddrs:[",
-              J(s->bind), J_BOOL(self != NULL && self->expect == 1), J(s->build_date),
+    /* Consul turns bootstrap_expect = 1 into bootstrap = true. */
+    const unsigned expect = self != NULL ? self->expect : 0;
+    json_emit(j, "BindAddr:?,Bootstrap:?,BootstrapExpect:?", J(s->bind), J_BOOL(expect == 1),
+              J(expect > 1 ? expect : 0));
+    json_emit(j, "BuildDate:?,CheckOutputMaxSize:?,ClientAddrs:[", J(s->build_date),
               J(s->output_max));
     for (size_t i = 0; i < API_CLIENT_ADDRS_MAX && s->client_addrs[i] != NULL; i++) {
         json_cstr(j, s->client_addrs[i]);
@@ -76,7 +79,8 @@ static void debug_config(struct json *j, const struct api_req *r, const struct r
     json_emit(j, "SerfPortLAN:?,ServerMode:?,ServerPort:?", J(s->serf_lan_port),
               J_BOOL(s->client == NULL), J(s->server_port));
     /* Above 0: some ask for Prometheus text only then. */
-    json_emit(j, "Telemetry:{PrometheusOpts:{Expiration:'24h0m0s'}},Version:?}", J(s->version));
+    json_emit(j, "Telemetry:{MetricsPrefix:'consul',PrometheusOpts:{Expiration:'24h0m0s'}}");
+    json_emit(j, "Version:?}", J(s->version));
 }
 
 /* ---- Stats ---- */

@@ -4,16 +4,19 @@
 
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "api/http/router.h"
+#include "base/clock.h"
 #include "base/log/metrics.h"
 #include "registry/machine/commands.h"
 
-enum { METHODS = 4, COMMAND_HEAD = 5, COMMAND_TYPES = REG_CMD_KV + 1 };
+enum { METHODS = 4, COMMAND_HEAD = 5, COMMAND_TYPES = REG_CMD_TXN + 1 };
 
 struct measure {
     const struct api_endpoint *endpoints;
     unsigned commands[COMMAND_TYPES];
+    unsigned resolve_token;
     unsigned blocking;
     unsigned connections;
     unsigned turn;
@@ -75,6 +78,11 @@ struct measure *measure_new(const struct api_endpoint *endpoints, unsigned n)
     m->commands[REG_CMD_KV] =
         declare(METRIC_SUMMARY, "consul.kvs.apply",
                 "Time from proposing a KV write until it is applied, in milliseconds.");
+    m->commands[REG_CMD_TXN] =
+        declare(METRIC_SUMMARY, "consul.txn.apply",
+                "Time from proposing a transaction until it is applied, in milliseconds.");
+    m->resolve_token = declare(METRIC_SUMMARY, "consul.acl.ResolveToken",
+                               "Time to resolve the token of an HTTP request, in milliseconds.");
     m->blocking =
         declare(METRIC_GAUGE, "consul.rpc.queries_blocking", "Blocking queries in progress.");
     m->connections = declare(METRIC_GAUGE, "rollcall.http.connections", "Open HTTP connections.");
@@ -103,13 +111,26 @@ unsigned measure_request(const struct measure *m,
     return 0;
 }
 
-unsigned measure_command(const struct measure *m, struct slice command)
+unsigned measure_command(const struct measure *m, const struct api_endpoint *endpoint, struct slice command)
 {
     unsigned type = command.len < COMMAND_HEAD ? 0 : (unsigned char)command.p[COMMAND_HEAD - 1];
-    if (type == REG_CMD_TXN && reg_command_growth(command) == REG_GROWS_NOT) {
-        type = REG_CMD_DEREGISTER; /* catalog/deregister */
+    /* Other endpoints, such as catalog/deregister, use transactions internally. */
+    if (type == REG_CMD_TXN && (endpoint == NULL || strcmp(endpoint->pattern, "/v1/txn") != 0)) {
+        type = reg_command_growth(command) == REG_GROWS_NOT ? REG_CMD_DEREGISTER : 0;
     }
     return type < COMMAND_TYPES ? m->commands[type] : 0;
+}
+
+int measure_token_lookup(const struct measure *m,
+                         struct acl_book *tokens,
+                         struct slice secret,
+                         int64_t now_ns,
+                         struct acl_who **who)
+{
+    const uint64_t began_ns = clock_mono_ns();
+    const int rc = acl_book_find(tokens, secret, now_ns, who);
+    metrics_observe_ns(m->resolve_token, clock_mono_ns() - began_ns);
+    return rc;
 }
 
 void measure_levels(struct measure *m, uint64_t parked, uint64_t connections)

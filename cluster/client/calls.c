@@ -1,6 +1,8 @@
 /* IDs are never reused, so a late response cannot complete another call. */
 #include "cluster/client/calls.h"
 
+#include "base/log/rpc_metric.h"
+
 static struct pending_call *call_table_find(struct call_table *table, uint64_t id)
 {
     for (size_t i = 0; i < AGENT_CALLS_MAX; i++) {
@@ -29,6 +31,7 @@ int call_table_start(struct call_table *table,
     buf_fini(&frame);
     if (rc == 0) {
         *slot = (struct pending_call){.id = call.id, .done = done, .arg = arg};
+        rpc_metric_count_request();
     }
     return rc;
 }
@@ -37,6 +40,9 @@ static void call_table_finish(struct pending_call *slot, int status, struct slic
 {
     const struct pending_call call = *slot;
     slot->id = 0; /* `done` may start another call */
+    if (status != 0) {
+        rpc_metric_count_failure();
+    }
     call.done(call.arg, status, body);
 }
 

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/log/log.h"
 #include "base/log/problems.h"
+#include "base/log/rpc_metric.h"
 #include "registry/cache/cache.h"
 #include "registry/lookups/agent_lookups.h"
 
@@ -80,6 +81,7 @@ static int control_link_call(struct server_link *self,
 void control_init(struct control *control)
 {
     *control = (struct control){.link = {.send = control_link_send, .call = control_link_call}};
+    rpc_metric_declare();
 }
 
 /* ---- closing ---- */

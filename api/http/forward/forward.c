@@ -20,6 +20,7 @@
 #include "api/http/forward/parked_request.h"
 #include "api/http/read/read_client.h"
 #include "api/http/read/read_options.h"
+#include "base/log/rpc_metric.h"
 
 enum {
     FORWARD_BUFFER_SIZE = 64 * 1024, /* a longer response is streamed */
@@ -227,6 +228,7 @@ static bool forward_respond_with_last(struct forward *f)
 static void forward_fail(struct forward *f, const char *text)
 {
     struct request *r = forward_unpark(f);
+    rpc_metric_count_failure();
     if (f->state == FORWARD_STREAMING) {
         exchange_abort(r->exchange);
     } else if (!forward_respond_with_last(f)) {
@@ -283,6 +285,7 @@ static void on_forward_call_failed(struct tunnel_call *call, int status)
     if (status == E_PROTO) {
         forward_fail(f, "The server sent a malformed response");
     } else if (status == E_BUSY && f->quick_failures >= FORWARD_ATTEMPTS_MAX) {
+        rpc_metric_count_failure();
         forward_reject(forward_unpark(f), f->external, 429,
                        "The server has reached its limit of forwarded requests; try again later");
     } else if (status != E_BUSY && !f->is_read) {
@@ -389,6 +392,9 @@ void forward_finish_when(struct request *r,
 static void forward_complete(struct forward *f)
 {
     struct request *r = f->request;
+    if (f->call.response.http.status >= 500) {
+        rpc_metric_count_failure();
+    }
     if (f->external != NULL) {
         f->external->on_response(f->external, &f->call.response);
         return;
@@ -625,6 +631,7 @@ bool forward_start_with(struct forwarder *forwarder,
     if (loop_is_disconnected(r->loop) && forward_respond_with_last(f)) {
         return false;
     }
+    rpc_metric_count_request();
     if (forward_has_waited_enough(f)) {
         forward_fail_queued(f);
         return false;

@@ -83,7 +83,7 @@ static struct answer *read_find_for_sender(struct api_loop *a,
     struct slice target = head->target;
     if (target.len > sizeof name - AUTHORIZE_VIEW ||
         memmem(target.p, target.len, "token", 5) != NULL ||
-        acl_book_find(a->book, authorize_token(head->fields, head->n_fields), authorize_now_ns(a),
+        measure_token_lookup(a->measure, a->book, authorize_token(head->fields, head->n_fields), authorize_now_ns(a),
                       &who) != 0) {
         return NULL;
     }

@@ -277,7 +277,7 @@ static bool find_who(struct request *r, int *rc)
 {
     struct api_loop *a = r->loop;
     loop_sync(a);
-    *rc = acl_book_find(a->book, r->pub.token, authorize_now_ns(a), &r->pub.who);
+    *rc = measure_token_lookup(a->measure, a->book, r->pub.token, authorize_now_ns(a), &r->pub.who);
     r->pub.acl = *rc == 0 ? r->pub.who->acl : a->nobody;
     if (*rc == E_NOTFOUND && authorize_is_setup(r)) {
         r->pub.acl = NULL;

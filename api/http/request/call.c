@@ -91,7 +91,7 @@ static void on_proposal_done(struct request *r, int status)
         r->acl_index = 0; /* the command may have been applied, so the request is never repeated */
     }
     if (status == 0) {
-        metrics_observe_ns(measure_command(r->loop->measure, buf_slice(&p->cmd)),
+        metrics_observe_ns(measure_command(r->loop->measure, r->pub.endpoint, buf_slice(&p->cmd)),
                            clock_mono_ns() - r->proposed_ns);
     }
     if (status != 0 || result.changed) {

@@ -31,7 +31,7 @@ METRIC_NAME = re.compile(r"(consul|rollcall|process)\.[\w.]+")
 NOT_METRICS = {"rollcall.json", "rollcall.log"}
 # The test server has no CRL, so it does not export this series.
 NOT_EXPORTED = {"rollcall_tls_crl_expiry"}
-RELEASED_NAMING_EXCEPTIONS = 18
+RELEASED_NAMING_EXCEPTIONS = 25
 
 
 def source_strings(folders):
