@@ -182,6 +182,17 @@ static int tls_check_server_key(const struct config *c, struct errmsg *e)
     return 0;
 }
 
+/* Consul issues a certificate to any agent in this case, so a migrated configuration can have it. */
+static void tls_warn_of_missing_credential(struct config *c)
+{
+    const bool has_key = c->encrypt != NULL && c->encrypt[0] != '\0';
+    if ((c->auto_encrypt_allow || c->auto_encrypt_tls) && !has_key && c->acl_enabled != CONFIG_ON) {
+        config_warn(c,
+                    "auto_encrypt issues no certificate to a client agent that has neither the "
+                    "cluster encryption key nor a token: set encrypt or acl.enabled on all agents");
+    }
+}
+
 static int tls_finish_rpc(struct config *c, struct errmsg *e)
 {
     int rc = merge(c, "internal_rpc", &c->tls_rpc, &c->rpc, e);
@@ -195,6 +206,7 @@ static int tls_finish_rpc(struct config *c, struct errmsg *e)
     if (!c->server) {
         c->rpc.verify_incoming = false; /* a client agent does not listen on the server port */
     }
+    tls_warn_of_missing_credential(c);
     rc = c->server ? tls_check_server_key(c, e) : 0;
     if (rc == 0 && !c->server && c->auto_encrypt_tls) {
         rc = tls_finish_auto_encrypt(c, e);

@@ -155,6 +155,15 @@ def test_validate_accepts_the_flags_of_the_agent(binary, tmp_path, args, error, 
     assert ("the agent must be started with -server" in result.stderr) == warns
 
 
+@pytest.mark.parametrize("role", ["server = true, auto_encrypt { allow_tls", "auto_encrypt { tls"])
+@pytest.mark.parametrize("credential", ["", f'encrypt = "{"A" * 43}="', "acl { enabled = true }"])
+def test_validate_warns_of_auto_encrypt_without_a_credential(binary, tmp_path, role, credential):
+    (tmp_path / "agent.hcl").write_text(f"{credential}\n{role} = true }}\n")
+    result = validate(binary, tmp_path)
+    assert result.returncode == 0, result.stderr
+    assert ("auto_encrypt issues no certificate" in result.stderr) == (credential == "")
+
+
 def test_validate_warns_of_a_directory_without_settings(binary, tmp_path):
     (tmp_path / "web.conf").write_text('{"service": {"name": "web"}}')
     assert "no setting was found" in validate(binary, tmp_path).stderr
