@@ -868,6 +868,7 @@ const struct api_endpoint api_endpoints[] = {
     MESH("/v1/agent/connect/authorize", .flags = API_SHORT_BODY, MESH_POST),
     MESH_ROOTS("/v1/agent/connect/ca/roots"),
     MESH_TAIL("/v1/agent/connect/ca/leaf/", MESH_GET),
+    MESH("/v1/config", MESH_PUT),
     MESH("/v1/connect/ca/configuration", MESH_GET, MESH_PUT),
     MESH_ROOTS("/v1/connect/ca/roots"),
     MESH("/v1/connect/intentions", MESH_GET, MESH_POST),

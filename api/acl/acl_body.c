@@ -16,6 +16,7 @@ struct node_identity {
 };
 struct template_variables {
     struct slice name;
+    struct slice lowercase_name; /* responses have both spellings, and clients send them back */
 };
 struct templated {
     struct slice template;
@@ -53,6 +54,7 @@ static const struct decode_object node =
 
 static const struct decode_field variables_fields[] = {
     DECODE_FIELD("Name", STR, struct template_variables, name),
+    DECODE_FIELD("name", STR, struct template_variables, lowercase_name),
 };
 static const struct decode_object variables =
     OBJECT_OF("ACLTemplatedPolicyVariables", struct template_variables, variables_fields);
@@ -335,7 +337,15 @@ static bool take_templates(struct api_req *r, const struct decode_array *in, str
     reg_list_begin(&lb, api_buf(r));
     for (unsigned i = 0; i < in->n; i++) {
         const struct acl_template *known = acl_template(t[i].template);
-        struct slice name = t[i].variables != NULL ? t[i].variables->name : slice_of(NULL, 0);
+        const struct template_variables given =
+            t[i].variables != NULL ? *t[i].variables : (struct template_variables){0};
+        const struct slice name = given.name.len > 0 ? given.name : given.lowercase_name;
+        if (given.lowercase_name.len > 0 && !slice_eq(name, given.lowercase_name)) {
+            api_reply_error(r, 400,
+                            "TemplateVariables has different values for \"Name\" and \"name\". "
+                            "Send only one of them.");
+            return false;
+        }
         if (known == NULL) {
             api_reply_error(r, 500, "no such ACL templated policy with Name \"%.*s\"",
                             (int)t[i].template.len, t[i].template.len == 0 ? "" : t[i].template.p);

@@ -77,7 +77,7 @@ static bool is_oidc_field(const char *name)
 {
     static const char *const names[] = {
         "OIDCClientID", "OIDCClientSecret", "OIDCClientAssertion", "OIDCClientUsePKCE",
-        "OIDCScopes",   "OIDCACRValues",    "AllowedRedirectURIs", "VerboseOIDCLogging"};
+        "OIDCScopes",   "OIDCACRValues",    "AllowedRedirectURIs", "VerboseOIDCLogging", "OIDCLogoutURL", "OIDCPostLogoutRedirectURIs"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (strcasecmp(names[i], name) == 0) {
             return true;

@@ -376,7 +376,7 @@ void acl_template_preview(struct api_req *r)
     acl_template_render(t, in.name, rules);
     struct reg_acl p = {.kind = REG_ACL_POLICY,
                         .id = slice_str(t->id),
-                        .name = slice_str(t->name),
+                        .name = slice_str(handler_printf(r, "synthetic-policy-%s", t->id)),
                         .description = slice_str(t->description),
                         .rules = buf_slice(rules)};
     acl_render(&j, r->reader, &p, none, false);

@@ -30,7 +30,12 @@ static const struct schema_field node_identity_schema[] = {
     SCHEMA_END,
 };
 
-static const struct schema_field variables_schema[] = {FIELD("Name", TEXT, item[1], 0), SCHEMA_END};
+/* Consul returns `name`. Clients of Rollcall 0.2.0 read `Name`. */
+static const struct schema_field variables_schema[] = {
+    FIELD("Name", TEXT, item[1], 0),
+    FIELD("name", TEXT, item[1], 0),
+    SCHEMA_END,
+};
 
 static const struct schema_field templated_policy_schema[] = {
     FIELD("TemplateName", TEXT, item[0], 0),

@@ -540,7 +540,12 @@ void fields_read(struct fields *f,
                  void *record)
 {
     for (const struct schema_field *field = table; field->name != NULL; field++) {
-        if ((field->flags & SCHEMA_NOT_MOVED) == 0 && field->since != SCHEMA_ROLLCALL_ONLY) {
+        /* A row can be a second spelling of the previous row. */
+        const bool is_read = field != table && field->offset == field[-1].offset &&
+                             slice_ieq(slice_str(field->name), slice_str(field[-1].name)) &&
+                             !schema_is_empty(field, record);
+        if ((field->flags & SCHEMA_NOT_MOVED) == 0 && field->since != SCHEMA_ROLLCALL_ONLY &&
+            !is_read) {
             fields_read_row(f, map, field, record);
         }
         if ((field->flags & SCHEMA_REQUIRED) != 0 && schema_is_empty(field, record)) {

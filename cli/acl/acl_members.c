@@ -113,6 +113,9 @@ static void acl_append(json_t *o, const char *key, json_t *item)
                                   list); /* without memory, the server rejects the request */
     }
     for (size_t i = 0; i < json_array_size(list); i++) {
+        /* A response repeats `Name` as `name`, which a new item lacks. It may be absent. */
+        (void)json_object_del(json_object_get(json_array_get(list, i), "TemplateVariables"),
+                              "name");
         if (is_same_item(json_array_get(list, i), item)) {
             (void)json_array_set_new(list, i, item); /* the position exists */
             return;

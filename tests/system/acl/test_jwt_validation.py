@@ -244,6 +244,8 @@ def test_config_from_the_go_client(node):
         **dict.fromkeys([*lists.split(), "ClaimMappings", "ListClaimMappings"]),
         **dict.fromkeys(["ExpirationLeeway", "NotBeforeLeeway", "ClockSkewLeeway"], 0),
         "VerboseOIDCLogging": False,
+        "OIDCLogoutURL": "",
+        "OIDCPostLogoutRedirectURIs": None,
         **static_key(),
     }
     assert_login(node, create_method(node, config), sign())

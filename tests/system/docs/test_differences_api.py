@@ -37,6 +37,7 @@ RESPONSES = [
     case("Service mesh", "GET /v1/connect/ca/roots", 500, NO_CONNECT),
     case("Service mesh", "GET /v1/agent/connect/ca/roots", 500, "Connect must be enabled"),
     case("Service mesh", "GET /v1/discovery-chain/x", 500, "Connect must be enabled"),
+    case("Service mesh", "PUT /v1/config", 500, "Connect must be enabled"),
     case("Service mesh", "GET /v1/config/service-defaults", 404, "Invalid URL path"),
     case("Service mesh", "GET /v1/peerings", 404, "Invalid URL path"),
     case("Service mesh", "GET /v1/exported-services", 404, "Invalid URL path"),

@@ -190,11 +190,12 @@ def test_imported_checks_on_a_server_fail_after_the_grace_period(server):
     assert len(health_of(node, "host-a")) > 1
 
 
-def test_fields_of_newer_versions(server):
+@pytest.mark.parametrize("variable", ["Name", "name"])
+def test_fields_of_newer_versions(server, variable):
     ports = [{"Name": "http", "Port": 80, "Default": True}, {"Name": "admin", "Port": 81}]
     service = {"ID": "multi", "Service": "multi", "Ports": ports, "Future": [{"a": 1.5}]}
     templated = [
-        {"TemplateName": "builtin/service", "TemplateVariables": {"Name": "multi"}},
+        {"TemplateName": "builtin/service", "TemplateVariables": {variable: "multi"}},
         {"TemplateName": "builtin/future"},
     ]
     token = {"AccessorID": UUID, "SecretID": "templated", "TemplatedPolicies": templated}
