@@ -639,7 +639,7 @@ enum api_endpoint_flags {
     /* A write handler that reads no record, and has no effect other than one proposal. A follower
      * then needs no read barrier to authorize it, but may run it twice (authorize.c). */
     API_ONE_PROPOSAL = 16777216,
-    API_REGISTERS = 33554432 /* a rejection is reported as a problem (base/log/problems.h) */
+    API_REGISTERS = 67108864 /* a rejection is reported as a problem (base/log/problems.h) */
 };
 
 /* The permission that an endpoint requires. GET needs read access, and other methods write. */
