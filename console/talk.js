@@ -203,7 +203,7 @@ export function accessNote(data) {
 
 // ---- the scope of consumer data ----
 
-/** @typedef {{ Available: boolean, Complete: boolean, Servers: string[], Missing: string[], Truncated: boolean, AgentsMissing: boolean }} Lookups */
+/** @typedef {{ Available: boolean, Complete: boolean, Servers: string[], Missing: string[], Truncated: boolean, AgentsMissing: boolean, Unidentified?: object[] }} Lookups */
 
 /** Lists the servers without lookup data. `Missing` has the address of a server that has never connected. @param {Lookups} lookups */
 const missingServers = (lookups) => names(lookups.Missing.map((id) => cluster?.Servers.find((s) => s.Address === id)?.Name || id).sort());
@@ -212,6 +212,7 @@ export function noConsumers(lookups) {
   if (!lookups) return 'No lookups seen on this server';
   if (!lookups.Available) return 'Lookup data is not available for past times';
   if (lookups.Complete) return 'No lookups seen on any server';
+  if (lookups.Unidentified?.length) return 'Unknown: lookups from a shared host or through a proxy could not be attributed';
   if (lookups.AgentsMissing && !lookups.Missing.length) return 'No lookups seen (no data from some client agents)';
   const seenOn = lookups.Servers.length ? names(lookups.Servers) : 'the servers that responded';
   return `No lookups seen on ${seenOn}${lookups.Missing.length ? ` (no data from ${missingServers(lookups)})` : ''}`;
@@ -220,6 +221,7 @@ export function noConsumers(lookups) {
 export function lookupScope(lookups) {
   if (!lookups || (lookups.Available && lookups.Complete && !lookups.Truncated)) return null;
   if (!lookups.Available) return html`<p class="hint scope">Consumers are not available for past times.</p>`;
+  if (lookups.Unidentified?.length) return html`<p class="hint scope">Dependencies may be missing: lookups from a shared host or through a proxy could not be attributed.</p>`;
   const cause = lookups.Missing.length
     ? `there is no lookup data from ${missingServers(lookups)}`
     : lookups.Truncated

@@ -563,7 +563,8 @@ static void respond_count(struct dns_responder *responder,
     memcpy(address + DEMAND_ADDRESS - ip.len, ip.bytes, ip.len);
     demand_count(responder->rd, &(struct demand_read){.subject = plan->subject,
                                                       .address = address,
-                                                      .way = DEMAND_DNS,
+                                                      .node = responder->zone.options.node,
+.way = DEMAND_DNS,
                                                       .now_s = request->now});
 }
 

@@ -9,6 +9,9 @@
 
 #include "base/buf.h"
 
+/* From FEATURE_UNKNOWN_CALLERS on, it precedes the address of a proxy whose client is unknown. */
+#define REG_AUTHOR_VIA "via "
+
 /* All fields are empty if the cluster made the change, for example after a probe. */
 struct reg_author {
     struct slice accessor; /* the token's accessor ID, or empty */

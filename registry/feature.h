@@ -104,6 +104,8 @@ enum {
     FEATURE_PASSING_ROUTES = 14,      /* only a passing instance replaces a route */
     FEATURE_ADDRESS_LOSS = 14,        /* a server reports that it has lost its advertised address */
     FEATURE_FAILURE_TIMEOUT = 14,     /* servers tell client agents their agent_failure_timeout */
+    FEATURE_UNKNOWN_CALLERS = 14,     /* reports, tunnels and history mark callers behind proxies */
+    FEATURE_ACL_CAS = 14,             /* an ACL update can require a modify index */
     FEATURE_CALLER_SETTINGS = 14,     /* a forwarded DNS query carries the agent's settings */
     FEATURE_TTL_DEADLINES = 14,       /* a client agent saves when its node's TTL checks expire */
     FEATURE_CONDITIONAL_REMOVALS = 14, /* an unreachable agent undoes catalog deletions */

@@ -80,20 +80,21 @@ static int finish_headers(struct config *c, struct errmsg *e)
     return rc;
 }
 
-static int finish_writers(struct config *c, struct errmsg *e)
+static int finish_networks(struct config *c,
+                           const char *key,
+                           const struct config_list *l,
+                           const struct access_network **out,
+                           struct errmsg *e)
 {
-    const struct config_list *l = &c->http_allow_write_from;
     struct access_network *networks = config_alloc(c, (l->n + 1) * sizeof *networks);
     for (size_t i = 0; i < l->n; i++) {
         if (!access_network_parse(l->items[i], &networks[i])) {
             return err_set(e, E_INVAL,
-                           "http_config.allow_write_http_from: \"%.64s\" is not a valid CIDR block "
-                           "such as \"10.0.0.0/8\"",
+                           "%s: \"%.64s\" is not a valid CIDR block such as \"10.0.0.0/8\"", key,
                            l->items[i]);
         }
     }
-    c->http_access.writers = networks;
-    c->http_access.n_writers = l->n;
+    *out = networks;
     return 0;
 }
 
@@ -128,6 +129,8 @@ int http_access_finish(struct config *c, struct errmsg *e)
     c->http_access = (struct api_access){
         .blocked = c->http_block_endpoints.items,
         .n_blocked = c->http_block_endpoints.n,
+        .n_writers = c->http_allow_write_from.n,
+        .n_proxies = c->http_trusted_proxies.n,
     };
     if (c->api.translate_wan_addrs) {
         /* With one datacenter nothing is to be translated; the header says that it would be. */
@@ -138,5 +141,13 @@ int http_access_finish(struct config *c, struct errmsg *e)
         return rc;
     }
     rc = finish_headers(c, e);
-    return rc == 0 ? finish_writers(c, e) : rc;
+    if (rc == 0) {
+        rc = finish_networks(c, "http_config.allow_write_http_from", &c->http_allow_write_from,
+                             &c->http_access.writers, e);
+    }
+    if (rc == 0) {
+        rc = finish_networks(c, "http_config.trusted_proxies", &c->http_trusted_proxies,
+                             &c->http_access.proxies, e);
+    }
+    return rc;
 }

@@ -178,6 +178,7 @@ struct config {
     int64_t http_max_conns;
     bool http2;
     struct config_list http_block_endpoints, http_allow_write_from, http_allowed_hosts;
+    struct config_list http_trusted_proxies;
     struct config_map http_response_headers;
     struct api_access http_access; /* derived from the lists and the headers */
 

@@ -150,6 +150,7 @@ const struct setting setting_table[] = {
     {"http_config.allow_write_http_from", STRINGS(http_allow_write_from), .change = ON_RELOAD,
      .deprecated = {"allow_write_http_from"}},
     {"http_config.allowed_hosts", STRINGS(http_allowed_hosts), .change = ON_RELOAD},
+    {"http_config.trusted_proxies", STRINGS(http_trusted_proxies), .change = ON_RELOAD},
     {"http_config.response_headers", MAP(http_response_headers), .change = ON_RELOAD},
     {"http_config.http2", BOOL(http2, true), .change = ON_RELOAD},
     {"http_config.max_header_bytes", INT(http.header_max, MIB), RANGE(KIB, 16 * MIB),

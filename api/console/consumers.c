@@ -1,12 +1,24 @@
 /* Applies the caller's ACL filters to the merged lookup statistics (registry/lookups/demand.h). */
 #include "api/console/consumers.h"
 
+#include <sys/param.h>
+
 #include "api/gateways/route_table.h"
+#include "base/net/ip.h"
 #include "base/text/json_emit.h"
 #include "registry/feature.h"
 #include "registry/history/history.h"
 #include "registry/query/members.h"
 #include "registry/routes/route.h"
+
+enum { UNIDENTIFIED_SHOWN_MAX = 20 };
+
+/* The addresses from which a service may have made lookups that are not attributed to it. */
+struct unidentified {
+    const struct demand_row *rows[UNIDENTIFIED_SHOWN_MAX];
+    unsigned n;
+    unsigned n_proxies; /* they come first */
+};
 
 static void release_view(void *arg)
 {
@@ -54,6 +66,28 @@ static unsigned finish_rows(const struct buf *rows, const struct reader_count_ro
     return buf_ok(rows) ? (unsigned)(rows->len / sizeof **out) : 0;
 }
 
+static size_t consumers_find_unidentified(const struct demand_view *view,
+                                          enum demand_kind kind,
+                                          const struct demand_row **rows)
+{
+    return view == NULL ? 0 : demand_find(view, demand_subject(kind, SLICE_LIT("")), rows);
+}
+
+/* Returns the name for a consumer whose own name the caller cannot read. */
+static struct slice consumers_public_name(struct api_req *r, const struct demand_row *row)
+{
+    const struct demand_row *proxies;
+    const size_t n = consumers_find_unidentified(lookups_of(r), DEMAND_PROXIES, &proxies);
+    struct buf *name = api_buf(r);
+    for (size_t i = 0; i < MIN(n, (size_t)UNIDENTIFIED_SHOWN_MAX) && name->len == 0; i++) {
+        if (memcmp(proxies[i].address, row->address, sizeof row->address) == 0) {
+            buf_add_str(name, DEMAND_UNKNOWN_VIA);
+        }
+    }
+    demand_add_address(name, row->address);
+    return buf_slice(name);
+}
+
 static void add_consumers(struct api_req *r, uint64_t subject, struct buf *rows)
 {
     const struct demand_view *view = lookups_of(r);
@@ -63,9 +97,7 @@ static void add_consumers(struct api_req *r, uint64_t subject, struct buf *rows)
         if (name_is_visible(r, &row[i])) {
             add_consumer(rows, &row[i], slice_str(row[i].name), row[i].by == DEMAND_BY_SERVICE);
         } else {
-            struct buf *address = api_buf(r);
-            demand_add_address(address, row[i].address);
-            add_consumer(rows, &row[i], buf_slice(address), false);
+            add_consumer(rows, &row[i], consumers_public_name(r, &row[i]), false);
         }
     }
 }
@@ -120,6 +152,90 @@ unsigned dependencies_of(struct api_req *r,
     return finish_rows(rows, out);
 }
 
+/* Adds the host with @address to @out, if it is a shared host with an unidentified client. */
+static void unidentified_add_host(const struct demand_view *view,
+                                  struct slice address,
+                                  struct unidentified *out)
+{
+    struct ip ip;
+    char text[IP_TEXT_SIZE];
+    const uint32_t *positions;
+    if (!ip_parse(address, &ip)) {
+        return;
+    }
+    const uint64_t asker = demand_subject(DEMAND_SERVICE, slice_str(ip_format(ip_unmap(ip), text)));
+    for (unsigned i = out->n_proxies; i < out->n; i++) {
+        if (out->rows[i]->asker == asker) {
+            return;
+        }
+    }
+    const uint64_t subject = demand_subject(DEMAND_SHARED_HOSTS, SLICE_LIT(""));
+    const size_t n = demand_find_asker(view, asker, &positions);
+    for (size_t i = 0; i < n; i++) {
+        if (view->rows[positions[i]].subject == subject) {
+            out->rows[out->n++] = &view->rows[positions[i]];
+            return;
+        }
+    }
+}
+
+/* Finds at most @max addresses. Any service can be behind a proxy. */
+static struct unidentified unidentified_of(struct api_req *r, struct slice service, unsigned max)
+{
+    const struct demand_view *view = lookups_of(r);
+    struct unidentified out = {.n = 0};
+    const struct demand_row *rows;
+    if (service.len == 0 || !acl_may(r->acl, ACL_SERVICE, service, ACL_READ)) {
+        return out;
+    }
+    const size_t n_proxies = consumers_find_unidentified(view, DEMAND_PROXIES, &rows);
+    for (; out.n < MIN(n_proxies, (size_t)max); out.n++) {
+        out.rows[out.n] = &rows[out.n];
+    }
+    out.n_proxies = out.n;
+    if (consumers_find_unidentified(view, DEMAND_SHARED_HOSTS, &rows) == 0) {
+        return out;
+    }
+    struct reg_iter it;
+    struct reg_service s;
+    struct reg_node node;
+    reg_instances(r->reader, &it, service);
+    while (out.n < max && reg_instances_next(&it, &s)) {
+        if (!acl_may(r->acl, ACL_NODE, s.node, ACL_READ)) {
+            continue;
+        }
+        if (s.address.len > 0) {
+            unidentified_add_host(view, s.address, &out);
+        } else if (reg_node_find(r->reader, s.node, &node)) {
+            unidentified_add_host(view, node.address, &out);
+        }
+    }
+    reg_iter_end(&it);
+    return out;
+}
+
+bool dependencies_are_uncertain(struct api_req *r, struct slice service)
+{
+    return unidentified_of(r, service, 1).n > 0;
+}
+
+/* Writes the member "Unidentified", and returns its length. The clients of a proxy can have looked
+ * up any service, so its address needs service:read for all. */
+static unsigned unidentified_put(struct api_req *r, struct json *j, struct slice service)
+{
+    const struct unidentified all = unidentified_of(r, service, UNIDENTIFIED_SHOWN_MAX);
+    const bool shows_proxies = r->acl == NULL || acl_check_all(r->acl, ACL_SERVICE, ACL_READ);
+    json_arr_member(j, "Unidentified");
+    for (unsigned i = 0; i < all.n; i++) {
+        const bool is_proxy = i < all.n_proxies;
+        json_emit(j, "{Reason:?,Address:?,Last:?}", J(is_proxy ? "proxy" : "shared-host"),
+                  J(!is_proxy || shows_proxies ? all.rows[i]->name : ""),
+                  J_TIME_MS(all.rows[i]->last_s * 1000));
+    }
+    json_arr_end(j);
+    return all.n;
+}
+
 /* Writes the names of the included or the missing servers. As in agent/members, a name needs
  * node:read. Returns the number of such servers, with the hidden ones. */
 static unsigned put_server_names(struct api_req *r, struct json *j, const char *key, bool included)
@@ -155,13 +271,20 @@ static bool lacks_agent_lookups(const struct api_req *r, const struct demand_vie
 
 void consumers_put_scope(struct api_req *r, struct json *j)
 {
+    dependencies_put_scope(r, j, slice_of(NULL, 0));
+}
+
+void dependencies_put_scope(struct api_req *r, struct json *j, struct slice service)
+{
     const struct demand_view *view = lookups_of(r);
     json_emit(j, "Lookups:{Available:?", J_BOOL(view != NULL));
     (void)put_server_names(r, j, "Servers", true);
     const unsigned missing = put_server_names(r, j, "Missing", false);
     const bool truncated = view != NULL && (view->gaps & LOOKUP_GAP_TRUNCATED) != 0;
     const bool lacks_agents = view != NULL && lacks_agent_lookups(r, view);
+    const bool has_unidentified = service.len > 0 && unidentified_put(r, j, service) > 0;
     json_emit(j, "AgentsMissing:?,Complete:?,Truncated:?,Updated:?}", J_BOOL(lacks_agents),
-              J_BOOL(view != NULL && view->merged && missing == 0 && !truncated && !lacks_agents),
+              J_BOOL(view != NULL && view->merged && missing == 0 && !truncated && !lacks_agents &&
+                     !has_unidentified),
               J_BOOL(truncated), J_TIME_MS(view != NULL ? view->updated_s * 1000 : 0));
 }

@@ -1,8 +1,8 @@
 /* The consumers and dependencies of services, from the lookup statistics of all reachable servers.
  *
- * A consumer is named as registry/lookups/demand.h describes. If the caller cannot read that name,
- * the consumer's address is shown. Services that the caller cannot read are omitted. Historical
- * views have no lookup data.
+ * A consumer is named as registry/lookups/consumer_name.h describes. If the caller cannot read that
+ * name, the consumer's address is shown. Services that the caller cannot read are omitted.
+ * Historical views have no lookup data.
  *
  * A read needs the endpoint flag API_LOOKUPS, and a call needs api_await_lookups(). Each query is a
  * binary search, so a response can make one for every service. Results live as long as the request.
@@ -34,5 +34,10 @@ unsigned dependencies_of(struct api_req *r,
                          const struct reader_count_row **out);
 /* Writes the member "Lookups", which states the servers that the results above cover. */
 void consumers_put_scope(struct api_req *r, struct json *j);
+/* Does the same for a response with the dependencies of @service. It also lists the proxies and
+ * shared hosts whose unidentified clients may be that service. */
+void dependencies_put_scope(struct api_req *r, struct json *j, struct slice service);
+/* Returns true if there is such a proxy or host. Its cost grows with the service's instances. */
+bool dependencies_are_uncertain(struct api_req *r, struct slice service);
 
 #endif

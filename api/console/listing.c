@@ -233,7 +233,10 @@ void listing_render(struct api_req *r, struct buf *out)
         l.kind->write(r, l.rows->p + matches[i].offset, &j);
     }
     json_arr_end(&j);
-    if (l.kind->has_lookups) {
+    if (l.kind == &listing_dependencies) {
+        const struct slice reader = api_value(r, "reader");
+        dependencies_put_scope(r, &j, reader.len > 0 ? reader : api_value(r, "service"));
+    } else if (l.kind->has_lookups) {
         consumers_put_scope(r, &j);
     }
     listing_put_access(r, &j, l.kind->resources, api_value(r, "service"), api_value(r, "node"));

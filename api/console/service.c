@@ -66,7 +66,7 @@ void console_service_render(struct api_req *r, struct buf *out)
         service_put_members(r, &j, &v, VIEW_MARKS_MAX);
         put_dependencies(r, &j, v.service->name);
         put_outdated_syncs(r, &j, v.service);
-        consumers_put_scope(r, &j);
+        dependencies_put_scope(r, &j, v.service->name);
         json_obj_end(&j);
     }
 }

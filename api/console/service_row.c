@@ -191,6 +191,9 @@ void service_put_members(struct api_req *r, struct json *j, const struct view *v
     } else {
         json_emit(j, "{Service:?}", J(cause->name));
     }
+    json_put_optional_bool(
+        j, "CauseUnknown",
+        cause == NULL && view_failing(v) > 0 && dependencies_are_uncertain(r, v->service->name));
     json_emit(j, "Owner:?,Notes:?", J(service_meta(r, v, "owner")), J(service_meta(r, v, "notes")));
 
     const struct service_consumers consumers = service_consumers(r, v);

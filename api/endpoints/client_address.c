@@ -50,18 +50,7 @@ static bool client_address_is_enabled(const struct api_req *r)
  * NULL. */
 static const char *opaque_proxy_header(const struct api_req *r)
 {
-    static const char *const names[] = {"X-Forwarded-For",   "Forwarded",        "X-Real-IP",
-                                        "X-Forwarded-Proto", "X-Forwarded-Host", "Via"};
-    unsigned char address[ACCESS_ADDRESS];
-    if (api_forwarded_for(r, address)) {
-        return NULL;
-    }
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        if (api_header(r, names[i]).len > 0) {
-            return names[i];
-        }
-    }
-    return NULL;
+    return api_caller(r, CALLER_CLAIMED).source == CALLER_FORWARDED ? NULL : api_proxy_header(r);
 }
 
 bool client_address_fill(struct api_req *r, struct define_service *d, struct advice *a)

@@ -3,11 +3,12 @@
 
 #include <string.h>
 
+#include "api/endpoints/common.h"
 #include "api/endpoints/undo_note.h"
 #include "base/net/ip.h"
 #include "base/net/url.h"
 #include "registry/acl/acl_builtin.h"
-#include "registry/acl/acl_object.h"
+#include "registry/acl/acl_identity.h"
 
 enum { INSTANCES_MAX = 1000 /* instances at an address that are examined */ };
 
@@ -16,15 +17,22 @@ bool author_tokens_are_visible(const struct api_req *r)
     return acl_may(r->acl, ACL_ACL, slice_of(NULL, 0), ACL_READ);
 }
 
-static struct slice token_description(struct api_req *r, const struct reg_author *by)
+static bool author_find_token(struct api_req *r, const struct reg_author *by, struct reg_acl *token)
 {
-    struct reg_acl token;
-    if (by->accessor.len == 0 || slice_is(by->accessor, ACL_ANONYMOUS_ID) ||
-        !author_tokens_are_visible(r) ||
-        !reg_acl_find(r->reader, REG_ACL_TOKEN, by->accessor, &token)) {
-        return slice_of(NULL, 0);
-    }
-    return token.description;
+    return by->accessor.len > 0 && !slice_is(by->accessor, ACL_ANONYMOUS_ID) &&
+           reg_acl_find(r->reader, REG_ACL_TOKEN, by->accessor, token);
+}
+
+static struct slice author_visible_service(const struct api_req *r, struct slice service)
+{
+    return acl_may(r->acl, ACL_SERVICE, service, ACL_READ) ? service : slice_of(NULL, 0);
+}
+
+/* Returns the IP address of the client, or of its proxy if the client is unknown. */
+static struct slice author_address(const struct reg_author *by)
+{
+    const struct slice via = SLICE_LIT(REG_AUTHOR_VIA);
+    return slice_starts(by->address, via) ? slice_from(by->address, via.len) : by->address;
 }
 
 struct slice author_server(const struct reg_author *by)
@@ -65,8 +73,25 @@ static struct slice sole_service_at_address(struct api_req *r, const struct reg_
 
 struct slice author_name(struct api_req *r, const struct reg_author *by)
 {
-    struct slice name = token_description(r, by);
-    name = name.len > 0 ? name : sole_service_at_address(r, by);
+    struct reg_acl token;
+    struct acl_identities identities = {.has_several = false};
+    struct slice description = {NULL, 0};
+    if (author_find_token(r, by, &token)) {
+        identities = acl_identities_of(r->reader, &token, NULL, NULL);
+        description = author_tokens_are_visible(r) ? token.description : description;
+    }
+    struct slice name = {NULL, 0};
+    if (identities.first.len == 0) {
+        name = description.len > 0 ? name : sole_service_at_address(r, by);
+    } else if (!identities.has_several && (description.len == 0 || token.method.len > 0)) {
+        /* All tokens of an auth method have nearly the same description. */
+        name = author_visible_service(r, identities.first);
+    }
+    name = name.len > 0 ? name : description;
+    if (name.len == 0 && author_address(by).len < by->address.len) {
+        return slice_str(
+            handler_printf(r, DEMAND_UNKNOWN_VIA "%.*s", SLICE_ARGS(author_address(by))));
+    }
     return api_copy(r, name.len > 0 ? name : by->address);
 }
 
@@ -90,9 +115,15 @@ bool author_matches(struct slice name, struct slice term)
 void author_write(struct api_req *r, const struct reg_author *by, struct json *j)
 {
     struct slice note = by->note;
+    struct reg_acl token;
     json_put_optional_bool(j, "Undo", undo_note_strip(&note));
     json_put_optional_str(j, "By", author_name(r, by));
-    json_put_optional_str(j, "Address", by->address);
+    json_put_optional_str(j, "Address", author_address(by));
+    json_put_optional_bool(j, "ClientUnknown", author_address(by).len < by->address.len);
+    if (author_find_token(r, by, &token)) {
+        json_put_optional_str(j, "ServiceIdentity",
+                              author_visible_service(r, acl_sole_identity(r->reader, &token)));
+    }
     json_put_optional_str(j, "Accessor",
                           author_tokens_are_visible(r) ? by->accessor : slice_of(NULL, 0));
     json_put_optional_str(j, "Server", visible_node(r, by->server));

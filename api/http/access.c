@@ -21,6 +21,13 @@ bool access_is_loopback(const unsigned char address[ACCESS_ADDRESS])
     return ip_is_loopback(access_ip(address));
 }
 
+bool access_is_localhost(const unsigned char address[ACCESS_ADDRESS])
+{
+    static const unsigned char v4[ACCESS_ADDRESS] = {[10] = 0xff, 0xff, 127, 0, 0, 1};
+    static const unsigned char v6[ACCESS_ADDRESS] = {[15] = 1};
+    return memcmp(address, v4, sizeof v4) == 0 || memcmp(address, v6, sizeof v6) == 0;
+}
+
 void access_text(const unsigned char address[ACCESS_ADDRESS], char text[ACCESS_TEXT])
 {
     (void)ip_format(access_ip(address), text);

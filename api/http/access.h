@@ -1,5 +1,5 @@
 /* Who may ask what over HTTP, and what every answer carries, by configuration: `http_config`'s
- * block_endpoints, allow_write_http_from, allowed_hosts and response_headers.
+ * block_endpoints, allow_write_http_from, allowed_hosts, trusted_proxies and response_headers.
  *
  * Shared by all loops, and changed only while they stand still; owns nothing. Texts:
  * docs/internals/consul.md 2.2. Pure. */
@@ -28,12 +28,16 @@ struct api_access {
     size_t n_writers;
     const char *const *hosts; /* host names that browsers may use: api/http/rebinding.h */
     size_t n_hosts;
+    const struct access_network *proxies; /* trusted_proxies: api/http/caller.h */
+    size_t n_proxies;
     struct slice headers;       /* whole lines for every answer */
     struct slice route_headers; /* ... for answers of routes */
 };
 
 bool access_is_v4(const unsigned char address[ACCESS_ADDRESS]);
 bool access_is_loopback(const unsigned char address[ACCESS_ADDRESS]);
+/* Returns true only for 127.0.0.1 and ::1. */
+bool access_is_localhost(const unsigned char address[ACCESS_ADDRESS]);
 /* As people write it: "10.0.0.7", "fd00::1". */
 void access_text(const unsigned char address[ACCESS_ADDRESS], char text[ACCESS_TEXT]);
 

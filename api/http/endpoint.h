@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "api/http/access.h"
+#include "api/http/caller.h"
 #include "api/http/settings.h"
 #include "base/buf.h"
 #include "base/text/json.h"
@@ -242,10 +243,12 @@ struct slice api_header(const struct api_req *r, const char *name);
 
 /* Reads the address of the connection, also after a disconnect. Returns false if it is unknown. */
 bool api_peer(const struct api_req *r, unsigned char address[ACCESS_ADDRESS]);
-/* Reads the first address of X-Forwarded-For. Returns false if that is missing or invalid. */
-bool api_forwarded_for(const struct api_req *r, unsigned char address[ACCESS_ADDRESS]);
-/* Returns api_forwarded_for(), else api_peer(), as text, or an empty slice. Clients can choose the
- * result, so do not use it for a security decision. */
+/* Returns the client of @r. See api/http/caller.h. */
+struct caller api_caller(const struct api_req *r, enum caller_policy policy);
+/* Returns the name of a header of @r that only proxies add, or NULL. */
+const char *api_proxy_header(const struct api_req *r);
+/* Returns the address of the CALLER_CLAIMED client as text, or an empty slice. Clients can choose
+ * the result, so do not use it for a security decision. */
 struct slice api_client(struct api_req *r);
 /* Returns the caller's zone: ?zone=, else the zone of api_client() in zone_subnets, else the zone
  * of this agent. It is empty if no zone is to be preferred. A cached read that calls this needs

@@ -36,6 +36,8 @@ static const struct {
     {FEATURE_CLOSED_ROUTES, "Closed paths for rejected protected routes"},
     {FEATURE_ROUTE_POOLS, "Imported routes that select instances as Traefik and Fabio do"},
     {FEATURE_PASSING_ROUTES, "Route changes that wait for a passing instance"},
+    {FEATURE_UNKNOWN_CALLERS, "Unknown callers that all servers and history mark as such"},
+    {FEATURE_ACL_CAS, "Atomic check-and-set of ACL objects"},
     {FEATURE_CALLER_SETTINGS, "DNS settings of agents that apply to forwarded lookups"},
     {FEATURE_CONDITIONAL_REMOVALS, "Instances and node checks that survive an agent's outage"},
     {FEATURE_ADDRESS_LOSS, "Saved addresses, and failure of a server that has lost its own"},

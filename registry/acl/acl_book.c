@@ -16,6 +16,7 @@
 #include "base/log/log.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_grant.h"
+#include "registry/acl/acl_identity.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/acl/acl_salts.h"
 
@@ -204,6 +205,7 @@ void acl_who_unref(struct acl_who *w)
     assert(!w->kept);
     reg_watch_remove(reg_reader_watch(w->book->rd), &w->sub);
     view_put(w->book, w->shared);
+    free(w->service);
     free(w);
 }
 
@@ -252,6 +254,7 @@ struct found {
     struct acl_rules rules;
     int64_t expires_ns;
     char accessor[UUID_LEN + 1];
+    char *service; /* from malloc(), or NULL */
 };
 
 static int read_token(struct acl_book *b, const unsigned char hash[REG_ACL_HASH], struct found *f)
@@ -262,6 +265,8 @@ static int read_token(struct acl_book *b, const unsigned char hash[REG_ACL_HASH]
     reg_read_begin(b->rd);
     if (reg_acl_find_secret(b->rd, hash, &token)) {
         rc = acl_grant(b->rd, &token, slice_str(b->config->datacenter), &f->rules, &e);
+        const struct slice service = acl_sole_identity(b->rd, &token);
+        f->service = service.len > 0 ? strndup(service.p, service.len) : NULL;
         f->expires_ns = token.expires_ns;
         memcpy(f->accessor, token.id.p, token.id.len < UUID_LEN ? token.id.len : UUID_LEN);
     }
@@ -334,6 +339,11 @@ static int make(struct acl_book *b,
         }
     }
     *out = rc == 0 ? who_new(b, hash, &f) : NULL;
+    if (*out != NULL) {
+        (*out)->service = f.service;
+    } else {
+        free(f.service);
+    }
     acl_rules_fini(&f.rules);
     return rc == 0 && *out == NULL ? E_NOMEM : rc;
 }
@@ -347,7 +357,8 @@ static bool is_fresh(const struct acl_book *b, const struct acl_who *w)
 static bool who_is_same(const struct acl_who *a, const struct acl_who *b)
 {
     return a->view == b->view && a->expires_ns == b->expires_ns &&
-           strcmp(a->accessor, b->accessor) == 0;
+           strcmp(a->accessor, b->accessor) == 0 &&
+           strcmp(a->service != NULL ? a->service : "", b->service != NULL ? b->service : "") == 0;
 }
 
 /* Who has this hash, as of now: the one remembered if it may still do the same. */

@@ -25,6 +25,7 @@ struct acl_who {
     bool anonymous;        /* no token, or the anonymous one */
     char accessor[UUID_LEN + 1];
     unsigned char hash[REG_ACL_HASH]; /* of the secret, with the salt */
+    char *service;                    /* its only service identity (acl_identity.h), or NULL */
     /* Private. */
     struct acl_book *book;
     struct acl_view *shared;

@@ -7,7 +7,10 @@
 
 #include "registry/catalog/write/addresses.h"
 #include "registry/core/reader_state.h"
+#include "registry/feature.h"
 #include "registry/lookups/demand_parts.h"
+
+enum { PROXY_BIT = 0x80 };
 
 bool agent_lookups_are_urgent(struct reg *store)
 {
@@ -19,6 +22,7 @@ static unsigned agent_lookups_take_table(struct demand *d,
                                          struct demand_table *table,
                                          unsigned rows_max,
                                          int64_t now_s,
+                                         bool marks_proxies,
                                          struct buf *out)
 {
     unsigned rows = 0;
@@ -31,7 +35,8 @@ static unsigned agent_lookups_take_table(struct demand *d,
         buf_put_bytes(out, slice_str(d->names[pair->service].text));
         buf_put_bytes(out, slice_str(pair->name != 0 ? d->names[pair->name].text : ""));
         buf_add(out, pair->address, sizeof pair->address);
-        buf_put_u8(out, pair->way);
+        const bool is_proxy = marks_proxies && pair->origin == DEMAND_FROM_PROXY;
+        buf_put_u8(out, pair->way | (is_proxy ? PROXY_BIT : 0));
         /* After a long outage, older lookups would inflate the rate. */
         buf_put_u32(out, (uint32_t)MIN(pair->unreported, (uint64_t)pair->now + pair->before));
         buf_put_u32(out, (uint32_t)MAX(now_s - pair->last_s, 0));
@@ -47,6 +52,7 @@ void agent_lookups_take(struct reg *store, bool is_periodic, int64_t now_s, stru
 {
     struct demand *d = store->demand;
     const bool has_dropped = atomic_exchange(&d->dropped_s, 0) != 0;
+    const bool marks_proxies = reg_feature_version(store) >= FEATURE_UNKNOWN_CALLERS;
     unsigned rows = 0;
     atomic_store(&d->has_new_pair, false);
     d->round += is_periodic && !d->is_round_unfinished;
@@ -54,7 +60,7 @@ void agent_lookups_take(struct reg *store, bool is_periodic, int64_t now_s, stru
     pthread_mutex_lock(&d->lock);
     for (struct list *link = d->tables.next; link != &d->tables; link = link->next) {
         rows += agent_lookups_take_table(d, container_of(link, struct demand_table, link),
-                                         AGENT_LOOKUPS_ROWS_MAX - rows, now_s, out);
+                                         AGENT_LOOKUPS_ROWS_MAX - rows, now_s, marks_proxies, out);
     }
     pthread_mutex_unlock(&d->lock);
     d->is_round_unfinished = rows == AGENT_LOOKUPS_ROWS_MAX;
@@ -76,7 +82,9 @@ bool agent_lookups_next(struct rd *in, struct agent_lookup *out)
     for (size_t i = 0; i < sizeof out->address; i++) {
         out->address[i] = rd_u8(in);
     }
-    out->way = rd_u8(in);
+    const uint8_t protocol = rd_u8(in);
+    out->way = protocol & (PROXY_BIT - 1);
+    out->is_proxy = (protocol & PROXY_BIT) != 0;
     out->count = rd_u32(in);
     out->age_s = rd_u32(in);
     in->failed = in->failed || out->service.len == 0 || out->way >= DEMAND_WAYS || out->count == 0;
@@ -105,14 +113,15 @@ void agent_lookups_count(struct reg_reader *rd,
     struct agent_lookup row;
     for (unsigned i = 0; i < AGENT_LOOKUPS_ROWS_MAX && agent_lookups_next(&in, &row); i++) {
         const bool is_local = ip_size > 0 && agent_lookup_is_loopback(&row);
-        demand_count(rd,
-                     &(struct demand_read){.subject = demand_subject(DEMAND_SERVICE, row.service),
-                                           .service = row.service,
-                                           .address = is_local ? host : row.address,
-                                           .accessor = row.accessor,
-                                           .way = row.way,
-                                           .now_s = MAX(now_s - row.age_s, 1),
-                                           .reported = row.count});
+        demand_count(rd, &(struct demand_read){
+                             .subject = demand_subject(DEMAND_SERVICE, row.service),
+                             .service = row.service,
+                             .address = is_local ? host : row.address,
+                             .accessor = row.accessor,
+                             .way = row.way,
+                             .origin = row.is_proxy ? DEMAND_FROM_PROXY : DEMAND_FROM_CLIENT,
+                             .now_s = MAX(now_s - row.age_s, 1),
+                             .reported = row.count});
     }
     if (has_dropped || !rd_done(&in)) {
         atomic_store(&rd->reg->demand->dropped_s, now_s);

@@ -4,6 +4,9 @@
  *     row    = bytes service, bytes token accessor, 16 bytes address, u8 protocol,
  *              u32 lookups since the last report, u32 seconds since the last lookup
  *
+ * From FEATURE_UNKNOWN_CALLERS on, the highest bit of the protocol marks the address of a proxy
+ * whose client is unknown.
+ *
  * The server counts and names these consumers like its own. */
 #ifndef REGISTRY_LOOKUPS_AGENT_LOOKUPS_H_
 #define REGISTRY_LOOKUPS_AGENT_LOOKUPS_H_
@@ -28,6 +31,7 @@ struct agent_lookup {
     char accessor[UUID_LEN + 1];
     unsigned char address[DEMAND_ADDRESS];
     uint8_t way; /* enum demand_way */
+    bool is_proxy;
     uint32_t count;
     uint32_t age_s;
 };

@@ -10,15 +10,14 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/net/ip.h"
-#include "registry/acl/acl_object.h"
 #include "registry/core/reader_state.h"
+#include "registry/lookups/consumer_name.h"
 #include "registry/lookups/demand_parts.h"
 
 enum {
     SETS_LEAST = 16,
     BUSY_S = 60, /* who has read since then keeps its place: taking turns there would cost much */
-    INDEX_LEAST = 64,
-    NEIGHBOURS_MAX = 64 /* instances at one address that are looked at for its name */
+    INDEX_LEAST = 64
 };
 
 static_assert(sizeof(struct demand_pair) == 64, "what a pair costs");
@@ -139,71 +138,25 @@ uint64_t demand_learn(struct reg_reader *rd, struct slice name)
 
 /* ---- what a client is called ---- */
 
-/* The service that is alone at an address, as far as was seen. */
-struct demand_alone {
-    struct slice name;
-    bool several;
-    unsigned left; /* instances that may still be looked at */
-};
-
-static void demand_meet(struct demand_alone *a, struct reg_iter *it, bool of_node)
-{
-    struct reg_service s;
-    while (!a->several && a->left > 0 && reg_instances_next(it, &s)) {
-        a->left--;
-        if (s.origin == REG_ORIGIN_SYSTEM || (of_node && s.address.len > 0)) {
-            continue;
-        }
-        a->several = (a->name.len > 0 && !slice_ieq(a->name, s.name)) || a->left == 0;
-        a->name = s.name;
-    }
-    reg_iter_end(it);
-}
-
 void demand_add_address(struct buf *b, const unsigned char address[DEMAND_ADDRESS])
 {
     char text[IP_TEXT_SIZE];
     buf_add_str(b, ip_format(ip_unmap(ip_from_bytes(address, DEMAND_ADDRESS)), text));
 }
 
-/* Give @p the name of its client. */
-static void demand_christen(struct reg_reader *rd, struct demand_pair *p, const char *accessor)
+/* Gives @p the name of the client of @r. */
+static void demand_christen(struct reg_reader *rd, struct demand_pair *p, const struct demand_read *r)
 {
-    const struct ip ip = ip_unmap(ip_from_bytes(p->address, DEMAND_ADDRESS));
-    struct demand_alone alone = {.left = NEIGHBOURS_MAX};
-    struct reg_iter it;
-    struct reg_node node;
-    struct reg_acl token;
-    struct buf text = BUF_INIT;
-    struct slice name = {NULL, 0};
+    struct demand *d = rd->reg->demand;
+    struct consumer_name found;
     reg_read_begin(rd);
-    reg_instances_at(rd, &it, ip.bytes, ip.len);
-    demand_meet(&alone, &it, false);
-    reg_nodes_at(rd, &it, ip.bytes, ip.len);
-    const bool has_node = reg_nodes_next(&it, &node);
-    reg_iter_end(&it);
-    if (has_node) {
-        reg_node_services(rd, &it, node.name);
-        demand_meet(&alone, &it, true);
-    }
-    if (alone.name.len > 0 && !alone.several) {
-        p->by = DEMAND_BY_SERVICE;
-        name = alone.name;
-    } else if (accessor != NULL && *accessor != '\0' &&
-               reg_acl_find(rd, REG_ACL_TOKEN, slice_str(accessor), &token)) {
-        p->by = DEMAND_BY_TOKEN;
-        name = token.description.len > 0 ? token.description : token.id;
-    } else if (has_node) {
-        p->by = DEMAND_BY_NODE;
-        name = node.name;
-    } else {
-        p->by = DEMAND_BY_ADDRESS;
-        demand_add_address(&text, p->address);
-        name = buf_slice(&text);
-    }
-    p->name = demand_name_of(rd->reg->demand, demand_subject(DEMAND_SERVICE, name), name);
+    consumer_name_find(rd, r, &found);
+    p->by = found.by & 0xfU;
+    p->name = demand_name_of(d, demand_subject(DEMAND_SERVICE, found.name), found.name);
     reg_read_end(rd);
-    buf_fini(&text);
+    const struct slice address = slice_str(p->service != 0 ? found.unidentified : "");
+    p->unidentified =
+        address.len > 0 ? demand_name_of(d, demand_subject(DEMAND_SERVICE, address), address) : 0;
 }
 
 /* ---- counting ---- */
@@ -220,7 +173,7 @@ static size_t demand_set_of(const struct demand_table *t, const struct demand_pa
 
 static bool demand_is_pair(const struct demand_pair *a, const struct demand_pair *b)
 {
-    return a->subject == b->subject && a->way == b->way && a->token == b->token &&
+    return a->subject == b->subject && a->way == b->way && a->token == b->token && a->origin == b->origin &&
            memcmp(a->address, b->address, sizeof a->address) == 0;
 }
 
@@ -352,7 +305,7 @@ static bool demand_begin(struct reg_reader *rd,
         return new->service != 0;
     }
     if (exists) {
-        demand_christen(rd, new, r->accessor);
+        demand_christen(rd, new, r);
     }
     return new->name != 0;
 }
@@ -391,7 +344,7 @@ static bool demand_count_known(struct reg_reader *rd,
 void demand_count(struct reg_reader *rd, const struct demand_read *r)
 {
     struct demand_pair p = {
-        .subject = r->subject, .way = r->way, .token = demand_token(r->accessor)};
+        .subject = r->subject, .way = r->way, .origin = r->origin & 0xfU, .token = demand_token(r->accessor)};
     struct demand_pair *seat;
     struct demand_table *t = r->subject == 0 ? NULL : demand_table_of(rd, r);
     if (t == NULL) {
@@ -406,7 +359,7 @@ void demand_count(struct reg_reader *rd, const struct demand_read *r)
     }
     if (demand_is_pair(seat, &p)) {
         p = *seat;
-        demand_christen(rd, &p, r->accessor);
+        demand_christen(rd, &p, r);
     } else if (!demand_begin(rd, &p, r)) {
         return;
     }

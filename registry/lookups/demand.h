@@ -9,8 +9,7 @@
  * just now. Names are kept once, DEMAND_NAMES_MAX of them; what comes later has none and is not
  * counted.
  *
- * Clients get the name that tells people most: of the service, if there is one alone at their
- * address; else that of their token; else the node's at that address; else the address. */
+ * consumer_name.h describes how a client is named. */
 #ifndef REGISTRY_DEMAND_H_
 #define REGISTRY_DEMAND_H_
 
@@ -21,6 +20,7 @@ enum {
     DEMAND_AGENT_PAIRS_MAX = 131072, /* of the thread that counts the reports of client agents */
     DEMAND_NAMES_MAX = 65535,
     DEMAND_WINDOW_S = 300, /* how often is told of the last one or two of these */
+    DEMAND_UNIDENTIFIED_S = 3600,
     DEMAND_ADDRESS = 16    /* bytes; an IPv4 address as ::ffff:a.b.c.d */
 };
 
@@ -28,7 +28,11 @@ enum demand_kind {
     DEMAND_NOTHING, /* is not counted */
     DEMAND_SERVICE, /* by its name, in any case */
     DEMAND_KEYS,    /* a key counts for those up to its last "/" */
-    DEMAND_ROUTES   /* what gateways render, of all services */
+    DEMAND_ROUTES,  /* what gateways render, of all services */
+    /* The rows of these two subjects, whose name is empty, are not consumers. Each names an address
+     * from which an unidentified client has looked up a service within DEMAND_UNIDENTIFIED_S. */
+    DEMAND_SHARED_HOSTS,
+    DEMAND_PROXIES
 };
 enum demand_way { DEMAND_HTTP, DEMAND_DNS, DEMAND_GATEWAY, DEMAND_WAYS };
 extern const char *const demand_way_names[DEMAND_WAYS];
@@ -37,12 +41,21 @@ extern const char *const demand_way_names[DEMAND_WAYS];
  */
 uint64_t demand_subject(enum demand_kind kind, struct slice name);
 
+/* What the address of a lookup says about its client. */
+enum demand_origin {
+    DEMAND_FROM_CLIENT,    /* it is the client's */
+    DEMAND_FROM_PROXY,     /* it is a proxy's, and the client is unknown */
+    DEMAND_FROM_DATACENTER /* it belongs to another datacenter */
+};
+
 struct demand_read {
     uint64_t subject;     /* 0: is not counted */
     struct slice service; /* its name; empty: the subject is none, or was read before */
     const unsigned char *address;
     const char *accessor; /* of the token; NULL, "": none */
+    const char *node;     /* the node that a loopback address stands for; may be NULL */
     uint8_t way;          /* enum demand_way */
+    uint8_t origin;       /* enum demand_origin */
     int64_t now_s;        /* Unix time */
     uint32_t reported;    /* the number of lookups in a client agent's report; 0: one, served here */
 };
@@ -51,6 +64,9 @@ void demand_count(struct reg_reader *rd, const struct demand_read *read);
 /* The same thread, in the bracket: count the service @name from now on, also by its number alone.
  */
 uint64_t demand_learn(struct reg_reader *rd, struct slice name);
+
+/* Precedes the address of a proxy in the name of its unknown client. */
+#define DEMAND_UNKNOWN_VIA "unknown via "
 
 enum demand_asker { DEMAND_BY_SERVICE, DEMAND_BY_TOKEN, DEMAND_BY_NODE, DEMAND_BY_ADDRESS };
 

@@ -15,8 +15,9 @@ struct demand_pair {
     uint16_t service; /* the subject's name; 0: it has none */
     uint16_t name;    /* the client's; on a client agent, the token's accessor or 0 */
     uint8_t way;      /* enum demand_way */
-    uint8_t by;       /* enum demand_asker */
-    uint16_t unused;
+    uint8_t by : 4;   /* enum demand_asker */
+    uint8_t origin : 4; /* enum demand_origin */
+    uint16_t unidentified; /* the name of consumer_name.unidentified; 0: none */
     uint32_t unreported; /* on a client agent: lookups since the last report of this pair */
     uint32_t next_round; /* ... and the first round in which it is reported again */
     uint32_t since_s; /* when it was read first; all times are Unix time */

@@ -41,8 +41,22 @@ static struct demand_row view_row(const struct demand *d,
     return row;
 }
 
+/* Returns the row that reports the unidentified client of @p. */
+static struct demand_row view_unidentified_row(const struct demand *d, const struct demand_pair *p)
+{
+    const enum demand_kind kind =
+        p->origin == DEMAND_FROM_PROXY ? DEMAND_PROXIES : DEMAND_SHARED_HOSTS;
+    struct demand_row row = {.subject = demand_subject(kind, SLICE_LIT("")),
+                             .asker = d->names[p->unidentified].id,
+                             .name = d->names[p->unidentified].text,
+                             .by = DEMAND_BY_ADDRESS,
+                             .last_s = p->last_s};
+    memcpy(row.address, p->address, sizeof row.address);
+    return row;
+}
+
 /* Append the rows of @t. */
-static void view_take(struct demand *d, struct demand_table *t, int64_t now_s, struct buf *rows)
+static void view_take(struct demand *d, struct demand_table *t, int64_t now_s, bool with_unidentified, struct buf *rows)
 {
     struct buf pairs = BUF_INIT;
     pthread_mutex_lock(&t->lock);
@@ -53,6 +67,11 @@ static void view_take(struct demand *d, struct demand_table *t, int64_t now_s, s
     for (size_t i = 0; i < pairs.len / sizeof *p; i++) {
         if (p[i].subject != 0) {
             const struct demand_row row = view_row(d, &p[i], now_s);
+            buf_add(rows, &row, sizeof row);
+        }
+        if (with_unidentified && p[i].unidentified != 0 &&
+            now_s - p[i].last_s < DEMAND_UNIDENTIFIED_S) {
+            const struct demand_row row = view_unidentified_row(d, &p[i]);
             buf_add(rows, &row, sizeof row);
         }
     }
@@ -144,11 +163,11 @@ static bool view_index(struct demand_view *v)
 }
 
 /* Appends the rows of all threads. */
-static void view_take_all(struct demand *d, int64_t now_s, struct buf *rows)
+static void view_take_all(struct demand *d, int64_t now_s, bool with_unidentified, struct buf *rows)
 {
     pthread_mutex_lock(&d->lock);
     for (struct list *l = d->tables.next; l != &d->tables; l = l->next) {
-        view_take(d, container_of(l, struct demand_table, link), now_s, rows);
+        view_take(d, container_of(l, struct demand_table, link), now_s, with_unidentified, rows);
     }
     pthread_mutex_unlock(&d->lock);
 }
@@ -191,7 +210,7 @@ static struct demand_view *view_make(struct demand *d, struct demand_server *ser
     v->made_ms = clock_mono_ms();
     v->updated_s = clock_wall_ns() / 1000000000;
     v->gaps = view_own_gaps(d, v->updated_s);
-    view_take_all(d, v->updated_s, &rows);
+    view_take_all(d, v->updated_s, true, &rows);
     view_take_reports(v, servers, n, &rows);
     v->rows = (struct demand_row *)(void *)rows.p; /* now the view's */
     v->n = view_join(v->rows, rows.len / sizeof *v->rows);
@@ -213,7 +232,7 @@ void demand_report(struct reg *r, struct buf *out)
     if (reg_feature_version(r) < FEATURE_AGENT_LOOKUPS) {
         gaps &= LOOKUP_GAP_TRUNCATED; /* older servers reject other flags */
     }
-    view_take_all(r->demand, now_s, &list);
+    view_take_all(r->demand, now_s, reg_feature_version(r) >= FEATURE_UNKNOWN_CALLERS, &list);
     struct demand_row *rows = (struct demand_row *)(void *)list.p;
     lookup_report_encode(rows, view_join(rows, list.len / sizeof *rows), gaps, out);
     out->failed = out->failed || !buf_ok(&list);

@@ -10,6 +10,7 @@
 #include "api/http/target.h"
 #include "base/encoding.h"
 #include "registry/acl/acl_replica.h"
+#include "registry/feature.h"
 
 #define FORWARD_DEFAULT_WAIT_NS INT64_C(300000000000) /* the default of default_query_time */
 
@@ -159,10 +160,16 @@ static void forward_request_add_zone(struct request *r, struct buf *out)
 
 static void forward_request_add_origin(struct request *r, struct buf *out)
 {
+    const struct caller caller = api_caller(&r->pub, CALLER_VERIFIED);
+    char address[ACCESS_TEXT];
     if (r->has_client && !access_is_loopback(r->client)) {
-        char address[ACCESS_TEXT];
         access_text(r->client, address);
         answer_header(out, ORIGIN_HEADER_CALLER, slice_str(address));
+    }
+    if (caller.source == CALLER_FORWARDED &&
+        reg_feature_version(r->pub.server->store) >= FEATURE_UNKNOWN_CALLERS) {
+        access_text(caller.address, address);
+        answer_header(out, ORIGIN_HEADER_VERIFIED, slice_str(address));
     }
     if (r->pub.endpoint == NULL && r->pub.server->ui_path != NULL) {
         answer_header(out, ORIGIN_HEADER_UI_PATH, slice_str(r->pub.server->ui_path));

@@ -19,6 +19,7 @@
 #ifndef API_HTTP_CHANNEL_H_
 #define API_HTTP_CHANNEL_H_
 
+#include "api/http/read/read_demand.h"
 #include "api/http/request/loop.h"
 
 struct exchange;
@@ -164,6 +165,7 @@ struct follower {
     uint64_t at;                 /* it knows all up to this mark when it has the text; it may be of
                                     another server, and yet to come here */
     uint32_t n_signs;            /* the last sign of life that it needs no more */
+    struct demand_client client; /* for the lookup statistics */
     uint8_t count_in_s;          /* when it is counted as a reader again */
     uint8_t early_s;             /* for how long it has known more than this server */
     bool missed;                 /* it is to get a start with the changes after @at */

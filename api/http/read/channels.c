@@ -257,7 +257,7 @@ static void follower_count(struct follower *f)
 {
     const struct api_channel *c = f->channel;
     struct api_loop *a = c->all->loop;
-    if (c->demand == DEMAND_NOTHING || f->x->client == NULL) {
+    if (c->demand == DEMAND_NOTHING) {
         return;
     }
     if (f->count_in_s > 0) {
@@ -265,15 +265,11 @@ static void follower_count(struct follower *f)
         return;
     }
     f->count_in_s = CHANNELS_COUNT_S - 1;
-    demand_count(a->reader,
+    read_count_client(a, &f->client, f->who == NULL || f->who->anonymous ? NULL : f->who->accessor,
                  &(struct demand_read){
                      .subject = demand_subject(c->demand, c->reads),
                      .service = c->demand == DEMAND_SERVICE ? c->reads : slice_of(NULL, 0),
-                     .address = f->x->client,
-                     .accessor = f->who == NULL || f->who->anonymous ? NULL : f->who->accessor,
-                     .way = DEMAND_HTTP,
-                     .now_s = loop_moment(a)->wall_s,
-                 });
+                     .way = DEMAND_HTTP});
 }
 
 static void channel_recheck_rights(struct api_channel *c)

@@ -72,8 +72,8 @@ static bool read_kept_may_go(struct api_loop *a, const struct answer *kept)
                        : read_barrier_open(a, kept->consistent);
 }
 
-/* The answer that is kept under @head's target for clients with the sender's rights; whose token
- * that is goes to @accessor. Unusual requests take the long way. */
+/* The answer that is kept under @head's target for clients with the sender's rights; the accessor of
+ * the sender's own token goes to @accessor. Unusual requests take the long way. */
 static struct answer *read_find_for_sender(struct api_loop *a,
                                            const struct http_head *head,
                                            char accessor[UUID_LEN + 1])
@@ -81,14 +81,16 @@ static struct answer *read_find_for_sender(struct api_loop *a,
     char name[AUTHORIZE_VIEW + 1024];
     struct acl_who *who;
     struct slice target = head->target;
+    const struct slice secret = authorize_token(head->fields, head->n_fields);
     if (target.len > sizeof name - AUTHORIZE_VIEW ||
         memmem(target.p, target.len, "token", 5) != NULL ||
-        measure_token_lookup(a->measure, a->book, authorize_token(head->fields, head->n_fields), authorize_now_ns(a),
-                      &who) != 0) {
+        measure_token_lookup(a->measure, a->book, secret, authorize_now_ns(a), &who) != 0) {
         return NULL;
     }
     authorize_view(who, name);
-    memcpy(accessor, who->anonymous ? "" : who->accessor, who->anonymous ? 1 : UUID_LEN + 1);
+    if (secret.len > 0 && !who->anonymous) {
+        memcpy(accessor, who->accessor, UUID_LEN + 1);
+    }
     acl_who_unref(who);
     memcpy(name + AUTHORIZE_VIEW, target.p, target.len);
     return cache_find(a->cache, slice_of(name, AUTHORIZE_VIEW + target.len));
@@ -114,7 +116,7 @@ struct answer *read_cached(struct api_loop *a,
     if (reg_reader_seen(a->reader) != reg_published_index(a->server->store)) {
         return NULL;
     }
-    read_count_kept(a, answer, client, accessor);
+    read_count_kept(a, answer, head, client, accessor);
     return answer;
 }
 

@@ -8,7 +8,12 @@
 #include "base/date.h"
 
 /* These limits, in escaped bytes, keep a record within the 4 KiB of a log line. */
-enum { PATH_MAX_SHOWN = 1024, REASON_MAX_SHOWN = 512, ID_MAX_SHOWN = 128 };
+enum {
+    PATH_MAX_SHOWN = 1024,
+    REASON_MAX_SHOWN = 512,
+    ID_MAX_SHOWN = 128,
+    IDENTITY_MAX_SHOWN = 256
+};
 
 /* Writes the member @key unless @s is empty. Truncates @s to @max escaped bytes. */
 static void audit_put(struct json *j, const char *key, struct slice s, size_t max)
@@ -29,12 +34,19 @@ static void audit_put(struct json *j, const char *key, struct slice s, size_t ma
 
 static void audit_put_address(struct json *j, const struct api_req *r)
 {
+    const struct caller caller = api_caller(r, CALLER_VERIFIED);
     unsigned char peer[ACCESS_ADDRESS];
     char text[ACCESS_TEXT];
-    if (api_peer(r, peer)) { /* otherwise the client left before it was accepted */
-        access_text(peer, text);
-        json_put_cstr(j, "address", text);
+    if (!api_peer(r, peer)) { /* the client left before it was accepted */
+        return;
     }
+    access_text(caller.address, text);
+    json_put_cstr(j, "address", text);
+    if (caller.source != CALLER_DIRECT) {
+        access_text(peer, text);
+        json_put_cstr(j, "proxy", text);
+    }
+    json_put_optional_bool(j, "client_unknown", caller.source == CALLER_UNKNOWN);
 }
 
 /* Returns the path, without its tail if that is the secret of a token instead of its accessor. */
@@ -81,6 +93,9 @@ static void audit_format(struct buf *b, const struct api_req *r, int status, str
     json_put_cstr(&j, "node", r->server->node);
     audit_put(&j, "agent", r->agent_node, ID_MAX_SHOWN);
     json_put_cstr(&j, "accessor", r->who != NULL ? r->who->accessor : "");
+    if (r->who != NULL && r->who->service != NULL) {
+        audit_put(&j, "service_identity", slice_str(r->who->service), IDENTITY_MAX_SHOWN);
+    }
     audit_put_address(&j, r);
     json_put_cstr(&j, "protocol", protocol);
     audit_put(&j, "method", r->method_text, ID_MAX_SHOWN);

@@ -12,7 +12,7 @@
 #include "registry/federation.h"
 #include "registry/machine/write_scope.h"
 
-enum { SCOPE_RETRIES_MAX = 16 };
+enum { SCOPE_RETRIES_MAX = 16, AUTHOR_ADDRESS_SIZE = sizeof REG_AUTHOR_VIA + ACCESS_TEXT };
 
 static_assert(offsetof(struct reg_proposal, reply) == 0, "see request.op");
 static_assert(offsetof(struct reg_probe_req, reply) == 0, "see request.op");
@@ -28,12 +28,14 @@ static void call_adopt(struct request *r, void *memory)
 }
 
 /* Returns the caller's identity for the history, without a note. */
-static struct reg_author call_author(const struct api_req *r, char address[ACCESS_TEXT])
+static struct reg_author call_author(const struct api_req *r, char address[AUTHOR_ADDRESS_SIZE])
 {
-    unsigned char peer[ACCESS_ADDRESS];
-    address[0] = '\0';
-    if (api_peer(r, peer)) {
-        access_text(peer, address);
+    const struct caller caller = api_caller(r, CALLER_VERIFIED);
+    const bool marks_proxy = caller.source == CALLER_UNKNOWN &&
+                             reg_feature_version(r->server->store) >= FEATURE_UNKNOWN_CALLERS;
+    char *ip = stpcpy(address, marks_proxy ? REG_AUTHOR_VIA : "");
+    if (caller.source != CALLER_NO_ADDRESS) {
+        access_text(caller.address, ip);
     }
     return (struct reg_author){
         .accessor = slice_str(r->who != NULL ? r->who->accessor : ""),
@@ -43,7 +45,7 @@ static struct reg_author call_author(const struct api_req *r, char address[ACCES
 
 struct reg_author api_author(struct api_req *r)
 {
-    struct reg_author author = call_author(r, api_alloc(r, ACCESS_TEXT));
+    struct reg_author author = call_author(r, api_alloc(r, AUTHOR_ADDRESS_SIZE));
     author.note = api_value(r, "note");
     return author;
 }
@@ -115,7 +117,7 @@ static void proposal_sign(struct request *r, struct buf *cmd)
     const struct api_req *pub = &r->pub;
     const unsigned version = reg_feature_version(pub->server->store);
     if (version >= FEATURE_HISTORY) {
-        char address[ACCESS_TEXT];
+        char address[AUTHOR_ADDRESS_SIZE];
         struct reg_author author = call_author(pub, address);
         author.note = pub->note.len > 0 ? pub->note : api_value(pub, "note");
         reg_command_sign(cmd, &author);
@@ -235,7 +237,7 @@ void api_probe(struct api_req *r,
         if (call_reject_overdue(request)) {
             return;
         }
-        request->op.probe.by = call_author(r, api_alloc(r, ACCESS_TEXT));
+        request->op.probe.by = call_author(r, api_alloc(r, AUTHOR_ADDRESS_SIZE));
     }
     (void)request_prepare_reply(request);
     if (prober == NULL) {

@@ -5,8 +5,8 @@
 
 #include "api/http/request/authorize.h"
 #include "api/http/request/request.h"
+#include "api/http/request/tunnel_origin.h"
 #include "api/json/filter/filter.h"
-#include "base/net/ip.h"
 
 struct rng *api_rng(struct api_req *pub)
 {
@@ -21,26 +21,34 @@ bool api_peer(const struct api_req *pub, unsigned char address[ACCESS_ADDRESS])
     return r->has_client;
 }
 
-bool api_forwarded_for(const struct api_req *pub, unsigned char address[ACCESS_ADDRESS])
+struct caller api_caller(const struct api_req *pub, enum caller_policy policy)
 {
-    struct slice from = api_header(pub, "X-Forwarded-For");
-    const char *comma = from.len == 0 ? NULL : memchr(from.p, ',', from.len);
-    from.len = comma == NULL ? from.len : (size_t)(comma - from.p);
-    while (from.len > 0 && from.p[from.len - 1] == ' ') {
-        from.len--;
+    const struct request *r = request_of(pub);
+    struct caller caller = {.source = CALLER_FORWARDED};
+    if (policy == CALLER_VERIFIED && r->loop->opts.tunnels &&
+        access_address_parse(api_header(pub, ORIGIN_HEADER_VERIFIED), caller.address)) {
+        if (r->has_client && access_is_localhost(caller.address)) { /* that of the sender */
+            memcpy(caller.address, r->client, sizeof caller.address);
+        }
+        return caller;
     }
-    struct slice port; /* some proxies add the client's port */
-    return access_address_parse(host_port_split(from, &port), address);
+    return caller_resolve(pub->server->access, r->has_client ? r->client : NULL, r->fields,
+                          r->n_fields, policy);
+}
+
+const char *api_proxy_header(const struct api_req *r)
+{
+    return caller_proxy_header(request_of(r)->fields, request_of(r)->n_fields);
 }
 
 struct slice api_client(struct api_req *pub)
 {
-    unsigned char host[ACCESS_ADDRESS];
-    if (!api_forwarded_for(pub, host) && !api_peer(pub, host)) {
+    const struct caller caller = api_caller(pub, CALLER_CLAIMED);
+    if (caller.source == CALLER_NO_ADDRESS) {
         return slice_of(NULL, 0);
     }
     char *text = api_alloc(pub, ACCESS_TEXT);
-    access_text(host, text);
+    access_text(caller.address, text);
     return slice_str(text);
 }
 

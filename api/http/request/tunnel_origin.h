@@ -12,6 +12,9 @@
 #define ORIGIN_HEADER_PREFIX "X-Rollcall-Agent-"
 /* The caller's IP address. It is absent if the caller is on the agent's host. */
 #define ORIGIN_HEADER_CALLER ORIGIN_HEADER_PREFIX "Caller"
+/* The client of that caller, if the caller is one of the agent's trusted_proxies. Without it, the
+ * server applies its own list to the request. */
+#define ORIGIN_HEADER_VERIFIED ORIGIN_HEADER_PREFIX "Verified-Client"
 /* The caller's zone, percent-encoded. */
 #define ORIGIN_HEADER_ZONE ORIGIN_HEADER_PREFIX "Zone"
 /* It is present if the request's token is the agent's default token. */

@@ -288,7 +288,8 @@ int wrap_acl_setup_check_tokens(struct acl_setup *s, const struct config *c, str
 
 static void describe_access(struct buf *out, const struct api_access *access)
 {
-    buf_printf(out, "access=%zu,%zu,%zu,", access->n_blocked, access->n_writers, access->n_hosts);
+    buf_printf(out, "access=%zu,%zu,%zu,%zu,", access->n_blocked, access->n_writers,
+               access->n_hosts, access->n_proxies);
     buf_add_slice(out, access->headers);
     buf_add_slice(out, access->route_headers);
 }
