@@ -3,16 +3,19 @@
 #include "api/acl/acl_write.h"
 
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "api/acl/acl_method.h"
 #include "api/acl/acl_spelling.h"
 #include "api/acl/handlers.h"
+#include "base/encoding.h"
 #include "base/rand.h"
 #include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/acl/acl_rules.h"
+#include "registry/feature.h"
 
 struct slice acl_new_id(struct api_req *r)
 {
@@ -58,7 +61,9 @@ static void reply_object(struct api_req *r, const struct written *w)
 
 static void on_written(struct api_req *r, int status, const struct reg_result *result)
 {
-    if (status != 0 || result->status != 0) {
+    if (status == 0 && result->status != 0 && strcmp(result->text, REG_ACL_CONFLICT) == 0) {
+        api_reply_error(r, 409, REG_ACL_CONFLICT);
+    } else if (status != 0 || result->status != 0) {
         api_reply_proposal_error(r, status, result);
     } else {
         reply_object(r, r->user);
@@ -78,13 +83,53 @@ static void tell(struct api_req *r, const struct reg_acl *a)
     api_log_as(r, "Changed ACLs", keys[a->kind], a->id);
 }
 
+/* Applies ?cas and ?cas-hash to the update @op. A Hash is equal in all datacenters, and an index is
+ * not. The state machine repeats the comparison with the index. Returns false after a response. */
+static bool acl_write_apply_condition(struct api_req *r, struct reg_acl_op *op)
+{
+    struct slice index_text;
+    struct slice wanted_hash;
+    uint64_t index = 0;
+    const bool has_index = api_param(r, "cas", &index_text);
+    const bool has_hash = api_param(r, "cas-hash", &wanted_hash);
+    if (!has_index && !has_hash) {
+        return true;
+    }
+    if (op->verb != REG_ACL_UPDATE ||
+        (has_index && (!slice_to_u64(index_text, UINT64_MAX, &index) || index == 0))) {
+        api_reply_error(r, 400, "?cas needs the ModifyIndex of an existing object, and ?cas-hash its Hash");
+        return false;
+    }
+    struct reg_acl stored = {.modify_index = 0};
+    unsigned char hash[REG_ACL_HASH];
+    struct buf *hash_text = api_buf(r);
+    reg_read_begin(r->reader);
+    const bool exists = reg_acl_find(r->reader, op->object.kind, op->object.id, &stored);
+    if (exists) {
+        acl_content_hash(&stored, hash);
+        base64_add(hash_text, slice_of((const char *)hash, sizeof hash));
+    }
+    reg_read_end(r->reader);
+    if (!exists || (has_index && index != stored.modify_index) ||
+        (has_hash && !slice_eq(wanted_hash, buf_slice(hash_text)))) {
+        api_reply_error(r, 409, REG_ACL_CONFLICT);
+        return false;
+    }
+    op->reset = reg_feature_version(r->server->store) >= FEATURE_ACL_CAS ? stored.modify_index : 0;
+    return true;
+}
+
 void acl_write(struct api_req *r, const struct reg_acl_op *op, struct slice secret, bool named)
 {
+    struct reg_acl_op conditional = *op;
+    if (!acl_write_apply_condition(r, &conditional)) {
+        return;
+    }
     struct written *w = api_alloc(r, sizeof *w);
     struct buf *cmd = api_buf(r);
     *w = (struct written){(enum reg_acl_kind)op->object.kind, op->object.id, secret, named};
     r->user = w;
-    reg_command_acl(cmd, op);
+    reg_command_acl(cmd, &conditional);
     tell(r, &op->object);
     api_propose(r, cmd, on_written);
 }
@@ -258,6 +303,11 @@ void acl_policy_put(struct api_req *r)
     if (acl_accept_rules(&b.rules, api_buf(r), &e) != 0) {
         api_reply_error(r, 500, "%s", e.text);
         return;
+    }
+    struct buf *unknown_type = api_buf(r);
+    acl_rules_describe_unknown(b.rules, unknown_type);
+    if (unknown_type->len > 0) {
+        api_set_header(r, "X-Definition-Warnings", buf_slice(unknown_type));
     }
     warn_of_padded_name(r, b.rules);
     struct reg_acl a = {.kind = REG_ACL_POLICY,

@@ -78,18 +78,26 @@ static int run_update(struct cli_call *call)
 {
     const struct acl_values *v = call->values;
     const char *id;
-    json_t *object = acl_read(call, &id);
-    if (object != NULL) {
-        /* Local cannot change. The copy keeps `id` valid, which points into the response. */
-        object = cli_own(call, v->no_merge
-                                   ? json_pack("{s:O*}", "Local", json_object_get(object, "Local"))
-                                   : json_deep_copy(object));
+    const json_t *stored = acl_read(call, &id);
+    if (stored == NULL) {
+        return 1;
     }
+    /* Local cannot change. The copy keeps `id` valid, which points into the response. */
+    json_t *object =
+        cli_own(call, v->no_merge ? json_pack("{s:O*}", "Local", json_object_get(stored, "Local"))
+                                  : json_deep_copy(stored));
     if (object == NULL || acl_set_members(call, object) != 0) {
         return 1;
     }
-    return acl_send(cli_request(call, "PUT", "/v1/acl/%s/%s", acl_kind_of(call)->name, id), object,
-                    id);
+    struct cli_request *q = cli_request(call, "PUT", "/v1/acl/%s/%s", acl_kind_of(call)->name, id);
+    /* A secondary datacenter has other indexes than the primary, which stores the change. The
+     * objects without a hash are never replicated. */
+    if (!v->no_merge && *object_str(stored, "Hash") != '\0') {
+        cli_param(q, "cas-hash", object_str(stored, "Hash"));
+    } else if (!v->no_merge && object_int(stored, "ModifyIndex") > 0) {
+        cli_param_u64(q, "cas", (uint64_t)object_int(stored, "ModifyIndex"));
+    }
+    return acl_send(q, object, id);
 }
 
 static int run_delete(struct cli_call *call)

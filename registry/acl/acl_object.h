@@ -67,11 +67,14 @@ enum reg_acl_verb {
 struct reg_acl_op {
     uint8_t verb; /* enum reg_acl_verb */
     /* BOOTSTRAP: the reset index. CREATE: the create index that the token's auth method must have.
-     * DELETE: the create index that the object must have. These two accept any index if it is 0.
+     * DELETE: the create index that the object must have. UPDATE: the modify index that it must
+     * have, from FEATURE_ACL_CAS on. These three accept any index if it is 0.
      * REPLICATE: see acl_local_deletion.h. */
     uint64_t reset;
     struct reg_acl object;
 };
+
+#define REG_ACL_CONFLICT "The object was changed after it was read: read it again, and repeat the update"
 
 /* Append the command; decode its body: 0 or E_CORRUPT. */
 void reg_command_acl(struct buf *b, const struct reg_acl_op *c);

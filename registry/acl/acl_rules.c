@@ -12,6 +12,7 @@
 #include <strings.h>
 
 #include "base/text/hcl.h"
+#include "base/text/suggest.h"
 
 static const struct {
     const char *key;
@@ -199,6 +200,48 @@ static int parse_tree(struct slice text, bool strict, json_t **root, struct errm
         return 0;
     }
     return err_set(e, E_INVAL, "Failed to parse ACL rules: line %d: %s", fault.line, fault.text);
+}
+
+/* Returns false if @key is no rule type. It then sets @similar to a likely one, or to NULL. */
+static bool acl_rules_knows_type(const char *key, const char **similar)
+{
+    struct suggest suggestion = suggest_for(key);
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        if (strcasecmp(key, kinds[i].key) == 0) {
+            return true;
+        }
+        suggest_try(&suggestion, kinds[i].key);
+    }
+    *similar = suggestion.best;
+    return false;
+}
+
+void acl_rules_describe_unknown(struct slice text, struct buf *out)
+{
+    enum { SHOWN_MAX = 64 }; /* bytes of the type */
+    json_t *root;
+    struct errmsg ignored;
+    const char *key;
+    const char *similar;
+    json_t *value;
+    if (parse_tree(text, false, &root, &ignored) != 0) {
+        return;
+    }
+    json_object_foreach(root, key, value)
+    {
+        if (!acl_rules_knows_type(key, &similar)) {
+            buf_add_str(out, "the unknown rule type \"");
+            for (size_t i = 0; i < SHOWN_MAX && key[i] != '\0'; i++) { /* it goes into a header */
+                buf_add_char(out, key[i] >= ' ' && key[i] <= '~' ? key[i] : (char)'?');
+            }
+            buf_add_str(out, "\" is ignored");
+            if (similar != NULL) {
+                buf_printf(out, ": did you mean \"%s\"?", similar);
+            }
+            break;
+        }
+    }
+    json_decref(root);
 }
 
 static int parse(struct slice text, bool strict, struct acl_rules *rules, struct errmsg *e)

@@ -22,6 +22,9 @@ int acl_rules_parse(struct slice text, struct acl_rules *rules, struct errmsg *e
  * policies of older versions may hold that, and the last one counts. */
 int acl_rules_check(struct slice text, struct errmsg *e);
 
+/* Appends a warning to @out if @text has a rule type that is unknown, and therefore ignored. */
+void acl_rules_describe_unknown(struct slice text, struct buf *out);
+
 /* Appends @rule in the syntax of a policy. */
 void acl_rule_format(const struct acl_rule *rule, struct buf *out);
 

@@ -212,12 +212,16 @@ static void create(struct reg *r, const struct reg_acl *asked, struct reg_result
     }
 }
 
-static void update(struct reg *r, const struct reg_acl *asked, struct reg_result *out)
+static void update(struct reg *r, const struct reg_acl_op *c, struct reg_result *out)
 {
-    struct reg_acl a = *asked;
+    struct reg_acl a = c->object;
     struct reg_acl was;
     if (!acl_get(r->tx, (enum reg_acl_kind)a.kind, a.id, &was)) {
         fail_unknown(&a, out);
+        return;
+    }
+    if (r->feature_version >= FEATURE_ACL_CAS && c->reset != 0 && c->reset != was.modify_index) {
+        result_fail(out, E_INVAL, REG_ACL_CONFLICT);
         return;
     }
     if (name_taken(r, &a, out)) {
@@ -441,7 +445,7 @@ void apply_acl(struct reg *r, const struct reg_acl_op *c, struct reg_result *out
             create(r, &c->object, out);
             break;
         case REG_ACL_UPDATE:
-            update(r, &c->object, out);
+            update(r, c, out);
             break;
         case REG_ACL_DELETE:
             destroy(r, &c->object, out);
