@@ -16,12 +16,48 @@ const char *const deregistration_cause_texts[] = {
     [DEREGISTERED_WITH_AGENT] = "deregistered with the node of its client agent",
     [DEREGISTERED_AS_SUPERSEDED] = "deregistered because its ID was registered at a new address"};
 
+/* Returns true if @a and @b are one instance that was registered through two servers. Its port can
+ * differ, and so can its origin, because a server keeps an instance at its own address as a local
+ * one. This is the rule of owned_is_replaced() in registry/catalog/owned_move.c. */
+static bool deregistration_is_same_instance(const struct reg_service *a,
+                                            const struct reg_service *b)
+{
+    return reg_origin_is_agent(a->origin) && reg_origin_is_agent(b->origin) &&
+           (a->origin == REG_ORIGIN_CLUSTER || b->origin == REG_ORIGIN_CLUSTER) &&
+           (reg_service_same_place(a, b) || reg_owned_same(a, b));
+}
+
+/* Finds @s, which is on a server's node, on the node of another server. */
+static bool deregistration_find_on_other_server(struct reg_reader *rd,
+                                                const struct reg_service *s,
+                                                struct reg_service *other)
+{
+    struct reg_iter it;
+    struct reg_service server;
+    bool is_on_server = s->origin == REG_ORIGIN_CLUSTER;
+    bool found = false;
+    reg_instances(rd, &it, SLICE_LIT("consul"));
+    while (reg_instances_next(&it, &server)) {
+        if (server.origin != REG_ORIGIN_SYSTEM) {
+            continue;
+        }
+        if (slice_ieq(server.node, s->node)) {
+            is_on_server = true;
+        } else if (!found) {
+            found = reg_service_find(rd, server.node, s->id, other) &&
+                    deregistration_is_same_instance(s, other);
+        }
+    }
+    reg_iter_end(&it);
+    return found && is_on_server;
+}
+
 bool deregistration_is_move(struct reg_reader *rd,
                             const struct reg_service *s,
                             struct reg_service *other)
 {
-    return (s->origin == REG_ORIGIN_CLUSTER && reg_owned_find(rd, s->id, NULL, other) &&
-            !slice_ieq(other->node, s->node) && reg_service_same_place(other, s)) ||
+    return (reg_origin_is_agent(s->origin) && s->address.len > 0 &&
+            deregistration_find_on_other_server(rd, s, other)) ||
            reg_handover_find(rd, s, other);
 }
 

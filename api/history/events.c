@@ -42,6 +42,7 @@ struct event_scan {
     bool has_cluster_event;
     uint64_t author_index; /* the change whose author is @author */
     struct slice author;
+    struct buf *reason; /* of the current event, with its note */
     unsigned examined;
     unsigned examined_keys;
     uint64_t resume_index; /* the first change that the scan limit excluded; 0 if there is none */
@@ -101,6 +102,12 @@ static void add_event(struct event_scan *scan, struct event *e, const struct reg
     e->is_undo = undo_note_strip(&note);
     if (e->type >= EVENT_KEY && note.len > 0) {
         e->reason = note;
+    } else if (e->type >= EVENT_REGISTERED && e->type <= EVENT_DEREGISTERED && note.len > 0 &&
+               by->address.len > 0) { /* the reason describes the change */
+        buf_reset(scan->reason);
+        buf_printf(scan->reason, "%.*s%s%.*s", SLICE_ARGS(e->reason), e->reason.len > 0 ? ": " : "",
+                   SLICE_ARGS(note));
+        e->reason = buf_slice(scan->reason);
     }
     /* The ID of an instance can pass from one service to another. */
     if ((query->service.len == 0 || slice_ieq(query->service, e->service)) &&
@@ -257,7 +264,8 @@ static void scan_events(struct event_scan *scan)
 void events_render(struct api_req *r, struct buf *out)
 {
     struct reg_acl_changelog acl_log = {.count = 0};
-    struct event_scan scan = {.r = r, .acl_log = &acl_log, .cluster_position = UINT64_MAX};
+    struct event_scan scan = {
+        .r = r, .reason = api_buf(r), .acl_log = &acl_log, .cluster_position = UINT64_MAX};
     const struct event_query *query = &scan.query;
     (void)events_parse_query(r, &scan.query); /* events_find() has validated it */
     scan.list = event_list_new((unsigned)query->limit, query->key.len + query->by.len > 0);
