@@ -58,6 +58,7 @@ struct cli_call {
     struct http_client client;
     char **args; /* the words after the flags */
     int n_args;
+    unsigned notices;                      /* enum notice (cli/notice.h) */
     struct buf out;                        /* output that waits for cli_flush() */
     VECTOR(struct cli_resource) resources; /* private */
 };

@@ -17,8 +17,8 @@ static bool hint_is_redundant(const struct cli_request *q)
 void history_hint_limit(const struct cli_request *q, const char *limit, size_t default_limit)
 {
     const size_t max = limit != NULL ? strtoul(limit, NULL, 10) : default_limit;
-    if (!hint_is_redundant(q) && max > 0 && json_array_size(q->json) == max &&
-        terminal_width() > 0) {
+    if (q->response.rights.cut[0] == '\0' && max > 0 && json_array_size(q->json) == max &&
+        (limit == NULL || terminal_width() > 0)) {
         (void)cli_error("More results may exist: use -limit=%zu", 10 * max);
     }
 }
@@ -26,6 +26,7 @@ void history_hint_limit(const struct cli_request *q, const char *limit, size_t d
 static const char *hint_search(struct cli_call *call, const char *kind, const char *name)
 {
     struct cli_request *q = cli_get(call, "/v1/x/search?");
+    q->is_auxiliary = true;
     cli_param(q, "q", name);
     (void)cli_try(q);
     for (size_t i = 0; i < json_array_size(q->json); i++) {
@@ -49,6 +50,7 @@ static const char *hint_guess(struct cli_call *call, const char *kind, const cha
     const int folder_length = slash != NULL ? (int)(slash + 1 - name) : 0;
     const int length = strcmp(kind, "key") == 0 ? folder_length : 1;
     struct cli_request *q = cli_get(call, "/v1/x/complete?");
+    q->is_auxiliary = true;
     cli_param(q, "limit", "100");
     cli_param(q, "resource", kind);
     cli_param(q, "q", cli_sprintf(call, "%.*s", length <= PREFIX_MAX ? length : 0, name));

@@ -4,7 +4,8 @@
 
 #include "cli/request.h"
 
-/* On a terminal, suggests a higher limit if @q has reached @limit, which is NULL without -limit. */
+/* Suggests a higher limit if @q has reached @limit, which is NULL without -limit. A script that
+ * sets -limit gets no suggestion. */
 void history_hint_limit(const struct cli_request *q, const char *limit, size_t default_limit);
 
 /* If @q has found nothing, says that @name has no history, and suggests a similar name. @kind is

@@ -6,6 +6,7 @@
 #include <stdio.h>
 
 #include "cli/input.h"
+#include "cli/notice.h"
 
 static void request_clear_result(struct cli_request *q)
 {
@@ -136,6 +137,7 @@ bool cli_try(struct cli_request *q)
     if (q->needs_json && q->rc == 0 && cli_json(q) == NULL) {
         q->rc = err_set(&q->error, E_PROTO, "the agent's response is not valid JSON");
     }
+    notice_response(q);
     return q->rc == 0;
 }
 
@@ -181,6 +183,7 @@ void cli_allow_stale_without_leader(struct cli_call *call)
     if (!call->client.stale && cli_try(q) &&
         slice_starts(buf_slice(&q->response.body), SLICE_LIT("\"\""))) {
         call->client.stale = true;
+        call->notices |= NOTICE_STALE_PRINTED;
         (void)cli_error(
             "Warning: the cluster has no leader. This is the last state that the server knows, and "
             "health changes are not recorded until a leader is elected.");

@@ -19,6 +19,7 @@ struct cli_request {
     struct slice body;                    /* borrowed */
     const struct http_transfer *transfer; /* streams the bodies; may be NULL */
     bool any_status;                      /* a status other than 200 is not an error */
+    bool is_auxiliary;                    /* its result is not shown, so it causes no notice */
     bool trailing_separator;              /* the URL ends in "?" or "&" */
 
     /* The result. */

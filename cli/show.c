@@ -1,5 +1,6 @@
 #include "cli/show.h"
 
+#include "cli/notice.h"
 #include "cli/timestamp.h"
 
 bool cli_format_is_json(const char *format)
@@ -10,6 +11,14 @@ bool cli_format_is_json(const char *format)
 bool cli_format_is_valid(const char *format)
 {
     return format == NULL || cli_format_is_json(format) || strcmp(format, "pretty") == 0;
+}
+
+bool cli_format_check(const char *format)
+{
+    if (!cli_format_is_valid(format)) {
+        (void)cli_error("-format: must be pretty or json, not \"%s\"", format);
+    }
+    return cli_format_is_valid(format);
 }
 
 int cli_show_json(struct cli_call *call,
@@ -26,8 +35,8 @@ int cli_show_json(struct cli_call *call,
 
 int cli_show(struct cli_request *q, const char *format, const char *noun, cli_formatter *pretty)
 {
-    if (!cli_format_is_valid(format)) {
-        return cli_error("-format: must be pretty or json, not \"%s\"", format);
+    if (!cli_format_check(format)) {
+        return 1;
     }
     return cli_send(q, "Error reading %s", noun) ? cli_show_json(q->call, format, q->json, pretty)
                                                  : 1;
@@ -58,6 +67,7 @@ int cli_show_list(struct cli_request *q,
 int cli_report_filtered(const struct cli_request *q, const char *noun)
 {
     const char *rule = q->response.rights.missing;
+    q->call->notices |= NOTICE_FILTERED_PRINTED;
     if (rule[0] != '\0' && credentials_has_token(q->client.credentials)) {
         return cli_error("The token is not allowed to read any %s: it needs %s", noun, rule);
     }
@@ -66,8 +76,10 @@ int cli_report_filtered(const struct cli_request *q, const char *noun)
                          noun, rule);
     }
     if (strcmp(q->response.rights.filtered, "true") == 0) {
-        (void)cli_error("Warning: some %s are hidden because the token is not allowed to read them",
-                        noun);
+        (void)cli_error(
+            "Warning: some %s are hidden because the token is not allowed to read "
+            "them. " NOTICE_TOKEN_HINT,
+            noun);
     }
     return 0;
 }

@@ -10,6 +10,8 @@ typedef void cli_formatter(struct buf *out, const json_t *root);
 /* @format is the value of -format, here and below. It is NULL without the flag. */
 bool cli_format_is_json(const char *format);
 bool cli_format_is_valid(const char *format);
+/* Like cli_format_is_valid(), and prints an error for an invalid format. */
+bool cli_format_check(const char *format);
 
 /* Prints @root as JSON, or with @pretty. Returns the exit status. */
 int cli_show_json(struct cli_call *call,

@@ -93,6 +93,16 @@ struct member_list {
     struct json *json;
 };
 
+/* Returns true if the caller can read the member @name, and otherwise notes the omission. */
+static bool members_is_visible(const struct api_req *r, struct slice name)
+{
+    const bool is_visible = acl_may(r->acl, ACL_NODE, name, ACL_READ);
+    if (!is_visible) {
+        reg_read_hide(r->reader);
+    }
+    return is_visible;
+}
+
 static void members_add(struct member_list *list, const struct member_object *m)
 {
     if (list->filter == NULL || filter_match(list->filter, m)) {
@@ -109,7 +119,7 @@ static void members_add_servers(struct member_list *list)
         if (s->name[0] == '\0' || reg_server_replaced(list->view, s)) {
             continue;
         }
-        if (!acl_may(r->acl, ACL_NODE, slice_str(s->name), ACL_READ)) {
+        if (!members_is_visible(r, slice_str(s->name))) {
             continue;
         }
         if (s->status == REG_SERVER_LEFT &&
@@ -140,7 +150,7 @@ static void members_add_wan_servers(struct member_list *list)
                            ? list->view->servers[k].expect
                            : s.expect;
         }
-        if (acl_may(r->acl, ACL_NODE, slice_str(wan->name), ACL_READ)) {
+        if (members_is_visible(r, slice_str(wan->name))) {
             const struct member_object m = member(r, &s, wan_name(wan, name), wan->serf_port, true);
             members_add(list, &m);
         }
@@ -203,7 +213,7 @@ static void members_add_left_client(void *arg, const struct reg_member *agent)
 {
     struct member_list *list = arg;
     struct api_req *r = list->r;
-    if (acl_may(r->acl, ACL_NODE, agent->name, ACL_READ) &&
+    if (members_is_visible(r, agent->name) &&
         !reg_node_is_client_agent(r->reader, agent->name) &&
         !reg_node_is_server(r->reader, agent->name)) {
         members_add_client(list, agent);
@@ -235,7 +245,7 @@ static void members_add_known(struct member_list *list)
         struct reg_server s = list->view->servers[i];
         s.status = REG_SERVER_FAILED;
         (void)snprintf(s.datacenter, sizeof s.datacenter, "%s", own->datacenter); /* it fits */
-        if (acl_may(r->acl, ACL_NODE, slice_str(s.name), ACL_READ)) {
+        if (members_is_visible(r, slice_str(s.name))) {
             const struct member_object m = member(r, &s, s.name, own->serf_lan_port, false);
             members_add(list, &m);
         }

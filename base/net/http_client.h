@@ -99,6 +99,8 @@ struct http_answer {
     struct buf body;
     bool is_historical; /* the server has applied ?at */
     struct http_rights rights;
+    char known_leader[8];   /* X-Consul-Knownleader */
+    char last_contact[24];  /* X-Consul-Lastcontact, in milliseconds */
     char warnings[1100];    /* X-Definition-Warnings; truncated to fit */
     char route_errors[300]; /* X-Route-Errors */
     char route_lossy[3000]; /* X-Route-Lossy */

@@ -8,6 +8,10 @@
 
 enum { SHORT_ID_LENGTH = 8 };
 
+#define FORMAT_FLAG(values)                                                   \
+    {"format", FLAG_STRING, offsetof(struct values, format), "{pretty|json}", \
+     "Output format: pretty (default) or json."}
+
 /* Adds a parameter for each "key=value" or "key:value" in @pairs. */
 static void catalog_add_node_meta(struct cli_request *q, const struct flag_list *pairs)
 {
@@ -27,11 +31,33 @@ static int catalog_report_empty(const struct cli_request *q, const char *noun)
     return cli_println("No %s match the given query - try expanding your search.", noun);
 }
 
+/* Prints @result, which is derived from the response of @q. Only an empty result can fail. */
+static int catalog_print_json(const struct cli_request *q, const json_t *result, const char *noun)
+{
+    const bool is_empty = json_array_size(result) + json_object_size(result) == 0;
+    return is_empty && cli_report_filtered(q, noun) != 0
+               ? 1
+               : cli_show_json(q->call, "json", result, NULL);
+}
+
+struct datacenters_values {
+    const char *format;
+};
+
+static const struct flag datacenters_flags[] = {
+    FORMAT_FLAG(datacenters_values),
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
 static int datacenters_run(struct cli_call *call)
 {
+    const struct datacenters_values *v = call->values;
     struct cli_request *q = cli_get(call, "/v1/catalog/datacenters");
-    if (!cli_send(q, "Error listing datacenters")) {
+    if (!cli_format_check(v->format) || !cli_send(q, "Error listing datacenters")) {
         return 1;
+    }
+    if (cli_format_is_json(v->format)) {
+        return catalog_print_json(q, q->json, "datacenters");
     }
     for (size_t i = 0; i < json_array_size(q->json); i++) {
         escape_line(&call->out, "%s", array_str(q->json, i));
@@ -44,13 +70,15 @@ const struct cli_command cli_catalog_datacenters = {
     .synopsis = "List datacenters",
     .help = "Prints the name of each known datacenter on its own line.",
     .example = "rollcall catalog datacenters",
+    .flags = datacenters_flags,
+    .values_size = sizeof(struct datacenters_values),
     .api = CLI_QUERY_API,
     .run = datacenters_run,
 };
 
 struct nodes_values {
     bool detailed;
-    const char *service, *filter, *near;
+    const char *service, *filter, *near, *format;
     struct flag_list node_meta;
 };
 
@@ -59,6 +87,7 @@ static const struct flag nodes_flags[] = {
      "Show full IDs, tagged addresses and metadata."},
     {"filter", FLAG_STRING, offsetof(struct nodes_values, filter), "expression",
      "Show only results that match this filter expression."},
+    FORMAT_FLAG(nodes_values),
     {"near", FLAG_STRING, offsetof(struct nodes_values, near), "node",
      "Sort by estimated round-trip time from this node. _agent means the agent's own node."},
     {"node-meta", FLAG_LIST, offsetof(struct nodes_values, node_meta), "key=value",
@@ -89,8 +118,11 @@ static int nodes_run(struct cli_call *call)
     cli_param(q, "near", v->near);
     cli_param(q, "filter", v->filter);
     catalog_add_node_meta(q, &v->node_meta);
-    if (!cli_send(q, "Error listing nodes")) {
+    if (!cli_format_check(v->format) || !cli_send(q, "Error listing nodes")) {
         return 1;
+    }
+    if (cli_format_is_json(v->format)) {
+        return catalog_print_json(q, q->json, "nodes");
     }
     if (json_array_size(q->json) == 0) {
         return catalog_report_empty(q, "nodes");
@@ -122,11 +154,12 @@ const struct cli_command cli_catalog_nodes = {
 
 struct services_values {
     bool tags;
-    const char *node;
+    const char *node, *format;
     struct flag_list node_meta;
 };
 
 static const struct flag services_flags[] = {
+    FORMAT_FLAG(services_values),
     {"node", FLAG_STRING, offsetof(struct services_values, node), "name",
      "Show only the services of this node."},
     {"node-meta", FLAG_LIST, offsetof(struct services_values, node_meta), "key=value",
@@ -187,10 +220,13 @@ static int services_run(struct cli_call *call)
     struct cli_request *q = v->node != NULL ? cli_get(call, "/v1/catalog/node/%s?", v->node)
                                             : cli_get(call, "/v1/catalog/services?");
     catalog_add_node_meta(q, &v->node_meta);
-    if (!cli_send(q, "Error listing services")) {
+    if (!cli_format_check(v->format) || !cli_send(q, "Error listing services")) {
         return 1;
     }
     const json_t *services = v->node != NULL ? cli_own(call, services_of_node(q->json)) : q->json;
+    if (cli_format_is_json(v->format)) {
+        return catalog_print_json(q, services, "services");
+    }
     if (json_object_size(services) == 0) {
         return catalog_report_empty(q, "services");
     }

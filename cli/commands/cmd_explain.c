@@ -4,12 +4,16 @@
 
 #include "base/escape.h"
 #include "cli/columns.h"
+#include "cli/notice.h"
 #include "cli/show.h"
 
-enum { DEGRADED_SHOWN = 5 /* services that are named before they need attention */ };
+enum {
+    DEGRADED_SHOWN = 5, /* services that are named before they need attention */
+    LIMIT_MAX = 10000   /* instances that the server returns */
+};
 
 struct explain_values {
-    const char *as, *tag, *accessor, *gateway, *auth_by, *zone, *format;
+    const char *as, *tag, *accessor, *gateway, *auth_by, *zone, *format, *limit;
 };
 
 #define ROW(flag, member, value, help) \
@@ -31,6 +35,7 @@ static const struct flag explain_flags[] = {
         "name",
         "With -as=gateway: name of a gateway, or its configuration format. The default is all "
         "gateways."),
+    ROW("limit", limit, "number", "Maximum number of instances to list. The default is 200."),
     ROW("tag", tag, "tag", "Explain a query that filters by this tag."),
     ROW("zone",
         zone,
@@ -279,17 +284,68 @@ static void explain_all_pretty(struct buf *out, const json_t *root)
     }
 }
 
+/* Returns true if the array @list of @root is shorter than the number @total. */
+static bool explain_is_cut(const json_t *root, const char *list, const char *total)
+{
+    return (long long)json_array_size(json_object_get(root, list)) < object_int(root, total);
+}
+
+/* Warns if a failed dependency of a listed service may be unknown. */
+static void explain_warn_of_dependencies(struct cli_call *call, const json_t *root)
+{
+    const json_t *services = json_object_get(root, "Needs");
+    const json_t *lookups = json_object_get(root, "Lookups");
+    struct buf *names = cli_buf(call);
+    size_t n = 0;
+    for (size_t i = 0; i < json_array_size(services); i++) {
+        const json_t *service = json_array_get(services, i);
+        if (object_bool(service, "CauseUnknown") && n++ < DEGRADED_SHOWN) {
+            buf_add_str(names, n > 1 ? ", " : "");
+            escape_add(names, slice_str(object_str(service, "Service")), ESCAPE_FIELD);
+        }
+    }
+    if (n > 0) {
+        (void)cli_error(
+            "Warning: the dependencies of %s%s may be incomplete, because lookups from a shared "
+            "host or through a proxy could not be attributed. Give each service a token with its "
+            "service identity, and add load balancers to http_config.trusted_proxies.",
+            cli_string(names), n > DEGRADED_SHOWN ? " and others" : "");
+    }
+    if (json_array_size(services) > 0 && object_bool(lookups, "Available") &&
+        !object_bool(lookups, "Complete")) {
+        (void)cli_error(
+            "Warning: dependencies may be incomplete, because the lookups of some servers or "
+            "client agents are missing");
+    }
+}
+
 static int explain_all(struct cli_call *call)
 {
     const struct explain_values *v = call->values;
     if (v->as != NULL || v->tag != NULL || v->accessor != NULL || v->gateway != NULL ||
-        v->auth_by != NULL || v->zone != NULL) {
+        v->auth_by != NULL || v->zone != NULL || v->limit != NULL) {
         return cli_usage_error(
-            call, "-as, -tag, -zone, -accessor, -gateway and -auth-by require a service name");
+            call,
+            "-as, -tag, -zone, -limit, -accessor, -gateway and -auth-by require a service name");
     }
     cli_allow_stale_without_leader(call);
-    return cli_show_list(cli_get(call, "/v1/x/overview?"), v->format, "services",
-                         explain_all_pretty);
+    struct cli_request *q = cli_get(call, "/v1/x/overview?");
+    const int status = cli_show_list(q, v->format, "services", explain_all_pretty);
+    if (explain_is_cut(q->json, "Needs", "NeedsTotal") ||
+        explain_is_cut(q->json, "UnhealthyNodes", "UnhealthyNodesTotal")) {
+        (void)cli_error(
+            "Warning: only the most severe problems are listed. GET /v1/x/list/services?state=bad "
+            "and /v1/x/list/nodes return the others, as does the web console.");
+    }
+    /* The overview reports the token's limits in its body. */
+    if (status == 0 && json_array_size(json_object_get(q->json, "MissingPermissions")) > 0 &&
+        q->response.rights.filtered[0] == '\0') {
+        (void)cli_error(
+            "Warning: services and nodes that the token cannot read are "
+            "hidden. " NOTICE_TOKEN_HINT);
+    }
+    explain_warn_of_dependencies(call, q->json);
+    return status;
 }
 
 static int explain_run(struct cli_call *call)
@@ -310,7 +366,19 @@ static int explain_run(struct cli_call *call)
     cli_param(q, "auth_by", v->auth_by);
     cli_param(q, "zone", v->zone);
     cli_param(q, "here", agent_url->len > 0 ? cli_string(agent_url) : NULL);
-    return cli_show(q, v->format, "the status of the service", explain_pretty);
+    cli_param(q, "limit", v->limit);
+    const int status = cli_show(q, v->format, "the status of the service", explain_pretty);
+    if (explain_is_cut(q->json, "Instances", "Total")) {
+        const long long total = object_int(q->json, "Total");
+        (void)cli_error("Warning: some instances are not listed: use -limit=%lld",
+                        total < LIMIT_MAX ? total : LIMIT_MAX);
+    }
+    if (explain_is_cut(q->json, "Gone", "GoneTotal")) {
+        (void)cli_error(
+            "Warning: some deregistrations are not listed: use `%s history` with the service",
+            call->program);
+    }
+    return status;
 }
 
 const struct cli_command cli_explain = {

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "cli/request.h"
+#include "cli/notice.h"
 
 struct maint_values {
     bool enable, disable;
@@ -95,7 +95,10 @@ static int list_maintenance(struct cli_call *call)
         return cli_error("Error getting the checks of the cluster: %s", q->error.text);
     }
     if (filtered) {
-        (void)cli_error("Warning: the list omits nodes and services that the token cannot read");
+        call->notices |= NOTICE_FILTERED_PRINTED;
+        (void)cli_error(
+            "Warning: the list omits nodes and services that the token cannot "
+            "read. " NOTICE_TOKEN_HINT);
     }
     return status;
 }

@@ -12,6 +12,7 @@ struct members_values {
     bool detailed, wan;
     const char *status;
     const char *filter;
+    const char *format;
 };
 
 static const struct flag members_flags[] = {
@@ -21,6 +22,8 @@ static const struct flag members_flags[] = {
      "Show only members whose status matches: alive, leaving, left, failed."},
     {"filter", FLAG_STRING, offsetof(struct members_values, filter), "expression",
      "Show only members that match this filter expression."},
+    {"format", FLAG_STRING, offsetof(struct members_values, format), "{pretty|json}",
+     "Output format: pretty (default) or json."},
     {"wan", FLAG_BOOL, offsetof(struct members_values, wan), NULL,
      "List the servers of all datacenters."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
@@ -84,12 +87,22 @@ static int print_members(struct cli_call *call, const json_t **members, size_t c
         table_add_all(&t, "Type", "Build", "Protocol", "DC", "Partition", "Segment",
                       with_release ? "Rollcall" : NULL);
     }
-    qsort(members, count, sizeof(json_t *), by_name);
     for (size_t i = 0; i < count; i++) {
         add_member(&t, members[i], v->detailed, with_release);
     }
     table_print(&t, &call->out);
     return cli_flush(call);
+}
+
+static int members_print_json(struct cli_call *call, const json_t **members, size_t count)
+{
+    json_t *list = cli_own(call, json_array());
+    for (size_t i = 0; i < count; i++) {
+        if (json_array_append_new(list, json_deep_copy(members[i])) != 0) {
+            return cli_error("Error listing members: out of memory");
+        }
+    }
+    return cli_show_json(call, "json", list, NULL);
 }
 
 static void members_free_heap(void *heap)
@@ -102,6 +115,9 @@ static int members_run(struct cli_call *call)
 {
     const struct members_values *v = call->values;
     struct errmsg e;
+    if (!cli_format_check(v->format)) {
+        return 1;
+    }
     struct regex_heap *heap = cli_alloc(call, sizeof *heap, members_free_heap);
     const struct regex *status = regex_new(&(struct regex_memory){regex_heap_alloc, heap},
                                            slice_str(v->status != NULL ? v->status : ".*"), &e);
@@ -116,9 +132,9 @@ static int members_run(struct cli_call *call)
     }
     if (json_array_size(q->json) == 0) {
         (void)cli_report_filtered(q, "nodes");
-        return STATUS_NO_MATCH;
     }
-    const json_t **matches = cli_alloc(call, json_array_size(q->json) * sizeof(json_t *), free);
+    const json_t **matches =
+        cli_alloc(call, (json_array_size(q->json) + 1) * sizeof(json_t *), free);
     size_t count = 0;
     for (size_t i = 0; i < json_array_size(q->json); i++) {
         const json_t *member = json_array_get(q->json, i);
@@ -127,6 +143,11 @@ static int members_run(struct cli_call *call)
                                 &steps)) {
             matches[count++] = member;
         }
+    }
+    qsort(matches, count, sizeof(json_t *), by_name);
+    if (cli_format_is_json(v->format)) {
+        const int printed = members_print_json(call, matches, count);
+        return count > 0 ? printed : STATUS_NO_MATCH;
     }
     return count > 0 ? print_members(call, matches, count) : STATUS_NO_MATCH;
 }

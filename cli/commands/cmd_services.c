@@ -304,11 +304,13 @@ static const char *find_owner_node(struct cli_call *call, const char *id)
 {
     const char *filter = cli_sprintf(call, "ServiceID == `%s`", id);
     struct cli_request *q = cli_get(call, "/v1/catalog/services");
+    q->is_auxiliary = true;
     cli_param(q, "filter", filter);
     if (strchr(id, '`') != NULL || !cli_try(q) || json_object_size(q->json) == 0) {
         return "";
     }
     q = cli_get(call, "/v1/catalog/service/%s", json_object_iter_key(json_object_iter(q->json)));
+    q->is_auxiliary = true;
     cli_param(q, "filter", filter);
     return cli_try(q) ? object_str(json_array_get(q->json, 0), "Node") : "";
 }
@@ -316,6 +318,7 @@ static const char *find_owner_node(struct cli_call *call, const char *id)
 static bool is_agent(struct cli_call *call, const char *node)
 {
     struct cli_request *q = cli_get(call, "/v1/agent/members");
+    q->is_auxiliary = true;
     (void)cli_try(q); /* after an error, the node does not count as an agent */
     for (size_t i = 0; i < json_array_size(q->json); i++) {
         if (strcasecmp(object_str(json_array_get(q->json, i), "Name"), node) == 0) {

@@ -319,6 +319,19 @@ static const char *delete_conflict(const struct delete_values *v, const char *ke
     return v->recurse && v->cas ? "Cannot specify both -cas and -recurse!" : NULL;
 }
 
+/* Warns if @folder, which was deleted as a single key, still has keys. */
+static void delete_warn_of_folder(struct cli_call *call, const char *folder)
+{
+    struct cli_request *q = cli_get(call, "/v1/kv/%s", folder);
+    q->is_auxiliary = true;
+    cli_param(q, "keys", "");
+    cli_param(q, "separator", "/");
+    if (cli_try(q) && json_array_size(q->json) > 0) {
+        (void)cli_error("Warning: the keys below %s were not deleted. Use -recurse for them.",
+                        folder);
+    }
+}
+
 static int delete_run(struct cli_call *call)
 {
     const struct delete_values *v = call->values;
@@ -339,6 +352,9 @@ static int delete_run(struct cli_call *call)
     }
     if (!cli_response_is_true(q)) {
         return cli_error("Error! Did not delete key %s: CAS failed", key);
+    }
+    if (!v->recurse && key[0] != '\0' && key[strlen(key) - 1] == '/') {
+        delete_warn_of_folder(call, key);
     }
     return cli_println("Success! Deleted %s: %s", v->recurse ? "keys with prefix" : "key", key);
 }

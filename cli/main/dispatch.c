@@ -9,6 +9,7 @@
 #include "cli/help.h"
 #include "cli/main/command_table.h"
 #include "cli/main/complete.h"
+#include "cli/notice.h"
 #include "cli/timestamp.h"
 
 extern const struct cli_command cli_version;
@@ -268,7 +269,9 @@ static int command_execute(struct cli_call *call, struct http_flag_values *http)
     call->client.warn = cli_error;
     call->client.on_credentials_error = cli_credentials_warning;
     call->client.long_running = cmd->long_running;
-    return command_check_args(call) ? cmd->run(call) : 1;
+    const int status = command_check_args(call) ? cmd->run(call) : 1;
+    notice_finish(call);
+    return status;
 }
 
 static int command_run(struct cli_call *call, const struct cli_command *cmd, int argc, char **argv)
