@@ -121,7 +121,8 @@ def test_proxy_is_followed_only_while_it_is_trusted(server, tmp_path):
 def test_cached_responses_and_feeds_use_the_forwarded_address(server):
     node = server(config=TRUSTED)
     register_hosts(node, "db", "queue")
-    node.get("/v1/health/service/db", source=SHARED)
+    for _ in range(3):  # fills the cache of the thread that serves this connection
+        node.get("/v1/health/service/db", source=PROXY, headers={"X-Forwarded-For": SHARED})
     node.get("/v1/health/service/db", **FROM_CART)
     node.get("/v1/health/service/db", source=PROXY, headers={"X-Forwarded-For": "unknown"})
     wait_consumers(node, "db", SHARED, "cart", UNKNOWN)
