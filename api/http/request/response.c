@@ -92,10 +92,12 @@ static void response_report_rejection(struct request *r, const struct answer *an
     if ((answer->status == 400 || answer->status == 403 || answer->status == 507) &&
         endpoint != NULL && (endpoint->flags & API_REGISTERS) != 0 &&
         (r->pub.server->client == NULL || endpoint->on_client == ON_CLIENT_LOCAL)) {
-        const struct slice client = api_client(&r->pub);
-        problem_report(FROM_EVENT, CONDITION_REGISTRATION_REJECTED, client,
-                       "A registration from %.*s was rejected with status %d: %.*s",
-                       SLICE_ARGS(client), answer->status, SLICE_ARGS(buf_slice(&answer->body)));
+        const struct caller caller = api_caller(&r->pub, CALLER_VERIFIED);
+        char client[ACCESS_TEXT];
+        access_text(caller.address, client);
+        problem_report(FROM_EVENT, CONDITION_REGISTRATION_REJECTED, slice_str(client),
+                       "A registration from %s was rejected with status %d: %.*s", client,
+                       answer->status, SLICE_ARGS(buf_slice(&answer->body)));
     }
 }
 
