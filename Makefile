@@ -95,7 +95,7 @@ $(B)/gen/openapi.inc: docs/openapi.json
 	$(Q)od -An -v -tu1 $< | sed 's/[0-9][0-9]*/&,/g' > $@
 
 # The page for browsers, packed.
-CONSOLE := $(sort $(wildcard console/*.html console/*.css console/*.js console/*.svg))
+CONSOLE := $(sort $(wildcard console/*.html console/*.css console/*.js console/*/*.js console/*.svg))
 $(B)/gen/console.inc: $(CONSOLE) console/pack
 	@mkdir -p $(@D)
 	$(Q)console/pack $(CONSOLE) >$@

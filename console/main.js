@@ -1,10 +1,10 @@
 /** The frame around every screen: where one is, for what time, whether it is live, and who one is. */
 
-import { access } from './access.js';
+import { access } from './acl/access.js';
 import { liveIndicator, outageBanner, serverWarning } from './cluster.js';
 import { datacenterBanner, datacenterSwitch, datacentersScreen, selectedName } from './datacenters.js';
 import { explain } from './explain.js';
-import { keys, keysRead } from './keys.js';
+import { keys, keysRead } from './kv/keys.js';
 import { login } from './login.js';
 import { migrationBanner } from './migration.js';
 import { node, nodes } from './nodes.js';

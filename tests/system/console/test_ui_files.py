@@ -15,6 +15,7 @@ from tests.system.console.ui import npm_tool
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
 HERE = Path(__file__).parent
+CONSOLE = ROOT / "console"
 COMPRESSED_BYTES_MAX = 150_000
 CONSUL_UI_PATHS = {
     "dc1/services": "services",
@@ -27,7 +28,8 @@ CONSUL_UI_PATHS = {
 
 
 def file_names():
-    return sorted({path.name for path in (ROOT / "console").iterdir()} - {"pack", "README.md"})
+    paths = (path for path in CONSOLE.rglob("*") if path.is_file())
+    return sorted(str(p.relative_to(CONSOLE)) for p in paths if p.name not in ("pack", "README.md"))
 
 
 def test_files_are_small_compressible_and_revalidated(sample_server):

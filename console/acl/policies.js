@@ -1,15 +1,15 @@
 /** The editor of an ACL policy: its name, description, datacenters and rules. */
 
 import { aclButton, changedFields, deleteButton, detailHeader, readByNameOrId, splitNames, textField, tokenLinks, updateFields } from './acl_common.js';
-import { changes } from './diff.js';
+import { changes } from '../diff.js';
 import { permissionsOf, permissionSummary } from './permissions.js';
-import { go } from './place.js';
+import { go } from '../place.js';
 import { rulesField } from './rules.js';
-import { read, request, stir, writeBlocked } from './server.js';
-import { sign } from './signs.js';
-import { ask, button, cancel, closeDialog, copy, dialog, facts, told, trouble } from './talk.js';
-import { count } from './time.js';
-import { draw, html, own } from './view.js';
+import { read, request, stir, writeBlocked } from '../server.js';
+import { sign } from '../signs.js';
+import { ask, button, cancel, closeDialog, copy, dialog, facts, told, trouble } from '../talk.js';
+import { count } from '../time.js';
+import { draw, html, own } from '../view.js';
 
 /** The fields of a policy as the form shows them. @typedef {{ Name: string, Description: string, Datacenters: string, Rules: string }} Fields */
 

@@ -1,11 +1,11 @@
 /** The details of an auth method and its binding rules. As in Consul's UI, both are read-only. */
 
 import { detailHeader } from './acl_common.js';
-import { codeBlock } from './code.js';
-import { read } from './server.js';
-import { copy, facts, trouble } from './talk.js';
-import { shortDuration } from './time.js';
-import { each, html } from './view.js';
+import { codeBlock } from '../code.js';
+import { read } from '../server.js';
+import { copy, facts, trouble } from '../talk.js';
+import { shortDuration } from '../time.js';
+import { each, html } from '../view.js';
 
 /** @param {any} rule */
 const bindingRule = (rule) =>

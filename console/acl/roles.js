@@ -3,10 +3,10 @@
 import { aclButton, deleteButton, detailHeader, grantFacts, readByNameOrId, tokenLinks } from './acl_common.js';
 import { aclForm } from './acl_form.js';
 import { permissionsOf } from './permissions.js';
-import { go } from './place.js';
-import { read } from './server.js';
-import { ask, closeDialog, copy, dialog, facts, say, trouble } from './talk.js';
-import { html } from './view.js';
+import { go } from '../place.js';
+import { read } from '../server.js';
+import { ask, closeDialog, copy, dialog, facts, say, trouble } from '../talk.js';
+import { html } from '../view.js';
 
 /** Opens the form. @param {any} role the role to edit, or null to create one */
 export function editRole(role) {

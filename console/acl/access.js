@@ -2,15 +2,15 @@
 
 import { aclButton, TABS } from './acl_common.js';
 import { authMethodDetail } from './auth_methods.js';
-import { asked, go, place, set, to } from './place.js';
+import { asked, go, place, set, to } from '../place.js';
 import { policyDetail } from './policies.js';
 import { editRole, roleDetail } from './roles.js';
-import { read } from './server.js';
-import { firstRow, table } from './table.js';
-import { trouble, typed } from './talk.js';
-import { count } from './time.js';
+import { read } from '../server.js';
+import { firstRow, table } from '../table.js';
+import { trouble, typed } from '../talk.js';
+import { count } from '../time.js';
 import { createToken, tokenDetail, tokenTable } from './tokens.js';
-import { afterDraw, each, html } from './view.js';
+import { afterDraw, each, html } from '../view.js';
 
 /** @typedef {'policy' | 'role' | 'method'} NamedKind */
 

@@ -1,10 +1,10 @@
 /** The form that creates or edits a token or a role. Both have policies, identities and templated policies. */
 
 import { changedFields, describeIdentity, splitNames, textField, updateFields } from './acl_common.js';
-import { selectedName } from './datacenters.js';
-import { read, request, stir, writeBlocked } from './server.js';
-import { cancel, choose, submit, typed } from './talk.js';
-import { draw, html, own } from './view.js';
+import { selectedName } from '../datacenters.js';
+import { read, request, stir, writeBlocked } from '../server.js';
+import { cancel, choose, submit, typed } from '../talk.js';
+import { draw, html, own } from '../view.js';
 
 /**
  * One list of the form. `entry` holds the inputs for the next item, and `build` converts them into an item, or returns

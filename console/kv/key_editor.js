@@ -1,20 +1,20 @@
 /** The page of one key: the editor, the review of a change before it is saved, and the key's history. */
 
-import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from './code.js';
-import { changes, tally } from './diff.js';
+import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from '../code.js';
+import { changes, tally } from '../diff.js';
 import { revertKeys } from './key_revert.js';
 import { baseOf, decodeBytes, decodeText, keyPath, putKey } from './key_values.js';
-import { datacenter } from './place.js';
-import { read, request, stir, writeBlocked } from './server.js';
-import { lockHolder } from './sessions.js';
-import { age, sign } from './signs.js';
-import { detectFormat } from './syntax.js';
-import { button, confirmByName, say, told, trouble, typed } from './talk.js';
-import { clock, count, full, ms, past } from './time.js';
-import { draw, each, html, own } from './view.js';
+import { datacenter } from '../place.js';
+import { read, request, stir, writeBlocked } from '../server.js';
+import { lockHolder } from '../sessions.js';
+import { age, sign } from '../signs.js';
+import { detectFormat } from '../syntax.js';
+import { button, confirmByName, say, told, trouble, typed } from '../talk.js';
+import { clock, count, full, ms, past } from '../time.js';
+import { draw, each, html, own } from '../view.js';
 
 /** @typedef {import('./key_values.js').Base} Base */
-/** @typedef {import('./syntax.js').Format} Format */
+/** @typedef {import('../syntax.js').Format} Format */
 /**
  * The inputs of one drawing. `entry` is null if the key does not exist. `selected` is the index of a version, or 0.
  * @typedef {{ key: string, entry: any, stored: Base, base: Base, text: string, format: Format, history: any[],

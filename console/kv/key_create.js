@@ -1,13 +1,13 @@
 /** The form that creates a key or a folder. It never overwrites an existing key. */
 
-import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from './code.js';
+import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from '../code.js';
 import { putKey } from './key_values.js';
-import { go, set, to } from './place.js';
-import { leaderMissing, stir } from './server.js';
-import { detectFormat } from './syntax.js';
-import { button, say, submit, typed } from './talk.js';
-import { past } from './time.js';
-import { draw, html, own } from './view.js';
+import { go, set, to } from '../place.js';
+import { leaderMissing, stir } from '../server.js';
+import { detectFormat } from '../syntax.js';
+import { button, say, submit, typed } from '../talk.js';
+import { past } from '../time.js';
+import { draw, html, own } from '../view.js';
 
 /** Returns the reason why no key can be created, or null. The permission depends on the name, so the server checks it on submission. */
 export const createBlocked = () => (past() ? 'History is read-only' : leaderMissing());
@@ -23,7 +23,7 @@ export function createKeyForm(folder) {
   const form = own(`create key ${folder}`, () => ({
     name: '',
     value: '',
-    format: /** @type {import('./syntax.js').Format | null} */ (null),
+    format: /** @type {import('../syntax.js').Format | null} */ (null),
     error: /** @type {unknown} */ (''),
   }));
   const key = folder + form.name;

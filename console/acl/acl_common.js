@@ -1,10 +1,10 @@
 /** Parts that the pages of tokens, roles, policies and auth methods share. */
 
-import { asked, go, to } from './place.js';
-import { read, request, stir, writeBlocked } from './server.js';
-import { button, confirmByName, told, typed } from './talk.js';
-import { names } from './time.js';
-import { html } from './view.js';
+import { asked, go, to } from '../place.js';
+import { read, request, stir, writeBlocked } from '../server.js';
+import { button, confirmByName, told, typed } from '../talk.js';
+import { names } from '../time.js';
+import { html } from '../view.js';
 
 /** @typedef {'token' | 'role' | 'policy'} AclKind */
 

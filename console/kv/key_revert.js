@@ -1,10 +1,10 @@
 /** The dialog that previews and then reverts a key or a folder to an earlier state, through x/kv-undo. */
 
-import { request, stir } from './server.js';
-import { sign } from './signs.js';
-import { ask, button, closeDialog, dialog, say } from './talk.js';
-import { amount, count, full, ms, SECOND } from './time.js';
-import { draw, html } from './view.js';
+import { request, stir } from '../server.js';
+import { sign } from '../signs.js';
+import { ask, button, closeDialog, dialog, say } from '../talk.js';
+import { amount, count, full, ms, SECOND } from '../time.js';
+import { draw, html } from '../view.js';
 
 const LISTED_KEYS_MAX = 20;
 /** @type {Record<string, string>} */

@@ -1,6 +1,6 @@
 /** Converts between stored values and the text of the editor, and writes keys. */
 
-import { request } from './server.js';
+import { request } from '../server.js';
 
 /**
  * The stored version on which an edit is based. The index is 0 if the key does not exist. Flags above 2^53 are a string.

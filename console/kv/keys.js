@@ -4,12 +4,12 @@ import { createBlocked, createKeyForm } from './key_create.js';
 import { keyEditor } from './key_editor.js';
 import { revertKeys } from './key_revert.js';
 import { keyPath } from './key_values.js';
-import { asked, go, place, set, to } from './place.js';
-import { read, request, stir, writeBlocked } from './server.js';
-import { sessionTable } from './sessions.js';
-import { button, confirmByName, mayBeHidden, told, trouble, typed } from './talk.js';
-import { count } from './time.js';
-import { each, html, own } from './view.js';
+import { asked, go, place, set, to } from '../place.js';
+import { read, request, stir, writeBlocked } from '../server.js';
+import { sessionTable } from '../sessions.js';
+import { button, confirmByName, mayBeHidden, told, trouble, typed } from '../talk.js';
+import { count } from '../time.js';
+import { each, html, own } from '../view.js';
 
 const FOLDER_ENTRIES_MAX = 500;
 /** The folders that the user has expanded or collapsed. @type {Map<string, boolean>} */

@@ -1,8 +1,8 @@
 /** The editor for ACL rules, with completion. Only the server interprets rules: see permissions.js. */
 
-import { codeEditor, LINE_HEIGHT_PX } from './code.js';
-import { request } from './server.js';
-import { draw, html, own } from './view.js';
+import { codeEditor, LINE_HEIGHT_PX } from '../code.js';
+import { request } from '../server.js';
+import { draw, html, own } from '../view.js';
 
 /** Resources whose rules have no name. */
 export const UNNAMED_RESOURCES = ['acl', 'operator', 'keyring', 'mesh', 'peering'];

@@ -1,12 +1,12 @@
 /** Shows the permissions of a token, role or policy. The server's authorizer computes them: this file interprets no rule. */
 
-import { asked, set, to } from './place.js';
+import { asked, set, to } from '../place.js';
 import { UNNAMED_RESOURCES } from './rules.js';
-import { read } from './server.js';
-import { sign } from './signs.js';
-import { choose, copy, facts, trouble, typed } from './talk.js';
-import { names } from './time.js';
-import { html } from './view.js';
+import { read } from '../server.js';
+import { sign } from '../signs.js';
+import { choose, copy, facts, trouble, typed } from '../talk.js';
+import { names } from '../time.js';
+import { html } from '../view.js';
 
 const ACCESS_LABELS = { write: 'Write access', list: 'List access', read: 'Read access', deny: 'Denied' };
 /** @type {Record<string, string>} */

@@ -3,12 +3,12 @@
 import { aclButton, deleteButton, detailHeader, grantFacts, textField } from './acl_common.js';
 import { aclForm } from './acl_form.js';
 import { permissionsOf, permissionTest } from './permissions.js';
-import { asked, go, to } from './place.js';
-import { read, request, self, stir, useToken } from './server.js';
-import { age, showTip } from './signs.js';
-import { ask, button, cancel, closeDialog, copy, dialog, facts, say, submit, trouble } from './talk.js';
-import { past } from './time.js';
-import { draw, html, own } from './view.js';
+import { asked, go, to } from '../place.js';
+import { read, request, self, stir, useToken } from '../server.js';
+import { age, showTip } from '../signs.js';
+import { ask, button, cancel, closeDialog, copy, dialog, facts, say, submit, trouble } from '../talk.js';
+import { past } from '../time.js';
+import { draw, html, own } from '../view.js';
 
 const ANONYMOUS_ID = '00000000-0000-0000-0000-000000000002';
 /** The server sends this in place of the secret ID to a token without acl:write. */
@@ -123,7 +123,7 @@ export function tokenDetail(accessor) {
     ${permissionsOf('accessor', token.AccessorID)}${permissionTest(token.AccessorID)}`;
 }
 
-/** @returns {import('./table.js').Table} */
+/** @returns {import('../table.js').Table} */
 export function tokenTable() {
   const keptParameters = Object.fromEntries(['res', 'may', 'name', 'sort', 'q'].map((name) => [name, asked(name)]));
   return {
