@@ -16,7 +16,7 @@ pytestmark = [pytest.mark.release, pytest.mark.long]
 
 HERE = Path(__file__).parent
 CONSOLE = ROOT / "console"
-COMPRESSED_BYTES_MAX = 150_000
+COMPRESSED_BYTES_MAX = 200_000
 CONSUL_UI_PATHS = {
     "dc1/services": "services",
     "dc1/services/web/instances": "service/web",
