@@ -44,6 +44,27 @@ enum event_action event_action_of(bool existed, bool exists)
     return existed ? EVENT_CHANGED : EVENT_CREATED;
 }
 
+bool event_parse_types(struct slice names, unsigned *types)
+{
+    const unsigned count = sizeof type_names / sizeof type_names[0];
+    *types = names.len == 0 ? ~0U : 0;
+    while (names.len > 0) {
+        const char *comma = memchr(names.p, ',', names.len);
+        const size_t len = comma != NULL ? (size_t)(comma - names.p) : names.len;
+        unsigned type = 0;
+        while (type < count && !slice_is(slice_of(names.p, len), type_names[type].type)) {
+            type++;
+        }
+        if (type == count) {
+            return false;
+        }
+        /* A flapping event is merged from health changes after they have been filtered. */
+        *types |= 1U << (type == EVENT_FLAPPING ? EVENT_HEALTH : type);
+        names = slice_from(names, len + (comma != NULL));
+    }
+    return true;
+}
+
 /* Appends @text between @before and @after, unless @text is empty. */
 static void add_between(struct buf *out, const char *before, struct slice text, const char *after)
 {

@@ -28,6 +28,7 @@ struct event_query {
     struct slice node;
     struct slice key;
     struct slice by;
+    unsigned types; /* see event_parse_types() */
     int64_t from_ms;
     int64_t to_ms;
 };
@@ -60,6 +61,10 @@ static const char *events_parse_query(struct api_req *r, struct event_query *que
     if ((api_param(r, "from", &value) && !api_time_ms(r, value, &query->from_ms)) ||
         (api_param(r, "to", &value) && !api_time_ms(r, value, &query->to_ms))) {
         return "Invalid value for ?from or ?to: must be " MOMENT_FORMS ", or an index";
+    }
+    if (!event_parse_types(api_value(r, "type"), &query->types)) {
+        return "Invalid value for ?type: must be a comma-separated list of event types, such as "
+               "key,acl";
     }
     return handler_limit(r, LIMIT_DEFAULT, LIMIT_MAX, &query->limit);
 }
@@ -111,7 +116,8 @@ static void add_event(struct event_scan *scan, struct event *e, const struct reg
     }
     /* The ID of an instance can pass from one service to another. */
     if ((query->service.len == 0 || slice_ieq(query->service, e->service)) &&
-        e->ms >= query->from_ms && (query->to_ms == 0 || e->ms <= query->to_ms) &&
+        (query->types & 1U << e->type) != 0 && e->ms >= query->from_ms &&
+        (query->to_ms == 0 || e->ms <= query->to_ms) &&
         (author_matches(e->author, query->by) || author_matches(by->accessor, query->by))) {
         event_list_add(scan->list, e);
     }
@@ -243,8 +249,9 @@ static void scan_events(struct event_scan *scan)
 {
     struct api_req *r = scan->r;
     const struct event_query *query = &scan->query;
-    const unsigned kinds = (query->key.len == 0 ? CATALOG_KINDS : 0) |
-                           (query->service.len + query->node.len == 0 ? KEY_KINDS : 0);
+    const bool wants_keys =
+        query->service.len + query->node.len == 0 && (query->types & 1U << EVENT_KEY) != 0;
+    const unsigned kinds = (query->key.len == 0 ? CATALOG_KINDS : 0) | (wants_keys ? KEY_KINDS : 0);
     const uint64_t start = query->to_ms != 0 ? reg_index_at(r->reader, query->to_ms) : UINT64_MAX;
     if (kinds != 0 && scan_changes(scan, start, kinds)) {
         api_set_history_start(r);
