@@ -1,7 +1,7 @@
 /** The Explain screen: which instances a query returns, and which filter stage excludes each of the others. */
 
 import { closeDetail, instanceKey, share } from './instances.js';
-import { asked, here, place, set, to } from './place.js';
+import { asked, datacenter, here, place, serverUrl, set, to } from './place.js';
 import { read } from './server.js';
 import { sign } from './signs.js';
 import { outdatedSyncs } from './syncs.js';
@@ -67,7 +67,9 @@ export function explain() {
   const [name] = place.args;
   const as = asked('as') || 'http';
   const tag = asked('tag');
-  const { data: x, error } = read(`x/explain?service=${encodeURIComponent(name)}&as=${as}&tag=${encodeURIComponent(tag)}`);
+  // The suggested commands name no datacenter, so they must not use this server's URL for another one.
+  const query = new URLSearchParams({ service: name, as, tag, ...(!datacenter() && { here: serverUrl }) });
+  const { data: x, error } = read(`x/explain?${query}`);
   const crumb = html`<p class="crumb"><a href=${to(['service', name])}>${name}</a></p>`;
   if (!x) return html`<div class="head">${crumb}<h1>Explain</h1></div>${trouble(error)}`;
   const list = x.Instances || [];

@@ -2,7 +2,7 @@
 
 import { lastContact, serverName, serverRows, serverStatus } from './cluster.js';
 import { events } from './events.js';
-import { asked, datacenter, go, to } from './place.js';
+import { asked, datacenter, go, serverUrl, to } from './place.js';
 import { hasAcls, read } from './server.js';
 import { age, crowd, of, sign, strip } from './signs.js';
 import { outdatedSyncs } from './syncs.js';
@@ -187,7 +187,7 @@ function gateways() {
 // ---- the screen ----
 
 const example = () => html`<p class="lead">Register a service from a terminal.</p>
-  <pre>curl -X PUT ${hasAcls() && '-H "X-Consul-Token: TOKEN" '}${location.origin}/v1/agent/service/register -d '{
+  <pre>curl -X PUT ${hasAcls() && '-H "X-Consul-Token: TOKEN" '}${serverUrl}/v1/agent/service/register -d '{
   "Name": "web", "Port": 8080,
   "Check": {"HTTP": "http://127.0.0.1:8080/", "Interval": "2s"}}'</pre>`;
 const nothing = () => html`<div class="start">

@@ -1,9 +1,16 @@
 /** What is remembered: the address holds all that a link should bring back, `#/screen/thing?sort=-Since&at=…`. */
 
 import { fromConsul } from './consul_links.js';
+import { UI_PATH } from './ui_path.js';
 import { draw } from './view.js';
 
 /** @typedef {{ screen: string, args: string[], query: URLSearchParams, linked?: string }} Place */
+
+/** The URL of the server as the browser reaches it. It includes a proxy's path prefix, and has no final slash. */
+export const serverUrl = (() => {
+  const folder = location.pathname.replace(/[^/]*$/, '');
+  return location.origin + (folder.endsWith(UI_PATH) ? folder.slice(0, -UI_PATH.length) : '');
+})();
 
 /** @param {string} text */
 const decoded = (text) => {

@@ -10,7 +10,7 @@
  * The token is kept in memory, and also in sessionStorage if the user asks for that. It never appears in a URL.
  */
 
-import { datacenter, followLinkedDatacenter } from './place.js';
+import { datacenter, followLinkedDatacenter, serverUrl } from './place.js';
 import { iso, past, SECOND } from './time.js';
 import { discardOwned, draw, drawing } from './view.js';
 
@@ -133,7 +133,7 @@ export async function request(method, path, body, { signal, file, token = secret
   if (stale && !local && cluster?.Readable === false) return failure(503, STARTING);
   const raw = body === undefined || typeof body === 'string' || body instanceof Blob;
   try {
-    const response = await fetch(`/v1/${inDatacenter(stale && !local ? withQuery(path, 'stale') : path)}`, {
+    const response = await fetch(`${serverUrl}/v1/${inDatacenter(stale && !local ? withQuery(path, 'stale') : path)}`, {
       method,
       signal,
       headers: headers(token),

@@ -69,12 +69,24 @@ struct answer *front_redirect(struct request *r, int status, struct slice path)
     return a;
 }
 
+/* Returns a redirect to the console at the content path @ui. */
+static struct answer *front_redirect_to_ui(struct request *r, int status, const char *ui)
+{
+    if (!page_is_navigation(r)) {
+        return front_redirect(r, status, slice_str(ui));
+    }
+    struct buf *to = api_buf(&r->pub);
+    page_add_parents(to, slice_from(r->raw_path, 1));
+    buf_add_str(to, ui + 1);
+    return front_redirect(r, status, buf_slice(to));
+}
+
 struct answer *front_response(struct request *r)
 {
     const char *ui = tunnel_origin_ui_path(r);
     struct slice path = r->pub.path;
     if (slice_is(path, "/")) {
-        return ui != NULL ? front_redirect(r, 301, slice_str(ui))
+        return ui != NULL ? front_redirect_to_ui(r, 301, ui)
                           : response_plain(200,
                                            "Consul Agent: UI disabled. To enable, set "
                                            "ui_config.enabled=true in the agent configuration and "
@@ -88,7 +100,7 @@ struct answer *front_response(struct request *r)
                    : NULL;
     }
     if (slice_eq(path, slice_of(ui, strlen(ui) - 1))) {
-        return front_redirect(r, 307, slice_str(ui));
+        return front_redirect_to_ui(r, 307, ui);
     }
     return slice_starts(path, slice_str(ui)) ? page_answer(r, slice_from(path, strlen(ui))) : NULL;
 }

@@ -7,6 +7,7 @@
 
 #include "api/http/request/etag.h"
 #include "api/http/request/tunnel_origin.h"
+#include "base/text/json.h"
 
 /* Only the page's own files may run and be shown, it asks only its own server, no other page may
  * hold it in a frame, and no text becomes markup but by its own templates. */
@@ -64,16 +65,46 @@ static void page_unpack(const struct page_file *f, struct buf *out)
     (void)inflateEnd(&z);
 }
 
+bool page_is_navigation(const struct request *r)
+{
+    return slice_starts(api_header(&r->pub, "Accept"), SLICE_LIT("text/html"));
+}
+
+void page_add_parents(struct buf *out, struct slice path)
+{
+    buf_add_str(out, "./");
+    for (size_t i = 0; i < path.len; i++) {
+        buf_add_str(out, path.p[i] == '/' ? "../" : "");
+    }
+}
+
+/* Appends the module console/ui_path.js for the content path @ui. */
+static void page_add_ui_path(struct buf *out, const char *ui)
+{
+    buf_add_str(out, "export const UI_PATH = ");
+    struct json j = json_to(out);
+    json_str(&j, slice_str(ui));
+    buf_add_str(out, ";\n");
+}
+
 /* Paths of Consul's console stand in notes and alerts: the page finds what they mean behind the #.
  */
 static struct answer *page_lead(struct request *r)
 {
     const char *ui = tunnel_origin_ui_path(r);
     struct buf *to = api_buf(&r->pub);
-    buf_add_str(to, ui);
-    if (slice_starts(r->raw_path, slice_str(ui))) {
+    const bool is_below = slice_starts(r->raw_path, slice_str(ui));
+    const struct slice link = slice_from(r->raw_path, is_below ? strlen(ui) : 0);
+    if (is_below && page_is_navigation(r)) {
+        page_add_parents(to, link);
+    } else {
+        buf_add_str(to, ui);
+    }
+    if (is_below) {
         buf_add_str(to, "#/");
-        buf_add(to, r->raw_path.p + strlen(ui), r->raw_path.len - strlen(ui));
+        buf_add_slice(to, link);
+        buf_add_str(to, r->raw_query.len > 0 ? "?" : "");
+        buf_add_slice(to, r->raw_query);
     }
     struct answer *a = response_plain(307, NULL);
     answer_header(&a->head, "Location", buf_slice(to));
@@ -94,8 +125,13 @@ struct answer *page_answer(struct request *r, struct slice name)
     answer_header(&a->head, "Referrer-Policy", SLICE_LIT("no-referrer"));
     answer_header(&a->head, "Vary", SLICE_LIT("Accept-Encoding"));
     answer_header(&a->head, "X-Content-Type-Options", SLICE_LIT("nosniff"));
-    page_unpack(f, &a->body);
-    buf_add(&a->gzip, f->gzip, f->gzip_len);
+    const char *ui = tunnel_origin_ui_path(r);
+    if (slice_is(name, "ui_path.js") && strcmp(ui, "/ui/") != 0) {
+        page_add_ui_path(&a->body, ui);
+    } else {
+        page_unpack(f, &a->body);
+        buf_add(&a->gzip, f->gzip, f->gzip_len);
+    }
     a->gzip_tried = true;
     etag_add(a);
     return a;

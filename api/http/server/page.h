@@ -11,4 +11,11 @@
  * Consul's console, and leads to the page, which knows what is meant. */
 struct answer *page_answer(struct request *r, struct slice name);
 
+/* Returns true if @r is a browser's request for a page. Its redirects are relative, so that they
+ * keep a path prefix that a proxy has removed. Other clients get Consul's absolute paths. */
+bool page_is_navigation(const struct request *r);
+/* Appends the relative reference from a URL to the directory in which its last part, @path, starts.
+ * For "a/b/c", that is "./../../". */
+void page_add_parents(struct buf *out, struct slice path);
+
 #endif
