@@ -1,7 +1,7 @@
 /** The health of the cluster as the page shows it: the indicator in the header, the banner and the rows of the server tables. */
 
 import { to } from './place.js';
-import { cluster, datacenterFailure, dataCurrentAt, leaderMissing, link, read, responseAgeMs } from './server.js';
+import { cluster, datacenterFailure, dataCurrentAt, failedReads, leaderMissing, link, read, responseAgeMs } from './server.js';
 import { sign } from './signs.js';
 import { clock, count, duration, names, past, SECOND } from './time.js';
 import { html } from './view.js';
@@ -24,11 +24,11 @@ export function serverWarning() {
 
 /** Returns the age of the data on the page in milliseconds: 0 if the data is live, and Infinity if its age is unknown. */
 function dataAgeMs() {
-  if (leaderMissing()) return Math.max(1, Date.now() - dataCurrentAt);
-  if (!link.up) return Math.max(1, Date.now() - link.heard);
-  const age = responseAgeMs();
-  if (age >= UNKNOWN_AGE_MS) return Infinity;
-  return age >= STALE_MS ? age : 0;
+  const failed = failedReads()?.ageMs || 0;
+  const reported = responseAgeMs();
+  if (leaderMissing()) return Math.max(1, Date.now() - dataCurrentAt, failed < UNKNOWN_AGE_MS ? failed : 0);
+  if (reported >= UNKNOWN_AGE_MS) return Infinity;
+  return Math.max(failed, link.up ? 0 : Date.now() - link.heard || 1, reported >= STALE_MS ? reported : 0);
 }
 
 /** Returns the indicator in the header. It says "live" only while the server has contact with a leader. */
@@ -38,6 +38,7 @@ export function liveIndicator() {
   const age = dataAgeMs();
   if (age) return html`<span class="live off">${sign('warning', true)}${age === Infinity ? 'stale' : `${duration(age)} old`}</span>`;
   if (cluster?.Contact === 'waiting') return html`<span class="live off">${sign('warning', true)}no leader</span>`;
+  if (failedReads()) return html`<span class="live off">${sign('warning', true)}incomplete</span>`;
   if (!cluster) return html`<span class="live"></span>`;
   const phase = Math.floor(Date.now() / SECOND) % 2 ? 'low' : '';
   return html`<span class="live" data-tip="Changes appear within a second"><svg class="pulse ${phase}" viewBox="0 0 8 8"
@@ -49,6 +50,10 @@ function describeAge(age) {
   if (age === Infinity) return 'The data is from before the server was last started, and may be out of date.';
   return `The data is from ${clock(Date.now() - age, Date.now())}, ${duration(age)} ago.`;
 }
+/** Returns the sentence that states the age of the data, or '' if the page has no old data. */
+export const describeDataAge = () => (dataAgeMs() ? describeAge(dataAgeMs()) : '');
+/** Ends a server's message with a period. @param {string} message */
+const asSentence = (message) => message && `${message.replace(/\.$/, '')}. `;
 /**
  * Only the cause is an alert. A screen reader would otherwise repeat the banner whenever the age changes.
  * @param {string} cause @param {unknown} details
@@ -56,11 +61,15 @@ function describeAge(age) {
 const banner = (cause, details) =>
   html`<div class="banner warns outage">${sign('warning', true)}<p><b role="alert">${cause}</b> ${details}</p></div>`;
 
-/** Returns the banner that explains why the data is stale, or null if it is live. */
+/** Returns the banner that explains why the data is stale or incomplete, or null if it is live. */
 export function outageBanner() {
   const age = dataAgeMs();
+  const failed = failedReads();
+  if (!link.up) return banner('The server is not responding.', `${asSentence(link.cause)}${describeAge(age)} The console reconnects automatically.`);
+  if (failed && !leaderMissing()) {
+    return banner(`Some data could not be ${age ? 'refreshed' : 'loaded'}.`, `${asSentence(failed.cause)}${describeDataAge()} The console retries automatically.`);
+  }
   if (!age) return null;
-  if (!link.up) return banner('The server is not responding.', `${describeAge(age)} The console reconnects automatically.`);
   if (!cluster || !leaderMissing()) {
     return banner('Some data came from a server without a leader.', describeAge(age));
   }
@@ -86,6 +95,11 @@ function statusOf(member, health) {
   if (!health) return { state: 'passing', status: 'Reachable' };
   return health.Healthy ? { state: 'passing', status: 'Healthy' } : { state: 'warning', status: 'Unhealthy' };
 }
+/** Marks a status as old. An old status is never passing. @param {{ state: string, status: string }} known */
+const lastKnown = ({ state, status }) => ({
+  state: state === 'passing' ? 'warning' : state,
+  status: status === 'No leader' ? 'Had no leader' : `Was ${status.toLowerCase()}`,
+});
 /** Returns the servers as this server sees them, with the autopilot health or the error that prevents reading it. */
 export function serverRows() {
   const { data: health, error } = read('operator/autopilot/health', { now: true });
@@ -98,7 +112,9 @@ export function serverRows() {
   const rows = members.map((member) => {
     const entry = health?.Servers?.find((/** @type {any} */ server) => server.Address === member.Address);
     const leader = Boolean(entry?.Leader) && member.Reachable && !leaderMissing();
-    return { ...member, ...statusOf(member, entry), label: nameOf(member), leader, health: entry };
+    const known = statusOf(member, entry);
+    const status = link.up && !datacenterFailure ? known : lastKnown(known);
+    return { ...member, ...status, label: nameOf(member), leader, health: entry };
   });
   return { rows: rows.sort((a, b) => a.label.localeCompare(b.label)), health, error };
 }

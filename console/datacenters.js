@@ -1,7 +1,8 @@
 /** Several datacenters: the switch in the header, the overview of all of them, and the banner of an unreachable one. */
 
+import { describeDataAge } from './cluster.js';
 import { datacenter, go, to } from './place.js';
-import { datacenterFailure, datacenterNames, hasAcls, read } from './server.js';
+import { datacenterFailure, datacenterNames, hasAcls, link, read } from './server.js';
 import { of, sign } from './signs.js';
 import { choose } from './talk.js';
 import { amount, count, SECOND } from './time.js';
@@ -24,11 +25,11 @@ export function datacenterSwitch() {
 export function datacenterBanner() {
   if (!datacenterFailure) return null;
   return html`<div class="banner warns outage">${sign('warning', true)}<p><b role="alert">The datacenter ${datacenter()} is unavailable.</b>
-    ${datacenterFailure}. <a href=${to(['datacenters'], { dc: '' })}>View datacenters</a></p></div>`;
+    ${' '}${datacenterFailure}. ${describeDataAge()} <a href=${to(['datacenters'], { dc: '' })}>View datacenters</a></p></div>`;
 }
 
 /** @param {string} path @param {string} name */
-const readIn = (path, name) => read(`${path}?dc=${encodeURIComponent(name)}`, { now: true });
+const readIn = (path, name) => read(`${path}?dc=${encodeURIComponent(name)}`, { now: true, remote: true });
 const unknown = () => html`<span class="dim">–</span>`;
 
 /** Returns the median round-trip time to the servers of a datacenter. @param {string} name */
@@ -51,8 +52,8 @@ function aclReplication(name) {
 
 /** Returns the icon and the label of a datacenter's status. @param {{ data?: any, error?: import('./server.js').Trouble }} cluster @param {any} overview */
 function statusOf({ data, error }, overview) {
-  if (error) return { state: 'critical', status: html`<span class="bad">Unreachable</span> <span class="dim">${error.Message.replace(/^.*?: datacenter \S+ /, '')}</span>` };
-  if (!data) return { state: 'away', status: unknown() };
+  if (error && link.up) return { state: 'critical', status: html`<span class="bad">Unreachable</span> <span class="dim">${error.Message.replace(/^.*?: datacenter \S+ /, '')}</span>` };
+  if (!data || !link.up) return { state: 'away', status: unknown() };
   if (data.Contact === 'lost') return { state: 'critical', status: html`<span class="bad">No leader</span>` };
   const degraded = data.MissingVoters || data.Servers.some((/** @type {any} */ server) => !server.Reachable) || unhealthyServices(overview) > 0;
   if (degraded) return { state: 'warning', status: 'Needs attention' };
@@ -87,7 +88,7 @@ function row(name) {
 
 export function datacentersScreen() {
   const known = datacenterNames();
-  const unreachable = known.filter((name) => readIn('status/cluster', name).error).length;
+  const unreachable = known.filter((name) => readIn('status/cluster', name).error && link.up).length;
   const summary = unreachable
     ? html`<b class="bad">${known[0]} cannot reach ${count(unreachable, 'datacenter')}.</b>`
     : known.length > 0 && `${count(known.length, 'datacenter')}, in the order of their distance from ${known[0]}.`;

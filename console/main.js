@@ -12,7 +12,7 @@ import { alarms, overview } from './overview.js';
 import { datacenter, place, to } from './place.js';
 import { routes } from './routes.js';
 import { help, search, SCREENS } from './search.js';
-import { datacenterNames, follow, hasAcls, hasToken, leaderMissing, self, watch } from './server.js';
+import { datacenterNames, follow, hasAcls, hasToken, leaderMissing, link, self, watch } from './server.js';
 import { serversScreen } from './servers.js';
 import { service, services } from './services.js';
 import { hideTip, sign, tape } from './signs.js';
@@ -63,11 +63,11 @@ let shown = '';
 let title = '';
 function settle() {
   const bad = alarms();
-  const now = [leaderMissing() && 'No leader', bad && `${bad} unhealthy`, datacenterNames().length > 1 && selectedName(), 'Rollcall'].filter(Boolean).join(' · ');
+  const now = [!link.up && 'Disconnected', leaderMissing() && 'No leader', bad && `${bad} unhealthy`, datacenterNames().length > 1 && selectedName(), 'Rollcall'].filter(Boolean).join(' · ');
   if (now !== title) {
     title = now;
     document.title = now;
-    /** @type {HTMLLinkElement} */ (document.querySelector('link[rel=icon]')).href = bad || leaderMissing() ? 'icon-alarm.svg' : 'icon.svg';
+    /** @type {HTMLLinkElement} */ (document.querySelector('link[rel=icon]')).href = bad || leaderMissing() || !link.up ? 'icon-alarm.svg' : 'icon.svg';
   }
   document.documentElement.classList.toggle('in-past', past() > 0);
 }

@@ -16,8 +16,9 @@ import { discardOwned, draw, drawing } from './view.js';
 
 /** @typedef {{ Status: number, Message: string, Needs?: string }} Trouble */
 /**
- * undoIndex identifies a change in the request that undoes it.
- * @typedef {{ status: number, body: any, error?: Trouble, index: string, filtered?: boolean, ageMs?: number, undoIndex?: string }} Answer
+ * undoIndex identifies a change in the request that undoes it. fromProxy: a proxy responded in place of the server.
+ * @typedef {{ status: number, body: any, error?: Trouble, index: string, filtered?: boolean, ageMs?: number, undoIndex?: string,
+ *             fromProxy?: boolean, headers?: Headers }} Answer
  */
 /** @typedef {{ Name: string, Address: string, Release?: string, Revision?: string, Self: boolean, Voter: boolean, Reachable: boolean }} Member */
 /**
@@ -33,8 +34,11 @@ const STARTING = 'The server has just started and is waiting for a leader. Its d
 let secret = '';
 /** The response of /v1/acl/token/self, or null without a token. @type {any} */
 export let self = null;
-/** Whether the server responds, and the time of its latest response. */
-export const link = { up: true, heard: Date.now() };
+/**
+ * Whether the server responds, and the time of its latest response. `cause` is the error that a proxy or a client agent
+ * returned in place of the cluster status. While it is set, only a new cluster status marks the link as up.
+ */
+export const link = { up: true, heard: Date.now(), cause: '' };
 /** The latest cluster status, or null until the server has reported it. @type {Cluster | null} */
 export let cluster = null;
 /** The time at which the server's data was last known to be current, or -Infinity if that time is unknown. */
@@ -82,6 +86,18 @@ function errorOf(response, text, body) {
   const fallback = Status === 404 ? 'The server returned 404 (not found).' : `The server returned ${Status}.`;
   return { Status, Message: readable ? text.trim() : fallback, Needs };
 }
+/** Describes a response that the server's API never sends, or returns ''. @param {string} method @param {Response} response */
+function proxyError(method, { type, status, headers }) {
+  const login = 'If it requires a login, reload the page.';
+  if (type === 'opaqueredirect') return `A proxy redirected the request. ${login}`;
+  const isPage = (headers.get('Content-Type') || '').includes('html');
+  if (isPage && status < 400) return `A proxy returned a web page in place of data. ${login}`;
+  if (!isPage && status !== 502 && status !== 504) return '';
+  const uncertain = method !== 'GET' && status >= 500 && ' The change may or may not have been applied.';
+  return `A proxy returned ${status}.${uncertain || (status === 401 || status === 403 ? ` ${login}` : '')}`;
+}
+/** Returns true if a read failed for a reason that says nothing about its data. @param {Answer} answer */
+const isUnavailable = ({ status }) => status === 0 || status === 429 || status >= 500;
 /** @param {string} path @param {Response} response @param {string} text @param {Blob | null} file @returns {Answer} */
 function answerOf(path, response, text, file) {
   const index = response.headers.get('X-Consul-Index') || '';
@@ -99,7 +115,9 @@ function answerOf(path, response, text, file) {
     error: Needs ? { Status: 403, Message: 'You lack permission to read this data.', Needs } : undefined,
     index,
     filtered: response.headers.has('X-Consul-Results-Filtered-By-Acls'),
-    ageMs: Number(response.headers.get('X-Consul-Lastcontact')) || 0,
+    // A cache, such as that of a disconnected client agent, states the age in seconds.
+    ageMs: Math.max(Number(response.headers.get('X-Consul-Lastcontact')) || 0, Number(response.headers.get('Age')) * SECOND || 0),
+    headers: response.headers,
     undoIndex: response.headers.get('X-Rollcall-Undo-Index') || undefined,
   };
 }
@@ -119,8 +137,8 @@ function parseJson(text) {
 }
 
 /**
- * Sends one request. It never throws: without a response, the status is 0. While there is no leader, a write fails
- * with status 503 and is not sent.
+ * Sends one request. It never throws: without a response from the server, the status is 0. While there is no leader, a
+ * write fails with status 503 and is not sent.
  * @param {string} method @param {string} path below /v1 @param {any} [body] an object is sent as JSON
  * @param {{ signal?: AbortSignal, file?: boolean, token?: string, local?: boolean, current?: boolean }} [options]
  * file: return the body as a Blob. local: the request needs no leader although it is not a GET.
@@ -131,6 +149,8 @@ export async function request(method, path, body, { signal, file, token = secret
   const stale = method === 'GET' && !current;
   if (!stale && !local && leaderMissing()) return failure(503, `${NO_LEADER}. Nothing was changed.`);
   if (stale && !local && cluster?.Readable === false) return failure(503, STARTING);
+  // A browser resolves these segments even if they are encoded, so the request would concern another object.
+  if (/\/\.\.?(\/|$)/.test(path.split('?')[0])) return failure(400, 'A browser cannot address the names "." and "..". Use the command line.');
   const raw = body === undefined || typeof body === 'string' || body instanceof Blob;
   try {
     const response = await fetch(`${serverUrl}/v1/${inDatacenter(stale && !local ? withQuery(path, 'stale') : path)}`, {
@@ -139,10 +159,14 @@ export async function request(method, path, body, { signal, file, token = secret
       headers: headers(token),
       body: raw ? body : JSON.stringify(body),
       cache: 'no-store',
+      redirect: 'manual',
     });
     const blob = file && response.ok ? await response.blob() : null;
     const text = blob ? '' : await response.text();
-    markLinkUp();
+    const denied = method === 'GET' && response.status === 401 && !text.includes('ACL support disabled');
+    const error = proxyError(method, response) || (denied && 'A proxy returned 401. If it requires a login, reload the page.');
+    if (error) return { ...failure(0, error), fromProxy: true };
+    if (response.status < 500 && !link.cause) markLinkUp();
     return answerOf(path, response, text, blob);
   } catch {
     if (!signal?.aborted) markLinkDown();
@@ -151,8 +175,7 @@ export async function request(method, path, body, { signal, file, token = secret
 }
 function markLinkUp() {
   const wasUp = link.up;
-  link.up = true;
-  link.heard = Date.now();
+  Object.assign(link, { up: true, heard: Date.now(), cause: '' });
   if (!wasUp) refresh();
 }
 function markLinkDown() {
@@ -163,8 +186,10 @@ function markLinkDown() {
 // ---- cached reads ----
 
 /**
+ * currentAt is the time at which the data was current. failure is the reason why the latest load was unavailable.
  * @typedef {{ url: string, subject: string, method: string, body?: unknown, live: boolean, busy: boolean, again: boolean,
- *             used: number, data?: any, error?: Trouble, filtered?: boolean, ageMs?: number }} Read
+ *             used: number, remote?: boolean, data?: any, error?: Trouble, filtered?: boolean, ageMs?: number,
+ *             headers?: Headers, currentAt?: number, failure?: string }} Read
  */
 /** @type {Map<string, Read>} */
 const reads = new Map();
@@ -176,24 +201,27 @@ const CACHED_MAX = 120;
 export const atMoment = (path) => (past() ? withQuery(path, `at=${iso(past())}`) : path);
 /** Removes the parameters that select a variant. With `exact`, only the time is removed. @param {string} path @param {boolean} [exact] */
 const subjectOf = (path, exact) =>
-  path.replace(exact ? /([?&])(from|at)=[^&]*/g : /([?&])(q|sort|from|to|as|tag|at|path|method|host)=[^&]*/g, '$1');
+  path.replace(exact ? /([?&])(from|at)=[^&]*/g : /([?&])(q|sort|from|to|as|tag|at|path|method|host|limit)=[^&]*/g, '$1');
+/** Removes the time range of a timeline, which moves with the clock. @param {string} path */
+const withoutRange = (path) => path.replace(/([?&])(from|to)=[^&]*/g, '$1');
 
 /**
  * Returns the cached response for a path, and starts to load it if necessary. The result is empty until then.
  * @param {string | null | false | undefined} path
- * @param {{ still?: boolean, now?: boolean, exact?: boolean, body?: unknown, method?: string }} [options]
- * still: do not reload after changes. now: ignore the selected point in history. exact: never show another variant.
+ * @param {{ still?: boolean, now?: boolean, exact?: boolean, alone?: boolean, remote?: boolean, body?: unknown, method?: string }} [options]
+ * still: do not reload after changes. now: ignore the selected point in history. exact: show no other variant, except for
+ * another time. alone: show no other variant at all. remote: status 500 is a result, as it reports an unreachable datacenter.
  * body: send a POST, or `method`, that needs no leader. The path must then identify the body.
- * @returns {{ data?: any, error?: Trouble, filtered?: boolean }}
+ * @returns {{ data?: any, error?: Trouble, filtered?: boolean, headers?: Headers }}
  */
-export function read(path, { still, now, exact, body, method = body ? 'POST' : 'GET' } = {}) {
+export function read(path, { still, now, exact, alone, remote, body, method = body ? 'POST' : 'GET' } = {}) {
   followDatacenter();
   if (!path) return {};
   const url = now ? path : atMoment(path);
   let entry = reads.get(url);
   if (!entry) {
     const live = !still && (now || !past());
-    entry = { url, subject: subjectOf(url, exact), method, body, live, busy: false, again: false, used: 0 };
+    entry = { url, subject: alone ? url : subjectOf(url, exact), method, body, live, remote, busy: false, again: false, used: 0 };
     reads.set(url, entry);
     void load(entry);
   }
@@ -201,15 +229,20 @@ export function read(path, { still, now, exact, body, method = body ? 'POST' : '
   if (entry.data !== undefined || entry.error) return entry;
   return latest.get(entry.subject) || {};
 }
-/** Stores a response. Earlier data stays while the server is down or starting. @param {Read} entry @param {Answer} answer */
+/** Stores a response. Earlier data stays while the server is unavailable. @param {Read} entry @param {Answer} answer */
 function store(entry, answer) {
-  const unavailable = answer.status === 0 || answer.error?.Message === STARTING;
+  const { body: data, error, filtered, ageMs = 0, headers } = answer;
+  const unavailable = isUnavailable(answer) && !(entry.remote && answer.status === 500);
+  entry.failure = unavailable && error?.Message !== STARTING ? error?.Message : '';
   if (answer.status === 200) {
-    Object.assign(entry, { data: answer.body, error: answer.error, filtered: answer.filtered, ageMs: answer.ageMs });
+    Object.assign(entry, { data, error, filtered, ageMs, headers, currentAt: Date.now() - ageMs });
     latest.set(entry.subject, entry);
-  } else if (!unavailable || entry.data === undefined) {
-    Object.assign(entry, { data: undefined, error: answer.error, filtered: false, ageMs: 0 });
+    return;
   }
+  const previous = entry.data === undefined ? latest.get(entry.subject) : entry;
+  const kept = unavailable && previous?.data !== undefined && withoutRange(previous.url) === withoutRange(entry.url) ? previous : null;
+  Object.assign(entry, { data: kept?.data, error: kept ? kept.error : error, filtered: kept?.filtered, ageMs: kept?.ageMs });
+  Object.assign(entry, { headers: kept?.headers, currentAt: kept?.currentAt });
 }
 /** @param {Read} entry */
 async function load(entry) {
@@ -245,7 +278,7 @@ function refresh() {
   evict();
   for (const [url, entry] of reads) {
     if (entry.used < drawing()) reads.delete(url);
-    else if ((entry.live && url !== watchedPath) || entry.error) void load(entry);
+    else if ((entry.live && url !== watchedPath) || entry.error || entry.failure) void load(entry);
   }
   draw();
 }
@@ -253,9 +286,16 @@ function refresh() {
  * Returns the greatest age that a server reported for the data on the page. Behind a load balancer, the data can come
  * from another server than the cluster status.
  */
-export function responseAgeMs() {
-  const shown = [...reads.values()].filter((entry) => entry.live && entry.used >= drawing() - 1);
-  return Math.max(0, ...shown.map((entry) => entry.ageMs || 0));
+export const responseAgeMs = () => Math.max(0, ...shownReads().map((entry) => entry.ageMs || 0));
+const shownReads = () => [...reads.values()].filter((entry) => entry.live && entry.used >= drawing() - 1);
+/**
+ * Returns the cause if a read of the page is unavailable, and otherwise null. ageMs is the age of the oldest data that such
+ * a read still shows, or 0 if there is none.
+ */
+export function failedReads() {
+  const failed = shownReads().filter((entry) => entry.failure);
+  const ageMs = Math.max(0, ...failed.map((entry) => (entry.currentAt ? Math.max(1, Date.now() - entry.currentAt) : 0)));
+  return failed.length ? { cause: failed[0].failure || '', ageMs } : null;
 }
 
 // ---- datacenters ----
@@ -332,7 +372,8 @@ async function followChanges() {
     const entry = reads.get(path);
     if (stillWatched && entry && !query.signal.aborted) store(entry, answer);
     index = stillWatched ? answer.index : '';
-    if (answer.index) stir();
+    // If only the blocking query fails, the other reads are polled.
+    if (answer.index || (link.up && !datacenterFailure && (answer.fromProxy || answer.status >= 500))) stir();
     // An error, unlike the 404 of a missing key, returns without blocking.
     const blocks = answer.index && (answer.status === 200 || answer.status === 404);
     if (!blocks && !query.signal.aborted) await sleep(SECOND);
@@ -351,9 +392,17 @@ async function loadStatus() {
   const sentAt = Date.now();
   const signal = AbortSignal.timeout(STATUS_TIMEOUT_MS);
   const selected = datacenter();
-  const answer = await request('GET', 'status/cluster', undefined, { signal, local: true });
+  // Without ?stale, a client agent would hold the request until it finds a leader.
+  const answer = await request('GET', 'status/cluster?stale', undefined, { signal, local: true });
   if (selected !== datacenter()) return;
   if (signal.aborted && link.heard <= sentAt && !selected) markLinkDown();
+  if (answer.fromProxy || answer.status > 500 || (answer.status === 500 && !selected)) {
+    link.cause = answer.error?.Message || '';
+    datacenterFailure = '';
+    markLinkDown();
+    return;
+  }
+  if (answer.status !== 0) markLinkUp();
   const failed = selected && answer.status !== 200 && (answer.status !== 0 || signal.aborted);
   datacenterFailure = failed ? (signal.aborted ? 'It does not respond' : answer.error?.Message || '') : '';
   if (answer.status !== 200) return;

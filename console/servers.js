@@ -3,9 +3,9 @@
 import { lastContact, serverName, serverRows, serverStatus } from './cluster.js';
 import { migrationSection } from './migration.js';
 import { datacenter } from './place.js';
-import { cluster, leaderMissing, permissionMissing, request, stir, writeBlocked } from './server.js';
+import { cluster, datacenterFailure, leaderMissing, link, permissionMissing, request, stir, writeBlocked } from './server.js';
 import { age } from './signs.js';
-import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, submit, told, trouble, typed } from './talk.js';
+import { ask, button, cancel, closeDialog, confirmByName, copy, dialog, download, submit, told, trouble, typed } from './talk.js';
 import { amount, count, iso } from './time.js';
 import { upgradeSection } from './upgrade.js';
 import { each, html, own } from './view.js';
@@ -71,11 +71,7 @@ async function save() {
   const current = !leaderMissing();
   const a = await request('GET', 'snapshot', undefined, { file: true, current });
   if (!told(a, current ? 'Snapshot saved.' : "Snapshot saved from this server's data. It may lack the latest changes.")) return;
-  const link = document.createElement('a');
-  link.href = URL.createObjectURL(a.body);
-  link.download = `rollcall-${iso(Date.now()).replaceAll(':', '')}.tgz`;
-  link.click();
-  setTimeout(URL.revokeObjectURL, 60000, link.href);
+  download(`rollcall-${iso(Date.now()).replaceAll(':', '')}.tgz`, a.body);
 }
 /** @param {File} file */
 const restore = (file) =>
@@ -108,6 +104,7 @@ const snapshots = () => {
 
 /** Returns the sentence that says how many failures the cluster tolerates. @param {ServerRow[]} servers */
 function quorumSummary(servers) {
+  if (!link.up || datacenterFailure) return html`<b class="bad">The state of the cluster is unknown.</b> The table shows the last known state.`;
   const voters = servers.filter((server) => server.Voter);
   if (leaderMissing()) {
     if (!voters.length) return 'This server is not a member of a cluster yet.';

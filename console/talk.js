@@ -242,6 +242,15 @@ export const button = (label, click, blocked, kind) => html`<button type="button
   data-tip=${typeof blocked === 'string' ? blocked : null} @click=${click}>${label}</button>`;
 export const cancel = () => button('Cancel', closeDialog);
 
+/** Saves data as a file. @param {string} name @param {Blob} data */
+export function download(name, data) {
+  const link = document.createElement('a');
+  link.href = URL.createObjectURL(data);
+  link.download = name;
+  link.click();
+  setTimeout(URL.revokeObjectURL, 60000, link.href);
+}
+
 /** Text that a click copies. @param {string} text @param {unknown} [shown] */
 export function copy(text, shown = text) {
   /** @param {MouseEvent} e */
