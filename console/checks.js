@@ -1,5 +1,6 @@
 /** Renders health checks with their status, definition and output. */
 
+import { instanceKey } from './instance_key.js';
 import { to } from './place.js';
 import { age, sign } from './signs.js';
 import { facts } from './talk.js';
@@ -15,7 +16,7 @@ const isMaintenance = (check) => check.Type === 'maintenance' || /^_(node|servic
 /** @param {any} check @param {boolean} withInstance */
 function renderCheck(check, withInstance) {
   const interval = check.Interval && check.Interval !== '0s' && `Interval: ${shortDuration(check.Interval)}`;
-  const instanceUrl = to(['service', check.ServiceName], { i: `${check.Node}/${check.ServiceID}` });
+  const instanceUrl = to(['service', check.ServiceName], { i: instanceKey({ Node: check.Node, ID: check.ServiceID }) });
   const summary = html`<summary class="check-row">
     ${sign(isMaintenance(check) ? 'maintenance' : check.Status)}<b>${check.Name || check.CheckID}</b>
     <span class="dim">${withInstance ? [check.ServiceID, check.Output?.slice(0, 200)].filter(Boolean).join(': ') : interval}</span><span class="push"></span>${age(check.LastChange, { never: '' })}

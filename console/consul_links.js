@@ -1,5 +1,7 @@
 /** Translates the URLs of Consul's UI, which appear in runbooks and alerts, into screens of this console. */
 
+import { instanceKey } from './instance_key.js';
+
 /** @typedef {{ path: string[], query?: Record<string, string> }} Target */
 
 /** The query parameter that selects one object in each ACL list. @type {Map<string, string>} */
@@ -29,7 +31,7 @@ function keyTarget(parts) {
 /** @param {string[]} parts the path after "services" @returns {Target} */
 function serviceTarget([name, tab, node, id]) {
   if (!name) return { path: ['services'] };
-  return { path: ['service', name], query: tab === 'instances' && id ? { i: `${node}/${id}` } : {} };
+  return { path: ['service', name], query: tab === 'instances' && id ? { i: instanceKey({ Node: node, ID: id }) } : {} };
 }
 
 /**

@@ -1,6 +1,7 @@
 /** The Explain screen: which instances a query returns, and which filter stage excludes each of the others. */
 
-import { closeDetail, instanceKey, share } from './instances.js';
+import { instanceKey } from './instance_key.js';
+import { closeDetail, share } from './instances.js';
 import { asked, datacenter, here, place, serverUrl, set, to } from './place.js';
 import { read } from './server.js';
 import { sign } from './signs.js';

@@ -2,6 +2,7 @@
 
 import { acts } from './acts.js';
 import { checkList } from './checks.js';
+import { instanceKey, parseInstanceKey } from './instance_key.js';
 import { asked, here, set, to } from './place.js';
 import { read } from './server.js';
 import { age, axis, lane, sign, STATES, WORDS } from './signs.js';
@@ -13,8 +14,6 @@ import { html } from './view.js';
 const STATUS_CHANGES_MAX = 12;
 const narrowScreen = matchMedia('(max-width: 899px)');
 
-/** Identifies an instance within its service. An ID is unique only on its node. @param {any} row */
-export const instanceKey = (row) => `${row.Node}/${row.ID}`;
 /** Returns "2 of 3 instances". @param {number} some @param {number} all */
 export const share = (some, all) => `${amount(some)} of ${count(all, 'instance')}`;
 export const closeDetail = () => button('Close', () => set({ i: '' }), false, 'plain only-s');
@@ -36,7 +35,7 @@ const addressAndTags = (row) => html`${copy(row.Address)}<div class="under">${(r
 /** @param {'service' | 'node'} scope @param {string} name @returns {import('./table.js').Table} */
 function instanceTable(scope, name) {
   /** @type {(row: any) => string} */
-  const key = scope === 'node' ? (row) => `${row.Service}/${row.ID}` : instanceKey;
+  const key = scope === 'node' ? (row) => row.ID : instanceKey;
   return {
     url: `x/list/instances?${scope}=${encodeURIComponent(name)}&from=${iso(span().from)}`,
     what: 'instance',
@@ -89,12 +88,33 @@ function registration(row) {
     ${tagged.length > 0 && html`<h3>Tagged addresses</h3>${pairs(Object.fromEntries(tagged))}`}`;
 }
 
-/** @param {string} service @param {string} id an instance ID, or NODE/ID */
-function instanceDetail(service, id) {
-  const terms = id.split(/[\s/]+/).filter((term) => term[0] !== '-'); // A leading "-" would negate the term.
-  const query = new URLSearchParams({ service, from: iso(span().from), q: terms.join(' '), limit: '100' });
-  const { data, error } = read(`x/list/instances?${query}`, { exact: true });
-  const row = data?.Rows?.find((/** @type {any} */ candidate) => candidate.ID === id || instanceKey(candidate) === id);
+/** Reads the instance with an ID. @param {{ service?: string, node?: string }} selection @param {string} id */
+function readInstance(selection, id) {
+  const terms = id.split(/\s+/).filter((term) => term[0] !== '-'); // A leading "-" would negate the term.
+  /** @param {number} limit */
+  const search = (limit) => {
+    const query = new URLSearchParams({ ...selection, from: iso(span().from), q: terms.join(' '), sort: 'ID', limit: String(limit) });
+    const { data, error } = read(`x/list/instances?${query}`, { exact: true });
+    return { data, error, row: data?.Rows?.find((/** @type {any} */ candidate) => candidate.ID === id) };
+  };
+  const first = search(100);
+  return !first.row && first.data?.Total > 100 ? search(1000) : first; // A short ID is a part of many others.
+}
+
+/** Reads the instance that ?i selects: by NODE/ID or ID in a service, and by ID or SERVICE/ID on a node. @param {'service' | 'node'} scope @param {string} name @param {string} id */
+function readSelected(scope, name, id) {
+  const parts = parseInstanceKey(id);
+  const byId = () => readInstance({ [scope]: name }, id);
+  if (!parts) return byId();
+  const byParts = () => readInstance(scope === 'node' ? { node: name, service: parts.Node } : { service: name, node: parts.Node }, parts.ID);
+  const [usual, other] = scope === 'node' ? [byId, byParts] : [byParts, byId];
+  const result = usual();
+  return result.data && !result.row ? other() : result;
+}
+
+/** @param {'service' | 'node'} scope @param {string} name @param {string} id the value of ?i */
+function instanceDetail(scope, name, id) {
+  const { data, error, row } = readSelected(scope, name, id);
   const header = html`<header><h2>${row?.ID || id}</h2>${closeDetail()}</header>`;
   if (!row) {
     const missing = html`<p class="none">Instance ${id} was not found${past() > 0 && ' at this time'}.</p>${mayBeHidden('this instance')}`;
@@ -112,8 +132,8 @@ function instanceDetail(service, id) {
       ['Weight', row.Weight],
     ])}
     <div class="acts">
-      <a class="button" href=${to(['explain', service], { i: instanceKey(row) })}>Explain</a>
-      ${acts({ service, ids: [row.ID], node: row.Node, held: row.State === 'maintenance' })}
+      <a class="button" href=${to(['explain', row.Service], { i: instanceKey(row) })}>Explain</a>
+      ${acts({ service: row.Service, ids: [row.ID], node: row.Node, held: row.State === 'maintenance' })}
     </div>
     ${registration(row)}${statusChanges(row)}`;
 }
@@ -126,10 +146,8 @@ export function instanceBrowser(scope, name, below) {
   const instances = instanceTable(scope, name);
   const first = firstRow(instances);
   const chosen = asked('i') || (first ? instances.key(first) : '');
-  const slash = chosen.indexOf('/');
-  const detail = () => (scope === 'node' ? instanceDetail(chosen.slice(0, slash), name + chosen.slice(slash)) : instanceDetail(name, chosen));
   return html`<div class="split ${asked('i') ? 'open' : ''}">
     <div>${table({ ...instances, chosen })}${below}</div>
-    <aside class="detail">${chosen && [{ ...detail(), key: chosen }]}</aside>
+    <aside class="detail">${chosen && [{ ...instanceDetail(scope, name, chosen), key: chosen }]}</aside>
   </div>`;
 }

@@ -22,6 +22,8 @@ const decoded = (text) => {
 };
 const CONSUL = ['services', 'nodes', 'kv', 'acls', 'overview', 'intentions'];
 const OURS = ['service', 'explain', 'node', 'keys', 'access'];
+/** The screens whose only argument is a name. */
+const NAMED = ['service', 'explain', 'node'];
 /** @returns {Place} */
 function read() {
   const hash = location.hash.replace(/^#\/?/, '');
@@ -31,7 +33,9 @@ function read() {
   const query = new URLSearchParams(mark < 0 ? '' : hash.slice(mark));
   const isConsul = CONSUL.includes(parts[1]) && !OURS.includes(parts[0]);
   const [screen = '', ...args] = isConsul ? fromConsul(parts, query) : parts;
-  return { screen, args, query, linked: isConsul ? parts[0] : '' };
+  // Links encode the slashes of a name. In a typed URL, a further segment must not open the object of the first one.
+  const name = args.filter(Boolean).join('/');
+  return { screen, args: NAMED.includes(screen) ? [name] : args, query, linked: isConsul ? parts[0] : '' };
 }
 export let place = read();
 const arrive = () => {
@@ -52,7 +56,8 @@ export function followLinkedDatacenter(others) {
 
 /** @param {string[]} path @param {URLSearchParams} query */
 function address(path, query) {
-  const names = path.filter(Boolean).map((p) => encodeURIComponent(p).replace(/%(2F|3A)/g, decodeURIComponent));
+  const readable = path[0] === 'keys' ? /%(2F|3A)/g : /%3A/g;
+  const names = path.filter(Boolean).map((p) => encodeURIComponent(p).replace(readable, decodeURIComponent));
   const rest = String(query).replace(/%(2F|3A)/g, decodeURIComponent);
   return `#/${names.join('/')}${rest && `?${rest}`}`;
 }
