@@ -3,8 +3,8 @@
 import { instanceKey } from './instance_key.js';
 import { to } from './place.js';
 import { age, sign } from './signs.js';
-import { facts } from './talk.js';
-import { count, shortDuration } from './time.js';
+import { facts, firstItems } from './talk.js';
+import { shortDuration } from './time.js';
 import { each, html } from './view.js';
 
 const CHECKS_MAX = 50;
@@ -39,7 +39,6 @@ function renderCheck(check, withInstance) {
  */
 export function checkList(checks, withInstance = false) {
   const sorted = [...checks].sort((a, b) => SEVERITY_ORDER.indexOf(a.Status) - SEVERITY_ORDER.indexOf(b.Status));
-  const omitted = sorted.length - CHECKS_MAX;
-  return html`${each(sorted.slice(0, CHECKS_MAX), (check) => check.CheckID, (check) => renderCheck(check, withInstance))}
-    ${omitted > 0 && html`<p class="hint">and ${count(omitted, 'more check')}</p>`}`;
+  const { shown, note } = firstItems(`checks ${withInstance} ${checks[0]?.Node} ${checks.at(-1)?.ServiceID}`, sorted, CHECKS_MAX, 'check');
+  return html`${each(shown, (check) => check.CheckID, (check) => renderCheck(check, withInstance))}${note}`;
 }

@@ -6,10 +6,14 @@ import { asked, datacenter, here, place, serverUrl, set, to } from './place.js';
 import { read } from './server.js';
 import { sign } from './signs.js';
 import { outdatedSyncs } from './syncs.js';
-import { choose, copy, mayBeHidden, trouble } from './talk.js';
+import { choose, copy, mayBeHidden, moreNote, trouble } from './talk.js';
 import { amount, clock } from './time.js';
-import { each, html } from './view.js';
+import { each, html, own } from './view.js';
 
+/** The server's default and maximum number of listed instances, and its limit of tags. */
+const FIRST_INSTANCES = 200;
+const INSTANCES_MAX = 10000;
+const TAGS_MAX = 100;
 /** @type {[string, string][]} */
 const QUERY_TYPES = [
   ['http', 'An HTTP query'],
@@ -64,12 +68,20 @@ function detail(x, r, name) {
     <div class="acts"><a class="button" href=${to(['service', name], { i: instanceKey(r) })}>View health checks</a></div>`;
 }
 
+/** Returns the note for a table that lacks instances. @param {any} x @param {{ limit: number }} state */
+function omittedInstances(x, state) {
+  const text = `The table lists ${share(x.Instances.length, x.Total)}. The counts include all of them.`;
+  const more = () => void (state.limit = Math.min(INSTANCES_MAX, 5 * state.limit));
+  return state.limit < INSTANCES_MAX ? moreNote(text, more) : html`<p class="hint cut">${text}</p>`;
+}
+
 export function explain() {
   const [name] = place.args;
   const as = asked('as') || 'http';
   const tag = asked('tag');
+  const state = own(`explain ${name}`, () => ({ limit: FIRST_INSTANCES }));
   // The suggested commands name no datacenter, so they must not use this server's URL for another one.
-  const query = new URLSearchParams({ service: name, as, tag, ...(!datacenter() && { here: serverUrl }) });
+  const query = new URLSearchParams({ service: name, as, tag, limit: String(state.limit), ...(!datacenter() && { here: serverUrl }) });
   const { data: x, error } = read(`x/explain?${query}`);
   const crumb = html`<p class="crumb"><a href=${to(['service', name])}>${name}</a></p>`;
   if (!x) return html`<div class="head">${crumb}<h1>Explain</h1></div>${trouble(error)}`;
@@ -82,6 +94,7 @@ export function explain() {
       ${crumb}
       <h1 class="question">${choose('Query type', as, QUERY_TYPES, (v) => set({ as: v }))} ${choose('Tag filter', tag, all, (v) => set({ tag: v }))} returns <b class=${x.In ? '' : 'bad'}>${share(x.In, x.Total)}</b>.</h1>
       <p class="lead">${x.Ask && copy(x.Ask)}</p>
+      ${x.Tags?.length >= TAGS_MAX && html`<p class="lead">The menu has the first ${TAGS_MAX} tags. For another tag, set <code>tag</code> in the URL.</p>`}
       ${x.ZoneNote && html`<p class="lead">${x.ZoneNote}</p>`}
       ${outdatedSyncs(x.OutdatedSyncs)}
     </div>
@@ -95,7 +108,7 @@ export function explain() {
           <thead><tr><th scope="col">Instance</th>${stages(x)}</tr></thead>
           <tbody>${each(list, instanceKey, stageRow(x, chosen))}</tbody>
         </table>
-        ${!list.length && mayBeHidden('instances')}
+        ${list.length ? list.length < x.Total && omittedInstances(x, state) : mayBeHidden('instances')}
       </div>
       <aside class="detail">${chosen && detail(x, chosen, name)}</aside>
     </div>`;

@@ -7,7 +7,7 @@ import { asked, here, set, to } from './place.js';
 import { read } from './server.js';
 import { age, axis, lane, sign, STATES, WORDS } from './signs.js';
 import { firstRow, table } from './table.js';
-import { button, copy, facts, mayBeHidden, trouble } from './talk.js';
+import { button, copy, facts, firstItems, mayBeHidden, trouble } from './talk.js';
 import { amount, clock, count, full, iso, past, SECOND, span } from './time.js';
 import { html } from './view.js';
 
@@ -71,7 +71,9 @@ function statusChanges(row) {
     return html`<li><a href=${url} data-tip=${`${full(time)}\nView the state at this time`}>${clock(time)}</a>
       <span>${sign(STATES[state], true)} ${reason || WORDS[STATES[state]]}${author && html` <span class="dim">${author}</span>`}</span></li>`;
   };
-  return html`<h3>Status changes</h3><ol class="changes">${(row.History || []).slice(-STATUS_CHANGES_MAX).reverse().map(item)}</ol>`;
+  const { shown, note } = firstItems(`changes ${instanceKey(row)}`, [...(row.History || [])].reverse(), STATUS_CHANGES_MAX, 'change');
+  return html`<h3>Status changes</h3><ol class="changes">${shown.map(item)}</ol>${note}
+    <p class="hint"><a href=${to(['history'], { name: row.Service })}>Full history of ${row.Service}</a></p>`;
 }
 
 /** Renders the parts of the registration that the list does not have. @param {any} row */

@@ -4,9 +4,11 @@ import { asked, set, to } from './place.js';
 import { read } from './server.js';
 import { age, of, sign, strip } from './signs.js';
 import { table } from './table.js';
-import { mayBeHidden, typed } from './talk.js';
+import { firstItems, mayBeHidden, typed } from './talk.js';
 import { count, names } from './time.js';
 import { html } from './view.js';
+
+const ISSUES_MAX = 10;
 
 /** "POST https://shop.example/v1/payments", as people paste it. @param {string} text */
 function parse(text) {
@@ -77,11 +79,12 @@ function issues(all) {
   /** @param {any} c */
   const conflict = (c) => html`${pattern(c.Serves)} is published by ${owner(c.Serves)} and by ${owner(c.Hidden[0])}. <b>${c.Serves.Service}</b> receives all requests because of its name. Set <code>prio</code> on one of the routes.`;
   const lines = [
-    ...(Array.isArray(conflicts) ? conflicts.filter((c) => c.Serves && c.Hidden?.length).slice(0, 5) : []).map(conflict),
-    ...(Array.isArray(errors) ? errors.slice(0, 10) : []).map((e) => html`${e.Where || `${e.Service} ${e.ID || ''}`} cannot be used: ${e.Error}`),
+    ...(Array.isArray(conflicts) ? conflicts.filter((c) => c.Serves && c.Hidden?.length) : []).map(conflict),
+    ...(Array.isArray(errors) ? errors : []).map((e) => html`${e.Where || `${e.Service} ${e.ID || ''}`} cannot be used: ${e.Error}`),
     ...all.filter((g) => g.Error).map((g) => html`Gateway <b>${g.Name}</b> (configuration ${age(g.Synced)} old) ${g.Error}`),
   ];
-  return lines.length > 0 && html`<section class="issues">${lines.map((l) => html`<p>${sign('warning')}<span>${l}</span></p>`)}</section>`;
+  const { shown, note } = firstItems('route issues', lines, ISSUES_MAX, 'problem');
+  return lines.length > 0 && html`<section class="issues">${shown.map((l) => html`<p>${sign('warning')}<span>${l}</span></p>`)}${note}</section>`;
 }
 
 export function routes() {

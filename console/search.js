@@ -5,7 +5,7 @@ import { go, place, set, wish, wishes } from './place.js';
 import { atMoment, hasToken, request } from './server.js';
 import { jump, sign, STATES, WORDS } from './signs.js';
 import { ask, closeDialog, dialog, mayBeHidden, typed } from './talk.js';
-import { clock, DAY, iso, past } from './time.js';
+import { clock, DAY, iso, names, past } from './time.js';
 import { draw, html, own } from './view.js';
 
 /** Screens, with the key that follows G. @type {[string, string, string][]} */
@@ -60,6 +60,18 @@ function found(h) {
   return { kind: h.Kind, name: h.Name, detail: h.Detail, state: h.State, run: () => go([screen, thing], query) };
 }
 
+/** The server returns at most this many hits of each kind. */
+const HITS_MAX = 7;
+/** For each kind of hit, the screen that lists all matches, and the parameter of its filter. @type {Record<string, string[]>} */
+const FULL_LISTS = { service: ['services', 'q'], node: ['nodes', 'q'], key: ['keys', 'find'], route: ['routes', 'q'] };
+/** Returns the kinds of which more objects may match. @param {Hit[]} hits */
+const cutKinds = (hits) => [...new Set(hits.map((h) => h.kind))].filter((kind) => hits.filter((h) => h.kind === kind).length >= HITS_MAX);
+/** Returns an entry for each kind that is cut and has a full list. @param {Search} me @returns {Hit[]} */
+const fullLists = ({ hits, text }) =>
+  cutKinds(hits)
+    .filter((kind) => FULL_LISTS[kind])
+    .map((kind) => ({ kind: 'list', name: `All matching ${kind}s`, run: () => go([FULL_LISTS[kind][0]], { [FULL_LISTS[kind][1]]: text.trim() }) }));
+
 /** @typedef {{ text: string, hits: Hit[], on: number, asked: number, answered: number, enter: boolean, error?: string }} Search */
 /** @param {Search} me */
 async function look(me) {
@@ -78,7 +90,7 @@ async function look(me) {
 function everything(me) {
   const words = me.text.toLowerCase().split(/\s+/);
   const todo = acts(me.text !== '').filter((a) => words.every((w) => `${a.kind} ${a.name}`.toLowerCase().includes(w)));
-  return [...moments(me.text), ...me.hits, ...todo];
+  return [...moments(me.text), ...me.hits, ...fullLists(me), ...todo];
 }
 /** @param {Hit | undefined} h */
 function choose(h) {
@@ -88,6 +100,7 @@ function choose(h) {
 function searching() {
   const me = own('search', () => /** @type {Search} */ ({ text: '', hits: [], on: 0, asked: 0, answered: 0, enter: false }));
   const all = everything(me);
+  const cut = cutKinds(me.hits);
   const waits = me.answered !== me.asked;
   /** @param {KeyboardEvent} e */
   const key = (e) => {
@@ -118,6 +131,8 @@ function searching() {
           void look(me);
         })}>
       <ul id="hits" role="listbox" aria-label="Results">${all.map(row)}</ul>
+      ${cut.length > 0 && html`<p class="search-note cut">Only the best ${HITS_MAX} ${names(cut.map((kind) => `${kind}s`))} are shown. Add a word to narrow the search.</p>`}
+      ${all.length > 0 && me.error && html`<p class="search-note cut">The search is incomplete. ${me.error}</p>`}
       ${me.text && !waits && !all.length && html`<p class="none">No results for “${me.text}”.</p><div class="search-note">${me.error || mayBeHidden('some entries')}</div>`}`,
     { kind: 'search' },
   );

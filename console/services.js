@@ -46,6 +46,14 @@ export function services() {
 
 // ---- one service ----
 
+/** The server lists at most this many consumers or dependencies. */
+const LOOKUP_ROWS_MAX = 1000;
+/** Returns the notes on an incomplete list of consumers or dependencies. @param {any} data */
+const lookupNotes = (data) =>
+  data.Total >= LOOKUP_ROWS_MAX
+    ? html`<p class="hint cut">The server lists at most ${amount(LOOKUP_ROWS_MAX)} rows, so more may exist.</p>${lookupScope(data.Lookups)}`
+    : data.Total > 0 && lookupScope(data.Lookups);
+
 /** @param {string} name */
 const related = (name) => html`<div class="related">
   <section><h2>Consumers</h2>${table({
@@ -53,7 +61,7 @@ const related = (name) => html`<div class="related">
     url: `x/list/readers?service=${encodeURIComponent(name)}`,
     what: 'consumer',
     empty: (data) => noConsumers(data.Lookups),
-    note: (data) => data.Total > 0 && lookupScope(data.Lookups),
+    note: lookupNotes,
     key: (r) => `${r.Reader} ${r.How}`,
     columns: [
       {
@@ -70,7 +78,7 @@ const related = (name) => html`<div class="related">
     url: `x/list/reads?service=${encodeURIComponent(name)}`,
     what: 'service',
     empty: (data) => noConsumers(data.Lookups),
-    note: (data) => data.Total > 0 && lookupScope(data.Lookups),
+    note: lookupNotes,
     key: (r) => r.Service,
     columns: [
       { sort: 'Service', title: 'Service', cell: (r) => html`${sign(r.State)}<a href=${to(['service', r.Service])}>${r.Service}</a>` },

@@ -2,7 +2,8 @@
 
 import { to } from './place.js';
 import { sign } from './signs.js';
-import { clock, count, sentence } from './time.js';
+import { firstItems } from './talk.js';
+import { clock, sentence } from './time.js';
 import { each, html } from './view.js';
 
 const SHOWN_MAX = 10;
@@ -15,8 +16,7 @@ const warning = (sync) => html`<p class="cause">${sign('warning', true)} <b>The 
   ${sentence(sync.Reason.replace(/\.$/, ''))}.${sync.LastHeartbeat && ` Last heartbeat: ${clock(sync.LastHeartbeat)}.`}</p>`;
 
 /** Renders the member OutdatedSyncs of a response. Older servers omit it. @param {Sync[]} [syncs] */
-export const outdatedSyncs = (syncs = []) =>
-  syncs.length > 0 && html`<div class="outdated-syncs">
-    ${each(syncs.slice(0, SHOWN_MAX), (sync) => sync.Cluster, warning)}
-    ${syncs.length > SHOWN_MAX && html`<p class="hint">and ${count(syncs.length - SHOWN_MAX, 'more outdated sync')}</p>`}
-  </div>`;
+export function outdatedSyncs(syncs = []) {
+  const { shown, note } = firstItems('syncs', syncs, SHOWN_MAX, 'outdated sync');
+  return syncs.length > 0 && html`<div class="outdated-syncs">${each(shown, (sync) => sync.Cluster, warning)}${note}</div>`;
+}

@@ -3,7 +3,7 @@
 import { hideTip, showTip, sign } from './signs.js';
 import { datacenter, to } from './place.js';
 import { cluster, hasAcls, hasToken, self, useToken } from './server.js';
-import { names } from './time.js';
+import { count, names } from './time.js';
 import { draw, drawNow, html, own } from './view.js';
 
 // ---- dialogs: the browser's own, so that focus and Escape behave ----
@@ -230,6 +230,23 @@ export function lookupScope(lookups) {
         ? 'a client agent is unreachable, or does not report all of its lookups'
         : 'not every server sent its lookup data';
   return html`<p class="hint scope">Consumers may be missing: ${cause}.</p>`;
+}
+
+// ---- incomplete lists ----
+
+/** Returns the note below an incomplete list. @param {string} text @param {() => unknown} more shows further items */
+export const moreNote = (text, more) => html`<p class="hint cut">${text} ${button('Show more', more, false, 'plain')}</p>`;
+/**
+ * Returns the first items of a list, and a note that counts the others and shows them on request.
+ * @template T
+ * @param {string} key identifies the list on the page @param {T[]} items @param {number} first the number of items at first
+ * @param {string} noun @param {string} [plural]
+ */
+export function firstItems(key, items, first, noun, plural = `${noun}s`) {
+  const state = own(`first items ${key}`, () => ({ limit: first }));
+  const omitted = items.length - state.limit;
+  const more = () => void (state.limit += Math.max(first, 100));
+  return { shown: items.slice(0, state.limit), note: omitted > 0 && moreNote(`and ${count(omitted, `more ${noun}`, `more ${plural}`)}.`, more) };
 }
 
 // ---- small things ----

@@ -7,7 +7,7 @@ import { policyDetail } from './policies.js';
 import { editRole, roleDetail } from './roles.js';
 import { read } from '../server.js';
 import { firstRow, table } from '../table.js';
-import { trouble, typed } from '../talk.js';
+import { firstItems, trouble, typed } from '../talk.js';
 import { count } from '../time.js';
 import { createToken, tokenDetail, tokenTable } from './tokens.js';
 import { afterDraw, each, html } from '../view.js';
@@ -79,13 +79,14 @@ function namedTab(kind) {
       <a data-row href=${to(['access'], { [kind]: Name, q: filter })} aria-current=${selected ? 'true' : null}>${Name}</a>
       <div class="under">${Description}</div></td></tr>`;
   };
+  const { shown, note } = firstItems(plural, matches, ROWS_MAX, noun, plural);
   const list = html`<div class="list">
     <input type="search" class="filter" data-filter placeholder="Filter by name or description" aria-label="Filter ${plural}"
       value=${filter} @input=${typed((q) => set({ q }))}>
     <div class="tools"><span class="dim" role="status">${filter ? count(matches.length, 'match', 'matches') : count(data.length, noun, plural)}</span>
       <span class="push"></span>${create && aclButton(`Create ${noun}…`, create)}</div>
-    <table aria-label=${plural}><tbody>${each(matches.slice(0, ROWS_MAX), ({ Name }) => Name, row)}</tbody></table>
-    ${matches.length > ROWS_MAX && html`<p class="hint">The first ${ROWS_MAX} are shown. Use the filter to find the others.</p>`}
+    <table aria-label=${plural}><tbody>${each(shown, ({ Name }) => Name, row)}</tbody></table>
+    ${note}
     ${!data.length && html`<p class="none">${introduction}</p>`}
   </div>`;
   return listWithDetail(creating || !!asked(kind), 'narrow', list, `${kind} ${chosen}`, (creating || chosen) && detail(chosen));

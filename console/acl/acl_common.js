@@ -2,7 +2,7 @@
 
 import { asked, go, to } from '../place.js';
 import { read, request, stir, writeBlocked } from '../server.js';
-import { button, confirmByName, told, typed } from '../talk.js';
+import { button, confirmByName, firstItems, told, typed } from '../talk.js';
 import { names } from '../time.js';
 import { html } from '../view.js';
 
@@ -85,9 +85,9 @@ export function grantFacts(object) {
   ];
 }
 
-/** Renders links to some of the tokens that use an object. @param {any[]} tokens @param {number} [total] */
-export function tokenLinks(tokens, total = tokens.length) {
-  const shown = tokens.slice(0, 10);
+/** Renders links to the tokens that use an object. @param {string} id the ID of the object @param {any[]} tokens */
+export function tokenLinks(id, tokens) {
+  const { shown, note } = firstItems(`tokens ${id}`, tokens, 10, 'token');
   const links = shown.map((token, i) => html`${i > 0 && ', '}<a href=${to(['access', token.AccessorID])}>${token.Description || token.AccessorID}</a>`);
-  return total ? html`${links}${total > shown.length && ` and ${total - shown.length} more`}` : 'none';
+  return tokens.length ? html`${links}${note}` : 'none';
 }

@@ -3,7 +3,7 @@
 import { aclButton, changedFields, deleteButton, detailHeader, readByNameOrId, splitNames, textField, tokenLinks, updateFields } from './acl_common.js';
 import { changes } from '../diff.js';
 import { permissionsOf, permissionSummary } from './permissions.js';
-import { go } from '../place.js';
+import { go, to } from '../place.js';
 import { rulesField } from './rules.js';
 import { read, request, stir, writeBlocked } from '../server.js';
 import { sign } from '../signs.js';
@@ -71,6 +71,12 @@ function review(policy, edits, tokens, done) {
   ask(() => dialog(`Save ${policy.Name}`, content, { kind: 'wide' }));
 }
 
+/** Renders the first tokens that use a policy, and a link to all of them. @param {any} policy @param {any} tokens a response of x/list/tokens */
+function policyTokens(policy, { Rows, Total }) {
+  const all = html`<p class="hint cut">and ${count(Total - Rows.length, 'more token')}. <a href=${to(['access'], { uses: policy.Name })}>Show all</a></p>`;
+  return html`${tokenLinks(policy.ID, Rows)}${Total > Rows.length && all}`;
+}
+
 /** @param {Fields} values */
 async function create(values) {
   const response = await request('PUT', 'acl/policy', apiFields(values));
@@ -101,7 +107,7 @@ export function policyDetail(nameOrId) {
     ${aclButton('Review and save…', () => review(policy, edits, tokens?.Total, discard), builtin || !modified || !values.Name || !tokens || !!draft?.Error, 'main')}`;
   const summary = draft ? !draft.Error && permissionSummary(draft) : policy && permissionsOf('policy', policy.ID);
   return html`${detailHeader(policy?.Name || 'New policy', 'policy')}
-    ${policy && facts([['ID', copy(policy.ID)], ['Tokens', tokens && tokenLinks(tokens.Rows, tokens.Total)]])}
+    ${policy && facts([['ID', copy(policy.ID)], ['Tokens', tokens && policyTokens(policy, tokens)]])}
     <fieldset class="policy-fields" disabled=${readonly}>
       ${textField('Name', values.Name, edit('Name'), { required: true })}
       ${textField('Description', values.Description, edit('Description'))}

@@ -25,7 +25,7 @@ export function roleDetail(nameOrId) {
   if (!role) return html`${detailHeader(nameOrId, 'role')}${trouble(error)}`;
   const tokens = read(`acl/tokens?role=${role.ID}`).data;
   return html`${detailHeader(role.Name, 'role')}
-    ${facts([['Description', role.Description], ['ID', copy(role.ID)], ...grantFacts(role), ['Tokens', tokens && tokenLinks(tokens)]])}
+    ${facts([['Description', role.Description], ['ID', copy(role.ID)], ...grantFacts(role), ['Tokens', tokens && tokenLinks(role.ID, tokens)]])}
     <div class="acts">
       ${aclButton('Edit…', () => editRole(role))}
       ${deleteButton('role', role.ID, role.Name, 'Tokens with this role will lose its permissions.')}

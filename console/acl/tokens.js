@@ -125,9 +125,10 @@ export function tokenDetail(accessor) {
 
 /** @returns {import('../table.js').Table} */
 export function tokenTable() {
-  const keptParameters = Object.fromEntries(['res', 'may', 'name', 'sort', 'q'].map((name) => [name, asked(name)]));
+  const keptParameters = Object.fromEntries(['res', 'may', 'name', 'sort', 'q', 'uses'].map((name) => [name, asked(name)]));
   return {
-    url: 'x/list/tokens',
+    url: `x/list/tokens${asked('uses') && `?policy=${encodeURIComponent(asked('uses'))}`}`,
+    note: () => asked('uses') && html`Only tokens with the policy ${asked('uses')} are listed. <a href=${to(['access'])}>Show all tokens</a>`,
     what: 'token',
     find: 'Filter by description, ID or policy',
     key: (row) => row.AccessorID,

@@ -4,12 +4,12 @@ import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from '../code.
 import { changes, tally } from '../diff.js';
 import { revertKeys } from './key_revert.js';
 import { baseOf, decodeBytes, decodeText, keyPath, putKey } from './key_values.js';
-import { datacenter } from '../place.js';
+import { datacenter, to } from '../place.js';
 import { read, request, stir, writeBlocked } from '../server.js';
 import { lockHolder } from '../sessions.js';
 import { age, sign } from '../signs.js';
 import { detectFormat } from '../syntax.js';
-import { button, confirmByName, say, told, trouble, typed } from '../talk.js';
+import { button, confirmByName, moreNote, say, told, trouble, typed } from '../talk.js';
 import { clock, count, full, ms, past } from '../time.js';
 import { draw, each, html, own } from '../view.js';
 
@@ -18,12 +18,17 @@ import { draw, each, html, own } from '../view.js';
 /**
  * The inputs of one drawing. `entry` is null if the key does not exist. `selected` is the index of a version, or 0.
  * @typedef {{ key: string, entry: any, stored: Base, base: Base, text: string, format: Format, history: any[],
+ *             historyCut: boolean, historySince: string,
  *             blocked: string | null, conflict: boolean,
- *             state: { reviewing: boolean, note: string, selected: number, format: Format | null } }} Editor
+ *             state: { reviewing: boolean, note: string, selected: number, format: Format | null, versionLimit: number } }} Editor
  */
 
 /** The server recognizes this note, and marks the version as an undo. */
 const UNDO_NOTE = 'undo';
+/** The server's default and maximum number of versions, and the size at which it ends their list. */
+const FIRST_VERSIONS = 100;
+const VERSIONS_MAX = 1000;
+const VERSIONS_BYTES_MAX = 4 * 1024 * 1024;
 
 /** Unsaved edits by draftId(). They survive navigation within the console. @type {Map<string, { text: string, base: Base }>} */
 const drafts = new Map();
@@ -147,8 +152,27 @@ const baseText = (version) => (version?.Value ?? '').replace(/\r\n?/g, '\n');
 const versionLabels = (version) =>
   [version.Undo && 'undo', version.Purged ? 'purged' : version.Value === null && 'deleted'].map((label) => label && html`<span class="badge">${label}</span>`);
 
+/** Returns true if the server may have omitted older versions. @param {any[]} versions @param {number} limit */
+function isCut(versions, limit) {
+  const measured = own('history size', () => ({ versions: /** @type {any[]} */ ([]), bytes: 0 }));
+  // The server escapes more characters than JSON.stringify() does.
+  const encoded = () => JSON.stringify(versions).replace(/[<>&]/g, '\\u0000');
+  if (measured.versions !== versions) Object.assign(measured, { versions, bytes: new Blob([encoded()]).size });
+  return versions.length >= limit || measured.bytes >= VERSIONS_BYTES_MAX;
+}
+
+/** Returns the note on the versions that the history omits. @param {Editor} editor */
+function historyNote({ key, history, historyCut, historySince, state }) {
+  if (!historyCut) return historySince && html`<p class="hint">History starts at ${clock(historySince)}. Earlier versions are not retained.</p>`;
+  const text = `The newest ${count(history.length, 'version is', 'versions are')} listed.`;
+  if (history.length >= state.versionLimit && state.versionLimit < VERSIONS_MAX) return moreNote(text, () => void (state.versionLimit = VERSIONS_MAX));
+  const older = to(['history'], { object: 'key', name: key, before: history.at(-1).Time });
+  return html`<p class="hint cut">${text} <a href=${older}>View older changes</a></p>`;
+}
+
 /** @param {Editor} editor */
-function historyList({ history, state }) {
+function historyList(editor) {
+  const { history, historyCut, state } = editor;
   /** @param {any} version @param {number} position */
   const item = (version, position) => {
     const previous = history[position + 1];
@@ -156,9 +180,9 @@ function historyList({ history, state }) {
     return html`<li><button type="button" class="plain" aria-pressed=${selected} data-tip=${full(ms(version.Time))}
         @click=${() => (state.selected = selected ? 0 : version.Index)}>${clock(version.Time)}</button>
       <span>${version.By} ${versionLabels(version)} <span class="dim">${version.Note}</span></span>
-      ${!version.Purged && !previous?.Purged && tally(previous?.Value ?? '', version.Value ?? '')}</li>`;
+      ${!version.Purged && !previous?.Purged && (previous || !historyCut) && tally(previous?.Value ?? '', version.Value ?? '')}</li>`;
   };
-  return html`<h3>History</h3><ol class="changes history">${each(history, (version) => version.Index, item)}</ol>`;
+  return html`<h3>History</h3><ol class="changes history">${each(history, (version) => version.Index, item)}</ol>${historyNote(editor)}`;
 }
 
 /** @param {Editor} editor */
@@ -190,18 +214,20 @@ function header({ key, entry, blocked, history: [latest] }) {
 
 /** @param {string} key */
 export function keyEditor(key) {
-  const state = own(`key ${key}`, () => /** @type {Editor['state']} */ ({ reviewing: false, note: '', selected: 0, format: null }));
+  const state = own(`key ${key}`, () => /** @type {Editor['state']} */ ({ reviewing: false, note: '', selected: 0, format: null, versionLimit: FIRST_VERSIONS }));
   const { data, error } = read(keyPath(key));
-  const versions = read(`x/kv-history/${encodeURIComponent(key)}`).data;
+  const versions = read(`x/kv-history/${encodeURIComponent(key)}?limit=${state.versionLimit}`);
   const entry = error?.Status === 404 ? null : data?.[0];
   if (entry === undefined) return trouble(error);
   const stored = baseOf(entry);
   const draft = past() ? undefined : drafts.get(draftId(key));
   const { text, base } = draft || { text: stored.text, base: stored };
   const format = state.format || detectFormat(key, base.text || text);
-  const history = Array.isArray(versions) ? versions : [];
+  const history = Array.isArray(versions.data) ? versions.data : [];
+  const historyCut = isCut(history, state.versionLimit);
+  const historySince = versions.headers?.get('X-Rollcall-Since') || '';
   const blocked = writeBlocked('key', key);
-  const editor = { key, entry, stored, base, text, format, history, blocked, conflict: stored.index !== base.index, state };
+  const editor = { key, entry, stored, base, text, format, history, historyCut, historySince, blocked, conflict: stored.index !== base.index, state };
 
   /** @param {KeyboardEvent} e */
   const shortcut = (e) => {

@@ -2,7 +2,7 @@
 
 import { request, stir } from '../server.js';
 import { sign } from '../signs.js';
-import { ask, button, closeDialog, dialog, say } from '../talk.js';
+import { ask, button, closeDialog, dialog, firstItems, say } from '../talk.js';
 import { amount, count, full, ms, SECOND } from '../time.js';
 import { draw, html } from '../view.js';
 
@@ -12,11 +12,8 @@ const SKIP_REASONS = { locked: 'locked by a session', purged: 'the earlier value
 
 /** @param {any[]} keys @param {(entry: any) => string} remark */
 function keyList(keys, remark) {
-  const omitted = keys.length - LISTED_KEYS_MAX;
-  return html`<ul class="revert-keys">
-    ${keys.slice(0, LISTED_KEYS_MAX).map((entry) => html`<li>${entry.Key} <span class="dim">${remark(entry)}</span></li>`)}
-    ${omitted > 0 && html`<li>and ${count(omitted, 'more key')}</li>`}
-  </ul>`;
+  const { shown, note } = firstItems(`revert ${keys[0].Key}`, keys, LISTED_KEYS_MAX, 'key');
+  return html`<ul class="revert-keys">${shown.map((entry) => html`<li>${entry.Key} <span class="dim">${remark(entry)}</span></li>`)}</ul>${note}`;
 }
 
 /** Returns "Restored 2 keys and deleted 1 key. Skipped 1 key." @param {any} result */
@@ -78,10 +75,10 @@ export function revertKeys(key, target, { recurse = false, diff, done }) {
   const planView = ({ Keys, Skipped = [], Steps, To, ToTime }) => {
     const transactions = Steps > 1 ? `${amount(Steps)} transactions` : 'one transaction';
     const hasLocks = state.force || Skipped.some((/** @type {any} */ entry) => entry.Reason === 'locked');
-    const changes = html`<h3>Changes to ${count(Keys.length, 'key')}</h3>${keyList(Keys, (entry) => entry.Act)}${diff}
+    const changes = () => html`<h3>Changes to ${count(Keys.length, 'key')}</h3>${keyList(Keys, (entry) => entry.Act)}${diff}
       <p class="hint">The changes are applied in ${transactions}. The revert stops if another client modifies one of the keys first.</p>`;
     return html`<p>Target: <b>${ms(ToTime) ? full(ms(ToTime)) : `index ${To}`}</b></p>
-      ${Keys.length ? changes : !Skipped.length && html`<p class="none">No keys have changed since that time.</p>`}
+      ${Keys.length ? changes() : !Skipped.length && html`<p class="none">No keys have changed since that time.</p>`}
       ${Skipped.length > 0 && html`<h3>${sign('warning', true)}Skipped: ${count(Skipped.length, 'key')}</h3>${keyList(Skipped, (entry) => SKIP_REASONS[entry.Reason] || entry.Reason)}`}
       ${state.filtered && html`<p class="hint">Keys that your token cannot read are not reverted.</p>`}
       ${hasLocks && html`<label class="check field"><input type="checkbox" checked=${state.force} disabled=${state.busy} @change=${toggleForce}> Also revert locked keys</label>`}`;

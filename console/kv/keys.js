@@ -7,17 +7,20 @@ import { keyPath } from './key_values.js';
 import { asked, go, place, set, to } from '../place.js';
 import { read, request, stir, writeBlocked } from '../server.js';
 import { sessionTable } from '../sessions.js';
-import { button, confirmByName, mayBeHidden, told, trouble, typed } from '../talk.js';
+import { button, confirmByName, firstItems, mayBeHidden, moreNote, told, trouble, typed } from '../talk.js';
 import { count } from '../time.js';
 import { each, html, own } from '../view.js';
 
 const FOLDER_ENTRIES_MAX = 500;
+/** The first page of a search is small, because it is requested for each typed character. */
+const FIRST_HITS = 60;
+const FURTHER_HITS = 500;
 /** The folders that the user has expanded or collapsed. @type {Map<string, boolean>} */
 const expanded = new Map();
 
 /** @param {string} prefix @param {string} selected @returns {unknown} */
 function folderTree(prefix, selected) {
-  const { data, error } = read(`${keyPath(prefix)}?keys&separator=/`);
+  const { data, error, filtered } = read(`${keyPath(prefix)}?keys&separator=/`);
   const empty = Array.isArray(data) && !data.length;
   if ((empty && !error) || error?.Status === 404) return prefix === '' && html`<p class="none">No keys.</p>${mayBeHidden('keys')}`;
   if (empty || !Array.isArray(data)) return trouble(error);
@@ -35,20 +38,40 @@ function folderTree(prefix, selected) {
     return html`<li><button type="button" class="folder" data-row aria-expanded=${open} @click=${toggle}><svg viewBox="0 0 8 8"
       aria-hidden="true"><path d="M2 1l4 3-4 3z"></path></svg>${name}</button>${open && folderTree(key, selected)}</li>`;
   };
-  const omitted = data.length - FOLDER_ENTRIES_MAX;
-  return html`<ul>${each(data.slice(0, FOLDER_ENTRIES_MAX), (key) => key, entry)}
-    ${omitted > 0 && html`<li class="dim">and ${count(omitted, 'more entry', 'more entries')}: use the search field</li>`}</ul>`;
+  const { shown, note } = firstItems(`folder ${prefix}`, data, FOLDER_ENTRIES_MAX, 'entry', 'entries');
+  return html`<ul>${each(shown, (key) => key, entry)}</ul>${note}${filtered && prefix === '' && mayBeHidden('some keys')}`;
+}
+
+/**
+ * Reads the first pages of a search. Each page continues after the key at which the previous one stopped.
+ * @param {string} text @param {number} pages
+ */
+function searchPages(text, pages) {
+  const path = `x/kv-search?q=${encodeURIComponent(text)}`;
+  const hits = [];
+  let page = read(`${path}&limit=${FIRST_HITS}`);
+  for (let n = 1; ; n++) {
+    hits.push(...(Array.isArray(page.data) ? page.data : []));
+    const after = page.headers?.get('X-Rollcall-After'); // It is already percent-encoded.
+    if (n === pages || !after) return { hits, after, last: page };
+    page = read(`${path}&limit=${FURTHER_HITS}&after=${after}`);
+  }
 }
 
 /** @param {string} text */
 function searchResults(text) {
-  const { data, error } = read(`x/kv-search?q=${encodeURIComponent(text)}`);
-  const hits = Array.isArray(data) ? data : [];
+  const state = own(`key search ${text}`, () => ({ pages: 1 }));
+  const { hits, after, last } = searchPages(text, state.pages);
   /** @param {any} hit */
   const item = (hit) => html`<li><a data-row href=${to(['keys', hit.Key], { find: text })}>${hit.Key}${hit.Line && html`<code>${hit.Line}</code>`}</a></li>`;
-  if (error || !data) return trouble(error);
-  if (!hits.length) return html`<p class="none">No results for “${text}”.</p>${mayBeHidden('keys')}`;
-  return html`<ul class="found">${each(hits, (hit) => hit.Key, item)}</ul>`;
+  const isCut = last.headers?.has('X-Rollcall-Cut');
+  if (!hits.length && (last.error || !last.data)) return trouble(last.error);
+  if (!hits.length && !isCut) return html`<p class="none">No results for “${text}”.</p>${mayBeHidden('keys')}`;
+  const stopped = `The search stopped after ${count(hits.length, 'match', 'matches')}. More keys may match.`;
+  const note = after ? moreNote(stopped, () => void state.pages++) : html`<p class="hint cut">${stopped}</p>`;
+  return html`${isCut && html`<p class="list-note" role="status">First ${count(hits.length, 'match', 'matches')}</p>`}
+    <ul class="found">${each(hits, (hit) => hit.Key, item)}</ul>
+    ${isCut && note}${trouble(last.error)}${last.filtered && mayBeHidden('some keys')}`;
 }
 
 /** @param {string} prefix */
