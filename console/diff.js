@@ -2,7 +2,7 @@
 
 import { highlighter } from './code.js';
 import { count } from './time.js';
-import { html } from './view.js';
+import { html, own } from './view.js';
 
 /** @typedef {{ op: ' ' | '+' | '-', text: string, line: number }} Line line: its number in the new text, 0 for what is gone */
 
@@ -36,12 +36,15 @@ export function compare(before, after) {
 }
 /** The longest run of lines that both have in this order, as pairs of places. @param {string[]} x @param {string[]} y */
 function longest(x, y) {
+  // Numbers are compared much faster than lines.
+  const numbers = new Map(x.map((line, i) => [line, i]));
+  const [a, b] = [x, y].map((lines) => Int32Array.from(lines, (line) => numbers.get(line) ?? -1));
   const wide = y.length + 1;
   const size = new Uint32Array((x.length + 1) * wide);
   for (let i = x.length - 1; i >= 0; i--)
     for (let j = y.length - 1; j >= 0; j--) {
       const at = i * wide + j;
-      size[at] = x[i] === y[j] ? size[at + wide + 1] + 1 : Math.max(size[at + wide], size[at + 1]);
+      size[at] = a[i] === b[j] ? size[at + wide + 1] + 1 : Math.max(size[at + wide], size[at + 1]);
     }
   const pairs = [];
   for (let i = 0, j = 0; i < x.length && j < y.length; ) {
@@ -63,10 +66,18 @@ export function tally(before, after) {
 const AROUND = 3;
 const HIGHLIGHTED_LINES_MAX = 500;
 /**
- * Renders the changed lines with their context.
+ * Renders the changed lines with their context. The result is cached between drawings.
  * @param {string} before @param {string} after @param {import('./syntax.js').Format} [format]
  */
 export function changes(before, after, format = 'text') {
+  const cache = own('changes', () => ({ before, after, format, view: renderChanges(before, after, format) }));
+  if (cache.before !== before || cache.after !== after || cache.format !== format) {
+    Object.assign(cache, { before, after, format, view: renderChanges(before, after, format) });
+  }
+  return cache.view;
+}
+/** @param {string} before @param {string} after @param {import('./syntax.js').Format} format */
+function renderChanges(before, after, format) {
   const lines = compare(before, after);
   const highlightOld = highlighter(before.split('\n'), format);
   const highlightNew = highlighter(after.split('\n'), format);

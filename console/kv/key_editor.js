@@ -172,7 +172,16 @@ function historyNote({ key, history, historyCut, historySince, state }) {
 
 /** @param {Editor} editor */
 function historyList(editor) {
-  const { history, historyCut, state } = editor;
+  const { key, history, historyCut, state } = editor;
+  // A version never changes, so each pair is compared once, however often the list is drawn or reloaded.
+  const tallies = own(`tallies ${key}`, () => /** @type {Map<string, unknown>} */ (new Map()));
+  if (tallies.size > 2 * VERSIONS_MAX) tallies.clear();
+  /** @param {any} previous @param {any} version */
+  const tallyOf = (previous, version) => {
+    const id = `${previous?.Index} ${version.Index} ${version.Time}`;
+    if (!tallies.has(id)) tallies.set(id, tally(previous?.Value ?? '', version.Value ?? ''));
+    return tallies.get(id);
+  };
   /** @param {any} version @param {number} position */
   const item = (version, position) => {
     const previous = history[position + 1];
@@ -180,7 +189,7 @@ function historyList(editor) {
     return html`<li><button type="button" class="plain" aria-pressed=${selected} data-tip=${full(ms(version.Time))}
         @click=${() => (state.selected = selected ? 0 : version.Index)}>${clock(version.Time)}</button>
       <span>${version.By} ${versionLabels(version)} <span class="dim">${version.Note}</span></span>
-      ${!version.Purged && !previous?.Purged && (previous || !historyCut) && tally(previous?.Value ?? '', version.Value ?? '')}</li>`;
+      ${!version.Purged && !previous?.Purged && (previous || !historyCut) && tallyOf(previous, version)}</li>`;
   };
   return html`<h3>History</h3><ol class="changes history">${each(history, (version) => version.Index, item)}</ol>${historyNote(editor)}`;
 }
