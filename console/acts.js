@@ -10,10 +10,10 @@ import { draw, html, own } from './view.js';
 
 /**
  * What the server says would happen.
- * @param {string} act @param {any} body
+ * @param {string} act @param {any} body @param {number} [round] a new value repeats the request
  */
-function rehearse(act, body) {
-  const me = own(`rehearse ${act} ${JSON.stringify(body)}`, () => {
+function rehearse(act, body, round = 0) {
+  const me = own(`rehearse ${act} ${round} ${JSON.stringify(body)}`, () => {
     const it = { dry: /** @type {any} */ (null), error: '' };
     void request('PUT', `x/${act}?dry-run`, body).then((a) => {
       it.dry = a.status === 200 ? { ...a.body, filtered: a.filtered } : null;
@@ -24,6 +24,29 @@ function rehearse(act, body) {
   });
   return me;
 }
+/** Returns the parts of a preview that the user has confirmed. Health changes too often to be one of them. @param {any} dry */
+const confirmedParts = ({ Changes, Risky, Periods = [] }) =>
+  JSON.stringify([Changes, Risky, Periods.map((/** @type {any} */ p) => [p.Period, p.Reason, p.Until, p.Instances, p.Ends])]);
+/**
+ * Repeats the preview just before an action. Returns true and closes the dialog if the action can proceed. If another
+ * client has changed its effect, the dialog stays open with its inputs, and shows the new preview.
+ * @param {Element} form @param {string} act @param {any} body @param {any} dry the preview on the screen @param {{ round: number }} me
+ */
+async function stillApplies(form, act, body, dry, me) {
+  const again = await request('PUT', `x/${act}?dry-run`, body);
+  if (!form.isConnected) return false; // The user has canceled.
+  // A period that has ended in the meantime is refused with one of these statuses.
+  if ([404, 409].includes(again.status) || (again.status === 200 && confirmedParts(again.body) !== confirmedParts(dry))) {
+    me.round++;
+    draw();
+    return false;
+  }
+  closeDialog();
+  return again.status === 200 || told(again, '');
+}
+/** @param {{ round: number }} me */
+const changedNotice = ({ round }) =>
+  round > 0 && html`<p class="banner warns conflict" role="alert">Nothing was changed, because the service changed while this dialog was open. Review the new preview.</p>`;
 /** @param {any} period */
 const describe = (period) =>
   `${period.Reason} (${count(period.Instances, 'instance')}, until ${period.Until ? minute(+new Date(period.Until)) : 'disabled'})`;
@@ -74,19 +97,23 @@ const ENDS = [
 ];
 /** @param {Aim} aim */
 function maintenance({ service, ids, node, held = false }) {
-  const me = own('maintenance', () => ({ reason: '', minutes: '60', sure: '', period: '' }));
+  const me = own('maintenance', () => ({ reason: '', minutes: '60', sure: '', period: '', round: 0 }));
   const what = ids?.length === 1 ? ids[0] : `all instances of ${service}`;
   const selection = { Service: service, IDs: ids, Node: node, Enable: !held, Period: '' };
   /** @type {any[]} */
-  const current = held ? (rehearse('maintenance', selection).dry?.Periods ?? []).filter((/** @type {any} */ p) => p.Period) : [];
+  const current = held ? (rehearse('maintenance', selection, me.round).dry?.Periods ?? []).filter((/** @type {any} */ p) => p.Period) : [];
   // The request names its period, so that it cannot end one that started after the preview.
   const body = { ...selection, Period: me.period || (current.find((p) => p.Ends) ?? current[0])?.Period || '' };
-  const { dry, error } = rehearse('maintenance', body);
+  const { dry, error } = rehearse('maintenance', body, me.round);
   const risky = !held && dry?.Risky;
   const verb = held ? 'End maintenance' : 'Start maintenance';
-  const send = async () => {
+  /** @param {Element} form */
+  const send = async (form) => {
+    if (!(await stillApplies(form, 'maintenance', body, dry, me))) {
+      me.period = ''; // The chosen period may have ended.
+      return;
+    }
     const until = !held && me.minutes ? Date.now() + +me.minutes * MINUTE : 0;
-    closeDialog();
     const a = await request('PUT', 'x/maintenance', { ...body, Reason: me.reason, Until: until ? iso(until) : '' });
     const said = `Maintenance ${held ? 'period ended' : 'started'} for ${what}${until ? `, until ${minute(until)}` : ''}.`;
     const undo = async () => {
@@ -105,7 +132,7 @@ function maintenance({ service, ids, node, held = false }) {
   return dialog(
     `${verb} for ${what}`,
     html`<form @submit=${submit(send)}>
-      ${!held && why}${current.length > 1 && periodChoice(current, body.Period, me)}${preview(dry, error, held)}
+      ${changedNotice(me)}${!held && why}${current.length > 1 && periodChoice(current, body.Period, me)}${preview(dry, error, held)}
       ${risky && sureField('No healthy instance will remain.', service, me)}
       <footer>
         ${cancel()}
@@ -117,13 +144,14 @@ function maintenance({ service, ids, node, held = false }) {
 
 /** @param {Aim} aim */
 function deregister({ service, ids, node }) {
-  const me = own('deregister', () => ({ sure: '' }));
+  const me = own('deregister', () => ({ sure: '', round: 0 }));
   const what = ids ? ids[0] : service;
   const body = { Service: service, IDs: ids, Node: node };
-  const { dry, error } = rehearse('deregister', body);
+  const { dry, error } = rehearse('deregister', body, me.round);
   const must = !ids || dry?.Risky;
-  const send = async () => {
-    closeDialog();
+  /** @param {Element} form */
+  const send = async (form) => {
+    if (!(await stillApplies(form, 'deregister', body, dry, me))) return;
     const a = await request('PUT', 'x/deregister', body);
     const undo = async () => {
       const back = await request('PUT', 'x/deregister', { ...body, IDs: a.body?.Removed, Since: a.undoIndex, Undo: true });
@@ -139,7 +167,7 @@ function deregister({ service, ids, node }) {
     `Deregister ${what}`,
     html`<form @submit=${submit(send)}>
       <p>Deregistration removes instances from the catalog. The application keeps running and can register again.</p>
-      ${preview(dry, error, false)}
+      ${changedNotice(me)}${preview(dry, error, false)}
       ${must && sureField(why, service, me)}
       <footer>
         ${cancel()}

@@ -1,14 +1,16 @@
 /** The login screen: log in with an ACL token or an external JWT, and log out. */
 
+import { discardDrafts } from './drafts.js';
 import { go } from './place.js';
 import { hasToken, leaderMissing, loginOptions, request, self, useToken } from './server.js';
 import { rememberField, say, submit, tokenForm, typed } from './talk.js';
 import { age } from './signs.js';
 import { draw, html, own } from './view.js';
 
-/** Forgets the token, and deletes it if a JWT login created it. */
+/** Forgets the token and all drafts, and deletes the token if a JWT login created it. */
 export async function logOut() {
   const deletion = loginOptions.temporary ? await request('POST', 'acl/logout') : null;
+  discardDrafts();
   await useToken('');
   // 403 means that the token has already expired or been deleted.
   const remains = deletion && deletion.status !== 200 && deletion.status !== 403;

@@ -54,13 +54,13 @@ export function dialog(title, content, { kind = '', firm = false } = {}) {
 }
 
 const busy = new WeakSet();
-/** What a form does: once, however often it is asked meanwhile. @param {() => unknown} f */
+/** What a form does: once, however often it is asked meanwhile. @param {(form: Element) => unknown} f */
 export const submit = (f) => async (/** @type {Event} */ e) => {
   const form = /** @type {Element} */ (e.currentTarget);
   e.preventDefault();
   if (busy.has(form)) return;
   busy.add(form);
-  await f();
+  await f(form);
   busy.delete(form);
 };
 /** @param {(value: string) => void} f */

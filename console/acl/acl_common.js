@@ -9,6 +9,7 @@ import { html } from '../view.js';
 /** @typedef {'token' | 'role' | 'policy'} AclKind */
 
 const UUID = /^[\da-f]{8}(-[\da-f]{4}){3}-[\da-f]{12}$/i;
+export const CONFLICT = 409;
 /** The value of ?tab for each kind. */
 export const TABS = { token: '', policy: 'policies', role: 'roles', method: 'auth-methods' };
 
@@ -46,19 +47,32 @@ export const changedFields = (original, edited) =>
 /**
  * Changes some fields of an object. The API replaces whole objects, so this function reads the object again and sends
  * all other fields back, including fields that the console does not know and fields that another client has just changed.
- * @param {AclKind} kind @param {string} id @param {Record<string, unknown>} fields
+ *
+ * If another client has changed one of `fields` since `base` was read, nothing is written: the status is CONFLICT, and the
+ * body is the current object. The ACL API has no check-and-set, so a change between the two requests is not detected.
+ * @param {AclKind} kind @param {string} id @param {Record<string, unknown>} fields @param {any} base the object that was edited
+ * @returns {Promise<import('../server.js').Answer>}
  */
-export async function updateFields(kind, id, fields) {
+export async function updateFields(kind, id, fields, base) {
   const path = `acl/${kind}/${encodeURIComponent(id)}`;
   const current = await request('GET', path, undefined, { current: true });
-  return current.status === 200 ? request('PUT', path, { ...current.body, ...fields }) : current;
+  if (current.status !== 200) return current;
+  /** The API omits empty fields. @param {any} value */
+  const comparable = (value) => JSON.stringify(value?.length === 0 ? null : (value ?? null));
+  if (Object.keys(fields).every((field) => comparable(current.body[field]) === comparable(base[field]))) {
+    return request('PUT', path, { ...current.body, ...fields });
+  }
+  return { ...current, status: CONFLICT, error: { Status: CONFLICT, Message: `Not saved: another client modified this ${kind}.` } };
 }
 
-/** @param {AclKind} kind @param {string} id @param {string} name @param {string} consequence @param {unknown} [blocked] */
-export function deleteButton(kind, id, name, consequence, blocked) {
+/** @param {AclKind} kind @param {string} id @param {string} name @param {string} consequence @param {unknown} [blocked] @param {() => void} [deleted] */
+export function deleteButton(kind, id, name, consequence, blocked, deleted) {
   const act = async () => {
     const response = await request('DELETE', `acl/${kind}/${encodeURIComponent(id)}`);
-    if (told(response, `Deleted ${kind} ${name}.`)) go(['access'], { tab: TABS[kind] });
+    if (told(response, `Deleted ${kind} ${name}.`)) {
+      deleted?.();
+      go(['access'], { tab: TABS[kind] });
+    }
     stir();
   };
   return aclButton('Delete…', () => confirmByName({ title: `Delete ${name}`, text: consequence, name, verb: 'Delete', act }), blocked);

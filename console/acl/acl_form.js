@@ -1,8 +1,9 @@
 /** The form that creates or edits a token or a role. Both have policies, identities and templated policies. */
 
-import { changedFields, describeIdentity, splitNames, textField, updateFields } from './acl_common.js';
+import { changedFields, CONFLICT, describeIdentity, splitNames, textField, updateFields } from './acl_common.js';
 import { selectedName } from '../datacenters.js';
 import { read, request, stir, writeBlocked } from '../server.js';
+import { sign } from '../signs.js';
 import { cancel, choose, submit, typed } from '../talk.js';
 import { draw, html, own } from '../view.js';
 
@@ -106,6 +107,42 @@ function listField(list, entry, values) {
   </fieldset>`;
 }
 
+/** Returns the fields that the form edits. @param {'token' | 'role'} kind @param {GrantList[]} lists @param {any} stored @returns {any} */
+const formFields = (kind, lists, stored) => ({
+  ...(kind === 'role' ? { Name: stored?.Name || '' } : { Local: !!stored?.Local, ExpirationTTL: '' }),
+  Description: stored?.Description || '',
+  ...Object.fromEntries(lists.map(({ field }) => [field, stored?.[field] || []])),
+});
+
+/** Returns the items of `list` that `other` lacks. A policy or role keeps its ID when it is renamed. @param {any[]} list @param {any[]} other */
+const without = (list, other) => list.filter((a) => !other.some((b) => (a.ID && b.ID ? a.ID === b.ID : itemLabel(a) === itemLabel(b))));
+
+/**
+ * Applies the user's edits to the fields that another client has saved. In a list, only the user's additions and removals
+ * apply, so that a revoked grant stays revoked. Returns a description of each change of the other client.
+ * @param {GrantList[]} lists @param {any} original @param {any} current @param {any} values the inputs, which are updated
+ */
+function mergeEdits(lists, original, current, values) {
+  return Object.keys(changedFields(original, current)).map((field) => {
+    const [before, theirs, mine] = [original[field], current[field], values[field]];
+    const list = lists.find((candidate) => candidate.field === field);
+    if (!list) {
+      if (mine === before) values[field] = theirs;
+      return `${field}: changed to “${theirs}”`;
+    }
+    values[field] = [...without(theirs, without(before, mine)), ...without(without(mine, before), theirs)];
+    const changes = [...without(before, theirs).map((item) => `removed ${itemLabel(item)}`), ...without(theirs, before).map((item) => `added ${itemLabel(item)}`)];
+    return `${list.label}: ${changes.join(', ') || 'renamed or reordered'}`;
+  });
+}
+
+/** @param {string} kind @param {string[]} changes */
+const conflictBanner = (kind, changes) => html`<div class="banner warns conflict" role="alert">${sign('warning', true)}<div>
+  <p><b>Not saved: another client modified this ${kind} while you were editing.</b></p>
+  <ul>${changes.map((change) => html`<li>${change}</li>`)}</ul>
+  <p>The form combines these changes with yours. Review it, and save again.</p>
+</div></div>`;
+
 /**
  * Renders the form.
  * @param {'token' | 'role'} kind @param {any} stored the object to edit, or null to create one
@@ -114,20 +151,20 @@ function listField(list, entry, values) {
 export function aclForm(kind, stored, done) {
   const lists = grantLists(kind);
   const form = own(`edit ${kind}`, () => {
-    /** @type {any} */
-    const original = {
-      ...(kind === 'role' ? { Name: stored?.Name || '' } : { Local: !!stored?.Local, ExpirationTTL: '' }),
-      Description: stored?.Description || '',
-      ...Object.fromEntries(lists.map(({ field }) => [field, stored?.[field] || []])),
-    };
-    return { original, values: { ...original }, entries: lists.map(() => ({ name: '', datacenters: '', template: '' })), error: '' };
+    const original = formFields(kind, lists, stored);
+    const entries = lists.map(() => ({ name: '', datacenters: '', template: '' }));
+    return { original, values: { ...original }, entries, error: '', conflict: /** @type {string[]} */ ([]) };
   });
   const { values } = form;
   const save = async () => {
     lists.forEach((list, i) => addEntry(list, form.entries[i], values)); // A name that was typed but not added is not lost.
     const fields = changedFields(form.original, values);
-    const response = await (stored ? updateFields(kind, stored.AccessorID || stored.ID, fields) : request('PUT', `acl/${kind}`, fields));
-    form.error = response.error?.Message || '';
+    const response = await (stored ? updateFields(kind, stored.AccessorID || stored.ID, fields, form.original) : request('PUT', `acl/${kind}`, fields));
+    Object.assign(form, { error: response.error?.Message || '', conflict: [] });
+    if (response.status === CONFLICT && response.body) {
+      const current = formFields(kind, lists, response.body);
+      Object.assign(form, { conflict: mergeEdits(lists, form.original, current, values), original: current, error: '' });
+    }
     if (response.status === 200) done(response.body);
     stir();
     draw();
@@ -142,6 +179,7 @@ export function aclForm(kind, stored, done) {
     ${textField('Description', values.Description, (description) => (values.Description = description), { autofocus: kind === 'token' })}
     ${lists.map((list, i) => listField(list, form.entries[i], values))}
     ${kind === 'token' && !stored && creationOptions()}
+    ${form.conflict.length > 0 && conflictBanner(kind, form.conflict)}
     ${form.error && html`<p class="bad" role="alert">${form.error}</p>`}
     <footer>${cancel()}<button class="main" disabled=${!!blocked} data-tip=${blocked}>${stored ? 'Save' : 'Create'}</button></footer>
   </form>`;

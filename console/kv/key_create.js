@@ -1,6 +1,7 @@
 /** The form that creates a key or a folder. It never overwrites an existing key. */
 
 import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from '../code.js';
+import { createDrafts } from '../drafts.js';
 import { putKey } from './key_values.js';
 import { go, set, to } from '../place.js';
 import { leaderMissing, stir } from '../server.js';
@@ -8,6 +9,11 @@ import { detectFormat } from '../syntax.js';
 import { button, say, submit, typed } from '../talk.js';
 import { past } from '../time.js';
 import { draw, html, own } from '../view.js';
+
+/** @typedef {{ name: string, value: string, format: import('../syntax.js').Format | null, error: unknown }} Form */
+
+/** The forms with unsaved input, by folder. @type {ReturnType<typeof createDrafts<Form>>} */
+const drafts = createDrafts();
 
 /** Returns the reason why no key can be created, or null. The permission depends on the name, so the server checks it on submission. */
 export const createBlocked = () => (past() ? 'History is read-only' : leaderMissing());
@@ -20,12 +26,17 @@ function nameError(key) {
 
 /** @param {string} folder the prefix of the new key: '', or a name that ends with a slash */
 export function createKeyForm(folder) {
-  const form = own(`create key ${folder}`, () => ({
-    name: '',
-    value: '',
-    format: /** @type {import('../syntax.js').Format | null} */ (null),
-    error: /** @type {unknown} */ (''),
-  }));
+  const form = own(`create key ${folder}`, () => drafts.get(folder) || { name: '', value: '', format: null, error: '' });
+  /** @param {Partial<Form>} changes */
+  const edit = (changes) => {
+    Object.assign(form, changes);
+    if (form.name || form.value) drafts.set(folder, form);
+    else drafts.delete(folder);
+  };
+  const cancel = () => {
+    drafts.delete(folder);
+    set({ create: '' });
+  };
   const key = folder + form.name;
   const isFolder = form.name.endsWith('/');
   const format = form.format || detectFormat(key, form.value);
@@ -38,6 +49,7 @@ export function createKeyForm(folder) {
     form.error = nameError(name);
     const response = form.error ? null : await putKey(name, kind === 'key' ? form.value : '', { index: 0, flags: 0 });
     if (response?.body === true) {
+      drafts.delete(folder);
       say(`Created ${kind} ${name}.`);
       go(['keys', name]);
       stir();
@@ -50,19 +62,19 @@ export function createKeyForm(folder) {
     draw();
   };
   const valueField = () => html`<p>Value</p>
-    ${codeEditor({ label: 'Value', text: form.value, format, errorLine: problem?.line, input: (field) => (form.value = field.value) })}
+    ${codeEditor({ label: 'Value', text: form.value, format, errorLine: problem?.line, input: (field) => edit({ value: field.value }) })}
     ${syntaxWarning(problem, format)}`;
   return html`<form class="create-key" @submit=${submit(create)}>
     <h2>New key${folder && ` in ${folder}`}</h2>
     <label class="field"><span>Key or folder</span>
       <input name="key" required spellcheck="false" autocomplete="off" autocapitalize="off" value=${form.name}
         placeholder="A name that ends with / creates a folder" use=${(/** @type {HTMLElement} */ field) => field.focus()}
-        @input=${typed((name) => Object.assign(form, { name, error: '' }))}></label>
+        @input=${typed((name) => edit({ name, error: '' }))}></label>
     ${!isFolder && valueField()}
     ${form.error && html`<p class="bad" role="alert">${form.error}</p>`}
     <footer>
       ${!isFolder && formatSelector(format, (chosen) => (form.format = chosen))}<span class="push"></span>
-      ${button('Cancel', () => set({ create: '' }))}
+      ${button('Cancel', cancel)}
       <button class="main" disabled=${!!blocked} data-tip=${blocked}>${isFolder ? 'Create folder' : problem ? 'Create anyway' : 'Create'}</button>
     </footer>
   </form>`;

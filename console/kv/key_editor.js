@@ -2,14 +2,15 @@
 
 import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from '../code.js';
 import { changes, tally } from '../diff.js';
+import { createDrafts } from '../drafts.js';
 import { revertKeys } from './key_revert.js';
 import { baseOf, decodeBytes, decodeText, keyPath, putKey } from './key_values.js';
-import { datacenter, to } from '../place.js';
+import { to } from '../place.js';
 import { read, request, stir, writeBlocked } from '../server.js';
 import { lockHolder } from '../sessions.js';
 import { age, sign } from '../signs.js';
 import { detectFormat } from '../syntax.js';
-import { button, confirmByName, moreNote, say, told, trouble, typed } from '../talk.js';
+import { button, confirmByName, download, moreNote, say, told, trouble, typed } from '../talk.js';
 import { clock, count, full, ms, past } from '../time.js';
 import { draw, each, html, own } from '../view.js';
 
@@ -30,13 +31,8 @@ const FIRST_VERSIONS = 100;
 const VERSIONS_MAX = 1000;
 const VERSIONS_BYTES_MAX = 4 * 1024 * 1024;
 
-/** Unsaved edits by draftId(). They survive navigation within the console. @type {Map<string, { text: string, base: Base }>} */
-const drafts = new Map();
-/** @param {string} key */
-const draftId = (key) => `${datacenter()}/${key}`;
-addEventListener('beforeunload', (e) => {
-  if (drafts.size) e.preventDefault();
-});
+/** Unsaved edits by key. @type {ReturnType<typeof createDrafts<{ text: string, base: Base }>>} */
+const drafts = createDrafts();
 
 /**
  * Restores the exact bytes and flags of `previous`, or deletes the key if `previous` is null.
@@ -68,7 +64,7 @@ async function save({ key, entry, base, text, state }) {
   if (response.body === false) {
     state.reviewing = false; // The conflict banner appears when the new value has been read.
   } else if (told(response, 'Saved.', () => undoSave(key, entry, value))) {
-    drafts.delete(draftId(key));
+    drafts.delete(key);
     Object.assign(state, { reviewing: false, note: '' });
   }
   stir();
@@ -82,7 +78,7 @@ function deleteButton({ key, entry, blocked }) {
     // Undo cannot give a lock back to its session.
     const undo = entry.Session ? undefined : () => restore(key, entry, 0);
     if (response.body === false) say('Not deleted: another client modified the key.');
-    else if (told(response, `Deleted ${key}.`, undo)) drafts.delete(draftId(key));
+    else if (told(response, `Deleted ${key}.`, undo)) drafts.delete(key);
     stir();
   };
   const text = `Requests for this key will return 404.${entry.Session ? ' A session holds a lock on this key, and will lose it.' : ''}`;
@@ -94,14 +90,17 @@ function editView(editor) {
   const { key, entry, base, text, format, blocked, state } = editor;
   const flags = entry?.Flags ? ` · Flags: ${entry.Flags}` : '';
   if (entry && decodeText(entry.Value) === null) {
-    return html`<p class="none">Binary value: ${count(decodeBytes(entry.Value).length, 'byte')}.${flags}</p><footer>${deleteButton(editor)}</footer>`;
+    const bytes = decodeBytes(entry.Value);
+    const saveFile = () => download(key.slice(key.lastIndexOf('/') + 1), new Blob([bytes], { type: 'application/octet-stream' }));
+    return html`<p class="none">Binary value: ${count(bytes.length, 'byte')}.${flags}</p>
+      <footer>${button('Download', saveFile)}${deleteButton(editor)}</footer>`;
   }
-  const modified = drafts.has(draftId(key));
+  const modified = drafts.has(key);
   const problem = checkSyntax(text, format);
   /** @param {HTMLTextAreaElement} field */
-  const input = ({ value }) => (value === base.text ? drafts.delete(draftId(key)) : drafts.set(draftId(key), { text: value, base }));
+  const input = ({ value }) => (value === base.text ? drafts.delete(key) : drafts.set(key, { text: value, base }));
   const review = () => {
-    drafts.set(draftId(key), { text, base });
+    drafts.set(key, { text, base });
     state.reviewing = true;
   };
   return html`${codeEditor({ label: `Value of ${key}`, text, format, readonly: !!blocked, errorLine: problem?.line, input })}
@@ -109,7 +108,7 @@ function editView(editor) {
     <footer>
       ${formatSelector(format, (chosen) => (state.format = chosen))}
       <span class="dim">${count(new TextEncoder().encode(text).length, 'byte')}${flags}</span><span class="push"></span>
-      ${modified ? button('Discard changes', () => void drafts.delete(draftId(key))) : entry && deleteButton(editor)}
+      ${modified ? button('Discard changes', () => void drafts.delete(key)) : entry && deleteButton(editor)}
       ${button(html`Review and save… <kbd>Ctrl S</kbd>`, review, blocked || (!modified && !!entry), 'main')}
     </footer>`;
 }
@@ -197,11 +196,11 @@ function historyList(editor) {
 /** @param {Editor} editor */
 function conflictBanner({ key, stored, text, history: [latest], state }) {
   const compare = () => {
-    drafts.set(draftId(key), { text, base: stored });
+    drafts.set(key, { text, base: stored });
     state.reviewing = true;
   };
   const discard = () => {
-    drafts.delete(draftId(key));
+    drafts.delete(key);
     state.reviewing = false;
   };
   return html`<div class="banner warns">${sign('warning', true)}<p>
@@ -229,7 +228,7 @@ export function keyEditor(key) {
   const entry = error?.Status === 404 ? null : data?.[0];
   if (entry === undefined) return trouble(error);
   const stored = baseOf(entry);
-  const draft = past() ? undefined : drafts.get(draftId(key));
+  const draft = past() ? undefined : drafts.get(key);
   const { text, base } = draft || { text: stored.text, base: stored };
   const format = state.format || detectFormat(key, base.text || text);
   const history = Array.isArray(versions.data) ? versions.data : [];
@@ -243,8 +242,8 @@ export function keyEditor(key) {
     if (!e.ctrlKey && !e.metaKey) return false;
     if (e.key === 's') {
       e.preventDefault();
-      state.reviewing = drafts.has(draftId(key));
-    } else if (e.key === 'Enter' && state.reviewing && !editor.conflict && !blocked) void save({ ...editor, ...drafts.get(draftId(key)) });
+      state.reviewing = drafts.has(key);
+    } else if (e.key === 'Enter' && state.reviewing && !editor.conflict && !blocked) void save({ ...editor, ...drafts.get(key) });
     return true;
   };
   const position = history.findIndex((version) => version.Index === state.selected);
