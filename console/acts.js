@@ -2,7 +2,7 @@
 
 import { go } from './place.js';
 import { request, stir, writeBlocked } from './server.js';
-import { ask, button, cancel, closeDialog, dialog, lookupScope, submit, told, typed } from './talk.js';
+import { ask, button, cancel, closeDialog, datacenterLine, dialog, lookupScope, submit, told, typed } from './talk.js';
 import { count, iso, minute, MINUTE, names } from './time.js';
 import { draw, html, own } from './view.js';
 
@@ -132,7 +132,7 @@ function maintenance({ service, ids, node, held = false }) {
   return dialog(
     `${verb} for ${what}`,
     html`<form @submit=${submit(send)}>
-      ${changedNotice(me)}${!held && why}${current.length > 1 && periodChoice(current, body.Period, me)}${preview(dry, error, held)}
+      ${datacenterLine()}${changedNotice(me)}${!held && why}${current.length > 1 && periodChoice(current, body.Period, me)}${preview(dry, error, held)}
       ${risky && sureField('No healthy instance will remain.', service, me)}
       <footer>
         ${cancel()}
@@ -166,7 +166,7 @@ function deregister({ service, ids, node }) {
   return dialog(
     `Deregister ${what}`,
     html`<form @submit=${submit(send)}>
-      <p>Deregistration removes instances from the catalog. The application keeps running and can register again.</p>
+      ${datacenterLine()}<p>Deregistration removes instances from the catalog. The application keeps running and can register again.</p>
       ${changedNotice(me)}${preview(dry, error, false)}
       ${must && sureField(why, service, me)}
       <footer>

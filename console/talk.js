@@ -2,7 +2,7 @@
 
 import { hideTip, showTip, sign } from './signs.js';
 import { datacenter, to } from './place.js';
-import { cluster, hasAcls, hasToken, self, useToken } from './server.js';
+import { cluster, datacenterNames, hasAcls, hasToken, self, useToken } from './server.js';
 import { count, names } from './time.js';
 import { draw, drawNow, html, own } from './view.js';
 
@@ -66,11 +66,19 @@ export const submit = (f) => async (/** @type {Event} */ e) => {
 /** @param {(value: string) => void} f */
 export const typed = (f) => (/** @type {Event} */ e) => f(/** @type {HTMLInputElement} */ (e.target).value);
 
+/** Returns the line that names the datacenter on which a dialog acts. @param {boolean} [replicated] the object is a global ACL object */
+export function datacenterLine(replicated = false) {
+  const known = datacenterNames();
+  const name = datacenter() || known[0];
+  const others = replicated && known.length > 1 && ', and all datacenters that share its ACLs';
+  return name && html`<p class="target">Datacenter: <b>${name}</b>${others}</p>`;
+}
+
 /**
  * Asks before something that cannot be taken back: @name has to be typed.
- * @param {{ title: string, text: unknown, name: string, verb: string, act: () => Promise<unknown> }} o
+ * @param {{ title: string, text: unknown, name: string, verb: string, act: () => Promise<unknown>, replicated?: boolean }} o
  */
-export const confirmByName = ({ title, text, name, verb, act }) =>
+export const confirmByName = ({ title, text, name, verb, act, replicated }) =>
   ask(() => {
     const me = own(`confirm ${title}`, () => ({ typed: '' }));
     const done = async () => {
@@ -80,7 +88,7 @@ export const confirmByName = ({ title, text, name, verb, act }) =>
     return dialog(
       title,
       html`<form @submit=${submit(done)}>
-        <p>${text}</p>
+        ${datacenterLine(replicated)}<p>${text}</p>
         <label class="field">
           <span>Type <b>${name}</b> to confirm</span>
           <input autofocus spellcheck="false" autocomplete="off" value=${me.typed} @input=${typed((v) => (me.typed = v))}>

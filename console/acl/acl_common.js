@@ -65,8 +65,11 @@ export async function updateFields(kind, id, fields, base) {
   return { ...current, status: CONFLICT, error: { Status: CONFLICT, Message: `Not saved: another client modified this ${kind}.` } };
 }
 
-/** @param {AclKind} kind @param {string} id @param {string} name @param {string} consequence @param {unknown} [blocked] @param {() => void} [deleted] */
-export function deleteButton(kind, id, name, consequence, blocked, deleted) {
+/**
+ * @param {AclKind} kind @param {string} id @param {string} name @param {string} consequence
+ * @param {{ blocked?: unknown, local?: boolean, deleted?: () => void }} [options] local: the object exists in one datacenter only
+ */
+export function deleteButton(kind, id, name, consequence, { blocked, local, deleted } = {}) {
   const act = async () => {
     const response = await request('DELETE', `acl/${kind}/${encodeURIComponent(id)}`);
     if (told(response, `Deleted ${kind} ${name}.`)) {
@@ -75,7 +78,7 @@ export function deleteButton(kind, id, name, consequence, blocked, deleted) {
     }
     stir();
   };
-  return aclButton('Delete…', () => confirmByName({ title: `Delete ${name}`, text: consequence, name, verb: 'Delete', act }), blocked);
+  return aclButton('Delete…', () => confirmByName({ title: `Delete ${name}`, text: consequence, name, verb: 'Delete', act, replicated: !local }), blocked);
 }
 
 /** Returns "web (dc1 and dc2)" for a service identity, a node identity or a templated policy. @param {any} identity */

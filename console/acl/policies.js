@@ -8,7 +8,7 @@ import { go, to } from '../place.js';
 import { rulesField } from './rules.js';
 import { read, request, stir, writeBlocked } from '../server.js';
 import { sign } from '../signs.js';
-import { ask, button, cancel, closeDialog, copy, dialog, facts, told, trouble } from '../talk.js';
+import { ask, button, cancel, closeDialog, copy, datacenterLine, dialog, facts, told, trouble } from '../talk.js';
 import { count, names, past } from '../time.js';
 import { draw, html, own } from '../view.js';
 
@@ -71,7 +71,7 @@ function review(policy, edits, tokens) {
     const empty = field === 'Datacenters' ? 'all' : '(empty)';
     return [field, `${before[field] || empty} → ${edits[field] || empty}`];
   };
-  const content = html`${facts(fields.filter((field) => field !== 'Rules').map(change))}
+  const content = html`${datacenterLine(true)}${facts(fields.filter((field) => field !== 'Rules').map(change))}
     ${edits.Rules !== undefined && changes(before.Rules, edits.Rules, 'hcl')}
     <p class="preview">${count(tokens, 'token uses', 'tokens use')} this policy. The change takes effect immediately.</p>
     <footer>${cancel()}<button type="button" class="main" autofocus @click=${save}>Save</button></footer>`;
@@ -155,7 +155,7 @@ export function policyDetail(nameOrId) {
   const edit = (field) => (/** @type {string} */ value) => editDraft(policy, field, value);
   const discard = () => drafts.delete(policy?.ID || '');
   const cannotSave = builtin || !modified || !values.Name || !tokens || !!draft?.Error || conflicts.length > 0;
-  const actions = () => html`${deleteButton('policy', policy.ID, policy.Name, `${count(tokens?.Total, 'token')} will lose the permissions of this policy.`, builtin, discard)}
+  const actions = () => html`${deleteButton('policy', policy.ID, policy.Name, `${count(tokens?.Total, 'token')} will lose the permissions of this policy.`, { blocked: builtin, deleted: discard })}
     ${aclButton('Review and save…', () => review(policy, edits, tokens?.Total), cannotSave, 'main')}`;
   const summary = draft ? !draft.Error && permissionSummary(draft) : policy && permissionsOf('policy', policy.ID);
   return html`${detailHeader(policy?.Name || 'New policy', 'policy')}

@@ -118,7 +118,7 @@ export function tokenDetail(accessor) {
       ${aclButton('Edit…', () => editToken(token))}
       ${aclButton('Clone…', () => cloneToken(token), token.AuthMethod && 'A token from an auth method cannot be cloned')}
       ${!isOwn && !isAnonymous && button('Use…', () => confirmUse(token), secretUnavailable(token))}
-      ${deleteButton('token', token.AccessorID, tokenName(token), 'Requests with this token will be rejected.', undeletable)}
+      ${deleteButton('token', token.AccessorID, tokenName(token), 'Requests with this token will be rejected.', { blocked: undeletable, local: token.Local })}
     </div>
     ${permissionsOf('accessor', token.AccessorID)}${permissionTest(token.AccessorID)}`;
 }

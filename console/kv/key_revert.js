@@ -2,7 +2,7 @@
 
 import { request, stir } from '../server.js';
 import { sign } from '../signs.js';
-import { ask, button, closeDialog, dialog, firstItems, say } from '../talk.js';
+import { ask, button, closeDialog, datacenterLine, dialog, firstItems, say } from '../talk.js';
 import { amount, count, full, ms, SECOND } from '../time.js';
 import { draw, html } from '../view.js';
 
@@ -86,7 +86,7 @@ export function revertKeys(key, target, { recurse = false, diff, done }) {
   const render = () =>
     dialog(
       `Revert ${key}`,
-      html`${state.plan && planView(state.plan)}${state.error && html`<p class="bad" role="alert">${state.error}</p>`}
+      html`${datacenterLine()}${state.plan && planView(state.plan)}${state.error && html`<p class="bad" role="alert">${state.error}</p>`}
         <footer>
           <span class="dim" role="status">${state.progress}</span>
           ${button(state.error || state.busy ? 'Close' : 'Cancel', closeDialog)}
