@@ -2,7 +2,7 @@
 
 import { go } from './place.js';
 import { request, stir, writeBlocked } from './server.js';
-import { ask, button, cancel, closeDialog, datacenterLine, dialog, lookupScope, submit, told, typed } from './talk.js';
+import { ask, button, cancel, closeDialog, datacenterLine, dialog, firstItems, lookupScope, submit, told, typed } from './talk.js';
 import { count, iso, minute, MINUTE, names } from './time.js';
 import { draw, html, own } from './view.js';
 
@@ -177,6 +177,49 @@ function deregister({ service, ids, node }) {
       </footer>
     </form>`,
   );
+}
+
+/** Opens the dialog that ends a maintenance period. @param {Aim} aim */
+export const endMaintenance = (aim) => ask(() => maintenance({ ...aim, held: true }));
+
+/** Lists the instances that an undo would restore. @param {any} dry */
+function restoredInstances(dry) {
+  const { shown, note } = firstItems('restored', dry.Instances || [], 20, 'instance');
+  const item = (/** @type {any} */ { ID, Node }) => html`<li>${ID} <span class="dim">on ${Node}</span></li>`;
+  return html`<div class="preview">
+    <p>${dry.Changes ? `Instances to restore: ${dry.Changes}. Their checks are critical until they report a new result.` : 'No instances need to be restored.'}</p>
+    <ul class="revert-keys">${shown.map(item)}</ul>${note}
+    ${dry.filtered && html`<p>Instances on nodes that your token cannot read are skipped.</p>`}
+  </div>`;
+}
+/**
+ * Opens the dialog that restores deregistered instances, or resumes a maintenance that has ended.
+ * @param {'deregister' | 'maintenance'} act @param {Aim} aim @param {string} since the index or time after which changes are undone
+ */
+export function undoInstances(act, { service, ids, node }, since) {
+  const me = { sure: '', round: 0 };
+  const restores = act === 'deregister';
+  const what = ids ? ids[0] : `instances of ${service}`;
+  const verb = restores ? 'Restore' : 'Resume maintenance';
+  const body = { Service: service, IDs: ids, Node: node, Undo: true, Since: since, ...(!restores && { Enable: true }) };
+  ask(() => {
+    const { dry, error } = rehearse(act, body, me.round);
+    const risky = !restores && dry?.Risky;
+    /** @param {Element} form */
+    const send = async (form) => {
+      if (!(await stillApplies(form, act, body, dry, me))) return;
+      told(await request('PUT', `x/${act}`, body), restores ? `Restored ${what}.` : `Maintenance resumed for ${what}.`);
+      stir();
+    };
+    return dialog(
+      restores ? `Restore ${what}` : `${verb} for ${what}`,
+      html`<form @submit=${submit(send)}>
+        ${datacenterLine()}${changedNotice(me)}${restores && dry ? restoredInstances(dry) : preview(dry, error, false)}
+        ${risky && sureField('No healthy instance will remain.', service, me)}
+        <footer>${cancel()}<button class="main" disabled=${!dry?.Changes || (risky && me.sure !== service)}>${verb}</button></footer>
+      </form>`,
+    );
+  });
 }
 
 /** The two buttons. @param {Aim} aim */

@@ -1,10 +1,11 @@
-/** The list of recent events on the Overview. Each entry names its node, instance or key. */
+/** Describes events, for the Overview's list and the History screen's table. Each entry names its node, instance or key. */
 
+import { instanceKey } from './instance_key.js';
 import { to } from './place.js';
 import { read } from './server.js';
 import { sign } from './signs.js';
 import { mayBeHidden, trouble } from './talk.js';
-import { clock, count, duration, iso, moment, ms, names, SECOND, sentence } from './time.js';
+import { clock, count, duration, full, iso, moment, ms, names, SECOND, sentence } from './time.js';
 import { each, html, own } from './view.js';
 
 const HIGHLIGHT_MS = 2500;
@@ -26,7 +27,9 @@ function subjectOf(event) {
   if (instanceCount(event) > 1 || !event.Instance) return html`${count(instanceCount(event), 'instance')} of ${service}`;
   // The ID defaults to the service name, and then only the node identifies the instance.
   if (event.Instance === event.Service) return html`The instance of ${service} on ${nodeLink(event.Node)}`;
-  return html`Instance ${event.Instance} of ${service}`;
+  if (isDeregistration(event)) return html`Instance ${event.Instance} of ${service}`;
+  const instance = to(['service', event.Service], { i: instanceKey({ Node: event.Node || '', ID: event.Instance }) });
+  return html`Instance <a href=${instance}>${event.Instance}</a> of ${service}`;
 }
 /** Returns the predicate for a change of the health status. @param {any} event */
 function statusChange(event) {
@@ -42,16 +45,26 @@ function statusChange(event) {
   if (event.To === 'warning') return `${plural ? 'have' : 'has'} a warning`;
   return event.Why === 'not run yet' ? `${is} critical` : 'failed';
 }
-/** Describes a change of a key, of the ACLs or of the cluster. @param {any} event */
-function describeNote(event) {
+/** Returns the URL of the ACL object that an event names, or ''. The API names it only in the text. @param {string} text */
+function aclUrl(text) {
+  const [, kind, name] = /^(?:created|changed) (token|policy|role|auth method) (.+)$/s.exec(text) || [];
+  return kind ? to(['access'], { [{ token: 'q', 'auth method': 'method' }[kind] || kind]: name }) : '';
+}
+/** Returns the linked text of a change of a key, of the ACLs or of the cluster. @param {any} event */
+function noteSubject(event) {
   const target = CLUSTER_TYPES.includes(event.Type) ? ['servers'] : event.Go;
+  const url = target ? to(target) : event.Type === 'acl' && aclUrl(event.Text);
   // These texts start with a server name, whose case must not change.
   const text = event.Type === 'leader' ? event.Text : sentence(event.Text);
-  let details = event.Why;
-  if (event.Missing?.length) details = `${names(event.Missing)} unreachable`;
-  else if (event.Type === 'leader' && event.PreviousNode) details = `the previous leader was ${event.PreviousNode}`;
-  return html`${target ? html`<a href=${to(target)}>${text}</a>` : text}${event.By && ` (${event.By})`}${reason(details)}`;
+  return url ? html`<a href=${url}>${text}</a>` : text;
 }
+/** @param {any} event @returns {string | undefined} */
+function noteDetails(event) {
+  if (event.Missing?.length) return `${names(event.Missing)} unreachable`;
+  return event.Type === 'leader' && event.PreviousNode ? `the previous leader was ${event.PreviousNode}` : event.Why;
+}
+/** Describes a change of a key, of the ACLs or of the cluster. @param {any} event */
+const describeNote = (event) => html`${noteSubject(event)}${event.By && ` (${event.By})`}${reason(noteDetails(event))}`;
 /** @param {string | undefined} text */
 const reason = (text) => text && html`<span class="dim">: ${text}</span>`;
 /** @param {any} event */
@@ -68,12 +81,48 @@ function iconOf(event) {
   const hasStatus = event.To && !['version', 'note'].includes(event.Kind) && !isDeregistration(event);
   return hasStatus ? sign(event.To) : html`<span class="sign"></span>`;
 }
+/** Returns the URL of the Overview just after an event. @param {any} event */
+const stateThen = (event) => to([''], { at: iso(ms(event.Time) + SECOND - 1) });
+
+/** Describes an event without its reason and its caller. @param {any} event */
+function headline(event) {
+  if (event.Kind === 'note') {
+    const repeated = /\(\d+ changes\)$/.exec(event.Summary.slice(event.Text.length))?.[0];
+    return html`${noteSubject(event)}${repeated && html` <span class="dim">${repeated}</span>`}`;
+  }
+  const verb = { registered: 'registered', updated: 'updated', deregistered: 'deregistered', moved: 'moved' }[/** @type {string} */ (event.Type)];
+  if (verb) return event.Service ? html`${subjectOf(event)} ${verb}` : html`Instances of node ${nodeLink(event.Node)} ${verb}`;
+  return html`${subjectOf(event)} ${statusChange({ ...event, By: '' })}`;
+}
+/** @param {any} event */
+function fullReason(event) {
+  const text = event.Kind === 'note' ? noteDetails(event) : event.Why !== event.Type && event.Why;
+  return html`${event.Undo && html`<span class="badge">undo</span>`}${text}`;
+}
+/** A loopback address identifies a caller only together with its server. @param {any} event */
+const callerOf = ({ By, Server }) => By && html`<a href=${to(['history'], { by: By })}>${By}</a>${Server && html` <span class="dim">on ${Server}</span>`}`;
+
+/** Returns the columns of a table of events. @returns {import('./table.js').Column[]} */
+export const eventColumns = () => [
+  {
+    title: 'Time',
+    width: 'w-age',
+    cell: (event) => html`<a class="when" href=${stateThen(event)} data-tip=${`${full(ms(event.Time))}\nView the state at this time`}>${clock(event.Time)}</a>`,
+  },
+  {
+    title: 'Event',
+    cell: (event) => html`<div class="who">${iconOf(event)}<span>${headline(event)}</span></div>`,
+    more: (event) => html`<div class="few-lines">${fullReason(event)}</div>${event.By && html`<div>by ${callerOf(event)}</div>`}`,
+  },
+  { title: 'Reason', hide: 's', cell: (event) => html`<span class="few-lines" data-tip=${event.Why?.length > 100 ? event.Why : null}>${fullReason(event)}</span>` },
+  { title: 'Caller', width: 'w-name', hide: 's', cell: callerOf },
+];
+
 /** @param {any} event */
 function entry(event) {
   const isNew = event.Kind === 'health' && moment() - ms(event.Time) < HIGHLIGHT_MS;
-  const stateThen = to([''], { at: iso(ms(event.Time) + SECOND - 1) });
   return html`<li class=${isNew ? 'new' : ''}>
-    <a class="when" href=${stateThen} data-tip="View the state at this time">${clock(event.Time)}</a>${iconOf(event)}
+    <a class="when" href=${stateThen(event)} data-tip="View the state at this time">${clock(event.Time)}</a>${iconOf(event)}
     <span class="few-lines">${describe(event)}${event.Undo && html` <span class="dim">(undo)</span>`}</span>
   </li>`;
 }
@@ -81,7 +130,7 @@ function entry(event) {
 /** Returns the newest events. The list does not move while the pointer is on it. @param {number} limit */
 export function events(limit) {
   const list = own('events', () => ({ frozen: /** @type {any[] | null} */ (null) }));
-  const { data, error } = read(`x/events?limit=${limit}`);
+  const { data, error, headers } = read(`x/events?limit=${limit}`);
   const current = Array.isArray(data) ? data : [];
   const newer = list.frozen ? current.findIndex((event) => event.Time === list.frozen?.[0]?.Time) : 0;
   return html`<div class="events" @pointerenter=${() => (list.frozen = current)} @pointerleave=${() => (list.frozen = null)}>
@@ -89,5 +138,7 @@ export function events(limit) {
     ${trouble(error)}
     <ol>${each(list.frozen || current, (event) => `${event.Time} ${event.Instance || event.Service || event.Text}`, entry)}</ol>
     ${data && !error && !current.length && html`<p class="none">No events in history.</p>${mayBeHidden('events')}`}
+    ${headers?.has('X-Rollcall-Cut') && html`<p class="hint cut">The search stopped at ${clock(headers.get('X-Rollcall-Cut'))}, so older events may be missing.</p>`}
+    <p class="hint"><a href=${to(['history'])}>All events</a></p>
   </div>`;
 }

@@ -4,6 +4,7 @@ import { access } from './acl/access.js';
 import { liveIndicator, outageBanner, serverWarning } from './cluster.js';
 import { datacenterBanner, datacenterSwitch, datacentersScreen, selectedName } from './datacenters.js';
 import { explain } from './explain.js';
+import { HISTORY_WATCH, historyScreen } from './history.js';
 import { keys, keysRead } from './kv/keys.js';
 import { login } from './login.js';
 import { migrationBanner } from './migration.js';
@@ -31,6 +32,7 @@ const screens = {
   node: [node, 'nodes'],
   routes: [routes, 'routes'],
   keys: [keys, 'keys'],
+  history: [historyScreen, 'history'],
   access: [access, 'access'],
   servers: [serversScreen, 'servers'],
   datacenters: [datacentersScreen, 'datacenters'],
@@ -82,7 +84,7 @@ function page() {
     });
   }
   settle();
-  watch(place.screen === 'keys' ? keysRead() : 'x/overview');
+  watch(place.screen === 'keys' ? keysRead() : place.screen === 'history' ? HISTORY_WATCH : 'x/overview');
   /** @param {Event} e */
   const skip = (e) => {
     e.preventDefault();

@@ -15,6 +15,7 @@ export const SCREENS = [
   ['nodes', 'Nodes', 'N'],
   ['routes', 'Routes', 'R'],
   ['keys', 'Key/Value', 'K'],
+  ['history', 'History', 'H'],
   ['access', 'ACL', 'A'],
   ['servers', 'Servers', 'V'],
   ['datacenters', 'Datacenters', 'D'],
@@ -147,7 +148,7 @@ const KEYS = [
     'General',
     [
       ['/ or Ctrl K', 'search'],
-      ['G then O S N R K A V', 'go to Overview, Services, Nodes, Routes, Key/Value, ACL, Servers'],
+      ['G then O S N R K H A V', 'go to Overview, Services, Nodes, Routes, Key/Value, History, ACL, Servers'],
       ['J K', 'next or previous row'],
       ['Enter', 'open the row'],
       ['F', 'filter the table'],

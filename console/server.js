@@ -515,10 +515,12 @@ export function permissionMissing(Resource, Segment = '', Access = 'write') {
  * Returns the reason why a write is unavailable, or null if it is available.
  * @param {string} Resource @param {string} [Segment] @param {string} [Access]
  */
-export function writeBlocked(Resource, Segment, Access) {
+export const writeBlocked = (Resource, Segment, Access) => (!past() && !datacenterFailure && permissionMissing(Resource, Segment, Access)) || clusterBlocked();
+/** Returns the reason why no token can write, or null. */
+export function clusterBlocked() {
   if (past()) return 'History is read-only';
   if (datacenterFailure) return 'The datacenter is unavailable';
-  return permissionMissing(Resource, Segment, Access) || (link.up ? leaderMissing() : NOT_RESPONDING);
+  return link.up ? leaderMissing() : NOT_RESPONDING;
 }
 
 restoreLogin();

@@ -86,7 +86,7 @@ function followRow(e) {
   }
   return false;
 }
-/** @param {Table} t @param {any} row @param {number} i */
+/** @param {Omit<Table, 'url'>} t @param {any} row @param {number} i */
 function rowOf(t, row, i) {
   const key = t.key(row);
   const on = t.chosen === key;
@@ -116,6 +116,14 @@ function tools(t, total) {
   const found = total !== undefined && (text ? count(total, 'match', 'matches') : count(total, unit));
   return html`<div class="tools">${t.find && field}<span class="dim" role="status">${found}</span><span class="push"></span>${t.tools}</div>`;
 }
+
+/** @param {Column[]} columns */
+const columnWidths = (columns) => html`<colgroup>${columns.map((c) => html`<col class="${c.width || ''} ${c.hide ? `not-${c.hide}` : ''}">`)}</colgroup>`;
+
+/** Renders a table of rows that the caller has read. @param {Omit<Table, 'url'>} t @param {any[]} rows */
+export const fixedTable = (t, rows) => html`<div class="list"><table aria-label="${t.what}s">
+  ${columnWidths(t.columns)}${heads(t.columns)}<tbody>${rows.map((row, i) => rowOf(t, row, i))}</tbody>
+</table></div>`;
 
 /** @param {Table} t */
 export function table(t) {
@@ -153,7 +161,7 @@ export function table(t) {
   return html`<div class="list">
     ${tools(t, total)}${notes}
     <table aria-label="${t.what}s" aria-rowcount=${n + 1} use=${watching(v)}>
-      <colgroup>${columns.map((c) => html`<col class="${c.width || ''} ${c.hide ? `not-${c.hide}` : ''}">`)}</colgroup>
+      ${columnWidths(columns)}
       ${heads(columns, id)}
       <tbody>${rows}</tbody>
     </table>

@@ -4,10 +4,9 @@ import { checkSyntax, codeEditor, formatSelector, syntaxWarning } from '../code.
 import { createDrafts } from '../drafts.js';
 import { putKey } from './key_values.js';
 import { go, set, to } from '../place.js';
-import { leaderMissing, stir } from '../server.js';
+import { clusterBlocked, stir } from '../server.js';
 import { detectFormat } from '../syntax.js';
 import { button, say, submit, typed } from '../talk.js';
-import { past } from '../time.js';
 import { draw, html, own } from '../view.js';
 
 /** @typedef {{ name: string, value: string, format: import('../syntax.js').Format | null, error: unknown }} Form */
@@ -16,7 +15,7 @@ import { draw, html, own } from '../view.js';
 const drafts = createDrafts();
 
 /** Returns the reason why no key can be created, or null. The permission depends on the name, so the server checks it on submission. */
-export const createBlocked = () => (past() ? 'History is read-only' : leaderMissing());
+export const createBlocked = () => clusterBlocked();
 
 /** Returns the reason why a name cannot be used, or ''. @param {string} key */
 function nameError(key) {

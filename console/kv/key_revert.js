@@ -28,9 +28,9 @@ function resultText({ Keys, Skipped }) {
  * Opens the dialog.
  * @param {string} key a key, or with `recurse` a prefix
  * @param {string} target an index, a time or an age
- * @param {{ recurse?: boolean, diff?: unknown, done?: () => void }} options
+ * @param {{ recurse?: boolean, diff?: unknown, note?: string, done?: () => void }} options
  */
-export function revertKeys(key, target, { recurse = false, diff, done }) {
+export function revertKeys(key, target, { recurse = false, diff, note, done }) {
   const state = { plan: /** @type {any} */ (null), filtered: false, force: false, busy: false, progress: '', error: '' };
   /** @param {Record<string, string>} parameters */
   const send = async (parameters) => {
@@ -86,7 +86,7 @@ export function revertKeys(key, target, { recurse = false, diff, done }) {
   const render = () =>
     dialog(
       `Revert ${key}`,
-      html`${datacenterLine()}${state.plan && planView(state.plan)}${state.error && html`<p class="bad" role="alert">${state.error}</p>`}
+      html`${datacenterLine()}${note && html`<p class="target">${note}</p>`}${state.plan && planView(state.plan)}${state.error && html`<p class="bad" role="alert">${state.error}</p>`}
         <footer>
           <span class="dim" role="status">${state.progress}</span>
           ${button(state.error || state.busy ? 'Close' : 'Cancel', closeDialog)}
