@@ -4,7 +4,7 @@ import { instanceKey } from './instance_key.js';
 import { to } from './place.js';
 import { age, sign } from './signs.js';
 import { facts, firstItems } from './talk.js';
-import { shortDuration } from './time.js';
+import { shortDuration, shortId } from './time.js';
 import { each, html } from './view.js';
 
 const CHECKS_MAX = 50;
@@ -19,7 +19,7 @@ function renderCheck(check, withInstance) {
   const instanceUrl = to(['service', check.ServiceName], { i: instanceKey({ Node: check.Node, ID: check.ServiceID }) });
   const summary = html`<summary class="check-row">
     ${sign(isMaintenance(check) ? 'maintenance' : check.Status)}<b>${check.Name || check.CheckID}</b>
-    <span class="dim">${withInstance ? [check.ServiceID, check.Output?.slice(0, 200)].filter(Boolean).join(': ') : interval}</span><span class="push"></span>${age(check.LastChange, { never: '' })}
+    <span class="dim">${withInstance ? [shortId(check.ServiceID), check.Output?.slice(0, 200)].filter(Boolean).join(': ') : interval}</span><span class="push"></span>${age(check.LastChange, { never: '' })}
   </summary>`;
   const output = check.Output || check.Notes;
   return html`<details class="health-check" open=${check.Status !== 'passing' && !withInstance}>${summary}

@@ -5,10 +5,11 @@ import { to } from './place.js';
 import { read } from './server.js';
 import { sign } from './signs.js';
 import { mayBeHidden, trouble } from './talk.js';
-import { clock, count, duration, full, iso, moment, ms, names, SECOND, sentence } from './time.js';
+import { clock, count, DAY, duration, full, iso, minute, moment, ms, names, SECOND, sentence, shortId } from './time.js';
 import { each, html, own } from './view.js';
 
 const HIGHLIGHT_MS = 2500;
+const ID_LENGTH_MAX = 32;
 const CLUSTER_TYPES = ['leader', 'quorum', 'restore'];
 
 /** @param {string} name */
@@ -20,6 +21,13 @@ const isDeregistration = (event) => event.Type === 'deregistered' || (event.To =
 /** For a flapping instance, Count is the number of status changes. @param {any} event */
 const instanceCount = (event) => (event.Kind === 'flaps' ? 1 : event.Count);
 
+/** Shortens a long ID, which would push the change out of an entry. @param {string} id */
+function instanceLabel(id) {
+  const short = shortId(id);
+  const text = short.length > ID_LENGTH_MAX ? short.replace(/….*/s, '…') : short;
+  return text === id ? id : html`<span data-tip=${id}>${text}</span>`;
+}
+
 /** Returns the node, the instance or the group of instances that an event concerns. @param {any} event */
 function subjectOf(event) {
   if (!event.Service) return html`Node ${nodeLink(event.Node)}`;
@@ -27,9 +35,10 @@ function subjectOf(event) {
   if (instanceCount(event) > 1 || !event.Instance) return html`${count(instanceCount(event), 'instance')} of ${service}`;
   // The ID defaults to the service name, and then only the node identifies the instance.
   if (event.Instance === event.Service) return html`The instance of ${service} on ${nodeLink(event.Node)}`;
-  if (isDeregistration(event)) return html`Instance ${event.Instance} of ${service}`;
+  const id = instanceLabel(event.Instance);
+  if (isDeregistration(event)) return html`Instance ${id} of ${service}`;
   const instance = to(['service', event.Service], { i: instanceKey({ Node: event.Node || '', ID: event.Instance }) });
-  return html`Instance <a href=${instance}>${event.Instance}</a> of ${service}`;
+  return html`Instance <a href=${instance}>${id}</a> of ${service}`;
 }
 /** Returns the predicate for a change of the health status. @param {any} event */
 function statusChange(event) {
@@ -102,12 +111,15 @@ function fullReason(event) {
 /** A loopback address identifies a caller only together with its server. @param {any} event */
 const callerOf = ({ By, Server }) => By && html`<a href=${to(['history'], { by: By })}>${By}</a>${Server && html` <span class="dim">on ${Server}</span>`}`;
 
+/** clock() has only the date from the age of six days. @param {number} time */
+const dateAndTime = (time) => (moment() - time < 6 * DAY ? clock(time) : `${clock(time)} ${minute(time)}`);
+
 /** Returns the columns of a table of events. @returns {import('./table.js').Column[]} */
 export const eventColumns = () => [
   {
     title: 'Time',
-    width: 'w-age',
-    cell: (event) => html`<a class="when" href=${stateThen(event)} data-tip=${`${full(ms(event.Time))}\nView the state at this time`}>${clock(event.Time)}</a>`,
+    width: 'w-zone',
+    cell: (event) => html`<a class="when" href=${stateThen(event)} data-tip=${`${full(ms(event.Time))}\nView the state at this time`}>${dateAndTime(ms(event.Time))}</a>`,
   },
   {
     title: 'Event',
@@ -115,7 +127,7 @@ export const eventColumns = () => [
     more: (event) => html`<div class="few-lines">${fullReason(event)}</div>${event.By && html`<div>by ${callerOf(event)}</div>`}`,
   },
   { title: 'Reason', hide: 's', cell: (event) => html`<span class="few-lines" data-tip=${event.Why?.length > 100 ? event.Why : null}>${fullReason(event)}</span>` },
-  { title: 'Caller', width: 'w-name', hide: 's', cell: callerOf },
+  { title: 'Caller', width: 'w-group', hide: 's', cell: callerOf },
 ];
 
 /** @param {any} event */

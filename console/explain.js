@@ -6,8 +6,8 @@ import { asked, datacenter, here, place, serverUrl, set, to } from './place.js';
 import { read } from './server.js';
 import { sign } from './signs.js';
 import { outdatedSyncs } from './syncs.js';
-import { choose, copy, mayBeHidden, moreNote, trouble } from './talk.js';
-import { amount, clock } from './time.js';
+import { choose, copy, mayBeHidden, moreNote, oneLine, trouble } from './talk.js';
+import { amount, clock, shortId } from './time.js';
 import { each, html, own } from './view.js';
 
 /** The server's default and maximum number of listed instances, and its limit of tags. */
@@ -42,7 +42,7 @@ const stageRow = (x, chosen) => (/** @type {any} */ r) => {
   /** @param {MouseEvent} e */
   const pick = (e) => void (/** @type {Element} */ (e.target).closest('a') || set({ i: id }));
   return html`<tr class="${on ? 'on' : ''} ${r.In ? 'in' : ''}" @click=${pick}>
-    <td><a data-row href=${here({ i: id })} aria-current=${on ? 'true' : null}>${r.ID}</a><div class="more">${more}</div></td>
+    <td><a data-row href=${here({ i: id })} aria-current=${on ? 'true' : null}>${oneLine(shortId(r.ID), r.ID)}</a><div class="more">${more}</div></td>
     ${Stages.map(cell)}
   </tr>`;
 };
@@ -104,7 +104,7 @@ export function explain() {
           (/** @type {any} */ s, /** @type {number} */ i) => html`<li><span>${s.Name}</span><b class=${stageClass(x, i)}>${amount(s.Left)}</b></li>`,
         )}</ol>
         <table class="sieve" aria-label="Instances by filter stage">
-          <colgroup><col class="w-address">${x.Stages.map(() => html`<col>`)}</colgroup>
+          <colgroup><col class="w-id">${x.Stages.map(() => html`<col>`)}</colgroup>
           <thead><tr><th scope="col">Instance</th>${stages(x)}</tr></thead>
           <tbody>${each(list, instanceKey, stageRow(x, chosen))}</tbody>
         </table>

@@ -5,7 +5,7 @@ import { undoButton } from './history_undo.js';
 import { asked, here, set, to } from './place.js';
 import { read } from './server.js';
 import { fixedTable } from './table.js';
-import { choose, mayBeHidden, submit, trouble, typed } from './talk.js';
+import { button, choose, mayBeHidden, submit, trouble, typed } from './talk.js';
 import { count, full, iso, MINUTE, ms } from './time.js';
 import { html, own } from './view.js';
 
@@ -78,6 +78,7 @@ function filterForm() {
     by: asked('by'),
     from: localTime(asked('from')),
     to: localTime(asked('to')),
+    expanded: ['by', 'from', 'to'].some(asked),
   }));
   const apply = () => {
     const [from, end] = [form.from, form.to].map((time) => ms(time) && iso(ms(time)));
@@ -94,18 +95,19 @@ function filterForm() {
     // The browser normalizes the value, so writing it back in each drawing would interrupt typing.
     const fill = (/** @type {HTMLInputElement} */ input) => void (input.value = form[field]);
     const input = html`<input type="datetime-local" step="1" name=${field} use=${fill} @input=${typed((time) => (form[field] = time))}>`;
-    return html`<label><span>${label}</span>${[{ ...input, key: asked(field) }]}</label>`;
+    return html`<label class="further"><span>${label}</span>${[{ ...input, key: asked(field) }]}</label>`;
   };
-  return html`<form class="history-filters" @submit=${submit(apply)}>
+  return html`<form class="history-filters ${form.expanded ? 'expanded' : ''}" @submit=${submit(apply)}>
     <label><span>Kind</span>${choose('Kind', form.kind, KINDS, chooseKind)}</label>
     <div class="named"><span aria-hidden="true">Name</span>
       <div>${choose('Object type', form.object, OBJECTS, (object) => (form.object = object))}
         <input name="name" data-filter aria-label="Name" spellcheck="false" autocomplete="off" autocapitalize="off" value=${form.name}
           @input=${typed((name) => (form.name = name))}></div></div>
-    <label><span>Caller</span><input name="by" placeholder="Token or address" spellcheck="false" autocomplete="off" autocapitalize="off"
+    <label class="further"><span>Caller</span><input name="by" placeholder="Token or address" spellcheck="false" autocomplete="off" autocapitalize="off"
       value=${form.by} @input=${typed((by) => (form.by = by))}></label>
     ${timeField('from', 'From')}${timeField('to', 'To')}
-    <div class="acts"><button>Apply</button>${isFiltered() && html`<a class="button" href=${to(['history'])}>Clear</a>`}</div>
+    <div class="acts"><button>Apply</button>${!form.expanded && button('More filters', () => void (form.expanded = true), false, 'only-s')}
+      ${isFiltered() && html`<a class="button" href=${to(['history'])}>Clear</a>`}</div>
   </form>`;
 }
 

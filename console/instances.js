@@ -7,8 +7,8 @@ import { asked, here, set, to } from './place.js';
 import { read } from './server.js';
 import { age, axis, lane, sign, STATES, WORDS } from './signs.js';
 import { firstRow, table } from './table.js';
-import { button, copy, facts, firstItems, mayBeHidden, trouble } from './talk.js';
-import { amount, clock, count, full, iso, past, SECOND, span } from './time.js';
+import { button, copy, facts, firstItems, mayBeHidden, oneLine, trouble } from './talk.js';
+import { amount, clock, count, full, iso, past, SECOND, shortId, span } from './time.js';
 import { html } from './view.js';
 
 const STATUS_CHANGES_MAX = 12;
@@ -29,10 +29,12 @@ export function pairs(map) {
   return entries.length > 0 && html`<dl class="facts pairs">${entries.map(row)}</dl>`;
 }
 
+/** @param {string} screen @param {string} name */
+const nameLink = (screen, name) => html`<a href=${to([screen, name])}>${oneLine(name)}</a>`;
 /** @param {any} row */
-const addressAndTags = (row) => html`${copy(row.Address)}<div class="under">${(row.Tags || []).join(', ')}</div>`;
+const tagLine = ({ Tags }) => Tags?.length > 0 && html`<div class="under">${oneLine(Tags.join(', '), Tags.join('\n'))}</div>`;
 
-/** @param {'service' | 'node'} scope @param {string} name @returns {import('./table.js').Table} */
+/** An instance takes at most two lines. @param {'service' | 'node'} scope @param {string} name @returns {import('./table.js').Table} */
 function instanceTable(scope, name) {
   /** @type {(row: any) => string} */
   const key = scope === 'node' ? (row) => row.ID : instanceKey;
@@ -47,18 +49,18 @@ function instanceTable(scope, name) {
       {
         sort: 'ID',
         title: 'Instance',
-        width: 'w-instance',
-        cell: (row) => html`${sign(row.State)} ${row.ID}`,
-        more: (row) => html`${row.Address}${row.Why && html`<br>${row.Why}`}${narrowScreen.matches && lane(row.History || [])}`,
+        cell: (row) => html`<span class="who">${sign(row.State)}${oneLine(shortId(row.ID), row.ID)}</span>`,
+        under: tagLine,
+        more: (row) => html`${row.Address}${row.Why && html`<span class="two-lines">${row.Why}</span>`}${narrowScreen.matches && lane(row.History || [])}`,
       },
       scope === 'node'
-        ? { sort: 'Service', title: 'Service', width: 'w-address', hide: 'm', cell: (row) => html`<a href=${to(['service', row.Service])}>${row.Service}</a>` }
-        : { sort: 'Node', title: 'Node', width: 'w-address', hide: 'm', cell: (row) => html`<a href=${to(['node', row.Node])}>${row.Node}</a>` },
-      { sort: 'Address', title: 'Address', width: 'w-address', hide: 's', cell: addressAndTags },
-      { sort: 'Zone', title: 'Zone', width: 'w-zone', hide: 'l', cell: (row) => row.Zone },
-      { sort: 'Weight', title: 'Weight', width: 'w-number', number: true, hide: 'l', cell: (row) => row.Weight },
-      { title: axis(), hide: 's', cell: (row) => lane(row.History || []) },
-      { sort: 'Since', title: 'Since', width: 'w-age', number: true, cell: (row) => age(row.Since) },
+        ? { sort: 'Service', title: 'Service', width: 'w-place', hide: 'm', cell: (row) => nameLink('service', row.Service) }
+        : { sort: 'Node', title: 'Node', width: 'w-place', hide: 'm', cell: (row) => nameLink('node', row.Node) },
+      { sort: 'Address', title: 'Address', width: 'w-place', hide: 's', cell: (row) => html`<div class="two-lines">${copy(row.Address)}</div>` },
+      { sort: 'Zone', title: 'Zone', width: 'w-zone', hide: 'l', isSet: (row) => row.Zone, cell: (row) => oneLine(row.Zone) },
+      { sort: 'Weight', title: 'Weight', width: 'w-last', number: true, hide: 'l', isSet: (row) => row.Weight !== 1, cell: (row) => row.Weight },
+      { title: axis(), width: 'w-lane', hide: 's', cell: (row) => lane(row.History || []) },
+      { sort: 'Since', title: 'Since', width: 'w-number', number: true, cell: (row) => age(row.Since) },
     ],
   };
 }
@@ -69,7 +71,7 @@ function statusChanges(row) {
   const item = ([time, state, reason, author]) => {
     const url = to(['service', row.Service], { at: iso(time + SECOND - 1), i: instanceKey(row) });
     return html`<li><a href=${url} data-tip=${`${full(time)}\nView the state at this time`}>${clock(time)}</a>
-      <span>${sign(STATES[state], true)} ${reason || WORDS[STATES[state]]}${author && html` <span class="dim">${author}</span>`}</span></li>`;
+      <span>${sign(STATES[state], true)} ${reason || WORDS[STATES[state]]}${author && html` <span class="dim">(${author})</span>`}</span></li>`;
   };
   const { shown, note } = firstItems(`changes ${instanceKey(row)}`, [...(row.History || [])].reverse(), STATUS_CHANGES_MAX, 'change');
   return html`<h3>Status changes</h3><ol class="changes">${shown.map(item)}</ol>${note}

@@ -7,7 +7,7 @@ import { read } from './server.js';
 import { sessionTable } from './sessions.js';
 import { age, sign, strip } from './signs.js';
 import { table } from './table.js';
-import { copy, mayBeHidden, trouble } from './talk.js';
+import { copy, mayBeHidden, reason, trouble } from './talk.js';
 import { amount, past } from './time.js';
 import { html } from './view.js';
 
@@ -21,10 +21,10 @@ export const nodes = () => html`<div class="head"><h1>Nodes</h1></div>${table({
     @change=${(/** @type {any} */ e) => set({ state: e.target.checked && 'bad' })}> Hide passing nodes</label>`,
   empty: asked('state') === 'bad' ? 'All nodes are passing.' : 'No nodes are registered.',
   columns: [
-    { sort: 'Node', title: 'Node', width: 'w-group', cell: (r) => html`${sign(r.State)} ${r.Node}`, more: (r) => r.Address },
-    { sort: 'Address', title: 'Address', width: 'w-address', hide: 's', cell: (r) => copy(r.Address) },
+    { sort: 'Node', title: 'Node', width: 'w-node', cell: (r) => html`<span class="who">${sign(r.State)}<span>${r.Node}</span></span>`, more: (r) => r.Address },
+    { sort: 'Address', title: 'Address', width: 'w-place', hide: 's', cell: (r) => copy(r.Address) },
     { sort: 'Agent', title: 'Agent', width: 'w-number', hide: 's', cell: (r) => r.Agent },
-    { sort: 'Zone', title: 'Zone', width: 'w-zone', cell: (r) => r.Zone },
+    { sort: 'Zone', title: 'Zone', width: 'w-zone', isSet: (r) => r.Zone, cell: (r) => r.Zone },
     { sort: 'Instances', title: 'Instances', width: 'w-of', number: true, hide: 's', cell: (r) => amount(r.Instances) },
     {
       sort: 'Failing',
@@ -34,9 +34,9 @@ export const nodes = () => html`<div class="head"><h1>Nodes</h1></div>${table({
       cell: (r) => (r.Failing ? html`<b class="bad">${amount(r.Failing)}</b>` : html`<span class="dim">–</span>`),
     },
     { width: 'w-strip', hide: 's', cell: (r) => strip(r.Marks || '') },
-    { sort: 'Why', title: 'Reason', hide: 's', cell: (r) => r.Why },
-    { sort: 'Kind', title: 'Kind', width: 'w-number', hide: 'm', cell: (r) => r.Kind },
-    { sort: 'Version', title: 'Version', width: 'w-number', hide: 'm', cell: (r) => r.Version },
+    { sort: 'Why', title: 'Reason', hide: 's', cell: (r) => reason(r.Why) },
+    { sort: 'Kind', title: 'Kind', width: 'w-number', hide: 'm', isSet: (r) => r.Kind, cell: (r) => r.Kind },
+    { sort: 'Version', title: 'Version', width: 'w-number', hide: 'm', isSet: (r) => r.Version, cell: (r) => r.Version },
     { sort: 'Since', title: 'Since', width: 'w-age', number: true, hide: 's', cell: (r) => age(r.Since) },
   ],
 })}`;

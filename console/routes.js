@@ -111,7 +111,7 @@ export function routes() {
         cell: (r) => html`${pattern(r)}${r.Enabled === false && !r.Closed && html` <span class="dim">disabled</span>`}${r.Conflict && html` ${sign('warning')}`}`,
         more: (r) => `${(r.Methods || []).join(' ')} ${r.Service}`,
       },
-      { sort: 'Service', title: 'Service', width: 'w-name', hide: 's', cell: (r) => html`${sign(r.State)} ${owner(r)}` },
+      { sort: 'Service', title: 'Service', width: 'w-group', hide: 's', cell: (r) => html`${sign(r.State)} ${owner(r)}` },
       { sort: 'Healthy', title: 'Healthy', width: 'w-of', number: true, cell: (r) => of(r.Healthy, r.Instances) },
       {
         sort: 'Auth',

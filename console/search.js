@@ -5,7 +5,7 @@ import { go, place, set, wish, wishes } from './place.js';
 import { atMoment, hasToken, request } from './server.js';
 import { jump, sign, STATES, WORDS } from './signs.js';
 import { ask, closeDialog, dialog, mayBeHidden, typed } from './talk.js';
-import { clock, DAY, iso, names, past } from './time.js';
+import { clock, DAY, iso, names, past, shortId } from './time.js';
 import { draw, html, own } from './view.js';
 
 /** Screens, with the key that follows G. @type {[string, string, string][]} */
@@ -121,7 +121,7 @@ function searching() {
   /** @param {Hit} h @param {number} i */
   const row = (h, i) => html`<li id="hit${i}" role="option" aria-selected=${i === me.on} @click=${() => choose(h)}
     @pointermove=${() => i !== me.on && ((me.on = i), true)}>
-    <span class="kind">${h.kind}</span>${h.state && h.state !== 'passing' && sign(h.state)}<span class="name">${h.name}</span><span
+    <span class="kind">${h.kind}</span>${h.state && h.state !== 'passing' && sign(h.state)}<span class="name">${h.kind === 'instance' ? shortId(h.name) : h.name}</span><span
       class="about">${h.detail}</span>${h.keys && html`<kbd>${h.keys}</kbd>`}</li>`;
   return dialog(
     'Search',

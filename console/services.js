@@ -8,7 +8,7 @@ import { read } from './server.js';
 import { age, of, sign, strip } from './signs.js';
 import { outdatedSyncs } from './syncs.js';
 import { table } from './table.js';
-import { lookupScope, noConsumers, trouble } from './talk.js';
+import { lookupScope, noConsumers, reason, trouble } from './talk.js';
 import { amount, clock, minute, past, sentence } from './time.js';
 import { html } from './view.js';
 
@@ -28,14 +28,14 @@ export function services() {
       {
         sort: 'Service',
         title: 'Service',
-        width: 'w-name',
-        cell: (r) => html`${sign(r.State)} ${r.Service}${tagList(r.MatchedTags)}`,
-        more: (r) => r.Why || (r.Owner && `Owner: ${r.Owner}`),
+        width: 'w-group',
+        cell: (r) => html`<span class="who">${sign(r.State)}<span>${r.Service}</span></span>${tagList(r.MatchedTags)}`,
+        more: (r) => reason(r.Why) || (r.Owner && `Owner: ${r.Owner}`),
       },
       { sort: 'Healthy', title: 'Healthy', width: 'w-of', number: true, cell: (r) => of(r.Healthy, r.Total) },
       { width: 'w-strip', hide: 's', cell: (r) => strip(r.Marks || '') },
       { sort: 'Since', title: 'Since', width: 'w-age', number: true, cell: (r) => age(r.Since) },
-      { sort: 'Why', title: 'Reason', hide: 's', cell: (r) => r.Why },
+      { sort: 'Why', title: 'Reason', hide: 's', cell: (r) => reason(r.Why) },
       { sort: 'Owner', title: 'Owner', width: 'w-team', hide: 'm', cell: (r) => r.Owner },
       { sort: 'Readers', title: 'Consumers', width: 'w-has', number: true, hide: 'm', cell: (r) => (past() ? '–' : amount(r.Readers)) },
       { sort: 'LastRead', title: 'Last lookup', width: 'w-has', number: true, hide: 's', cell: (r) => age(r.LastRead, { never: past() ? '–' : 'none seen' }) },

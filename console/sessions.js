@@ -3,7 +3,7 @@
 import { to } from './place.js';
 import { read, request, stir, writeBlocked } from './server.js';
 import { table } from './table.js';
-import { button, confirmByName, copy, facts, told } from './talk.js';
+import { button, confirmByName, copy, facts, oneLine, told } from './talk.js';
 import { shortDuration } from './time.js';
 import { html } from './view.js';
 
@@ -30,7 +30,7 @@ function invalidateButton(session) {
 /** Renders the sessions of a node, or all sessions. A session has one row for each lock. @param {string} [node] */
 export function sessionTable(node) {
   /** @type {import('./table.js').Column} */
-  const nodeColumn = { sort: 'Node', title: 'Node', hide: 's', cell: (row) => html`<a href=${to(['node', row.Node])}>${row.Node}</a>` };
+  const nodeColumn = { sort: 'Node', title: 'Node', hide: 's', cell: (row) => html`<a href=${to(['node', row.Node])}>${oneLine(row.Node)}</a>` };
   return table({
     id: 'sessions.',
     url: `x/list/sessions?all${node ? `&node=${encodeURIComponent(node)}` : ''}`,
@@ -44,7 +44,7 @@ export function sessionTable(node) {
         sort: 'Name',
         title: 'Session',
         cell: (row) => row.Name || NONE,
-        more: (row) => `${row.ID.slice(0, 8)}${node ? '' : ` on ${row.Node}`}`,
+        more: (row) => oneLine(`${row.ID.slice(0, 8)}${node ? '' : ` on ${row.Node}`}`),
       },
       { sort: 'ID', title: 'ID', width: 'w-age', hide: 's', cell: (row) => copy(row.ID, row.ID.slice(0, 8)) },
       ...(node ? [] : [nodeColumn]),

@@ -246,6 +246,7 @@ export function lane(h) {
 export const axis = () => html`<svg class="axis" width="100%" height="20" aria-hidden="true">
     ${marks(span(), innerWidth < 1700 ? 4 : 7)
       .filter((m) => m.x > 0.05 && m.x < 0.95)
+      .filter((m, i, all) => i === all.length - 1 || all[i + 1].x - m.x > (innerWidth < 1700 ? 0.26 : 0.16))
       .map((m) => svg`<text x="${m.x * 100}%" y="14">${minute(m.t)}</text>`)}
     ${span().share > 0 && svg`<line class="scale-change" x1="${span().share * 100}%" x2="${span().share * 100}%" y1="16" y2="25"></line>`}
   </svg><span class="unseen">Health history</span>`;

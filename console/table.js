@@ -15,8 +15,9 @@ const ALL = 120; // so many rows are drawn without looking at what can be seen
 
 /**
  * @typedef {{ title?: unknown, sort?: string, width?: string, number?: boolean, hide?: 's' | 'm' | 'l', cell: (row: any) => unknown,
- *             more?: (row: any) => unknown }} Column
+ *             more?: (row: any) => unknown, under?: (row: any) => unknown, isSet?: (row: any) => unknown }} Column
  * sort: the field to sort by. hide: below 900, 1200 or 1400 px. more: a second line, on small screens only.
+ * under: a second line outside the row's link. isSet: a table of one page omits the column if no row has a value.
  * @typedef {{ url: string, columns: Column[], key: (row: any) => string, what: string, id?: string, href?: (row: any) => string,
  *             chosen?: string, empty?: string | ((data: any) => unknown), note?: (data: any) => unknown, tools?: unknown,
  *             find?: string, unit?: string }} Table
@@ -96,7 +97,7 @@ function rowOf(t, row, i) {
     const link = n === 0 && t.href;
     return html`<td class="${c.number ? 'number' : ''} ${c.hide ? `not-${c.hide}` : ''}">${
       link ? html`<a data-row href=${link(row)} aria-current=${on ? 'true' : null}>${text}</a>` : text
-    }${c.more && html`<div class="more">${c.more(row)}</div>`}</td>`;
+    }${c.under?.(row)}${c.more && html`<div class="more">${c.more(row)}</div>`}</td>`;
   };
   return { ...html`<tr aria-rowindex=${i + 2} class=${on ? 'on' : ''} @click=${followRow}>${t.columns.map(cell)}</tr>`, key };
 }
@@ -127,7 +128,7 @@ export const fixedTable = (t, rows) => html`<div class="list"><table aria-label=
 
 /** @param {Table} t */
 export function table(t) {
-  const { id = '', columns } = t;
+  const { id = '' } = t;
   const v = view(id + t.url.replace(/\?.*/, ''));
   const first = read(pageUrl(t, 0));
   const total = first.data?.Total;
@@ -148,6 +149,7 @@ export function table(t) {
     return html`<div class="list">${tools(t, total)}${notes}<div class="none">${none}</div></div>`;
   }
   const n = total || 0;
+  const columns = t.columns.filter((c) => !c.isSet || n > PAGE || first.data?.Rows.some(c.isSet));
   const from = n > ALL ? Math.min(v.from, Math.max(0, n - 40)) : 0;
   const end = n > ALL ? Math.min(n, v.to) : n;
   /** @type {any[]} */
@@ -155,7 +157,7 @@ export function table(t) {
   for (let i = from; i < end; i++) {
     const row = read(pageUrl(t, Math.floor(i / PAGE))).data?.Rows?.[i % PAGE];
     const wait = html`<tr aria-rowindex=${i + 2} class="wait"><td>…</td></tr>`;
-    rows.push(row ? rowOf(t, row, i) : { ...wait, key: `wait ${i}` });
+    rows.push(row ? rowOf({ ...t, columns }, row, i) : { ...wait, key: `wait ${i}` });
   }
   rows.push(gap('below', (n - end) * v.height));
   return html`<div class="list">

@@ -267,6 +267,12 @@ export const button = (label, click, blocked, kind) => html`<button type="button
   data-tip=${typeof blocked === 'string' ? blocked : null} @click=${click}>${label}</button>`;
 export const cancel = () => button('Cancel', closeDialog);
 
+/** Returns one line that ends with an ellipsis if the text does not fit. The tooltip has the whole text. @param {string} text @param {string} [tip] */
+export const oneLine = (text, tip = text) => html`<span class="one-line" data-tip=${tip.length > 12 ? tip : null}>${text}</span>`;
+
+/** Returns at most two lines of a check's output. The tooltip has the whole text. @param {string} text */
+export const reason = (text) => text && html`<span class="two-lines" data-tip=${text.length > 40 ? text : null}>${text}</span>`;
+
 /** Saves data as a file. @param {string} name @param {Blob} data */
 export function download(name, data) {
   const link = document.createElement('a');

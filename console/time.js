@@ -109,5 +109,7 @@ export function names(names, all = names.length) {
 }
 /** Removes the zero units from a Go duration: "1m0s" becomes "1m". @param {string} s */
 export const shortDuration = (s) => s.replace(/(?<=[hm])0[ms]/g, '');
+/** Shortens a UUID inside an ID to its first eight digits, as Nomad does. @param {string} id */
+export const shortId = (id) => id.replace(/([\da-f]{8})(-[\da-f]{4}){3}-[\da-f]{12}/gi, (uuid, start) => (uuid === id ? id : `${start}…`));
 /** @param {string} s */
 export const sentence = (s) => (s ? s[0].toUpperCase() + s.slice(1) : '');
