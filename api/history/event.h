@@ -57,8 +57,8 @@ struct event {
 struct event event_at(enum event_type type, uint64_t index, int64_t ms);
 /* Returns the action of a change, from the existence of its record before and after it. */
 enum event_action event_action_of(bool existed, bool exists);
-/* Sets @types to the bit mask (1 << type) of a comma-separated list of `Type` names, or to all types
- * if the list is empty. Returns false if a name is unknown. */
+/* Sets @types to the bit mask (1 << type) of a comma-separated list of `Type` names, or to all
+ * types if the list is empty. Returns false if a name is unknown. */
 bool event_parse_types(struct slice names, unsigned *types);
 /* Appends a phrase that names the subject and the change, without the reason and the author. */
 void event_summarize(struct buf *out, const struct event *e);

@@ -19,7 +19,9 @@ def test_key_search_continues_after_the_last_readable_key(server):
     for key in ("a/1", "b/hidden", "c/%C3%A9%20%26+%25", "d"):
         node.put(f"/v1/kv/{key}", "old")
     assert search_pages(node) == [["a/1"], ["b/hidden"], ["c/é &+%"], ["d"]]
-    token = node.create_token('key_prefix "" { policy = "read" } key "b/hidden" { policy = "deny" }')
+    token = node.create_token(
+        'key_prefix "" { policy = "read" } key "b/hidden" { policy = "deny" }'
+    )
     assert search_pages(node, token=token) == [["a/1"], ["c/é &+%"], ["d"]]
 
 
