@@ -39,7 +39,7 @@ const isFiltered = () => FILTERS.some((name) => name !== 'object' && asked(name)
 function readEvents(limit) {
   const filters = { type: asked('kind'), [selectedObject()]: asked('name'), by: asked('by'), from: asked('from'), to: asked('before') || asked('to') };
   const query = new URLSearchParams([...Object.entries(filters).filter(([, value]) => value), ['limit', String(limit)]]);
-  return read(`x/events?${query}`, { alone: true });
+  return read(`x/events?${query}`, { alone: true, still: !!asked('before') });
 }
 
 /**

@@ -227,7 +227,9 @@ export function read(path, { still, now, exact, alone, remote, body, method = bo
   }
   entry.used = drawing();
   if (entry.data !== undefined || entry.error) return entry;
-  return latest.get(entry.subject) || {};
+  const previous = latest.get(entry.subject);
+  entry.currentAt = previous?.currentAt;
+  return previous || {};
 }
 /** Stores a response. Earlier data stays while the server is unavailable. @param {Read} entry @param {Answer} answer */
 function store(entry, answer) {
@@ -289,11 +291,11 @@ function refresh() {
 export const responseAgeMs = () => Math.max(0, ...shownReads().map((entry) => entry.ageMs || 0));
 const shownReads = () => [...reads.values()].filter((entry) => entry.live && entry.used >= drawing() - 1);
 /**
- * Returns the cause if a read of the page is unavailable, and otherwise null. ageMs is the age of the oldest data that such
- * a read still shows, or 0 if there is none.
+ * Returns the cause if a read of the page is unavailable or waits for a frozen server, and otherwise null. ageMs is the age
+ * of the oldest data that such a read still shows, or 0 if there is none.
  */
 export function failedReads() {
-  const failed = shownReads().filter((entry) => entry.failure);
+  const failed = shownReads().filter((entry) => entry.failure || (!link.up && entry.data === undefined && entry.currentAt));
   const ageMs = Math.max(0, ...failed.map((entry) => (entry.currentAt ? Math.max(1, Date.now() - entry.currentAt) : 0)));
   return failed.length ? { cause: failed[0].failure || '', ageMs } : null;
 }
