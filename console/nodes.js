@@ -33,10 +33,10 @@ export const nodes = () => html`<div class="head"><h1>Nodes</h1></div>${table({
       number: true,
       cell: (r) => (r.Failing ? html`<b class="bad">${amount(r.Failing)}</b>` : html`<span class="dim">–</span>`),
     },
-    { width: 'w-strip', hide: 's', cell: (r) => strip(r.Marks || '') },
+    { width: 'w-strip', hide: 'm', cell: (r) => strip(r.Marks || '') },
     { sort: 'Why', title: 'Reason', hide: 's', cell: (r) => reason(r.Why) },
-    { sort: 'Kind', title: 'Kind', width: 'w-number', hide: 'm', isSet: (r) => r.Kind, cell: (r) => r.Kind },
-    { sort: 'Version', title: 'Version', width: 'w-number', hide: 'm', isSet: (r) => r.Version, cell: (r) => r.Version },
+    { sort: 'Kind', title: 'Kind', width: 'w-number', hide: 'l', isSet: (r) => r.Kind, cell: (r) => r.Kind },
+    { sort: 'Version', title: 'Version', width: 'w-number', hide: 'l', isSet: (r) => r.Version, cell: (r) => r.Version },
     { sort: 'Since', title: 'Since', width: 'w-age', number: true, hide: 's', cell: (r) => age(r.Since) },
   ],
 })}`;
