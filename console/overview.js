@@ -5,7 +5,7 @@ import { events } from './events.js';
 import { asked, datacenter, go, serverUrl, to } from './place.js';
 import { hasAcls, read } from './server.js';
 import { age, crowd, of, sign, strip } from './signs.js';
-import { outdatedSyncs } from './syncs.js';
+import { problemCount, problems } from './status.js';
 import { heads } from './table.js';
 import { accessNote, lookupScope, trouble } from './talk.js';
 import { amount, clock, count, names, past } from './time.js';
@@ -15,12 +15,12 @@ import { each, html } from './view.js';
 const service = (name) => html`<a href=${to(['service', name])}>${name}</a>`;
 
 /** A sentence that answers, and one that says where to begin. @param {any} o @returns {[string, unknown]} */
-function headline({ Needs, NeedsTotal, Last, UnhealthyNodesTotal, OutdatedSyncs = [] }) {
+function headline({ Needs, NeedsTotal, Last, UnhealthyNodesTotal }) {
   const bad = Needs.filter((/** @type {any} */ n) => n.State !== 'passing');
   if (!bad.length) {
     const last = !past() && Last?.Service && html`The most recent incident affected ${service(Last.Service)} and ended at ${clock(Last.Ended)}.`;
-    const syncs = OutdatedSyncs.length ? `, ${count(OutdatedSyncs.length, 'outdated Kubernetes sync')}` : '';
-    return [`No unhealthy services${UnhealthyNodesTotal ? `, ${count(UnhealthyNodesTotal, 'unhealthy node')}` : ''}${syncs}`, last];
+    const others = problemCount() ? `, ${count(problemCount(), 'problem')}` : '';
+    return [`No unhealthy services${UnhealthyNodesTotal ? `, ${count(UnhealthyNodesTotal, 'unhealthy node')}` : ''}${others}`, last];
   }
   /** @param {any} n */
   const after = (n) => bad.filter((/** @type {any} */ m) => m.Cause?.Service === n.Service).length;
@@ -192,6 +192,7 @@ const example = () => html`<p class="lead">Register a service from a terminal.</
   "Check": {"HTTP": "http://127.0.0.1:8080/", "Interval": "2s"}}'</pre>`;
 const nothing = () => html`<div class="start">
   <h1>No services are registered.</h1>
+  ${problems()}
   ${!datacenter() && example()}
   ${servers()}
 </div>`;
@@ -208,17 +209,18 @@ function figures(f) {
 
 export function overview() {
   const { data: o, error } = read('x/overview');
-  if (!o) return error ? html`<h1>The overview is unavailable.</h1>${trouble(error)}` : html`<h1 class="waits"> </h1>`;
-  if (error || o.Access === 'none') return html`<h1>You cannot read any service.</h1>${trouble(error) || accessNote(o)}`;
+  if (!o) return error ? html`<h1>The overview is unavailable.</h1>${trouble(error)}${problems()}` : html`<h1 class="waits"> </h1>`;
+  if (error || o.Access === 'none') return html`<h1>You cannot read any service.</h1>${trouble(error) || accessNote(o)}${problems()}`;
   const onlyServers = !o.Services || (o.Services === 1 && o.Roll?.[0]?.[0] === 'consul');
   const limited = accessNote(o);
-  if (onlyServers && !limited && !o.NeedsTotal && !o.UnhealthyNodesTotal && !o.OutdatedSyncs?.length) return nothing();
+  if (onlyServers && !limited && !o.NeedsTotal && !o.UnhealthyNodesTotal) return nothing();
   const needs = o.Needs || [];
   const tidy = (!needs.length && !past() && o.Tidy) || [];
   const [title, more] = headline({ ...o, Needs: needs });
   return html`<div class="over">
     <div>
-      <div class="head"><h1>${title}</h1>${more && html`<p class="lead">${more}</p>`}${limited}${outdatedSyncs(o.OutdatedSyncs)}</div>
+      <div class="head"><h1>${title}</h1>${more && html`<p class="lead">${more}</p>`}${limited}</div>
+      ${problems()}
       ${failureGroups(o)}
       ${needs.length > 0 && needed(needs, o.NeedsTotal, o.Lookups)}
       <section>

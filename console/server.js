@@ -388,6 +388,7 @@ const STATUS_TIMEOUT_MS = 4 * SECOND;
 /** No blocking query reports changes of these reads, so they are reloaded with the cluster status. */
 export const MIGRATION_PATH = 'operator/migration';
 export const UPGRADE_PATH = 'operator/upgrade';
+export const STATUS_PATH = 'x/status';
 
 /** Loads the cluster status. A frozen server keeps its connections open, so only this timeout detects it. */
 async function loadStatus() {
@@ -413,8 +414,8 @@ async function loadStatus() {
   const withoutAge = (status) => JSON.stringify({ ...status, DataAgeMs: 0 });
   cluster = answer.body;
   dataCurrentAt = Date.now() - (answer.body.DataAgeMs ?? Infinity);
-  for (const entry of [reads.get(MIGRATION_PATH), reads.get(UPGRADE_PATH)]) {
-    if (entry && entry.used >= drawing() - 1) void load(entry);
+  for (const entry of [reads.get(MIGRATION_PATH), reads.get(UPGRADE_PATH), reads.get(STATUS_PATH)]) {
+    if (entry && entry.error?.Status !== 403 && entry.used >= drawing() - 1) void load(entry);
   }
   if (before && withoutAge(before) === withoutAge(answer.body)) return;
   if (before) {

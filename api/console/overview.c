@@ -2,7 +2,6 @@
  *
  * The response stays small for any catalog: it has full rows for the worst services, four values
  * for each of many others, and totals for the rest. */
-#include <inttypes.h>
 #include <math.h>
 #include <stdlib.h>
 
@@ -19,7 +18,6 @@
 #include "base/log/metrics.h"
 #include "base/text/json_emit.h"
 #include "registry/history/history.h"
-#include "registry/kv/reserved_keys.h"
 #include "registry/zones/zone.h"
 
 enum { UNHEALTHY_MAX = 100, UNHEALTHY_MARKS = 64, SUMMARIES_MAX = 1200 };
@@ -190,23 +188,6 @@ static void put_suggestions(struct api_req *r, struct json *j, const struct view
     }
 }
 
-static void put_sync_errors(struct api_req *r, struct json *j, const struct outdated_syncs *syncs)
-{
-    size_t count = 0;
-    const struct sync_report *reports = outdated_syncs_examined(syncs, &count);
-    for (size_t i = 0; i < count; i++) {
-        const struct sync_report *sync = &reports[i];
-        if (sync->errors > 0) {
-            const char *text = handler_printf(
-                r, "The sync of Kubernetes cluster %s reports errors for %" PRIu64 " Service%s",
-                sync->cluster, sync->errors, sync->errors == 1 ? "" : "s");
-            const char *key =
-                handler_printf(r, KUBE_KEY_PREFIX "%s" KUBE_STATUS_SUFFIX, sync->cluster);
-            json_emit(j, "{Text:?,Go:['keys',?],Query:{}}", J(text), J(key));
-        }
-    }
-}
-
 /* ---- metrics of this server ---- */
 
 struct server_metrics {
@@ -274,7 +255,6 @@ void console_overview_render(struct api_req *r, struct buf *out)
     outdated_syncs_put(&syncs, &j);
     json_arr_member(&j, "Tidy");
     if (unhealthy == 0 && !reg_read_is_historical(r->reader)) {
-        put_sync_errors(r, &j, &syncs);
         put_suggestions(r, &j, views, n);
     }
     json_arr_end(&j);

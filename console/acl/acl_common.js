@@ -49,18 +49,21 @@ export const changedFields = (original, edited) =>
  * all other fields back, including fields that the console does not know and fields that another client has just changed.
  *
  * If another client has changed one of `fields` since `base` was read, nothing is written: the status is CONFLICT, and the
- * body is the current object. The ACL API has no check-and-set, so a change between the two requests is not detected.
+ * body is the current object. A change between the two requests fails the check-and-set, and both are repeated.
  * @param {AclKind} kind @param {string} id @param {Record<string, unknown>} fields @param {any} base the object that was edited
+ * @param {number} [attempts]
  * @returns {Promise<import('../server.js').Answer>}
  */
-export async function updateFields(kind, id, fields, base) {
+export async function updateFields(kind, id, fields, base, attempts = 3) {
   const path = `acl/${kind}/${encodeURIComponent(id)}`;
   const current = await request('GET', path, undefined, { current: true });
   if (current.status !== 200) return current;
   /** The API omits empty fields. @param {any} value */
   const comparable = (value) => JSON.stringify(value?.length === 0 ? null : (value ?? null));
-  if (Object.keys(fields).every((field) => comparable(current.body[field]) === comparable(base[field]))) {
-    return request('PUT', path, { ...current.body, ...fields });
+  if (attempts > 0 && Object.keys(fields).every((field) => comparable(current.body[field]) === comparable(base[field]))) {
+    const condition = current.body.Hash ? `?cas-hash=${encodeURIComponent(current.body.Hash)}` : '';
+    const response = await request('PUT', path + condition, { ...current.body, ...fields });
+    return response.status === CONFLICT ? updateFields(kind, id, fields, base, attempts - 1) : response;
   }
   return { ...current, status: CONFLICT, error: { Status: CONFLICT, Message: `Not saved: another client modified this ${kind}.` } };
 }

@@ -11,6 +11,7 @@ from tests.support.clock_shim import Clocks
 from tests.support.gauges import blocked_queries
 from tests.support.harness import until
 from tests.system.kubernetes.heartbeats import PREFIX, FakeSync, running_sync, state
+from tests.system.status.problems import wait_problem
 
 TIMEOUT_S = 15
 NO_PROCESS = "No sync process is running."
@@ -227,9 +228,8 @@ def test_console_and_explain_show_an_outdated_sync(server):
 
     assert [outdated(path) for path in paths] == [[]] * 3
     assert "sync" not in node.output("explain", "web")
-    recommendation = node.get("/v1/x/overview")["Tidy"][0]
-    assert recommendation["Text"].endswith("cluster east reports errors for 2 Services")
-    assert recommendation["Go"] == ["keys", f"{PREFIX}/east/status"]
+    problem = wait_problem(node, "sync_errors", Subject="east")
+    assert problem["Cause"].endswith("cluster east reports errors for 2 Services")
 
     west.write_status(Heartbeat=None, **OUTDATED)
     until("the warnings", lambda: [outdated(path) for path in paths] == [["west"]] * 3)
