@@ -67,7 +67,8 @@ int cli_show_list(struct cli_request *q,
 int cli_report_filtered(const struct cli_request *q, const char *noun)
 {
     const char *rule = q->response.rights.missing;
-    q->call->notices |= NOTICE_FILTERED_PRINTED;
+    const bool is_filtered = strcmp(q->response.rights.filtered, "true") == 0;
+    q->call->notices |= rule[0] != '\0' || is_filtered ? NOTICE_FILTERED_PRINTED : 0;
     if (rule[0] != '\0' && credentials_has_token(q->client.credentials)) {
         return cli_error("The token is not allowed to read any %s: it needs %s", noun, rule);
     }
@@ -75,7 +76,7 @@ int cli_report_filtered(const struct cli_request *q, const char *noun)
         return cli_error("Reading %s requires a token: set CONSUL_HTTP_TOKEN to a token with %s",
                          noun, rule);
     }
-    if (strcmp(q->response.rights.filtered, "true") == 0) {
+    if (is_filtered) {
         (void)cli_error(
             "Warning: some %s are hidden because the token is not allowed to read "
             "them. " NOTICE_TOKEN_HINT,

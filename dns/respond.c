@@ -564,7 +564,7 @@ static void respond_count(struct dns_responder *responder,
     demand_count(responder->rd, &(struct demand_read){.subject = plan->subject,
                                                       .address = address,
                                                       .node = responder->zone.options.node,
-.way = DEMAND_DNS,
+                                                      .way = DEMAND_DNS,
                                                       .now_s = request->now});
 }
 

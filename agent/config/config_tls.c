@@ -182,7 +182,8 @@ static int tls_check_server_key(const struct config *c, struct errmsg *e)
     return 0;
 }
 
-/* Consul issues a certificate to any agent in this case, so a migrated configuration can have it. */
+/* Consul issues a certificate to any agent in this case, so a migrated configuration can have it.
+ */
 static void tls_warn_of_missing_credential(struct config *c)
 {
     const bool has_key = c->encrypt != NULL && c->encrypt[0] != '\0';

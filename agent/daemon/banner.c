@@ -96,20 +96,22 @@ void banner_print_hints(const struct config *c, const struct daemon_identity *id
     const char *dns = id->dns.n > 0 ? id->dns.text[0] : NULL;
     buf_add_str(&b, "\n==> Rollcall is running. Start a service, register it and look it up:\n\n");
     if (http != NULL) {
-        buf_printf(&b,
-                   "    python3 -m http.server --bind 127.0.0.1 8080    # in a terminal of its own\n"
-                   "    curl -X PUT http://%s:%lld/v1/agent/service/register \\\n"
-                   "         -d '{\"Name\":\"web\",\"Port\":8080,\"Check\":{\"TCP\":\"127.0.0.1:8080\","
-                   "\"Interval\":\"5s\"}}'\n"
-                   "    curl 'http://%s:%lld/v1/health/service/web?passing'\n",
-                   http, (long long)c->port_http, http, (long long)c->port_http);
+        buf_printf(
+            &b,
+            "    python3 -m http.server --bind 127.0.0.1 8080    # in a terminal of its own\n"
+            "    curl -X PUT http://%s:%lld/v1/agent/service/register \\\n"
+            "         -d '{\"Name\":\"web\",\"Port\":8080,\"Check\":{\"TCP\":\"127.0.0.1:8080\","
+            "\"Interval\":\"5s\"}}'\n"
+            "    curl 'http://%s:%lld/v1/health/service/web?passing'\n",
+            http, (long long)c->port_http, http, (long long)c->port_http);
     }
     if (dns != NULL) {
         buf_printf(&b, "    dig @%s -p %lld web.service.%s SRV\n", dns, (long long)c->port_dns,
                    c->domain);
     }
     if (http != NULL && c->ui) {
-        buf_printf(&b, "\n    Web console: http://%s:%lld%s\n", http, (long long)c->port_http, c->ui_path);
+        buf_printf(&b, "\n    Web console: http://%s:%lld%s\n", http, (long long)c->port_http,
+                   c->ui_path);
     }
     buf_add_char(&b, '\n');
     banner_write(&b);

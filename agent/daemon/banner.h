@@ -7,7 +7,8 @@
 
 /* What Consul prints before the log begins; a log that machines read gets it as a line. */
 void banner_print(const struct config *c, const struct daemon_identity *id);
-/* With -dev: commands to try and the URL of the web console, with the addresses that this agent really has. */
+/* With -dev: commands to try and the URL of the web console, with the addresses that this agent
+ * really has. */
 void banner_print_hints(const struct config *c, const struct daemon_identity *id);
 /* Logs the address of each listener, and that the agent is running. */
 void banner_log_started(const struct config *c, const struct daemon_identity *id);

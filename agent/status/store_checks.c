@@ -27,7 +27,7 @@ static void status_check_limit(const char *setting, uint64_t used, uint64_t limi
         problem_report(FROM_STORE, CONDITION_STATE_FULL, slice_str(setting),
                        "The state is full, so new registrations fail: it exceeds %s = %" PRIu64,
                        setting, limit);
-    } else if (limit != 0 && (double)used * 100 >= (double)limit * FILLING_PERCENT) {
+    } else if (limit != 0 && (double)used * 100 >= (double)limit * (double)FILLING_PERCENT) {
         problem_report(FROM_STORE, CONDITION_STATE_FILLING, slice_str(setting),
                        "The state has reached %.0f%% of %s = %" PRIu64,
                        (double)used * 100 / (double)limit, setting, limit);

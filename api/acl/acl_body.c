@@ -327,6 +327,46 @@ static bool take_nodes(struct api_req *r,
     return true;
 }
 
+/* Returns true if the token or role that @r updates has @template with the variable @name. */
+static bool template_is_stored(struct api_req *r, struct slice template, struct slice name)
+{
+    struct reg_acl stored = {.templates = {{NULL, 0}}};
+    bool found = false;
+    reg_read_begin(r->reader);
+    if (r->tail.len > 0 && (reg_acl_find(r->reader, REG_ACL_TOKEN, r->tail, &stored) ||
+                            reg_acl_find(r->reader, REG_ACL_ROLE, r->tail, &stored))) {
+        struct rd it = reg_list_iter(stored.templates);
+        struct slice fields[3]; /* the template, its variable and its datacenters */
+        while (!found && reg_list_next(&it, &fields[0]) && reg_list_next(&it, &fields[1]) &&
+               reg_list_next(&it, &fields[2])) {
+            found = slice_eq(fields[0], template) && slice_eq(fields[1], name);
+        }
+    }
+    reg_read_end(r->reader);
+    return found;
+}
+
+/* A client that writes a response back changes only the spelling that it knows, so the other one
+ * has the stored value. Returns false after a response. */
+static bool take_variable(struct api_req *r, const struct templated *t, struct slice *name)
+{
+    const struct template_variables given =
+        t->variables != NULL ? *t->variables : (struct template_variables){0};
+    *name = given.name.len > 0 ? given.name : given.lowercase_name;
+    if (given.lowercase_name.len == 0 || slice_eq(*name, given.lowercase_name)) {
+        return true;
+    }
+    const bool lowercase_is_stored = template_is_stored(r, t->template, given.lowercase_name);
+    if (lowercase_is_stored == template_is_stored(r, t->template, given.name)) {
+        api_reply_error(r, 400,
+                        "TemplateVariables has different values for \"Name\" and \"name\". "
+                        "Send only one of them.");
+        return false;
+    }
+    *name = lowercase_is_stored ? given.name : given.lowercase_name;
+    return true;
+}
+
 static bool take_templates(struct api_req *r, const struct decode_array *in, struct reg_list *out)
 {
     const struct templated *t = in->items;
@@ -337,13 +377,8 @@ static bool take_templates(struct api_req *r, const struct decode_array *in, str
     reg_list_begin(&lb, api_buf(r));
     for (unsigned i = 0; i < in->n; i++) {
         const struct acl_template *known = acl_template(t[i].template);
-        const struct template_variables given =
-            t[i].variables != NULL ? *t[i].variables : (struct template_variables){0};
-        const struct slice name = given.name.len > 0 ? given.name : given.lowercase_name;
-        if (given.lowercase_name.len > 0 && !slice_eq(name, given.lowercase_name)) {
-            api_reply_error(r, 400,
-                            "TemplateVariables has different values for \"Name\" and \"name\". "
-                            "Send only one of them.");
+        struct slice name;
+        if (!take_variable(r, &t[i], &name)) {
             return false;
         }
         if (known == NULL) {

@@ -75,9 +75,11 @@ static bool is_unset(const json_t *value)
  * fields. Returns true for a field that only the type oidc uses. */
 static bool is_oidc_field(const char *name)
 {
-    static const char *const names[] = {
-        "OIDCClientID", "OIDCClientSecret", "OIDCClientAssertion", "OIDCClientUsePKCE",
-        "OIDCScopes",   "OIDCACRValues",    "AllowedRedirectURIs", "VerboseOIDCLogging", "OIDCLogoutURL", "OIDCPostLogoutRedirectURIs"};
+    static const char *const names[] = {"OIDCClientID",        "OIDCClientSecret",
+                                        "OIDCClientAssertion", "OIDCClientUsePKCE",
+                                        "OIDCScopes",          "OIDCACRValues",
+                                        "AllowedRedirectURIs", "VerboseOIDCLogging",
+                                        "OIDCLogoutURL",       "OIDCPostLogoutRedirectURIs"};
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         if (strcasecmp(names[i], name) == 0) {
             return true;

@@ -97,7 +97,8 @@ static bool acl_write_apply_condition(struct api_req *r, struct reg_acl_op *op)
     }
     if (op->verb != REG_ACL_UPDATE ||
         (has_index && (!slice_to_u64(index_text, UINT64_MAX, &index) || index == 0))) {
-        api_reply_error(r, 400, "?cas needs the ModifyIndex of an existing object, and ?cas-hash its Hash");
+        api_reply_error(r, 400,
+                        "?cas needs the ModifyIndex of an existing object, and ?cas-hash its Hash");
         return false;
     }
     struct reg_acl stored = {.modify_index = 0};

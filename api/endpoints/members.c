@@ -213,8 +213,7 @@ static void members_add_left_client(void *arg, const struct reg_member *agent)
 {
     struct member_list *list = arg;
     struct api_req *r = list->r;
-    if (members_is_visible(r, agent->name) &&
-        !reg_node_is_client_agent(r->reader, agent->name) &&
+    if (members_is_visible(r, agent->name) && !reg_node_is_client_agent(r->reader, agent->name) &&
         !reg_node_is_server(r->reader, agent->name)) {
         members_add_client(list, agent);
     }

@@ -37,7 +37,7 @@ static struct slice author_address(const struct reg_author *by)
 
 struct slice author_server(const struct reg_author *by)
 {
-    return url_is_loopback(by->address) ? by->server : slice_of(NULL, 0);
+    return url_is_loopback(author_address(by)) ? by->server : slice_of(NULL, 0);
 }
 
 static struct slice visible_node(const struct api_req *r, struct slice node)

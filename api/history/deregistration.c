@@ -8,6 +8,7 @@
 #include "registry/catalog/owned.h"
 #include "registry/catalog/superseded.h"
 #include "registry/query/members.h"
+#include "registry/query/visibility.h"
 
 const char *const deregistration_cause_texts[] = {
     [DEREGISTERED_BY_OPERATOR] = "deregistered",
@@ -36,6 +37,7 @@ static bool deregistration_find_on_other_server(struct reg_reader *rd,
     struct reg_service server;
     bool is_on_server = s->origin == REG_ORIGIN_CLUSTER;
     bool found = false;
+    const struct acl *caller = reg_read_as(rd, NULL); /* it need not read the service consul */
     reg_instances(rd, &it, SLICE_LIT("consul"));
     while (reg_instances_next(&it, &server)) {
         if (server.origin != REG_ORIGIN_SYSTEM) {
@@ -45,10 +47,12 @@ static bool deregistration_find_on_other_server(struct reg_reader *rd,
             is_on_server = true;
         } else if (!found) {
             found = reg_service_find(rd, server.node, s->id, other) &&
+                    reg_instance_is_visible(caller, other->name, other->node) &&
                     deregistration_is_same_instance(s, other);
         }
     }
     reg_iter_end(&it);
+    (void)reg_read_as(rd, caller);
     return found && is_on_server;
 }
 

@@ -101,7 +101,8 @@ static void add_event(struct event_scan *scan, struct event *e, const struct reg
         scan->author = author_name(scan->r, by);
     }
     e->author = scan->author;
-    if (slice_eq(e->author, by->address)) {
+    if (slice_eq(e->author, by->address) ||
+        slice_starts(e->author, SLICE_LIT(DEMAND_UNKNOWN_VIA))) {
         e->server = author_visible_server(scan->r, by);
     }
     e->is_undo = undo_note_strip(&note);

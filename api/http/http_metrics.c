@@ -111,7 +111,9 @@ unsigned measure_request(const struct measure *m,
     return 0;
 }
 
-unsigned measure_command(const struct measure *m, const struct api_endpoint *endpoint, struct slice command)
+unsigned measure_command(const struct measure *m,
+                         const struct api_endpoint *endpoint,
+                         struct slice command)
 {
     unsigned type = command.len < COMMAND_HEAD ? 0 : (unsigned char)command.p[COMMAND_HEAD - 1];
     /* Other endpoints, such as catalog/deregister, use transactions internally. */

@@ -19,7 +19,9 @@ unsigned measure_request(const struct measure *m,
                          const struct api_endpoint *endpoint,
                          enum api_method method);
 /* The series of an encoded command (registry/command.h); 0 for one that nobody measures. */
-unsigned measure_command(const struct measure *m, const struct api_endpoint *endpoint, struct slice command);
+unsigned measure_command(const struct measure *m,
+                         const struct api_endpoint *endpoint,
+                         struct slice command);
 /* Calls acl_book_find() for the token of a request, and records its duration. */
 int measure_token_lookup(const struct measure *m,
                          struct acl_book *tokens,

@@ -359,7 +359,8 @@ void problems_encode(struct buf *out, unsigned count_max, size_t size_max)
             }
         }
         if (is_cut || clock_mono_ms() < state->cut_until_ms) {
-            problem_encode(out, &(struct problem){.condition = condition}, RECORD_CUT);
+            problem_encode(out, &(struct problem){.condition = (enum condition)condition},
+                           RECORD_CUT);
         }
     }
     pthread_mutex_unlock(&lock);

@@ -74,7 +74,8 @@ struct reg_acl_op {
     struct reg_acl object;
 };
 
-#define REG_ACL_CONFLICT "The object was changed after it was read: read it again, and repeat the update"
+#define REG_ACL_CONFLICT \
+    "The object was changed after it was read: read it again, and repeat the update"
 
 /* Append the command; decode its body: 0 or E_CORRUPT. */
 void reg_command_acl(struct buf *b, const struct reg_acl_op *c);

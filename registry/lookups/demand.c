@@ -145,7 +145,9 @@ void demand_add_address(struct buf *b, const unsigned char address[DEMAND_ADDRES
 }
 
 /* Gives @p the name of the client of @r. */
-static void demand_christen(struct reg_reader *rd, struct demand_pair *p, const struct demand_read *r)
+static void demand_christen(struct reg_reader *rd,
+                            struct demand_pair *p,
+                            const struct demand_read *r)
 {
     struct demand *d = rd->reg->demand;
     struct consumer_name found;
@@ -173,8 +175,8 @@ static size_t demand_set_of(const struct demand_table *t, const struct demand_pa
 
 static bool demand_is_pair(const struct demand_pair *a, const struct demand_pair *b)
 {
-    return a->subject == b->subject && a->way == b->way && a->token == b->token && a->origin == b->origin &&
-           memcmp(a->address, b->address, sizeof a->address) == 0;
+    return a->subject == b->subject && a->way == b->way && a->token == b->token &&
+           a->origin == b->origin && memcmp(a->address, b->address, sizeof a->address) == 0;
 }
 
 /* The place for @p: its own, else a free one, else that which was read the longest time ago. */
@@ -343,8 +345,10 @@ static bool demand_count_known(struct reg_reader *rd,
 
 void demand_count(struct reg_reader *rd, const struct demand_read *r)
 {
-    struct demand_pair p = {
-        .subject = r->subject, .way = r->way, .origin = r->origin & 0xfU, .token = demand_token(r->accessor)};
+    struct demand_pair p = {.subject = r->subject,
+                            .way = r->way,
+                            .origin = r->origin & 0xfU,
+                            .token = demand_token(r->accessor)};
     struct demand_pair *seat;
     struct demand_table *t = r->subject == 0 ? NULL : demand_table_of(rd, r);
     if (t == NULL) {

@@ -16,12 +16,12 @@
 #include "registry/query/query.h"
 
 enum {
-    DEMAND_PAIRS_MAX = 16384, /* of one thread */
+    DEMAND_PAIRS_MAX = 16384,        /* of one thread */
     DEMAND_AGENT_PAIRS_MAX = 131072, /* of the thread that counts the reports of client agents */
     DEMAND_NAMES_MAX = 65535,
     DEMAND_WINDOW_S = 300, /* how often is told of the last one or two of these */
     DEMAND_UNIDENTIFIED_S = 3600,
-    DEMAND_ADDRESS = 16    /* bytes; an IPv4 address as ::ffff:a.b.c.d */
+    DEMAND_ADDRESS = 16 /* bytes; an IPv4 address as ::ffff:a.b.c.d */
 };
 
 enum demand_kind {

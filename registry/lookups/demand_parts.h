@@ -16,7 +16,7 @@ struct demand_pair {
     uint16_t name;    /* the client's; on a client agent, the token's accessor or 0 */
     uint8_t way;      /* enum demand_way */
     uint8_t by : 4;   /* enum demand_asker */
-    uint8_t origin : 4; /* enum demand_origin */
+    uint8_t origin : 4;    /* enum demand_origin */
     uint16_t unidentified; /* the name of consumer_name.unidentified; 0: none */
     uint32_t unreported; /* on a client agent: lookups since the last report of this pair */
     uint32_t next_round; /* ... and the first round in which it is reported again */

@@ -56,7 +56,11 @@ static struct demand_row view_unidentified_row(const struct demand *d, const str
 }
 
 /* Append the rows of @t. */
-static void view_take(struct demand *d, struct demand_table *t, int64_t now_s, bool with_unidentified, struct buf *rows)
+static void view_take(struct demand *d,
+                      struct demand_table *t,
+                      int64_t now_s,
+                      bool with_unidentified,
+                      struct buf *rows)
 {
     struct buf pairs = BUF_INIT;
     pthread_mutex_lock(&t->lock);

@@ -265,11 +265,11 @@ static void follower_count(struct follower *f)
         return;
     }
     f->count_in_s = CHANNELS_COUNT_S - 1;
-    read_count_client(a, &f->client, f->who == NULL || f->who->anonymous ? NULL : f->who->accessor,
-                 &(struct demand_read){
-                     .subject = demand_subject(c->demand, c->reads),
-                     .service = c->demand == DEMAND_SERVICE ? c->reads : slice_of(NULL, 0),
-                     .way = DEMAND_HTTP});
+    read_count_client(
+        a, &f->client, f->who == NULL || f->who->anonymous ? NULL : f->who->accessor,
+        &(struct demand_read){.subject = demand_subject(c->demand, c->reads),
+                              .service = c->demand == DEMAND_SERVICE ? c->reads : slice_of(NULL, 0),
+                              .way = DEMAND_HTTP});
 }
 
 static void channel_recheck_rights(struct api_channel *c)

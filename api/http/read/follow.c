@@ -412,8 +412,12 @@ void api_follow(struct api_req *pub,
         return;
     }
     struct follower *f = must(calloc(1, sizeof *f));
-    *f = (struct follower){
-        .x = x, .channel = c, .who = r->pub.who, .at = from, .n_signs = c->n_signs, .client = read_demand_client(r)};
+    *f = (struct follower){.x = x,
+                           .channel = c,
+                           .who = r->pub.who,
+                           .at = from,
+                           .n_signs = c->n_signs,
+                           .client = read_demand_client(r)};
     list_push(&c->clients, &f->all);
     c->n_clients++;
     list_init(&f->link);

@@ -72,8 +72,8 @@ static bool read_kept_may_go(struct api_loop *a, const struct answer *kept)
                        : read_barrier_open(a, kept->consistent);
 }
 
-/* The answer that is kept under @head's target for clients with the sender's rights; the accessor of
- * the sender's own token goes to @accessor. Unusual requests take the long way. */
+/* The answer that is kept under @head's target for clients with the sender's rights; the accessor
+ * of the sender's own token goes to @accessor. Unusual requests take the long way. */
 static struct answer *read_find_for_sender(struct api_loop *a,
                                            const struct http_head *head,
                                            char accessor[UUID_LEN + 1])
@@ -108,7 +108,9 @@ struct answer *read_cached(struct api_loop *a,
     }
     struct answer *answer = loop_has_acls(a) ? read_find_for_sender(a, head, accessor)
                                              : cache_find(a->cache, head->target);
-    if (answer == NULL || !read_kept_may_go(a, answer)) {
+    /* Only the request's own path reads the headers with which a tunnel identifies the caller. */
+    if (answer == NULL || !read_kept_may_go(a, answer) ||
+        (a->opts.tunnels && answer->subject != 0)) {
         return NULL;
     }
     /* An open read barrier speaks of the store as it is now: what came since the look must be seen

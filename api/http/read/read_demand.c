@@ -6,7 +6,11 @@
 
 uint64_t read_subject(const struct request *r)
 {
-    return read_past_asked(r) ? 0 : demand_subject(r->pub.endpoint->demand, r->pub.tail);
+    const enum demand_kind kind = r->pub.endpoint->demand;
+    /* A client that may not read a service gets no instance, so it is no consumer. */
+    const bool is_denied =
+        kind == DEMAND_SERVICE && !acl_may(r->pub.acl, ACL_SERVICE, r->pub.tail, ACL_READ);
+    return read_past_asked(r) || is_denied ? 0 : demand_subject(kind, r->pub.tail);
 }
 
 struct demand_client read_demand_client(const struct request *r)
@@ -43,11 +47,11 @@ void read_count(struct request *r)
         return;
     }
     const struct demand_client client = read_demand_client(r);
-    read_count_client(r->loop, &client, who == NULL || who->anonymous ? NULL : who->accessor,
-                 &(struct demand_read){
-                     .subject = read_subject(r),
-                     .service = kind == DEMAND_SERVICE ? r->pub.tail : slice_of(NULL, 0),
-                     .way = kind == DEMAND_ROUTES ? DEMAND_GATEWAY : DEMAND_HTTP});
+    read_count_client(
+        r->loop, &client, who == NULL || who->anonymous ? NULL : who->accessor,
+        &(struct demand_read){.subject = read_subject(r),
+                              .service = kind == DEMAND_SERVICE ? r->pub.tail : slice_of(NULL, 0),
+                              .way = kind == DEMAND_ROUTES ? DEMAND_GATEWAY : DEMAND_HTTP});
 }
 
 void read_count_kept(struct api_loop *a,
@@ -60,9 +64,11 @@ void read_count_kept(struct api_loop *a,
         return;
     }
     const struct demand_client client = {
-        .caller = caller_resolve(a->server->access, peer, head->fields, head->n_fields, CALLER_VERIFIED),
+        .caller =
+            caller_resolve(a->server->access, peer, head->fields, head->n_fields, CALLER_VERIFIED),
         .has_own_token = true};
-    read_count_client(a, &client, accessor, &(struct demand_read){
-                                    .subject = answer->subject,
-                                    .way = answer->is_of_gateway ? DEMAND_GATEWAY : DEMAND_HTTP});
+    read_count_client(
+        a, &client, accessor,
+        &(struct demand_read){.subject = answer->subject,
+                              .way = answer->is_of_gateway ? DEMAND_GATEWAY : DEMAND_HTTP});
 }

@@ -3,14 +3,17 @@
 groups:
   - name: rollcall
     rules:
-      # The conditions in the pattern have an alert of their own, which also works with earlier releases. They fire this
-      # one only while no other alert is pending or firing.
+      # The conditions after `unless` have an alert of their own, which also works with earlier releases. Where that alert
+      # misses some cases, this one fires in its place.
       - alert: RollcallProblem
         expr: >-
           max by (job, condition, severity) (rollcall_condition{severity!="notice"} unless on (job, instance) rollcall_client_disconnected_seconds) > 0
           unless on (job, condition) (
-            rollcall_condition{condition=~"diverged|no_leader|voter_unhealthy|too_few_voters|server_failed|disk_full|disk_filling|cannot_reconnect|certificate_expired|certificate_expiring|crl_expired|clock_offset|backup_failed|agent_disconnected|agent_failed|datacenter_unreachable|acl_replication|migration|sync_outdated|sync_errors|gateway_outdated|task_failing|audit_failing"}
-            and on (job) ALERTS{alertname=~"Rollcall.+", alertname!~"Rollcall(Agent)?Problem"})
+            rollcall_condition{condition=~"diverged|disk_full|disk_filling|cannot_reconnect|certificate_expired|crl_expired|clock_offset|backup_failed|agent_disconnected|agent_failed|datacenter_unreachable|acl_replication|migration|sync_outdated|sync_errors|task_failing|audit_failing"}
+            or rollcall_condition{condition=~"no_leader|voter_unhealthy|too_few_voters|server_failed"}
+              and on (job) ALERTS{alertname=~"Rollcall(ServerDown|ServerMissing|NoLeader|NoFaultTolerance)"}
+            or rollcall_condition{condition=~"gateway_outdated"} and on (job) ALERTS{alertname="RollcallGatewayBehind"}
+            or rollcall_condition{condition=~"certificate_expiring"} and on (job) ALERTS{alertname="RollcallCertificateExpires"})
         for: 5m
         annotations:
           summary: The Rollcall cluster has the problem {{ $labels.condition }}

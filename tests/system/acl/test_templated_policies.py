@@ -21,7 +21,15 @@ def test_variable_has_both_spellings_and_can_be_written_back(node, key):
     assert node.put(f"/v1/acl/token/{token['AccessorID']}", token)["TemplatedPolicies"] == expected
 
 
-def test_change_of_only_one_spelling_is_rejected(node):
+@pytest.mark.parametrize("key", ["Name", "name"])
+def test_update_applies_the_changed_spelling(node, key):
+    token = node.put("/v1/acl/token", with_variables({"Name": "web"}))
+    token["TemplatedPolicies"][0]["TemplateVariables"][key] = "db"
+    expected = with_variables({"Name": "db", "name": "db"})["TemplatedPolicies"]
+    assert node.put(f"/v1/acl/token/{token['AccessorID']}", token)["TemplatedPolicies"] == expected
+
+
+def test_new_token_with_two_values_is_rejected(node):
     response = node.request("PUT", "/v1/acl/token", with_variables({"Name": "web", "name": "db"}))
     assert response.status == 400 and "different values" in response.text
 

@@ -69,6 +69,27 @@ def test_service_identity_names_the_consumer(server):
     assert unidentified(node, "haproxy") == []
 
 
+def test_denied_lookup_is_no_consumer(server):
+    node = server(acl=True)
+    register_hosts(node, "db")
+    for _ in range(3):
+        assert node.get("/v1/health/service/db", token=None, **FROM_CART) == []
+    node.get("/v1/health/service/db", source=CART)
+    wait_consumers(node, "db", "cart")
+    assert unidentified(node, "cart") == []
+
+
+@pytest.mark.ci
+def test_cached_response_in_a_tunnel_keeps_its_caller(server, client_agent):
+    node = server(acl=True)
+    register_hosts(node, "db")
+    tokens = {"agent": node.token, "default": create_token(node, "billing")}
+    agent = client_agent(node, acl=True, config={"acl": {"tokens": tokens}})
+    for _ in range(20):
+        agent.get(f"/v1/catalog/service/db?stale&near={node.name}", token=None)
+    assert "billing" not in until("a consumer", lambda: consumers(node, "db"))
+
+
 def test_default_token_identifies_no_caller(server):
     node = server(acl=True)
     register_hosts(node, "db")

@@ -112,7 +112,7 @@ def test_the_manual_and_the_alerts_know_every_condition(server):
     assert {name: severity for name, severity, _ in rows} == exported
 
     rules = (ROOT / "deploy/monitoring/alerts.yaml").read_text()
-    with_own_alert = re.search(r'condition=~"([\w|]+)"', rules)[1].split("|")
+    with_own_alert = "|".join(re.findall(r'condition=~"([\w|]+)"', rules)).split("|")
     for name, severity, alert in rows:
         assert (alert == "None") == (severity == "notice"), name
         assert (alert not in ("None", "RollcallProblem")) == (name in with_own_alert), name
