@@ -147,7 +147,7 @@ def test_disconnected_client_agent_is_not_live(ui, client_agent, browser):
     agent.load("#/services")
     agent.wait_text("mail")
     ui.server.kill()
-    agent.wait_text("No known Consul servers", ".outage")
+    agent.wait_text("The server is not responding. No known Consul servers", ".outage")
     assert browser.text(".live").endswith(" old")
     assert "mail" in browser.text("main")
     ui.server.start()
