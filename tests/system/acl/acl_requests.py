@@ -73,6 +73,7 @@ class Requests:
         by_operation = {
             ("/v1/x/dns", "name"): self.dns_names(),
             ("/v1/x/explain", "service"): state.services + ids + self.nodes + ["zq"],
+            ("/v1/x/events", "type"): ["health,registered,deregistered", "key", "acl,leader"],
             ("/v1/x/feed", "from"): state.indexes[:1] + moments[:1],
             ("/v1/health/state/", "state"): ["any", "passing", "warning", "critical"],
             ("/v1/query/{id}/", "id"): state.services,
@@ -120,6 +121,8 @@ class Requests:
             return [None]
         state, path = self.state, operation.split()[1]
         instances = self.rng.sample(sorted(state.instances), 8)
+        # The sample may lack an instance of the server's own node, which agent endpoints need.
+        local = [instance for instance in sorted(state.instances) if instance[0] == SERVER_NAME]
         services = [
             (n, {"ID": i, "Service": self.rng.choice(state.services)}) for n, i in instances
         ]
@@ -142,7 +145,7 @@ class Requests:
         by_path = {
             "/v1/internal/acl/authorize": [[{"Resource": "node", "Segment": "", "Access": "read"}]],
             "/v1/agent/check/register": [
-                {"Name": "added", "TTL": "1h", "ServiceID": i} for _, i in instances
+                {"Name": "added", "TTL": "1h", "ServiceID": i} for _, i in instances + local[:1]
             ],
             "/v1/agent/check/update/": [{"Status": "passing"}],
             "/v1/agent/service/register": [
