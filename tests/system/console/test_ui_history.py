@@ -38,7 +38,7 @@ def test_events_are_filtered_and_linked(acl_ui, browser):
     browser.key("g")
     browser.key("h")
     for text in ("more traffic", "alice"):
-        ui.wait_text(text, ".history-events [aria-rowindex]")
+        ui.wait_text(text, ".history-events")
     ui.wait_text("<img src=x", ".history-events")
     assert not browser.run(f"!!{element('main img')}")
 
@@ -52,7 +52,7 @@ def test_events_are_filtered_and_linked(acl_ui, browser):
     ui.wait_text("web-1", ".detail h2")
 
     ui.navigate("#/history")
-    ui.click("alice", ".history-events [aria-rowindex] td:nth-child(4)")
+    browser.click(element('.history-events td:nth-child(4) a[href$="by=alice"]'))
     assert events(ui) == ["Created app/limit"]
     for field, expected in (("from", ["Created app/limit"]), ("to", [])):
         browser.run(f"""((input) => {{
