@@ -7,6 +7,7 @@
 #include "api/history/deregistration.h"
 #include "api/history/revision.h"
 #include "base/hash.h"
+#include "registry/acl/acl_builtin.h"
 #include "registry/kv/reserved_keys.h"
 #include "registry/query/members.h"
 
@@ -243,7 +244,10 @@ static void event_add_links(struct api_req *r,
         if (!reg_list_has(except, id, true)) {
             buf_printf(out, "%s%s %s ", out->len > 0 ? ", " : "", verb,
                        kind == REG_ACL_ROLE ? "role" : "policy");
-            buf_add_slice(out, reg_acl_find(r->reader, kind, id, &linked) ? linked.name : id);
+            const struct acl_builtin_policy *builtin = acl_builtin_policy(id);
+            buf_add_slice(out, reg_acl_find(r->reader, kind, id, &linked) ? linked.name
+                               : builtin != NULL                          ? slice_str(builtin->name)
+                                                                          : id);
         }
     }
 }
