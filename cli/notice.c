@@ -5,23 +5,28 @@
 
 enum { CONTACT_MAX_MS = 5000 }; /* a healthy follower hears from the leader far more often */
 
-static void notice_stale(const struct cli_request *q)
+/* Returns true if @response is stale. */
+static bool notice_stale(struct cli_call *call, const struct http_answer *response, bool is_allowed)
 {
-    const unsigned long long contact_ms = strtoull(q->response.last_contact, NULL, 10);
+    const unsigned long long contact_ms = strtoull(response->last_contact, NULL, 10);
     /* Some responses have the headers without values: "false" and 0. */
     const bool lacks_leader =
-        strcmp(q->response.known_leader, "false") == 0 && (contact_ms > 0 || q->client.stale);
-    if ((q->call->notices & NOTICE_STALE_PRINTED) != 0 ||
-        (!lacks_leader && contact_ms <= CONTACT_MAX_MS)) {
-        return;
+        strcmp(response->known_leader, "false") == 0 && (contact_ms > 0 || is_allowed);
+    if (!lacks_leader && contact_ms <= CONTACT_MAX_MS) {
+        return false;
     }
-    q->call->notices |= NOTICE_STALE_PRINTED;
-    (void)cli_error("Warning: the result may be outdated, because the agent %s. %s",
-                    lacks_leader ? "has no contact with a leader"
-                                 : cli_sprintf(q->call, "last heard from the leader %llus ago",
-                                               contact_ms / 1000),
-                    q->client.stale ? "Omit -stale, or select another server with -http-addr."
-                                    : "Select a server with -http-addr for the current state.");
+    if ((call->notices & NOTICE_STALE_PRINTED) == 0) {
+        const size_t mark = cli_mark(call);
+        call->notices |= NOTICE_STALE_PRINTED;
+        (void)cli_error("Warning: the result may be outdated, because the agent %s. %s",
+                        lacks_leader ? "has no contact with a leader"
+                                     : cli_sprintf(call, "last heard from the leader %llus ago",
+                                                   contact_ms / 1000),
+                        is_allowed ? "Omit -stale, or select another server with -http-addr."
+                                   : "Select a server with -http-addr for the current state.");
+        cli_release(call, mark);
+    }
+    return true;
 }
 
 void notice_response(const struct cli_request *q)
@@ -32,9 +37,21 @@ void notice_response(const struct cli_request *q)
         (response->status != 200 && response->status != 404)) {
         return;
     }
-    notice_stale(q);
+    (void)notice_stale(q->call, response, q->client.stale); /* it has printed the warning */
     if (strcmp(response->rights.filtered, "true") == 0 || response->rights.missing[0] != '\0') {
         q->call->notices |= NOTICE_FILTERED;
+    }
+}
+
+void notice_update(struct cli_call *call, const struct http_answer *response)
+{
+    if (!notice_stale(call, response, call->client.stale)) {
+        call->notices &= ~(unsigned)NOTICE_STALE_PRINTED;
+    }
+    if (strcmp(response->rights.filtered, "true") == 0) {
+        call->notices |= NOTICE_FILTERED;
+        notice_finish(call);
+        call->notices |= NOTICE_FILTERED_PRINTED;
     }
 }
 

@@ -3,6 +3,7 @@
 
 #include <sys/param.h>
 
+#include "api/endpoints/common.h"
 #include "api/gateways/route_table.h"
 #include "base/net/ip.h"
 #include "base/text/json_emit.h"
@@ -269,6 +270,19 @@ static bool lacks_agent_lookups(const struct api_req *r, const struct demand_vie
            (all > 0 && reg_feature_version(r->server->store) < FEATURE_AGENT_LOOKUPS);
 }
 
+/* A server of an earlier release names a proxy's host as the consumer. */
+static bool has_server_without_callers(struct api_req *r)
+{
+    const struct reg_cluster_view *view = handler_cluster(r);
+    for (const struct reg_server *s = view->servers; s < view->servers + view->n; s++) {
+        if (s->status == REG_SERVER_ALIVE && s->feature_version != 0 &&
+            s->feature_version < FEATURE_UNKNOWN_CALLERS) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void consumers_put_scope(struct api_req *r, struct json *j)
 {
     dependencies_put_scope(r, j, slice_of(NULL, 0));
@@ -282,7 +296,8 @@ void dependencies_put_scope(struct api_req *r, struct json *j, struct slice serv
     const unsigned missing = put_server_names(r, j, "Missing", false);
     const bool truncated = view != NULL && (view->gaps & LOOKUP_GAP_TRUNCATED) != 0;
     const bool lacks_agents = view != NULL && lacks_agent_lookups(r, view);
-    const bool has_unidentified = service.len > 0 && unidentified_put(r, j, service) > 0;
+    const bool has_unidentified =
+        service.len > 0 && (unidentified_put(r, j, service) > 0 || has_server_without_callers(r));
     json_emit(j, "AgentsMissing:?,Complete:?,Truncated:?,Updated:?}", J_BOOL(lacks_agents),
               J_BOOL(view != NULL && view->merged && missing == 0 && !truncated && !lacks_agents &&
                      !has_unidentified),

@@ -147,7 +147,7 @@ static bool has_same_author(const struct event *a, const struct event *b)
 
 static bool is_check_result(const struct event *e)
 {
-    return e->type <= EVENT_FLAPPING && e->from != REG_IS_MAINTAINED &&
+    return e->type <= EVENT_FLAPPING && e->from != REG_IS_MAINTAINED && e->from != REG_IS_AWAY &&
            e->to != REG_IS_MAINTAINED && e->to != REG_IS_AWAY;
 }
 

@@ -15,6 +15,7 @@
 #include "base/text/json.h"
 #include "cli/child_posix.h"
 #include "cli/command.h"
+#include "cli/notice.h"
 #include "cli/object.h"
 
 enum { QUERY_WAIT_S = 60, RETRY_FIRST_S = 5, RETRY_MAX_S = 180 };
@@ -180,6 +181,7 @@ static int watch_loop(struct cli_call *call, const char *path, bool shell)
             continue;
         }
         retry_s = RETRY_FIRST_S;
+        notice_update(call, &a);
         uint64_t index = a.index;
         int status = 0;
         if (watch_view_take(&view, v->type, &a)) {

@@ -116,9 +116,9 @@ void consumer_name_find(struct reg_reader *rd,
     if (is_proxy || host.is_shared || host.n_services > 0) {
         (void)ip_format(ip, out->unidentified);
     }
-    if (has_token) {
+    if (has_token && token.description.len > 0) {
         out->by = DEMAND_BY_TOKEN;
-        out->name = token.description.len > 0 ? token.description : token.id;
+        out->name = token.description;
     } else if (host.node.len > 0) {
         out->by = DEMAND_BY_NODE;
         out->name = host.node;

@@ -23,7 +23,13 @@ def test_filtered_lists_cause_one_warning(server):
         'service "web" { policy = "read" } node_prefix "" { policy = "read" }'
         ' key_prefix "app/" { policy = "read" } key "app/db" { policy = "deny" }'
     )
-    for command in ("catalog services", "kv get -recurse app/", "kv export app/", "explain"):
+    for command in (
+        "catalog services",
+        "kv get -recurse app/",
+        "kv export app/",
+        "explain",
+        "watch -type=services",
+    ):
         result = node.cli(*command.split(), token=token)
         assert result.returncode == 0 and b"hidden" not in result.stdout, command
         assert result.stderr.count(b"are hidden") == 1 and b"-token" in result.stderr, command
@@ -50,18 +56,19 @@ def test_stale_results_cause_a_warning(cluster, client_agent):
     agent = client_agent(servers)
     reads = [
         (servers[0], ["kv", "get", "-stale", "a"]),
+        (servers[0], ["watch", "-type=key", "-key=a", "-stale"]),
         (agent, ["catalog", "nodes", "-stale", "-service=web"]),
     ]
     until("the agent's cache", lambda: agent.get("/v1/catalog/service/web"))
     current = [node.cli(*command) for node, command in reads]
-    assert [result.stderr for result in current] == [b"", b""]
+    assert [result.stderr for result in current] == [b""] * 3
     servers[1].kill()
     servers[2].kill()
     for (node, command), before in zip(reads, current, strict=True):
         until("the warning", lambda n=node, c=command: b"may be outdated" in n.cli(*c).stderr)
         result = node.cli(*command)
         assert (result.returncode, result.stdout) == (0, before.stdout)
-        if servers[0].running:
+        if command[0] == "watch":
             servers[0].kill()
 
 

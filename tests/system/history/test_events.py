@@ -486,3 +486,20 @@ def test_acl_change_wakes_a_blocking_query(server):
         waiting = pool.submit(summaries, node, f"index={index}&limit=1")
         create_policy(node, "writer", 'service "web" { policy = "write" }')
         assert waiting.result() == ["created policy writer"]
+
+
+@pytest.mark.ci
+def test_two_recoveries_of_a_node_are_not_one_failure(server, client_agent):
+    node = server()
+    agent = client_agent(node, name="host")
+
+    def is_critical():
+        return node.get("/v1/health/node/host")[0]["Status"] == "critical"
+
+    for _ in range(2):
+        agent.kill()
+        until("the failure", is_critical)
+        agent.start()
+        until("the recovery", lambda: not is_critical())
+    history = node.output("history")
+    assert "node host unreachable -> passing" in history and "failed for" not in history
