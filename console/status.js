@@ -29,11 +29,12 @@ const items = (problems) => html`<ul>${each(problems, (problem) => `${problem.No
 
 /** @param {Problem[]} problems The problems of one condition. @param {boolean} isCut */
 function condition(problems, isCut) {
-  const [{ Condition, Severity, NextStep, UnsafeToRestart }] = problems;
+  const [{ Condition, Severity, NextStep }] = problems;
+  const isUnsafe = problems.some((problem) => problem.UnsafeToRestart);
   const rest = problems.slice(SHOWN_PER_CONDITION);
   return html`<div class="problem">
     <div class="who">${sign(Severity === 'critical' ? 'critical' : 'warning', true)}<b>${Condition}</b>
-      <span class="dim">${Severity}${UnsafeToRestart && ', do not restart a server'}</span></div>
+      <span class="dim">${Severity}${isUnsafe && ', do not restart a server'}</span></div>
     ${items(problems.slice(0, SHOWN_PER_CONDITION))}
     ${rest.length > 0 && html`<details><summary>Show ${rest.length} more</summary>${items(rest)}</details>`}
     ${isCut && html`<p class="dim">There are more, which appear when these are fixed.</p>`}

@@ -385,6 +385,9 @@ static bool respond_plan_find(struct dns_responder *responder,
         respond_set_from(&responder->ask, query, from);
         *plan = respond_plan_make(responder, responder->rights.as);
     }
+    if (*plan != NULL && (*plan)->denied) {
+        dns_rights_report_refusal(&responder->rights);
+    }
     /* Reverse names: where there are recursors, an address that we do not know is theirs. */
     return *plan == NULL || (*plan)->rcode != DNS_RCODE_REFUSED || (*plan)->denied;
 }

@@ -30,24 +30,31 @@ void dns_rights_fini(struct dns_rights *rights)
 }
 
 /* Else services are missing from DNS, and nothing says why. Once for all loops. */
-static void tell_missing(struct dns_rights *rights, struct slice secret)
+static void tell_missing(struct dns_rights *rights)
 {
-    unsigned char hash[REG_ACL_HASH];
-    bool gone = rights->who == NULL && secret.len > 0 && acl_book_hash(rights->book, secret, hash);
     bool none = rights->who != NULL && rights->who->anonymous && !acl_book_mode(rights->book).allow;
     if (none && atomic_exchange(&rights->config->dns_missed, rights->version) != rights->version) {
         log_warn("dns",
                  "DNS has no token on this server and returns only records that the anonymous "
                  "token can read: hint=\"set a token with: rollcall acl set-agent-token dns\"");
     }
-    /* While the token is missing, this runs for every query. */
-    if (gone && clock_mono_ms() >= rights->report_ms) {
-        rights->report_ms = clock_mono_ms() + 1000;
-        problem_report(FROM_EVENT, CONDITION_DNS_TOKEN, SLICE_LIT(""),
-                       "DNS returns no records because its token was deleted or has expired");
-    } else if (rights->who != NULL) {
+    if (rights->who != NULL && acl_check_any(rights->as, ACL_NODE, ACL_READ) &&
+        acl_check_any(rights->as, ACL_SERVICE, ACL_READ)) {
         problem_clear(CONDITION_DNS_TOKEN, SLICE_LIT(""));
     }
+}
+
+void dns_rights_report_refusal(struct dns_rights *rights)
+{
+    const uint64_t now_ms = clock_mono_ms();
+    if (now_ms < rights->report_ms) {
+        return;
+    }
+    rights->report_ms = now_ms + 1000;
+    problem_report(FROM_EVENT, CONDITION_DNS_TOKEN, SLICE_LIT(""), "DNS refuses queries because %s",
+                   rights->who == NULL      ? "its token was deleted or has expired"
+                   : rights->who->anonymous ? "it has no token"
+                                            : "its token cannot read nodes and services");
 }
 
 bool dns_rights_renew(struct dns_rights *rights)
@@ -76,7 +83,7 @@ bool dns_rights_renew(struct dns_rights *rights)
     acl_who_unref(rights->who); /* after the new one is held: they may share their rules */
     rights->who = who;
     if (dns_rights_uncached_token(rights, room).len == 0) {
-        tell_missing(rights, acl_own_get(rights->config, ACL_OWN_DNS, room));
+        tell_missing(rights);
     }
     return rights->as != before;
 }

@@ -17,12 +17,14 @@ struct dns_rights {
     struct acl_who *who;
     struct acl *nobody;
     unsigned version;
-    uint64_t report_ms; /* when a missing token is next reported as a problem */
+    uint64_t report_ms; /* when a refusal is next reported as a problem */
 };
 
 /* @config may be NULL: ACLs are off. False: without memory; call dns_rights_fini() all the same. */
 bool dns_rights_init(struct dns_rights *rights, struct reg_reader *rd, struct acl_config *config);
 void dns_rights_fini(struct dns_rights *rights);
+/* Reports the problem that a query was refused for lack of permissions, at most once a second. */
+void dns_rights_report_refusal(struct dns_rights *rights);
 /* Look whether the token, or what it may do, has changed, or it has expired. True: @rights->as is
  * another, and what was made before does not count. */
 bool dns_rights_renew(struct dns_rights *rights);

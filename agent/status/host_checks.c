@@ -38,7 +38,7 @@ static void status_check_certificate(const struct config *config,
         const bool trusts_no_ca = connects && tls_ca_expiry(identity).left_s < 0;
         problem_report(FROM_HOST,
                        connects ? CONDITION_CANNOT_RECONNECT : CONDITION_CERTIFICATE_EXPIRED,
-                       slice_str(trusts_no_ca ? PROBLEM_SUBJECT_CA : port),
+                       slice_str(trusts_no_ca ? "ca_file" : port),
                        "%s has expired, so new connections of %s fail: %s", noun, port, chain.name);
     } else if (limits->enabled && days < MAX(limits->warning_days, limits->critical_days)) {
         problem_report(FROM_HOST,

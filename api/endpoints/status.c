@@ -113,15 +113,17 @@ void status_ready(struct api_req *r)
                  status_repeat_ms(r, view));
 }
 
-/* Describes the first problem of a client agent that makes a restart unsafe. The endpoint needs no
- * token, so the text does not name the agent. */
-static void status_find_unsafe_agent(void *arg, const struct problem *problem)
+/* Describes a problem of a host that makes a restart unsafe. The endpoint needs no token, so the
+ * text names neither the host nor the cause. */
+static void status_find_unsafe_host(void *arg, const struct problem *problem)
 {
     const char **reason = arg;
-    if (problem->is_of_agent && (conditions[problem->condition].flags & UNSAFE_RESTART) != 0) {
-        *reason =
-            "The certificate or CA of a client agent has expired, so it could not reconnect after "
-            "a restart; run rollcall status";
+    if (problem->source != FROM_CLUSTER_VIEW && problem_is_unsafe(problem)) {
+        *reason = problem->is_of_agent
+                      ? "A client agent could not reconnect after a restart, because of its "
+                        "certificate or CA; run rollcall status"
+                      : "A server may not start with its present configuration or certificates; "
+                        "run rollcall status";
     }
 }
 
@@ -134,7 +136,7 @@ void status_settled(struct api_req *r)
         stalled ? reg_contact_text(contact.cause) : reg_view_unsafe_cause(handler_cluster(r));
     if (reason[0] == '\0') {
         bool is_cut[CONDITION_COUNT];
-        problems_each(status_find_unsafe_agent, &reason, is_cut);
+        problems_each(status_find_unsafe_host, &reason, is_cut);
     }
     status_reply(r, "Settled", reason, READINESS_NEVER);
 }

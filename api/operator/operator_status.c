@@ -52,7 +52,7 @@ static void status_put_problem(struct api_req *r, struct json *j, const struct p
     json_emit(j, "{Condition:?,Severity:?,Node:?,Subject:?,Cause:?", J(row->name),
               J(severity_names[row->severity]), J(node), J(problem->subject), J(problem->cause));
     json_emit(j, "NextStep:?,Since:?,UnsafeToRestart:?}", J(row->next_step),
-              J_TIME_MS(problem->since_ms), J_BOOL((row->flags & UNSAFE_RESTART) != 0));
+              J_TIME_MS(problem->since_ms), J_BOOL(problem_is_unsafe(problem)));
 }
 
 /* Writes the live servers whose own problems are unknown. */

@@ -27,8 +27,8 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Start the server, or check its disk, CPU and network. `rollcall operator autopilot "
         "state` has the details."),
     ROW(TOO_FEW_VOTERS, "too_few_voters", WARNING, OPERATOR, UNSAFE_RESTART, 60,
-        "Start or replace the missing server. If it is gone for good, run `rollcall force-leave "
-        "NAME`."),
+        "Start or replace the missing server. To shrink the cluster instead, run `rollcall "
+        "force-leave NAME`, and lower bootstrap_expect and autopilot.min_quorum."),
     ROW(DISK_FULL, "disk_full", CRITICAL, OPERATOR, UNSAFE_RESTART, 0,
         "Free some space or enlarge the disk. The server exits when the disk is full."),
     ROW(CANNOT_RECONNECT, "cannot_reconnect", CRITICAL, OPERATOR, UNSAFE_RESTART | ON_AGENTS, 0,
@@ -46,12 +46,13 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Run `rollcall operator upgrade finalize` if you will not roll back. Otherwise roll "
         "back before the finalization."),
     ROW(CERTIFICATE_EXPIRED, "certificate_expired", CRITICAL, OPERATOR, ON_AGENTS, 0,
-        "Replace the certificate files. No restart is needed."),
+        "Replace the certificate files on that host."),
     ROW(CERTIFICATE_EXPIRING, "certificate_expiring", CRITICAL, OPERATOR, ON_AGENTS, 0,
-        "Replace the certificate files. No restart is needed."),
+        "Replace the certificate files on that host."),
     ROW(CERTIFICATE_RENEWAL_DUE, "certificate_renewal_due", WARNING, OPERATOR, ON_AGENTS, 0,
-        "Replace the certificate files. No restart is needed."),
-    ROW(CERTIFICATE_UNREADABLE, "certificate_unreadable", WARNING, OPERATOR, ON_AGENTS, 0,
+        "Replace the certificate files on that host."),
+    ROW(CERTIFICATE_UNREADABLE, "certificate_unreadable", WARNING, OPERATOR,
+        UNSAFE_ON_SERVER | ON_AGENTS, 0,
         "Correct the files. The agent cannot start with them."),
     ROW(CRL_EXPIRED, "crl_expired", WARNING, OPERATOR, ON_AGENTS, 0,
         "Install a new CRL in ca_file."),
@@ -65,8 +66,8 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Check the snapshot directory on that server. `rollcall snapshot save` makes a backup "
         "now."),
     ROW(BACKUP_OLD, "backup_old", WARNING, OPERATOR, 0, 60,
-        "Give every server the same snapshot schedule. `rollcall snapshot save` makes a backup "
-        "now."),
+        "Check that every server has the same schedule, and can write to its directory. "
+        "`rollcall snapshot save` makes a backup now."),
     ROW(AGENT_DISCONNECTED, "agent_disconnected", CRITICAL, OPERATOR, 0, 60,
         "Run `rollcall status` on a server, and check that this host reaches ports.server."),
     ROW(AGENT_REJECTED, "agent_rejected", WARNING, OPERATOR, 0, 60,
@@ -92,8 +93,10 @@ const struct condition_row conditions[CONDITION_COUNT] = {
     ROW(REGISTRATION_REJECTED, "registration_rejected", WARNING, ALL_SERVICES, ON_AGENTS, 60,
         "Correct the registration or its token, and register again."),
     ROW(DNS_TOKEN, "dns_token", CRITICAL, OPERATOR, ON_AGENTS, 0,
-        "Set a token with `rollcall acl set-agent-token dns`."),
-    ROW(RELOAD_FAILED, "reload_failed", WARNING, OPERATOR, ON_AGENTS | SOURCE_LOGS, 0,
+        "Set a token with `rollcall acl set-agent-token dns` on that host. The problem ends with "
+        "the next DNS query."),
+    ROW(RELOAD_FAILED, "reload_failed", WARNING, OPERATOR,
+        UNSAFE_ON_SERVER | ON_AGENTS | SOURCE_LOGS, 0,
         "Correct the files, check them with `rollcall validate`, and reload. The agent may not "
         "start with them."),
     ROW(TASK_FAILING, "task_failing", WARNING, OPERATOR, ON_AGENTS | SOURCE_LOGS, 0,

@@ -75,9 +75,10 @@ enum condition_access {
 };
 
 enum condition_flag {
-    UNSAFE_RESTART = 1, /* a restart of a server would cause or prolong an outage */
-    ON_AGENTS = 2,      /* client agents report it to their server */
-    SOURCE_LOGS = 4     /* the reporting component logs it, with more details */
+    UNSAFE_RESTART = 1,  /* a restart of a server would cause or prolong an outage */
+    ON_AGENTS = 2,       /* client agents report it to their server */
+    SOURCE_LOGS = 4,     /* the reporting component logs it, with more details */
+    UNSAFE_ON_SERVER = 8 /* a server with this problem may not start again */
 };
 
 struct condition_row {

@@ -16,9 +16,6 @@ enum {
     PROBLEM_CAUSE_SIZE = 512
 };
 
-/* The subject of CONDITION_CANNOT_RECONNECT if a client agent cannot verify the servers. */
-#define PROBLEM_SUBJECT_CA "ca_file"
-
 /* The source of a problem decides when it ends, and whether other agents receive it. */
 enum problem_source {
     /* These end with the first problems_end_round() without a report. Every server finds those of
@@ -44,6 +41,13 @@ struct problem {
     char cause[PROBLEM_CAUSE_SIZE]; /* it can contain any text of users */
     int64_t since_ms;               /* Unix time; 0 in a report: now */
 };
+
+/* Returns true if @problem, which a server has found or received, makes a restart unsafe. */
+static inline bool problem_is_unsafe(const struct problem *problem)
+{
+    const unsigned unsafe = UNSAFE_RESTART | (problem->is_of_agent ? 0 : UNSAFE_ON_SERVER);
+    return (conditions[problem->condition].flags & unsafe) != 0;
+}
 
 /* Adds the problem of this process with @subject, or updates its cause. */
 void problem_report(enum problem_source source,

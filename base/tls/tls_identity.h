@@ -62,6 +62,9 @@ struct tls_rules {
 };
 struct tls_rules tls_identity_rules(struct tls_identity *i);
 
+/* Returns a number that changes whenever the files are loaded again. It takes no lock. */
+uint64_t tls_identity_version(struct tls_identity *i);
+
 /* Seconds until our certificate ends, by the clock of the machine; below 0: it has. INT64_MAX:
  * there is none. */
 int64_t tls_identity_ends_s(struct tls_identity *i);

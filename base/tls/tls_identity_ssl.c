@@ -27,6 +27,7 @@ struct tls_identity {
     struct tls_settings s; /* its texts are ours, but for alpn */
     uint64_t seen;         /* the files at the last try to read them */
     uint64_t retry_ms;     /* when to read unchanged files again after a failure; 0: never */
+    _Atomic uint64_t version; /* counts the replacements of ctx */
     bool had_cas;          /* its store had CAs at first; a hashed directory adds them later */
     struct errmsg failure; /* the problem that was reported; empty after a success */
 };
@@ -527,6 +528,7 @@ static int identity_replace(struct tls_identity *i, const struct tls_settings *s
     SSL_CTX *was = i->ctx;
     struct tls_settings old = i->s;
     i->ctx = ctx;
+    i->version++;
     i->s = copy;
     i->seen = seen;
     i->retry_ms = 0;
@@ -617,6 +619,7 @@ static int identity_reread(struct tls_identity *i, struct errmsg *e)
     pthread_mutex_lock(&i->lock);
     SSL_CTX *was = i->ctx;
     i->ctx = ctx;
+    i->version++;
     pthread_mutex_unlock(&i->lock);
     SSL_CTX_free(was);
     return 0;
@@ -643,6 +646,11 @@ int tls_identity_refresh(struct tls_identity *i, bool *changed, struct errmsg *e
     }
     pthread_mutex_unlock(&i->replacing);
     return rc;
+}
+
+uint64_t tls_identity_version(struct tls_identity *i)
+{
+    return i->version;
 }
 
 int64_t tls_identity_ends_s(struct tls_identity *i)

@@ -58,22 +58,22 @@ static size_t status_add_condition(struct buf *out, const json_t *root, size_t f
     const json_t *problems = json_object_get(root, "Problems");
     const json_t *head = json_array_get(problems, first);
     const char *condition = object_str(head, "Condition");
-    escape_line(out, "%s: %s%s", object_str(head, "Severity"), condition,
-                object_bool(head, "UnsafeToRestart") ? " (do not restart a server)" : "");
+    bool is_unsafe = false;
     size_t end = first;
-    for (; end < json_array_size(problems) &&
-           strcmp(object_str(json_array_get(problems, end), "Condition"), condition) == 0;
-         end++) {
-        if (all || end - first < SHOWN_PER_CONDITION) {
-            status_add_problem(out, json_array_get(problems, end));
-        }
+    while (strcmp(object_str(json_array_get(problems, end), "Condition"), condition) == 0 &&
+           end < json_array_size(problems)) {
+        is_unsafe |= object_bool(json_array_get(problems, end++), "UnsafeToRestart");
     }
-    const bool is_cut = status_is_cut(root, condition);
+    escape_line(out, "%s: %s%s", object_str(head, "Severity"), condition,
+                is_unsafe ? " (do not restart a server)" : "");
+    for (size_t i = first; i < end && (all || i - first < SHOWN_PER_CONDITION); i++) {
+        status_add_problem(out, json_array_get(problems, i));
+    }
     if (!all && end - first > SHOWN_PER_CONDITION) {
-        buf_printf(out, "  and %s%zu more; -all lists them\n", is_cut ? "over " : "",
-                   end - first - SHOWN_PER_CONDITION);
-    } else if (is_cut) {
-        buf_add_str(out, "  and more, which appear when these are fixed\n");
+        buf_printf(out, "  and %zu more, which -all lists\n", end - first - SHOWN_PER_CONDITION);
+    }
+    if (status_is_cut(root, condition)) {
+        buf_add_str(out, "  and further ones, which appear when these are fixed\n");
     }
     escape_line(out, "  Next step: %s", object_str(head, "NextStep"));
     return end;

@@ -13,6 +13,7 @@
 #include "cluster/client/control.h"
 #include "cluster/client/dial/join_requests.h"
 #include "cluster/client/dial/retry_join.h"
+#include "cluster/client/handshake_probe.h"
 #include "cluster/client/hello.h"
 #include "registry/cache/cache.h"
 #include "transport/keyring.h"
@@ -56,6 +57,7 @@ struct cluster_client {
     struct control control;
     struct client_barrier barrier;
     struct tunnel_opener tunnels;
+    struct handshake_probe probe;
     struct join_requests joins;
     struct client_leave leave;
     struct retry_join *retry_join;
@@ -206,6 +208,7 @@ static void client_close_parts(struct cluster_client *client)
     client_state_set(&client->state, false, false, 0);
     client_barrier_stop(&client->barrier);
     tunnel_opener_stop(&client->tunnels);
+    handshake_probe_stop(&client->probe);
     join_requests_stop(&client->joins);
     retry_join_close(client->retry_join);
     dialer_close(client->dialer);
@@ -327,6 +330,8 @@ static uint64_t client_update(struct cluster_client *client, uint64_t now_ms)
         }
         return leave->deadline_ms != 0 ? MIN(next_ms, leave->deadline_ms) : next_ms;
     }
+    handshake_probe_update(&client->probe, &client->thread.loop, client->options.trust,
+                           open ? &control->target : NULL, control->times.agents);
     const uint64_t join_ms = join_requests_update(&client->joins, open ? control->address : NULL);
     client_consider_return(client, now_ms);
     client_consider_upgrade(client, now_ms);

@@ -25,11 +25,11 @@ static bool agent_problems_need_certificate(const struct agent_listener *listene
     return tls != NULL && tls_identity_rules(tls).demands;
 }
 
-/* Without verify_incoming, only an expired CA prevents an agent from reconnecting. */
+/* Without verify_incoming, an agent can reconnect although its own certificate has expired. */
 static void agent_problems_allow_restart(struct problem *problem)
 {
     if (problem->condition == CONDITION_CANNOT_RECONNECT &&
-        strcmp(problem->subject, PROBLEM_SUBJECT_CA) != 0) {
+        strcmp(problem->subject, "internal_rpc") == 0) {
         problem->condition = CONDITION_CERTIFICATE_EXPIRED;
     }
 }

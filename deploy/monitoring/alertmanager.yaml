@@ -12,7 +12,7 @@ route:
 
 inhibit_rules:
   # The deregistration of failed instances continues an outage that was already reported.
-  - source_matchers: ['alertname = "RollcallServiceDown"']
+  - source_matchers: ['alertname =~ "RollcallServiceDown|RollcallRouteWithoutBackend"']
     target_matchers: ['alertname = "RollcallServiceGone"']
     equal: [job, service_name]
 

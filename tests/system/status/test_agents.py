@@ -7,7 +7,7 @@ import pytest
 
 from tests.support.clock_shim import Clocks
 from tests.support.harness import until
-from tests.support.pki import ExtendedPki
+from tests.support.pki import ExtendedPki, Pki
 from tests.system.status.problems import (
     is_settled,
     problems,
@@ -53,7 +53,7 @@ def test_an_expired_certificate_prevents_a_restart_until_it_is_renewed(cluster, 
     for node in servers:
         wait_problem(node, "cannot_reconnect", Node="host", UnsafeToRestart=True)
         reason = node.output("ready", "-settled", status=1)
-        assert "client agent has expired" in reason and "host" not in reason
+        assert "client agent could not reconnect" in reason and "host" not in reason
     (connected,) = (node for node in servers if node.logged("condition=cannot_reconnect"))
     wait_counted(connected, "cannot_reconnect", "critical", 1, "rollcall_agents_condition")
 
@@ -61,6 +61,31 @@ def test_an_expired_certificate_prevents_a_restart_until_it_is_renewed(cluster, 
     wait_healthy(*servers)
     assert all(map(is_settled, servers)) and agent.output("status") == ""
     assert len(agent.logged("Connected to a server")) == 1  # it still has the old handshake
+
+
+def test_an_untrusted_certificate_prevents_a_restart(
+    server, client_agent, pki, release_binary, tmp_path
+):
+    node = server(config=tls(pki, pki.server))
+    agent = client_agent(node, name="host", config=tls(pki, pki.client))
+    foreign = Pki(release_binary, tmp_path / "foreign").client
+    for pair in (foreign, pki.client):
+        agent.config.update(tls(pki, pair))
+        agent.reload()
+        until("the verdict", lambda valid=pair != foreign: is_settled(node) == valid)
+        assert pair != foreign or wait_problem(node, "cannot_reconnect", Node="host")
+    assert len(agent.logged("Connected to a server")) == 1
+
+
+@pytest.mark.long
+def test_a_revoked_certificate_prevents_a_restart(server, client_agent, pki):
+    node = server(config=tls(pki, pki.server))
+    client_agent(node, name="host", config=tls(pki, pki.client))
+    pki.revoke(pki.client[0])
+    node.config.update(tls(pki, pki.server))
+    node.reload()
+    assert "revoked" in wait_problem(node, "cannot_reconnect", Node="host")["Cause"]
+    assert not is_settled(node)
 
 
 def test_an_unchecked_certificate_does_not_prevent_a_restart(server, client_agent, pki):

@@ -51,7 +51,7 @@ def test_many_problems_fit_on_one_screen(server):
         publish_invalid_route(node, f"service-{number}")
     until("the limit", lambda: node.get("/v1/x/status")["CutConditions"] == ["route_rejected"])
     lines = node.output("status", status=1).splitlines()
-    assert len(lines) == 6 and lines[4] == "  and over 97 more; -all lists them"
+    assert len(lines) == 7 and "97 more" in lines[4] and "further ones" in lines[5]
     assert node.output("status", "-all", status=1).count("A route of service-") == 100
 
 

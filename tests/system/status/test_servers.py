@@ -27,10 +27,11 @@ def test_problems_reach_all_servers_with_and_without_a_leader(cluster):
 
     fail_reload(first)
     for node in servers:
-        wait_problem(node, "reload_failed", Node=first.name, UnsafeToRestart=False)
-    until("a settled cluster", lambda: is_settled(second))
+        wait_problem(node, "reload_failed", Node=first.name, UnsafeToRestart=True)
+    assert not any(map(is_settled, servers))
     first.reload()
     wait_healthy(*servers)
+    until("a settled cluster", lambda: is_settled(second))
 
     for node in rest:
         node.kill()
@@ -138,14 +139,20 @@ def test_a_lost_primary_datacenter_is_listed(server):
     wait_healthy(node)
 
 
-def test_a_deleted_dns_token_is_listed(server):
+def test_a_missing_or_deleted_dns_token_is_listed(server):
     node = server(acl=True)
+    wait_healthy(node)
+    assert not node.query("consul.service.consul").answer
+    assert "no token" in wait_problem(node, "dns_token")["Cause"]
     rules = 'node_prefix "" { policy = "read" }\nservice_prefix "" { policy = "read" }'
     token = node.create_token(rules)
     node.put("/v1/agent/token/dns", {"Token": token})
     node.delete(f"/v1/acl/token/{node.get('/v1/acl/token/self', token=token)['AccessorID']}")
-    until("a refused query", lambda: not node.query("consul.service.consul").answer)
-    wait_problem(node, "dns_token")
+
+    def is_reported():
+        return not node.query("consul.service.consul").answer and "deleted" in str(problems(node))
+
+    until("a refused query", is_reported)
     node.put("/v1/agent/token/dns", {"Token": node.create_token(rules)})
     until("an answer", lambda: node.query("consul.service.consul").answer)
     wait_healthy(node)
