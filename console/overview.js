@@ -221,6 +221,7 @@ export function overview() {
     <div>
       <div class="head"><h1>${title}</h1>${more && html`<p class="lead">${more}</p>`}${limited}</div>
       ${problems()}
+      ${problemCount() > 0 && needs.length > 0 && html`<h2>Unhealthy services</h2>`}
       ${failureGroups(o)}
       ${needs.length > 0 && needed(needs, o.NeedsTotal, o.Lookups)}
       <section>

@@ -23,7 +23,7 @@ const withCode = (text) => text.split('`').map((part, i) => (i % 2 ? html`<code>
 
 /** @param {Problem} problem */
 const item = (problem) => html`<li>${problem.Node && html`<b>${problem.Node}:</b> `}${sentence(problem.Cause)}${' '}
-  <span class="dim">${age(problem.Since)}</span></li>`;
+  <span class="dim">(for ${age(problem.Since)})</span></li>`;
 /** @param {Problem[]} problems */
 const items = (problems) => html`<ul>${each(problems, (problem) => `${problem.Node} ${problem.Subject}`, item)}</ul>`;
 
@@ -49,7 +49,7 @@ export function problems() {
   /** @param {string} name */
   const group = (name) => condition(Problems.filter((problem) => problem.Condition === name), CutConditions.includes(name));
   return names.length > 0 && html`<section class="problems" aria-label="Problems">
-    <h2>Problems</h2>
+    <h2>Problems of the cluster</h2>
     ${each(names, (name) => name, group)}
     ${UncheckedServers.length > 0 && html`<p class="hint">These servers have not reported their own problems: ${UncheckedServers.join(', ')}.</p>`}
     ${FilteredByACLs && html`<p class="hint">Some problems are hidden, because your token cannot read them.</p>`}
