@@ -153,6 +153,7 @@ def populate(server, sent):
     )
     service = {"ID": "s1", "Name": "web", "Check": {"CheckID": "ttl", "TTL": "1h"}}
     put("/v1/agent/service/register", service)
+    call(server, sent, "GET", "/v1/health/service/web")  # gives the service a consumer
     put("/v1/kv/a", "x")
     put("/v1/kv/rollcall/kubernetes/prod/status", "{}")
     put("/v1/routes/service/web/kept", "GET /kept")
