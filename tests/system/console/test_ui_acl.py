@@ -19,7 +19,10 @@ GRANTS = {
     "ServiceIdentities": [{"ServiceName": "web", "Datacenters": ["dc1", "dc2"]}],
     "NodeIdentities": [{"NodeName": "host-1", "Datacenter": "dc1"}],
     "TemplatedPolicies": [
-        {"TemplateName": "builtin/service", "TemplateVariables": {"Name": "payments"}}
+        {
+            "TemplateName": "builtin/service",
+            "TemplateVariables": {"Name": "payments", "name": "payments"},
+        }
     ],
 }
 # The screen, the label and the resource of buttons that need a write permission.
@@ -241,8 +244,10 @@ def test_token_summary_comes_from_the_authorizer(ui, browser):
 
     ui.log_in()
     ui.navigate(f"#/access/{token['AccessorID']}", "Permissions in dc1")
-    summary = dict(browser.run("""[...document.querySelectorAll('.may dt')]
-        .map((e) => [e.innerText, e.nextElementSibling.innerText.split('\\n')])"""))
+    summary = dict(
+        browser.run("""[...document.querySelectorAll('.may dt')]
+        .map((e) => [e.innerText, e.nextElementSibling.innerText.split('\\n')])""")
+    )
     assert sorted(summary["Write access"]) == [
         f"keys {HTML}",
         "nodes host-1",
