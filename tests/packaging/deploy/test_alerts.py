@@ -195,7 +195,13 @@ def test_leader_stalls_repeatedly(metrics, servers):
         servers.leader(among=[node for node in servers if node is not leader])
         leader.signal(signal.SIGCONT)
         wait_healthy(servers)
-    metrics.record_faulty(*servers)
+
+    def stalls_have_ended():
+        metrics.record_faulty(*servers)
+        series = [each for scrape in metrics.last.values() for each in scrape.series.items()]
+        return not any(value for name, value in series if name.startswith("rollcall_condition"))
+
+    until("the end of the last stall", stalls_have_ended)
     metrics.check_alerts()
 
 
