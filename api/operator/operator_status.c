@@ -84,7 +84,9 @@ void operator_status_get(struct api_req *r)
     const size_t count = copies->len / sizeof *problems;
 
     struct json j = json_to(api_buf(r));
-    json_emit(&j, "{Server:?,Problems:[", J(r->server->node));
+    const bool names_server = acl_may(r->acl, ACL_OPERATOR, SLICE_LIT(""), ACL_READ) ||
+                              acl_may(r->acl, ACL_NODE, slice_str(r->server->node), ACL_READ);
+    json_emit(&j, "{Server:?,Problems:[", J(names_server ? r->server->node : ""));
     for (enum severity severity = 0; severity < SEVERITY_COUNT; severity++) {
         for (size_t i = 0; i < count; i++) {
             if (conditions[problems[i].condition].severity != severity) {

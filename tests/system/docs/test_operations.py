@@ -119,7 +119,10 @@ def test_only_the_listed_metrics_break_the_prometheus_conventions():
 
 def test_monitoring_page_lists_each_alert_with_its_severity():
     rules = (ROOT / "deploy/monitoring/alerts.yaml").read_text()
-    defined = set(re.findall(r"alert: (\w+).*?severity: (\w+)", rules, re.DOTALL))
+    defined = set()
+    for rule in rules.split("- alert: ")[1:]:
+        label = re.search(r"labels: \{severity: (\w+)", rule)
+        defined.add((rule.split()[0], label[1] if label else "That of the condition"))
     rows = table_rows("docs/guides/monitoring.md", "Alert")
     assert {(quoted(row[0])[0], row[1]) for row in rows} == defined
 
