@@ -6,6 +6,7 @@ The interval is so long that no regular probe starts. Every result therefore nee
 import contextlib
 import http.client
 import http.server
+import os
 import socket
 import subprocess
 import sys
@@ -30,6 +31,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.send_response_only(200)
         self.send_header("Content-Length", "0")
         self.end_headers()
+        print("served\\n", end="", flush=True)
 http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
 """
 
@@ -68,9 +70,12 @@ def web_thread(server_type=http.server.ThreadingHTTPServer, handler=KeepAlive):
 
 @contextlib.contextmanager
 def web_process(port):
-    with subprocess.Popen([sys.executable, "-c", WEB_SERVER, str(port)]) as process:
+    """Yield the output of the process, which has one line for each response."""
+    command = [sys.executable, "-c", WEB_SERVER, str(port)]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
         try:
-            yield
+            os.set_blocking(process.stdout.fileno(), False)
+            yield process.stdout
         finally:
             process.kill()
 
@@ -153,9 +158,12 @@ def test_a_start_a_crash_and_a_return(path, server, cluster, client_agent):
     register(node, "web", http_check(port))
     until("repeated probes", lambda: metric(node, EXTRA_PROBES) >= 3)
     for _ in range(2):
-        with web_process(port):
+        with web_process(port) as output:
             wait_status(reader, "web", "passing")
-            until("a watched connection", lambda: metric(node, WATCHED) == 1)
+            # A failure of the second probe, which verifies the watch, would pause the watch.
+            until("the first probe", output.readline)
+            until("the second probe", output.readline)
+            wait_watched(node, 1, 0)
         wait_status(reader, "web", "critical")
         assert "connection refused" in stored(reader, "web")["Output"]
     if path == "cluster":
