@@ -10,7 +10,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
-#include "api/gateways/gateway_report.h"
+#include "api/gateways/reports/gateway_report.h"
 #include "base/clock.h"
 #include "base/log/metrics.h"
 #include "base/version.h"

@@ -4,7 +4,7 @@
 
 #include <inttypes.h>
 
-#include "api/gateways/gateway_record.h"
+#include "api/gateways/reports/gateway_record.h"
 #include "api/kubernetes/sync_report.h"
 #include "base/clock.h"
 #include "registry/core/capacity.h"

@@ -1,5 +1,5 @@
 /* GET /v1/x/gateways: when each gateway last had the newest routes, and why it lacks them now.
- * The data comes from the gateways' reports (api/gateways/gateway_report.h). */
+ * The data comes from the gateways' reports (api/gateways/reports/gateway_report.h). */
 #include "api/console/gateways.h"
 
 #include "api/console/handlers.h"

@@ -3,7 +3,7 @@
 #ifndef API_CONSOLE_GATEWAYS_H_
 #define API_CONSOLE_GATEWAYS_H_
 
-#include "api/gateways/gateway_record.h"
+#include "api/gateways/reports/gateway_record.h"
 #include "api/http/endpoint.h"
 
 /* Sets @out to the reports of the gateways that the caller can read, and returns their number. */

@@ -49,7 +49,7 @@ enum route_source {
 
 /* The key of the gateway policy (api/gateways/gateway_policy.h). */
 #define ROUTE_POLICY_KEY "routes/_policy"
-/* The prefix of the keys with the reports of gateways (api/gateways/gateway_record.h). */
+/* The prefix of the keys with the reports of gateways (api/gateways/reports/gateway_record.h). */
 #define GATEWAY_PREFIX "rollcall/gateways/"
 
 struct reg_route {

@@ -10,7 +10,7 @@
 #include "api/endpoints/common.h"
 #include "api/gateways/formats/envoy.h"
 #include "api/gateways/formats/handlers.h"
-#include "api/gateways/gateway_write.h"
+#include "api/gateways/reports/gateway_write.h"
 #include "base/encoding.h"
 #include "base/hash.h"
 

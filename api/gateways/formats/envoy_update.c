@@ -11,7 +11,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/formats/envoy.h"
-#include "api/gateways/gateway_record.h"
+#include "api/gateways/reports/gateway_record.h"
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/hash_map.h"

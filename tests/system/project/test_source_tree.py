@@ -61,6 +61,7 @@ LAYERS = [
     ["api/snapshot"],
     ["api/gateways/rules"],
     ["api/gateways"],
+    ["api/gateways/reports"],
     ["api/gateways/formats"],
     ["api/console/health"],
     ["api/history"],

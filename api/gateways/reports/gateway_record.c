@@ -1,5 +1,5 @@
 /* Values are not parsed further than they are needed: most members go out as they are stored. */
-#include "api/gateways/gateway_record.h"
+#include "api/gateways/reports/gateway_record.h"
 
 #include <sys/param.h>
 

@@ -1,8 +1,8 @@
 /* GET /v1/routes/gateways, and the numbers of it. */
-#include "api/gateways/gateway_report.h"
+#include "api/gateways/reports/gateway_report.h"
 
 #include "api/endpoints/common.h"
-#include "api/gateways/gateway_record.h"
+#include "api/gateways/reports/gateway_record.h"
 #include "api/gateways/handlers.h"
 #include "base/clock.h"
 #include "base/text/json_emit.h"

@@ -1,8 +1,8 @@
 /* PUT /v1/routes/gateways/NAME and ...?release, and what is seen of gateways that poll. */
-#include "api/gateways/gateway_write.h"
+#include "api/gateways/reports/gateway_write.h"
 
 #include "api/endpoints/common.h"
-#include "api/gateways/gateway_record.h"
+#include "api/gateways/reports/gateway_record.h"
 #include "api/gateways/handlers.h"
 #include "base/clock.h"
 #include "base/date.h"

@@ -4,7 +4,7 @@
 #ifndef API_GATEWAYS_GATEWAY_RECORD_H_
 #define API_GATEWAYS_GATEWAY_RECORD_H_
 
-#include "api/gateways/gateway_report.h"
+#include "api/gateways/reports/gateway_report.h"
 #include "base/text/json.h"
 #include "registry/routes/route.h"
 #include "registry/routes/route_json.h"
