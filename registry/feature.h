@@ -114,6 +114,7 @@ enum {
     FEATURE_MOVE_NOTICE = 14,          /* the move of an instance raises REG_W_INSTANCES */
     FEATURE_PROBLEM_REPORTS = 14,      /* servers and agents exchange their problems */
     FEATURE_GATEWAY_INSTANCES = 14,    /* a gateway's report says whether it lists instances */
+    FEATURE_ROUTE_SPLITS = 14,         /* a key divides the requests of a service among tags */
 
     FEATURE_VERSION = 14 /* of this program: the highest value above */
 };

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "api/gateways/reports/gateway_record.h"
+#include "api/gateways/split_state.h"
 #include "api/kubernetes/sync_report.h"
 #include "base/clock.h"
 #include "registry/core/capacity.h"
@@ -128,6 +129,30 @@ static void status_check_routes(struct reg_reader *reader, bool imports)
     reg_iter_end(&it);
 }
 
+struct split_check {
+    struct reg_reader *reader;
+    bool imports;
+};
+
+static void status_check_split(void *arg, struct slice service, const struct reg_kv *entry)
+{
+    const struct split_check *check = arg;
+    struct route_split split;
+    struct split_state state;
+    struct buf text = BUF_INIT;
+    if (route_split_parse(entry->value, &split, NULL) != 0) {
+        (void)split_describe_invalid(&text, service, entry); /* it is invalid */
+        problem_report(FROM_STORE, CONDITION_SPLIT_UNMET, service, "%.*s",
+                       SLICE_ARGS(buf_slice(&text)));
+    } else if (split_state_of_service(check->reader, &split, service, check->imports, &state) &&
+               split_state_describe_problem(&text, &split, &state)) {
+        problem_report(FROM_STORE, CONDITION_SPLIT_UNMET, service,
+                       "The split of %.*s is not met. %.*s", SLICE_ARGS(service),
+                       SLICE_ARGS(buf_slice(&text)));
+    }
+    buf_fini(&text);
+}
+
 /* ---- other systems ---- */
 
 static void status_check_sync(void *arg, const struct sync_report *sync)
@@ -195,6 +220,7 @@ void status_check_store(const struct status_options *options, struct reg_reader 
     status_check_agents(options->members, reader);
     status_check_gateways(reader, imports);
     status_check_routes(reader, imports);
+    route_splits_each(reader, status_check_split, &(struct split_check){reader, imports});
     const struct sync_view syncs = sync_view_of_reader(reader, options->proposer);
     (void)sync_reports_each(&syncs, status_check_sync, NULL); /* nothing is hidden */
     status_check_migration(reader);

@@ -6,6 +6,7 @@
 #include "registry/catalog/owned.h"
 #include "registry/kv/reserved_keys.h"
 #include "registry/query/visibility.h"
+#include "registry/routes/route_split.h"
 
 static const struct slice none = {NULL, 0};
 
@@ -76,6 +77,26 @@ const char *authorize_reserved_key(const struct api_req *r, const struct reg_kv_
         return "Permission denied: only the leader writes the keys under " ROUTE_FALLBACK_PREFIX;
     }
     return NULL;
+}
+
+const char *authorize_split_value(struct api_req *r, const struct reg_kv_op *op)
+{
+    struct slice service;
+    struct route_split split;
+    struct route_verdict verdict;
+    struct errmsg e;
+    const uint8_t version = reg_feature_version(r->server->store);
+    if (!kv_sets_value(op) || version < FEATURE_ROUTE_SPLITS ||
+        !route_split_is_key(op->key, &service) || route_split_parse(op->value, &split, &e) == 0) {
+        return NULL;
+    }
+    const struct route_sink sink = handler_judge_routes(&verdict);
+    const struct route_about about = {
+        .where = "", .id = SLICE_LIT(ROUTE_SPLIT_ID), .source = ROUTE_KV, .rules = version};
+    (void)route_text(op->value, &about, &sink);      /* the verdict has the result */
+    return verdict.routes > 0 && verdict.errors == 0 /* a pinned route can have this ID */
+               ? NULL
+               : handler_printf(r, "Invalid split: %s", e.text);
 }
 
 /* ---- transactions ---- */
@@ -175,6 +196,7 @@ const char *authorize_txn_op(struct api_req *r, struct reg_txn_op *ops, unsigned
 {
     struct reg_txn_op *op = &ops[n - 1];
     const char *denial = op->kind == REG_TXN_KV ? authorize_reserved_key(r, &op->kv) : NULL;
+    denial = denial == NULL && op->kind == REG_TXN_KV ? authorize_split_value(r, &op->kv) : denial;
     if (denial != NULL || r->acl == NULL || (op->kind != REG_TXN_KV && op->verb <= REG_TXN_GET)) {
         return denial;
     }

@@ -12,6 +12,9 @@ const char *authorize_register(struct api_req *r, const struct reg_register *c);
 const char *authorize_deregister(struct api_req *r, const struct reg_deregister *c);
 /* Denies a change of a key that only the leader writes, also if ACLs are off. */
 const char *authorize_reserved_key(const struct api_req *r, const struct reg_kv_op *op);
+/* Returns an error if @op would store an invalid traffic split, which would stop the updates of
+ * gateways. Otherwise returns NULL. */
+const char *authorize_split_value(struct api_req *r, const struct reg_kv_op *op);
 /* The last of the @n operations, behind those that were looked at before. A get of a key that the
  * caller may not read becomes one that does not tell whether it is there. */
 const char *authorize_txn_op(struct api_req *r, struct reg_txn_op *ops, unsigned n);

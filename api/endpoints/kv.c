@@ -223,6 +223,11 @@ static void propose(struct api_req *r, const struct reg_kv_op *op)
     if (!authorize_change(r, authorize_reserved_key(r, op))) {
         return;
     }
+    const char *error = authorize_split_value(r, op);
+    if (error != NULL) {
+        api_reply_error(r, 400, "%s", error);
+        return;
+    }
     struct buf *cmd = api_buf(r);
     reg_command_kv(cmd, op);
     api_propose(r, cmd, on_kv);

@@ -93,8 +93,8 @@ void explain_find(struct api_req *r, struct api_resource *res)
         return;
     }
     handler_depend(r, res, REG_W_SERVICE, x->service);
+    handler_depend(r, res, REG_W_ROUTE_USE, none); /* each interface mentions a split */
     if (x->interface == EXPLAIN_GATEWAY) {
-        handler_depend(r, res, REG_W_ROUTE_USE, none);
         handler_depend(r, res, REG_W_PREFIX, SLICE_LIT(GATEWAY_PREFIX));
     }
     res->private_body = true; /* the index covers neither tokens nor silent gateways */
@@ -195,6 +195,7 @@ static void put_stages(const struct explain *x,
         [STAGE_ACL] = {"allowed by ACLs", "denied by ACLs", !gateway || x->acl != NULL},
         [STAGE_ADDRESS] = {"valid address", "no valid address", x->interface != EXPLAIN_HTTP},
         [STAGE_ROUTE] = {"usable route", "no usable route", gateway},
+        [STAGE_SPLIT] = {"share of the split", "no share", gateway && x->split.n_groups > 0},
         [STAGE_ZONE] = {"preferred zone", "other zone", x->zone.len > 0},
         [STAGE_GATEWAY] = {"gateways updated", "gateway out of date", gateway},
     };
@@ -303,6 +304,7 @@ void explain_render(struct api_req *r, struct buf *out)
     if (x->interface == EXPLAIN_GATEWAY) {
         explain_load_gateways(x);
     }
+    explain_load_split(x);
     explain_load_zone(x);
     summarize_explanation(x, &summary);
     out->failed = out->failed || !buf_ok(summary.rows);
@@ -315,6 +317,7 @@ void explain_render(struct api_req *r, struct buf *out)
     const char *gap = zones[0] != '\0' && limits.len > 0 ? " " : "";
     struct buf *note = api_buf(r);
     buf_printf(note, "%s%s%.*s", zones, gap, SLICE_ARGS(limits));
+    explain_add_split_note(x, note);
     explain_add_sync_note(x, note);
     json_emit(&j, "Note:?,ZoneNote:?", J(note), J(zones));
     outdated_syncs_put(x->syncs, &j);

@@ -8,6 +8,7 @@
 #define API_EXPLAIN_EXPLAIN_H_
 
 #include "api/console/gateways.h"
+#include "api/gateways/split_state.h"
 #include "api/kubernetes/outdated_syncs.h"
 #include "registry/catalog/condition.h"
 #include "registry/routes/route.h"
@@ -25,6 +26,7 @@ enum explain_stage {
     STAGE_ACL,
     STAGE_ADDRESS,
     STAGE_ROUTE,
+    STAGE_SPLIT,
     STAGE_ZONE,
     STAGE_GATEWAY,
     STAGE_RETURNED /* the instance has passed all stages */
@@ -42,6 +44,9 @@ struct explain {
     uint64_t limit;                         /* the number of instances to describe */
     const struct reg_cluster_view *cluster; /* loaded on first use */
     struct outdated_syncs *syncs;           /* of the instances' nodes */
+    /* Set by explain_load_split(): */
+    struct route_split split; /* without groups if the service has no valid split */
+    uint64_t split_index;
     /* Set by explain_load_zone(): */
     bool zone_aware;
     struct slice zone; /* of the caller; empty unless the service is zone-aware */
@@ -52,7 +57,9 @@ struct explain {
     struct explain_route {
         struct reg_route route;
         const char *objection; /* why the route passes no request, or NULL */
-        struct zone_share share;
+        /* These have an entry for each group of the split; see explain_group(). */
+        struct split_state split;
+        bool prefers_zone[SPLIT_GROUPS_MAX + 1];
     } *routes;
     unsigned n_routes;
     const struct gateway_record *gateways;
@@ -81,9 +88,30 @@ struct explain_result explain_evaluate(const struct explain *x, const struct reg
 /* Adds the texts to @out. Those of a returned instance are empty, or name a problem for clients. */
 void explain_describe(const struct explain *x, struct explain_result *out);
 
+/* Returns the first of x->routes that selects the same instances as @entry. */
+const struct explain_route *explain_first_alike(const struct explain *x,
+                                                const struct explain_route *entry);
+
+/* ---- split_stage.c ---- */
+
+/* Loads the traffic split of the service. Call it after explain_load_gateways(). */
+void explain_load_split(struct explain *x);
+/* Returns the group of an instance with @tags on the route @entry. That is 0 without a split. */
+unsigned explain_group(const struct explain *x,
+                       const struct explain_route *entry,
+                       struct reg_list tags);
+/* Returns true if the split keeps the route @entry from sending requests to such an instance. */
+bool explain_split_omits(const struct explain *x,
+                         const struct explain_route *entry,
+                         struct reg_list tags);
+/* Adds the texts for an instance that fails STAGE_SPLIT. */
+void explain_describe_split(const struct explain *x, struct explain_result *out);
+/* Appends sentences about the shares of the split to @note. */
+void explain_add_split_note(const struct explain *x, struct buf *note);
+
 /* ---- zone_stage.c ---- */
 
-/* Decides whether the query prefers the caller's zone. Call it after explain_load_gateways(). */
+/* Decides whether the query prefers the caller's zone. Call it after explain_load_split(). */
 void explain_load_zone(struct explain *x);
 /* Adds the texts for an instance that fails STAGE_ZONE. */
 void explain_describe_zone(const struct explain *x, struct explain_result *out);

@@ -51,6 +51,19 @@ void explain_load_gateways(struct explain *x)
     }
 }
 
+const struct explain_route *explain_first_alike(const struct explain *x,
+                                                const struct explain_route *entry)
+{
+    const struct explain_route *same = x->routes;
+    while (!slice_eq(same->route.subset, entry->route.subset) ||
+           !slice_eq(same->route.port, entry->route.port) ||
+           same->route.is_partial != entry->route.is_partial ||
+           (entry->route.is_partial && !slice_eq(same->route.pool, entry->route.pool))) {
+        same++;
+    }
+    return same;
+}
+
 static bool checks_exclude(const struct explain *x, const struct reg_service *s)
 {
     const bool only_passing =
@@ -89,10 +102,10 @@ static const char *route_obstacle(const struct explain_route *entry,
 }
 
 static enum explain_stage zone_stage(const struct explain *x,
-                                     const struct zone_share *share,
+                                     bool prefers_zone,
                                      const struct explain_result *out)
 {
-    return share->preferred && !slice_eq(out->zone, x->zone) ? STAGE_ZONE : STAGE_RETURNED;
+    return prefers_zone && !slice_eq(out->zone, x->zone) ? STAGE_ZONE : STAGE_RETURNED;
 }
 
 /* An instance needs a route with a usable address, and no gateway may still run a configuration
@@ -102,19 +115,25 @@ static enum explain_stage gateway_stage(const struct explain *x, struct explain_
     struct route_backend backend = {.address = out->address, .port = out->service->port};
     enum explain_stage stage = route_backend_is_reachable(&backend) ? STAGE_ROUTE : STAGE_ADDRESS;
     for (unsigned i = 0; i < x->n_routes && stage != STAGE_RETURNED; i++) {
-        if (route_obstacle(&x->routes[i], out->service, &backend.port) == NULL) {
-            if (!route_backend_is_reachable(&backend)) {
-                stage = stage == STAGE_ZONE ? STAGE_ZONE : STAGE_ADDRESS;
-            } else {
-                stage = zone_stage(x, &x->routes[i].share, out);
-            }
+        const struct explain_route *entry = &x->routes[i];
+        const struct reg_list tags = out->service->tags;
+        if (route_obstacle(entry, out->service, &backend.port) != NULL) {
+            continue;
+        }
+        if (!route_backend_is_reachable(&backend)) {
+            stage = stage >= STAGE_SPLIT ? stage : STAGE_ADDRESS;
+        } else if (explain_split_omits(x, entry, tags)) {
+            stage = stage >= STAGE_SPLIT ? stage : STAGE_SPLIT;
+        } else {
+            stage = zone_stage(x, entry->prefers_zone[explain_group(x, entry, tags)], out);
         }
     }
     for (unsigned i = 0; i < x->n_gateways && stage == STAGE_RETURNED; i++) {
         uint64_t index;
         out->gateway = &x->gateways[i];
         if (slice_to_u64(out->gateway->raw[REPORT_INDEX], UINT64_MAX, &index) &&
-            (index < out->condition.index || index < out->service->modify_index)) {
+            (index < out->condition.index || index < out->service->modify_index ||
+             index < x->split_index)) {
             stage = STAGE_GATEWAY;
         }
     }
@@ -140,7 +159,8 @@ static enum explain_stage first_failed_stage(const struct explain *x, struct exp
         (!is_dns_label(x->service) || labels_encode(out->address, labels, LABELS_MAX) == 0)) {
         return STAGE_ADDRESS;
     }
-    return x->interface == EXPLAIN_GATEWAY ? gateway_stage(x, out) : zone_stage(x, &x->share, out);
+    return x->interface == EXPLAIN_GATEWAY ? gateway_stage(x, out)
+                                           : zone_stage(x, x->share.preferred, out);
 }
 
 struct explain_result explain_evaluate(const struct explain *x, const struct reg_service *s)
@@ -295,9 +315,9 @@ void explain_describe(const struct explain *x, struct explain_result *out)
         return;
     }
     static void (*const describers[])(const struct explain *x, struct explain_result *out) = {
-        [STAGE_TAG] = describe_tags,         [STAGE_ACL] = describe_denial,
-        [STAGE_ADDRESS] = describe_address,  [STAGE_ROUTE] = describe_route,
-        [STAGE_GATEWAY] = describe_gateway,  [STAGE_RETURNED] = describe_returned,
-        [STAGE_ZONE] = explain_describe_zone};
+        [STAGE_TAG] = describe_tags,          [STAGE_ACL] = describe_denial,
+        [STAGE_ADDRESS] = describe_address,   [STAGE_ROUTE] = describe_route,
+        [STAGE_GATEWAY] = describe_gateway,   [STAGE_RETURNED] = describe_returned,
+        [STAGE_ZONE] = explain_describe_zone, [STAGE_SPLIT] = explain_describe_split};
     describers[out->stage](x, out);
 }

@@ -1,5 +1,6 @@
 /* The zone stage: applies the zone rule to the instances that pass the earlier stages. Gateways
- * apply it to each combination of subset and port that a route uses. */
+ * apply it to each combination of subset and port that a route uses, and to each group of a split.
+ */
 #include <inttypes.h>
 
 #include "api/endpoints/common.h"
@@ -28,34 +29,35 @@ static struct zone_share explain_query_share(const struct explain *x)
     return zone_tally_finish(&tally, x->zone);
 }
 
-static struct zone_share explain_route_share(const struct explain *x, const struct reg_route *route)
+static void explain_load_route_zones(const struct explain *x, struct explain_route *entry)
 {
-    struct zone_tally tally = {.failed = false};
+    struct zone_tally tallies[SPLIT_GROUPS_MAX + 1] = {{.failed = false}};
     struct route_backends walk = {.with_zones = true};
     struct route_backend backend;
-    route_backends_begin(&walk, x->r->reader, route);
+    route_backends_begin(&walk, x->r->reader, &entry->route);
     while (route_backends_next(&walk, &backend)) {
         if (route_backend_is_reachable(&backend) &&
             reg_instance_is_visible(x->acl, x->service, backend.node)) {
-            zone_tally_add(&tally, backend.zone, backend.full_weight, backend.warm_step);
+            zone_tally_add(&tallies[explain_group(x, entry, backend.tags)], backend.zone,
+                           backend.full_weight, backend.warm_step);
         }
     }
     route_backends_end(&walk);
-    return zone_tally_finish(&tally, x->zone);
+    for (unsigned i = 0; i <= SPLIT_GROUPS_MAX; i++) {
+        entry->prefers_zone[i] = zone_tally_finish(&tallies[i], x->zone).preferred;
+    }
 }
 
 static void explain_load_route_shares(struct explain *x)
 {
     for (unsigned i = 0; i < x->n_routes; i++) {
         struct explain_route *entry = &x->routes[i];
-        const struct explain_route *same = x->routes;
-        while (!slice_eq(same->route.subset, entry->route.subset) ||
-               !slice_eq(same->route.port, entry->route.port) ||
-               same->route.is_partial != entry->route.is_partial ||
-               (entry->route.is_partial && !slice_eq(same->route.pool, entry->route.pool))) {
-            same++;
+        const struct explain_route *same = explain_first_alike(x, entry);
+        if (same == entry) {
+            explain_load_route_zones(x, entry);
+        } else {
+            memcpy(entry->prefers_zone, same->prefers_zone, sizeof entry->prefers_zone);
         }
-        entry->share = same == entry ? explain_route_share(x, &entry->route) : same->share;
     }
 }
 

@@ -30,9 +30,17 @@ void routes_policy_find(struct api_req *r, struct api_resource *res);
 void routes_policy_render(struct api_req *r, struct buf *out);
 void routes_policy_put(struct api_req *r);
 void routes_policy_delete(struct api_req *r);
+/* GET, PUT, DELETE routes/split/, GET routes/splits */
+void routes_split_find(struct api_req *r, struct api_resource *res);
+void routes_split_render(struct api_req *r, struct buf *out);
+void routes_split_put(struct api_req *r);
+void routes_split_delete(struct api_req *r);
+void routes_splits_find(struct api_req *r, struct api_resource *res);
+void routes_splits_render(struct api_req *r, struct buf *out);
 /* GET routes/errors */
 void routes_errors_find(struct api_req *r, struct api_resource *res);
 /* Writes the errors of the stored routes to the open array. formats/ renders the response. */
 void routes_put_stored_errors(struct api_req *r, struct json *j);
+void routes_put_split_errors(struct api_req *r, struct json *j);
 
 #endif

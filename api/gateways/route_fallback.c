@@ -1,9 +1,31 @@
-/* A fallback instance has no tags, zone or warm-up in a configuration. */
+/* A fallback instance has no zone or warm-up in a configuration. */
 #include "api/gateways/route_fallback.h"
 
 #include "api/gateways/route_render.h"
 #include "registry/catalog/warmup.h"
 #include "registry/routes/route_fallback.h"
+
+/* Returns the JSON array @tags as a list in the request's memory. */
+static struct reg_list fallback_tags(struct api_req *r, const struct rj_value *tags)
+{
+    struct buf list = BUF_INIT;
+    struct buf text = BUF_INIT;
+    struct reg_list_builder builder;
+    struct rj_value tag;
+    if (tags->type != RJ_ARRAY) {
+        return (struct reg_list){slice_of(NULL, 0)};
+    }
+    reg_list_begin(&builder, &list);
+    for (struct rj_iter all = rj_iter(tags); rj_next(&all, NULL, &tag);) {
+        buf_reset(&text);
+        rj_text(&tag, &text);
+        reg_list_add(&builder, buf_slice(&text));
+    }
+    const struct reg_list result = {api_copy(r, reg_list_end(&builder).raw)};
+    buf_fini(&list);
+    buf_fini(&text);
+    return result;
+}
 
 unsigned route_fallback_list(struct api_req *r,
                              struct slice service,
@@ -25,7 +47,8 @@ unsigned route_fallback_list(struct api_req *r,
                                               .port = instance.port,
                                               .weight = instance.weight,
                                               .full_weight = instance.weight,
-                                              .warm_step = WARMUP_STEPS};
+                                              .warm_step = WARMUP_STEPS,
+                                              .tags = fallback_tags(r, &instance.tags)};
         if (acl_may(r->acl, ACL_NODE, backend.node, ACL_READ) &&
             route_backend_is_reachable(&backend)) {
             buf_add(list, &backend, sizeof backend);

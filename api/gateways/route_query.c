@@ -7,6 +7,7 @@
 #include "api/gateways/route_fallback.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_path.h"
+#include "api/gateways/split_state.h"
 #include "registry/snapshot/snapshot.h"
 
 enum {
@@ -115,8 +116,15 @@ static bool is_served(struct api_req *r, const struct reg_route *route)
 {
     struct route_backends b = {.rd = NULL};
     struct route_backend any;
+    struct route_split split = {.n_groups = 0};
+    bool served = false;
+    if (split_applies_to(route)) {
+        (void)route_split_find(r->reader, route->service, &split); /* else it bars none */
+    }
     route_backends_begin(&b, r->reader, route);
-    bool served = route_backends_next(&b, &any);
+    while (!served && route_backends_next(&b, &any)) {
+        served = !route_split_bars(&split, any.tags);
+    }
     route_backends_end(&b);
     if (!served) {
         struct buf fallback = BUF_INIT;

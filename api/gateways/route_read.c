@@ -10,6 +10,7 @@
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_render.h"
 #include "api/gateways/rules/peers.h"
+#include "api/gateways/split_state.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/service_names.h"
 #include "registry/query/visibility.h"
@@ -212,8 +213,19 @@ static void put_instances(struct api_req *r,
     struct route_backend i;
     unsigned n_peers = 0;
     do {
-        route_backends_begin(&b, r->reader, &t->routes[position]);
+        const struct reg_route *route = &t->routes[position];
+        struct route_split split;
+        struct split_state state;
+        const bool is_split =
+            split_applies_to(route) && route_split_find(r->reader, route->service, &split);
+        if (is_split) {
+            state = split_state_of_route(r->reader, &split, route);
+        }
+        route_backends_begin(&b, r->reader, route);
         while (route_backends_next(&b, &i)) {
+            if (is_split && state.shares[route_split_group(&split, i.tags)] == 0) {
+                continue;
+            }
             json_emit(j, "{ID:?,Node:?,Address:?,Port:?}", J(i.id), J(i.node), J(i.address),
                       J(i.port));
         }

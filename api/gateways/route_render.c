@@ -15,6 +15,7 @@
 #include "api/gateways/route_zone.h"
 #include "api/gateways/rules/peers.h"
 #include "api/gateways/rules/plugins.h"
+#include "api/gateways/split_state.h"
 #include "base/duration.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
@@ -137,6 +138,7 @@ struct gathering {
     bool *reported;        /* for each route of the table, whether X-Route-Lossy names it */
     struct hash_map variants; /* the number of the upstream for each place and its settings */
     struct settings_cache *policy;
+    struct split_part *parts; /* of the upstream whose instances are being listed */
 };
 
 static struct route_upstream *upstreams_of(const struct gathering *a)
@@ -231,37 +233,85 @@ static unsigned upstream_of(struct gathering *a,
     return a->numbers[place] - 1;
 }
 
-static void list_backends(struct rendering *g,
-                          const struct route_table *t,
-                          struct route_upstream *u,
-                          struct route_backends *walk,
-                          bool may_fall_back)
+/* Sets @parts to the services of @u with their splits, and returns their number. */
+static unsigned find_splits(const struct gathering *a,
+                            struct route_upstream *u,
+                            struct split_part *parts)
 {
+    unsigned at = u->position;
+    unsigned n = 0;
+    do {
+        const struct reg_route *route = &a->table->routes[at];
+        parts[n].n_backends = parts[n].split.n_groups = 0;
+        if ((a->format->flags & FORMAT_NO_GATEWAY) == 0 && split_applies_to(route) &&
+            route_split_find(a->g.r->reader, route->service, &parts[n].split)) {
+            u->is_split = true;
+        }
+        n++;
+    } while (!u->omits_peers && (at = a->table->peers[at]) != 0 && n <= ROUTE_PEERS_MAX);
+    return n;
+}
+
+static void apply_splits(struct gathering *a,
+                         struct route_upstream *u,
+                         struct buf *list,
+                         const struct split_part *parts,
+                         unsigned n_parts)
+{
+    struct split_result result = {.n_backends = 0};
+    const struct slice zone = u->zoned ? api_caller_zone(a->g.r) : slice_of(NULL, 0);
+    if (!buf_ok(list) || !split_weights_apply((struct route_backend *)(void *)list->p, parts,
+                                              n_parts, zone, a->format->weight_limit, &result)) {
+        a->g.lossy->failed = true;
+    }
+    u->n_backends = result.n_backends;
+    u->n_backups = result.n_backups;
+    if (result.is_approximate) {
+        route_lossy(&a->g, "split");
+    }
+}
+
+static void list_backends(struct gathering *a,
+                          struct route_upstream *u,
+                          struct route_backends *walk)
+{
+    struct rendering *g = &a->g;
     struct route_backend b;
+    const unsigned n_parts = find_splits(a, u, a->parts);
+    if (!g->listed && !u->is_split) {
+        return;
+    }
     struct buf *list = api_buf(g->r);
     walk->with_zones = u->zoned;
-    unsigned at = u->position;
-    unsigned n_peers = 0;
-    do {
-        route_backends_begin(walk, g->r->reader, &t->routes[at]);
+    for (unsigned i = 0, at = u->position; i < n_parts; i++, at = a->table->peers[at]) {
+        route_backends_begin(walk, g->r->reader, &a->table->routes[at]);
         while (route_backends_next(walk, &b)) {
             if (!route_backend_is_reachable(&b)) {
                 route_lossy(g, "address");
                 continue;
             }
             buf_add(list, &b, sizeof b);
+            a->parts[i].n_backends++;
             u->n_backends++;
         }
         route_backends_end(walk);
-    } while (!u->omits_peers && (at = t->peers[at]) != 0 && n_peers++ < ROUTE_PEERS_MAX);
-    if (u->n_backends == 0 && may_fall_back) {
-        u->n_backends = route_fallback_list(g->r, u->service, u->subset, u->port, list);
-        u->falls_back = u->n_backends > 0;
-    } else if (buf_ok(list)) {
+    }
+    if (buf_ok(list)) {
         route_backends_warm((struct route_backend *)(void *)list->p, u->n_backends);
-        if (u->zoned) {
-            route_zone_split(g->r, u, (struct route_backend *)(void *)list->p);
+    }
+    if (u->is_split) {
+        apply_splits(a, u, list, a->parts, n_parts);
+    } else if (u->zoned && buf_ok(list)) {
+        route_zone_split(g->r, u, (struct route_backend *)(void *)list->p);
+    }
+    if (u->n_backends == 0 && (a->format->flags & FORMAT_NO_GATEWAY) == 0) {
+        list->len = 0;
+        u->n_backends = route_fallback_list(g->r, u->service, u->subset, u->port, list);
+        if (u->is_split) {
+            a->parts[0].n_backends = u->n_backends;
+            apply_splits(a, u, list, a->parts, 1);
         }
+        u->falls_back = u->n_backends > 0;
     }
     u->backends = (const struct route_backend *)(const void *)list->p;
     g->lossy->failed = g->lossy->failed || !buf_ok(list);
@@ -489,8 +539,9 @@ static void link_upstreams(struct gathering *a)
     g->upstreams = upstreams_of(a);
     struct route_backends walk = {.rd = NULL};
     const bool is_gateway = (a->format->flags & FORMAT_NO_GATEWAY) == 0;
-    for (unsigned i = 0; g->listed && i < g->n_upstreams; i++) {
-        list_backends(g, a->table, &upstreams_of(a)[i], &walk, is_gateway);
+    a->parts = api_alloc(g->r, (a->table->has_peers ? ROUTE_PEERS_MAX + 1 : 1) * sizeof *a->parts);
+    for (unsigned i = 0; i < g->n_upstreams; i++) {
+        list_backends(a, &upstreams_of(a)[i], &walk);
     }
     if (!g->listed && is_gateway && g->r->server->has_route_fallback) {
         route_lossy(g, "fallback"); /* the gateway's discovery finds only local instances */

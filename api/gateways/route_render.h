@@ -14,6 +14,7 @@
 #include "api/gateways/route_backend.h"
 #include "api/gateways/route_query.h"
 #include "api/gateways/route_settings.h"
+#include "api/gateways/split_weights.h"
 #include "base/text/json.h"
 #include "registry/routes/route_json.h"
 
@@ -28,7 +29,7 @@ struct route_upstream {
     bool verify_none;    /* https: take any certificate; */
     bool tls_by_address; /* ... this and the next are read by route_tls_name() (route_tls.h) */
     struct slice tls_name;
-    const struct route_backend *backends; /* only where `rendering.listed` */
+    const struct route_backend *backends; /* only with `rendering.listed` or `is_split` */
     unsigned n_backends;
     unsigned n_backups; /* instances in other zones, which follow @n_backends: route_zone.h */
     bool falls_back;    /* the backends are those of another datacenter: route_fallback.h */
@@ -40,6 +41,8 @@ struct route_upstream {
     /* The backends are the instances of an imported route, and differ from those of the service.
      * A format that can list instances must not use discovery then. */
     bool selects;
+    /* The weights come from a traffic split, so the gateway must not use discovery. */
+    bool is_split;
     bool omits_peers;  /* it lacks the instances of other services that share its routes */
     unsigned position; /* of one of its routes in the table */
     unsigned first;    /* route to it; rendering.next leads on */
@@ -108,8 +111,15 @@ struct route_format {
     /* Returns false if the mechanism @auth_by cannot check the scopes of @route, which is then
      * denied. NULL means that every mechanism receives the scopes. */
     bool (*checks_scopes)(const struct reg_route *route, struct slice auth_by);
+    enum weight_limit weight_limit;
     void *user; /* for @render, if the format is created for one rendering */
 };
+
+/* Returns true if the configuration must list the instances of @u, in any format. */
+static inline bool route_lists(const struct rendering *g, const struct route_upstream *u)
+{
+    return g->instances || u->is_split;
+}
 
 /* The name of a service in lower case, by route_name(); a very long one ends in a hash. */
 void route_service_name(struct api_req *r, struct buf *b, struct slice service);

@@ -36,6 +36,7 @@ static const struct {
     {FEATURE_CLOSED_ROUTES, "Closed paths for rejected protected routes"},
     {FEATURE_ROUTE_POOLS, "Imported routes that select instances as Traefik and Fabio do"},
     {FEATURE_PASSING_ROUTES, "Route changes that wait for a passing instance"},
+    {FEATURE_ROUTE_SPLITS, "Traffic splits"},
     {FEATURE_UNKNOWN_CALLERS, "Unknown callers that all servers and history mark as such"},
     {FEATURE_ACL_CAS, "Atomic check-and-set of ACL objects"},
     {FEATURE_CALLER_SETTINGS, "DNS settings of agents that apply to forwarded lookups"},

@@ -8,6 +8,7 @@
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_replica.h"
 #include "registry/catalog/owned.h"
+#include "registry/routes/route_split.h"
 
 int report_begin(struct restore_report *report, struct reg *store, bool is_secondary)
 {
@@ -78,6 +79,56 @@ bool report_is_deregistered(struct restore_report *report, struct slice row)
     return deregistered;
 }
 
+static void put_split_text(struct buf *out, struct slice value)
+{
+    struct route_split split;
+    struct buf text = BUF_INIT;
+    if (route_split_parse(value, &split, NULL) == 0) {
+        route_split_describe(&text, &split);
+    } else if (value.len > 0) {
+        buf_add_str(&text, "invalid");
+    }
+    buf_put_bytes(out, buf_slice(&text));
+    buf_fini(&text);
+}
+
+/* An empty value means that the service has no split. */
+static void add_split(struct restore_report *report,
+                      struct slice service,
+                      struct slice current,
+                      struct slice restored)
+{
+    if (!slice_eq(current, restored) && report->n_splits++ < REPORT_SPLITS_MAX) {
+        buf_put_bytes(&report->splits, service);
+        put_split_text(&report->splits, current);
+        put_split_text(&report->splits, restored);
+    }
+}
+
+void report_add_key(struct restore_report *report, struct slice row)
+{
+    struct reg_kv saved;
+    struct reg_kv current;
+    struct slice service;
+    if (reg_kv_decode(row, &saved) != 0 || !route_split_is_key(saved.key, &service) ||
+        !route_split_is_value(saved.value)) {
+        return;
+    }
+    (void)hash_map_put(&report->saved_splits, hash64(HASH64_INIT, saved.key), 0); /* sticky */
+    reg_read_begin(report->reader);
+    const bool exists = route_split_entry(report->reader, service, &current);
+    add_split(report, service, exists ? current.value : slice_of(NULL, 0), saved.value);
+    reg_read_end(report->reader);
+}
+
+static void add_removed_split(void *arg, struct slice service, const struct reg_kv *current)
+{
+    struct restore_report *report = arg;
+    if (hash_map_find(&report->saved_splits, hash64(HASH64_INIT, current->key)) == NULL) {
+        add_split(report, service, current->value, slice_of(NULL, 0));
+    }
+}
+
 static void list_removed(struct restore_report *report)
 {
     struct reg_iter it;
@@ -106,10 +157,14 @@ int report_end(struct restore_report *report, bool find_removed)
     if (find_removed && buf_ok(&report->kept)) {
         list_removed(report);
     }
+    reg_read_begin(report->reader);
+    route_splits_each(report->reader, add_removed_split, report);
+    reg_read_end(report->reader);
     reg_reader_close(report->reader);
     report->reader = NULL;
     const bool complete = buf_ok(&report->kept) && buf_ok(&report->restored.listed) &&
-                          buf_ok(&report->removed.listed);
+                          buf_ok(&report->removed.listed) && buf_ok(&report->splits) &&
+                          !report->saved_splits.failed;
     return complete ? 0 : E_NOMEM;
 }
 
@@ -129,6 +184,13 @@ void report_render(const struct restore_report *report, struct json *j)
     render_tokens(j, "TokensRestored", &report->restored);
     render_tokens(j, "TokensRemoved", &report->removed);
     json_put_u64(j, "InstancesLeftDeregistered", report->deregistered);
+    json_emit(j, "SplitsChanged:{Count:?,Splits:[", J(report->n_splits));
+    for (struct rd it = rd_of(buf_slice(&report->splits)); rd_left(&it) > 0;) {
+        const struct slice service = rd_bytes(&it);
+        const struct slice before = rd_bytes(&it);
+        json_emit(j, "{Service:?,Before:?,After:?}", J(service), J(before), J(rd_bytes(&it)));
+    }
+    json_emit(j, "]}");
 }
 
 void report_fini(struct restore_report *report)
@@ -136,4 +198,6 @@ void report_fini(struct restore_report *report)
     buf_fini(&report->kept);
     buf_fini(&report->restored.listed);
     buf_fini(&report->removed.listed);
+    buf_fini(&report->splits);
+    hash_map_fini(&report->saved_splits);
 }

@@ -1,16 +1,18 @@
 /* The comparison of an archive with the current state, before it is restored: which tokens the
- * restore adds and removes, and which instances it adds or leaves out.
+ * restore adds and removes, which instances it adds or leaves out, and which splits it changes.
  *
  * It runs on the restore's thread and reads the store in short transactions. It never contains a
  * token's secret. */
 #ifndef API_ENDPOINTS_SNAPSHOT_REPORT_H_
 #define API_ENDPOINTS_SNAPSHOT_REPORT_H_
 
+#include "base/hash_map.h"
 #include "base/text/json.h"
 #include "registry/core/reader.h"
 
 enum {
-    REPORT_TOKENS_MAX = 1000,    /* listed in each direction; the counts are complete */
+    REPORT_TOKENS_MAX = 1000, /* listed in each direction; the counts are complete */
+    REPORT_SPLITS_MAX = 1000,
     REPORT_DESCRIPTION_MAX = 256 /* bytes */
 };
 
@@ -27,7 +29,10 @@ struct restore_report {
     struct buf kept;   /* u64 hash of the accessor ID of each token that both states have */
     struct report_tokens restored;
     struct report_tokens removed;
-    uint64_t deregistered; /* instances that stay deregistered */
+    uint64_t deregistered;        /* instances that stay deregistered */
+    struct hash_map saved_splits; /* the hashes of the archive's keys of traffic splits */
+    uint64_t n_splits;            /* that change; the first REPORT_SPLITS_MAX are in @splits */
+    struct buf splits;            /* service, current and restored split, by buf_put_bytes() */
 };
 
 /* Starts the comparison. @is_secondary: the restore has REG_RESTORE_SECONDARY. Returns 0, E_FULL or
@@ -35,6 +40,8 @@ struct restore_report {
 int report_begin(struct restore_report *report, struct reg *store, bool is_secondary);
 /* Compares one valid row of the archive's table "acl". */
 void report_add_acl(struct restore_report *report, struct slice row);
+/* Compares one valid row of the archive's table "kv". */
+void report_add_key(struct restore_report *report, struct slice row);
 /* Returns true, and counts the instance, if this cluster has recorded the deregistration of the
  * instance in @row, a valid row of the archive's table "services". */
 bool report_is_deregistered(struct restore_report *report, struct slice row);

@@ -279,6 +279,8 @@ static int examine_row(struct restoring *w, unsigned table, struct slice key, st
     }
     if (strcmp(name, "acl") == 0) {
         report_add_acl(&w->report, value);
+    } else if (strcmp(name, "kv") == 0) {
+        report_add_key(&w->report, value);
     } else if (strcmp(name, "services") == 0 && omits_deregistered(w) &&
                report_is_deregistered(&w->report, value)) {
         buf_put_u64(&w->omitted, w->position);

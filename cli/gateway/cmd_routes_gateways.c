@@ -1,4 +1,5 @@
-/* routes gateways and routes release, which use the reports of api/gateways/gateway_report.h. */
+/* routes gateways and routes release, which use the reports of
+ * api/gateways/reports/gateway_report.h. */
 #include <string.h>
 
 #include "base/clock.h"

@@ -96,6 +96,7 @@
     X(cli_routes_policy_write)           \
     X(cli_routes_release)                \
     X(cli_routes_render)                 \
+    X(cli_routes_split)                  \
     X(cli_routes_sync_apisix)            \
     X(cli_routes_sync_kong)              \
     X(cli_rtt)                           \

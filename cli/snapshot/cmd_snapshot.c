@@ -317,6 +317,21 @@ static int restore_undo_copy(struct upload *u, struct cli_request *q)
     return q->rc == 0 ? 0 : cli_error("Error undoing the restore: %s", q->error.text);
 }
 
+static void add_splits(struct buf *out, const json_t *splits)
+{
+    const json_t *listed = json_object_get(splits, "Splits");
+    if (object_int(splits, "Count") > 0) {
+        buf_printf(out, "Traffic splits changed (%lld):\n", object_int(splits, "Count"));
+    }
+    for (size_t i = 0; i < json_array_size(listed); i++) {
+        const json_t *split = json_array_get(listed, i);
+        const char *before = object_str(split, "Before");
+        const char *after = object_str(split, "After");
+        escape_line(out, "  %s: from %s to %s", object_str(split, "Service"),
+                    before[0] != '\0' ? before : "no split", after[0] != '\0' ? after : "no split");
+    }
+}
+
 static void add_tokens(struct buf *out, const char *heading, const json_t *tokens)
 {
     const json_t *listed = json_object_get(tokens, "Tokens");
@@ -363,6 +378,7 @@ static int print_report(struct cli_call *call, const json_t *report)
     buf_add_str(&call->out, "Restored snapshot\n");
     add_tokens(&call->out, "Tokens restored", json_object_get(report, "TokensRestored"));
     add_tokens(&call->out, "Tokens removed", json_object_get(report, "TokensRemoved"));
+    add_splits(&call->out, json_object_get(report, "SplitsChanged"));
     cli_consul_report_add(&call->out, json_object_get(report, "Consul"));
     const int status = cli_flush(call);
     if (json_object_get(report, "InstancesLeftCritical") != NULL) {

@@ -20,12 +20,16 @@ static inline bool kv_is_report(struct slice key)
            slice_starts(key, SLICE_LIT(KUBE_KEY_PREFIX));
 }
 
+static inline bool kv_sets_value(const struct reg_kv_op *op)
+{
+    return op->verb == REG_KV_SET || op->verb == REG_KV_CAS || op->verb == REG_KV_LOCK ||
+           op->verb == REG_KV_UNLOCK;
+}
+
 /* Returns true if @op stores a value in a reserved key. */
 static inline bool kv_sets_reserved(const struct reg_kv_op *op)
 {
-    return (op->verb == REG_KV_SET || op->verb == REG_KV_CAS || op->verb == REG_KV_LOCK ||
-            op->verb == REG_KV_UNLOCK) &&
-           kv_is_reserved(op->key);
+    return kv_sets_value(op) && kv_is_reserved(op->key);
 }
 
 #endif

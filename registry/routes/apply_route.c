@@ -9,6 +9,7 @@
 #include "registry/routes/route_fallback.h"
 #include "registry/routes/route_merge.h"
 #include "registry/routes/route_publish.h"
+#include "registry/routes/route_split.h"
 #include "registry/routes/routes_private.h"
 
 static const struct slice none = {NULL, 0};
@@ -110,8 +111,9 @@ void routes_note_key(struct reg *r, struct slice key)
 {
     struct slice service;
     struct slice id;
-    if (r->feature_version >= FEATURE_ROUTE_FALLBACK &&
-        slice_starts(key, SLICE_LIT(ROUTE_FALLBACK_PREFIX))) {
+    if ((r->feature_version >= FEATURE_ROUTE_FALLBACK &&
+         slice_starts(key, SLICE_LIT(ROUTE_FALLBACK_PREFIX))) ||
+        (r->feature_version >= FEATURE_ROUTE_SPLITS && route_split_is_key(key, &service))) {
         index_bump(r, REG_W_ROUTES, none);
         index_bump(r, REG_W_ROUTE_USE, none);
     }

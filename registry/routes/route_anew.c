@@ -231,6 +231,11 @@ void routes_rebuild(struct reg *r)
 
 void routes_read_again(struct reg *r, uint8_t before)
 {
+    if (before < FEATURE_ROUTE_SPLITS && r->feature_version >= FEATURE_ROUTE_SPLITS &&
+        tx_count(r->tx, T_ROUTE_ERRORS) > 0) {
+        index_bump(r, REG_W_ROUTES, none); /* the key of a split was a rejected route until now */
+        index_bump(r, REG_W_ROUTE_USE, none);
+    }
     if (before < FEATURE_METADATA_ROUTES && r->feature_version >= FEATURE_METADATA_ROUTES) {
         /* An instance with a base path has published nothing so far, so all tables are read. */
         const uint64_t rows = tx_count(r->tx, T_SERVICES) + tx_count(r->tx, T_ROUTES) +

@@ -3,6 +3,7 @@
 
 #include "base/text/json.h"
 #include "registry/ports.h"
+#include "registry/routes/route_split.h"
 #include "registry/wan_address.h"
 
 void route_fallback_key(struct buf *out, struct slice service)
@@ -15,9 +16,14 @@ void route_fallback_key(struct buf *out, struct slice service)
 
 /* ---- writing ---- */
 
-static bool fallback_is_healthy(struct reg_reader *reader, const struct reg_service *instance)
+static bool fallback_is_healthy(struct reg_reader *reader,
+                                const struct route_split *split,
+                                const struct reg_service *instance)
 {
     struct reg_iter checks;
+    if (route_split_bars(split, instance->tags)) {
+        return false;
+    }
     reg_instance_checks(reader, &checks, instance->node, instance->id);
     if (reg_checks_bar(&checks, true)) {
         return false;
@@ -30,10 +36,12 @@ bool route_fallback_has_healthy(struct reg_reader *reader, struct slice service)
 {
     struct reg_iter instances;
     struct reg_service instance;
+    struct route_split split;
     bool found = false;
+    (void)route_split_find(reader, service, &split); /* an absent split bars no instance */
     reg_instances(reader, &instances, service);
     while (!found && reg_instances_next(&instances, &instance)) {
-        found = fallback_is_healthy(reader, &instance);
+        found = fallback_is_healthy(reader, &split, &instance);
     }
     reg_iter_end(&instances);
     return found;
@@ -78,7 +86,9 @@ void route_fallback_encode(struct reg_reader *reader,
     struct reg_iter instances;
     struct reg_service instance;
     struct reg_node node;
+    struct route_split split;
     unsigned count = 0;
+    (void)route_split_find(reader, service, &split); /* an absent split bars no instance */
     json_obj(&j);
     json_put_cstr(&j, "Datacenter", datacenter);
     json_key(&j, "Instances");
@@ -87,7 +97,7 @@ void route_fallback_encode(struct reg_reader *reader,
     while (count < ROUTE_FALLBACK_INSTANCES_MAX && list.len < ROUTE_FALLBACK_BYTES_MAX &&
            reg_instances_next(&instances, &instance)) {
         if (!reg_node_find(reader, instance.node, &node) ||
-            !fallback_is_healthy(reader, &instance)) {
+            !fallback_is_healthy(reader, &split, &instance)) {
             continue;
         }
         if (translates) {
@@ -196,8 +206,9 @@ static bool fallback_read_instance(const struct rj_value *object,
             out->port = fallback_number(&value);
         } else if (slice_is(key, "Ports") && port.len > 0 && value.type == RJ_OBJECT) {
             out->port = fallback_named_port(&value, port);
-        } else if (slice_is(key, "Tags") && !has_subset && value.type == RJ_ARRAY) {
-            has_subset = fallback_has_tag(&value, subset);
+        } else if (slice_is(key, "Tags") && value.type == RJ_ARRAY) {
+            out->tags = value;
+            has_subset = has_subset || fallback_has_tag(&value, subset);
         }
     }
     return has_subset && out->port != 0 && out->id.len > 0 && out->id.len <= REG_NAME_MAX &&

@@ -19,7 +19,8 @@ enum { ROUTE_FALLBACK_INSTANCES_MAX = 100, ROUTE_FALLBACK_BYTES_MAX = 32 * 1024 
 
 /* Appends the key of @service. */
 void route_fallback_key(struct buf *out, struct slice service);
-/* Returns true if @service has an instance whose checks all pass. */
+/* Returns true if @service has an instance whose checks all pass. Here and below, an instance
+ * to which the split of the service gives 0% is not healthy. */
 bool route_fallback_has_healthy(struct reg_reader *reader, struct slice service);
 /* Appends the value for the healthy instances of @service, or nothing if there are none. With
  * @translates, it has their WAN addresses. */
@@ -36,6 +37,7 @@ struct route_fallback_instance {
     struct slice address;
     int32_t port;
     int32_t weight;
+    struct rj_value tags; /* an array, or RJ_NULL */
 };
 
 /* Begins to read the stored fallback of @service. Returns false if it has none. */

@@ -18,6 +18,7 @@
 #include "registry/routes/route_merge_private.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/route_publishers.h"
+#include "registry/routes/route_split.h"
 
 enum {
     ERRORS_MAX = 32,
@@ -206,7 +207,9 @@ static void gather_keys(struct merge *m)
         for (; more && may_read(m); more = live_next(&l, &k, &v)) {
             stored_must(reg_kv_decode(v, &e), "key");
             count_read(m, v.len);
-            if (!route_key_split(e.key, &service, &id) || id.len == 0) {
+            if (!route_key_split(e.key, &service, &id) || id.len == 0 ||
+                (m->to->rules >= FEATURE_ROUTE_SPLITS && slice_is(id, ROUTE_SPLIT_ID) &&
+                 route_split_is_value(e.value))) {
                 continue;
             }
             (void)snprintf(where, sizeof where, "KV %.*s", (int)e.key.len, e.key.p);

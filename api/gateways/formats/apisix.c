@@ -310,7 +310,7 @@ static bool apisix_uses_discovery(const struct rendering *ctx, const struct rout
     for (unsigned i = 0; finds_all && i < u->n_backends; i++) {
         finds_all = !u->backends[i].at_node && ip_version(u->backends[i].address) != 0;
     }
-    return is_valid_name && !ctx->instances && (finds_all || !ctx->listed);
+    return is_valid_name && !route_lists(ctx, u) && (finds_all || !ctx->listed);
 }
 
 static void apisix_put_nodes(const struct rendering *ctx,

@@ -158,20 +158,34 @@ static uint64_t greatest_common_divisor(uint64_t a, uint64_t b)
     return a;
 }
 
+/* Caddy's retries can choose the failed instance again, and it has no backup upstreams. A route
+ * therefore has up to three proxies, each of which takes over after a failed connection. Passive
+ * health checks are no alternative, because they also count a dropped or slow request. */
+enum caddy_stage {
+    STAGE_WEIGHTED, /* one attempt, at a random instance; only if the weights differ */
+    STAGE_ROTATING, /* the instances in turn, whatever their weights */
+    STAGE_BACKUPS   /* random instances of the other zones */
+};
+
 /* Caddy chooses a random entry, and has no weights before version 2.7. Each instance is therefore
  * repeated in proportion to its weight. */
 static void caddy_put_upstreams(struct rendering *ctx,
                                 struct json *j,
-                                const struct route_backend *backends,
-                                unsigned n)
+                                const struct route_upstream *u,
+                                enum caddy_stage stage)
 {
+    const bool is_backup = stage == STAGE_BACKUPS;
+    const struct route_backend *backends = u->backends + (is_backup ? u->n_backends : 0);
+    const unsigned n = is_backup ? u->n_backups : u->n_backends;
     uint64_t divisor = 0;
     uint64_t sum = 0;
     for (unsigned i = 0; i < n; i++) {
         divisor = greatest_common_divisor(route_backend_weight(&backends[i]), divisor);
         sum += route_backend_weight(&backends[i]);
     }
-    const bool is_exact = divisor == 0 || sum / divisor <= UPSTREAMS_MAX || sum / divisor == n;
+    /* The weights of a split are within WEIGHTS_REPETITIONS already. */
+    const bool is_exact =
+        u->is_split || divisor == 0 || sum / divisor <= UPSTREAMS_MAX || sum / divisor == n;
     format_lossy_if(ctx, !is_exact, "weight");
     json_emit(j, "upstreams:[");
     for (unsigned i = 0; i < n && divisor > 0; i++) {
@@ -198,15 +212,6 @@ static void caddy_put_discovery(struct rendering *ctx,
     route_lossy(ctx, "weight");
     format_report_srv(ctx, u);
 }
-
-/* Caddy's retries can choose the failed instance again, and it has no backup upstreams. A route
- * therefore has up to three proxies, each of which takes over after a failed connection. Passive
- * health checks are no alternative, because they also count a dropped or slow request. */
-enum caddy_stage {
-    STAGE_WEIGHTED, /* one attempt, at a random instance; only if the weights differ */
-    STAGE_ROTATING, /* the instances in turn, whatever their weights */
-    STAGE_BACKUPS   /* random instances of the other zones */
-};
 
 /* Caddy retries only while no instance has received the request. An attempt at a silent host takes
  * 3 s. If random choices meet one failed instance of two, all fail for one request in 2^41. */
@@ -237,11 +242,9 @@ static void caddy_put_proxy(struct rendering *ctx,
 {
     const struct route_upstream *u = ctx->to[i];
     json_emit(j, "{handler:'reverse_proxy'");
-    if (stage == STAGE_BACKUPS) {
-        caddy_put_upstreams(ctx, j, u->backends + u->n_backends, u->n_backups);
-    } else if (stage == STAGE_WEIGHTED) {
-        caddy_put_upstreams(ctx, j, u->backends, u->n_backends);
-    } else if (ctx->instances) {
+    if (stage != STAGE_ROTATING) {
+        caddy_put_upstreams(ctx, j, u, stage);
+    } else if (route_lists(ctx, u)) {
         json_emit(j, "upstreams:[");
         for (unsigned k = 0; k < u->n_backends; k++) {
             format_add_address(format_scratch(ctx), &u->backends[k]);

@@ -11,6 +11,7 @@
 #include "api/gateways/formats/envoy.h"
 #include "api/gateways/formats/handlers.h"
 #include "api/gateways/reports/gateway_write.h"
+#include "api/gateways/split_state.h"
 #include "base/encoding.h"
 #include "base/hash.h"
 
@@ -322,6 +323,10 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
     buf_add_char(b, '-');
     buf_add_str(b, r->server->revision);
     buf_add_str(b, has_peers ? "-shared" : ""); /* the index can stay when the last peer leaves */
+    struct reg_kv split;
+    if (is_for_one && route_split_entry(r->reader, service, &split)) {
+        buf_printf(b, "-split%llu", (unsigned long long)split.modify_index); /* not in the index */
+    }
     const struct slice zone = api_caller_zone(r);
     if (resource_type_has_instances(type) &&
         zone.len > 0) { /* another server may assume another zone */
@@ -362,6 +367,13 @@ static void discovery_render(struct api_req *r, struct buf *out)
     r->type = "application/json";
     r->status = slice_eq(current, version) ? 304 : 200;
     if (r->status == 304) {
+        return;
+    }
+    struct route_query query;
+    route_query_get(r, &query);
+    const char *split_error = split_use_of(r, &query).error;
+    if (split_error != NULL) {
+        discovery_fail(r, 500, split_error, out);
         return;
     }
     const uint64_t running = discovery_running_index(r);

@@ -6,6 +6,7 @@
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_doubt.h"
 #include "api/gateways/route_zone.h"
+#include "api/gateways/split_state.h"
 #include "registry/query/visibility.h"
 
 static const struct route_format formats[] = {
@@ -16,10 +17,11 @@ static const struct route_format formats[] = {
      .checks_scopes = apisix_checks_scopes, .policy_section = "APISIX",
      .content_type = "application/yaml"},
     {"caddy", caddy_render, FORMAT_INLINE | FORMAT_DECODES_SLASH, .refuses = caddy_refuses,
-     .listen = ":8080"},
+     .listen = ":8080", .weight_limit = WEIGHTS_REPETITIONS},
     {"envoy", envoy_render, FORMAT_INLINE, .listen = ":10000"},
     {"haproxy", haproxy_render, FORMAT_INLINE | FORMAT_DECODES_SLASH,
-     .refuses = route_doubt_refuses, .listen = ":8080", .content_type = "text/plain"},
+     .refuses = route_doubt_refuses, .listen = ":8080", .content_type = "text/plain",
+     .weight_limit = WEIGHTS_256_EACH},
     {"kong", kong_render_traditional, FORMAT_ADMIN_LAYOUT, .refuses = kong_traditional_refuses,
      .checks_scopes = format_checks_no_scopes, .policy_section = "Kong"},
     {"kong-expressions", kong_render_expressions, FORMAT_ADMIN_LAYOUT,
@@ -84,7 +86,11 @@ static void format_find_resource(struct api_req *r,
                                  const struct route_query *query)
 {
     const bool has_policy = format->policy_section != NULL;
-    const bool with_instances = query->passing || route_render_is_inline(r, format) || has_policy;
+    const struct split_use splits = (format->flags & FORMAT_NO_GATEWAY) == 0
+                                        ? split_use_of(r, query)
+                                        : (struct split_use){.service = NULL};
+    const bool with_instances =
+        query->passing || route_render_is_inline(r, format) || has_policy || splits.service != NULL;
     res->content_type = format->content_type;
     route_resource(r, res, with_instances);
     if (api_flag(r, "zone") ||
@@ -98,9 +104,20 @@ static void format_find_resource(struct api_req *r,
     const struct route_table *table = route_table(r);
     res->is_long = table != NULL && table->n > ROUTES_LONG && query->service.len == 0;
     /* A configuration without the policy could lack a limit or a restriction. */
-    res->error = has_policy ? route_policy_error(r) : NULL;
+    res->error = has_policy && splits.error == NULL ? route_policy_error(r) : splits.error;
     res->status = res->error != NULL ? 500 : 200;
     res->private_body = !reg_instances_are_all_visible(r->acl);
+    if (splits.service != NULL && api_denial_any(r, ACL_NODE) != NULL) {
+        (void)
+            api_find_allowed(/* it sets the status */
+                             res,
+                             handler_printf(
+                                 r,
+                                 "Permission denied: %s has a traffic split, so the configuration "
+                                 "lists its instances. Give the token node:read",
+                                 splits.service));
+        return;
+    }
     const struct route_access access = route_access_check(r, table, with_instances);
     if (!reg_read_cut(r->reader) &&
         (access.lost_places == NULL || !route_render_is_partial(r, format))) {
@@ -172,6 +189,7 @@ void routes_errors_render(struct api_req *r, struct buf *out)
     struct json j = json_to(out);
     json_arr(&j);
     routes_put_stored_errors(r, &j);
+    routes_put_split_errors(r, &j);
     const struct route_table *table = route_table(r);
     struct buf *where = api_buf(r);
     for (size_t f = 0; table != NULL && f < N_FORMATS; f++) {

@@ -176,7 +176,7 @@ static void haproxy_add_servers(struct rendering *ctx,
                                 struct buf *out)
 {
     buf_add_str(out, "    option redispatch 1\n"); /* retry at another server */
-    if (!ctx->instances) {
+    if (!route_lists(ctx, u)) {
         buf_add_str(out, "    server-template i 32 ");
         format_add_srv_labels(out, u);
         buf_add_char(out, '.');

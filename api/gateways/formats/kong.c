@@ -196,7 +196,7 @@ static bool kong_is_label(struct slice s)
 /* Returns true if Kong finds the instances of @u through DNS. Otherwise they are listed. */
 static bool kong_uses_dns(const struct rendering *ctx, const struct route_upstream *u)
 {
-    return !ctx->instances && !((u->zoned || u->selects) && ctx->listed) && !u->falls_back &&
+    return !route_lists(ctx, u) && !((u->zoned || u->selects) && ctx->listed) && !u->falls_back &&
            kong_is_label(u->service) && kong_is_label(u->subset) && kong_is_label(u->port) &&
            !slice_ieq(u->subset, SLICE_LIT("tcp")); /* "_tcp" selects all instances */
 }

@@ -139,7 +139,7 @@ static void nginx_add_servers(struct rendering *ctx,
                    i < u->n_backends ? "" : " backup",
                    ip_version(backend->address) != 0 ? "" : " # name");
     }
-    if (u->n_backends == 0 && ctx->instances) {
+    if (u->n_backends == 0 && route_lists(ctx, u)) {
         buf_add_slice(out, SLICE_LIT("    server 127.0.0.1:1 down; # no instance passes\n"));
     }
 }
@@ -166,7 +166,7 @@ static void nginx_add_upstreams(struct rendering *ctx, struct buf *out)
         buf_add_slice(out, SLICE_LIT("upstream "));
         nginx_add_upstream_name(out, u);
         buf_add_slice(out, SLICE_LIT(" {\n"));
-        if (!ctx->instances) {
+        if (!route_lists(ctx, u)) {
             nginx_add_discovery(ctx, u, out);
         }
         nginx_add_servers(ctx, u, out);

@@ -3,7 +3,8 @@
  * Traefik sets timeouts in the transport of a service, so an upstream has one service for each
  * timeout of its routes: "orders", "orders+1500ms". Only services have weights in all versions, so
  * instances with different weights are separate services: "orders*0". With endpoints=discovery,
- * the routers refer to the services of Traefik's consulcatalog provider. */
+ * the routers refer to the services of Traefik's consulcatalog provider, unless they have a split.
+ */
 #include "api/gateways/formats/common.h"
 #include "api/gateways/formats/reserved_headers.h"
 #include "api/gateways/formats/route_encoded.h"
@@ -161,7 +162,7 @@ static void traefik_put_router(struct rendering *ctx, struct json *j, unsigned i
         buf_add_str(rule, " && !HeaderRegexp(`Authorization`, `(?i)^(basic|digest)`)");
     }
     json_emit(j, "rule:?,priority:?", J(rule), J(2 * (ctx->n - i) + (is_guard ? 0 : 1)));
-    if (ctx->instances) {
+    if (route_lists(ctx, ctx->to[i])) {
         json_emit(j, "service:?", J(traefik_service_name(ctx, i)));
     } else if (is_guard) {
         json_emit(j, "service:?", J(EMPTY_SERVICE));
@@ -187,7 +188,7 @@ static void traefik_report_lossy(struct rendering *ctx, unsigned i)
     format_lossy_if(ctx, ctx->denied[i] || route->auth == ROUTE_AUTH_OPTIONAL, "auth");
     /* Only the user knows whether the middleware in ?auth_by= checks them. */
     format_lossy_if(ctx, reg_list_count(route->scopes) > 0 && !ctx->denied[i], "scopes");
-    if (!ctx->instances) {
+    if (!route_lists(ctx, ctx->to[i])) {
         format_lossy_if(ctx, route->timeout_ms != 0, "timeout");
         format_lossy_if(ctx, route->subset.len > 0 || ctx->to[i]->selects, "subset");
         format_lossy_if(ctx, route->port.len > 0, "port");
@@ -208,7 +209,7 @@ static void traefik_put_routers(struct rendering *ctx, struct json *j)
               J(2 * ctx->n + 2), J(DENY_MIDDLEWARE));
     for (unsigned i = 0; i < ctx->n; i++) {
         traefik_put_router(ctx, j, i, false);
-        if (format_authenticates(ctx, i) || !ctx->instances) {
+        if (format_authenticates(ctx, i) || !route_lists(ctx, ctx->to[i])) {
             traefik_put_router(ctx, j, i, true);
         }
         traefik_report_lossy(ctx, i);
@@ -338,16 +339,26 @@ static void traefik_put_transport(struct rendering *ctx, struct json *j, unsigne
 
 static void traefik_put_services(struct rendering *ctx, struct json *j)
 {
+    bool lists_any = false;
     json_emit(j, "services:{");
+    if (!ctx->instances) {
+        json_emit(j, "?:{loadBalancer:{servers:[]}}", J(EMPTY_SERVICE));
+    }
     for (unsigned i = 0; i < ctx->n; i++) {
-        if (traefik_is_first_of_service(ctx, i)) {
+        if (route_lists(ctx, ctx->to[i]) && traefik_is_first_of_service(ctx, i)) {
             traefik_put_service(ctx, j, i);
+            lists_any = true;
         }
+    }
+    if (!lists_any) {
+        json_obj_end(j);
+        return;
     }
     json_emit(j, "},serversTransports:{?:{", J(SHARED_TRANSPORT));
     traefik_close_transport(ctx, j, 0);
     for (unsigned i = 0; i < ctx->n; i++) {
-        if (traefik_needs_transport(ctx, i) && traefik_is_first_of_service(ctx, i)) {
+        if (route_lists(ctx, ctx->to[i]) && traefik_needs_transport(ctx, i) &&
+            traefik_is_first_of_service(ctx, i)) {
             traefik_put_transport(ctx, j, i);
         }
     }
@@ -364,10 +375,6 @@ void traefik_render(struct rendering *ctx, struct buf *out)
     json_emit(&j, "{http:{");
     traefik_put_routers(ctx, &j);
     traefik_put_middlewares(ctx, &j);
-    if (ctx->instances) {
-        traefik_put_services(ctx, &j);
-    } else {
-        json_emit(&j, "services:{?:{loadBalancer:{servers:[]}}}", J(EMPTY_SERVICE));
-    }
+    traefik_put_services(ctx, &j);
     json_emit(&j, "}}");
 }

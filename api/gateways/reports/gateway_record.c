@@ -6,6 +6,7 @@
 #include "base/date.h"
 #include "registry/history/history.h"
 #include "registry/routes/due_instances.h"
+#include "registry/routes/route_split.h"
 
 static const int64_t s_ns = 1000000000;
 
@@ -56,6 +57,13 @@ struct last_route_change {
     uint64_t limit, index;
 };
 
+static void last_route_change_note_split(void *arg, struct slice service, const struct reg_kv *key)
+{
+    struct last_route_change *last = arg;
+    (void)service;
+    last->index = MAX(last->index, key->modify_index <= last->limit ? key->modify_index : 0);
+}
+
 static void last_route_change_find(void *arg)
 {
     struct last_route_change *last = arg;
@@ -72,6 +80,7 @@ static void last_route_change_find(void *arg)
         last->index = gone.index <= last->limit ? MAX(last->index, gone.index) : last->index;
     }
     reg_iter_end(&it);
+    route_splits_each(last->reader, last_route_change_note_split, last);
 }
 
 uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns)

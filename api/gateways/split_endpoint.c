@@ -1,0 +1,239 @@
+/* /v1/routes/split/SERVICE and /v1/routes/splits. A split is the value of a key, so it is
+ * replicated, saved and recorded in history like any key. */
+#include "api/endpoints/common.h"
+#include "api/endpoints/handlers.h"
+#include "api/gateways/handlers.h"
+#include "api/gateways/split_state.h"
+#include "base/text.h"
+#include "base/text/json_emit.h"
+#include "registry/feature.h"
+
+/* ---- reads ---- */
+
+/* Returns @share as a percentage with one decimal. */
+static double split_percent(double share)
+{
+    return (double)(unsigned)(share * 1000 + 0.5) / 10;
+}
+
+static void split_put_warnings(struct api_req *r,
+                               struct json *j,
+                               const struct route_split *split,
+                               const struct split_state *state,
+                               bool has_route)
+{
+    struct buf text = BUF_INIT;
+    const unsigned others = state->counts[split->n_groups];
+    json_emit(j, "Warnings:[");
+    if (r->acl != NULL && !acl_check_all(r->acl, ACL_NODE, ACL_READ)) {
+        json_emit(j, "'The shares count only the instances on nodes that the token can read'");
+    } else if (split_state_describe_problem(&text, split, state)) {
+        json_emit(j, "?", J(&text));
+    }
+    if (others > 0 && state->shares[split->n_groups] == 0) {
+        buf_reset(&text);
+        buf_printf(&text, "%u passing %s no tag of the split, and %s no requests", others,
+                   others == 1 ? "instance has" : "instances have",
+                   others == 1 ? "receives" : "receive");
+        json_emit(j, "?", J(&text));
+    }
+    if (!has_route) {
+        json_emit(j, "'The split has no effect, because the service has no route without subset='");
+    }
+    json_arr_end(j);
+    buf_fini(&text);
+}
+
+static void split_put(struct api_req *r,
+                      struct json *j,
+                      struct slice service,
+                      const struct reg_kv *entry)
+{
+    struct route_split split;
+    struct split_state state;
+    struct buf error = BUF_INIT;
+    json_emit(j, "{Service:?,Key:?,ModifyIndex:?,Splits:[", J(service), J(entry->key),
+              J(entry->modify_index));
+    if (split_describe_invalid(&error, service, entry)) {
+        json_emit(j, "],Other:{Instances:0,Share:0},Warnings:[?]}", J(&error));
+        buf_fini(&error);
+        return;
+    }
+    (void)route_split_parse(entry->value, &split, NULL); /* it is valid */
+    const bool has_route = split_state_of_service(r->reader, &split, service,
+                                                  r->server->settings.route_imports, &state);
+    for (unsigned i = 0; i < split.n_groups; i++) {
+        json_emit(j, "{Tag:?,Weight:?,Instances:?,Share:?}", J(slice_str(split.groups[i].tag)),
+                  J(split.groups[i].percent), J(state.counts[i]),
+                  J(split_percent(state.shares[i])));
+    }
+    json_emit(j, "],Other:{Instances:?,Share:?}", J(state.counts[split.n_groups]),
+              J(split_percent(state.shares[split.n_groups])));
+    split_put_warnings(r, j, &split, &state, has_route);
+    json_obj_end(j);
+}
+
+void routes_split_find(struct api_req *r, struct api_resource *res)
+{
+    struct reg_kv entry;
+    if (!api_find_allowed(res, api_denial(r, ACL_SERVICE, r->tail, ACL_READ))) {
+        return;
+    }
+    handler_depend(r, res, REG_W_ROUTE_USE, slice_of(NULL, 0));
+    handler_depend(r, res, REG_W_SERVICE, r->tail);
+    if (!route_split_entry(r->reader, r->tail, &entry)) {
+        res->status = 404;
+        res->error = "The service has no split";
+    }
+}
+
+void routes_split_render(struct api_req *r, struct buf *out)
+{
+    struct json j = json_to(out);
+    struct reg_kv entry;
+    struct slice service;
+    if (route_split_entry(r->reader, r->tail, &entry) && route_split_is_key(entry.key, &service)) {
+        split_put(r, &j, service, &entry);
+    }
+}
+
+void routes_splits_find(struct api_req *r, struct api_resource *res)
+{
+    handler_depend(r, res, REG_W_ROUTE_USE, slice_of(NULL, 0));
+    handler_depend(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
+    handler_depend(r, res, REG_W_CHECKS, slice_of(NULL, 0));
+    handler_depend(r, res, REG_W_NODES, slice_of(NULL, 0));
+}
+
+struct split_listing {
+    struct api_req *r;
+    struct json *j;
+};
+
+static void split_list_one(void *arg, struct slice service, const struct reg_kv *entry)
+{
+    const struct split_listing *listing = arg;
+    if (acl_may(listing->r->acl, ACL_SERVICE, service, ACL_READ)) {
+        split_put(listing->r, listing->j, service, entry);
+    } else {
+        reg_read_hide(listing->r->reader);
+    }
+}
+
+void routes_splits_render(struct api_req *r, struct buf *out)
+{
+    struct json j = json_to(out);
+    json_arr(&j);
+    route_splits_each(r->reader, split_list_one, &(struct split_listing){r, &j});
+    json_arr_end(&j);
+}
+
+static void split_list_error(void *arg, struct slice service, const struct reg_kv *entry)
+{
+    const struct split_listing *listing = arg;
+    struct buf error = BUF_INIT;
+    if (acl_may(listing->r->acl, ACL_SERVICE, service, ACL_READ) &&
+        split_describe_invalid(&error, service, entry)) {
+        json_emit(listing->j, "{Service:?,Where:?,Error:?}", J(service), J(entry->key), J(&error));
+    }
+    buf_fini(&error);
+}
+
+void routes_put_split_errors(struct api_req *r, struct json *j)
+{
+    route_splits_each(r->reader, split_list_error, &(struct split_listing){r, j});
+}
+
+/* ---- writes ---- */
+
+/* Returns the key of the service in the path, or an empty slice after it has sent an error. */
+static struct slice split_writable_key(struct api_req *r)
+{
+    struct buf *key = api_buf(r);
+    struct slice service;
+    route_split_key(key, r->tail);
+    if (!route_split_is_key(buf_slice(key), &service)) {
+        api_reply_error(r, 400, "Invalid service name: a name with \"/\" cannot have a split");
+        return slice_of(NULL, 0);
+    }
+    const bool is_allowed = api_allowed(r, ACL_SERVICE, r->tail, ACL_WRITE) &&
+                            api_allowed(r, ACL_KEY, buf_slice(key), ACL_WRITE);
+    return is_allowed ? buf_slice(key) : slice_of(NULL, 0);
+}
+
+struct split_write {
+    struct slice key;
+    struct route_split split;
+};
+
+/* Returns the first group above 0% that has no passing instance, or NULL. */
+static const struct split_group *split_empty_group(struct api_req *r,
+                                                   const struct route_split *split)
+{
+    struct split_state state;
+    reg_read_begin(r->reader);
+    const struct acl *caller = reg_read_as(r->reader, NULL); /* a writer needs no node:read */
+    (void)split_state_of_service(r->reader, split, r->tail, r->server->settings.route_imports,
+                                 &state);
+    (void)reg_read_as(r->reader, caller);
+    reg_read_end(r->reader);
+    for (unsigned i = 0; i < split->n_groups; i++) {
+        if (split->groups[i].percent > 0 && state.counts[i] == 0) {
+            return &split->groups[i];
+        }
+    }
+    return NULL;
+}
+
+static void split_store(struct api_req *r)
+{
+    const struct split_write *write = r->user;
+    bool is_forced = api_flag(r, "force");
+    if (api_value(r, "force").len > 0 && !handler_bool(api_value(r, "force"), &is_forced)) {
+        api_reply_error(r, 400, "Invalid value for ?force: must be true or false");
+        return;
+    }
+    if (reg_feature_version(r->server->store) < FEATURE_ROUTE_SPLITS) {
+        api_reply_error(r, 503, "A split cannot be set yet: " FEATURE_HINT);
+        return;
+    }
+    const struct split_group *empty = is_forced ? NULL : split_empty_group(r, &write->split);
+    if (empty != NULL) {
+        api_reply_error(r, 409,
+                        "No passing instance of %.*s would receive the %u%% of the tag %s. Check "
+                        "the names, wait for an instance, or force the change",
+                        SLICE_ARGS(r->tail), empty->percent, empty->tag);
+        return;
+    }
+    struct buf *value = api_buf(r);
+    route_split_encode(value, &write->split);
+    r->tail = write->key;
+    r->body = buf_slice(value);
+    kv_put(r);
+}
+
+void routes_split_put(struct api_req *r)
+{
+    struct split_write *write = r->user = api_alloc(r, sizeof *write);
+    struct errmsg e;
+    write->key = split_writable_key(r);
+    if (write->key.len == 0) {
+        return;
+    }
+    struct buf *text = api_buf(r);
+    buf_add_slice(text, r->body);
+    text_to_utf8(text);
+    if (route_split_parse(buf_slice(text), &write->split, &e) != 0) {
+        api_reply_error(r, 400, "Invalid split: %s", e.text);
+        return;
+    }
+    api_await_fresh(r, false, split_store);
+}
+
+void routes_split_delete(struct api_req *r)
+{
+    r->tail = split_writable_key(r);
+    if (r->tail.len > 0) {
+        kv_delete(r);
+    }
+}

@@ -1,0 +1,46 @@
+/* The effect of a traffic split on the present instances of its service, for the API, `explain`
+ * and the status monitor. Call these functions inside a read transaction. They count the instances
+ * that the reader can see. */
+#ifndef API_GATEWAYS_SPLIT_STATE_H_
+#define API_GATEWAYS_SPLIT_STATE_H_
+
+#include "api/gateways/route_query.h"
+#include "registry/routes/route_split.h"
+
+/* The arrays have an entry for each group, and a last one for the instances without a group. */
+struct split_state {
+    unsigned counts[SPLIT_GROUPS_MAX + 1]; /* passing instances */
+    double shares[SPLIT_GROUPS_MAX + 1];   /* fractions of the requests */
+};
+
+/* Returns true if a split of its service applies to @route. */
+bool split_applies_to(const struct reg_route *route);
+/* Evaluates @split for the instances of @route. */
+struct split_state split_state_of_route(struct reg_reader *reader,
+                                        const struct route_split *split,
+                                        const struct reg_route *route);
+/* Evaluates @split for a route of @service to which it applies. Returns false if there is no such
+ * route; @out then describes the instances on their default ports. @imports is the setting
+ * route_imports. */
+bool split_state_of_service(struct reg_reader *reader,
+                            const struct route_split *split,
+                            struct slice service,
+                            bool imports,
+                            struct split_state *out);
+/* If the service has passing instances, but the shares are not the requested ones, appends the
+ * reason as a sentence without a final period, and returns true. */
+bool split_state_describe_problem(struct buf *out,
+                                  const struct route_split *split,
+                                  const struct split_state *state);
+/* If the stored split @entry is invalid, appends a sentence without a final period, and returns
+ * true. */
+bool split_describe_invalid(struct buf *out, struct slice service, const struct reg_kv *entry);
+
+/* The splits that affect a gateway's configuration. The request owns the texts. */
+struct split_use {
+    const char *service; /* one service with a split; NULL if there is none */
+    const char *error;   /* NULL if all are valid */
+};
+struct split_use split_use_of(struct api_req *r, const struct route_query *query);
+
+#endif

@@ -1,0 +1,222 @@
+/* Each instance first gets its exact portion of the requests. The portions then become the smallest
+ * whole numbers that are accurate enough. Small numbers matter, because the round robin of APISIX
+ * reaches the shares only over a whole cycle, whose length is the sum of the weights. */
+#include "api/gateways/split_weights.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "registry/zones/zone_rule.h"
+
+enum {
+    LARGE_WEIGHT_MAX = 50000, /* below Kong's limit */
+    LIGHTEST_MAX = 200,       /* a lightest weight of this size always meets TOLERANCE */
+    REPETITIONS_MIN = 256,
+    REPETITIONS_PER_INSTANCE = 16
+};
+#define TOLERANCE 0.005      /* of an instance's share, relative to that share */
+#define SHARE_ERROR_MAX 0.01 /* of a group's share, as a fraction of all requests */
+
+struct member {
+    struct route_backend backend;
+    double portion;
+    unsigned group; /* unique among all parts; the members of a group are adjacent */
+};
+
+/* The instances that receive requests, or their backups. */
+struct tier {
+    struct member *members;
+    unsigned n;
+};
+
+/* ---- portions ---- */
+
+/* Divides @amount among the members of @tier from the position @first on. */
+static void split_divide(struct tier *tier, unsigned first, double amount)
+{
+    double sum = 0;
+    for (unsigned i = first; i < tier->n; i++) {
+        sum += route_backend_weight(&tier->members[i].backend);
+    }
+    for (unsigned i = first; i < tier->n; i++) {
+        tier->members[i].portion = amount * route_backend_weight(&tier->members[i].backend) / sum;
+    }
+}
+
+/* Moves the members of @primary from the position @first on to @backups, if they are outside a
+ * preferred @zone. */
+static void split_prefer_zone(struct tier *primary,
+                              unsigned first,
+                              struct tier *backups,
+                              struct slice zone)
+{
+    struct zone_tally tally = {.failed = false};
+    const unsigned end = primary->n;
+    for (unsigned i = first; i < end; i++) {
+        const struct route_backend *backend = &primary->members[i].backend;
+        zone_tally_add(&tally, backend->zone, backend->full_weight, backend->warm_step);
+    }
+    if (!zone_tally_finish(&tally, zone).preferred) {
+        return;
+    }
+    primary->n = first;
+    for (unsigned i = first; i < end; i++) {
+        struct tier *tier = slice_eq(primary->members[i].backend.zone, zone) ? primary : backups;
+        tier->members[tier->n++] = primary->members[i];
+    }
+}
+
+/* Adds the instances of @part to the two @tiers. Relative to other parts, it keeps the weight of
+ * its instances that receive requests. */
+static void split_add_part(struct tier tiers[2],
+                           const struct route_backend *list,
+                           const struct split_part *part,
+                           unsigned first_group,
+                           struct slice zone)
+{
+    unsigned counts[SPLIT_GROUPS_MAX + 1] = {0};
+    double weights[SPLIT_GROUPS_MAX + 1] = {0};
+    double shares[SPLIT_GROUPS_MAX + 1];
+    double total = 0;
+    for (unsigned i = 0; i < part->n_backends; i++) {
+        const unsigned group = route_split_group(&part->split, list[i].tags);
+        counts[group]++;
+        weights[group] += route_backend_weight(&list[i]);
+    }
+    route_split_shares(&part->split, counts, shares);
+    for (unsigned group = 0; group <= part->split.n_groups; group++) {
+        total += shares[group] > 0 ? weights[group] : 0;
+    }
+    for (unsigned group = 0; group <= part->split.n_groups; group++) {
+        const unsigned first = tiers[0].n;
+        const unsigned first_backup = tiers[1].n;
+        for (unsigned i = 0; shares[group] > 0 && i < part->n_backends; i++) {
+            if (route_split_group(&part->split, list[i].tags) == group) {
+                tiers[0].members[tiers[0].n++] =
+                    (struct member){.backend = list[i], .group = first_group + group};
+            }
+        }
+        if (zone.len > 0) {
+            split_prefer_zone(&tiers[0], first, &tiers[1], zone);
+        }
+        split_divide(&tiers[0], first, shares[group] * total);
+        split_divide(&tiers[1], first_backup, shares[group] * total);
+    }
+}
+
+/* ---- whole numbers ---- */
+
+struct rounding {
+    uint64_t sum;
+    double instance_error; /* the largest, as for TOLERANCE */
+    double group_error;    /* the largest, as for SHARE_ERROR_MAX */
+};
+
+static double split_distance(double a, double b)
+{
+    return a > b ? a - b : b - a;
+}
+
+/* Sets each weight to its portion times @scale. The portions add up to 1. */
+static struct rounding split_scale(struct tier *tier, double scale)
+{
+    struct rounding result = {.sum = 0};
+    for (unsigned i = 0; i < tier->n; i++) {
+        const double exact = tier->members[i].portion * scale;
+        const int32_t nearest = (int32_t)(exact * 2 + 1) / 2;
+        tier->members[i].backend.weight = MAX(nearest, 1);
+        result.sum += (uint64_t)tier->members[i].backend.weight;
+    }
+    double excess = 0; /* of the current group */
+    for (unsigned i = 0; i < tier->n; i++) {
+        const struct member *member = &tier->members[i];
+        const double share = member->backend.weight / (double)result.sum;
+        const double error = split_distance(share, member->portion) / member->portion;
+        result.instance_error = MAX(result.instance_error, error);
+        excess += share - member->portion;
+        if (i + 1 == tier->n || tier->members[i + 1].group != member->group) {
+            result.group_error = MAX(result.group_error, split_distance(excess, 0));
+            excess = 0;
+        }
+    }
+    return result;
+}
+
+/* Returns the largest scale that keeps the weights of @n instances within @limit. */
+static double split_scale_max(enum weight_limit limit, unsigned n, double heaviest)
+{
+    if (limit == WEIGHTS_REPETITIONS) {
+        /* Rounding adds less than 1 to each weight. */
+        return MAX((unsigned)REPETITIONS_MIN, n * REPETITIONS_PER_INSTANCE) - n;
+    }
+    const unsigned large = MIN((unsigned)LARGE_WEIGHT_MAX, UINT32_MAX / n); /* Envoy's sum */
+    return (limit == WEIGHTS_256_EACH ? 256 : large) / heaviest;
+}
+
+/* Sets the weights of @tier, which is not empty. Returns the largest error of a group's share. */
+static double split_round(struct tier *tier, enum weight_limit limit)
+{
+    double total = 0;
+    double lightest = 1;
+    double heaviest = 0;
+    for (unsigned i = 0; i < tier->n; i++) {
+        total += tier->members[i].portion;
+    }
+    for (unsigned i = 0; i < tier->n; i++) {
+        tier->members[i].portion /= total;
+        lightest = MIN(lightest, tier->members[i].portion);
+        heaviest = MAX(heaviest, tier->members[i].portion);
+    }
+    const double scale_max = split_scale_max(limit, tier->n, heaviest);
+    double best_scale = scale_max;
+    double best_error = split_scale(tier, scale_max).group_error;
+    for (unsigned weight = 1; weight <= LIGHTEST_MAX && weight / lightest <= scale_max; weight++) {
+        const struct rounding rounding = split_scale(tier, weight / lightest);
+        if (rounding.instance_error <= TOLERANCE) {
+            return rounding.group_error;
+        }
+        if (rounding.group_error < best_error && weight / lightest >= scale_max / 2) {
+            best_error = rounding.group_error;
+            best_scale = weight / lightest;
+        }
+    }
+    return split_scale(tier, best_scale).group_error;
+}
+
+bool split_weights_apply(struct route_backend *list,
+                         const struct split_part *parts,
+                         unsigned n_parts,
+                         struct slice zone,
+                         enum weight_limit limit,
+                         struct split_result *out)
+{
+    size_t n = 0;
+    for (unsigned i = 0; i < n_parts; i++) {
+        n += parts[i].n_backends;
+    }
+    *out = (struct split_result){.n_backends = 0};
+    if (n == 0) {
+        return true;
+    }
+    struct member *members = calloc(2 * n, sizeof *members);
+    if (members == NULL) {
+        return false;
+    }
+    struct tier tiers[2] = {{members, 0}, {members + n, 0}};
+    const struct route_backend *next = list;
+    for (unsigned i = 0; i < n_parts; i++) {
+        split_add_part(tiers, next, &parts[i], i * (SPLIT_GROUPS_MAX + 1), zone);
+        next += parts[i].n_backends;
+    }
+    out->n_backends = tiers[0].n;
+    out->n_backups = tiers[1].n;
+    out->is_approximate = tiers[0].n > 0 && split_round(&tiers[0], limit) > SHARE_ERROR_MAX;
+    if (tiers[1].n > 0) {
+        (void)split_round(&tiers[1], limit); /* backups serve only until the checks fail */
+    }
+    for (unsigned i = 0; i < tiers[0].n + tiers[1].n; i++) {
+        list[i] = (i < tiers[0].n ? members[i] : tiers[1].members[i - tiers[0].n]).backend;
+    }
+    free(members);
+    return true;
+}
