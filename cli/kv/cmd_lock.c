@@ -25,7 +25,7 @@
 #include "cli/child_posix.h"
 #include "cli/command.h"
 #include "cli/kv/lock_client.h"
-#include "cli/kv/process_tree.h"
+#include "cli/process_tree.h"
 
 enum { GRACE_MS = 5000, TICK_MS = 100, STATUS_CHILD = 2 };
 
@@ -101,9 +101,7 @@ static void *guard_program(void *arg)
     while (getppid() == r->parent) {
         (void)sigwaitinfo(&death, NULL); /* the condition is tested again */
     }
-    struct process_tree tree = {.program = atomic_load(&r->shared->program)};
-    (void)process_tree_signal(&tree, SIGSTOP); /* so that no process forks during the next pass */
-    (void)process_tree_signal(&tree, SIGKILL);
+    process_tree_kill(atomic_load(&r->shared->program));
     _exit(0);
 }
 

@@ -1,5 +1,5 @@
 /* Each call lists all processes, sorts them by parent, and visits the tree breadth first. */
-#include "cli/kv/process_tree.h"
+#include "cli/process_tree.h"
 
 #include <dirent.h>
 #include <fcntl.h>
@@ -155,4 +155,11 @@ size_t process_tree_signal(struct process_tree *tree, int signal)
     free(queue);
     buf_fini(&storage);
     return signalled;
+}
+
+void process_tree_kill(pid_t program)
+{
+    struct process_tree tree = {.program = program};
+    (void)process_tree_signal(&tree, SIGSTOP); /* so that no process forks during the next pass */
+    (void)process_tree_signal(&tree, SIGKILL);
 }

@@ -27,4 +27,7 @@ void process_tree_init(struct process_tree *tree);
 /* Sends @signal, which may be 0, to each running process. Returns how many accepted it. */
 size_t process_tree_signal(struct process_tree *tree, int signal);
 
+/* Kills @program and its descendants. The caller need not be its parent. 0 is ignored. */
+void process_tree_kill(pid_t program);
+
 #endif
