@@ -52,8 +52,8 @@ CLIENT_LIBS := -lhttp_parser -ljansson -lssl -lcrypto -pthread
 # For test programs, of which there are many, made side by side: it takes a third of the time of the usual linker.
 FAST_LINK   := $(if $(shell command -v ld.lld),-fuse-ld=lld -Wl$(comma)--threads=1)
 
-# `rollcall lock` shares the lock protocol with the client library.
-SRCS    := $(sort $(shell find $(SRC_DIRS) -name '*.c') client/key_lock.c)
+# `rollcall lock` and `rollcall run` use the code of the client library.
+SRCS    := $(sort $(shell find $(SRC_DIRS) -name '*.c') $(wildcard client/*.c))
 MAIN    := cli/main/main.c
 TESTS   := $(sort $(shell find tests/unit -name 'test_*.c'))
 SUPPORT := $(filter-out %_shim.c,$(sort $(wildcard tests/support/*.c)))

@@ -1,4 +1,4 @@
-/* Programs that commands run for their users: `watch`, `lock` and `routes render`. */
+/* Programs that commands run for their users: `watch`, `lock`, `run` and `routes render`. */
 #ifndef CLI_CHILD_POSIX_H_
 #define CLI_CHILD_POSIX_H_
 

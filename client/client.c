@@ -64,6 +64,7 @@ static int read_credentials(struct credentials **out,
 }
 
 static int client_new(const struct rollcall_options *options,
+                      struct credentials *credentials,
                       struct rollcall **out,
                       struct rollcall_error *e)
 {
@@ -76,7 +77,8 @@ static int client_new(const struct rollcall_options *options,
     if (c == NULL) {
         return fail(e, ROLLCALL_ENOMEM, "out of memory");
     }
-    rc = read_credentials(&c->loop.credentials, &o, e);
+    c->loop.credentials = credentials_ref(credentials);
+    rc = credentials == NULL ? read_credentials(&c->loop.credentials, &o, e) : 0;
     rc = rc == 0 ? copy(&c->datacenter, o.datacenter, e) : rc;
     rc = rc == 0 ? copy(&c->server_name, o.server_name, e) : rc;
     c->timeout_ms = o.timeout_ms != 0 ? o.timeout_ms : TIMEOUT_MS;
@@ -95,14 +97,22 @@ static int client_new(const struct rollcall_options *options,
     return 0;
 }
 
+int client_new_with_credentials(const struct rollcall_options *options,
+                                struct credentials *credentials,
+                                struct rollcall **out,
+                                struct rollcall_error *e)
+{
+    fork_guard_enter();
+    const int rc = client_new(options, credentials, out, e);
+    fork_guard_leave();
+    return rc;
+}
+
 int rollcall_new(const struct rollcall_options *options,
                  struct rollcall **out,
                  struct rollcall_error *e)
 {
-    fork_guard_enter();
-    const int rc = client_new(options, out, e);
-    fork_guard_leave();
-    return rc;
+    return client_new_with_credentials(options, NULL, out, e);
 }
 
 /* How long the end may take: when OpenSSL has gone before, nobody can be told of it. */
@@ -120,10 +130,14 @@ static uint32_t farewell_ms(const struct rollcall *c)
 
 void rollcall_free(struct rollcall *c)
 {
-    if (c == NULL || loop_usable(&c->loop, true, NULL) != 0) {
-        return;
+    if (c != NULL && loop_usable(&c->loop, true, NULL) == 0) {
+        client_free_by(c, clock_mono_ms() + farewell_ms(c));
     }
-    atomic_store(&c->end_by_ms, clock_mono_ms() + farewell_ms(c));
+}
+
+void client_free_by(struct rollcall *c, uint64_t deadline_ms)
+{
+    atomic_store(&c->end_by_ms, deadline_ms);
     for (struct task *t = loop_first_to_end(&c->loop); t != NULL; t = loop_first_to_end(&c->loop)) {
         t->kind->end(t);
     }

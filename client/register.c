@@ -26,38 +26,8 @@
 #include "base/thread.h"
 #include "base/utf8.h"
 #include "client/call.h"
-#include "client/client.h"
 #include "client/fail.h"
-#include "client/ownership.h"
-#include "client/service.h"
-
-enum { LOOK_MS = 10000, RETRY_MAX_MS = 1000, REFUSED_MS = 10000, NOTE_SIZE = 256 };
-
-enum { OWNER_POLL_MS = 1000, OWNER_READS_MAX = 3 };
-
-enum state { ABSENT, PRESENT, STANDBY, LEAVING };
-
-struct rollcall_registration {
-    struct task task;
-    struct rollcall *client;
-    struct service service;
-    enum state state;
-    enum state asked;   /* what it was at the request that is under way */
-    const char *status; /* in the registry's word */
-    char note[NOTE_SIZE];
-    char own[INET6_ADDRSTRLEN]; /* the address found for a service without one */
-    bool refused;
-    bool first_beat; /* the registration has had no heartbeat yet */
-    struct rollcall_error trouble; /* the last one, until it is registered */
-    char stamp[OWNERSHIP_STAMP_SIZE];
-    bool was_registered;
-    bool reads_owner;      /* the request under way reads the owner */
-    bool may_write;        /* the next request need not read the owner */
-    bool has_new_report;   /* rollcall_report() was called since the last heartbeat was sent */
-    uint64_t next_beat_ms; /* before this time, only a new report causes a heartbeat */
-    uint64_t request_time_ms; /* when the request under way was sent */
-    uint64_t ttl_until_ms; /* when the TTL expires at the earliest */
-};
+#include "client/register_private.h"
 
 static struct rollcall_registration *registration_of(struct task *t)
 {
@@ -133,21 +103,33 @@ static void ask_to_beat(struct rollcall_registration *r, struct request *out)
     json_decref(body);
 }
 
+void registration_find_address(struct rollcall_registration *r, const struct server *to)
+{
+    if (r->own[0] == '\0') {
+        find_own_address(to, r->own);
+    }
+}
+
+void registration_begin_request(struct rollcall_registration *r, uint64_t now_ms)
+{
+    r->request_time_ms = now_ms;
+    /* A kept connection was closed. Another read would leave the write on such a connection again.
+     */
+    const bool repeats_write = r->task.fresh && r->asked == r->state && !r->reads_owner;
+    r->asked = r->state;
+    r->reads_owner = !r->may_write && !repeats_write &&
+                     (r->state != ABSENT || r->was_registered || r->reads_first);
+    r->may_write = false;
+}
+
 static bool ask(struct task *t, const struct server *to, struct request *out, uint64_t now_ms)
 {
     struct rollcall_registration *r = registration_of(t);
-    r->request_time_ms = now_ms;
-    /* A kept connection was closed. Another read would leave the write on such a connection again. */
-    const bool repeats_write = t->fresh && r->asked == r->state && !r->reads_owner;
-    r->asked = r->state;
-    r->reads_owner = !r->may_write && !repeats_write && (r->state != ABSENT || r->was_registered);
-    r->may_write = false;
+    registration_begin_request(r, now_ms);
     if (r->reads_owner) {
         ask_for_owner(r, out);
     } else if (r->state == ABSENT) {
-        if (r->own[0] == '\0') {
-            find_own_address(to, r->own);
-        }
+        registration_find_address(r, to);
         request_init(out, "PUT", "/v1/agent/service/register?replace-existing-checks=true", NULL);
         service_write(&r->service, r->own, r->status, &out->body);
     } else if (r->state == PRESENT) {
@@ -161,22 +143,22 @@ static bool ask(struct task *t, const struct server *to, struct request *out, ui
 
 /* "Unknown check", "unknown service ID", "does not have associated TTL": by status or, in older
  * versions of Consul, with 500 and these words only. */
-static bool is_unknown(const struct answer *a)
+bool registration_is_unknown(const struct answer *a)
 {
     struct slice text = buf_slice(&a->http.body);
     return a->http.status == 404 || (a->http.status == 500 && text.len > 0 &&
-                                (memmem(text.p, text.len, "nknown ", 7) != NULL ||
-                                 memmem(text.p, text.len, "associated TTL", 14) != NULL));
+                                     (memmem(text.p, text.len, "nknown ", 7) != NULL ||
+                                      memmem(text.p, text.len, "associated TTL", 14) != NULL));
 }
 
-static void set_refused(struct rollcall_registration *r, const struct answer *a)
+void registration_set_refused(struct rollcall_registration *r, const struct answer *a)
 {
     bool first = !r->refused;
     r->refused = true;
     (void)refused(a, &r->trouble);
     if (first) {
-        loop_log(r->task.loop, "the server rejected the registration of %s: %s", r->service.id,
-                 r->trouble.text);
+        loop_log(r->task.loop, "the server rejected the registration of %s: %s%s", r->service.id,
+                 r->trouble.text, a->http.status == 403 ? r->denial_hint : "");
     }
 }
 
@@ -225,11 +207,11 @@ static void on_owner_while_present(struct rollcall_registration *r,
         } else {
             allow_write(r, now_ms); /* the heartbeat also shows whether the instance exists */
         }
-    } else if (is_unknown(a)) {
+    } else if (registration_is_unknown(a)) {
         register_again(r, "is missing from the registry", now_ms);
     } else if (a->http.status != 200) {
         r->task.due_ms = now_ms + REFUSED_MS;
-        set_refused(r, a);
+        registration_set_refused(r, a);
     } else {
         r->task.due_ms = now_ms + LOOK_MS;
         r->refused = false;
@@ -295,10 +277,10 @@ static void on_accepted_write(struct rollcall_registration *r,
     }
 }
 
-static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
+bool registration_answered(struct task *t, const struct answer *a, uint64_t now_ms)
 {
     struct rollcall_registration *r = registration_of(t);
-    const bool unknown = is_unknown(a);
+    const bool unknown = registration_is_unknown(a);
     /* A registration without a stamp has replaced this one, as after a rollback of the library. A
      * present process keeps sending heartbeats, because it may also be an operator's change. */
     const bool yields = r->service.has_stamp && (r->asked == STANDBY || r->asked == LEAVING);
@@ -319,14 +301,14 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     } else if (r->state == LEAVING) {
         t->closing = true;
         if (a->http.status != 200 && !unknown) {
-            set_refused(r, a);
+            registration_set_refused(r, a);
         }
     } else if (unknown && r->state == PRESENT) {
         register_again(r, "is missing from the registry", now_ms);
     } else if (a->http.status != 200) {
         /* A new token may arrive before the TTL expires. */
         t->due_ms = now_ms + (now_ms < r->ttl_until_ms ? RETRY_MAX_MS : REFUSED_MS);
-        set_refused(r, a);
+        registration_set_refused(r, a);
     } else {
         on_accepted_write(r, a, now_ms);
     }
@@ -334,7 +316,7 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
     return true;
 }
 
-static void failed(struct task *t, int code, const char *why, uint64_t now_ms)
+void registration_failed(struct task *t, int code, const char *why, uint64_t now_ms)
 {
     struct rollcall_registration *r = registration_of(t);
     (void)code;
@@ -352,8 +334,7 @@ static void failed(struct task *t, int code, const char *why, uint64_t now_ms)
     t->due_ms = t->due_ms < latest ? t->due_ms : latest;
 }
 
-/* Starts the deregistration. The caller holds the lock. */
-static void begin_to_leave(struct rollcall_registration *r)
+void registration_leave(struct rollcall_registration *r)
 {
     r->state = LEAVING;
     r->may_write = false;
@@ -362,11 +343,11 @@ static void begin_to_leave(struct rollcall_registration *r)
 }
 
 /* It does not wait, so that all services of a client share the time of rollcall_free(). */
-static void end(struct task *t)
+void registration_end(struct task *t)
 {
     struct loop *l = t->loop;
     (void)pthread_mutex_lock(&l->lock);
-    begin_to_leave(registration_of(t));
+    registration_leave(registration_of(t));
     (void)pthread_mutex_unlock(&l->lock);
 }
 
@@ -384,7 +365,8 @@ int rollcall_register(struct rollcall *c,
                       struct rollcall_registration **out,
                       struct rollcall_error *e)
 {
-    static const struct task_kind kind = {ask, answered, failed, end, let_go};
+    static const struct task_kind kind = {ask, registration_answered, registration_failed,
+                                          registration_end, let_go};
     int rc = loop_usable(&c->loop, false, e);
     if (rc != 0) {
         return rc;
@@ -473,7 +455,7 @@ void rollcall_deregister(struct rollcall_registration *r)
     bool gone = false;
     (void)pthread_mutex_lock(&l->lock);
     r->task.gone = waits ? &gone : NULL;
-    begin_to_leave(r);
+    registration_leave(r);
     while (waits && !gone) {
         (void)pthread_cond_wait(&l->changed, &l->lock);
     }

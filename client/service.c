@@ -75,13 +75,12 @@ static int add_pair(json_t *meta,
     return rc == 0 ? add_meta(meta, key, at + 1, e) : rc;
 }
 
-/* Adds the route without an ID that has the position @number among those, from 1. They share the
- * key "route-" and its continuations, so the registry derives their IDs as it does for -route.
- * Consul would reject the field Routes, which that flag uses. */
-static int add_unnamed_route(json_t *meta,
-                             const char *line,
-                             unsigned number,
-                             struct rollcall_error *e)
+/* The routes share the key "route-" and its continuations, so the registry derives their IDs as it
+ * does for the field Routes. Consul would reject that field. */
+int service_add_unnamed_route(json_t *meta,
+                              const char *line,
+                              unsigned number,
+                              struct rollcall_error *e)
 {
     char key[32] = "route-";
     char value[SERVICE_META_VALUE_MAX + 2]; /* add_meta() rejects a truncated value */
@@ -101,8 +100,9 @@ static int add_metas(json_t *meta, const struct rollcall_service *s, struct roll
     }
     unsigned unnamed = 0;
     for (size_t i = 0; rc == 0 && s->routes != NULL && s->routes[i] != NULL; i++) {
-        rc = route_lacks_id(s->routes[i]) ? add_unnamed_route(meta, s->routes[i], ++unnamed, e)
-                                          : add_pair(meta, s->routes[i], ' ', "route-", e);
+        rc = route_lacks_id(s->routes[i])
+                 ? service_add_unnamed_route(meta, s->routes[i], ++unnamed, e)
+                 : add_pair(meta, s->routes[i], ' ', "route-", e);
     }
     return rc;
 }

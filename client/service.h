@@ -40,6 +40,13 @@ void service_fini(struct service *s);
 /* Adds the @stamp of client/ownership.h to the Meta of @s, or a warning if the Meta is full. */
 int service_add_stamp(struct service *s, const char *stamp, struct rollcall_error *e);
 
+/* Adds the route @line, which has no ID, to @meta. @number is its position among such routes, from
+ * 1. */
+int service_add_unnamed_route(json_t *meta,
+                              const char *line,
+                              unsigned number,
+                              struct rollcall_error *e);
+
 /* Append the body that registers @s, whose TTL check begins as @status ("passing"). @own is the
  * address to give when the user gave none; "": the registry is on this host, and knows.
  * Without memory @out has failed. */

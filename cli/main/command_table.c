@@ -100,6 +100,7 @@
     X(cli_routes_sync_apisix)            \
     X(cli_routes_sync_kong)              \
     X(cli_rtt)                           \
+    X(cli_run_program)                   \
     X(cli_services_deregister)           \
     X(cli_services_import)               \
     X(cli_services_register)             \

@@ -42,6 +42,7 @@ NOT_RUN = {
     "routes release",
     "routes sync apisix",
     "routes sync kong",
+    "run",
     "services import",
     "snapshot agent",
     "troubleshoot ports",

@@ -81,6 +81,7 @@ LAYERS = [
     ["cli"],
     ["cli/acl"],
     ["cli/kv"],
+    ["cli/run"],
     ["cli/snapshot"],
     ["cli/follow"],
     ["cli/gateway"],
