@@ -201,7 +201,7 @@ static void split_store(struct api_req *r)
     if (empty != NULL) {
         api_reply_error(r, 409,
                         "No passing instance of %.*s would receive the %u%% of the tag %s. Check "
-                        "the names, wait for an instance, or force the change",
+                        "the names, or wait for an instance",
                         SLICE_ARGS(r->tail), empty->percent, empty->tag);
         return;
     }

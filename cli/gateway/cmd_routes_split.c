@@ -33,7 +33,8 @@ static const struct flag split_flags[] = {
     {"undo", FLAG_BOOL, offsetof(struct split_values, undo), NULL,
      "Return to the split from before the latest change."},
     {"wait", FLAG_STRING, offsetof(struct split_values, wait), "duration",
-     "Wait this long until all gateways have applied the split, and fail if one has not."},
+     "Wait until all gateways have reported the split, and fail after this time. A gateway reports "
+     "at most every 10s."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
@@ -123,55 +124,62 @@ static void split_history_pretty(struct buf *out, const json_t *root)
 
 /* ---- gateways ---- */
 
-/* Returns the names of the gateways that run a configuration from before @index, which can be "".
- * Returns NULL after an error, which it has printed if @is_required. */
-static const char *split_late_gateways(struct cli_call *call, uint64_t index, bool is_required)
+/* Returns the names of the @gateways that run a configuration from before @index, or "". */
+static const char *split_late_gateways(struct cli_call *call,
+                                       const json_t *gateways,
+                                       uint64_t index)
 {
-    struct cli_request *q = cli_get(call, "/v1/routes/gateways");
     struct buf *names = cli_buf(call);
-    q->is_auxiliary = !is_required;
-    if (is_required ? !cli_send(q, "Error listing the gateways") : !cli_try(q)) {
-        return NULL;
-    }
-    if (is_required && json_array_size(q->json) == 0) {
-        (void)cli_error(
-            "Error: -wait has no gateway to wait for. None has reported, or the token cannot read "
-            "the keys under " GATEWAY_PREFIX);
-        return NULL;
-    }
-    for (size_t i = 0; i < json_array_size(q->json); i++) {
-        const json_t *gateway = json_array_get(q->json, i);
+    for (size_t i = 0; i < json_array_size(gateways); i++) {
+        const json_t *gateway = json_array_get(gateways, i);
+        const char *state = object_str(gateway, "State");
         if ((uint64_t)object_int(gateway, "Index") < index) {
             buf_printf(names, "%s%s (%s)", names->len > 0 ? ", " : "", object_str(gateway, "Name"),
-                       strcmp(object_str(gateway, "State"), "current") == 0
-                           ? "updating"
-                           : object_str(gateway, "State"));
+                       strcmp(state, "current") == 0 ? "updating" : state);
         }
     }
     return cli_string(names);
 }
 
+/* A failed request is repeated until the deadline, because an election may be in progress. */
 static int split_wait(struct cli_call *call, uint64_t index)
 {
     const struct split_values *v = call->values;
     const uint64_t deadline_ms = clock_mono_ms() + (uint64_t)(v->wait_ns / 1000000);
     const size_t mark = cli_mark(call);
     for (;;) {
+        struct cli_request *q = cli_get(call, "/v1/routes/gateways");
+        const bool is_listed = cli_try(q);
         const bool is_last = clock_mono_ms() >= deadline_ms;
-        const char *late = split_late_gateways(call, index, true);
-        if (late == NULL) {
-            return 1;
+        const char *late = split_late_gateways(call, q->json, index);
+        if (!is_listed && (is_last || q->response.status == 403)) {
+            return cli_error("Error listing the gateways: %s", q->error.text);
         }
-        if (late[0] == '\0') {
+        if (is_listed && json_array_size(q->json) == 0) {
+            return cli_error(
+                "Error: -wait has no gateway to wait for. None has reported, or the token cannot "
+                "read their reports.");
+        }
+        if (is_listed && late[0] == '\0') {
             return cli_format_is_json(v->format) ? 0 : cli_println("All gateways have applied it.");
         }
         if (is_last) {
             return cli_error(
-                "Error: these gateways have not applied the split: %s. See `%s routes gateways`.",
+                "Error: these gateways have not confirmed the split: %s. See `%s routes gateways`.",
                 late, call->program);
         }
         cli_release(call, mark);
         (void)poll(NULL, 0, GATEWAY_POLL_MS); /* waking early is harmless */
+    }
+}
+
+static void split_warn_of_gateways(struct cli_call *call, uint64_t index)
+{
+    struct cli_request *q = cli_get(call, "/v1/routes/gateways");
+    q->is_auxiliary = true;
+    const char *late = cli_try(q) ? split_late_gateways(call, q->json, index) : "";
+    if (late[0] != '\0') {
+        (void)cli_error("Warning: these gateways have not confirmed the split: %s.", late);
     }
 }
 
@@ -201,17 +209,17 @@ static int split_show(struct cli_call *call, bool is_changed)
     }
     uint64_t index = (uint64_t)object_int(q->json, "ModifyIndex");
     if (status == 0 && !exists && v->wait_ns > 0) {
-        q = cli_get(call, "/v1/routes?"); /* its index includes the deletion */
+        q = cli_get(call, "/v1/routes");
         cli_param(q, "service", call->args[0]);
+        cli_param(q, "since", "0"); /* the response has the index of the last change of routes */
         status = cli_send(q, "Error reading the routes") ? 0 : 1;
-        index = q->response.index;
+        index = (uint64_t)object_int(q->json, "Index");
     }
     if (status == 0 && v->wait_ns > 0) {
         return split_wait(call, index);
     }
-    const char *late = status != 0 || is_changed ? NULL : split_late_gateways(call, index, false);
-    if (late != NULL && late[0] != '\0') {
-        (void)cli_error("Warning: these gateways have not applied the split: %s.", late);
+    if (status == 0 && !is_changed) {
+        split_warn_of_gateways(call, index);
     }
     return status;
 }
@@ -261,12 +269,10 @@ static int split_send(struct cli_call *call, const char *body, const char *cas, 
                    ? split_show(call, true)
                    : cli_error("Error changing the split: it has changed since index %s", cas);
     }
-    if (q->response.status == 409) {
-        return cli_error("Error: %s with -force.", cli_string(&q->response.body));
-    }
-    return cli_error(
-        "Error changing the split: %s%s", q->error.text,
-        q->response.status == 404 ? ". Splits need a newer release of this agent" : "");
+    const char *hint = q->response.status == 409   ? ". -force stores the split anyway."
+                       : q->response.status == 404 ? ". Splits need a newer release of this agent."
+                                                   : "";
+    return cli_error("Error changing the split: %s%s", q->error.text, hint);
 }
 
 static int split_write(struct cli_call *call)

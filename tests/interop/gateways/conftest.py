@@ -1,3 +1,5 @@
+from pathlib import Path
+
 import pytest
 
 from tests.interop.gateways.services import Service, stop_services
@@ -14,6 +16,16 @@ def gateway(variant, server):
     yield created
     created.stop()
     print(created.log())
+
+
+@pytest.fixture
+def connection_migration(network):
+    """Set the kernel parameter that Caddy's page requires, in a private network namespace."""
+    parameter = Path("/proc/sys/net/ipv4/tcp_migrate_req")
+    before = parameter.read_text()
+    parameter.write_text("1")
+    yield
+    parameter.write_text(before)
 
 
 def backend_factory():

@@ -10,7 +10,6 @@ import random
 import threading
 import time
 from collections import Counter
-from pathlib import Path
 
 import pytest
 
@@ -50,16 +49,6 @@ def servers(cluster):
         node.config["locality"] = {"region": "test", "zone": zone}
     started.start()
     return started
-
-
-@pytest.fixture
-def connection_migration(network):
-    """Set the kernel parameter that Caddy's page requires, in a private network namespace."""
-    parameter = Path("/proc/sys/net/ipv4/tcp_migrate_req")
-    before = parameter.read_text()
-    parameter.write_text("1")
-    yield
-    parameter.write_text(before)
 
 
 @contextlib.contextmanager

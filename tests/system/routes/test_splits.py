@@ -1,0 +1,184 @@
+"""The API and the command of traffic splits, and what operators are told about them."""
+
+import json
+
+import pytest
+
+from tests.support.harness import until
+from tests.support.releases import finalize
+from tests.system.routes.split_weights import (
+    KEY,
+    SERVICE,
+    SPLIT,
+    document,
+    register,
+    render,
+    set_split,
+    weights,
+)
+from tests.system.routes.watcher import wait_state, watcher_factory
+from tests.system.status.problems import wait_healthy, wait_problem
+
+
+def with_canary(node):
+    register(node, 8001, "stable")
+    register(node, 9000, "canary")
+    return node
+
+
+def split(node, *args, **options):
+    return " ".join(node.output("routes", "split", *args, **options).split())
+
+
+def test_invalid_splits_are_refused_on_every_path(server):
+    node = with_canary(server())
+    nine = {f"t{i}": 12 if i else 4 for i in range(9)}
+    twice = {"Splits": [{"Tag": "a", "Weight": 50}] * 2}
+    for body, reason in [
+        (document(stable=95, canary=6), "add up to 100, not to 101"),
+        (document(stable=99.5, canary=0.5), "Weight of stable must be a whole number"),
+        (document(stable=101, canary=-1), "Weight of stable must be a whole number"),
+        (document(**nine), "at most 8 tags"),
+        (document(**{"a;b": 100}), "a tag"),
+        (twice, "listed twice"),
+        ({"Splits": [{"Weight": 100}]}, "needs a string in Tag"),
+        ({"Splits": []}, "not to 0"),
+        ("stable=100", "expected JSON"),
+    ]:
+        for path in (f"{SPLIT}?force", f"/v1/kv/{KEY}"):
+            response = node.request("PUT", path, body)
+            assert (response.status, reason in response.text) == (400, True), response.text
+    response = node.request("PUT", "/v1/txn", [{"KV": {"Verb": "set", "Key": KEY, "Value": "e30="}}])
+    assert response.status == 409 and "Invalid split" in response.text
+    assert node.request("GET", SPLIT).status == 404
+
+    saved_by_an_editor = "\ufeff" + json.dumps(document(stable=100), indent=2).lower() + "\r\n"
+    assert node.put(SPLIT, saved_by_an_editor.encode()) is True
+    assert node.put(SPLIT, node.get(SPLIT)) is True
+    assert node.get("/v1/routes/errors") == []
+
+    assert node.put(f"/v1/routes/service/{SERVICE}/_split", "/pinned/*") is True
+    assert "/pinned/" in render(node).text and len(weights(node)) == 2
+
+
+def test_command(server):
+    node = with_canary(server())
+    assert "has no split" in split(node, SERVICE, status=1)
+    assert "5% of the tag canry" in split(node, SERVICE, "stable=95", "canry=5", status=1)
+    assert "TAG=PERCENT" in split(node, SERVICE, "stable", status=1)
+    assert "before the service" in split(node, SERVICE, "stable=100", "-force", status=1)
+    shown = split(node, "-note=try v2", SERVICE, "stable=95%", "canary=5%")
+    assert "orders stable 95% 95% 1 orders canary 5% 5% 1" in shown
+    assert "no split of orders from before" in split(node, "-undo", SERVICE, status=1)
+
+    index = json.loads(split(node, "-format=json", SERVICE))["ModifyIndex"]
+    split(node, f"-cas={index}", SERVICE, "stable=0", "canary=100")
+    assert "has changed" in split(node, f"-cas={index}", SERVICE, "stable=100", status=1)
+    node.put("/v1/agent/service/deregister/8001")
+    assert "95% of the tag stable" in split(node, "-undo", SERVICE, status=1)
+    shown = split(node, "-undo", "-force", SERVICE)
+    assert "stable 95% 0% 0 orders canary 5% 100% 1" in shown and "Warning for orders" in shown
+    assert split(node) == shown
+
+    split(node, "-delete", SERVICE)
+    split(node, "-delete", SERVICE, status=1)
+    history = split(node, "-history", SERVICE)
+    assert history.count("stable=95 canary=5") == 2 and "try v2" in history
+    assert "canary 5%" in split(node, "-undo", "-force", SERVICE)
+
+
+def test_permissions_through_a_client_agent(server, client_agent):
+    node = with_canary(server(acl=True))
+    agent = client_agent(node, acl=True)
+    service = 'service "orders" { policy = "%s" }'
+    key = 'key_prefix "routes/orders/" { policy = "write" }'
+    writer = node.create_token(service % "write" + key)
+    for rules in (service % "write", service % "read" + key):
+        token = node.create_token(rules)
+        assert "403" in split(agent, SERVICE, "stable=100", token=token, status=1)
+    assert "nodes that the token can read" in split(agent, SERVICE, "stable=100", token=writer)
+    assert node.request("DELETE", SPLIT, token=token).status == 403
+
+    stranger = node.create_token('service "other" { policy = "read" }')
+    assert node.request("GET", SPLIT, token=stranger).status == 403
+    assert node.get("/v1/routes/splits", token=stranger) == []
+
+    path = "/v1/routes/render/nginx?endpoints=discovery"
+    response = node.request("GET", path, token=writer)
+    assert response.status == 403 and "node:read" in response.text
+    gateway = node.create_token(service % "read" + 'node_prefix "" { policy = "read" }')
+    text = agent.request("GET", path, token=gateway).text
+    assert ":8001 " in text and ":9000 " not in text
+
+
+def test_restore_names_the_changed_splits(server, tmp_path):
+    node = with_canary(server())
+    for service in ("kept", "deleted", SERVICE):
+        split(node, "-force", service, "stable=95", "canary=5")
+    node.output("snapshot", "save", tmp_path / "backup")
+    set_split(node, stable=100, canary=0)
+    split(node, "-delete", "deleted")
+    split(node, "-force", "added", "blue=100")
+    report = node.output("snapshot", "restore", tmp_path / "backup")
+    assert "Traffic splits changed (3):" in report
+    assert "orders: from stable=100 canary=0 to stable=95 canary=5" in report
+    assert "deleted: from no split to stable=95" in report
+    assert "added: from blue=100 to no split" in report
+    assert weights(node) == {8001: 19, 9000: 1}
+
+
+@pytest.mark.long
+def test_status_reports_a_split_that_is_not_met(server):
+    node = with_canary(server())
+    set_split(node, stable=100, canary=0)
+    node.put("/v1/agent/service/deregister/8001")
+    assert "none of them receives" in wait_problem(node, "split_unmet", Subject=SERVICE)["Cause"]
+    assert "none of them receives" in node.output("explain", "-as=gateway", SERVICE)
+    assert "applies only to gateways" in node.output("explain", SERVICE)
+    set_split(node, stable=0, canary=100)
+    wait_healthy(node)
+
+
+@pytest.mark.long
+def test_a_gateway_that_misses_a_split_is_named(server, tmp_path):
+    node = with_canary(server())
+    for start in watcher_factory(node, tmp_path):
+        running, stopped = (start(n, target="nginx", service=None) for n in ("running", "stopped"))
+        for name in ("running", "stopped"):
+            wait_state(node, name, "current")
+        assert "All gateways" in split(node, "-wait=30s", SERVICE, "stable=100", "canary=0")
+        assert ":9000" not in running.text() + stopped.text()
+        assert "All gateways" in split(node, "-wait=30s", "-delete", SERVICE)
+        assert ":9000" in running.text()
+        assert "All gateways" in split(node, "-wait=30s", SERVICE, "stable=50", "canary=50")
+        stopped.process.kill()
+        late = split(node, "-wait=14s", SERVICE, "stable=100", "canary=0", status=1)
+        assert "stopped (" in late and "running (" not in late
+        wait_state(node, "stopped", "outdated")
+        assert "stopped (outdated)" in split(node, SERVICE)
+
+
+@pytest.mark.long
+def test_splits_wait_for_the_feature_version(server, binary, older_binary):
+    node = with_canary(server(binary=older_binary))
+    node.put(f"/v1/kv/{KEY}", document(stable=100, canary=0))
+    node.put("/v1/kv/routes/broken/_split", document(stable=90))
+    node.put("/v1/routes/service/broken/a", "/broken/*")
+    node.binary = str(binary)
+    assert "newer release" in split(node, SERVICE, "stable=100", status=1)
+    node.restart()
+    assert "upgrade finalize" in split(node, SERVICE, "stable=100", status=1)
+    assert len(weights(node, query=f"service={SERVICE}")) == 2
+    before = int(render(node).headers["X-Consul-Index"])
+
+    finalize(node)
+    assert weights(node, query=f"service={SERVICE}") == {8001: 1}
+    assert int(render(node, query=f"service={SERVICE}").headers["X-Consul-Index"]) > before
+    until("one error", lambda: len(node.get("/v1/routes/errors")) == 1)
+    assert "not to 90" in node.get("/v1/routes/errors")[0]["Error"]
+    for method, path in (("GET", "/v1/routes/render/nginx"), ("POST", "/v3/discovery:clusters")):
+        response = node.request(method, path, {})
+        assert response.status == 500 and "The split of broken is invalid" in response.text
+    wait_problem(node, "split_unmet", Subject="broken")
+    split(node, "-delete", "broken")
+    render(node)
