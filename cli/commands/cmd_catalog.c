@@ -1,12 +1,18 @@
-/* catalog datacenters, catalog nodes and catalog services. */
+/* catalog datacenters, catalog instances, catalog nodes and catalog services. */
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/escape.h"
+#include "base/text/suggest.h"
 #include "cli/columns.h"
 #include "cli/show.h"
 
-enum { SHORT_ID_LENGTH = 8 };
+enum {
+    SHORT_ID_LENGTH = 8,
+    REASON_MAX = 160, /* bytes of a check's output in a list of instances */
+    STATUS_NO_INSTANCES = 2
+};
 
 #define FORMAT_FLAG(values)                                                   \
     {"format", FLAG_STRING, offsetof(struct values, format), "{pretty|json}", \
@@ -74,6 +80,220 @@ const struct cli_command cli_catalog_datacenters = {
     .values_size = sizeof(struct datacenters_values),
     .api = CLI_QUERY_API,
     .run = datacenters_run,
+};
+
+struct instances_values {
+    bool passing;
+    const char *filter, *format;
+    struct flag_list tags, node_meta;
+};
+
+static const struct flag instances_flags[] = {
+    {"filter", FLAG_STRING, offsetof(struct instances_values, filter), "expression",
+     "Show only instances that match this filter expression, such as Service.Meta.version==v2."},
+    FORMAT_FLAG(instances_values),
+    {"node-meta", FLAG_LIST, offsetof(struct instances_values, node_meta), "key=value",
+     "Show only instances on nodes with this metadata; may be repeated."},
+    {"passing", FLAG_BOOL, offsetof(struct instances_values, passing), NULL,
+     "Show only instances whose checks are all passing."},
+    {"tag", FLAG_LIST, offsetof(struct instances_values, tags), "tag",
+     "Show only instances with this tag; may be repeated."},
+    {NULL, FLAG_BOOL, 0, NULL, NULL},
+};
+
+/* The health of an instance, from best to worst. The order is that of the console. */
+enum instance_health { IS_PASSING, IS_WARNING, IS_CRITICAL, IS_IN_MAINTENANCE, IS_ON_FAILED_NODE };
+
+static enum instance_health instances_check_health(const json_t *check)
+{
+    const char *status = object_str(check, "Status");
+    const struct slice id = slice_str(object_str(check, "CheckID"));
+    if (check == NULL || strcmp(status, "passing") == 0) {
+        return IS_PASSING;
+    }
+    if (slice_starts(id, SLICE_LIT("_node_maintenance")) ||
+        slice_starts(id, SLICE_LIT("_service_maintenance:"))) {
+        return IS_IN_MAINTENANCE;
+    }
+    if (strcmp(status, "warning") == 0) {
+        return IS_WARNING;
+    }
+    return slice_is(id, "serfHealth") ? IS_ON_FAILED_NODE : IS_CRITICAL;
+}
+
+/* Returns the first of the worst @checks, or NULL if all are passing. */
+static const json_t *instances_worst_check(const json_t *checks)
+{
+    const json_t *worst = NULL;
+    for (size_t i = 0; i < json_array_size(checks); i++) {
+        const json_t *check = json_array_get(checks, i);
+        worst = instances_check_health(check) > instances_check_health(worst) ? check : worst;
+    }
+    return worst;
+}
+
+static void cell_health(struct table *t, const json_t *checks)
+{
+    static const char *const names[] = {"passing", "warning", "critical", "maintenance",
+                                        "critical"};
+    table_add_str(t, names[instances_check_health(instances_worst_check(checks))]);
+}
+
+static void cell_health_reason(struct table *t, const json_t *checks)
+{
+    const json_t *check = instances_worst_check(checks);
+    const enum instance_health health = instances_check_health(check);
+    const bool is_of_node = check != NULL && object_str(check, "ServiceID")[0] == '\0';
+    const char *name = object_str(check, "Name");
+    const char *text = object_str(check, "Output");
+    if (health == IS_IN_MAINTENANCE) {
+        name = "";
+        text = object_str(check, "Notes");
+    }
+    text += strspn(text, " \t\r\n");
+    const size_t line_length = strcspn(text, "\r\n");
+    size_t length = line_length < REASON_MAX ? line_length : REASON_MAX;
+    while (length > 0 && ((unsigned char)text[length] & 0xC0) == 0x80) {
+        length--; /* cuts between UTF-8 characters */
+    }
+    if (health == IS_ON_FAILED_NODE) {
+        table_add_str(t, "node unreachable");
+    } else {
+        table_printf(t, "%s%s%s%.*s%s", is_of_node ? "node: " : "", name,
+                     name[0] != '\0' && length > 0 ? ": " : "", (int)length, text,
+                     length < line_length ? "..." : "");
+    }
+}
+
+static void cell_instance_id(struct table *t, const json_t *service)
+{
+    table_add_str(t, object_str(service, "ID"));
+}
+
+static void cell_node_name(struct table *t, const json_t *node)
+{
+    table_add_str(t, object_str(node, "Node"));
+}
+
+static void cell_instance_address(struct table *t, const json_t *entry)
+{
+    const json_t *service = json_object_get(entry, "Service");
+    const json_t *ports = json_object_get(service, "Ports");
+    const long long port = object_int(service, "Port");
+    const char *host = object_str(service, "Address");
+    struct buf text = BUF_INIT;
+    host = host[0] != '\0' ? host : object_str(json_object_get(entry, "Node"), "Address");
+    if (object_str(service, "SocketPath")[0] != '\0') {
+        buf_printf(&text, "unix:%s", object_str(service, "SocketPath"));
+    } else if (port == 0) {
+        buf_add_str(&text, host);
+    } else {
+        const bool needs_brackets = strchr(host, ':') != NULL && host[0] != '[';
+        buf_printf(&text, needs_brackets ? "[%s]:%lld" : "%s:%lld", host, port);
+    }
+    for (size_t i = 0; i < json_array_size(ports); i++) {
+        const json_t *named = json_array_get(ports, i);
+        buf_printf(&text, "%s%s=%lld%s", i == 0 ? " (" : ",", object_str(named, "Name"),
+                   object_int(named, "Port"), i + 1 == json_array_size(ports) ? ")" : "");
+    }
+    table_take(t, &text);
+}
+
+static void cell_instance_tags(struct table *t, const json_t *service)
+{
+    struct buf text = BUF_INIT;
+    array_join(&text, json_object_get(service, "Tags"), ",");
+    table_take(t, &text);
+}
+
+static void instances_pretty(struct buf *out, const json_t *entries)
+{
+    static const struct column columns[] = {
+        {"ID", "Service", cell_instance_id, NO_WRAP},
+        {"Node", "Node", cell_node_name, NO_WRAP},
+        {"Address", NULL, cell_instance_address, NO_WRAP},
+        {"Health", "Checks", cell_health, NO_WRAP},
+        {"Tags", "Service", cell_instance_tags, WRAP},
+        {"Reason", "Checks", cell_health_reason, WRAP},
+    };
+    if (json_array_size(entries) > 0) {
+        columns_print(out, COLUMNS(columns), entries);
+    }
+}
+
+/* Explains why @q has returned no instance, and returns the exit status. */
+static int instances_report_empty(const struct cli_request *q)
+{
+    const char *name = q->call->args[0];
+    if (cli_report_filtered(q, "instances") != 0) {
+        return 1;
+    }
+    struct cli_request *services = cli_get(q->call, "/v1/catalog/services?");
+    services->is_auxiliary = true;
+    const bool has_names = cli_try(services);
+    struct suggest similar = suggest_for(name);
+    bool exists = false;
+    for (void *at = json_object_iter(services->json); at != NULL;
+         at = json_object_iter_next(services->json, at)) {
+        exists = exists || strcasecmp(json_object_iter_key(at), name) == 0;
+        suggest_try(&similar, json_object_iter_key(at));
+    }
+    struct buf *message = cli_buf(q->call);
+    if (exists || !has_names || q->response.rights.filtered[0] != '\0') {
+        escape_line(message, "No instances of \"%s\" match the given query.", name);
+    } else if (similar.best != NULL) {
+        escape_line(message, "Service \"%s\" was not found. Did you mean \"%s\"?", name,
+                    similar.best);
+    } else {
+        escape_line(message,
+                    "Service \"%s\" is not registered, or the token cannot read it. `%s catalog "
+                    "services` lists the services.",
+                    name, q->call->program);
+    }
+    (void)cli_error("%.*s", (int)message->len - 1, cli_string(message));
+    return STATUS_NO_INSTANCES;
+}
+
+static int instances_run(struct cli_call *call)
+{
+    const struct instances_values *v = call->values;
+    struct cli_request *q = cli_get(call, "/v1/health/service/%s", call->args[0]);
+    cli_param(q, "zone", ""); /* a zone-aware service would omit the other zones */
+    cli_param(q, "filter", v->filter);
+    cli_param_if(q, v->passing, "passing");
+    for (size_t i = 0; i < v->tags.n; i++) {
+        cli_param(q, "tag", v->tags.items[i]);
+    }
+    catalog_add_node_meta(q, &v->node_meta);
+    if (!cli_format_check(v->format) || !cli_send(q, "Error listing instances")) {
+        return 1;
+    }
+    const int status = json_array_size(q->json) > 0 ? 0 : instances_report_empty(q);
+    return status == 1 || cli_show_json(call, v->format, q->json, instances_pretty) != 0 ? 1
+                                                                                         : status;
+}
+
+const struct cli_command cli_catalog_instances = {
+    .name = "catalog instances",
+    .args = "[options] SERVICE",
+    .min_args = 1,
+    .max_args = 1,
+    .args_error = "Expected one service name",
+    .synopsis = "List the instances of a service",
+    .help =
+        "Lists the instances of SERVICE in all zones, with their node, address, health and tags. "
+        "The health is passing, warning, critical or maintenance. The reason describes the worst "
+        "check of the instance or its node. An instance without an address has that of its "
+        "node.\n\n"
+        "-format=json prints the response of /v1/health/service/SERVICE, which has all checks. "
+        "The exit status is 2 if no instance is listed, and 1 after an error.",
+    .example =
+        "rollcall catalog instances web\n"
+        "rollcall catalog instances -format=json web",
+    .flags = instances_flags,
+    .values_size = sizeof(struct instances_values),
+    .api = CLI_QUERY_API,
+    .run = instances_run,
 };
 
 struct nodes_values {

@@ -35,6 +35,7 @@
     X(cli_acl_token_update)              \
     X(cli_agent)                         \
     X(cli_catalog_datacenters)           \
+    X(cli_catalog_instances)             \
     X(cli_catalog_nodes)                 \
     X(cli_catalog_services)              \
     X(cli_completion_bash)               \
@@ -129,7 +130,7 @@ const size_t cli_commands_count = sizeof cli_commands / sizeof cli_commands[0];
 
 const struct cli_group cli_groups[] = {
     {"acl", "Manage ACL tokens, policies, roles and auth methods"},
-    {"catalog", "List datacenters, nodes and services"},
+    {"catalog", "List datacenters, nodes, services and instances"},
     {"completion", "Print a shell completion script"},
     {"follow", "Migrate from a running Consul, and back"},
     {"kubernetes", "Register Kubernetes Services in the catalog"},

@@ -150,6 +150,7 @@ def test_catalog_and_route_commands(node):
             ("routes", "render", "prometheus-sd"),
             ("acl", "token", "create", f"-policy-name={TEXT}"),  # the error body quotes it
             *with_json(
+                ("catalog instances", "db"),
                 ("explain",),
                 ("explain", SERVICE),
                 ("explain", "db"),
