@@ -41,6 +41,7 @@ struct maintenance {
     const struct maintenance_kind *kind;
     bool enable;
     bool has_warned;
+    bool has_proposed;
     struct rd remaining; /* the length-prefixed IDs of the host's further instances */
 };
 
@@ -152,6 +153,33 @@ static const char *maintenance_period_warning(struct reg_reader *reader,
     return NULL;
 }
 
+/* Returns true if the change that a client agent makes cannot reach the catalog yet. */
+static bool maintenance_is_offline(const struct api_req *r)
+{
+    struct reg_client *client = r->server->client;
+    return client != NULL && !client->status(client).connected;
+}
+
+/* Sets the warning of the response, unless @warning is NULL or the response already has one. */
+static void maintenance_warn(struct api_req *r,
+                             struct maintenance *maintenance,
+                             const char *warning)
+{
+    if (warning != NULL && !maintenance->has_warned) {
+        maintenance->has_warned = true;
+        api_set_header(r, "X-Definition-Warnings", slice_str(warning));
+    }
+}
+
+/* Responds to a request that has no further change to propose. */
+static void maintenance_finish(struct api_req *r, struct maintenance *maintenance)
+{
+    if (!maintenance->enable && !maintenance->has_proposed) {
+        maintenance_warn(r, maintenance, "maintenance mode was not enabled");
+    }
+    api_reply_empty(r);
+}
+
 /* Proposes the change for @target, whose ID is empty for a node. Returns false, without a response,
  * if the target already has the requested state. */
 static bool maintenance_propose(struct api_req *r,
@@ -171,14 +199,17 @@ static bool maintenance_propose(struct api_req *r,
                               ? NULL
                               : maintenance_period_warning(r->reader, target, check_id);
     reg_read_end(r->reader);
-    if (warning != NULL) {
-        maintenance->has_warned = true;
-        api_set_header(r, "X-Definition-Warnings", slice_str(warning));
+    if (maintenance_is_offline(r)) {
+        warning =
+            "this agent is disconnected from the servers, so lookups on other hosts change only "
+            "when it reconnects";
     }
+    maintenance_warn(r, maintenance, warning);
 
     if (is_enabled == maintenance->enable) {
         return false;
     }
+    maintenance->has_proposed = true;
     if (maintenance->enable) {
         maintenance_enable(r, maintenance->kind, target, check_id);
     } else {
@@ -192,11 +223,22 @@ static bool maintenance_propose(struct api_req *r,
 static void maintenance_act(struct api_req *r, struct target_call *call)
 {
     if (!maintenance_propose(r, call->state, &call->target)) {
-        api_reply_empty(r);
+        maintenance_finish(r, call->state);
     }
 }
 
 /* ---- Service maintenance ---- */
+
+/* With ?local, the instance must be the caller's own or on this agent's node. */
+static void maintenance_act_on_service(struct api_req *r, struct target_call *call)
+{
+    if (api_flag(r, "local") && call->target.match != TARGET_OWN &&
+        !slice_ieq(call->target.node, handler_node(r))) {
+        target_reply_missing(r, call);
+    } else {
+        maintenance_act(r, call);
+    }
+}
 
 static bool maintenance_parse_service(struct api_req *r, struct target_call *call)
 {
@@ -216,7 +258,7 @@ const struct target_operation agent_service_maintenance = {
     .rejects_ambiguous = true,
     .state_size = sizeof(struct maintenance),
     .parse = maintenance_parse_service,
-    .act = maintenance_act,
+    .act = maintenance_act_on_service,
 };
 
 /* ---- Node maintenance ---- */
@@ -233,7 +275,7 @@ static void maintenance_act_on_host(struct api_req *r, struct target_call *call)
             return;
         }
     } while (maintenance_next_instance(call));
-    api_reply_empty(r);
+    maintenance_finish(r, call->state);
 }
 
 /* Lists the instances at the caller's address. Returns false after responding with 400. */

@@ -46,7 +46,7 @@ static void reply_applied(struct api_req *r)
     api_reply_json(r, buf_slice(out));
 }
 
-struct bulk *bulk_begin(struct api_req *r)
+struct bulk *bulk_begin(struct api_req *r, bool accepts_node)
 {
     struct bulk *bulk = api_alloc(r, sizeof *bulk);
     *bulk = (struct bulk){.write = {.unit = "instances", .done = reply_applied},
@@ -63,13 +63,16 @@ struct bulk *bulk_begin(struct api_req *r)
         bulk->n_ids++;
     }
     qsort(bulk->ids, bulk->n_ids, sizeof *bulk->ids, slice_order);
-    if (bulk->in.service.len == 0) {
+    const bool is_for_node = accepts_node && bulk->in.service.len == 0 && bulk->in.node.len > 0 &&
+                             slice_is(bulk->in.period, "agent");
+    if (bulk->in.service.len == 0 && !is_for_node) {
         api_reply_error(r, 400, "Missing Service: specify the name of the service");
     } else if (bulk->in.until.len > 0 && date_parse(bulk->in.until, &bulk->until_ns) != 0) {
         api_reply_error(r, 400, "Invalid Until: must be a time such as 2026-01-31T14:00:00Z");
     } else if (bulk->in.since.len > 0 && !bulk->in.undo) {
         api_reply_error(r, 400, "Invalid Since: it requires Undo");
-    } else if (api_allowed(r, ACL_SERVICE, bulk->in.service, ACL_WRITE)) {
+    } else if (is_for_node ? api_allowed(r, ACL_NODE, bulk->in.node, ACL_WRITE)
+                           : api_allowed(r, ACL_SERVICE, bulk->in.service, ACL_WRITE)) {
         return bulk;
     }
     return NULL;
@@ -185,7 +188,11 @@ void bulk_apply(struct api_req *r, const char *log_sentence)
         api_set_header(r, "X-Rollcall-Undo-Index", slice_str(index));
     }
     bulk->write.recovery = "To finish, repeat the request.";
-    api_log_as(r, log_sentence, "service", bulk->in.service);
+    if (bulk->in.service.len > 0) {
+        api_log_as(r, log_sentence, "service", bulk->in.service);
+    } else {
+        api_log_as(r, log_sentence, "node", bulk->in.node);
+    }
     stepped_write_run(r);
 }
 

@@ -53,8 +53,10 @@ static inline struct bulk *bulk_of(const struct api_req *r)
     return container_of(r->user, struct bulk, write);
 }
 
-/* Decodes and authorizes the request. Returns NULL if it has sent an error response. */
-struct bulk *bulk_begin(struct api_req *r);
+/* Decodes and authorizes the request. Returns NULL if it has sent an error response. With
+ * @accepts_node, a request with Node and the Period "agent" may omit Service, and then needs
+ * node:write. */
+struct bulk *bulk_begin(struct api_req *r, bool accepts_node);
 /* Sets since_index, or refuses the write. Call it outside a read transaction. */
 void bulk_parse_since(struct api_req *r);
 bool bulk_selects(const struct bulk *bulk, const struct reg_service *s);

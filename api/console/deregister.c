@@ -51,7 +51,7 @@ static void start_instance_restore(struct api_req *r)
 
 void deregister_put(struct api_req *r)
 {
-    const struct bulk *bulk = bulk_begin(r);
+    const struct bulk *bulk = bulk_begin(r, false);
     if (bulk == NULL) {
         return;
     }

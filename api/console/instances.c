@@ -9,6 +9,7 @@
 #include "api/history/author_name.h"
 #include "api/json/render.h"
 #include "base/text/moment.h"
+#include "registry/catalog/owned.h"
 #include "registry/history/changelog.h"
 #include "registry/zones/zone.h"
 
@@ -79,6 +80,7 @@ static void instances_each(struct api_req *r, struct listing *l)
     struct buf *address = api_buf(r);
     const struct slice service = api_value(r, "service");
     const struct slice node = api_value(r, "node");
+    const struct slice id = api_value(r, "id");
     struct reg_iter it;
     struct reg_service s;
     int64_t from_ms = 0;
@@ -94,7 +96,8 @@ static void instances_each(struct api_req *r, struct listing *l)
         reg_all_instances(r->reader, &it);
     }
     while (reg_instances_next(&it, &s)) {
-        if (service.len == 0 || node.len == 0 || slice_ieq(s.node, node)) {
+        if ((service.len == 0 || node.len == 0 || slice_ieq(s.node, node)) &&
+            (id.len == 0 || slice_eq(s.id, id) || slice_eq(reg_owned_said(s.id, s.address), id))) {
             add_instance_row(r, l, &s, transitions, address);
         }
     }

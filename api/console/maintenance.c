@@ -5,6 +5,9 @@
  * three parts find it for a client that sends only the X-Rollcall-Undo-Index, or only the same IDs
  * and Node again.
  *
+ * The Period "agent" is the agent API's period, which `rollcall maint` changes here for other
+ * nodes. Without Service, it is the maintenance of the node.
+ *
  * On the node of a client agent a new check belongs to the catalog, because the agent removes agent
  * checks that it does not know. */
 #include "registry/catalog/maintenance.h"
@@ -20,13 +23,14 @@
 #include "base/rand.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/condition.h"
+#include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
 #include "registry/query/members.h"
 #include "registry/query/visibility.h"
 
-#define DEFAULT_REASON                                                                             \
-    "Maintenance mode is enabled for this service, but no reason was provided. This is a default " \
-    "message."
+#define DEFAULT_REASON(noun)                     \
+    "Maintenance mode is enabled for this " noun \
+    ", but no reason was provided. This is a default message."
 
 enum {
     PREVIEW_PERIODS_MAX = 32,
@@ -90,7 +94,7 @@ static void require_slot(struct api_req *r, const struct reg_check *added)
 static bool plan_enable(struct api_req *r, const struct reg_service *s, bool visible)
 {
     struct bulk *bulk = bulk_of(r);
-    if (bulk->n_matched == 0 && has_periods(r)) {
+    if (bulk->n_matched == 0 && has_periods(r) && bulk->in.period.len == 0) {
         uint32_t random;
         rand_bytes(&random, sizeof random);
         bulk->started_period = slice_str(handler_printf(
@@ -104,6 +108,7 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
     const bool replaces =
         bulk->started_period.len == 0 && reg_check_find(r->reader, s->node, id, &old);
     if (replaces && slice_eq(old.service_id, s->id) && slice_is(old.status, "critical") &&
+        reg_maintenance_period(&old).len == 0 &&
         !reg_maintenance_ends_before(reg_maintenance_until(&old), bulk->until_ns)) {
         return true;
     }
@@ -115,12 +120,14 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
         .check_id = id,
         .name = SLICE_LIT("Service Maintenance Mode"),
         .status = SLICE_LIT("critical"),
-        .notes = bulk->in.reason.len > 0 ? bulk->in.reason : SLICE_LIT(DEFAULT_REASON),
+        .notes = bulk->in.reason.len > 0 ? bulk->in.reason : SLICE_LIT(DEFAULT_REASON("service")),
         .type = SLICE_LIT("maintenance"),
         .definition = buf_slice(definition),
         .service_id = s->id,
         .origin = by_agent ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG};
-    require_slot(r, &check);
+    if (bulk->in.period.len == 0) {
+        require_slot(r, &check);
+    }
     plan_check(r, &check, visible);
     if (!buf_ok(definition)) {
         stepped_write_refuse(&bulk->write, 503, "Out of memory while planning the maintenance");
@@ -436,6 +443,75 @@ static void write_periods(struct api_req *r, struct json *j)
     reg_iter_end(&it);
 }
 
+/* ---- nodes ---- */
+
+static void warn_of_cluster_owned(struct api_req *r, struct slice node)
+{
+    struct reg_iter it;
+    struct reg_service s;
+    bool found = false;
+    reg_node_services(r->reader, &it, node);
+    while (!found && reg_instances_next(&it, &s)) {
+        found = s.origin == REG_ORIGIN_CLUSTER && reg_instance_is_visible(r->acl, s.name, s.node);
+    }
+    reg_iter_end(&it);
+    if (found) {
+        api_set_header(r, "X-Definition-Warnings",
+                       SLICE_LIT("the node's cluster-owned instances stay in lookups, because they "
+                                 "run on other machines: enable maintenance for each instance"));
+    }
+}
+
+/* Plans the change of @node's maintenance check. Call it in a read transaction. */
+static void plan_node(struct api_req *r, struct slice node)
+{
+    struct bulk *bulk = bulk_of(r);
+    const struct slice id = SLICE_LIT("_node_maintenance");
+    struct reg_txn_op old = {.kind = REG_TXN_CHECK, .verb = REG_TXN_DELETE};
+    const bool exists = reg_check_find(r->reader, node, id, &old.check);
+    if (exists && old.check.service_id.len > 0) {
+        stepped_write_require(&bulk->write, ACL_SERVICE, old.check.service_name);
+    }
+    if (!bulk->in.enable) {
+        if (exists && has_periods(r)) {
+            const struct reg_txn_op end = reg_maintenance_end_op(&old.check);
+            write_plan_add(&bulk->write.plan, &end, 1, true);
+        } else if (exists) {
+            bulk_plan_delete(r, &old, true);
+        }
+        return;
+    }
+    warn_of_cluster_owned(r, node);
+    if (exists && old.check.service_id.len == 0 && slice_is(old.check.status, "critical") &&
+        reg_maintenance_until(&old.check) == 0) {
+        return;
+    }
+    const struct reg_check check = {
+        .node = node,
+        .check_id = id,
+        .name = SLICE_LIT("Node Maintenance Mode"),
+        .status = SLICE_LIT("critical"),
+        .notes = bulk->in.reason.len > 0 ? bulk->in.reason : SLICE_LIT(DEFAULT_REASON("node")),
+        .type = SLICE_LIT("maintenance"),
+        .origin = reg_node_is_server(r->reader, node) ? REG_ORIGIN_AGENT : REG_ORIGIN_CATALOG};
+    plan_check(r, &check, true);
+}
+
+static void change_node_maintenance(struct api_req *r)
+{
+    struct bulk *bulk = bulk_of(r);
+    struct reg_node node;
+    reg_read_begin(r->reader);
+    bulk->index = reg_read_index(r->reader);
+    if (reg_node_find(r->reader, bulk->in.node, &node)) {
+        plan_node(r, node.name);
+    } else {
+        stepped_write_refuse(&bulk->write, 404, "Unknown node \"%.*s\"", SLICE_ARGS(bulk->in.node));
+    }
+    reg_read_end(r->reader);
+    bulk_apply(r, bulk->in.enable ? "Entered maintenance mode" : "Left maintenance mode");
+}
+
 /* ---- the request ---- */
 
 static void hash_selection(struct bulk *bulk)
@@ -468,14 +544,22 @@ static void change_maintenance(struct api_req *r)
 
 void maintenance_put(struct api_req *r)
 {
-    struct bulk *bulk = bulk_begin(r);
+    struct bulk *bulk = bulk_begin(r, true);
     if (bulk == NULL) {
         return;
     }
     hash_selection(bulk);
     hash_caller(bulk, api_author(r));
-    if (bulk->in.period.len > 0 && bulk->in.enable && !bulk->in.undo) {
+    const bool starts_named = bulk->in.period.len > 0 && bulk->in.enable && !bulk->in.undo;
+    const bool is_for_node = bulk->in.service.len == 0;
+    if (starts_named && !slice_is(bulk->in.period, "agent")) {
         api_reply_error(r, 400, "Invalid Period: omit it, because the server names a new period");
+    } else if (starts_named && bulk->until_ns != 0) {
+        api_reply_error(r, 400, "Invalid Until: the period \"agent\" has no end time");
+    } else if (is_for_node && (bulk->dry_run || bulk->in.undo || !reg_list_absent(bulk->in.ids))) {
+        api_reply_error(r, 400, "Missing Service: IDs, Undo and dry-run require it");
+    } else if (is_for_node) {
+        api_await_fresh(r, false, change_node_maintenance);
     } else if (bulk->dry_run) {
         bulk->extend_preview = write_periods;
         bulk_parse_since(r);

@@ -17,7 +17,7 @@
 /* Is @c the maintenance of a node, or of an instance? */
 bool reg_is_maintenance(const struct reg_check *c);
 /* Returns true if the agent endpoints and local aliases include @check. They include the agent's
- * own checks, and the console's maintenance of a client agent's instance, which the catalog owns.
+ * own checks, and the maintenance of a client agent or its instance that the catalog owns.
  * Call it inside a read transaction. */
 bool reg_check_is_local(struct reg_reader *rd, const struct reg_check *check);
 /* When it ends, in Unix ns; 0: when somebody ends it. */
