@@ -463,7 +463,7 @@ static void warn_of_cluster_owned(struct api_req *r, struct slice node)
 }
 
 /* Plans the change of @node's maintenance check. Call it in a read transaction. */
-static void plan_node(struct api_req *r, struct slice node)
+static void plan_node_maintenance(struct api_req *r, struct slice node)
 {
     struct bulk *bulk = bulk_of(r);
     const struct slice id = SLICE_LIT("_node_maintenance");
@@ -504,7 +504,7 @@ static void change_node_maintenance(struct api_req *r)
     reg_read_begin(r->reader);
     bulk->index = reg_read_index(r->reader);
     if (reg_node_find(r->reader, bulk->in.node, &node)) {
-        plan_node(r, node.name);
+        plan_node_maintenance(r, node.name);
     } else {
         stepped_write_refuse(&bulk->write, 404, "Unknown node \"%.*s\"", SLICE_ARGS(bulk->in.node));
     }

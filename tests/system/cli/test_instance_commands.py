@@ -138,7 +138,7 @@ def test_other_nodes_need_the_permissions_of_local_maintenance(server):
 
 
 def assert_both_directions(owner, other, target):
-    """Enable and disable maintenance on the owner of the instance `web` and from the other agent."""
+    """Enable and disable maintenance on the owner of the instance `web`, and on another agent."""
     flags = {owner: target, other: target or [f"-node={owner.name}"]}
     for enabling, disabling in ((other, owner), (owner, other), (other, other)):
         enabling.output("maint", "-enable", *flags[enabling])
