@@ -49,6 +49,8 @@ void routes_gateways_render(struct api_req *r, struct buf *out)
                       J(gateway_state_names[gateway_record_state(&p, due, now_ns)]));
             gateway_record_members(&j, &p);
             json_obj_end(&j);
+        } else {
+            reg_read_hide(r->reader);
         }
     }
     reg_iter_end(&it);

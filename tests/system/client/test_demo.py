@@ -13,7 +13,7 @@ import pytest
 
 from tests.support.harness import ROOT, TIMEOUT_S, until
 
-pytestmark = [pytest.mark.release, pytest.mark.ci]
+pytestmark = [pytest.mark.release, pytest.mark.long]
 
 
 @pytest.fixture
@@ -67,21 +67,32 @@ def test_suggested_commands_and_cleanup(demo, tmp_path):
     process, log = demo()
     until("the start", lambda: "Ctrl-C" in log.read_text() or process.poll() is not None, 120)
     assert process.poll() is None, log.read_text()
-    request, kill_instance, explain, kill_server, write = re.findall(
-        r"^    (\S.*)", log.read_text(), re.MULTILINE
-    )
+    commands = re.findall(r"^    (\S.*)", log.read_text(), re.MULTILINE)
+    canary, request, rollback, crash, history, kill_hello, explain, kill_server, write = commands
     assert "<title>" in fetch(re.search(r"http://\S+/ui/", log.read_text())[0])
-    until("three instances", lambda: len(set(run(request).splitlines())) == 3)
+    hello = "curl 'http://127.0.0.1:8000/hello/you?[1-3]'"
+    until("three instances", lambda: len(set(run(hello).splitlines())) == 3)
 
     second, second_log = demo()
     assert second.wait(TIMEOUT_S) == 1 and "already running" in second_log.read_text()
 
-    run(kill_instance)
-    until("the reason", lambda: "connection refused" in run(explain))
-    until("the removal", lambda: ":9002" not in (tmp_path / "build/demo/routes.cfg").read_text())
+    def wait_configured(text, is_present):
+        routes = tmp_path / "build/demo/routes.cfg"
+        until(f"{text} to be {is_present}", lambda: (text in routes.read_text()) == is_present)
+
+    run(canary)
+    wait_configured("127.0.0.13:9200", True)
+    until("20%", lambda: run(request).split() == ["40", "shop", "v1", "10", "shop", "v2"])
+    run(rollback)
+    run(crash)
+    until("the exit status", lambda: "signal 9" in run(history))
+    wait_configured("127.0.0.11:9200", False)
+    until("the rollback", lambda: run(request).split() == ["50", "shop", "v1"])
+    run(kill_hello)
+    until("the cause", lambda: "its dependency hello failed first" in run(explain))
+    wait_configured(":9002", False)
     run(kill_server)
     until("a write", lambda: "Success" in run(write))
-    until("three responses", lambda: run(request).count("Hello, you!") == 3)
     assert json.loads(fetch("http://127.0.0.1:8500/v1/routes/gateways"))[0]["Name"] == "haproxy"
 
     os.killpg(process.pid, signal.SIGINT)

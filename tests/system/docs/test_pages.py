@@ -9,7 +9,7 @@ from tests.system.docs.page_runner import run_page
 pytestmark = [pytest.mark.ci, pytest.mark.release, pytest.mark.parallel(4)]
 
 # These pages download packages.
-LONG_PAGES = ["docs/guides/dns-forwarding.md"]
+LONG_PAGES = ["docs/guides/dns-forwarding.md", "docs/guides/releases.md"]
 # These pages take longest, so they start first.
 SLOW_PAGES = [
     "docs/tutorials/production-cluster.md",
