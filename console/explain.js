@@ -5,6 +5,7 @@ import { closeDetail, share } from './instances.js';
 import { asked, datacenter, here, place, serverUrl, set, to } from './place.js';
 import { read } from './server.js';
 import { sign } from './signs.js';
+import { describeSplit, splitOf } from './splits.js';
 import { outdatedSyncs } from './syncs.js';
 import { choose, copy, mayBeHidden, moreNote, oneLine, trouble } from './talk.js';
 import { amount, clock, shortId } from './time.js';
@@ -88,6 +89,7 @@ export function explain() {
   const list = x.Instances || [];
   const id = asked('i');
   const chosen = list.find((/** @type {any} */ r) => instanceKey(r) === id) || list.find((/** @type {any} */ r) => !r.In) || list[0];
+  const split = splitOf(name);
   const tags = [...new Set([...(x.Tags || []), tag])].filter(Boolean);
   const all = /** @type {[string, string][]} */ ([['', 'without a tag filter'], ...tags.map((t) => [t, `for the tag ${t}`])]);
   return html`<div class="head">
@@ -96,6 +98,7 @@ export function explain() {
       <p class="lead">${x.Ask && copy(x.Ask)}</p>
       ${x.Tags?.length >= TAGS_MAX && html`<p class="lead">The menu has the first ${TAGS_MAX} tags. For another tag, set <code>tag</code> in the URL.</p>`}
       ${x.ZoneNote && html`<p class="lead">${x.ZoneNote}</p>`}
+      ${split && html`<p class="lead">The traffic split (${describeSplit(split.Splits)}) applies only to gateway routes without <code>subset=</code>.</p>`}
       ${outdatedSyncs(x.OutdatedSyncs)}
     </div>
     <div class="split ${id ? 'open' : ''}">

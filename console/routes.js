@@ -3,6 +3,7 @@
 import { asked, set, to } from './place.js';
 import { read } from './server.js';
 import { age, of, sign, strip } from './signs.js';
+import { describeSplit, splitList, splitOf } from './splits.js';
 import { table } from './table.js';
 import { firstItems, mayBeHidden, typed } from './talk.js';
 import { count, names } from './time.js';
@@ -35,6 +36,13 @@ function spread(r, all) {
 /** @param {any} r */
 const owner = (r) => html`<a href=${to(['service', r.Service])}>${r.Service}</a>`;
 
+/** Describes the instances of a route to which a split applies. @param {import('./splits.js').Split} split @param {number} serving */
+function splitVerdict(split, serving) {
+  if (!split.Splits.length) return html`<b class="bad">The traffic split is invalid, so gateways keep their last configuration.</b>`;
+  const requested = `the traffic split (${describeSplit(split.Splits)})`;
+  if (!serving) return html`<b class="bad">No healthy instance has a share of ${requested}, so gateways return 503.</b>`;
+  return `With ${requested}, ${count(serving, 'instance receives', 'instances receive')} requests.`;
+}
 /** @param {ReturnType<typeof parse>} u @param {any} m @param {any[]} all */
 function verdict(u, m, all) {
   const r = m.Route;
@@ -51,12 +59,13 @@ function verdict(u, m, all) {
   const healthy = able
     ? `${able} of ${count(r.Instances, 'instance')} healthy.`
     : html`<b class="bad">The service has no healthy instances, so gateways return 503.</b>`;
+  const split = !r.Subset && splitOf(r.Service);
   const late = r.Gateways ? without(r, all) : [];
   const login = r.Auth && r.Auth !== 'none' && `The route requires authentication${r.Scopes?.length ? ` (scopes: ${r.Scopes.join(', ')})` : ''}. `;
   const has = late.length ? `Not applied on ${names(late.slice(0, 8), late.length)}.` : r.Gateways && all.length > 0 && 'Applied on all gateways.';
   const next = m.Next?.[0];
   return html`<div class="verdict">
-    <p>${sign(able ? 'passing' : 'critical')} ${asks} is sent to ${owner(r)} by the route ${pattern(r)}. ${healthy}</p>
+    <p>${sign(able ? 'passing' : 'critical')} ${asks} is sent to ${owner(r)} by the route ${pattern(r)}. ${split ? splitVerdict(split, able) : healthy}</p>
     <p class="dim">${login}${has}${next && html` Next match: ${pattern(next)} of ${owner(next)}.`}</p>
   </div>`;
 }
@@ -90,7 +99,7 @@ function issues(all) {
 export function routes() {
   const known = read('x/gateways').data;
   const all = Array.isArray(known) ? known : [];
-  return html`<div class="head"><h1>Routes</h1></div>${which(all)}${issues(all)}${table({
+  return html`<div class="head"><h1>Routes</h1></div>${which(all)}${issues(all)}${splitList()}${table({
     url: 'x/list/routes',
     what: 'route',
     find: 'Filter by path, service or “conflict”',

@@ -6,6 +6,7 @@ import { asked, place, set, to } from './place.js';
 import { routePath } from './routes.js';
 import { read } from './server.js';
 import { age, of, sign, strip } from './signs.js';
+import { serviceSplit, splitButton } from './splits.js';
 import { outdatedSyncs } from './syncs.js';
 import { table } from './table.js';
 import { lookupScope, noConsumers, reason, trouble } from './talk.js';
@@ -123,13 +124,19 @@ function summary(s) {
 export function service() {
   const [name] = place.args;
   const { data: s, error } = read(`x/service/${encodeURIComponent(name)}`);
-  if (!s) return html`<div class="head"><h1>${name}</h1></div>${trouble(error)}`;
+  if (!s) {
+    // A split remains when the last instance of its service is deregistered.
+    const split = error && html`${serviceSplit(name)}${splitButton(name, false)}`;
+    return html`<div class="head"><h1>${name}</h1></div>${trouble(error)}${split}`;
+  }
   return html`<div class="head with-acts">
       <div><h1>${s.State !== 'passing' && sign(s.State)} ${s.Service || name}</h1>${summary(s)}${outdatedSyncs(s.OutdatedSyncs)}</div>
       <div class="acts">
         <a class="button" href=${to(['explain', name])}>Explain <kbd>E</kbd></a>
+        ${splitButton(name, s.Routes > 0)}
         ${acts({ service: name, held: s.State === 'maintenance' })}
       </div>
     </div>
+    ${serviceSplit(name)}
     ${instanceBrowser('service', name, related(name))}`;
 }

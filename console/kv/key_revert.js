@@ -75,10 +75,12 @@ export function revertKeys(key, target, { recurse = false, diff, note, done }) {
   const planView = ({ Keys, Skipped = [], Steps, To, ToTime }) => {
     const transactions = Steps > 1 ? `${amount(Steps)} transactions` : 'one transaction';
     const hasLocks = state.force || Skipped.some((/** @type {any} */ entry) => entry.Reason === 'locked');
+    const deletesSplit = Keys.some((/** @type {any} */ entry) => entry.Act === 'delete' && /^routes\/[^/]+\/_split$/.test(entry.Key));
     const changes = () => html`<h3>Changes to ${count(Keys.length, 'key')}</h3>${keyList(Keys, (entry) => entry.Act)}${diff}
       <p class="hint">The changes are applied in ${transactions}. The revert stops if another client modifies one of the keys first.</p>`;
     return html`<p>Target: <b>${ms(ToTime) ? full(ms(ToTime)) : `index ${To}`}</b></p>
       ${Keys.length ? changes() : !Skipped.length && html`<p class="none">No keys have changed since that time.</p>`}
+      ${deletesSplit && html`<p class="cause">${sign('warning', true)} This deletes a traffic split. All passing instances then receive requests, including those with 0%.</p>`}
       ${Skipped.length > 0 && html`<h3>${sign('warning', true)}Skipped: ${count(Skipped.length, 'key')}</h3>${keyList(Skipped, (entry) => SKIP_REASONS[entry.Reason] || entry.Reason)}`}
       ${state.filtered && html`<p class="hint">Keys that your token cannot read are not reverted.</p>`}
       ${hasLocks && html`<label class="check field"><input type="checkbox" checked=${state.force} disabled=${state.busy} @change=${toggleForce}> Also revert locked keys</label>`}`;

@@ -1,0 +1,173 @@
+"""Traffic splits in the console: the service's page, the dialog and the Routes screen."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.support.browser import element
+from tests.support.harness import until
+from tests.system.console.test_ui_screens import AXE_VIOLATIONS
+from tests.system.console.ui import npm_tool, register
+
+pytestmark = [pytest.mark.release, pytest.mark.long]
+
+PATH = "/v1/routes/split/shop"
+KEY = "routes/shop/_split"
+ROUTES = {"route-a": "/shop/*", "route-b": "/preview/* subset=canary"}
+
+
+def add_instance(server, number, tag, status="passing"):
+    register(server, f"host-{number}", "Shop", number, status, Tags=[tag], Meta=ROUTES)
+
+
+def add_shop(server, **shares):
+    """Register two stable instances and a canary. The name's case differs from that of the key."""
+    for number, tag in enumerate(("stable", "stable", "canary"), 1):
+        add_instance(server, number, tag)
+    if shares:
+        set_split(server, **shares)
+
+
+def set_split(server, **shares):
+    groups = [{"Tag": tag, "Weight": weight} for tag, weight in shares.items()]
+    server.put(f"{PATH}?force", {"Splits": groups})
+
+
+def stored(server):
+    response = server.request("GET", PATH)
+    if response.status == 404:
+        return None
+    return {group["Tag"]: group["Weight"] for group in json.loads(response.text)["Splits"]}
+
+
+def open_shop(ui):
+    """Open the dialog. Return False if there is no leader, and the button says so."""
+    ui.load("#/service/Shop")
+    if ui.refuses("Split traffic"):
+        return False
+    ui.open_dialog("Split traffic", "main")
+    return True
+
+
+def test_first_split_has_no_undo_and_a_rollback_has_one(ui, browser):
+    add_shop(ui.server)
+    if not open_shop(ui):
+        return
+    suggested = "[...document.querySelectorAll('#split-tags option')].map((e) => e.value).sort()"
+    browser.wait(f"{suggested}.join() === 'canary,stable'")
+    for name, text in (("tag-0", "stable"), ("tag-1", "canary"), ("share-1", "5")):
+        ui.fill(f"[name={name}]", text)
+    ui.wait_text("Total: 105% (must be 100%)", "dialog")
+    assert browser.run(f"{element('dialog footer .main')}.disabled")
+    ui.fill("[name=share-0]", "95")
+    ui.fill("[name=note]", "release 2 & 3")
+    ui.click("Save", "dialog")
+    ui.wait_notice("set to stable 95%, canary 5%")
+    assert "Undo" not in browser.text(".notes")
+    assert ui.server.get(f"/v1/x/kv-history/{KEY}")[0]["Note"] == "release 2 & 3"
+
+    ui.wait_text("canary\t5%\t5%\t1", ".service-split")
+    ui.open_dialog("Split traffic", "main")
+    ui.click("Send all", "dialog")
+    ui.click("Save", "dialog")
+    ui.wait_notice("set to stable 100%, canary 0%")
+    assert stored(ui.server) == {"stable": 100, "canary": 0}
+    ui.click("Undo", ".notes")
+    until("the undo", lambda: stored(ui.server) == {"stable": 95, "canary": 5})
+    ui.assert_no_errors()
+
+
+def test_conflict_keeps_the_input_and_an_undo_keeps_a_later_change(ui):
+    add_shop(ui.server, stable=95, canary=5)
+    if not open_shop(ui):
+        return
+    ui.click("Send all", "dialog")
+    set_split(ui.server, stable=50, canary=50)
+    ui.click("Save", "dialog")
+    ui.wait_text("another client set the split to stable 50%, canary 50%", "dialog")
+    assert stored(ui.server) == {"stable": 50, "canary": 50}
+    ui.click("Save", "dialog")
+    ui.wait_notice("set to stable 100%, canary 0%")
+    set_split(ui.server, stable=99, canary=1)
+    ui.click("Undo", ".notes")
+    ui.wait_text("another client set the split to stable 99%, canary 1%", "dialog")
+    assert stored(ui.server) == {"stable": 99, "canary": 1}
+
+
+def test_undo_of_a_deletion_needs_force_for_a_tag_without_instances(ui, browser):
+    add_shop(ui.server, stable=90, next=10)
+    if not open_shop(ui):
+        return
+    ui.click("Delete…", "dialog")
+    ui.wait_text("including those with 0%", "dialog")
+    assert stored(ui.server)
+    ui.click("Delete the split", "dialog")
+    ui.click("Undo", ".notes")
+    ui.wait_text("the 10% of the tag next", "dialog")
+    assert stored(ui.server) is None
+
+    ui.fill("[name=tag-1]", "later")
+    browser.wait(f"!{element('dialog .banner')}")
+    ui.click("Save", "dialog")
+    ui.wait_text("the 10% of the tag later", "dialog")
+    browser.run(Path(npm_tool("AXE")).read_text() + "; 0")
+    assert not browser.run(AXE_VIOLATIONS)
+    ui.click("Force the change", "dialog")
+    ui.wait_text("No instance passes in later (10%)", ".service-split")
+    assert stored(ui.server) == {"stable": 90, "later": 10}
+
+
+def test_screens_show_the_effective_shares(ui, browser):
+    add_shop(ui.server, stable=0, canary=100)
+    ui.load("#/routes?url=/shop/1")
+    ui.wait_text("(stable 0%, canary 100%), 1 instance receives requests", ".verdict")
+    add_instance(ui.server, 3, "canary", "critical")
+    ui.wait_text("No healthy instance has a share", ".verdict")
+    ui.wait_text("canary 100% (effective: 0%)", ".split-list")
+    ui.wait_text("No instance passes in canary", ".split-list")
+    ui.navigate("#/routes?url=/preview/1", "by the route /preview/*")
+    assert "split" not in browser.text(".verdict")
+    ui.navigate("#/explain/Shop?as=gateway&i=host-1/Shop-1", "the split gives the tag stable 0%")
+    ui.navigate("#/service/db", "3 of 3 instances")
+    assert "Split traffic" not in browser.text("main")
+    ui.assert_no_errors()
+
+
+def test_revert_of_the_first_split_warns_of_the_deletion(ui):
+    add_shop(ui.server, stable=100, canary=0)
+    ui.load(f"#/history?object=key&name={KEY}")
+    if ui.refuses("Revert"):
+        return
+    ui.open_dialog("Revert", "main")
+    ui.wait_text("This deletes a traffic split", "dialog")
+
+
+def test_button_names_the_missing_permission(acl_ui):
+    ui = acl_ui
+    add_shop(ui.server, stable=95, canary=5)
+    rules = 'service_prefix "" { policy = "write" } node_prefix "" { policy = "read" }'
+    ui.server.put("/v1/acl/policy", {"Name": "services", "Rules": rules})
+    token = ui.server.put("/v1/acl/token", {"Policies": [{"Name": "services"}]})
+    ui.log_in(token["SecretID"])
+    ui.navigate("#/service/Shop", "canary\t5%\t5%\t1")
+    if not ui.refuses("Split traffic"):
+        ui.wait_button("Split traffic", "Requires key:write permission")
+
+
+def test_server_without_splits_causes_no_error(ui, browser):
+    """An older server, which can be in another datacenter, responds with 404."""
+    add_shop(ui.server)
+    ui.load()
+    browser.run("""{
+        const original = fetch;
+        window.fetch = (url, options) => original(url.replace('/splits', '/unknown'), options);
+    }""")
+    ui.navigate("#/routes?url=/shop/1", "3 of 3 instances healthy")
+    ui.navigate("#/service/Shop", "Deregister")
+    browser.wait_idle()
+    assert "Split traffic" not in browser.text("main")
+    assert not browser.run(f"!!{element('.trouble')}")
+    if not ui.no_leader:
+        ui.wait_live()
+    ui.assert_no_errors()
