@@ -113,8 +113,7 @@ void registration_find_address(struct rollcall_registration *r, const struct ser
 void registration_begin_request(struct rollcall_registration *r, uint64_t now_ms)
 {
     r->request_time_ms = now_ms;
-    /* A kept connection was closed. Another read would leave the write on such a connection again.
-     */
+    /* A kept connection was closed. Another read would put the write on such a connection again. */
     const bool repeats_write = r->task.fresh && r->asked == r->state && !r->reads_owner;
     r->asked = r->state;
     r->reads_owner = !r->may_write && !repeats_write &&

@@ -51,6 +51,7 @@ struct supervision {
     bool keeps_maintenance; /* an operator's, as of the last read of the checks */
     bool is_draining;
     enum supervision_drain drain;
+    char node[NOTE_SIZE]; /* of the instance, at the start of the drain */
     bool hands_back;
     char note[NOTE_SIZE];
 };
@@ -63,6 +64,7 @@ struct listing {
     bool has_operator_maintenance;
     bool is_critical;       /* a check other than maintenance is */
     char output[NOTE_SIZE]; /* of such a check */
+    char node[NOTE_SIZE];
 };
 
 static struct supervision *supervision_of(struct task *t)
@@ -85,6 +87,8 @@ static void supervision_read_checks(const json_t *checks, struct listing *out)
         if (supervision_text(check, "ServiceID")[0] == '\0') {
             continue;
         }
+        (void)snprintf(out->node, sizeof out->node, "%s", /* it may be truncated */
+                       supervision_text(check, "Node"));
         if (strcmp(supervision_text(check, "Notes"), DRAIN_REASON) == 0) {
             out->has_drain = true;
         } else if (slice_starts(id, SLICE_LIT("_service_maintenance")) ||
@@ -169,7 +173,8 @@ static void supervision_ask_step(struct supervision *s, struct request *out)
             break;
         case CONFIRM_DRAIN: /* an agent accepts a write before its servers have committed it */
             (void)snprintf(filter, sizeof filter, "ServiceID == `%s`", service->id); /* it fits */
-            request_init(out, "GET", "/v1/health/checks/", supervision_text(service->body, "Name"));
+            /* A lookup by service would record this host as a consumer of the service. */
+            request_init(out, "GET", "/v1/health/node/", s->node);
             request_param(out, "filter", filter);
             break;
         case HAND_BACK: /* the predecessor finds an older stamp, and registers again */
@@ -305,6 +310,9 @@ static void supervision_on_read_while_draining(struct supervision *s,
             now_ms - s->registered_ms < STARTUP_MAX_MS) {
             s->drain = SUPERVISION_DRAIN_UNNECESSARY;
         }
+        /* The checks of an unknown node are an empty list. The sizes are equal. */
+        (void)snprintf(s->node, sizeof s->node, "%s",
+                       listing->node[0] != '\0' ? listing->node : "-");
         supervision_take_step(s, BEGIN_DRAIN, now_ms); /* the checks could still start to pass */
     }
 }
@@ -359,10 +367,14 @@ static bool supervision_on_checks(struct supervision *s,
     const enum ownership owner = ownership_of(response, r->stamp, false, "");
     struct answer a = *response;
     a.http.status = listing.exists ? 200 : a.http.status; /* 429 and 503 report the health */
-    if (r->asked != r->state || (answer_is_trouble(&a) && !registration_is_unknown(&a))) {
+    if (answer_is_trouble(&a) && !registration_is_unknown(&a)) {
+        return false; /* without the owner, a deregistration could remove a successor's instance */
+    }
+    if (r->asked != r->state) {
         return registration_answered(&r->task, &a, now_ms);
     }
-    s->keeps_maintenance = listing.has_operator_maintenance && listing.has_same_address;
+    s->keeps_maintenance =
+        listing.has_operator_maintenance && (listing.has_same_address || owner == OWNERSHIP_OWN);
     if (r->state == LEAVING && owner == OWNERSHIP_OWN && s->hands_back) {
         supervision_take_step(s, HAND_BACK, now_ms);
     } else if (r->state == LEAVING && owner == OWNERSHIP_OWN && s->keeps_maintenance) {

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/duration.h"
 #include "cli/child_posix.h"
+#include "cli/object.h"
 #include "cli/run/run_definition.h"
 #include "cli/run/run_program.h"
 #include "client/client.h"
@@ -60,6 +61,7 @@ struct run {
     struct run_program program;
     struct rollcall *client;
     struct supervision *supervision;
+    const char *address; /* may be empty */
     uint16_t port;
     bool shares_port;
     const char *drain;
@@ -133,7 +135,7 @@ static void run_finish(struct run *r, const char *note)
         supervision_wait_registered(r->supervision, FIRST_REGISTRATION_MS);
     }
     const bool port_is_in_use = r->shares_port && process_tree_signal(&r->program.tree, 0) == 0 &&
-                                run_port_is_in_use(r->port);
+                                run_port_is_in_use(r->address, r->port);
     supervision_finish(r->supervision, note, port_is_in_use, end_ms);
     run_program_fini(&r->program);
     client_free_by(r->client, end_ms);
@@ -170,12 +172,13 @@ static int run_setup(struct run *r, struct cli_call *call, struct errmsg *e)
     }
     (void)duration_parse(slice_str(r->drain), &drain_ns); /* it is valid */
     r->drain_ms = (uint64_t)drain_ns / 1000000;
+    r->address = object_str(r->definition.service, "Address");
     r->port = (uint16_t)definition_port(r->definition.service);
-    r->shares_port = !run_program_inherits_sockets() && run_port_is_in_use(r->port);
+    r->shares_port = !run_program_inherits_sockets() && run_port_is_in_use(r->address, r->port);
     return run_program_init(&r->program, e);
 }
 
-static int run_command(struct cli_call *call)
+static int run_execute(struct cli_call *call)
 {
     struct run r = {.client = NULL};
     struct errmsg e;
@@ -240,5 +243,5 @@ const struct cli_command cli_run_program = {
     .values_size = sizeof(struct run_values),
     .api = CLI_AGENT_API,
     .prepare = run_prepare,
-    .run = run_command,
+    .run = run_execute,
 };

@@ -2,6 +2,7 @@
  * killed one left. With a random ID, both instances would pass the check of the same port. */
 #include "cli/run/run_definition.h"
 
+#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -93,17 +94,25 @@ static void on_invalid_route(void *arg, const char *where, const char *text)
 {
     struct errmsg *e = arg;
     if (e->text[0] == '\0' && !route_where_is_import(slice_str(where))) {
-        (void)err_set(e, E_INVAL, "invalid route (%s): %s", where, text);
+        (void)err_set(e, E_INVAL,
+                      "%s: %s; a route looks like 'GET,POST /orders/{id} auth=required'", where,
+                      text);
     }
 }
 
-static int run_validate_route_flags(const struct flag_list *routes, struct errmsg *e)
+static int run_validate_route_flags(struct cli_call *call,
+                                    const struct flag_list *routes,
+                                    struct errmsg *e)
 {
-    const struct route_about about = {.where = "-route", .rules = FEATURE_VERSION};
     const struct route_sink sink = {on_valid_route, on_invalid_route, e};
     e->text[0] = '\0';
     for (size_t i = 0; i < routes->n; i++) {
-        (void)route_text(slice_str(routes->items[i]), &about, &sink); /* the sink gets the errors */
+        const struct route_about about = {
+            .where = cli_sprintf(call, "-route \"%.80s\"", routes->items[i]),
+            .rules = FEATURE_VERSION};
+        if (route_text(slice_str(routes->items[i]), &about, &sink) == 0) {
+            on_invalid_route(e, about.where, "it is empty");
+        }
     }
     return e->text[0] == '\0' ? 0 : E_INVAL;
 }
@@ -129,6 +138,13 @@ static int run_validate(struct cli_call *call,
     if (service.id.len > SERVICE_ID_MAX) {
         return err_set(e, E_INVAL, "the ID can exceed %d bytes; set a shorter one with -id",
                        SERVICE_ID_MAX);
+    }
+    /* A server rejects a path with an invisible character, so the instance could not be removed. */
+    for (size_t i = 0; i < service.id.len; i++) {
+        if (!isprint((unsigned char)service.id.p[i])) {
+            return err_set(e, E_INVAL, "the ID \"%.*s\" is not printable ASCII; set one with -id",
+                           SLICE_ARGS(service.id));
+        }
     }
     if (json_object_size(json_object_get(complete, "Meta")) >= SERVICE_META_MAX) {
         return err_set(e, E_INVAL, "-meta: at most %d entries are allowed, because `run` adds one",
@@ -223,7 +239,7 @@ int run_definition_init(struct run_definition *d,
     *d = (struct run_definition){.service = cli_own(call, json_object()), .flags = *flags};
     if ((path != NULL && run_read_file(d, call, path, e) != 0) ||
         definition_apply_flags(d->service, flags, e) != 0 || run_set_defaults(d, e) != 0 ||
-        run_validate_route_flags(&flags->route, e) != 0) {
+        run_validate_route_flags(call, &flags->route, e) != 0) {
         return E_INVAL;
     }
     if (define_address_is_any(slice_str(object_str(d->service, "Address")))) {

@@ -43,7 +43,8 @@ void run_program_fini(struct run_program *program);
 /* Returns true if systemd has passed listening sockets to this process. */
 bool run_program_inherits_sockets(void);
 
-/* Returns true if a process listens on the TCP port @port, at any address. */
-bool run_port_is_in_use(uint16_t port);
+/* Returns true if a process listens on the TCP port @port, at @address if that is an IP address,
+ * and otherwise at any address. */
+bool run_port_is_in_use(const char *address, uint16_t port);
 
 #endif

@@ -197,11 +197,11 @@ void run_program_fini(struct run_program *p)
 /* ---- the port ---- */
 
 /* Sockets with SO_REUSEADDR conflict only with a listener, so this test disturbs no other bind. */
-static bool run_bind_fails(const char *wildcard, uint16_t port)
+static bool run_bind_fails(const char *host, uint16_t port)
 {
     struct sockaddr_storage address;
     const int on = 1;
-    (void)sockaddr_parse(slice_str(wildcard), port, &address); /* a valid literal */
+    (void)sockaddr_parse(slice_str(host), port, &address); /* the caller has validated it */
     const int fd = socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return false;
@@ -213,7 +213,9 @@ static bool run_bind_fails(const char *wildcard, uint16_t port)
     return in_use;
 }
 
-bool run_port_is_in_use(uint16_t port)
+bool run_port_is_in_use(const char *address, uint16_t port)
 {
-    return port != 0 && (run_bind_fails("0.0.0.0", port) || run_bind_fails("::", port));
+    return ip_version(slice_str(address)) != 0
+               ? run_bind_fails(address, port)
+               : run_bind_fails("0.0.0.0", port) || run_bind_fails("::", port);
 }

@@ -28,6 +28,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     do_POST = do_GET
     def log_message(self, *_): pass
 http.server.ThreadingHTTPServer.request_queue_size = 128
+http.server.ThreadingHTTPServer.handle_error = lambda *_: None
 http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
 """
 PROGRAMS = {"python": [sys.executable, "-c", PYTHON_SERVER], "node": ["node", "-e", NODE_SERVER]}

@@ -83,6 +83,7 @@ def site(gateway, variant, cluster, tmp_path, request):
     with contextlib.ExitStack() as stack:
         created = Site(servers, gateway, tmp_path, stack)
         yield created
+        print(created.node.output("history"))
         gateway.stop()
     print(f"{variant.label}, canary requests of {SAMPLE}: {'; '.join(created.counts)}")
 

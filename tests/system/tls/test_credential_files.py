@@ -171,6 +171,10 @@ def lock(scene):
     return scene.run_through_proxy("lock", "locks/a", "sleep", "600")
 
 
+def run(scene):
+    return scene.run_through_proxy("run", "-name=web", "-port=1", "--", "sleep", "600")
+
+
 def feed(scene):
     proxy = scene.run_through_proxy("feed")
     until("the start of the feed", lambda: '"Index"' in scene.output())
@@ -272,6 +276,7 @@ PROCESSES = {
     health_check: [PAIR, CA_FILE, CA_PATH, SYSTEM_CAS],
     watch_handler: [SYSTEM_CAS],
     c_library: [*AGENT_API_FILES, SYSTEM_CAS],
+    run: [TOKEN, PAIR, CA_FILE],
 }
 # These processes read the files for one client, so they must report a problem exactly once.
 SINGLE_CLIENT = {routes_render, routes_sync_to_agent, routes_sync_to_gateway, watch, snapshot_agent}
@@ -290,7 +295,8 @@ def rows():
     for position, (process, kind) in enumerate(files):
         ways = ways_for(kind)
         for way in ways:
-            mark = pytest.mark.ci if way is ways[position % len(ways)] else pytest.mark.long
+            is_ci = way is ways[position % len(ways)] and process is not run  # it polls slowly
+            mark = pytest.mark.ci if is_ci else pytest.mark.long
             marks = [] if (process, kind, way) in QUICK_ROWS else [mark]
             name = f"{process.__name__}-{kind}-{way.__name__}"
             yield pytest.param(process, kind, way, marks=marks, id=name)

@@ -1,0 +1,41 @@
+"""A server for the tests of `rollcall run`: run_program.py PORT EVENTS [OPTION...].
+
+It appends its process ID and each signal to the file EVENTS, and exits with 0 on SIGTERM or SIGINT.
+The option "late" delays listening until SIGUSR1, and "shared" sets SO_REUSEPORT.
+"""
+
+import os
+import signal
+import socket
+import sys
+
+port, events, *options = sys.argv[1:]
+
+
+def record(text):
+    with open(events, "a") as file:
+        file.write(f"{text}\n")
+
+
+def on_signal(number, _):
+    record(signal.Signals(number).name)
+    if number in (signal.SIGTERM, signal.SIGINT):
+        os._exit(0)
+
+
+for name in ("TERM", "INT", "HUP", "QUIT", "USR1", "USR2", "WINCH"):
+    signal.signal(signal.Signals[f"SIG{name}"], on_signal)
+if "late" in options:
+    signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
+record(os.getpid())
+if "late" in options:
+    signal.sigwait([signal.SIGUSR1])
+listener = socket.create_server(("", int(port)), reuse_port="shared" in options)
+while True:
+    with listener.accept()[0] as connection:
+        try:
+            if request := connection.recv(4096):
+                status = b"200 OK" if request.startswith(b"GET /health ") else b"404 Not Found"
+                connection.sendall(b"HTTP/1.0 " + status + b"\r\n\r\n")
+        except OSError:
+            continue

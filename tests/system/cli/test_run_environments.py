@@ -1,0 +1,275 @@
+"""`rollcall run` in a terminal, as PID 1, under systemd, and with each kind of registry."""
+
+import os
+import pty
+import re
+import shutil
+import signal
+import socket
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.support.balancer import balancer
+from tests.support.harness import ROOT, TIMEOUT_S, freeze, until
+from tests.support.machine import Machine, can_boot_systemd, child_of, processes, why_unavailable
+from tests.support.network import CLIENT
+from tests.support.ports import free_ports
+from tests.system.cli.running import (
+    PROGRAM,
+    WRITE_RULE,
+    instances,
+    listed,
+    maintenance_reasons,
+    start,  # noqa: F401
+    wait_listed,
+)
+from tests.system.migration.real_consul import ConsulDatacenter
+
+# ruff: noqa: F811
+pytestmark = pytest.mark.long
+
+UNSHARE = ["unshare", *(["--map-root-user"] if os.geteuid() else [])]
+
+
+def require_namespaces(kind, *flags):
+    if subprocess.run([*UNSHARE, *flags, "true"], check=False).returncode != 0:
+        pytest.skip(f"cannot create a {kind} namespace")
+    return [*UNSHARE, *flags]
+
+
+def assert_drains_and_deregisters(run, node):
+    run.signal()
+    run.wait_logged("draining for")
+    until("the removal from lookups", lambda: not listed(node))
+    assert not run.signals()
+    run.signal()
+    assert run.wait() == 0
+    until("the deregistration", lambda: not instances(node))
+
+
+def test_terminal_input_and_ctrl_c_reach_the_program(server, tmp_path):
+    node, [port], events = server(), free_ports(1), tmp_path / "events"
+    primary, secondary = pty.openpty()
+    script = 'read line; echo "$line" >line; exec "$@"'
+    command = ["setsid", "--ctty", node.binary, "run", "-name=web", f"-port={port}", "-drain=1h"]
+    command += ["--", "sh", "-c", script, "sh", *PROGRAM, str(port), events]
+    with subprocess.Popen(command, stdin=secondary, env=node.cli_env(), cwd=tmp_path) as process:
+        try:
+            os.write(primary, b"typed\n")
+            wait_listed(node)
+            os.write(primary, b"\x1c")
+            until("Ctrl-\\", lambda: "SIGQUIT" in events.read_text())
+            os.write(primary, b"\x03")
+            assert process.wait(TIMEOUT_S) == 0
+        finally:
+            process.kill()
+            os.close(primary)
+            os.close(secondary)
+    assert (tmp_path / "line").read_text() == "typed\n"
+    assert events.read_text().split()[1:] == ["SIGQUIT", "SIGINT"]
+    assert not instances(node)
+
+
+def test_pid_1_reaps_orphans_and_drains(server, start):
+    node = server()
+    prefix = require_namespaces("PID", "-pf", "--mount-proc", "--kill-child")
+    wrapper = ["sh", "-c", '(true &); (true &); exec "$@"', "sh"]
+    run = start(node, "-drain=1h", prefix=prefix, wrapper=wrapper)
+    wait_listed(node)
+    pid_1 = child_of(run.process.pid)
+    until("one child", lambda: [parent for _, _, parent, _ in processes()].count(pid_1) == 1)
+    run.signal = lambda: os.kill(pid_1, signal.SIGTERM)
+    assert_drains_and_deregisters(run, node)
+
+
+def test_hanging_dns_delays_neither_start_nor_exit(network, server, start, tmp_path):
+    require_namespaces("mount", "--mount")
+    node, resolver = server(start=False), network.add_host()
+    config = tmp_path / "resolv.conf"
+    config.write_text(f"nameserver {resolver}\noptions timeout:30 attempts:5\n")
+    script = f'mount --bind {config} /etc/resolv.conf; exec "$@"'
+    with socket.socket(type=socket.SOCK_DGRAM) as silent:
+        silent.bind((resolver, 53))
+        silent.settimeout(TIMEOUT_S)
+        prefix = ["unshare", "--mount", "sh", "-ec", script, "sh"]
+        run = start(node, "-http-addr=registry.test:8500", "-drain=1h", prefix=prefix)
+        assert silent.recv(512) and run.program
+        run.signal()
+        assert run.wait() == 0
+
+
+def test_hosts_with_one_name_get_their_own_ids_and_addresses(network, start):
+    node = network.server()
+    hosts = [network.add_namespace() for _ in range(2)]
+    for host in hosts:
+        start(node, port=8080, prefix=network.inside(host))
+    until("both instances", lambda: len(listed(node)) == 2)
+    expected = {(f"web-{host}-8080", host) for host in hosts}
+    assert {(service["ID"], service["Address"]) for service in listed(node)} == expected
+
+
+@pytest.mark.parametrize("name", ["haproxy", "nginx"])
+def test_through_a_balancer(network, start, tmp_path, name):
+    servers, host = network.cluster(), network.add_namespace()
+    with balancer(name, servers, CLIENT, 8500, tmp_path):
+        run = start(
+            servers[0], f"-http-addr={CLIENT}:8500", "-drain=1h", prefix=network.inside(host)
+        )
+        assert wait_listed(servers[0])["Address"] == host
+        assert_drains_and_deregisters(run, servers[0])
+
+
+@pytest.mark.elections
+@pytest.mark.parametrize("path", ["servers", "agent"])
+def test_drain_is_confirmed_after_the_leader_is_killed(network, start, path):
+    servers = network.cluster()
+    leader, [follower, _] = servers.leader(), servers.followers()
+    if path == "agent":
+        agent = network.client_agent(servers)
+        flags, prefix = [f"-http-addr=127.0.0.1:{agent.http_port}"], network.inside(agent)
+    else:
+        flags, prefix = ["-http-addr=" + ",".join(node.http_address for node in servers)], ()
+    run = start(follower, *flags, "-drain=1h", prefix=prefix)
+    wait_listed(follower)
+    leader.kill()
+    run.signal()
+    run.wait_logged("draining for")
+    assert maintenance_reasons(follower)
+    run.signal()
+    assert run.wait() == 0
+    until("the deregistration", lambda: not instances(follower))
+
+
+@pytest.mark.parametrize("acl", [False, True])
+def test_client_agent_without_servers_confirms_no_drain(server, client_agent, start, acl):
+    node = server(acl=acl)
+    config = {"acl": {"tokens": {"agent": node.token}}} if acl else {}
+    agent = client_agent(node, acl=acl, config=config)
+    run = start(agent, "-drain=0s", token=node.create_token(WRITE_RULE) if acl else None)
+    wait_listed(node)
+    freeze(node.process)
+    run.signal()
+    assert run.wait() == 0
+    assert "did not confirm" in run.log()
+    node.signal(signal.SIGCONT)
+    until("the deregistration", lambda: not instances(node))
+
+
+def test_wiped_client_agent(server, client_agent, start):
+    node = server()
+    agent = client_agent(node)
+    run = start(agent, "-drain=1h")
+    wait_listed(node)
+    node_id = agent.get("/v1/agent/self")["Config"]["NodeID"]
+    agent.kill()
+    agent.wipe()
+    agent.config["node_id"] = node_id
+    agent.start()
+    until("the second registration", lambda: run.log().count("registered") == 2)
+    wait_listed(node)
+    assert_drains_and_deregisters(run, node)
+
+
+def test_rebuilt_server_with_a_snapshot_of_a_drain(server, start, tmp_path):
+    node, snapshot = server(), str(tmp_path / "drain.snap")
+    old = start(node, "-address=127.0.0.2", "-drain=1h")
+    wait_listed(node)
+    old.signal()
+    old.wait_logged("draining for")
+    node.output("snapshot", "save", snapshot)
+    old.kill()
+    new = start(node, "-address=127.0.0.2", port=old.port)
+    wait_listed(node)
+    freeze(new.process)
+    assert listed(node)
+    node.kill()
+    node.wipe()
+    node.start()
+    node.output("snapshot", "restore", snapshot)
+    assert maintenance_reasons(node)
+    new.signal(signal.SIGCONT)
+    wait_listed(node)
+
+
+@pytest.fixture(params=["previous", "consul"])
+def other_registry(request, previous_binary, network, tmp_path):
+    """A server of the previous release, or of Consul, with ACLs."""
+    if request.param == "previous":
+        node = network.server(acl=True, start=False)
+        node.binary = str(previous_binary)
+        node.start()
+        yield node
+        return
+    program = os.environ.get("CONSUL") or pytest.skip("CONSUL is not set")
+    datacenter = ConsulDatacenter(program, network, tmp_path, acl=True)
+    try:
+        datacenter.start()
+        yield datacenter[0]
+    finally:
+        datacenter.stop()
+
+
+def test_other_registries(other_registry, start):
+    node = other_registry
+    flags = ["-drain=1h", "-route=GET /shop", "-check-interval=1s"]
+    token = node.create_token(WRITE_RULE)
+    killed = start(node, *flags, token=token)
+    instance = wait_listed(node)["ID"]
+    killed.signal()
+    killed.wait_logged("draining for")
+    killed.kill()
+
+    old = start(node, *flags, port=killed.port, token=token)
+    wait_listed(node)
+    node.put(f"/v1/agent/service/maintenance/{instance}?enable=true&reason=disk")
+    os.kill(old.program, signal.SIGKILL)
+    assert old.wait() == 137
+
+    new = start(node, *flags, port=old.port, token=token)
+    new.wait_logged("but is in maintenance mode")
+    node.put(f"/v1/agent/service/maintenance/{instance}?enable=false")
+    wait_listed(node)
+    assert_drains_and_deregisters(new, node)
+
+
+NOTIFYING_SERVER = """
+import os, socket
+assert os.environ["LISTEN_PID"] == str(os.getpid())
+socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b"READY=1", os.environ["NOTIFY_SOCKET"])
+listener = socket.socket(fileno=3)
+while True:
+    listener.accept()[0].close()
+"""
+
+
+def test_documented_unit(release_binary):
+    if why_unavailable() or not can_boot_systemd():
+        pytest.skip(why_unavailable() or "cannot create a machine: systemd does not boot")
+    guide = (ROOT / "docs/guides/run.md").read_text()
+    unit = re.search(r"```ini\n(.*?)```", guide, re.DOTALL)[1].replace("-- ", "-drain=1s -- ")
+    notifying = unit.replace("-m http.server 8080", "/srv/server.py")
+    notifying = notifying.replace("[Service]", "[Service]\nType=notify\nNotifyAccess=all")
+    with Machine("host") as machine:
+        root = Path(f"/proc/{machine.init_pid}/root")
+        shutil.copy(release_binary, root / "usr/local/bin/rollcall")
+        machine.output("mkdir -p /srv; cat >/srv/server.py", NOTIFYING_SERVER)
+        machine.output("systemd-run --unit=registry /usr/local/bin/rollcall agent -dev")
+
+        def start_and_stop(text):
+            machine.output("cat >/etc/systemd/system/web.service", text)
+            machine.output("systemctl daemon-reload; : >/tmp/web.log; systemctl start web")
+            until("the instance", lambda: "1 of 1" in machine.run("rollcall explain web").stdout)
+            machine.output("systemctl stop web")
+            assert machine.output("systemctl show -P Result web") == "success\n"
+            assert "web" not in machine.output("rollcall catalog services")
+            return machine.output("cat /tmp/web.log")
+
+        log = "[Service]\nStandardError=append:/tmp/web.log"
+        unit, notifying = (text.replace("[Service]", log) for text in (unit, notifying))
+        assert "exited before the drain" not in start_and_stop(unit)
+        assert "KillMode=mixed" in start_and_stop(unit.replace("KillMode=mixed", ""))
+        machine.output("cat >/etc/systemd/system/web.socket", "[Socket]\nListenStream=8080\n")
+        machine.output("systemctl daemon-reload; systemctl start web.socket")
+        assert "draining for" in start_and_stop(notifying)
