@@ -157,7 +157,7 @@ def test_examples_are_not_wrapped_inside_a_comment(examples):
 def test_examples_use_valid_options(release_binary, examples):
     for name, example in examples.items():
         for call in re.findall(rf"rollcall {name}\b([^;)\n]*)", example.replace("\\\n", "")):
-            options = [word for word in shlex.split(call) if word.startswith("-")]
+            options = [word for word in shlex.split(call.split(" -- ")[0]) if word.startswith("-")]
             # The parser reaches -help only if it accepts all options before it.
             result = run(release_binary, *name.split(), *options, "-help")
             assert result.returncode == 0, f"{name}: {result.stderr}"

@@ -149,6 +149,7 @@ def test_exit_status_is_returned_and_recorded(node, program, status, reason):
         ("-weight=0", "-weight 0: must be between"),
         ("-warmup=2h", "-warmup 2h: must be between"),
         (f"-id={'x' * 256}", "set a shorter one with -id"),
+        ("-name=a\tb", "is not printable ASCII; set one with -id"),
         ("-definition=two.hcl", "defines 2 services"),
         ("-definition=typo.hcl", "prot"),
         ("-definition=no-interval.hcl", "Interval"),
