@@ -93,6 +93,7 @@ class Gateway:
     user = "anna"  # the owner of these credentials, who has no scopes
     user_header = "Remote-User"  # in which a service receives that user
     setups: tuple[str, ...] = ()  # the names of the fields of Setup that start() implements
+    default_certificate: tuple[str, str] | None = None  # Traefik updates faster with one
     setup = Setup()  # a test replaces it before start()
 
     @classmethod

@@ -4,7 +4,7 @@ import http.client
 import subprocess
 import sys
 import threading
-from collections import Counter
+from datetime import UTC, datetime
 
 from tests.support.harness import TIMEOUT_S
 from tests.support.ports import free_ports
@@ -13,7 +13,7 @@ from tests.support.ports import free_ports
 NODE_SERVER = """
 require('http').createServer((request, response) => {
   request.resume().on('end', () => response.end(process.argv[2]));
-}).listen(process.argv[1], '127.0.0.1');
+}).listen(process.argv[1], process.argv[3]);
 """
 PYTHON_SERVER = """
 import http.server, sys
@@ -29,7 +29,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def log_message(self, *_): pass
 http.server.ThreadingHTTPServer.request_queue_size = 128
 http.server.ThreadingHTTPServer.handle_error = lambda *_: None
-http.server.ThreadingHTTPServer(("127.0.0.1", int(sys.argv[1])), Handler).serve_forever()
+http.server.ThreadingHTTPServer((sys.argv[3], int(sys.argv[1])), Handler).serve_forever()
 """
 PROGRAMS = {"python": [sys.executable, "-c", PYTHON_SERVER], "node": ["node", "-e", NODE_SERVER]}
 CLIENTS = 4
@@ -39,16 +39,22 @@ PAUSE_S = 0.005  # between the requests of one client
 class Program:
     """One instance of the service web. It responds with its tag."""
 
-    def __init__(self, binary, addresses, language, tag, flags, log):
+    def __init__(self, site, language, tag, flags):
+        binary, address, log = site.node.binary, site.address, site.log
+        addresses = ",".join(server.http_address for server in site.servers)
         (self.port,) = free_ports(1)
         command = [binary, "run", f"-http-addr={addresses}", "-name=web", f"-port={self.port}"]
-        command += ["-address=127.0.0.1", f"-tag={tag}", "-route=/web/*", *flags]
-        command += ["--", *PROGRAMS[language], str(self.port), tag]
+        command += [f"-address={address}", f"-tag={tag}", "-route=/web/*", *flags]
+        command += ["--", *PROGRAMS[language], str(self.port), tag, address]
         self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def stop(self):
         self.process.terminate()
         return self.process.wait(TIMEOUT_S)
+
+
+def now():
+    return datetime.now(UTC).strftime("%T.%f")[:-3]
 
 
 def send(port, method="GET"):
@@ -59,10 +65,10 @@ def send(port, method="GET"):
         response = connection.getresponse()
         text = response.read().decode()
     except (OSError, http.client.HTTPException) as error:
-        return method, repr(error)
+        return now(), method, repr(error)
     finally:
         connection.close()
-    return text if response.status == 200 else (method, response.status)
+    return text if response.status == 200 else (now(), method, response.status)
 
 
 class Load:
@@ -89,4 +95,4 @@ class Load:
             thread.join()
 
     def failures(self):
-        return Counter(result for result in list(self.results) if isinstance(result, tuple))
+        return [result for result in list(self.results) if isinstance(result, tuple)]

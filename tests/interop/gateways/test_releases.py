@@ -36,16 +36,14 @@ class Site:
         self.log = stack.enter_context((folder / "programs.log").open("ab"))
         stack.callback(lambda: print((folder / "programs.log").read_text()[-2000:]))
         self.counts = []
+        self.address = "127.0.0.9"  # of the programs; the servers have 127.0.0.1
 
     @property
     def node(self):
         return next(server for server in self.servers if server.running)
 
     def run(self, language, tag, *flags):
-        # The programs start at the leader, so that its failure affects them.
-        ordered = sorted(self.servers, key=lambda s: s is not self.servers.leader())
-        addresses = ",".join(server.http_address for server in ordered)
-        program = Program(self.node.binary, addresses, language, tag, flags, self.log)
+        program = Program(self, language, tag, flags)
         self.stack.callback(program.process.wait)
         self.stack.callback(program.process.kill)
         until("the instance to pass", lambda: program.port in self.passing())

@@ -39,8 +39,8 @@ class Driver(Gateway):
         text = with_places(
             snippet("traefik", "# /etc/traefik/staff.yml"), {"alice:$apr1$...": USER}
         )
-        if self.setup.certificate:
-            certificate, key = map(str, self.setup.certificate)
+        if pair := self.setup.certificate or self.default_certificate:
+            certificate, key = map(str, pair)
             places = {"/etc/traefik/cert.pem": certificate, "/etc/traefik/key.pem": key}
             text += with_places(snippet("traefik", "# in /etc/traefik/staff.yml"), places)
         return text
