@@ -172,19 +172,20 @@ static int definition_set_text(json_t *object,
 }
 
 static int definition_set_numbers(json_t *service,
-                                  const struct definition_flags *v,
+                                  const struct definition_flags *given,
                                   struct errmsg *e)
 {
     uint64_t weight = 0;
-    if (v->port > UINT16_MAX) {
+    if (given->port > UINT16_MAX) {
         return err_set(e, E_INVAL, "-port: must be at most 65535");
     }
-    if (v->weight != NULL &&
-        (!slice_to_u64(slice_str(v->weight), UINT16_MAX, &weight) || weight == 0)) {
-        return err_set(e, E_INVAL, "-weight %s: must be between 1 and 65535", v->weight);
+    if (given->weight != NULL &&
+        (!slice_to_u64(slice_str(given->weight), UINT16_MAX, &weight) || weight == 0)) {
+        return err_set(e, E_INVAL, "-weight %s: must be between 1 and 65535", given->weight);
     }
-    int rc =
-        v->port > 0 ? json_object_set_new(service, "Port", json_integer((json_int_t)v->port)) : 0;
+    int rc = given->port > 0
+                 ? json_object_set_new(service, "Port", json_integer((json_int_t)given->port))
+                 : 0;
     if (rc == 0 && weight > 0) {
         json_t *weights = definition_member(service, "Weights", json_pack("{s:i}", "Warning", 1));
         rc = json_object_set_new(weights, "Passing", json_integer((json_int_t)weight));
@@ -192,30 +193,31 @@ static int definition_set_numbers(json_t *service,
     return rc == 0 ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
-int definition_apply_flags(json_t *service, const struct definition_flags *v, struct errmsg *e)
+int definition_apply_flags(json_t *service, const struct definition_flags *given, struct errmsg *e)
 {
     json_t *meta = definition_member(service, "Meta", json_object());
     json_t *tags = definition_member(service, "Tags", json_array());
     json_t *tagged = definition_member(service, "TaggedAddresses", json_object());
     /* Consul does not know the field Routes, so it is omitted if it is empty. */
-    json_t *routes = v->route.n > 0 ? definition_member(service, "Routes", json_array()) : NULL;
-    if (definition_set_numbers(service, v, e) != 0 ||
-        (v->address != NULL && check_service_address("-address", v->address, e) != 0) ||
-        put_pairs(meta, &v->meta, e) != 0 || append_strings(tags, "-tag", &v->tag, e) != 0 ||
-        append_strings(routes, "-route", &v->route, e) != 0 ||
-        definition_check_duration("-warmup", v->warmup, 1, WARMUP_MAX_S, e) != 0 ||
-        definition_set_text(meta, "warmup", "-warmup", v->warmup, e) != 0 ||
-        definition_set_text(service, "ID", "-id", v->id, e) != 0 ||
-        definition_set_text(service, "Name", "-name", v->name, e) != 0 ||
-        definition_set_text(service, "Address", "-address", v->address, e) != 0) {
+    json_t *routes = given->route.n > 0 ? definition_member(service, "Routes", json_array()) : NULL;
+    if (definition_set_numbers(service, given, e) != 0 ||
+        (given->address != NULL && check_service_address("-address", given->address, e) != 0) ||
+        put_pairs(meta, &given->meta, e) != 0 ||
+        append_strings(tags, "-tag", &given->tag, e) != 0 ||
+        append_strings(routes, "-route", &given->route, e) != 0 ||
+        definition_check_duration("-warmup", given->warmup, 1, WARMUP_MAX_S, e) != 0 ||
+        definition_set_text(meta, "warmup", "-warmup", given->warmup, e) != 0 ||
+        definition_set_text(service, "ID", "-id", given->id, e) != 0 ||
+        definition_set_text(service, "Name", "-name", given->name, e) != 0 ||
+        definition_set_text(service, "Address", "-address", given->address, e) != 0) {
         return E_INVAL;
     }
-    for (size_t i = 0; i < v->tagged_address.n; i++) {
+    for (size_t i = 0; i < given->tagged_address.n; i++) {
         char name[64];
-        json_t *address = tagged_address(v->tagged_address.items[i], name);
+        json_t *address = tagged_address(given->tagged_address.items[i], name);
         if (address == NULL || json_object_set_new(tagged, name, address) != 0) {
             return err_set(e, E_INVAL, "-tagged-address %s: not of the form name=address:port",
-                           v->tagged_address.items[i]);
+                           given->tagged_address.items[i]);
         }
         if (check_service_address("-tagged-address", object_str(address, "Address"), e) != 0) {
             return E_INVAL;
@@ -241,16 +243,16 @@ static const char *definition_optional_value(const char *text)
     return text == NULL || flags_parse_bool(text, &enabled) != 0 ? text : enabled ? "" : NULL;
 }
 
-bool definition_selects_check(const struct definition_flags *v)
+bool definition_selects_check(const struct definition_flags *given)
 {
-    return v->check_http != NULL || definition_optional_value(v->check_grpc) != NULL ||
-           definition_optional_value(v->check_tcp) != NULL;
+    return given->check_http != NULL || definition_optional_value(given->check_grpc) != NULL ||
+           definition_optional_value(given->check_tcp) != NULL;
 }
 
-bool definition_has_check_flags(const struct definition_flags *v)
+bool definition_has_check_flags(const struct definition_flags *given)
 {
-    return definition_selects_check(v) || v->check_interval != NULL || v->check_timeout != NULL ||
-           v->deregister_after != NULL;
+    return definition_selects_check(given) || given->check_interval != NULL ||
+           given->check_timeout != NULL || given->deregister_after != NULL;
 }
 
 long long definition_port(const json_t *service)
@@ -299,28 +301,30 @@ static json_t *definition_check_target(const json_t *service,
     return target;
 }
 
-int definition_add_checks(json_t *service, const struct definition_flags *v, struct errmsg *e)
+int definition_add_checks(json_t *service, const struct definition_flags *given, struct errmsg *e)
 {
     const struct check_flag flags[] = {
-        {"HTTP", "-check-http", v->check_http, "a path such as /health, or an http or https URL"},
-        {"GRPC", "-check-grpc", definition_optional_value(v->check_grpc),
+        {"HTTP", "-check-http", given->check_http,
+         "a path such as /health, or an http or https URL"},
+        {"GRPC", "-check-grpc", definition_optional_value(given->check_grpc),
          "no value, /SERVICE, or HOST:PORT[/SERVICE]"},
-        {"TCP", "-check-tcp", definition_optional_value(v->check_tcp), "no value, or HOST:PORT"},
+        {"TCP", "-check-tcp", definition_optional_value(given->check_tcp),
+         "no value, or HOST:PORT"},
     };
     int64_t timeout_ns = 0;
-    if (definition_has_check_flags(v) && !definition_selects_check(v)) {
+    if (definition_has_check_flags(given) && !definition_selects_check(given)) {
         return err_set(e, E_INVAL,
                        "-check-interval, -check-timeout and -deregister-after need a "
                        "check: add -check-http, -check-grpc or -check-tcp");
     }
-    if (v->check_timeout != NULL &&
-        (duration_parse(slice_str(v->check_timeout), &timeout_ns) != 0 || timeout_ns <= 0)) {
+    if (given->check_timeout != NULL &&
+        (duration_parse(slice_str(given->check_timeout), &timeout_ns) != 0 || timeout_ns <= 0)) {
         return err_set(e, E_INVAL, "-check-timeout %s: expected a positive duration, such as 2s",
-                       v->check_timeout);
+                       given->check_timeout);
     }
-    if (definition_check_duration("-check-interval", v->check_interval, INTERVAL_MIN_S,
+    if (definition_check_duration("-check-interval", given->check_interval, INTERVAL_MIN_S,
                                   DEFINITION_DURATION_MAX_S, e) != 0 ||
-        definition_check_duration("-deregister-after", v->deregister_after, 1,
+        definition_check_duration("-deregister-after", given->deregister_after, 1,
                                   DEFINITION_DURATION_MAX_S, e) != 0) {
         return E_INVAL;
     }
@@ -332,10 +336,10 @@ int definition_add_checks(json_t *service, const struct definition_flags *v, str
         if (target == NULL) {
             return E_INVAL;
         }
-        json_t *check =
-            json_pack("{s:o, s:s, s:s*, s:s*}", flags[i].field, target, "Interval",
-                      v->check_interval != NULL ? v->check_interval : "10s", "Timeout",
-                      v->check_timeout, "DeregisterCriticalServiceAfter", v->deregister_after);
+        json_t *check = json_pack("{s:o, s:s, s:s*, s:s*}", flags[i].field, target, "Interval",
+                                  given->check_interval != NULL ? given->check_interval : "10s",
+                                  "Timeout", given->check_timeout, "DeregisterCriticalServiceAfter",
+                                  given->deregister_after);
         if (json_array_append_new(definition_member(service, "Checks", json_array()), check) != 0) {
             return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
         }

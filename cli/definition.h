@@ -63,15 +63,15 @@ int definition_read_path(struct cli_call *call, json_t *list, const char *path, 
 
 /* Applies all flags except those of checks to @service. They replace its values, and extend its
  * lists. */
-int definition_apply_flags(json_t *service, const struct definition_flags *flags, struct errmsg *e);
+int definition_apply_flags(json_t *service, const struct definition_flags *given, struct errmsg *e);
 
-/* Adds the checks that @flags select. They probe the Address of @service, or else 127.0.0.1. Any
+/* Adds the checks that the flags select. They probe the Address of @service, or else 127.0.0.1. Any
  * thread may call it. */
-int definition_add_checks(json_t *service, const struct definition_flags *flags, struct errmsg *e);
-/* Returns true if @flags select an HTTP, gRPC or TCP check. */
-bool definition_selects_check(const struct definition_flags *flags);
-/* Returns true if @flags select or configure a check. */
-bool definition_has_check_flags(const struct definition_flags *flags);
+int definition_add_checks(json_t *service, const struct definition_flags *given, struct errmsg *e);
+/* Returns true if the flags select an HTTP, gRPC or TCP check. */
+bool definition_selects_check(const struct definition_flags *given);
+/* Returns true if the flags select or configure a check. */
+bool definition_has_check_flags(const struct definition_flags *given);
 
 /* Returns the port of @service, which may be the default of its named ports, or 0. */
 long long definition_port(const json_t *service);

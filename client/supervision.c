@@ -49,6 +49,7 @@ struct supervision {
     bool has_removed_stale;
     bool has_taken_over;    /* it has replaced the instance of a process on the same port */
     bool keeps_maintenance; /* an operator's, as of the last read of the checks */
+    bool has_seen_drain;    /* in that read */
     bool is_draining;
     enum supervision_drain drain;
     char node[NOTE_SIZE]; /* of the instance, at the start of the drain */
@@ -373,6 +374,7 @@ static bool supervision_on_checks(struct supervision *s,
     if (r->asked != r->state) {
         return registration_answered(&r->task, &a, now_ms);
     }
+    s->has_seen_drain = listing.has_drain;
     s->keeps_maintenance =
         listing.has_operator_maintenance && (listing.has_same_address || owner == OWNERSHIP_OWN);
     if (r->state == LEAVING && owner == OWNERSHIP_OWN && s->hands_back) {
@@ -414,8 +416,8 @@ static bool supervision_answered(struct task *t, const struct answer *a, uint64_
         s->reads_checks ? supervision_on_checks(s, a, now_ms) : registration_answered(t, a, now_ms);
     if (s->is_draining && r->state != LEAVING) {
         r->may_write = false; /* a draining instance is not registered again */
-    } else if (registers && r->state == PRESENT) {
-        t->due_ms = now_ms; /* look for a predecessor's drain */
+    } else if (registers && r->state == PRESENT && s->has_seen_drain) {
+        t->due_ms = now_ms; /* otherwise the pause prevents a busy loop if no registration lasts */
     } else {
         t->due_ms = MIN(t->due_ms, now_ms + READ_INTERVAL_MS);
     }

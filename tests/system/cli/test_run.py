@@ -1,13 +1,17 @@
 """The life cycle of a program under `rollcall run`, and the check flags of `services register`."""
 
+import http.server
 import os
+import queue
 import signal
 import socket
+import threading
+import time
 
 import pytest
 
 from tests.support.gauges import metric
-from tests.support.harness import freeze, until
+from tests.support.harness import TIMEOUT_S, freeze, until
 from tests.support.ports import free_ports
 from tests.system.cli.running import (
     STAMP,
@@ -335,3 +339,25 @@ def test_register_adds_checks_only_on_request(node):
     assert "add -port" in node.output(*register, "-check-tcp", status=1)
     assert "need a check" in node.output(*register, "-check-interval=1s", status=1)
     assert "cannot be combined" in node.output("services", "register", "-check-tcp", "a", status=1)
+
+
+@pytest.mark.long
+def test_registration_that_does_not_last_is_repeated_after_a_pause(server, start):
+    requests = queue.Queue()
+
+    class Forgetful(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.send_error(404)
+
+        def do_PUT(self):
+            self.rfile.read(int(self.headers["Content-Length"]))
+            requests.put(time.monotonic())
+            self.send_response(200)
+            self.end_headers()
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Forgetful) as registry:
+        threading.Thread(target=registry.serve_forever, daemon=True).start()
+        start(server(start=False), f"-http-addr=127.0.0.1:{registry.server_port}")
+        first, second = (requests.get(timeout=TIMEOUT_S) for _ in range(2))
+        registry.shutdown()
+    assert second - first > 0.5  # a busy machine can only lengthen the pause
