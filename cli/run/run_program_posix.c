@@ -169,6 +169,19 @@ int run_program_wait(struct run_program *p, unsigned timeout_ms)
     return 0;
 }
 
+/* A process with several threads leaves the tree shortly before it can be reaped. */
+static bool run_children_remain(struct run_program *p)
+{
+    const uint64_t end_ms = clock_mono_ms() + KILL_WAIT_MS;
+    while (waitpid(-1, NULL, WNOHANG) >= 0) {
+        if (clock_mono_ms() >= end_ms) {
+            return true;
+        }
+        (void)run_program_wait(p, TICK_MS); /* the command is already stopping */
+    }
+    return false;
+}
+
 void run_program_fini(struct run_program *p)
 {
     const size_t left = process_tree_signal(&p->tree, SIGTERM);
@@ -186,8 +199,7 @@ void run_program_fini(struct run_program *p)
         }
     }
     run_stop_guard(p);
-    run_reap(p);
-    if (!p->had_children && waitpid(-1, NULL, WNOHANG) == 0) {
+    if (!p->had_children && run_children_remain(p)) {
         (void)cli_error(
             "rollcall run: the program left a detached process, which is not supervised; "
             "run the program in the foreground, not as a daemon");

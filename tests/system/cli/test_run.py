@@ -178,6 +178,7 @@ def test_children_of_a_script_do_not_outlive_it(node, start):
     assert run.wait() == 128 + signal.SIGTERM
     assert run.signals() == ["SIGTERM"]
     assert "the program left 1 running process" in run.log()
+    assert "detached" not in run.log()
 
 
 def test_restart_after_a_kill_inherits_neither_status_nor_drain(node, start):
