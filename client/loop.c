@@ -223,13 +223,14 @@ static void begin(struct loop *l, struct task *t, uint64_t now_ms)
 {
     assert(!t->busy && !t->closing);
     struct server to;
-    if (!servers_current(&l->servers, &to)) {
+    if (!servers_find(&l->servers, t->next_server, &to) && !servers_current(&l->servers, &to)) {
         servers_failed(&l->servers, 0);
         task_failed(l, t, ROLLCALL_ETIMEOUT, "cannot resolve the server's host name", now_ms);
         return;
     }
     struct request r = {.method = NULL};
     t->due_ms = TASK_RESTS;
+    t->next_server = 0;
     if (t->kind->ask(t, &to, &r, now_ms)) {
         struct connection c = t->fresh || r.once ? NO_CONNECTION : take_kept(l, to.id);
         t->fresh = false;
@@ -493,6 +494,16 @@ static unsigned begin_and_collect(struct loop *l, uint64_t now_ms, uint64_t *nex
     return n;
 }
 
+static void wake_followers(struct loop *l)
+{
+    for (struct list *i = l->tasks.next; i != &l->tasks; i = i->next) {
+        struct task *t = task_of(i);
+        if (t->follows_server && !t->busy && t->due_ms != TASK_RESTS) {
+            t->due_ms = 0;
+        }
+    }
+}
+
 /* An idle connection on which something comes has been closed, or speaks out of turn. */
 static void check_kept(struct loop *l, const struct pollfd *polls)
 {
@@ -500,6 +511,7 @@ static void check_kept(struct loop *l, const struct pollfd *polls)
         if (polls[i].revents != 0) {
             connection_close(&l->kept[i].connection);
             forget_kept(l, i);
+            wake_followers(l);
         }
     }
 }

@@ -61,6 +61,9 @@ struct task {
     unsigned failures; /* consecutive; hooks only read it */
     /* Set by hooks: the response only prepares the next request, so it does not end a backoff. */
     bool is_preparing;
+    uint64_t
+        next_server; /* set by hooks: the next request goes to this server; 0: the current one */
+    bool follows_server; /* set by hooks: it is due when a server closes an idle connection */
     bool fresh; /* the last request failed on a kept connection; hooks only read it */
     /* private */
     struct list link;

@@ -151,14 +151,57 @@ void servers_fini(struct servers *s, uint64_t deadline_ms)
     (void)pthread_mutex_destroy(&s->lock);
 }
 
-static const struct server *current(const struct servers *s)
+bool server_is_on_host(const struct server *server, struct ip host)
 {
-    for (unsigned i = 0; i < s->n; i++) {
-        if (s->list[i].id >= s->at) {
-            return &s->list[i];
+    if (server->address.any.sa_family == AF_UNIX) {
+        return true;
+    }
+    const struct ip ip = sockaddr_ip(&server->address);
+    return host.len > 0 && ip_is_loopback(host) ? ip_equal(ip, host)
+                                                : ip_is_loopback(ip) || ip_equal(ip, host);
+}
+
+/* Sets @used to the servers that are not avoided, and returns their number. */
+static unsigned servers_in_use(const struct servers *s, const struct server *used[SERVERS_MAX])
+{
+    unsigned n = 0;
+    for (unsigned i = 0; s->avoids_host && i < s->n; i++) {
+        if (!server_is_on_host(&s->list[i], s->host)) {
+            used[n++] = &s->list[i];
         }
     }
-    return s->n > 0 ? &s->list[0] : NULL;
+    if (n >= 2) {
+        return n;
+    }
+    for (unsigned i = 0; i < s->n; i++) {
+        used[i] = &s->list[i];
+    }
+    return s->n;
+}
+
+void servers_avoid_host(struct servers *s, struct ip host)
+{
+    (void)pthread_mutex_lock(&s->lock);
+    s->avoids_host = true;
+    s->host = host;
+    (void)pthread_mutex_unlock(&s->lock);
+}
+
+bool servers_are_a_cluster(const struct servers *s)
+{
+    return s->n_names >= 3;
+}
+
+static const struct server *current(const struct servers *s)
+{
+    const struct server *used[SERVERS_MAX];
+    const unsigned n = servers_in_use(s, used);
+    for (unsigned i = 0; i < n; i++) {
+        if (used[i]->id >= s->at) {
+            return used[i];
+        }
+    }
+    return n > 0 ? used[0] : NULL;
 }
 
 bool servers_current(struct servers *s, struct server *out)
@@ -201,8 +244,9 @@ void servers_failed(struct servers *s, uint64_t id)
 
 unsigned servers_count(struct servers *s)
 {
+    const struct server *used[SERVERS_MAX];
     (void)pthread_mutex_lock(&s->lock);
-    unsigned n = s->n > 0 ? s->n : 1;
+    const unsigned n = servers_in_use(s, used);
     (void)pthread_mutex_unlock(&s->lock);
-    return n;
+    return n > 0 ? n : 1;
 }

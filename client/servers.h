@@ -18,6 +18,7 @@
 #include <sys/un.h>
 
 #include "base/net/http_address.h"
+#include "base/net/ip.h"
 #include "client/rollcall.h"
 
 enum {
@@ -49,6 +50,8 @@ struct servers {
     struct server list[SERVERS_MAX]; /* in the order of ids */
     unsigned n;
     uint64_t at; /* the first server whose id is not below is asked */
+    bool avoids_host; /* servers_avoid_host() was called ... */
+    struct ip host;   /* ... with this address */
 };
 
 /* Read @addresses, "host:port,https://host:port,http://gateway/path,unix:///path"; with @https all
@@ -72,7 +75,15 @@ bool servers_find(struct servers *s, uint64_t id, struct server *out);
  * @id is 0, only look names up again. */
 void servers_failed(struct servers *s, uint64_t id);
 
-/* How many there are now; at least 1. */
+/* Returns true if @server runs on the host with the address @host. Without an address, and for
+ * another host than a loopback address, that includes the servers on loopback addresses. */
+bool server_is_on_host(const struct server *server, struct ip host);
+/* Stops using the servers on @host, as long as at least two others are known. */
+void servers_avoid_host(struct servers *s, struct ip host);
+/* Returns true if the user has listed at least three addresses, as those of a cluster. */
+bool servers_are_a_cluster(const struct servers *s);
+
+/* How many are in use now; at least 1. */
 unsigned servers_count(struct servers *s);
 
 #endif

@@ -5,6 +5,11 @@
  *     a predecessor's drain is active ──► END_DRAIN
  *     supervision_drain()             ──► BEGIN_DRAIN ──► CONFIRM_DRAIN
  *     the predecessor still runs at the exit ──► HAND_BACK, in place of the deregistration
+ *     the instance is still bound to a former server ──► REMOVE_FORMER
+ *
+ * A server binds an instance with its own address to its node, and other servers can neither see
+ * nor remove that entry. The task therefore avoids the servers on the instance's host. If all are
+ * there, it registers at the next one when its server stops, and removes the old entry later.
  *
  * A failed step is never repeated directly: the next read selects it again if it is still needed.
  * A drain is the maintenance mode with DRAIN_REASON. Any other maintenance is an operator's. */
@@ -27,14 +32,23 @@
 enum {
     READ_INTERVAL_MS = 5000,
     DRAIN_RETRY_MS = 100,
-    FAILOVER_MS = 1500, /* above the second for which a client agent waits for its servers */
+    FAILOVER_MS = 1500,     /* above the second for which a client agent waits for its servers */
+    NODE_FAILURE_MS = 2500, /* until lookups omit the entries of a stopped server */
     /* Reading checks costs a server more, so it ends after the first period if they pass, and after
      * the second in any case. */
     SETTLE_MS = 10000,
     STARTUP_MAX_MS = 300000
 };
 
-enum step { NO_STEP, REMOVE_STALE, END_DRAIN, BEGIN_DRAIN, CONFIRM_DRAIN, HAND_BACK };
+enum step {
+    NO_STEP,
+    REMOVE_STALE,
+    END_DRAIN,
+    BEGIN_DRAIN,
+    CONFIRM_DRAIN,
+    HAND_BACK,
+    REMOVE_FORMER
+};
 
 struct supervision {
     struct rollcall_registration registration; /* service.body is the complete definition */
@@ -52,7 +66,9 @@ struct supervision {
     bool has_seen_drain;    /* in that read */
     bool is_draining;
     enum supervision_drain drain;
-    char node[NOTE_SIZE]; /* of the instance, at the start of the drain */
+    char node[NOTE_SIZE];   /* of the instance, at the start of the drain */
+    uint64_t bound_server;  /* the server to whose node the instance is bound, or 0 */
+    uint64_t former_server; /* one that still has an earlier entry, or 0 */
     bool hands_back;
     char note[NOTE_SIZE];
 };
@@ -118,10 +134,31 @@ static struct listing supervision_read_listing(const struct supervision *s, cons
 
 /* ---- requests ---- */
 
+/* Returns the address of the instance, which is empty unless it is an IP address. */
+static struct ip supervision_ip(const struct supervision *s)
+{
+    struct ip ip;
+    const char *address = supervision_text(s->registration.service.body, "Address");
+    return ip_parse(slice_str(address), &ip) ? ip : (struct ip){.len = 0};
+}
+
+/* Returns true if the listed servers are a cluster, and @server is on the instance's host. */
+static bool supervision_binds_to(const struct supervision *s, uint64_t server)
+{
+    struct servers *servers = &s->registration.task.loop->servers;
+    struct server found;
+    return servers_are_a_cluster(servers) && servers_find(servers, server, &found) &&
+           supervision_ip(s).len > 0 && ip_equal(sockaddr_ip(&found.address), supervision_ip(s));
+}
+
 static bool supervision_define(struct supervision *s, const struct server *to)
 {
     struct rollcall_registration *r = &s->registration;
     registration_find_address(r, to);
+    if (r->own[0] == '\0' && servers_are_a_cluster(&r->task.loop->servers) &&
+        to->address.any.sa_family == AF_INET) {
+        (void)strcpy(r->own, "127.0.0.1"); /* the whole cluster is on loopback addresses */
+    }
     json_decref(r->service.body);
     r->service.body = s->options.define(s->options.arg, r->own);
     /* The caller has limited the ID, and the hint may be truncated. */
@@ -181,6 +218,9 @@ static void supervision_ask_step(struct supervision *s, struct request *out)
         case HAND_BACK: /* the predecessor finds an older stamp, and registers again */
             supervision_ask_to_register(s, OLDEST_STAMP, out);
             break;
+        case REMOVE_FORMER:
+            supervision_ask_to_deregister(s, "moved to another server by rollcall run", out);
+            break;
         case NO_STEP:
             break;
     }
@@ -205,10 +245,21 @@ static bool supervision_ask(struct task *t,
         t->due_ms = now_ms + RETRY_MAX_MS;
         return false;
     }
+    if (!r->was_registered) {
+        struct server preferred;
+        servers_avoid_host(&t->loop->servers, supervision_ip(s));
+        if (servers_current(&t->loop->servers, &preferred) && preferred.id != to->id) {
+            t->due_ms = now_ms;
+            return false;
+        }
+    }
     if (!t->fresh || r->asked != r->state) { /* otherwise a kept connection was closed: repeat */
         s->step = s->next_step;
     }
     s->next_step = NO_STEP;
+    if (s->step == REMOVE_FORMER && to->id != s->former_server) {
+        s->step = NO_STEP; /* a repeated request goes to the current server */
+    }
     if (s->step != NO_STEP) {
         supervision_ask_step(s, out);
     } else {
@@ -265,6 +316,12 @@ static bool supervision_on_step(struct supervision *s, const struct answer *a, u
 {
     struct rollcall_registration *r = &s->registration;
     const bool succeeded = a->http.status == 200 || registration_is_unknown(a);
+    if (s->step == REMOVE_FORMER) {
+        s->former_server = !succeeded && answer_is_trouble(a) ? s->former_server : 0;
+        r->task.is_preparing = true; /* that server is not the current one */
+        r->task.due_ms = now_ms + OWNER_POLL_MS;
+        return true;
+    }
     if (!succeeded && answer_is_trouble(a)) {
         return false;
     }
@@ -304,6 +361,10 @@ static void supervision_on_read_while_draining(struct supervision *s,
     if (!listing->exists && !registration_is_unknown(a)) {
         s->registration.task.due_ms = now_ms + RETRY_MAX_MS;
         registration_set_refused(&s->registration, a);
+    } else if (!listing->exists && s->bound_server != 0 &&
+               s->bound_server != s->registration.task.x.server) {
+        s->bound_server = 0;
+        s->registration.task.due_ms = now_ms + NODE_FAILURE_MS;
     } else if (!listing->exists || (owner != OWNERSHIP_OWN && owner != OWNERSHIP_UNKNOWN)) {
         supervision_end_drain_steps(s);
     } else {
@@ -399,6 +460,18 @@ static bool supervision_on_checks(struct supervision *s,
     return true;
 }
 
+/* @server has accepted a registration. */
+static void supervision_note_server(struct supervision *s, uint64_t server)
+{
+    if (s->bound_server != 0 && s->bound_server != server) {
+        s->former_server = s->bound_server;
+    } else if (s->former_server == server) {
+        s->former_server = 0;
+    }
+    s->bound_server = supervision_binds_to(s, server) ? server : 0;
+    s->registration.task.follows_server = s->bound_server != 0;
+}
+
 static bool supervision_answered(struct task *t, const struct answer *a, uint64_t now_ms)
 {
     struct supervision *s = supervision_of(t);
@@ -411,6 +484,7 @@ static bool supervision_answered(struct task *t, const struct answer *a, uint64_
         s->may_have_been_listed = s->may_have_been_listed || r->was_registered;
         s->registered_ms = now_ms;
         s->has_passed = false;
+        supervision_note_server(s, t->x.server);
     }
     const bool accepted =
         s->reads_checks ? supervision_on_checks(s, a, now_ms) : registration_answered(t, a, now_ms);
@@ -418,6 +492,10 @@ static bool supervision_answered(struct task *t, const struct answer *a, uint64_
         r->may_write = false; /* a draining instance is not registered again */
     } else if (registers && r->state == PRESENT && s->has_seen_drain) {
         t->due_ms = now_ms; /* otherwise the pause prevents a busy loop if no registration lasts */
+    } else if (s->former_server != 0 && accepted && r->reads_owner && r->state == PRESENT &&
+               s->next_step == NO_STEP && !r->may_write && s->has_passed) {
+        supervision_take_step(s, REMOVE_FORMER, now_ms);
+        t->next_server = s->former_server;
     } else {
         t->due_ms = MIN(t->due_ms, now_ms + READ_INTERVAL_MS);
     }
@@ -429,6 +507,10 @@ static void supervision_failed(struct task *t, int code, const char *why, uint64
     const struct supervision *s = supervision_of(t);
     const bool is_urgent = s->is_draining || s->registration.state == LEAVING;
     registration_failed(t, code, why, now_ms);
+    if (s->step == REMOVE_FORMER) {
+        t->failures = 0; /* the current server has not failed */
+        t->due_ms = now_ms + OWNER_POLL_MS;
+    }
     t->due_ms = MIN(t->due_ms, now_ms + (is_urgent ? DRAIN_RETRY_MS : READ_INTERVAL_MS));
     (void)pthread_cond_broadcast(&t->loop->changed);
 }
@@ -461,6 +543,7 @@ int supervision_start(struct rollcall *client,
                                        .reads_owner = true,
                                        .reads_first = true};
     ownership_new_stamp(s->registration.stamp);
+    servers_avoid_host(&client->loop.servers, (struct ip){.len = 0}); /* until it has an address */
     const int rc = task_start(&client->loop, &s->registration.task, e);
     if (rc != 0) {
         free(s);
@@ -491,6 +574,7 @@ enum supervision_drain supervision_drain(struct supervision *s)
         s->is_draining = true;
         s->drain = r->was_registered ? SUPERVISION_DRAIN_PENDING : SUPERVISION_DRAIN_UNNECESSARY;
         s->next_step = NO_STEP;
+        r->task.next_server = 0;
         r->may_write = false;
         task_poke(&r->task);
     }
@@ -509,6 +593,7 @@ void supervision_finish(struct supervision *s,
     (void)snprintf(s->note, sizeof s->note, "%s", note); /* it may be truncated */
     s->hands_back = s->has_taken_over && port_is_in_use;
     s->next_step = NO_STEP;
+    s->registration.task.next_server = 0;
     registration_leave(&s->registration);
     s->registration.task.close_by_ms = deadline_ms;
     (void)pthread_mutex_unlock(&l->lock);

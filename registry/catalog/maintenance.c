@@ -30,8 +30,9 @@ bool reg_check_is_local(struct reg_reader *rd, const struct reg_check *check)
     struct reg_service service;
     const struct acl *caller = reg_read_as(rd, NULL); /* the agent endpoints need no node:read */
     const bool local = reg_node_is_client_agent(rd, check->node) &&
-(check->service_id.len == 0 || (reg_service_find(rd, check->node, check->service_id, &service) &&
-                       reg_origin_is_agent(service.origin)));
+                       (check->service_id.len == 0 ||
+                        (reg_service_find(rd, check->node, check->service_id, &service) &&
+                         reg_origin_is_agent(service.origin)));
     (void)reg_read_as(rd, caller); /* it returns NULL */
     return local;
 }

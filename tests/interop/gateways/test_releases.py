@@ -53,7 +53,8 @@ class Site:
         return [row["Service"]["Port"] for row in self.node.get("/v1/health/service/web?passing")]
 
     def start_gateway(self, node):
-        self.gateway.ca_file = Pki(node.binary, self.folder / "pki").ca
+        pki = Pki(node.binary, self.folder / "pki")
+        self.gateway.ca_file, self.gateway.default_certificate = pki.ca, pki.server
         self.gateway.start(node, self.folder / "gateway")
         until("the gateway's first response", lambda: send(self.gateway.port) == "stable")
 
@@ -68,7 +69,9 @@ class Site:
         self.counts.append(f"{step}: {canary}")
         share = percent / 100
         assert not load.failures(), step
-        assert abs(canary - SAMPLE * share) <= SIGMAS * math.sqrt(SAMPLE * share * (1 - share)), step
+        assert abs(canary - SAMPLE * share) <= SIGMAS * math.sqrt(SAMPLE * share * (1 - share)), (
+            step
+        )
 
 
 @pytest.fixture

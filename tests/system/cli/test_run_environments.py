@@ -273,3 +273,37 @@ def test_documented_unit(release_binary):
         machine.output("cat >/etc/systemd/system/web.socket", "[Socket]\nListenStream=8080\n")
         machine.output("systemctl daemon-reload; systemctl start web.socket")
         assert "draining for" in start_and_stop(notifying)
+
+
+def cluster_flag(servers):
+    return "-http-addr=" + ",".join(node.http_address for node in servers)
+
+
+def test_server_on_the_same_host_is_avoided(network, start):
+    servers = network.cluster()
+    local = servers[0]
+    for _ in range(12):
+        start(local, cluster_flag(servers), prefix=network.inside(local))
+    until("the registrations", lambda: len(instances(local)) == 12)
+    assert {entry["Service"]["Address"] for entry in instances(local)} == {local.host}
+    assert local.name not in {entry["Node"]["Node"] for entry in instances(local)}
+
+
+def test_instance_outlasts_its_server_when_all_share_its_address(cluster, start):
+    servers = cluster()
+    run = start(servers[0], cluster_flag(servers), "-drain=1h")
+    run.wait_logged("passes its checks")
+    wait_listed(servers[0])
+    first = next(s for s in servers if s.name == instances(servers[0])[0]["Node"]["Node"])
+    other = next(s for s in servers if s is not first)
+    first.kill()
+
+    def has_failed():
+        assert listed(other), "the instance has left the lookups"
+        return len(instances(other)) == 2 and len(listed(other)) == 1
+
+    until("the failure of the first entry", has_failed)
+    first.start()
+    until("one entry", lambda: len(instances(other)) == 1)
+    assert instances(other)[0]["Node"]["Node"] != first.name
+    assert_drains_and_deregisters(run, other)

@@ -48,7 +48,9 @@ def test_invalid_splits_are_refused_on_every_path(server):
         for path in (f"{SPLIT}?force", f"/v1/kv/{KEY}"):
             response = node.request("PUT", path, body)
             assert (response.status, reason in response.text) == (400, True), response.text
-    response = node.request("PUT", "/v1/txn", [{"KV": {"Verb": "set", "Key": KEY, "Value": "e30="}}])
+    response = node.request(
+        "PUT", "/v1/txn", [{"KV": {"Verb": "set", "Key": KEY, "Value": "e30="}}]
+    )
     assert response.status == 409 and "Invalid split" in response.text
     assert node.request("GET", SPLIT).status == 404
 
