@@ -17,7 +17,6 @@ import { datacenterNames, follow, hasAcls, hasToken, leaderMissing, link, self, 
 import { serversScreen } from './servers.js';
 import { service, services } from './services.js';
 import { hideTip, sign, tape } from './signs.js';
-import { allSplits, SPLITS_PATH } from './splits.js';
 import { dialogs, messages } from './talk.js';
 import { full, past, SECOND } from './time.js';
 import { upgradeBanner } from './upgrade.js';
@@ -62,13 +61,6 @@ function screen() {
   }
 }
 
-/** Returns the path whose blocking query reports the changes that the screen shows. */
-function watchedPath() {
-  if (place.screen === 'keys') return keysRead();
-  if (place.screen === 'history') return HISTORY_WATCH;
-  return ['service', 'explain', 'routes'].includes(place.screen) && allSplits()?.length ? SPLITS_PATH : 'x/overview';
-}
-
 let shown = '';
 let title = '';
 function settle() {
@@ -92,7 +84,7 @@ function page() {
     });
   }
   settle();
-  watch(watchedPath());
+  watch(place.screen === 'keys' ? keysRead() : place.screen === 'history' ? HISTORY_WATCH : 'x/overview');
   /** @param {Event} e */
   const skip = (e) => {
     e.preventDefault();

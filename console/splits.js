@@ -9,7 +9,6 @@ import { amount } from './time.js';
 import { html } from './view.js';
 
 /** A blocking query for this path returns after a change of the catalog or of a split. */
-export const SPLITS_PATH = 'routes/splits';
 const TAGS_MAX = 8;
 const SERVICES_SHOWN = 10;
 
@@ -21,7 +20,7 @@ const SERVICES_SHOWN = 10;
  */
 
 /** Returns undefined while loading, and for an older server, which responds with 404. @returns {Split[] | undefined} */
-export const allSplits = () => read(SPLITS_PATH).data;
+const allSplits = () => read('routes/splits').data;
 /** @param {string} service */
 const splitKey = (service) => `routes/${service.replace(/[A-Z]/g, (letter) => letter.toLowerCase())}/_split`;
 /** @param {string} service */

@@ -26,6 +26,7 @@ void console_overview_find(struct api_req *r, struct api_resource *res)
 {
     (void)health_request_find_rough(r, res); /* @res reports a failure */
     health_request_scans_all(r, res);
+    handler_depend(r, res, REG_W_ROUTE_USE, slice_of(NULL, 0)); /* screens follow splits by it */
     res->keep_ms = 1000; /* grace periods, lookups and metrics change without a write */
 }
 
