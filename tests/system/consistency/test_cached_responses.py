@@ -247,7 +247,7 @@ def test_one_server(server, seed, writes):
     Comparison(seed, [server(acl=True)]).run(writes)
 
 
-@lengths(50, pytest.mark.ci)
+@lengths(50, pytest.mark.long)
 def test_three_servers(cluster, seed, writes):
     Comparison(seed, cluster(acl=True)).run(writes)
 
@@ -258,7 +258,7 @@ def test_client_agent(server, client_agent, seed, writes):
     Comparison(seed, [leader], [start_agent(client_agent, leader)]).run(writes)
 
 
-@lengths(80, pytest.mark.ci)
+@lengths(80, pytest.mark.long)
 def test_before_and_after_finalization(server, client_agent, seed, writes):
     """Earlier feature versions store checks with the previous name of a renamed instance."""
     leader = start_upgraded(server, acl=True)

@@ -132,7 +132,8 @@ def run_behind_balancer(cluster, name, directory, seed, rounds):
         rolling_restart(servers, proxy)
 
 
-@pytest.mark.parametrize("rounds", [2, pytest.param(ROUNDS, marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("rounds", [2, ROUNDS])
 def test_hosts_use_the_servers_directly(cluster, seed, rounds):
     servers = cluster(own_addresses=True, config={"registration_scope": "cluster"})
     wait_healthy(servers)
