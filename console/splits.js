@@ -8,7 +8,6 @@ import { ask, button, cancel, closeDialog, datacenterLine, dialog, firstItems, s
 import { amount } from './time.js';
 import { html } from './view.js';
 
-/** A blocking query for this path returns after a change of the catalog or of a split. */
 const TAGS_MAX = 8;
 const SERVICES_SHOWN = 10;
 
