@@ -519,7 +519,7 @@ const struct api_endpoint api_endpoints[] = {
      .del = routes_split_delete},
     {.pattern = "/v1/routes/splits",
      .on_client = ON_CLIENT_FORWARDED,
-     .authorize = AUTHORIZE_OWN,
+     .authorize = AUTHORIZE_SERVICES,
      .flags = ROUTES,
      READ(routes_splits_find, routes_splits_render)},
     {.pattern = "/v1/routes/errors",

@@ -151,14 +151,16 @@ void servers_fini(struct servers *s, uint64_t deadline_ms)
     (void)pthread_mutex_destroy(&s->lock);
 }
 
-bool server_is_on_host(const struct server *server, struct ip host)
+static bool server_is_on_host(const struct server *server, struct ip host)
 {
     if (server->address.any.sa_family == AF_UNIX) {
         return true;
     }
     const struct ip ip = sockaddr_ip(&server->address);
-    return host.len > 0 && ip_is_loopback(host) ? ip_equal(ip, host)
-                                                : ip_is_loopback(ip) || ip_equal(ip, host);
+    if (host.len == IPV4_LEN && ip_is_loopback(host) && ip.len == IPV4_LEN) {
+        return ip_equal(ip, host);
+    }
+    return ip_is_loopback(ip) || ip_equal(ip, host);
 }
 
 /* Sets @used to the servers that are not avoided, and returns their number. */
@@ -190,6 +192,34 @@ void servers_avoid_host(struct servers *s, struct ip host)
 bool servers_are_a_cluster(const struct servers *s)
 {
     return s->n_names >= 3;
+}
+
+bool servers_are_loopback(struct servers *s)
+{
+    bool is_resolved[SERVERS_NAMES_MAX] = {false};
+    bool all = true;
+    (void)pthread_mutex_lock(&s->lock);
+    for (unsigned i = 0; i < s->n; i++) {
+        is_resolved[s->list[i].name - s->names] = true;
+        all = all && ip_is_loopback(sockaddr_ip(&s->list[i].address));
+    }
+    (void)pthread_mutex_unlock(&s->lock);
+    for (unsigned i = 0; i < s->n_names; i++) {
+        all = all && is_resolved[i];
+    }
+    return all;
+}
+
+void servers_start_with(struct servers *s, uint64_t position)
+{
+    (void)pthread_mutex_lock(&s->lock);
+    for (unsigned i = 0; i < s->n; i++) {
+        if (s->list[i].name == &s->names[position % s->n_names] &&
+            s->list[i].address.any.sa_family == AF_INET) {
+            s->at = s->list[i].id;
+        }
+    }
+    (void)pthread_mutex_unlock(&s->lock);
 }
 
 static const struct server *current(const struct servers *s)

@@ -75,13 +75,15 @@ bool servers_find(struct servers *s, uint64_t id, struct server *out);
  * @id is 0, only look names up again. */
 void servers_failed(struct servers *s, uint64_t id);
 
-/* Returns true if @server runs on the host with the address @host. Without an address, and for
- * another host than a loopback address, that includes the servers on loopback addresses. */
-bool server_is_on_host(const struct server *server, struct ip host);
-/* Stops using the servers on @host, as long as at least two others are known. */
+/* Stops using the servers on the host with the address @host, as long as at least two others are
+ * known. Unless @host is a loopback address, that includes all servers on loopback addresses. */
 void servers_avoid_host(struct servers *s, struct ip host);
 /* Returns true if the user has listed at least three addresses, as those of a cluster. */
 bool servers_are_a_cluster(const struct servers *s);
+/* Returns true if every listed name has been resolved, and only to loopback addresses. */
+bool servers_are_loopback(struct servers *s);
+/* Selects the server of the listed name at @position, modulo the number of names. */
+void servers_start_with(struct servers *s, uint64_t position);
 
 /* How many are in use now; at least 1. */
 unsigned servers_count(struct servers *s);

@@ -21,6 +21,7 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "base/hash.h"
 #include "base/thread.h"
 #include "client/call.h"
 #include "client/fail.h"
@@ -32,7 +33,8 @@
 enum {
     READ_INTERVAL_MS = 5000,
     DRAIN_RETRY_MS = 100,
-    FAILOVER_MS = 1500,     /* above the second for which a client agent waits for its servers */
+    DRAIN_READ_MS = 500, /* a successor that fails can end the drain and hand the instance back */
+    FAILOVER_MS = 1500,  /* above the second for which a client agent waits for its servers */
     NODE_FAILURE_MS = 2500, /* until lookups omit the entries of a stopped server */
     /* Reading checks costs a server more, so it ends after the first period if they pass, and after
      * the second in any case. */
@@ -69,6 +71,7 @@ struct supervision {
     char node[NOTE_SIZE];   /* of the instance, at the start of the drain */
     uint64_t bound_server;  /* the server to whose node the instance is bound, or 0 */
     uint64_t former_server; /* one that still has an earlier entry, or 0 */
+    bool has_chosen_server;
     bool hands_back;
     char note[NOTE_SIZE];
 };
@@ -154,13 +157,12 @@ static bool supervision_binds_to(const struct supervision *s, uint64_t server)
 static bool supervision_define(struct supervision *s, const struct server *to)
 {
     struct rollcall_registration *r = &s->registration;
+    struct servers *servers = &r->task.loop->servers;
     registration_find_address(r, to);
-    if (r->own[0] == '\0' && servers_are_a_cluster(&r->task.loop->servers) &&
-        to->address.any.sa_family == AF_INET) {
-        (void)strcpy(r->own, "127.0.0.1"); /* the whole cluster is on loopback addresses */
-    }
+    const bool is_local_cluster =
+        r->own[0] == '\0' && servers_are_a_cluster(servers) && servers_are_loopback(servers);
     json_decref(r->service.body);
-    r->service.body = s->options.define(s->options.arg, r->own);
+    r->service.body = s->options.define(s->options.arg, is_local_cluster ? "127.0.0.1" : r->own);
     /* The caller has limited the ID, and the hint may be truncated. */
     (void)snprintf(r->service.id, sizeof r->service.id, "%s",
                    supervision_text(r->service.body, "ID"));
@@ -248,6 +250,11 @@ static bool supervision_ask(struct task *t,
     if (!r->was_registered) {
         struct server preferred;
         servers_avoid_host(&t->loop->servers, supervision_ip(s));
+        if (!s->has_chosen_server && supervision_binds_to(s, to->id)) {
+            /* A successor must ask the same server, to find the entry that is bound to it. */
+            s->has_chosen_server = true;
+            servers_start_with(&t->loop->servers, hash64(HASH64_INIT, slice_str(r->service.id)));
+        }
         if (servers_current(&t->loop->servers, &preferred) && preferred.id != to->id) {
             t->due_ms = now_ms;
             return false;
@@ -304,12 +311,12 @@ static bool supervision_confirms_drain(const struct answer *a)
     return is_empty || listing.has_drain || listing.has_operator_maintenance;
 }
 
-static void supervision_end_drain_steps(struct supervision *s)
+static void supervision_end_drain_steps(struct supervision *s, uint64_t now_ms)
 {
     if (s->drain == SUPERVISION_DRAIN_PENDING) {
         s->drain = SUPERVISION_DRAIN_CONFIRMED;
     }
-    s->registration.task.due_ms = TASK_RESTS;
+    s->registration.task.due_ms = now_ms + DRAIN_READ_MS;
 }
 
 static bool supervision_on_step(struct supervision *s, const struct answer *a, uint64_t now_ms)
@@ -332,7 +339,7 @@ static bool supervision_on_step(struct supervision *s, const struct answer *a, u
     if (s->step == CONFIRM_DRAIN) {
         r->task.due_ms = now_ms + DRAIN_RETRY_MS;
         if (supervision_confirms_drain(a)) {
-            supervision_end_drain_steps(s);
+            supervision_end_drain_steps(s, now_ms);
         }
     } else if (!succeeded) {
         r->task.due_ms = now_ms + (s->is_draining ? RETRY_MAX_MS : READ_INTERVAL_MS);
@@ -365,8 +372,10 @@ static void supervision_on_read_while_draining(struct supervision *s,
                s->bound_server != s->registration.task.x.server) {
         s->bound_server = 0;
         s->registration.task.due_ms = now_ms + NODE_FAILURE_MS;
-    } else if (!listing->exists || (owner != OWNERSHIP_OWN && owner != OWNERSHIP_UNKNOWN)) {
-        supervision_end_drain_steps(s);
+    } else if (!listing->exists || (owner != OWNERSHIP_OWN && owner != OWNERSHIP_UNKNOWN) ||
+               (s->drain == SUPERVISION_DRAIN_CONFIRMED &&
+                (listing->has_drain || listing->has_operator_maintenance))) {
+        supervision_end_drain_steps(s, now_ms);
     } else {
         if (listing->is_critical && !s->may_have_been_listed &&
             now_ms - s->registered_ms < STARTUP_MAX_MS) {
@@ -426,6 +435,11 @@ static bool supervision_on_checks(struct supervision *s,
 {
     struct rollcall_registration *r = &s->registration;
     const struct listing listing = supervision_read_listing(s, response);
+    if ((s->is_draining || r->state == LEAVING) && r->was_registered &&
+        ownership_of(response, OLDEST_STAMP, false, "") == OWNERSHIP_OWN) {
+        (void)strcpy(r->stamp,
+                     OLDEST_STAMP); /* it was handed back, and stops without a new stamp */
+    }
     const enum ownership owner = ownership_of(response, r->stamp, false, "");
     struct answer a = *response;
     a.http.status = listing.exists ? 200 : a.http.status; /* 429 and 503 report the health */

@@ -135,12 +135,20 @@ static const char *maintenance_period_warning(struct reg_reader *reader,
     struct reg_iter it;
     struct reg_check check;
     bool has_other_period = false;
+    bool host_is_in_maintenance = false;
     reg_instance_checks(reader, &it, target->node, target->id);
     while (!has_other_period && reg_checks_next(&it, &check)) {
         has_other_period =
             reg_maintenance_period(&check).len > 0 && !slice_eq(check.check_id, check_id);
+        host_is_in_maintenance |= slice_starts(check.check_id, SLICE_LIT("_node_maintenance:")) &&
+                                  !slice_eq(check.check_id, check_id);
     }
     reg_iter_end(&it);
+    if (host_is_in_maintenance) {
+        return "the instance stays in maintenance, because its host is: end that in the console, "
+               "or "
+               "with `rollcall maint -disable` on that host";
+    }
     if (has_other_period) {
         return "the instance stays in maintenance, because it has another period: end that in the "
                "console or with /v1/x/maintenance";

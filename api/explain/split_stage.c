@@ -75,7 +75,7 @@ void explain_add_split_note(const struct explain *x, struct buf *note)
     }
     for (unsigned i = 0; i < x->split.n_groups; i++) {
         buf_printf(note, "%s%.3g%% to %s", i == 0 ? ". Gateways send " : ", ",
-                   state.shares[i] * SPLIT_TOTAL, x->split.groups[i].tag);
+                   state.shares[i] * 100, x->split.groups[i].tag);
     }
     buf_add_str(note, ". ");
     if (split_state_describe_problem(note, &x->split, &state)) {

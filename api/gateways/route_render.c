@@ -278,6 +278,10 @@ static void list_backends(struct gathering *a,
     struct rendering *g = &a->g;
     struct route_backend b;
     const unsigned n_parts = find_splits(a, u, a->parts);
+    if (u->is_split && !g->instances && !split_sees_all_nodes(g->r)) {
+        u->is_split = false; /* for a route that the request has substituted; others get 403 */
+        route_lossy(g, "split");
+    }
     if (!g->listed && !u->is_split) {
         return;
     }

@@ -25,7 +25,7 @@ static void split_put_warnings(struct api_req *r,
     struct buf text = BUF_INIT;
     const unsigned others = state->counts[split->n_groups];
     json_emit(j, "Warnings:[");
-    if (r->acl != NULL && !acl_check_all(r->acl, ACL_NODE, ACL_READ)) {
+    if (!split_sees_all_nodes(r)) {
         json_emit(j, "'The shares count only the instances on nodes that the token can read'");
     } else if (split_state_describe_problem(&text, split, state)) {
         json_emit(j, "?", J(&text));
@@ -185,6 +185,16 @@ static const struct split_group *split_empty_group(struct api_req *r,
     return NULL;
 }
 
+static bool split_key_has_route(struct api_req *r, struct slice key)
+{
+    struct reg_kv entry;
+    reg_read_begin(r->reader);
+    const bool has_route =
+        reg_kv_find(r->reader, key, &entry) && !route_split_is_value(entry.value);
+    reg_read_end(r->reader);
+    return has_route;
+}
+
 static void split_store(struct api_req *r)
 {
     const struct split_write *write = r->user;
@@ -195,6 +205,11 @@ static void split_store(struct api_req *r)
     }
     if (reg_feature_version(r->server->store) < FEATURE_ROUTE_SPLITS) {
         api_reply_error(r, 503, "A split cannot be set yet: " FEATURE_HINT);
+        return;
+    }
+    if (split_key_has_route(r, write->key)) {
+        api_reply_error(r, 400, "The key %.*s holds a pinned route. Give that route another ID",
+                        SLICE_ARGS(write->key));
         return;
     }
     const struct split_group *empty = is_forced ? NULL : split_empty_group(r, &write->split);

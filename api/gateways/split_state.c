@@ -97,6 +97,11 @@ bool split_describe_invalid(struct buf *out, struct slice service, const struct 
     return true;
 }
 
+bool split_sees_all_nodes(const struct api_req *r)
+{
+    return r->acl == NULL || acl_check_all(r->acl, ACL_NODE, ACL_READ);
+}
+
 struct split_search {
     struct api_req *r;
     const struct route_query *query;
@@ -135,6 +140,11 @@ static void split_note_use(void *arg, struct slice service, const struct reg_kv 
 struct split_use split_use_of(struct api_req *r, const struct route_query *query)
 {
     struct split_search search = {.r = r, .query = query};
-    route_splits_each(r->reader, split_note_use, &search);
+    struct reg_kv entry;
+    if (query->service.len == 0) {
+        route_splits_each(r->reader, split_note_use, &search);
+    } else if (route_split_entry(r->reader, query->service, &entry)) {
+        split_note_use(&search, query->service, &entry);
+    }
     return search.use;
 }

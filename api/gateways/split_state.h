@@ -36,6 +36,10 @@ bool split_state_describe_problem(struct buf *out,
  * true. */
 bool split_describe_invalid(struct buf *out, struct slice service, const struct reg_kv *entry);
 
+/* Returns true if the token can read every node. A gateway with discovery needs that for a split,
+ * because its configuration must list all instances that the discovery would find. */
+bool split_sees_all_nodes(const struct api_req *r);
+
 /* The splits that affect a gateway's configuration. The request owns the texts. */
 struct split_use {
     const char *service; /* one service with a split; NULL if there is none */

@@ -10,7 +10,9 @@
 
 enum {
     LARGE_WEIGHT_MAX = 50000, /* below Kong's limit */
-    LIGHTEST_MAX = 200,       /* a lightest weight of this size always meets TOLERANCE */
+    FIXED_SUM = 10000,
+    FIXED_SUM_INSTANCES_MAX = 200, /* more instances get a sum of LARGE_WEIGHT_MAX */
+    LIGHTEST_MAX = 200,            /* a lightest weight of this size always meets TOLERANCE */
     REPETITIONS_MIN = 256,
     REPETITIONS_PER_INSTANCE = 16
 };
@@ -166,6 +168,10 @@ static double split_round(struct tier *tier, enum weight_limit limit)
         tier->members[i].portion /= total;
         lightest = MIN(lightest, tier->members[i].portion);
         heaviest = MAX(heaviest, tier->members[i].portion);
+    }
+    if (limit == WEIGHTS_FIXED_SUM) {
+        const unsigned sum = tier->n <= FIXED_SUM_INSTANCES_MAX ? FIXED_SUM : LARGE_WEIGHT_MAX;
+        return split_scale(tier, sum).group_error;
     }
     const double scale_max = split_scale_max(limit, tier->n, heaviest);
     double best_scale = scale_max;

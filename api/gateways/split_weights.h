@@ -12,9 +12,11 @@ struct split_part {
     struct route_split split; /* without groups if the service has no split */
 };
 
-/* The largest weights that a gateway supports. */
+/* The weights that a gateway supports. */
 enum weight_limit {
     WEIGHTS_LARGE,
+    /* Kong receives one target at a time, so old and new weights must have the same scale. */
+    WEIGHTS_FIXED_SUM,
     WEIGHTS_256_EACH,   /* HAProxy */
     WEIGHTS_REPETITIONS /* Caddy: a sum of 256, or of 16 for each instance */
 };

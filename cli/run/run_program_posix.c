@@ -72,12 +72,20 @@ static bool run_variable_is_own_pid(const char *name)
 
 int run_program_init(struct run_program *p, struct errmsg *e)
 {
-    static const int handled[] = {SIGCHLD, SIGTERM, SIGINT,  SIGHUP,
-                                  SIGQUIT, SIGUSR1, SIGUSR2, SIGWINCH};
+    static const int handled[] = {SIGCHLD, SIGTERM,  SIGINT,  SIGHUP,  SIGQUIT, SIGUSR1,
+                                  SIGUSR2, SIGWINCH, SIGALRM, SIGABRT, SIGPWR};
     *p = (struct run_program){.shares_group = isatty(STDIN_FILENO) == 1, .guard_fd = -1};
     (void)sigemptyset(&p->signals); /* these calls cannot fail for valid signals */
     for (size_t i = 0; i < sizeof handled / sizeof handled[0]; i++) {
         (void)sigaddset(&p->signals, handled[i]);
+    }
+    for (int number = SIGRTMIN; number <= SIGRTMAX; number++) {
+        (void)sigaddset(&p->signals, number);
+    }
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
+        if (fcntl(fd, F_GETFD) < 0) { /* the program must not get one of this command's files */
+            (void)open("/dev/null", O_RDWR); /* it returns the lowest free descriptor */
+        }
     }
     (void)sigprocmask(SIG_BLOCK, &p->signals, NULL);
     (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, waitpid() reports no exit */
@@ -147,6 +155,7 @@ static void run_reap(struct run_program *p)
         } else if (pid == p->tree.program) {
             p->tree.program = 0;
             p->status = status;
+            run_stop_guard(p); /* another process can get the program's ID */
         }
     }
 }
@@ -159,7 +168,8 @@ int run_program_wait(struct run_program *p, unsigned timeout_ms)
     run_reap(p);
     /* The terminal signals the whole group, but a hangup reaches only the session's leader. */
     if (number < 0 || number == SIGCHLD ||
-        (p->shares_group && info.si_code == SI_KERNEL && number != SIGHUP)) {
+        (p->shares_group && info.si_code == SI_KERNEL && number != SIGHUP &&
+         getpgid(p->tree.program) == getpgrp())) {
         return 0;
     }
     if (number == SIGTERM || number == SIGINT) {

@@ -347,6 +347,7 @@ static void apisix_put_upstream_members(struct rendering *ctx,
     if (!route_settings_has(&u->settings->upstream, "type")) {
         json_emit(j, "type:'roundrobin'");
     }
+    format_report_balancer(ctx, u, "type", "roundrobin");
     json_emit(j, "scheme:?", J(route_scheme_names[u->scheme]));
     route_settings_put(j, &u->settings->upstream, apisix_is_timeout);
     format_lossy_if(ctx, u->scheme == ROUTE_HTTPS && !u->verify_none, "verify");

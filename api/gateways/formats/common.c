@@ -21,6 +21,18 @@ void format_report_srv(struct rendering *ctx, const struct route_upstream *u)
     format_lossy_if(ctx, u->selects, "subset");
 }
 
+void format_report_balancer(struct rendering *ctx,
+                            const struct route_upstream *u,
+                            const char *member,
+                            const char *round_robin)
+{
+    struct rj_value chosen;
+    format_lossy_if(ctx,
+                    u->is_split && rj_member(u->settings->upstream.raw, member, &chosen) &&
+                        !slice_is(slice_trim(chosen.raw, "\""), round_robin),
+                    "split");
+}
+
 struct buf *format_route_id(const struct rendering *ctx, unsigned i)
 {
     struct buf *b = format_scratch(ctx);

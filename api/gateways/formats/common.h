@@ -50,6 +50,11 @@ static inline void format_lossy_if(struct rendering *ctx, bool is_lost, const ch
 void format_report_auth(struct rendering *ctx, unsigned i);
 /* Reports the features that are lost when the gateway finds the instances of @u in SRV records. */
 void format_report_srv(struct rendering *ctx, const struct route_upstream *u);
+/* Reports a split if the policy sets @member of the upstream to another value than @round_robin. */
+void format_report_balancer(struct rendering *ctx,
+                            const struct route_upstream *u,
+                            const char *member,
+                            const char *round_robin);
 
 /* The next three functions return the scratch buffer. */
 

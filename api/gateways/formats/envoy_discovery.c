@@ -403,6 +403,16 @@ static void discovery_reply(struct api_req *r)
     api_reply_render(r, discovery_render);
 }
 
+/* Returns true if the token cannot get the clusters, which have the weights of a split. */
+static bool discovery_misses_splits(struct api_req *r)
+{
+    struct route_query query;
+    route_query_get(r, &query);
+    return !split_sees_all_nodes(r) && split_use_of(r, &query).service != NULL &&
+           (api_denial_any(r, ACL_NODE) != NULL ||
+            route_access_check(r, route_table(r), true).denial != NULL);
+}
+
 /* A poll for routes also reports the version that the gateway runs (gateway_write.h). */
 static void discovery_respond(struct api_req *r)
 {
@@ -416,8 +426,9 @@ static void discovery_respond(struct api_req *r)
     (void)api_param(r, "version", &current);
     reg_read_begin(r->reader);
     const struct slice newest = discovery_version_of(r, type);
+    const bool is_current = slice_eq(current, newest) && !discovery_misses_splits(r);
     reg_read_end(r->reader);
-    if (!slice_eq(current, newest)) {
+    if (!is_current) {
         discovery_reply(r); /* Envoy waits for a second at most, and a write may take longer */
         return;
     }

@@ -23,10 +23,11 @@ static const struct route_format formats[] = {
      .refuses = route_doubt_refuses, .listen = ":8080", .content_type = "text/plain",
      .weight_limit = WEIGHTS_256_EACH},
     {"kong", kong_render_traditional, FORMAT_ADMIN_LAYOUT, .refuses = kong_traditional_refuses,
-     .checks_scopes = format_checks_no_scopes, .policy_section = "Kong"},
+     .checks_scopes = format_checks_no_scopes, .policy_section = "Kong",
+     .weight_limit = WEIGHTS_FIXED_SUM},
     {"kong-expressions", kong_render_expressions, FORMAT_ADMIN_LAYOUT,
      .refuses = kong_expressions_refuses, .checks_scopes = format_checks_no_scopes,
-     .policy_section = "Kong"},
+     .policy_section = "Kong", .weight_limit = WEIGHTS_FIXED_SUM},
     {"nginx", nginx_render, FORMAT_INLINE | FORMAT_USER_AUTH | FORMAT_DECODES_SLASH,
      .refuses = route_doubt_refuses, .content_type = "text/plain"},
     {"openapi", openapi_render_routes, .flags = FORMAT_USER_AUTH | FORMAT_NO_GATEWAY},
@@ -107,14 +108,14 @@ static void format_find_resource(struct api_req *r,
     res->error = has_policy && splits.error == NULL ? route_policy_error(r) : splits.error;
     res->status = res->error != NULL ? 500 : 200;
     res->private_body = !reg_instances_are_all_visible(r->acl);
-    if (splits.service != NULL && api_denial_any(r, ACL_NODE) != NULL) {
+    if (splits.service != NULL && !route_render_is_inline(r, format) && !split_sees_all_nodes(r)) {
         (void)
             api_find_allowed(/* it sets the status */
                              res,
                              handler_printf(
                                  r,
                                  "Permission denied: %s has a traffic split, so the configuration "
-                                 "lists its instances. Give the token node:read",
+                                 "lists its instances. Give the token node:read for all nodes",
                                  splits.service));
         return;
     }

@@ -310,6 +310,7 @@ static void kong_put_upstream(struct rendering *ctx, struct json *j, const struc
     qsort(sorted, n, sizeof(void *), kong_target_order);
     json_emit(j, "{name:?", J(kong_upstream_name(ctx, u)));
     route_settings_put(j, &u->settings->upstream, NULL);
+    format_report_balancer(ctx, u, "algorithm", "round-robin");
     json_emit(j, "targets:[");
     for (unsigned start = 0, end = 0; start < n; start = end) {
         uint64_t weight = 0;

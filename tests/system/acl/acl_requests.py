@@ -163,6 +163,7 @@ class Requests:
             "/v1/routes/policy": [{"Rules": [{"APISIX": {"Plugins": {"cors": {}}}}]}],
             "/v1/routes/render/": [[], swap],
             "/v1/routes/service/": ["GET /added"],
+            "/v1/routes/split/": [{"Splits": [{"Tag": t, "Weight": 100}]} for t in state.tags[:3]],
             "/v1/session/create": [{"Node": node} for node in self.nodes],
             "/v1/txn": [[each] for each in txn],
             "/v1/x/deregister": undo + acts[:1],

@@ -84,6 +84,7 @@ class State:
     def random_rules(self):
         """Return rules that allow some, but not all, of the nodes, services and keys."""
         rules = ['key_prefix "rollcall/" { policy = "deny" }']  # gateway reports name services
+        rules.append('key_prefix "routes/" { policy = "deny" }')  # so do the keys of splits
         rules.append('event_prefix "" { policy = "write" }')
         for kinds, names, levels in (
             (["service", "query"], self.services, ["read", "write"]),
@@ -244,4 +245,7 @@ class State:
             query = {"Name": service, "Service": {"Service": service}}
             self.queries.append(self.server.call("POST", "/v1/query", query)["ID"])
             self.server.put(f"/v1/routes/gateways/{service}", {"Format": "nginx", "Index": 10**6})
+        for service in self.services[:2]:  # the instances have none of these tags
+            split = {"Splits": [{"Tag": "a", "Weight": 100}, {"Tag": "b", "Weight": 0}]}
+            self.server.put(f"/v1/routes/split/{service}?force", split)
         self.indexes.append(self.index())

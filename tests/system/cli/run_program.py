@@ -23,7 +23,7 @@ def on_signal(number, _):
         os._exit(0)
 
 
-for name in ("TERM", "INT", "HUP", "QUIT", "USR1", "USR2", "WINCH"):
+for name in ("TERM", "INT", "HUP", "QUIT", "USR1", "USR2", "WINCH", "ALRM", "RTMIN"):
     signal.signal(signal.Signals[f"SIG{name}"], on_signal)
 if "late" in options:
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])

@@ -59,7 +59,7 @@ def test_listed_when_listening_and_drained_before_the_signal(node, start):
     os.killpg(run.process.pid, signal.SIGTERM)
     run.wait_logged("draining for 1h")
     assert not listed(node)
-    passed_on = ["SIGHUP", "SIGQUIT", "SIGUSR2", "SIGWINCH"]
+    passed_on = ["SIGHUP", "SIGQUIT", "SIGUSR2", "SIGWINCH", "SIGALRM", "SIGRTMIN"]
     for count, name in enumerate(passed_on, 1):
         run.signal(signal.Signals[name])
         until(name, lambda count=count: run.signals() == passed_on[:count])

@@ -307,3 +307,42 @@ def test_instance_outlasts_its_server_when_all_share_its_address(cluster, start)
     until("one entry", lambda: len(instances(other)) == 1)
     assert instances(other)[0]["Node"]["Node"] != first.name
     assert_drains_and_deregisters(run, other)
+
+
+def test_successor_finds_the_entry_in_a_cluster_on_one_address(cluster, start):
+    servers = cluster()
+    run = start(servers[0], cluster_flag(servers))
+    for _ in range(5):
+        run.wait_logged("passes its checks")
+        until("one entry", lambda: len(instances(servers[0])) == 1)
+        run.kill()
+        run = start(servers[0], cluster_flag(servers), port=run.port)
+
+
+@pytest.mark.parametrize("drains_first", [False, True])
+def test_instance_that_was_handed_back_is_drained_and_removed(server, start, drains_first):
+    node = server()
+    old = start(node, "-drain=1h")
+    old.wait_logged("passes its checks")
+    if drains_first:
+        old.signal()
+        old.wait_logged("draining for")
+    failing = start(node, port=old.port, options=["late"])
+    failing.wait_logged("registered web-")
+    until("the end of the drain", lambda: listed(node))
+    assert failing.program
+    failing.signal(signal.SIGUSR1)
+    assert failing.wait() == 1
+    if not drains_first:
+        old.signal()
+    until("the drain", lambda: maintenance_reasons(node))
+    old.signal()
+    assert old.wait() == 0
+    assert not instances(node)
+
+
+def test_program_gets_no_descriptor_of_the_command(server):
+    node = server()
+    command = '"$0" run -name=web -port=1 -- readlink /proc/self/fd/0 <&-'
+    output = subprocess.check_output(["sh", "-c", command, node.binary], env=node.cli_env())
+    assert output == b"/dev/null\n"

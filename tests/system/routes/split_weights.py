@@ -65,7 +65,9 @@ def from_apisix(text):
 
 def from_kong(text):
     targets = next(find_all(json.loads(text), "targets"))
-    return {port_of(target["target"]): target["weight"] for target in targets}
+    found = {port_of(target["target"]): target["weight"] for target in targets}
+    assert not found or abs(sum(found.values()) - 10_000) <= len(found), "the scale is fixed"
+    return found
 
 
 def from_traefik(text):
@@ -99,6 +101,14 @@ def render(node, name="nginx", query=""):
 def weights(node, name="nginx", query=""):
     """Return the weight of each port in the first upstream, without its backups."""
     return dict(PARSERS[name](render(node, name, query).text))
+
+
+def assert_weights(node, expected, query="", names=PARSERS):
+    """Kong has a fixed sum. The other formats have exactly these weights."""
+    for name in names:
+        found = weights(node, name, query)
+        scale = 10_000 / sum(expected.values()) if name == "kong" else 1
+        assert found == {port: round(weight * scale) for port, weight in expected.items()}, name
 
 
 def shares(node, name="nginx", query=""):

@@ -9,6 +9,7 @@ from tests.system.routes.split_weights import (
     PARSERS,
     SERVICE,
     SPLIT,
+    assert_weights,
     from_envoy,
     register,
     render,
@@ -47,11 +48,9 @@ def start_canary(node):
 
 def test_share_holds_when_stable_instances_leave(node):
     start_canary(node)
-    for name in PARSERS:
-        assert weights(node, name) == {8001: 19, 8002: 19, 8003: 19, 9000: 3}, name
+    assert_weights(node, {8001: 19, 8002: 19, 8003: 19, 9000: 3})
     fail(node, 8002, 8003)
-    for name in PARSERS:
-        assert weights(node, name) == {8001: 19, 9000: 1}, name
+    assert_weights(node, {8001: 19, 9000: 1})
 
 
 def test_empty_groups(node):
@@ -86,7 +85,7 @@ def test_discovery_lists_only_the_instances_of_a_split_service(node):
     query = "endpoints=discovery"
     for name in PARSERS.keys() - {"envoy"}:
         assert "7777" not in render(node, name, query).text, name
-        assert weights(node, name, query)[9000] == 3, name
+        assert_weights(node, {8001: 19, 8002: 19, 8003: 19, 9000: 3}, query, [name])
     before = int(render(node, query=query).headers["X-Consul-Index"])
     fail(node, 8003)
     assert int(render(node, query=query).headers["X-Consul-Index"]) > before
@@ -116,9 +115,8 @@ def test_zone_rule_applies_within_each_group(node):
     for port, tag, zone in ((8001, "stable", "a"), (8002, "stable", "b"), (9000, "canary", "b")):
         register(node, port, tag, meta=ZONE_AWARE, Locality={"Zone": zone})
     set_split(node, stable=90, canary=10)
-    for name in PARSERS:
-        assert weights(node, name, "zone=a") == {8001: 9, 9000: 1}, name
-        assert weights(node, name, "zone=b") == {8002: 9, 9000: 1}, name
+    assert_weights(node, {8001: 9, 9000: 1}, "zone=a")
+    assert_weights(node, {8002: 9, 9000: 1}, "zone=b")
     assert ":8002 weight=1 max_fails=0 backup" in render(node, query="zone=a").text
     explained = node.get(f"/v1/x/explain?service={SERVICE}&as=gateway&zone=a")["Instances"]
     assert {i["ID"] for i in explained if i["In"]} == {"8001", "9000"}
@@ -149,6 +147,15 @@ def test_a_share_that_a_gateway_cannot_express_is_reported(node):
     for name in PARSERS:
         lossy = render(node, name).headers.get("X-Route-Lossy")
         assert lossy == ("split" if name in ("caddy", "haproxy") else None), name
+
+
+def test_a_policy_that_replaces_the_round_robin_is_reported(node):
+    start_canary(node)
+    for apisix, kong, lossy in (("roundrobin", "round-robin", None), ("ewma", "latency", "split")):
+        rule = {"APISIX": {"Upstream": {"type": apisix}}, "Kong": {"Upstream": {"algorithm": kong}}}
+        node.put("/v1/routes/policy", {"Rules": [rule]})
+        for name in ("apisix-json", "kong"):
+            assert render(node, name).headers.get("X-Route-Lossy") == lossy
 
 
 def expected_shares(instances, percentages):

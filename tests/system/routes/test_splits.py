@@ -61,6 +61,19 @@ def test_invalid_splits_are_refused_on_every_path(server):
 
     assert node.put(f"/v1/routes/service/{SERVICE}/_split", "/pinned/*") is True
     assert "/pinned/" in render(node).text and len(weights(node)) == 2
+    assert "holds a pinned route" in node.request("PUT", SPLIT, document(stable=100)).text
+
+
+def test_envoy_without_its_clusters_does_not_confirm_a_split(server):
+    node = with_canary(server(acl=True))
+    set_split(node, stable=100, canary=0)
+    rules = 'service_prefix "" { policy = "write" }'
+    for name, more in (("denied", ""), ("allowed", 'node_prefix "" { policy = "read" }')):
+        token, body = node.create_token(rules + more), {"node": {"id": name}}
+        response = node.call("POST", "/v3/discovery:routes", body, token=token)
+        body["version_info"] = response["version_info"]
+        node.request("POST", "/v3/discovery:routes", body, token=token)
+    assert [gateway["Name"] for gateway in node.get("/v1/routes/gateways")] == ["allowed"]
 
 
 def test_command(server):
@@ -106,8 +119,9 @@ def test_permissions_through_a_client_agent(server, client_agent):
     assert node.get("/v1/routes/splits", token=stranger) == []
 
     path = "/v1/routes/render/nginx?endpoints=discovery"
-    response = node.request("GET", path, token=writer)
-    assert response.status == 403 and "node:read" in response.text
+    for token in (writer, node.create_token(service % "read" + 'node "edge" { policy = "read" }')):
+        response = node.request("GET", path, token=token)
+        assert response.status == 403 and "node:read" in response.text
     gateway = node.create_token(service % "read" + 'node_prefix "" { policy = "read" }')
     text = agent.request("GET", path, token=gateway).text
     assert ":8001 " in text and ":9000 " not in text
