@@ -187,7 +187,7 @@ $(B)/fuzz/tests/fuzz/fuzz_%: $(B)/fuzz/tests/fuzz/fuzz_%.o \
 # library all else is hidden, in the static one it is made local to its single object.
 CLIENT_SO   := librollcall.so.0
 VERSION     := $(shell sed -n 's/^.define ROLLCALL_VERSION "\(.*\)"/\1/p' base/version.h)
-CLIENT_OBJS := $(patsubst %.c,$(B)/client/%.o,$(filter-out client/supervision.c,$(CLIENT_SRCS)))
+CLIENT_OBJS := $(patsubst %.c,$(B)/client/%.o,$(filter-out client/placement.c client/supervision.c,$(CLIENT_SRCS)))
 $(B)/client/%.o: %.c | client-deps
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(BASE_CFLAGS) -O2 -D_FORTIFY_SOURCE=2 -fPIC -fvisibility=hidden -c $< -o $@

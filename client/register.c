@@ -39,9 +39,7 @@ static uint32_t beat_ms(const struct rollcall_registration *r)
     return r->service.ttl_ms != 0 ? r->service.ttl_ms / 3 : LOOK_MS;
 }
 
-/* The address from which this host would speak to @to, found without sending anything. None when
- * @to is on this host: others could not use it. */
-static void find_own_address(const struct server *to, char out[INET6_ADDRSTRLEN])
+void registration_source_address(const struct server *to, char out[INET6_ADDRSTRLEN])
 {
     union {
         struct sockaddr any;
@@ -106,7 +104,7 @@ static void ask_to_beat(struct rollcall_registration *r, struct request *out)
 void registration_find_address(struct rollcall_registration *r, const struct server *to)
 {
     if (r->own[0] == '\0') {
-        find_own_address(to, r->own);
+        registration_source_address(to, r->own);
     }
 }
 

@@ -38,6 +38,10 @@ struct rollcall_registration {
     uint64_t ttl_until_ms;    /* when the TTL expires at the earliest */
 };
 
+/* Writes the address from which this host would reach @to, without sending anything. It is empty
+ * if there is no route, or if it is a loopback address, which other hosts could not use. */
+void registration_source_address(const struct server *to, char out[INET6_ADDRSTRLEN]);
+
 /* Sets r->own, unless it is set, to the address from which this host reaches @to. */
 void registration_find_address(struct rollcall_registration *r, const struct server *to);
 

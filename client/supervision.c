@@ -1,15 +1,12 @@
 /* register.c decides when to register and deregister. This file inserts steps after its reads of
  * the instance:
  *
+ *     the instance has no address     ──► FIND_NODE, before the first read
  *     a predecessor left the instance ──► REMOVE_STALE ──► register
  *     a predecessor's drain is active ──► END_DRAIN
  *     supervision_drain()             ──► BEGIN_DRAIN ──► CONFIRM_DRAIN
  *     the predecessor still runs at the exit ──► HAND_BACK, in place of the deregistration
  *     the instance is still bound to a former server ──► REMOVE_FORMER
- *
- * A server binds an instance with its own address to its node, and other servers can neither see
- * nor remove that entry. The task therefore avoids the servers on the instance's host. If all are
- * there, it registers at the next one when its server stops, and removes the old entry later.
  *
  * A failed step is never repeated directly: the next read selects it again if it is still needed.
  * A drain is the maintenance mode with DRAIN_REASON. Any other maintenance is an operator's. */
@@ -21,11 +18,10 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
-#include "base/hash.h"
 #include "base/thread.h"
 #include "client/call.h"
 #include "client/fail.h"
-#include "client/register_private.h"
+#include "client/placement.h"
 
 #define DRAIN_REASON "draining: rollcall run is stopping the program"
 #define OLDEST_STAMP "0"
@@ -44,6 +40,7 @@ enum {
 
 enum step {
     NO_STEP,
+    FIND_NODE,
     REMOVE_STALE,
     END_DRAIN,
     BEGIN_DRAIN,
@@ -68,10 +65,8 @@ struct supervision {
     bool has_seen_drain;    /* in that read */
     bool is_draining;
     enum supervision_drain drain;
-    char node[NOTE_SIZE];   /* of the instance, at the start of the drain */
-    uint64_t bound_server;  /* the server to whose node the instance is bound, or 0 */
-    uint64_t former_server; /* one that still has an earlier entry, or 0 */
-    bool has_chosen_server;
+    char node[NOTE_SIZE]; /* of the instance, at the start of the drain */
+    struct placement placement;
     bool hands_back;
     char note[NOTE_SIZE];
 };
@@ -137,32 +132,12 @@ static struct listing supervision_read_listing(const struct supervision *s, cons
 
 /* ---- requests ---- */
 
-/* Returns the address of the instance, which is empty unless it is an IP address. */
-static struct ip supervision_ip(const struct supervision *s)
-{
-    struct ip ip;
-    const char *address = supervision_text(s->registration.service.body, "Address");
-    return ip_parse(slice_str(address), &ip) ? ip : (struct ip){.len = 0};
-}
-
-/* Returns true if the listed servers are a cluster, and @server is on the instance's host. */
-static bool supervision_binds_to(const struct supervision *s, uint64_t server)
-{
-    struct servers *servers = &s->registration.task.loop->servers;
-    struct server found;
-    return servers_are_a_cluster(servers) && servers_find(servers, server, &found) &&
-           supervision_ip(s).len > 0 && ip_equal(sockaddr_ip(&found.address), supervision_ip(s));
-}
-
 static bool supervision_define(struct supervision *s, const struct server *to)
 {
     struct rollcall_registration *r = &s->registration;
-    struct servers *servers = &r->task.loop->servers;
-    registration_find_address(r, to);
-    const bool is_local_cluster =
-        r->own[0] == '\0' && servers_are_a_cluster(servers) && servers_are_loopback(servers);
+    const char *own_address = placement_own_address(r, to);
     json_decref(r->service.body);
-    r->service.body = s->options.define(s->options.arg, is_local_cluster ? "127.0.0.1" : r->own);
+    r->service.body = s->options.define(s->options.arg, own_address, s->placement.node_address);
     /* The caller has limited the ID, and the hint may be truncated. */
     (void)snprintf(r->service.id, sizeof r->service.id, "%s",
                    supervision_text(r->service.body, "ID"));
@@ -202,6 +177,9 @@ static void supervision_ask_step(struct supervision *s, struct request *out)
     const struct service *service = &s->registration.service;
     char filter[SERVICE_ID_MAX + 32];
     switch (s->step) {
+        case FIND_NODE:
+            request_init(out, "GET", placement_node_query(&s->placement, &s->registration), NULL);
+            break;
         case REMOVE_STALE:
             supervision_ask_to_deregister(s, "replaced by a new rollcall run", out);
             break;
@@ -243,29 +221,30 @@ static bool supervision_ask(struct task *t,
 {
     struct supervision *s = supervision_of(t);
     struct rollcall_registration *r = &s->registration;
+    if (r->state == PRESENT && !s->is_draining && placement_forget_lost_address(&s->placement, r)) {
+        r->state = ABSENT; /* the check of the old instance removes it */
+        r->was_registered = r->may_write = s->has_removed_stale = false;
+        s->next_step = NO_STEP;
+    }
     if (!r->was_registered && !supervision_define(s, to)) {
         t->due_ms = now_ms + RETRY_MAX_MS;
         return false;
     }
-    if (!r->was_registered) {
-        struct server preferred;
-        servers_avoid_host(&t->loop->servers, supervision_ip(s));
-        if (!s->has_chosen_server && supervision_binds_to(s, to->id)) {
-            /* A successor must ask the same server, to find the entry that is bound to it. */
-            s->has_chosen_server = true;
-            servers_start_with(&t->loop->servers, hash64(HASH64_INIT, slice_str(r->service.id)));
-        }
-        if (servers_current(&t->loop->servers, &preferred) && preferred.id != to->id) {
-            t->due_ms = now_ms;
-            return false;
-        }
+    if (!r->was_registered && !placement_accepts(&s->placement, r, to->id)) {
+        t->due_ms = now_ms;
+        return false;
     }
     if (!t->fresh || r->asked != r->state) { /* otherwise a kept connection was closed: repeat */
         s->step = s->next_step;
     }
     s->next_step = NO_STEP;
-    if (s->step == REMOVE_FORMER && to->id != s->former_server) {
-        s->step = NO_STEP; /* a repeated request goes to the current server */
+    if (s->step == FIND_NODE ||
+        (s->step == REMOVE_FORMER && to->id != s->placement.former_server)) {
+        s->step = NO_STEP; /* these are selected again if they are still needed */
+    }
+    if (r->state == ABSENT && !r->was_registered &&
+        placement_node_query(&s->placement, r) != NULL) {
+        s->step = FIND_NODE;
     }
     if (s->step != NO_STEP) {
         supervision_ask_step(s, out);
@@ -323,8 +302,14 @@ static bool supervision_on_step(struct supervision *s, const struct answer *a, u
 {
     struct rollcall_registration *r = &s->registration;
     const bool succeeded = a->http.status == 200 || registration_is_unknown(a);
+    if (s->step == FIND_NODE) {
+        placement_on_node(&s->placement, r, a);
+        supervision_take_step(s, NO_STEP, now_ms);
+        return true;
+    }
     if (s->step == REMOVE_FORMER) {
-        s->former_server = !succeeded && answer_is_trouble(a) ? s->former_server : 0;
+        s->placement.former_server =
+            !succeeded && answer_is_trouble(a) ? s->placement.former_server : 0;
         r->task.is_preparing = true; /* that server is not the current one */
         r->task.due_ms = now_ms + OWNER_POLL_MS;
         return true;
@@ -368,13 +353,18 @@ static void supervision_on_read_while_draining(struct supervision *s,
     if (!listing->exists && !registration_is_unknown(a)) {
         s->registration.task.due_ms = now_ms + RETRY_MAX_MS;
         registration_set_refused(&s->registration, a);
-    } else if (!listing->exists && s->bound_server != 0 &&
-               s->bound_server != s->registration.task.x.server) {
-        s->bound_server = 0;
+    } else if (!listing->exists && s->placement.bound_server != 0 &&
+               s->placement.bound_server != s->registration.task.x.server) {
+        s->placement.bound_server = 0;
         s->registration.task.due_ms = now_ms + NODE_FAILURE_MS;
     } else if (!listing->exists || (owner != OWNERSHIP_OWN && owner != OWNERSHIP_UNKNOWN) ||
                (s->drain == SUPERVISION_DRAIN_CONFIRMED &&
                 (listing->has_drain || listing->has_operator_maintenance))) {
+        if (owner == OWNERSHIP_LATER && s->drain == SUPERVISION_DRAIN_PENDING) {
+            loop_log(s->registration.task.loop,
+                     "a newer command has taken over %s, which stays in lookups",
+                     s->registration.service.id);
+        }
         supervision_end_drain_steps(s, now_ms);
     } else {
         if (listing->is_critical && !s->may_have_been_listed &&
@@ -474,18 +464,6 @@ static bool supervision_on_checks(struct supervision *s,
     return true;
 }
 
-/* @server has accepted a registration. */
-static void supervision_note_server(struct supervision *s, uint64_t server)
-{
-    if (s->bound_server != 0 && s->bound_server != server) {
-        s->former_server = s->bound_server;
-    } else if (s->former_server == server) {
-        s->former_server = 0;
-    }
-    s->bound_server = supervision_binds_to(s, server) ? server : 0;
-    s->registration.task.follows_server = s->bound_server != 0;
-}
-
 static bool supervision_answered(struct task *t, const struct answer *a, uint64_t now_ms)
 {
     struct supervision *s = supervision_of(t);
@@ -498,7 +476,7 @@ static bool supervision_answered(struct task *t, const struct answer *a, uint64_
         s->may_have_been_listed = s->may_have_been_listed || r->was_registered;
         s->registered_ms = now_ms;
         s->has_passed = false;
-        supervision_note_server(s, t->x.server);
+        placement_on_registered(&s->placement, r, t->x.server);
     }
     const bool accepted =
         s->reads_checks ? supervision_on_checks(s, a, now_ms) : registration_answered(t, a, now_ms);
@@ -506,10 +484,10 @@ static bool supervision_answered(struct task *t, const struct answer *a, uint64_
         r->may_write = false; /* a draining instance is not registered again */
     } else if (registers && r->state == PRESENT && s->has_seen_drain) {
         t->due_ms = now_ms; /* otherwise the pause prevents a busy loop if no registration lasts */
-    } else if (s->former_server != 0 && accepted && r->reads_owner && r->state == PRESENT &&
-               s->next_step == NO_STEP && !r->may_write && s->has_passed) {
+    } else if (s->placement.former_server != 0 && accepted && r->reads_owner &&
+               r->state == PRESENT && s->next_step == NO_STEP && !r->may_write && s->has_passed) {
         supervision_take_step(s, REMOVE_FORMER, now_ms);
-        t->next_server = s->former_server;
+        t->next_server = s->placement.former_server;
     } else {
         t->due_ms = MIN(t->due_ms, now_ms + READ_INTERVAL_MS);
     }

@@ -14,9 +14,11 @@ struct supervision;
 
 struct supervision_options {
     /* Returns a new definition with an ID and a Meta object, or NULL without memory. @own_address
-     * is the address from which this host reaches the registry, or "" if the registry is local. It
-     * runs on the library's thread, and again for each attempt until a registration succeeds. */
-    json_t *(*define)(void *arg, const char *own_address);
+     * is the address from which this host reaches the registry, or "" if the registry is local.
+     * @node_address is then the address at which clients will look for the instance, if it is
+     * known. It runs on the library's thread, and again for each attempt until a registration
+     * succeeds. */
+    json_t *(*define)(void *arg, const char *own_address, const char *node_address);
     void *arg;
     bool shares_port; /* another process listened on the port before the program started */
 };

@@ -37,6 +37,12 @@ static void split_put_warnings(struct api_req *r,
                    others == 1 ? "receives" : "receive");
         json_emit(j, "?", J(&text));
     }
+    if (state->n_ambiguous > 0) {
+        buf_reset(&text);
+        buf_printf(&text, "%u passing %s several tags of the split, and only the first one counts",
+                   state->n_ambiguous, state->n_ambiguous == 1 ? "instance has" : "instances have");
+        json_emit(j, "?", J(&text));
+    }
     if (!has_route) {
         json_emit(j, "'The split has no effect, because the service has no route without subset='");
     }
@@ -216,7 +222,8 @@ static void split_store(struct api_req *r)
     if (empty != NULL) {
         api_reply_error(r, 409,
                         "No passing instance of %.*s would receive the %u%% of the tag %s. Check "
-                        "the names, or wait for an instance",
+                        "the names and their case, or wait for an instance. An instance counts "
+                        "only for its first tag in the split",
                         SLICE_ARGS(r->tail), empty->percent, empty->tag);
         return;
     }

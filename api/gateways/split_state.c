@@ -18,7 +18,13 @@ struct split_state split_state_of_route(struct reg_reader *reader,
     route_backends_begin(&walk, reader, route);
     while (route_backends_next(&walk, &backend)) {
         if (route_backend_is_reachable(&backend)) {
-            state.counts[route_split_group(split, backend.tags)]++;
+            const unsigned group = route_split_group(split, backend.tags);
+            bool has_later_tag = false;
+            for (unsigned i = group + 1; i < split->n_groups && !has_later_tag; i++) {
+                has_later_tag = reg_list_has(backend.tags, slice_str(split->groups[i].tag), false);
+            }
+            state.counts[group]++;
+            state.n_ambiguous += has_later_tag;
         }
     }
     route_backends_end(&walk);

@@ -11,6 +11,7 @@
 struct split_state {
     unsigned counts[SPLIT_GROUPS_MAX + 1]; /* passing instances */
     double shares[SPLIT_GROUPS_MAX + 1];   /* fractions of the requests */
+    unsigned n_ambiguous; /* passing instances that have several tags of the split */
 };
 
 /* Returns true if a split of its service applies to @route. */

@@ -17,6 +17,7 @@ enum {
     REPETITIONS_PER_INSTANCE = 16
 };
 #define TOLERANCE 0.005      /* of an instance's share, relative to that share */
+#define CARRY_ROOM 0.99      /* a carry can add 1 to the heaviest weight */
 #define SHARE_ERROR_MAX 0.01 /* of a group's share, as a fraction of all requests */
 
 struct member {
@@ -119,15 +120,21 @@ static double split_distance(double a, double b)
     return a > b ? a - b : b - a;
 }
 
-/* Sets each weight to its portion times @scale. The portions add up to 1. */
-static struct rounding split_scale(struct tier *tier, double scale)
+/* Sets each weight to its portion times @scale. The portions add up to 1. With @carries, each
+ * member makes up for the rounding of the earlier ones in its group, and can get the weight 0. */
+static struct rounding split_scale(struct tier *tier, double scale, bool carries)
 {
     struct rounding result = {.sum = 0};
+    double carry = 0;
     for (unsigned i = 0; i < tier->n; i++) {
-        const double exact = tier->members[i].portion * scale;
-        const int32_t nearest = (int32_t)(exact * 2 + 1) / 2;
-        tier->members[i].backend.weight = MAX(nearest, 1);
-        result.sum += (uint64_t)tier->members[i].backend.weight;
+        struct member *member = &tier->members[i];
+        const bool is_first = i == 0 || tier->members[i - 1].group != member->group;
+        const double exact = member->portion * scale;
+        const double wanted = carries && !is_first ? exact + carry : exact;
+        const int32_t nearest = (int32_t)(wanted * 2 + 1) / 2;
+        member->backend.weight = MAX(nearest, carries && !is_first ? 0 : 1);
+        carry = wanted - member->backend.weight;
+        result.sum += (uint64_t)member->backend.weight;
     }
     double excess = 0; /* of the current group */
     for (unsigned i = 0; i < tier->n; i++) {
@@ -171,13 +178,13 @@ static double split_round(struct tier *tier, enum weight_limit limit)
     }
     if (limit == WEIGHTS_FIXED_SUM) {
         const unsigned sum = tier->n <= FIXED_SUM_INSTANCES_MAX ? FIXED_SUM : LARGE_WEIGHT_MAX;
-        return split_scale(tier, sum).group_error;
+        return split_scale(tier, sum, false).group_error;
     }
     const double scale_max = split_scale_max(limit, tier->n, heaviest);
     double best_scale = scale_max;
-    double best_error = split_scale(tier, scale_max).group_error;
+    double best_error = split_scale(tier, scale_max, false).group_error;
     for (unsigned weight = 1; weight <= LIGHTEST_MAX && weight / lightest <= scale_max; weight++) {
-        const struct rounding rounding = split_scale(tier, weight / lightest);
+        const struct rounding rounding = split_scale(tier, weight / lightest, false);
         if (rounding.instance_error <= TOLERANCE) {
             return rounding.group_error;
         }
@@ -186,7 +193,23 @@ static double split_round(struct tier *tier, enum weight_limit limit)
             best_scale = weight / lightest;
         }
     }
-    return split_scale(tier, best_scale).group_error;
+    if (best_error <= SHARE_ERROR_MAX) {
+        return split_scale(tier, best_scale, false).group_error;
+    }
+    /* A group has more instances than its share has units of weight, so only some are used. */
+    return split_scale(tier, scale_max * CARRY_ROOM, true).group_error;
+}
+
+/* Copies the members with a weight to @list, and returns their number. */
+static unsigned split_copy_tier(struct route_backend *list, const struct tier *tier)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < tier->n; i++) {
+        if (tier->members[i].backend.weight > 0) {
+            list[n++] = tier->members[i].backend;
+        }
+    }
+    return n;
 }
 
 bool split_weights_apply(struct route_backend *list,
@@ -214,15 +237,12 @@ bool split_weights_apply(struct route_backend *list,
         split_add_part(tiers, next, &parts[i], i * (SPLIT_GROUPS_MAX + 1), zone);
         next += parts[i].n_backends;
     }
-    out->n_backends = tiers[0].n;
-    out->n_backups = tiers[1].n;
     out->is_approximate = tiers[0].n > 0 && split_round(&tiers[0], limit) > SHARE_ERROR_MAX;
     if (tiers[1].n > 0) {
         (void)split_round(&tiers[1], limit); /* backups serve only until the checks fail */
     }
-    for (unsigned i = 0; i < tiers[0].n + tiers[1].n; i++) {
-        list[i] = (i < tiers[0].n ? members[i] : tiers[1].members[i - tiers[0].n]).backend;
-    }
+    out->n_backends = split_copy_tier(list, &tiers[0]);
+    out->n_backups = split_copy_tier(list + out->n_backends, &tiers[1]);
     free(members);
     return true;
 }

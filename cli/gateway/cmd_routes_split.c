@@ -9,6 +9,8 @@
 #include "cli/show.h"
 #include "registry/routes/route_split.h"
 
+#define OLD_RELEASE_HINT ". Splits need a newer release of the servers."
+
 enum { GATEWAY_POLL_MS = 200 };
 
 struct split_values {
@@ -31,7 +33,7 @@ static const struct flag split_flags[] = {
     {"note", FLAG_STRING, offsetof(struct split_values, note), "text",
      "Reason for the change, shown by -history."},
     {"undo", FLAG_BOOL, offsetof(struct split_values, undo), NULL,
-     "Return to the split from before the latest change."},
+     "Return to the split from before the latest change. A second -undo reverses the first."},
     {"wait", FLAG_STRING, offsetof(struct split_values, wait), "duration",
      "Wait until all gateways have reported the split, and fail after this time. A gateway reports "
      "at most every 10s."},
@@ -141,7 +143,8 @@ static const char *split_late_gateways(struct cli_call *call,
     return cli_string(names);
 }
 
-/* A failed request is repeated until the deadline, because an election may be in progress. */
+/* Returns 0 when all gateways have reported @index. A failed request is repeated until the
+ * deadline, because an election may be in progress. */
 static int split_wait(struct cli_call *call, uint64_t index)
 {
     const struct split_values *v = call->values;
@@ -149,24 +152,26 @@ static int split_wait(struct cli_call *call, uint64_t index)
     const size_t mark = cli_mark(call);
     for (;;) {
         struct cli_request *q = cli_get(call, "/v1/routes/gateways");
+        q->is_auxiliary = true;
         const bool is_listed = cli_try(q);
         const bool is_last = clock_mono_ms() >= deadline_ms;
         const char *late = split_late_gateways(call, q->json, index);
-        if (!is_listed && (is_last || q->response.status == 403)) {
-            return cli_error("Error listing the gateways: %s", q->error.text);
+        const char *problem = NULL;
+        if (!is_listed) {
+            problem = is_last || q->response.status == 403 ? q->error.text : NULL;
+        } else if (strcmp(q->response.rights.filtered, "true") == 0) {
+            problem = "the token lacks service:read for the name of a gateway";
+        } else if (json_array_size(q->json) == 0) {
+            problem = "no gateway reports its state";
+        } else if (late[0] == '\0') {
+            return 0;
+        } else if (is_last) {
+            problem = cli_sprintf(call, "not confirmed by %s", late);
         }
-        if (is_listed && json_array_size(q->json) == 0) {
+        if (problem != NULL) {
             return cli_error(
-                "Error: -wait has no gateway to wait for. None has reported, or the token cannot "
-                "read their reports.");
-        }
-        if (is_listed && late[0] == '\0') {
-            return cli_format_is_json(v->format) ? 0 : cli_println("All gateways have applied it.");
-        }
-        if (is_last) {
-            return cli_error(
-                "Error: these gateways have not confirmed the split: %s. See `%s routes gateways`.",
-                late, call->program);
+                "Error: the split is stored, but -wait has failed: %s. See `%s routes gateways`.",
+                problem, call->program);
         }
         cli_release(call, mark);
         (void)poll(NULL, 0, GATEWAY_POLL_MS); /* waking early is harmless */
@@ -183,43 +188,87 @@ static void split_warn_of_gateways(struct cli_call *call, uint64_t index)
     }
 }
 
-/* Prints the split of the service. @is_changed: this command has just changed it. */
-static int split_show(struct cli_call *call, bool is_changed)
+/* ---- the stored split ---- */
+
+/* Returns the split in the JSON @text as "stable=95 canary=5", or "" if @text is NULL or invalid.
+ */
+static const char *split_summary(struct cli_call *call, const char *text)
+{
+    struct route_split split;
+    struct buf *summary = cli_buf(call);
+    if (text != NULL && route_split_parse(slice_str(text), &split, NULL) == 0) {
+        route_split_describe(summary, &split);
+    }
+    return cli_string(summary);
+}
+
+/* Reads the split. The result's `json` is NULL if the service has none. Returns NULL after it has
+ * printed an error, which includes a split that differs from @expected, unless that is NULL. */
+static const struct cli_request *split_read(struct cli_call *call, const char *expected)
+{
+    struct cli_request *q = cli_get(call, "/v1/routes/split/%s", call->args[0]);
+    if (!cli_try(q) && (q->response.status != 404 || q->response.index == 0)) {
+        (void)cli_error("%s: %s%s",
+                        expected != NULL ? "The split is stored, but cannot be shown"
+                                         : "Error reading the split",
+                        q->error.text, q->response.status == 404 ? OLD_RELEASE_HINT : "");
+        return NULL;
+    }
+    const char *found = split_summary(call, cli_encode(call, q->json, 0));
+    if (expected != NULL && strcmp(found, expected) != 0) {
+        (void)cli_error("Error: another client has meanwhile %s%s.",
+                        found[0] != '\0' ? "changed the split to " : "deleted the split", found);
+        return NULL;
+    }
+    return q;
+}
+
+/* Implements -wait for @split, which is NULL after a deletion. */
+static int split_confirm(struct cli_call *call, const json_t *split)
 {
     const struct split_values *v = call->values;
-    struct cli_request *q = cli_get(call, "/v1/routes/split/%s", call->args[0]);
-    const bool exists = cli_try(q);
-    if (!exists && (q->response.status != 404 || q->response.index == 0)) {
-        return cli_error(
-            "%s: %s",
-            is_changed ? "The split has changed, but cannot be shown" : "Error reading the split",
-            q->error.text);
+    uint64_t index = (uint64_t)object_int(split, "ModifyIndex");
+    if (split == NULL) {
+        struct cli_request *q = cli_get(call, "/v1/routes");
+        cli_param(q, "service", call->args[0]);
+        cli_param(q, "since", "0"); /* the response has the index of the last change of routes */
+        if (!cli_send(q, "Error reading the routes")) {
+            return 1;
+        }
+        index = (uint64_t)object_int(q->json, "Index");
     }
-    if (!exists && !is_changed) {
+    if (split_wait(call, index) != 0 ||
+        split_read(call, split_summary(call, cli_encode(call, split, 0))) == NULL) {
+        return 1;
+    }
+    return cli_format_is_json(v->format) ? 0 : cli_println("All gateways have applied it.");
+}
+
+/* Prints the split. @written is the summary of what this command has stored, or NULL. */
+static int split_show(struct cli_call *call, const char *written)
+{
+    const struct split_values *v = call->values;
+    const struct cli_request *q = split_read(call, written);
+    if (q == NULL) {
+        return 1;
+    }
+    if (q->json == NULL && written == NULL) {
         return cli_error("%s has no split, so all of its passing instances receive requests.",
                          call->args[0]);
     }
     int status;
-    if (exists) {
+    if (q->json != NULL) {
         status = cli_show_json(call, v->format, q->json, split_pretty);
     } else if (cli_format_is_json(v->format)) {
         status = cli_println("null");
     } else {
         status = cli_println("The split is deleted. All passing instances receive requests.");
     }
-    uint64_t index = (uint64_t)object_int(q->json, "ModifyIndex");
-    if (status == 0 && !exists && v->wait_ns > 0) {
-        q = cli_get(call, "/v1/routes");
-        cli_param(q, "service", call->args[0]);
-        cli_param(q, "since", "0"); /* the response has the index of the last change of routes */
-        status = cli_send(q, "Error reading the routes") ? 0 : 1;
-        index = (uint64_t)object_int(q->json, "Index");
-    }
     if (status == 0 && v->wait_ns > 0) {
-        return split_wait(call, index);
+        return split_confirm(call, q->json);
     }
-    if (status == 0 && !is_changed) {
-        split_warn_of_gateways(call, index);
+    if (status == 0 && written == NULL) {
+        split_warn_of_gateways(call, (uint64_t)object_int(q->json, "ModifyIndex"));
     }
     return status;
 }
@@ -266,26 +315,40 @@ static int split_send(struct cli_call *call, const char *body, const char *cas, 
     cli_param_if(q, v->force, "force");
     if (cli_try(q)) {
         return cli_response_is_true(q)
-                   ? split_show(call, true)
+                   ? split_show(call, split_summary(call, body))
                    : cli_error("Error changing the split: it has changed since index %s", cas);
     }
     const char *hint = q->response.status == 409   ? ". -force stores the split anyway."
-                       : q->response.status == 404 ? ". Splits need a newer release of this agent."
+                       : q->response.status == 404 ? OLD_RELEASE_HINT
                                                    : "";
     return cli_error("Error changing the split: %s%s", q->error.text, hint);
 }
 
-static int split_write(struct cli_call *call)
+static int split_set(struct cli_call *call)
 {
     const struct split_values *v = call->values;
-    if (!v->deletes) {
-        const char *body = split_body(call);
-        return body == NULL ? 1 : split_send(call, body, v->cas, v->note);
+    const char *body = split_body(call);
+    if (body == NULL) {
+        return 1;
     }
     struct cli_request *current = cli_get(call, "/v1/routes/split/%s", call->args[0]);
-    current->is_auxiliary = true; /* a mistyped name must not look like a success */
-    return cli_send(current, "Error deleting the split") ? split_send(call, NULL, v->cas, v->note)
-                                                         : 1;
+    current->is_auxiliary = true;
+    if (v->note != NULL && cli_try(current) &&
+        strcmp(split_summary(call, cli_encode(call, current->json, 0)),
+               split_summary(call, body)) == 0) {
+        (void)cli_error("Warning: the split is unchanged, so history does not record the note.");
+    }
+    return split_send(call, body, v->cas, v->note);
+}
+
+static int split_delete(struct cli_call *call)
+{
+    const struct split_values *v = call->values;
+    const struct cli_request *current = split_read(call, NULL);
+    if (current != NULL && current->json == NULL) { /* a mistyped name must not be a success */
+        return cli_error("Error deleting the split: %s has none", call->args[0]);
+    }
+    return current == NULL ? 1 : split_send(call, NULL, v->cas, v->note);
 }
 
 /* Writes the previous version again. Unlike `kv undo`, that checks its tags for instances. It never
@@ -293,12 +356,12 @@ static int split_write(struct cli_call *call)
 static int split_undo(struct cli_call *call)
 {
     const struct split_values *v = call->values;
+    const struct cli_request *current = split_read(call, NULL);
     struct cli_request *q = cli_get(call, "/v1/x/kv-history/%s", split_key(call));
     cli_param(q, "limit", "2");
-    if (!cli_send(q, "Error reading the history of the split")) {
+    if (current == NULL || !cli_send(q, "Error reading the history of the split")) {
         return 1;
     }
-    const json_t *latest = json_array_get(q->json, 0);
     const char *previous = json_string_value(json_object_get(json_array_get(q->json, 1), "Value"));
     if (previous == NULL) {
         return cli_error(
@@ -306,9 +369,8 @@ static int split_undo(struct cli_call *call)
             "to a tag, give it 0%%. To use all passing instances, run the command with -delete.",
             call->args[0]);
     }
-    const bool exists = json_is_string(json_object_get(latest, "Value"));
-    return split_send(call, previous,
-                      cli_sprintf(call, "%lld", exists ? object_int(latest, "Index") : 0),
+    const char *index = cli_sprintf(call, "%lld", object_int(current->json, "ModifyIndex"));
+    return split_send(call, previous, v->cas != NULL ? v->cas : index,
                       v->note != NULL ? cli_sprintf(call, "undo: %s", v->note) : "undo");
 }
 
@@ -324,6 +386,10 @@ static int split_run(struct cli_call *call)
         return cli_usage_error(call, "-wait must be a positive duration such as 30s, not \"%s\"",
                                v->wait);
     }
+    uint64_t index;
+    if (v->cas != NULL && !slice_to_u64(slice_str(v->cas), UINT64_MAX, &index)) {
+        return cli_usage_error(call, "-cas must be a ModifyIndex, not \"%s\"", v->cas);
+    }
     if (sets + v->deletes + v->history + v->undo > 1) {
         return cli_usage_error(call, "Give only one of TAG=PERCENT, -delete, -history and -undo");
     }
@@ -333,7 +399,7 @@ static int split_run(struct cli_call *call)
     if (call->n_args > 0 && strchr(call->args[0], '=') != NULL) {
         return cli_usage_error(call, "Expected the service before \"%s\"", call->args[0]);
     }
-    if ((v->force && !sets && !v->undo) || (v->cas != NULL && !sets && !v->deletes)) {
+    if ((v->force && !sets && !v->undo) || (v->cas != NULL && !sets && !v->deletes && !v->undo)) {
         return cli_usage_error(call, "-force and -cas apply only to a command that writes a split");
     }
     if (call->n_args == 0) {
@@ -346,7 +412,7 @@ static int split_run(struct cli_call *call)
     if (v->undo) {
         return split_undo(call);
     }
-    return sets || v->deletes ? split_write(call) : split_show(call, false);
+    return sets ? split_set(call) : v->deletes ? split_delete(call) : split_show(call, NULL);
 }
 
 const struct cli_command cli_routes_split = {

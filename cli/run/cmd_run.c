@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/wait.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/duration.h"
@@ -165,6 +166,14 @@ static int run_setup(struct run *r, struct cli_call *call, struct errmsg *e)
 {
     const struct run_values *v = call->values;
     int64_t drain_ns = 0;
+    const char *first = call->args[0];
+    if (call->n_args > 1 && strcmp(call->args[1], "--") == 0 && strpbrk(first, ":/") != NULL &&
+        access(first, X_OK) != 0) {
+        return err_set(
+            e, E_INVAL,
+            "\"%s\" is no program; write the value of -check-tcp or -check-grpc after \"=\"",
+            first);
+    }
     r->drain = v->drain != NULL ? v->drain : "5s";
     if (definition_check_duration("-drain", r->drain, 0, DRAIN_MAX_S, e) != 0 ||
         run_definition_init(&r->definition, call, &v->definition, v->file, e) != 0) {
@@ -204,6 +213,9 @@ static int run_execute(struct cli_call *call)
                                                         : "failed";
     run_finish(&r, cli_sprintf(call, "program %s (%s)", event,
                                result[0] != '\0' ? result : "exit status 0"));
+    if (is_interrupted) {
+        run_program_repeat_interrupt(&r.program);
+    }
     return WIFSIGNALED(status) ? 128 + WTERMSIG(status) : WEXITSTATUS(status);
 }
 

@@ -52,6 +52,7 @@ static bool run_set_deregister_after(json_t *service, const char *duration)
 /* Returns the complete definition, or NULL with @e set. */
 static json_t *run_build_definition(const struct run_definition *d,
                                     const char *own_address,
+                                    const char *node_address,
                                     struct errmsg *e)
 {
     json_t *service = json_deep_copy(d->service);
@@ -63,18 +64,26 @@ static json_t *run_build_definition(const struct run_definition *d,
     if (ok && object_str(service, "ID")[0] == '\0') {
         ok = json_object_set_new(service, "ID", run_default_id(service)) == 0;
     }
+    /* The checks must probe the address that lookups return. */
+    const bool uses_node = ok && object_str(service, "Address")[0] == '\0';
+    if (uses_node) {
+        ok = json_object_set_new(service, "Address", json_string(node_address)) == 0;
+    }
     if (!ok || definition_add_checks(service, &d->flags, e) != 0 ||
         !run_set_deregister_after(service, d->deregister_after)) {
         json_decref(service);
         return NULL;
     }
+    if (uses_node) {
+        (void)json_object_del(service, "Address"); /* it exists */
+    }
     return service;
 }
 
-json_t *run_definition_complete(void *definition, const char *own_address)
+json_t *run_definition_complete(void *definition, const char *own_address, const char *node_address)
 {
     struct errmsg e;
-    return run_build_definition(definition, own_address, &e);
+    return run_build_definition(definition, own_address, node_address, &e);
 }
 
 /* ---- validation ---- */
@@ -199,6 +208,26 @@ static int run_read_file(struct run_definition *d,
     return rc;
 }
 
+/* Makes the checks of the file that probe its port @from probe the port @to. */
+static void run_move_checks(struct cli_call *call, json_t *service, long long from, long long to)
+{
+    static const char *const kinds[] = {"HTTP", "TCP", "UDP", "GRPC", "H2PING"};
+    const json_t *checks = json_object_get(service, "Checks");
+    const char *port = cli_sprintf(call, ":%lld", from);
+    for (size_t i = 0; i <= json_array_size(checks); i++) {
+        json_t *check = i == 0 ? json_object_get(service, "Check") : json_array_get(checks, i - 1);
+        for (size_t k = 0; k < sizeof kinds / sizeof kinds[0]; k++) {
+            const char *target = object_str(check, kinds[k]);
+            const char *found = strstr(target, port);
+            if (found != NULL && strchr("/?", found[strlen(port)]) != NULL) {
+                object_set_str(check, kinds[k],
+                               cli_sprintf(call, "%.*s:%lld%s", (int)(found - target), target, to,
+                                           found + strlen(port)));
+            }
+        }
+    }
+}
+
 static int run_set_defaults(struct run_definition *d, struct errmsg *e)
 {
     struct definition_flags *flags = &d->flags;
@@ -237,11 +266,15 @@ int run_definition_init(struct run_definition *d,
     /* No address that is found later gives a longer ID. */
     static const char longest_address[] = "2001:db80:1111:2222:3333:4444:5555:6666";
     *d = (struct run_definition){.service = cli_own(call, json_object()), .flags = *flags};
-    if ((path != NULL && run_read_file(d, call, path, e) != 0) ||
-        definition_apply_flags(d->service, flags, e) != 0 || run_set_defaults(d, e) != 0 ||
+    if (path != NULL && run_read_file(d, call, path, e) != 0) {
+        return E_INVAL;
+    }
+    const long long file_port = definition_port(d->service);
+    if (definition_apply_flags(d->service, flags, e) != 0 || run_set_defaults(d, e) != 0 ||
         run_validate_route_flags(call, &flags->route, e) != 0) {
         return E_INVAL;
     }
+    run_move_checks(call, d->service, file_port, definition_port(d->service));
     if (define_address_is_any(slice_str(object_str(d->service, "Address")))) {
         return err_set(
             e, E_INVAL,
@@ -252,7 +285,7 @@ int run_definition_init(struct run_definition *d,
                           OWNERSHIP_META_KEY); /* if it was copied */
     const char *const addresses[] = {"", longest_address};
     for (size_t i = 0; i < sizeof addresses / sizeof addresses[0]; i++) {
-        const json_t *complete = cli_own(call, run_build_definition(d, addresses[i], e));
+        const json_t *complete = cli_own(call, run_build_definition(d, addresses[i], "", e));
         if (complete == NULL ||
             run_validate(call, complete, path != NULL ? path : "invalid -meta, -tag or check flag",
                          e) != 0) {

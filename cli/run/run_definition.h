@@ -26,6 +26,8 @@ int run_definition_init(struct run_definition *definition,
                         struct errmsg *e);
 
 /* Implements `define` of client/supervision.h for a struct run_definition. */
-json_t *run_definition_complete(void *definition, const char *own_address);
+json_t *run_definition_complete(void *definition,
+                                const char *own_address,
+                                const char *node_address);
 
 #endif

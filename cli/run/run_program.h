@@ -40,6 +40,9 @@ void run_program_signal(const struct run_program *program, int signal);
 /* Stops the descendants that have outlived the program, and the guard. */
 void run_program_fini(struct run_program *program);
 
+/* In a terminal, ends this process with SIGINT. A shell stops its loop or script only then. */
+void run_program_repeat_interrupt(const struct run_program *program);
+
 /* Returns true if systemd has passed listening sockets to this process. */
 bool run_program_inherits_sockets(void);
 

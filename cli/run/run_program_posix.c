@@ -216,6 +216,15 @@ void run_program_fini(struct run_program *p)
     }
 }
 
+void run_program_repeat_interrupt(const struct run_program *p)
+{
+    if (p->shares_group) { /* if these calls fail, the caller exits with 130 */
+        (void)signal(SIGINT, SIG_DFL);
+        (void)raise(SIGINT);
+        (void)sigprocmask(SIG_UNBLOCK, &p->signals, NULL);
+    }
+}
+
 /* ---- the port ---- */
 
 /* Sockets with SO_REUSEADDR conflict only with a listener, so this test disturbs no other bind. */

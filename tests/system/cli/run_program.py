@@ -1,7 +1,8 @@
 """A server for the tests of `rollcall run`: run_program.py PORT EVENTS [OPTION...].
 
 It appends its process ID and each signal to the file EVENTS, and exits with 0 on SIGTERM or SIGINT.
-The option "late" delays listening until SIGUSR1, and "shared" sets SO_REUSEPORT.
+The option "late" delays listening until SIGUSR1, and "shared" sets SO_REUSEPORT. The variable BIND
+sets its address.
 """
 
 import os
@@ -30,7 +31,9 @@ if "late" in options:
 record(os.getpid())
 if "late" in options:
     signal.sigwait([signal.SIGUSR1])
-listener = socket.create_server(("", int(port)), reuse_port="shared" in options)
+listener = socket.create_server(
+    (os.environ.get("BIND", ""), int(port)), reuse_port="shared" in options
+)
 while True:
     with listener.accept()[0] as connection:
         try:

@@ -346,3 +346,56 @@ def test_program_gets_no_descriptor_of_the_command(server):
     command = '"$0" run -name=web -port=1 -- readlink /proc/self/fd/0 <&-'
     output = subprocess.check_output(["sh", "-c", command, node.binary], env=node.cli_env())
     assert output == b"/dev/null\n"
+
+
+@pytest.mark.parametrize("acl", [False, True])
+def test_default_check_probes_the_address_that_lookups_return(network, start, acl):
+    node = network.server(acl=acl)
+    config = {"acl": {"tokens": {"agent": node.token}}} if acl else {}
+    agent = network.client_agent(node, acl=acl, config=config)
+    until("a leader", lambda: agent.get("/v1/status/leader"))
+    options = {
+        "prefix": network.inside(agent),
+        "token": node.create_token(WRITE_RULE) if acl else None,
+    }
+    flag = f"-http-addr=127.0.0.1:{agent.http_port}"
+    hidden = start(agent, flag, env={"BIND": "127.0.0.1"}, **options)
+    reachable = start(agent, flag, env={"BIND": agent.host}, **options)
+    hidden.wait_logged("is not in lookups yet")
+    assert [(each["Address"], each["Port"]) for each in listed(node)] == [("", reachable.port)]
+
+
+def test_instance_follows_the_address_of_its_host(network, start):
+    node = network.server()
+    host = network.client_agent(node)  # only its namespace is used
+    host.stop()
+    run = start(node, "-check-interval=1s", "-check-timeout=1s", prefix=network.inside(host))
+    old = wait_listed(node)["Address"]
+    new = old.rsplit(".", 1)[0] + ".200"
+    network.readdress(host, new)
+    until("the new address", lambda: [each["Address"] for each in listed(node)] == [new])
+    run.wait_logged(f"has lost the address {old}")
+
+
+def test_port_flag_moves_the_checks_of_a_definition(server, start, tmp_path):
+    node, file = server(), tmp_path / "web.hcl"
+    check = 'check { http = "http://localhost:1/health" interval = "1s" }'
+    file.write_text(f'service {{ name = "web" port = 1 {check} }}')
+    run = start(node, f"-definition={file}")
+    assert wait_listed(node)["Port"] == run.port
+
+
+def test_ctrl_c_stops_a_restart_loop(server):
+    node = server()
+    primary, secondary = pty.openpty()
+    loop = 'while true; do "$0" run -name=web -port=1 -- sleep 60; done'
+    command = ["setsid", "--ctty", "bash", "-c", loop, node.binary]
+    with subprocess.Popen(command, stdin=secondary, env=node.cli_env()) as process:
+        try:
+            until("the registration", lambda: instances(node))
+            os.write(primary, b"\x03")
+            assert process.wait(TIMEOUT_S) == -signal.SIGINT
+        finally:
+            process.kill()
+            os.close(primary)
+            os.close(secondary)

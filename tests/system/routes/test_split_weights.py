@@ -139,14 +139,14 @@ def test_each_service_of_a_shared_import_keeps_its_weight(node):
     assert weights(node) == {8001: 3, 9000: 1, 7000: 2}
 
 
-def test_a_share_that_a_gateway_cannot_express_is_reported(node):
+def test_small_share_holds_with_more_instances_than_weights(node):
     register(node, 8001, "stable")
     for port in range(9000, 9012):
         register(node, port, "canary")
     set_split(node, stable=99, canary=1)
     for name in PARSERS:
-        lossy = render(node, name).headers.get("X-Route-Lossy")
-        assert lossy == ("split" if name in ("caddy", "haproxy") else None), name
+        assert shares(node, name)[8001] == pytest.approx(0.99, abs=0.003), name
+        assert len(weights(node, name)) == 13 or name in ("caddy", "haproxy")
 
 
 def test_a_policy_that_replaces_the_round_robin_is_reported(node):
@@ -193,12 +193,12 @@ def test_random_splits_match_the_model(node, seed, rounds, most):
         groups = expected_shares(instances, percentages)
         for name in PARSERS:
             found = shares(node, name)
-            assert found.keys() == {port for group in groups for port in group}, name
-            error = max(abs(sum(found[p] - group[p] for p in group)) for group in groups)
-            is_lossy = "split" in render(node, name).headers.get("X-Route-Lossy", "")
-            assert is_lossy == (error > 0.01) or error == pytest.approx(0.01), name
-            if name not in ("caddy", "haproxy"):
-                assert error <= 0.005, name
+            ports = {port for group in groups for port in group}
+            is_limited = name in ("caddy", "haproxy")
+            assert found.keys() <= ports if is_limited else found.keys() == ports, name
+            error = max(abs(sum(found.get(p, 0) - group[p] for p in group)) for group in groups)
+            assert error <= (0.01 if is_limited else 0.005) + 1e-9, name
+            assert "split" not in render(node, name).headers.get("X-Route-Lossy", "")
         explained = node.get(f"/v1/x/explain?service={SERVICE}&as=gateway")["Instances"]
         assert {int(i["ID"]) for i in explained if i["In"]} == found.keys()
         deregister_all(node)

@@ -1,6 +1,7 @@
 """The API and the command of traffic splits, and what operators are told about them."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -84,6 +85,7 @@ def test_command(server):
     assert "before the service" in split(node, SERVICE, "stable=100", "-force", status=1)
     shown = split(node, "-note=try v2", SERVICE, "stable=95%", "canary=5%")
     assert "orders stable 95% 95% 1 orders canary 5% 5% 1" in shown
+    assert "unchanged" in split(node, "-note=again", SERVICE, "stable=95", "canary=5")
     assert "no split of orders from before" in split(node, "-undo", SERVICE, status=1)
 
     index = json.loads(split(node, "-format=json", SERVICE))["ModifyIndex"]
@@ -100,6 +102,23 @@ def test_command(server):
     history = split(node, "-history", SERVICE)
     assert history.count("stable=95 canary=5") == 2 and "try v2" in history
     assert "canary 5%" in split(node, "-undo", "-force", SERVICE)
+    register(node, 9001, "stable", "canary")
+    assert "1 passing instance has several tags" in split(node, SERVICE)
+
+
+def test_wait_fails_for_a_hidden_gateway_and_for_a_replaced_split(server):
+    node = with_canary(server(acl=True))
+    node.put("/v1/routes/gateways/edge", {"Format": "nginx", "Index": 1})
+    set_split(node, stable=50, canary=50)
+    token = node.create_token('service "orders" { policy = "read" }')
+    assert "name of a gateway" in split(node, "-wait=30s", SERVICE, token=token, status=1)
+    with ThreadPoolExecutor() as pool:
+        waiting = pool.submit(split, node, "-wait=30s", SERVICE, "canary=100", status=1)
+        until("the change", lambda: weights(node) == {9000: 1})
+        set_split(node, stable=100, canary=0)
+        index = node.get(SPLIT)["ModifyIndex"]
+        node.put("/v1/routes/gateways/edge", {"Format": "nginx", "Index": index})
+        assert "changed the split to stable=100 canary=0" in waiting.result()
 
 
 def test_permissions_through_a_client_agent(server, client_agent):
@@ -141,6 +160,8 @@ def test_restore_names_the_changed_splits(server, tmp_path):
     assert "deleted: from no split to stable=95" in report
     assert "added: from blue=100 to no split" in report
     assert weights(node) == {8001: 19, 9000: 1}
+    split(node, "-undo", SERVICE)
+    assert weights(node) == {8001: 1}
 
 
 @pytest.mark.long
