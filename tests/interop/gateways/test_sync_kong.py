@@ -11,6 +11,7 @@ import statistics
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 
@@ -19,6 +20,7 @@ from tests.interop.gateways import kong_sync, table, test_route_order, test_rout
 from tests.interop.gateways.gateway import snippet
 from tests.interop.gateways.kong_postgres import is_installed
 from tests.interop.gateways.kong_sync import CREDENTIALS
+from tests.interop.gateways.release_programs import Load, Program, send
 from tests.interop.gateways.variants import VARIANTS, expect, get
 from tests.support.harness import until
 from tests.support.pki import Pki
@@ -63,6 +65,35 @@ def wait_converged(sync):
 
 class TestKong(Scenarios):
     pass
+
+
+@pytest.fixture
+def programs(sync):
+    """Three stable instances of the service web, and a canary. It returns whether all pass."""
+    site = SimpleNamespace(node=sync.node, servers=[sync.node], address="127.0.0.9", log=None)
+    started = [Program(site, "python", tag, ["-drain=0s"]) for tag in ["stable"] * 3 + ["canary"]]
+    yield lambda: len(sync.node.get("/v1/health/service/web?passing")) == len(started)
+    for program in started:
+        program.stop()
+
+
+def test_split_holds_its_shares_and_a_rollback_fails_no_request(sync, kong, programs):
+    node = sync.node
+    until("the instances", programs)
+    node.output("routes", "split", "web", "stable=100", "canary=0")
+    sync.start()
+    until("the first response", lambda: send(kong.port) == "stable")
+    with Load(kong.port) as load:
+        for percent in (5, 0, 50, 100, 0):
+            node.output("routes", "split", "web", f"stable={100 - percent}", f"canary={percent}")
+            wait_converged(sync)
+            time.sleep(2)  # Kong's workers rebuild their balancers in the background
+            first = len(load.results)
+            until("the sample", lambda first=first: len(load.results) >= first + 1000)
+            canary = load.results[first : first + 1000].count("canary")
+            print(f"{percent}%: {canary} of 1000 requests")
+            assert abs(canary - 10 * percent) <= 4.5 * (percent * (100 - percent) / 10) ** 0.5
+    assert not load.failures()
 
 
 def test_foreign_plugins_apply_to_all_requests_of_their_route(sync, kong, backend):
