@@ -1,8 +1,9 @@
-/* Reads arbitrary bytes as a gateway policy and as a file for -merge. */
+/* Reads arbitrary bytes as a gateway policy, as a traffic split and as a file for -merge. */
 #include <assert.h>
 
 #include "api/gateways/gateway_policy.h"
 #include "cli/gateway/own_config.h"
+#include "registry/routes/route_split.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -42,10 +43,31 @@ static void merge_into(struct slice own, const char *generated)
     buf_fini(&text);
 }
 
+/* A valid split must have a stored form that is read as the same split. */
+static void store_split(struct slice text)
+{
+    struct route_split split = {.n_groups = 0};
+    struct route_split again = {.n_groups = 0};
+    struct buf stored = BUF_INIT;
+    if (route_split_parse(text, &split, NULL) != 0) {
+        return;
+    }
+    route_split_encode(&stored, &split);
+    assert(route_split_is_value(text));
+    const int rc = route_split_parse(buf_slice(&stored), &again, NULL);
+    assert(rc == 0 && again.n_groups == split.n_groups);
+    for (unsigned i = 0; i < split.n_groups; i++) {
+        assert(again.groups[i].percent == split.groups[i].percent);
+        assert(strcmp(again.groups[i].tag, split.groups[i].tag) == 0);
+    }
+    buf_fini(&stored);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct slice text = slice_of((const char *)data, size);
     apply_policy(text);
+    store_split(text);
     merge_into(text, "routes:\n  - id: generated\n#END\n");
     merge_into(text, "{\"routes\":[{\"id\":\"generated\"}]}");
     return 0;

@@ -50,7 +50,9 @@ class Site:
         return program
 
     def passing(self):
-        return [row["Service"]["Port"] for row in self.node.get("/v1/health/service/web?passing&zone=")]
+        return [
+            row["Service"]["Port"] for row in self.node.get("/v1/health/service/web?passing&zone=")
+        ]
 
     def start_gateway(self, node):
         pki = Pki(node.binary, self.folder / "pki")

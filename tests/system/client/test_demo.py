@@ -85,7 +85,7 @@ def test_suggested_commands_and_cleanup(demo, tmp_path):
     until("20%", lambda: run(request).split() == ["40", "shop", "v1", "10", "shop", "v2"])
     run(rollback)
     run(crash)
-    until("the exit status", lambda: "signal 9" in run(history))
+    until("the exit status", lambda: "program failed (signal: killed)" in run(history))
     wait_configured("127.0.0.11:9200", False)
     until("the rollback", lambda: run(request).split() == ["50", "shop", "v1"])
     run(kill_hello)
