@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/hash.h"
+#include "client/register_private.h"
 
 /* The first needs agent:read. The route to the leader normally starts at the node's address. */
 static const char *const node_queries[] = {"/v1/agent/self", "/v1/status/leader"};

@@ -7,7 +7,10 @@
 #ifndef CLIENT_PLACEMENT_H_
 #define CLIENT_PLACEMENT_H_
 
-#include "client/register_private.h"
+#include "client/answer.h"
+#include "client/servers.h"
+
+struct rollcall_registration;
 
 /* Zeroed at first. */
 struct placement {

@@ -22,6 +22,7 @@
 #include "client/call.h"
 #include "client/fail.h"
 #include "client/placement.h"
+#include "client/register_private.h"
 
 #define DRAIN_REASON "draining: rollcall run is stopping the program"
 #define OLDEST_STAMP "0"

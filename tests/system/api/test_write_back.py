@@ -71,6 +71,7 @@ CASES = [
     in_place("/v1/routes/service/web/0"),
     in_place("/v1/routes/service/web/1"),
     in_place("/v1/routes/policy"),
+    ("/v1/routes/split/web", one, [("/v1/routes/split/web?force", same)]),
 ]
 # Paths whose PUT body is not the JSON object that their GET returns.
 OTHER_BODIES = {"/v1/kv/", "/v1/snapshot", "/v1/x/permissions", "/v1/operator/keyring"}
@@ -97,6 +98,7 @@ def state(module_server):
         node.put(f"/v1/routes/service/web/{number}", route)
     node.put("/v1/routes/gateways/edge", bodies["/v1/routes/gateways/"][0])
     node.put("/v1/routes/policy", {"Rules": [{"Service": "web", "Kong": {}}]})
+    node.put("/v1/routes/split/web?force", {"Splits": [{"Tag": "v1", "Weight": 100}]})
     node.put(f"/v1/kv/locked?acquire={session}&flags=1", "value")
     return node, ids
 
