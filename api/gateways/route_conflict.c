@@ -10,6 +10,7 @@
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_json.h"
 #include "api/gateways/route_query.h"
+#include "api/gateways/rules/overlap.h"
 #include "api/gateways/rules/peers.h"
 #include "base/hash.h"
 #include "base/text/json_emit.h"
@@ -60,12 +61,13 @@ static bool hosts_meet(const struct reg_route *a, const struct reg_route *b)
     return reg_list_count(a->hosts) == 0 && reg_list_count(b->hosts) == 0;
 }
 
+/* @a precedes @b in the table. */
 static bool meet(const struct reg_route *a, const struct reg_route *b)
 {
     bool methods = a->methods == 0 || b->methods == 0 || (a->methods & b->methods) != 0;
     const bool has_closed = a->closure != ROUTE_NOT_CLOSED || b->closure != ROUTE_NOT_CLOSED;
     return !a->disabled && !b->disabled && methods && hosts_meet(a, b) && !routes_are_peers(a, b) &&
-           !(has_closed && slice_eq(a->service, b->service));
+           !(slice_eq(a->service, b->service) && (has_closed || route_is_stricter(a, b)));
 }
 
 void routes_conflicts_find(struct api_req *r, struct api_resource *res)

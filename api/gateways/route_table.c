@@ -121,6 +121,8 @@ static uint64_t file_under(const struct reg_route *r)
 
 struct sorted {
     uint64_t rank;
+    unsigned service;    /* ascends with the name of the service */
+    unsigned strictness; /* route_strictness() */
     size_t at, len;
     unsigned place;
 };
@@ -132,6 +134,8 @@ struct copying {
     unsigned n;
     const struct route_swap *swap; /* NULL: there is none */
     unsigned next;                 /* the first service of it that has not come yet */
+    struct slice service;          /* of the previous route */
+    unsigned n_services;
 };
 
 static void copy_route(struct copying *c, const struct reg_route *route)
@@ -143,6 +147,10 @@ static void copy_route(struct copying *c, const struct reg_route *route)
     if (reg_list_count(route->scopes) > 0) { /* as it is stored from FEATURE_CLOSED_ROUTES on */
         copy.auth = ROUTE_AUTH_REQUIRED;
     }
+    c->n_services += !slice_ieq(c->service, route->service);
+    c->service = route->service;
+    s.service = c->n_services;
+    s.strictness = route_strictness(&copy);
     reg_route_encode(c->records, &copy);
     s.len = c->records->len - s.at;
     buf_add(c->order, &s, sizeof s);
@@ -269,8 +277,13 @@ static int by_rank(const void *a, const void *b)
 {
     const struct sorted *x = a;
     const struct sorted *y = b;
-    return x->rank != y->rank ? (x->rank > y->rank) - (x->rank < y->rank)
-                              : (x->at > y->at) - (x->at < y->at);
+    if (x->rank != y->rank) {
+        return x->rank < y->rank ? -1 : 1;
+    }
+    if (x->service == y->service && x->strictness != y->strictness) {
+        return x->strictness > y->strictness ? -1 : 1;
+    }
+    return (x->at > y->at) - (x->at < y->at);
 }
 
 /* The ids as names. Each byte may take three; the room is there before the first slice is taken. */

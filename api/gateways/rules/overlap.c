@@ -255,3 +255,16 @@ bool route_is_as_strict(const struct reg_route *a, const struct reg_route *b)
     }
     return a->auth == ROUTE_AUTH_REQUIRED;
 }
+
+bool route_is_stricter(const struct reg_route *a, const struct reg_route *b)
+{
+    return route_is_as_strict(a, b) && !route_is_as_strict(b, a);
+}
+
+unsigned route_strictness(const struct reg_route *route)
+{
+    enum { HAS_PLUGIN = 1 << 16, HAS_AUTH = 1 << 17 }; /* above any number of scopes */
+    return (route->auth == ROUTE_AUTH_REQUIRED ? HAS_AUTH : 0U) +
+           (route_has_foreign_restriction(route, NULL) ? HAS_PLUGIN : 0U) +
+           reg_list_count(route->scopes);
+}

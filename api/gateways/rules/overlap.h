@@ -35,5 +35,9 @@ bool routes_overlap_loosely(const struct reg_route *a, const struct reg_route *b
 bool routes_match_equally(const struct reg_route *a, const struct reg_route *b);
 /* Returns true if @a denies every client that @b denies. */
 bool route_is_as_strict(const struct reg_route *a, const struct reg_route *b);
+/* Returns true if @a denies those clients and further ones. */
+bool route_is_stricter(const struct reg_route *a, const struct reg_route *b);
+/* Returns a sort key that is higher for the stricter of two routes that are not closed. */
+unsigned route_strictness(const struct reg_route *route);
 
 #endif

@@ -52,6 +52,40 @@ static unsigned precedence_first_wildcard(const struct hash_map *wildcards,
     return first;
 }
 
+static struct reg_route precedence_for_host(struct rule_builder *b, unsigned at, struct slice host)
+{
+    struct reg_route rule = b->routes[at];
+    struct reg_list_builder hosts;
+    buf_reset(&b->hosts);
+    reg_list_begin(&hosts, &b->hosts);
+    reg_list_add(&hosts, host);
+    rule.hosts = reg_list_end(&hosts);
+    return rule;
+}
+
+/* A weaker route with the same @host precedes the route at @at if that also has a broader host. The
+ * two are tied for @host, so the stricter one gets their shared requests. Routes from @end on are
+ * not compared. */
+static void precedence_add_host_ties(struct rule_builder *b,
+                                     unsigned at,
+                                     struct slice host,
+                                     unsigned end)
+{
+    const struct reg_route *route = &b->routes[at];
+    for (unsigned i = b->first[at]; i < end && b->steps_left-- > 0; i = b->next[i]) {
+        const struct reg_route *other = &b->routes[i];
+        if (rules_overlap(b, at, i) && reg_route_rank(other) == reg_route_rank(route) &&
+            rules_is_in_effect(b, i) && reg_list_has(other->hosts, host, false) &&
+            route_is_stricter(route, other)) {
+            struct reg_route rule = precedence_for_host(b, at, host);
+            rule.methods = route_common_methods(route_methods_with_head(route), other->methods);
+            if (!precedence_would_expose(b, &rule, at, i)) {
+                rules_add(b, &rule, at, i, ORDER_HOST);
+            }
+        }
+    }
+}
+
 /* A route is sorted by its least specific host. Each of its other hosts gets a rule if an earlier
  * route of the same rank has a wildcard for it. */
 static void precedence_add_hosts(struct rule_builder *b)
@@ -69,15 +103,14 @@ static void precedence_add_hosts(struct rule_builder *b)
             if (host.p[0] == '*' && hash_map_find(&wildcards, key) == NULL) {
                 (void)hash_map_put(&wildcards, key, i); /* a failure is checked below */
             }
+            if (route_host_rank(host) < route_hosts_rank(route) && route_strictness(route) > 0 &&
+                route->closure == ROUTE_NOT_CLOSED) {
+                precedence_add_host_ties(b, i, host, anchor);
+            }
             if (anchor == i) {
                 continue;
             }
-            struct reg_route rule = *route;
-            struct reg_list_builder hosts;
-            buf_reset(&b->hosts);
-            reg_list_begin(&hosts, &b->hosts);
-            reg_list_add(&hosts, host);
-            rule.hosts = reg_list_end(&hosts);
+            const struct reg_route rule = precedence_for_host(b, i, host);
             if (!precedence_would_expose(b, &rule, i, anchor)) {
                 rules_add(b, &rule, i, anchor, ORDER_HOST);
             }

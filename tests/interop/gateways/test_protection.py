@@ -30,6 +30,9 @@ def site(module_server, module_backend, seed):
     routes = "/api/* host=api.test; GET /api/keys host=api.test auth=required"
     routes += "; GET /api/docs/{id}/share host=api.test auth=required"
     register(node, "zz-api", port, {"route-x": routes})
+    ties = "/a/* host=tie.test; GET /a/* host=tie.test auth=required"
+    ties += "; /b/* host=tie.test; GET /b/* host=tie.test,*.tie.test auth=required"
+    register(node, "zz-tie", port, {"route-x": ties})
     return node, cases
 
 
@@ -53,6 +56,9 @@ def test_protected_paths_deny_anonymous_requests(site, gateway, tmp_path):
         paths.append("/api/docs/a%2Fb/share")
     for path in paths:
         assert plain(gateway.port, Request("", "GET", "api.test", path, ()), {}) in DENIED, path
+    for path in ("/a/x", "/b/x"):
+        expect(gateway, Request("", "POST", "tie.test", path, ()), f"app {path}")
+        assert plain(gateway.port, Request("", "GET", "tie.test", path, ()), {}) in (401, 403)
     for case in cases:
         for method, path in case.requests():
             result = plain(gateway.port, Request("", method, case.host, path, ()), {})

@@ -128,6 +128,38 @@ def test_protection_lasts_while_an_instance_publishes_it(node):
     assert {access(node, path) for path in ("/keys", "/admin/x")} == {"shop"}
 
 
+# A weaker route, a stricter one, and what GET and POST for /admin/x need beside both.
+TIES = [
+    ("GET /admin/*", "/admin/* auth=required", "shop login", "shop login"),
+    ("/admin/*", "GET /admin/* auth=required", "shop login", "shop"),
+    ("/admin/{id}", "GET /admin/{name} auth=required", "shop login", "shop"),
+    ("/admin/x auth=required", "GET /admin/x scopes=root", "shop login root", "shop login"),
+    ("/admin/* host=a.test,b.test", "GET /admin/* host=a.test auth=required", "shop login", "shop"),
+    ("/admin/* host=a.test", "GET /admin/* host=a.test,*.org auth=required", "shop login", "shop"),
+    # These are no ties.
+    ("GET /admin/* prio=1", "/admin/* auth=required", "shop", "shop login"),
+    ("GET /admin/* host=a.test", "/admin/* host=*.test auth=required", "shop", "shop login"),
+]
+
+
+@pytest.mark.parametrize("ids", ["ab", "ba"])
+@pytest.mark.parametrize(("weaker", "stricter", "get", "post"), TIES)
+def test_stricter_route_wins_a_tie(node, ids, weaker, stricter, get, post):
+    register(node, "shop", 9, {f"route-{ids[0]}": weaker}, ID="old")
+    register(node, "shop", 9, {f"route-{ids[1]}": stricter}, ID="new")
+    results = [access(node, "/admin/x", method=method) for method in ("GET", "HEAD", "POST")]
+    assert (results[0], results[2]) == (get, post)
+    assert results[1] == get or get == "shop"
+
+
+def test_tie_between_services_stays_a_conflict(node):
+    publish(node, "shop", "GET /admin/*", "/admin/* auth=required")
+    assert node.get("/v1/routes/conflicts") == []
+    publish(node, "blog", "GET /admin/*")
+    assert access(node, "/admin/x") == "blog"
+    assert node.get("/v1/routes/conflicts")[0]["Serves"]["Service"] == "blog"
+
+
 def test_previous_version_of_a_route_neither_weakens_nor_disturbs_the_current_one(node):
     publish(node, "shop", "/*", "/a/users auth=required", "/b/users auth=required", ID="a")
     publish(node, "shop", "/*", "/a/* scopes=admin", "/b/* prio=1", ID="b")
