@@ -59,7 +59,7 @@ static void routes_each(struct api_req *r, struct listing *l)
     (void)route_conflicts_mark(table, r->acl, conflicts); /* marks none without memory */
     row.n_gateways = gateways_visible(r, &row.gateways);
     for (unsigned i = 0; i < table->n; i++) {
-        const struct reg_route *route = &table->routes[i];
+        const struct reg_route *route = &table->routes[table->listed[i]];
         if ((service.len > 0 && !slice_ieq(service, route->service)) ||
             !acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ)) {
             continue;
@@ -69,7 +69,7 @@ static void routes_each(struct api_req *r, struct listing *l)
             listing_is_by(r, "Healthy") && service_view(r, route->service, &health);
         row.route = route;
         row.order = i + 1;
-        row.conflict = conflicts[i];
+        row.conflict = conflicts[table->listed[i]];
         const struct listing_cell cells[] = {
             {.number = row.order},
             {.text = route->path},

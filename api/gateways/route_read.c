@@ -89,9 +89,10 @@ void routes_render(struct api_req *r, struct buf *out)
     }
     json_arr(&j);
     for (unsigned i = 0; i < t->n; i++) {
-        bool news = !delta || full || t->routes[i].modify_index > since;
-        if (news && route_query_takes(r, &q, &t->routes[i])) {
-            route_json(&j, &t->routes[i]);
+        const struct reg_route *route = &t->routes[t->listed[i]];
+        bool news = !delta || full || route->modify_index > since;
+        if (news && route_query_takes(r, &q, route)) {
+            route_json(&j, route);
         }
     }
     json_arr_end(&j);
@@ -150,8 +151,8 @@ void routes_service_render(struct api_req *r, struct buf *out)
     const struct route_table *t = route_table(r);
     json_arr(&j);
     for (unsigned i = 0; t != NULL && i < t->n; i++) {
-        if (slice_ieq(t->routes[i].service, service)) {
-            route_json(&j, &t->routes[i]);
+        if (slice_ieq(t->routes[t->listed[i]].service, service)) {
+            route_json(&j, &t->routes[t->listed[i]]);
         }
     }
     json_arr_end(&j);

@@ -347,6 +347,7 @@ static bool fill_rules(struct table *t, unsigned n_routes)
     t->pub.rules = t->rules.list.items;
     t->pub.n_rules = n;
     t->pub.findings = t->rules.findings;
+    t->pub.listed = t->rules.listed;
     return true;
 }
 

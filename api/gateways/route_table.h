@@ -18,6 +18,7 @@ struct route_table {
     const struct route_rule *rules; /* the first that matches serves */
     unsigned n_rules;
     const uint8_t *findings; /* enum route_finding, for each route */
+    const unsigned *listed;  /* the positions of the routes, in the order for lists */
     bool has_peers;
     const unsigned *peers;   /* the position of each route's next peer (rules/peers.h), or 0 */
     const struct slice *names; /* their ids by route_name() */

@@ -3,7 +3,6 @@
 
 #include "base/escape.h"
 #include "cli/columns.h"
-#include "cli/gateway/route_order.h"
 #include "cli/show.h"
 #include "registry/routes/route_split.h"
 
@@ -206,8 +205,7 @@ static int list_run(struct cli_call *call)
     if (!routes_send(q)) {
         return 1;
     }
-    const json_t *list = cli_format_is_json(v->format) ? q->json : route_order_sort(call, q->json);
-    const int status = cli_show_json(call, v->format, list, pretty_list);
+    const int status = cli_show_json(call, v->format, q->json, pretty_list);
     routes_warn_rejected(call, v->service);
     return status;
 }

@@ -124,6 +124,50 @@ static int rules_compare(const void *a, const void *b)
                                   : (x->variant > y->variant) - (x->variant < y->variant);
 }
 
+/* Other derived rules apply to single hosts or to imports, so they do not move a whole route. */
+static bool rules_moves_origin(const struct route_rule *rule)
+{
+    return rule->order == ORDER_CLOSURE || rule->order == ORDER_HIDDEN;
+}
+
+/* Returns true if @closed has no effect, and only strictness or IDs put it before @route. */
+static bool rules_is_replaced_tie(const struct rule_builder *b, unsigned closed, unsigned route)
+{
+    const struct reg_route *x = &b->routes[closed];
+    const struct reg_route *y = &b->routes[route];
+    return x->closure != ROUTE_NOT_CLOSED && y->closure == ROUTE_NOT_CLOSED &&
+           b->rules->findings[closed] == 0 && slice_eq(x->service, y->service) &&
+           reg_route_rank(x) == reg_route_rank(y);
+}
+
+/* Fills b->rules->listed from the sorted rules. */
+static void rules_list_routes(struct rule_builder *b)
+{
+    struct route_rules *rules = b->rules;
+    bool *is_listed = calloc(b->n + 1, sizeof *is_listed);
+    rules->listed = calloc(b->n + 1, sizeof *rules->listed);
+    b->failed = b->failed || is_listed == NULL || rules->listed == NULL;
+    size_t next = 0;
+    for (unsigned i = 0, n_listed = 0; i < b->n && !b->failed; i++) {
+        for (; next < rules->list.len && rules->list.items[next].anchor == i; next++) {
+            const struct route_rule *rule = &rules->list.items[next];
+            if (rules_moves_origin(rule) && !is_listed[rule->origin]) {
+                is_listed[rule->origin] = true;
+                rules->listed[n_listed++] = rule->origin;
+            }
+        }
+        if (!is_listed[i]) {
+            unsigned at = n_listed++;
+            for (; at > 0 && rules_is_replaced_tie(b, rules->listed[at - 1], i); at--) {
+                rules->listed[at] = rules->listed[at - 1];
+            }
+            is_listed[i] = true;
+            rules->listed[at] = i;
+        }
+    }
+    free(is_listed);
+}
+
 bool route_rules_build(struct route_rules *rules,
                        const struct reg_route *routes,
                        const unsigned *peers,
@@ -152,6 +196,7 @@ bool route_rules_build(struct route_rules *rules,
     if (has_derived) {
         qsort(rules->list.items, rules->list.len, sizeof *rules->list.items, rules_compare);
     }
+    rules_list_routes(&b);
     free(b.first);
     free(b.next);
     free(b.prefixes);
@@ -168,5 +213,7 @@ void route_rules_fini(struct route_rules *rules)
     }
     vector_fini(&rules->list);
     free(rules->findings);
+    free(rules->listed);
     rules->findings = NULL;
+    rules->listed = NULL;
 }

@@ -31,6 +31,9 @@ enum route_finding {
 struct route_rules {
     VECTOR(struct route_rule) list;
     uint8_t *findings; /* enum route_finding, for each route */
+    /* The positions of the routes in the order for lists. A closed route or a protected regular
+     * expression precedes the first route that it overrides. */
+    unsigned *listed;
 };
 
 /* Fills @rules, which must be zeroed, from @n routes in matching order and their @peers (peers.h).

@@ -43,6 +43,9 @@ def test_list_starts_with_the_route_that_matches(node, old, new, path, order):
     register(node, "orders", 1, {"route-a": old}, ID="old")
     register(node, "orders", 2, new, ID="new")
     assert listed_ids(node.cli("routes", "list").stdout) == order
+    for listing in ("/v1/routes", "/v1/routes/service/orders"):
+        assert [route["ID"] for route in node.get(listing)] == order
+    assert [row["ID"] for row in node.get("/v1/x/list/routes")["Rows"]] == order
     assert node.get(f"/v1/routes/match?path={path}")["Route"]["ID"] == order[0]
     assert json.loads(node.cli("routes", "list", "-format=json").stdout) == node.get("/v1/routes")
 
@@ -109,3 +112,10 @@ def test_metadata_routes_with_a_suffix_is_read_like_routes(node):
     [route] = node.get("/v1/routes")
     assert (route["Path"], route["Auth"]) == ("/o", "required")
     assert route["ID"] != "orders"
+
+
+def test_closed_route_is_listed_after_its_pinned_replacement(node):
+    register(node, "orders", 1, {"route-a": "/o auht=required"})
+    node.put("/v1/routes/service/orders/a", "/o")
+    assert node.get("/v1/routes/match?path=/o")["Route"]["ID"] == "a"
+    assert [route["ID"] for route in node.get("/v1/routes")] == ["a", "a.closed"]
