@@ -46,7 +46,7 @@ CLIENT_SRCS := $(sort $(wildcard client/*.c)) \
                                  net/http_response.c net/ip.c net/keepalive_posix.c \
                                  net/tcp_activity_posix.c net/tcp_progress_posix.c \
                                  text/text_file.c tls/pem_hint_posix.c tls/tls_identity_ssl.c \
-                                 tls/tls_ssl.c)
+                                 tls/tls_self_check_ssl.c tls/tls_ssl.c)
 EXAMPLES    := $(sort $(wildcard client/examples/*.c))
 CLIENT_LIBS := -lhttp_parser -ljansson -lssl -lcrypto -pthread
 # For test programs, of which there are many, made side by side: it takes a third of the time of the usual linker.

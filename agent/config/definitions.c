@@ -9,6 +9,10 @@
 #include "agent/config/definition_json.h"
 #include "api/json/advice.h"
 #include "api/json/registration.h"
+#include "registry/feature.h"
+#include "registry/routes/route_import.h"
+#include "registry/routes/route_message.h"
+#include "registry/routes/route_publish.h"
 
 /* ---- one definition ---- */
 
@@ -137,6 +141,37 @@ static void definition_warn(struct config *c, const struct definition *d, struct
     buf_fini(&text);
 }
 
+struct route_warnings {
+    struct config *config;
+    const struct definition *definition;
+};
+
+static void definition_on_route(void *arg, const struct reg_route *route)
+{
+    (void)arg;
+    (void)route;
+}
+
+static void definition_on_route_error(void *arg, const char *where, const char *text)
+{
+    const struct route_warnings *to = arg;
+    if (to->config->api.route_imports || !route_where_is_import(slice_str(where))) {
+        config_warn(to->config, "%s \"%.*s\": a route is rejected (%s): %s", to->definition->origin,
+                    SLICE_ARGS(to->definition->service.id), where,
+                    route_message(slice_str(text)).text);
+    }
+}
+
+/* This is not an error, because an invalid route never fails a registration. */
+static void definition_warn_of_routes(struct config *c, const struct definition *d)
+{
+    struct route_warnings to = {c, d};
+    const struct route_sink sink = {definition_on_route, definition_on_route_error, &to};
+    if (d->service_body != NULL && route_published(&d->service, FEATURE_VERSION) != 0) {
+        route_publish(&d->service, FEATURE_VERSION, &sink);
+    }
+}
+
 /* In files any other kind is that of an ordinary service, as in Consul. */
 static struct slice definition_kind(struct slice kind)
 {
@@ -187,6 +222,7 @@ static int finish_one(struct config *c,
         d->checks[i].origin = REG_ORIGIN_FILE;
     }
     definition_warn(c, d, name);
+    definition_warn_of_routes(c, d);
     return 0;
 }
 

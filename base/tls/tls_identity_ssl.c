@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/tls/pem_hint.h"
+#include "base/tls/tls_self_check.h"
 
 enum { CA_FILES_MAX = 1024, CIPHERS_SIZE = 2048, RETRY_MS = 1000 };
 
@@ -576,28 +577,6 @@ void tls_identity_free(struct tls_identity *i)
     free(i);
 }
 
-/* Is the certificate of @ctx one that @ctx would take from others? */
-static bool takes_itself(SSL_CTX *ctx, struct errmsg *e)
-{
-    X509 *own = ctx == NULL ? NULL : SSL_CTX_get0_certificate(ctx);
-    X509_STORE_CTX *v = own == NULL ? NULL : X509_STORE_CTX_new();
-    STACK_OF(X509) *chain = NULL;
-    if (v == NULL) {
-        return own == NULL;
-    }
-    (void)SSL_CTX_get0_chain_certs(ctx, &chain); /* always succeeds */
-    bool good =
-        X509_STORE_CTX_init(v, SSL_CTX_get_cert_store(ctx), own, chain) == 1 &&
-        X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(v), SSL_CTX_get0_param(ctx)) == 1 &&
-        X509_verify_cert(v) == 1;
-    if (!good) {
-        (void)err_set(e, E_DENIED, "other servers would reject the new certificate: %s",
-                      X509_verify_cert_error_string(X509_STORE_CTX_get_error(v)));
-    }
-    X509_STORE_CTX_free(v);
-    return good;
-}
-
 static int identity_reread(struct tls_identity *i, struct errmsg *e)
 {
     SSL_CTX *ctx;
@@ -610,10 +589,11 @@ static int identity_reread(struct tls_identity *i, struct errmsg *e)
         return err_set(e, E_INVAL, "the CA bundle of the system is missing or invalid");
     }
     const bool has_cas = ctx != NULL && !ca_store_is_empty(ctx);
-    struct errmsg before;
-    if (i->s.alike && !takes_itself(ctx, e) && takes_itself(i->ctx, &before)) {
+    const char *rejection = i->s.alike ? tls_self_check_context(ctx) : NULL;
+    if (rejection != NULL && tls_self_check_context(i->ctx) == NULL) {
         SSL_CTX_free(ctx);
-        return E_DENIED;
+        return err_set(e, E_DENIED, "other servers would reject the new certificate: %s",
+                       rejection);
     }
     i->had_cas = has_cas;
     pthread_mutex_lock(&i->lock);

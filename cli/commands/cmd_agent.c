@@ -7,6 +7,7 @@
 #include "agent/config/config_sources.h"
 #include "agent/daemon/process.h"
 #include "agent/identities.h"
+#include "base/tls/tls_self_check.h"
 #include "cli/command.h"
 #include "cli/help.h"
 
@@ -242,6 +243,18 @@ static int validate_arguments(struct cli_call *call, struct errmsg *e)
     return 0;
 }
 
+/* The server would start, but it could not join its cluster. */
+static void validate_warn_of_rejection(const struct identities *files, const struct config *c)
+{
+    const char *reason = c->server && c->rpc.peer_name != NULL ? tls_self_check(files->rpc) : NULL;
+    if (reason != NULL) {
+        (void)cli_error(
+            "Warning: other servers would reject the certificate %s: %s. With "
+            "verify_server_hostname, a server needs a valid certificate for %s",
+            c->rpc.cert_file, reason, c->rpc.peer_name);
+    }
+}
+
 /* A missing file is only a warning, because the configuration may be for another machine. */
 static int validate_certificates(struct identities *files,
                                  const struct config *c,
@@ -249,6 +262,9 @@ static int validate_certificates(struct identities *files,
                                  struct errmsg *e)
 {
     int rc = identities_open(files, c, e);
+    if (rc == 0 && !quiet) {
+        validate_warn_of_rejection(files, c);
+    }
     if (rc != E_NOTFOUND && rc != E_DENIED) {
         return rc;
     }
