@@ -48,6 +48,12 @@ static struct tls_settings trust_wan_settings(const struct config *c)
     return settings;
 }
 
+/* The domain is that of the running configuration, because only a restart changes it. */
+static void trust_set_wan_name_check(struct agent_trust *trust, const struct config *c)
+{
+    trust->wan.server_domain = c->rpc.peer_name != NULL ? trust->options.config->domain : NULL;
+}
+
 static unsigned trust_issuers(void *arg, struct certificate_issuer out[CERTIFICATE_ISSUERS_MAX])
 {
     const struct agent_trust *trust = arg;
@@ -150,7 +156,7 @@ static int trust_open_wan(struct agent_trust *trust, struct errmsg *e)
         return 0;
     }
     trust->wan.keys = trust->server_key.ring != NULL ? trust->server_key.ring : trust->options.keys;
-    trust->wan.server_domain = c->rpc.peer_name != NULL ? c->domain : NULL;
+    trust_set_wan_name_check(trust, c);
     trust->cluster.wan = &trust->wan;
     return tls_identity_new(&trust->wan.tls, &settings, e);
 }
@@ -291,9 +297,14 @@ int agent_trust_reload(struct agent_trust *trust, const struct config *fresh, st
 {
     const struct tls_settings settings = trust_listener_settings(fresh);
     const struct tls_settings wan_settings = trust_wan_settings(fresh);
-    const int rc = trust->listener != NULL ? tls_identity_set(trust->listener, &settings, e) : 0;
-    return rc == 0 && trust->wan.tls != NULL ? tls_identity_set(trust->wan.tls, &wan_settings, e)
-                                             : rc;
+    int rc = trust->listener != NULL ? tls_identity_set(trust->listener, &settings, e) : 0;
+    if (rc == 0 && trust->wan.tls != NULL) {
+        rc = tls_identity_set(trust->wan.tls, &wan_settings, e);
+    }
+    if (rc == 0) {
+        trust_set_wan_name_check(trust, fresh);
+    }
+    return rc;
 }
 
 void agent_trust_refresh(struct agent_trust *trust)

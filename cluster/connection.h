@@ -39,7 +39,8 @@ struct cluster_trust {
     struct certificate_signer *signer; /* of a server with auto_encrypt.allow_tls */
     struct certificate_holder *holder; /* of a client agent with auto_encrypt.tls */
     const struct cluster_trust *wan;   /* of a server: the credentials for the WAN purposes */
-    const char *server_domain;         /* in those, with verify_server_hostname: "consul." */
+    /* In those, with verify_server_hostname: "consul.". A reload can change it. */
+    const char *_Atomic server_domain;
 };
 
 struct cluster_conn_error {

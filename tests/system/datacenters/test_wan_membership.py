@@ -273,3 +273,23 @@ def test_a_certificate_must_name_the_datacenter_of_its_server(server, release_bi
     assert "server.dc3.consul" in join_error(first, impostor)
     assert "uses TLS" in join_error(server(config=settings("dc4")), first)
     assert first.get("/v1/catalog/datacenters") == ["dc1", "dc2"]
+
+
+def test_reload_applies_the_name_check(server, release_binary, tmp_path):
+    pki = Pki(release_binary, tmp_path)
+
+    def start(name):
+        stanza = pki.stanza(pki.server, verify_incoming=True, verify_outgoing=True)
+        return server(config=settings(name, tls={"internal_rpc": stanza}))
+
+    def set_name_check(value):
+        first.config["tls"]["internal_rpc"]["verify_server_hostname"] = value
+        first.reload()
+
+    first, misnamed = start("dc1"), start("dc2")
+    set_name_check(True)
+    assert "server.dc2.consul" in join_error(misnamed, first)
+    assert "server.dc2.consul" in join_error(first, misnamed)
+    set_name_check(False)
+    first.output("join", "-wan", misnamed.server_address)
+    wait_federated(first, misnamed)
