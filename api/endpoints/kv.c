@@ -119,9 +119,16 @@ static void render_below(struct api_req *r, struct buf *out)
     struct json j = json_to(out);
     struct reg_iter it;
     struct reg_kv e;
+    struct buf *encoded = api_flag(r, "base64-keys") ? api_buf(r) : NULL;
     json_arr(&j);
     reg_kvs(r->reader, &it, r->tail, slice_of(NULL, 0));
     while (reg_kvs_next(&it, &e)) {
+        if (encoded != NULL) {
+            buf_reset(encoded);
+            base64_add(encoded, e.key);
+            out->failed = out->failed || !buf_ok(encoded);
+            e.key = buf_slice(encoded);
+        }
         render_kv(&j, &e);
     }
     reg_iter_end(&it);

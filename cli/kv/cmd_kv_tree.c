@@ -2,9 +2,12 @@
  *
  *     [{"key": "app/colour", "flags": 0, "value": "Z3JlZW4="}, ...]
  *
- * Keys are imported unchanged, whereas Consul turns "a//b" into "a/b". */
+ * Keys are imported unchanged, whereas Consul turns "a//b" into "a/b". A name that is not valid
+ * UTF-8 also has the field "key_base64". Only a URL can write such a name, and only a transaction
+ * can write a name with an unprintable character. */
 #include <string.h>
 
+#include "api/http/target.h"
 #include "base/escape.h"
 #include "base/text.h"
 #include "base/text/json.h"
@@ -14,56 +17,112 @@
 #include "cli/show.h"
 #include "registry/kv/reserved_keys.h"
 
+static struct slice string_of(const json_t *string)
+{
+    return slice_of(json_string_value(string), json_string_length(string));
+}
+
+/* Returns true if the name @bytes becomes @text in JSON, which replaces invalid UTF-8. */
+static bool key_reads_as(struct slice bytes, struct slice text)
+{
+    struct buf encoded = BUF_INIT;
+    struct json j = json_to(&encoded);
+    json_str(&j, bytes);
+    json_t *decoded = input_json(buf_slice(&encoded), NULL);
+    const bool is_equal = decoded != NULL && slice_eq(string_of(decoded), text);
+    json_decref(decoded);
+    buf_fini(&encoded);
+    return is_equal;
+}
+
 /* ---- export ---- */
 
-static void add_tree_entry(struct buf *out, const json_t *entry)
+/* The form of the names in a response. */
+enum key_form { KEYS_EXACT, KEYS_BASE64, KEYS_REPLACED };
+
+static void add_tree_entry(struct buf *out,
+                           const json_t *entry,
+                           struct buf *key,
+                           enum key_form form)
 {
-    const json_t *key = json_object_get(entry, "Key");
     uint64_t flags = 0;
     (void)input_u64(json_object_get(entry, "Flags"), &flags); /* stays 0 */
     struct json j = json_to(out);
     buf_add_str(out, "\n\t{\n\t\t\"key\": ");
-    json_str(&j, slice_of(json_string_value(key), json_string_length(key)));
+    const size_t start = out->len;
+    json_str(&j, buf_slice(key));
+    if (form == KEYS_BASE64 && !key_reads_as(buf_slice(key), buf_slice(key))) {
+        (void)cli_error(
+            "Warning: exported a name that is not valid UTF-8 as %.*s. Its exact bytes are in "
+            "key_base64, which only Rollcall 0.3.0 and later imports",
+            SLICE_ARGS(slice_from(buf_slice(out), start)));
+        buf_printf(out, ",\n\t\t\"key_base64\": \"%s\"", object_str(entry, "Key"));
+    } else if (form == KEYS_REPLACED && strstr(object_str(entry, "Key"), "\uFFFD") != NULL) {
+        (void)cli_error("Warning: exported a name that is not valid UTF-8 as %s",
+                        object_str(entry, "Key"));
+    }
     buf_printf(out, ",\n\t\t\"flags\": %llu,\n\t\t\"value\": \"%s\"\n\t}",
                (unsigned long long)flags, object_str(entry, "Value"));
 }
 
-static int print_tree(struct cli_call *call, const json_t *list, bool has_invalid_name)
+static int print_tree(struct cli_call *call, const json_t *list, enum key_form form)
 {
     size_t n = 0;
     int omitted = 0;
+    struct buf *key = cli_buf(call);
     buf_add_char(&call->out, '[');
     for (size_t i = 0; i < json_array_size(list); i++) {
         const json_t *entry = json_array_get(list, i);
+        buf_reset(key);
+        buf_add_slice(key, string_of(json_object_get(entry, "Key")));
+        if (!buf_ok(key) || (form == KEYS_BASE64 && input_base64(key) != 0)) {
+            buf_reset(&call->out);
+            return cli_error("Error! Cannot parse the agent's response");
+        }
         if (object_bool(entry, "Purged")) {
             omitted = cli_error("Error! Omitted %s, because its value at that time was purged",
-                                object_str(entry, "Key"));
+                                cli_string(key));
             continue;
         }
-        if (has_invalid_name && strstr(object_str(entry, "Key"), "\uFFFD") != NULL) {
-            (void)cli_error("Warning: exported a name that is not valid UTF-8 as %s",
-                            object_str(entry, "Key"));
-        }
         buf_add_str(&call->out, n++ > 0 ? "," : "");
-        add_tree_entry(&call->out, entry);
+        add_tree_entry(&call->out, entry, key, form);
     }
     buf_add_str(&call->out, n > 0 ? "\n]\n" : "]\n");
     return cli_flush(call) != 0 ? 1 : omitted;
 }
 
-static int export_run(struct cli_call *call)
+/* Returns the completed request, or NULL after it has printed an error. */
+static struct cli_request *export_read(struct cli_call *call, bool in_base64)
 {
     struct cli_request *q = cli_request(call, "GET", "/v1/kv/%s", kv_key_arg(call, 0));
     cli_param(q, "recurse", "");
-    if (!kv_send_read(q) || cli_report_filtered(q, "keys") != 0) {
+    cli_param_if(q, in_base64, "base64-keys");
+    return kv_send_read(q) ? q : NULL;
+}
+
+/* The server uses this escape only as the replacement of an invalid byte. */
+static bool export_has_replacement(struct cli_request *q)
+{
+    return strstr(cli_string(&q->response.body), "\\ufffd") != NULL;
+}
+
+static int export_run(struct cli_call *call)
+{
+    enum key_form form = KEYS_EXACT;
+    struct cli_request *q = export_read(call, false);
+    if (q != NULL && export_has_replacement(q)) {
+        buf_fini(&q->response.body); /* it can be large */
+        q = export_read(call, true);
+        /* Consul and earlier releases ignore the parameter. */
+        form = q != NULL && export_has_replacement(q) ? KEYS_REPLACED : KEYS_BASE64;
+    }
+    if (q == NULL || cli_report_filtered(q, "keys") != 0) {
         return 1;
     }
-    /* The server uses this escape only as the replacement of an invalid byte. */
-    const bool has_invalid_name = strstr(cli_string(&q->response.body), "\\ufffd") != NULL;
     if (q->response.status != 404 && !json_is_array(cli_json(q))) {
         return cli_error("Error! Cannot parse the agent's response");
     }
-    return print_tree(call, q->json, has_invalid_name);
+    return print_tree(call, q->json, form);
 }
 
 const struct cli_command cli_kv_export = {
@@ -113,6 +172,7 @@ struct tree_entry {
     struct buf *value;
     uint64_t flags;
     const char *space; /* the namespace; NULL for the default */
+    bool has_binary_key;
 };
 
 /* Reads the entry at position @at of @list. Returns E_INVAL if it is invalid. */
@@ -142,8 +202,13 @@ static int read_tree_entry(struct cli_call *call,
         return err_set(e, E_INVAL, "Cannot unmarshal data: the flags of key %s are not an integer",
                        json_string_value(name));
     }
+    struct buf *bytes = cli_buf(call);
+    buf_add_slice(bytes, string_of(json_member(entry, "key_base64")));
+    /* If "key" was edited after the export, that name applies. */
+    out->has_binary_key = bytes->len > 0 && input_base64(bytes) == 0 &&
+                          key_reads_as(buf_slice(bytes), string_of(name));
     join_key(out->key, v->prefix == NULL ? "" : v->prefix,
-             slice_of(json_string_value(name), json_string_length(name)));
+             out->has_binary_key ? buf_slice(bytes) : string_of(name));
     buf_add(out->value, json_string_value(text), json_string_length(text));
     if (!buf_ok(out->key) || !buf_ok(out->value)) {
         return err_set(e, E_NOMEM, "Error! %s", err_text(E_NOMEM));
@@ -161,6 +226,41 @@ static void add_key_line(struct buf *out, const char *label, const struct buf *k
     buf_add_char(out, '\n');
 }
 
+static void add_set_operation(struct json *j, const struct tree_entry *t)
+{
+    json_obj(j);
+    json_key(j, "KV");
+    json_obj(j);
+    json_put_cstr(j, "Verb", "set");
+    json_key(j, "Key");
+    json_str(j, buf_slice(t->key));
+    json_key(j, "Value");
+    json_base64(j, buf_slice(t->value));
+    json_put_u64(j, "Flags", t->flags);
+    json_obj_end(j);
+    json_obj_end(j);
+}
+
+/* Returns the request that writes only @t. */
+static struct cli_request *import_request(struct cli_call *call, const struct tree_entry *t)
+{
+    if (t->has_binary_key || target_printable(buf_slice(t->key))) {
+        struct cli_request *q = cli_request(call, "PUT", "/v1/kv/");
+        cli_path_add(q, buf_slice(t->key));
+        cli_param_u64(q, "flags", t->flags);
+        q->body = buf_slice(t->value);
+        return q;
+    }
+    struct cli_request *q = cli_request(call, "PUT", "/v1/txn");
+    struct buf *body = cli_buf(call);
+    struct json j = json_to(body);
+    json_arr(&j);
+    add_set_operation(&j, t);
+    json_arr_end(&j);
+    q->body = buf_slice(body); /* the server rejects an incomplete body */
+    return q;
+}
+
 /* Writes one entry. Returns the exit status. */
 static int import_one(struct cli_call *call, const json_t *list, size_t at)
 {
@@ -173,11 +273,8 @@ static int import_one(struct cli_call *call, const json_t *list, size_t at)
         add_key_line(&call->out, "Skipped reserved key: ", t.key);
         return cli_flush(call);
     }
-    struct cli_request *q = cli_request(call, "PUT", "/v1/kv/");
-    cli_path_add(q, buf_slice(t.key));
-    cli_param_u64(q, "flags", t.flags);
+    struct cli_request *q = import_request(call, &t);
     cli_param(q, "ns", t.space);
-    q->body = buf_slice(t.value);
     if (!cli_send(q, "Error! Failed writing data for key %s", cli_string(t.key))) {
         return 1;
     }
@@ -198,20 +295,10 @@ static bool import_batch(struct cli_call *call, const json_t *list, size_t at, s
     for (*count = 0; *count < OPS_MAX && at + *count < json_array_size(list); ++*count) {
         struct tree_entry t;
         if (read_tree_entry(call, list, at + *count, &t, NULL) != 0 || t.space != NULL ||
-            body->len + t.value->len >= BYTES_MAX) {
+            t.has_binary_key || body->len + t.value->len >= BYTES_MAX) {
             break;
         }
-        json_obj(&j);
-        json_key(&j, "KV");
-        json_obj(&j);
-        json_put_cstr(&j, "Verb", "set");
-        json_key(&j, "Key");
-        json_str(&j, buf_slice(t.key));
-        json_key(&j, "Value");
-        json_base64(&j, buf_slice(t.value));
-        json_put_u64(&j, "Flags", t.flags);
-        json_obj_end(&j);
-        json_obj_end(&j);
+        add_set_operation(&j, &t);
         add_key_line(lines, "Imported: ", t.key);
     }
     json_arr_end(&j);

@@ -39,8 +39,8 @@ outputs differ:
 - Tables show ASCII control characters as spaces.
 - JSON output uses JSON escapes, so it decodes to the original text.
 - `kv get` prints values unchanged, but escapes key names. `kv export` contains the exact names.
-  JSON cannot hold a name that is not valid UTF-8, so `kv export` warns about it.
-  A snapshot keeps such names.
+  For a name that is not valid UTF-8, it adds the field `key_base64` and warns, because Consul
+  ignores that field. `kv import` uses the field unless you have edited `key`.
 - `routes render` escapes its output only on a terminal.
 """
 # Options, paths, settings, variables and placeholders, which the page sets in code font.

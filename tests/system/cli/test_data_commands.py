@@ -265,7 +265,30 @@ def test_kv_export_warns_about_a_name_that_is_not_utf8(node):
     node.put("/v1/kv/bytes/valid%EF%BF%BD", "1")
     assert "Warning" not in node.output("kv", "export", "bytes/")
     node.put("/v1/kv/bytes/a%FF", "1")
-    assert "not valid UTF-8 as bytes/a\ufffd" in node.output("kv", "export", "bytes/a")
+    assert 'not valid UTF-8 as "bytes/a\\ufffd"' in node.output("kv", "export", "bytes/a")
+
+
+def test_kv_import_reproduces_every_exported_key(server, tmp_path):
+    source, target = server(), server()
+    names = ["a\tb", "a\0b", "a\0c", "a\n", "a\u200b", "a\x7f", "/a", "a//b", "../\x01", "\\ufffd"]
+    for number, name in enumerate(names):
+        value = base64.b64encode(b"x" * (300_000 if number % 2 else 1)).decode()  # ends a batch
+        source.put("/v1/txn", [{"KV": {"Verb": "set", "Key": name, "Value": value, "Flags": 7}}])
+    for name in ("b%FE", "b%FF", "b%EF%BF%BD"):
+        source.put(f"/v1/kv/{name}", name)
+
+    def entries(node):
+        return [(e["Key"], e["Flags"], e["Value"]) for e in node.get("/v1/kv/?recurse&base64-keys")]
+
+    exported = source.cli("kv", "export").stdout
+    (tmp_path / "all.json").write_bytes(exported)
+    target.output("kv", "import", f"@{tmp_path}/all.json")
+    assert entries(target) == entries(source) and len(entries(source)) == len(names) + 3
+    assert target.request("GET", "/v1/kv/b%FE?raw").text == "b%FE"
+
+    renamed = {**json.loads(exported)[-1], "key": "renamed"}
+    assert "key_base64" in renamed
+    assert target.output("kv", "import", json.dumps([renamed])) == "Imported: renamed\n"
 
 
 def test_snapshot_save_refuses_an_earlier_time(node, tmp_path):
