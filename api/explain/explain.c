@@ -9,6 +9,7 @@
 #include "api/explain/deregistered.h"
 #include "api/explain/handlers.h"
 #include "api/gateways/formats/formats.h"
+#include "api/gateways/handlers.h"
 #include "api/history/author_name.h"
 #include "base/net/http_client.h"
 #include "base/text/json_emit.h"
@@ -93,7 +94,7 @@ void explain_find(struct api_req *r, struct api_resource *res)
         return;
     }
     handler_depend(r, res, REG_W_SERVICE, x->service);
-    handler_depend(r, res, REG_W_ROUTE_USE, none); /* each interface mentions a split */
+    handler_depend(r, res, REG_W_ROUTE_USE, none); /* each interface mentions routes and splits */
     if (x->interface == EXPLAIN_GATEWAY) {
         handler_depend(r, res, REG_W_PREFIX, SLICE_LIT(GATEWAY_PREFIX));
     }
@@ -318,6 +319,7 @@ void explain_render(struct api_req *r, struct buf *out)
     struct buf *note = api_buf(r);
     buf_printf(note, "%s%s%.*s", zones, gap, SLICE_ARGS(limits));
     explain_add_split_note(x, note);
+    routes_describe_problems(r, x->service, note);
     explain_add_sync_note(x, note);
     json_emit(&j, "Note:?,ZoneNote:?", J(note), J(zones));
     outdated_syncs_put(x->syncs, &j);

@@ -16,6 +16,7 @@
 #include "registry/query/visibility.h"
 #include "registry/routes/route_import.h"
 #include "registry/routes/route_message.h"
+#include "registry/routes/route_publish.h"
 
 static const struct slice none = {NULL, 0};
 
@@ -234,6 +235,27 @@ static void put_instances(struct api_req *r,
     } while ((position = t->peers[position]) != 0 && n_peers++ < ROUTE_PEERS_MAX);
 }
 
+/* Writes the splits that put_instances() applies. */
+static void put_splits(struct api_req *r,
+                       struct json *j,
+                       const struct route_table *t,
+                       unsigned position)
+{
+    unsigned n_peers = 0;
+    json_emit(j, "Splits:[");
+    do {
+        const struct reg_route *route = &t->routes[position];
+        struct route_split split;
+        if (split_applies_to(route) && acl_may(r->acl, ACL_SERVICE, route->service, ACL_READ) &&
+            route_split_find(r->reader, route->service, &split)) {
+            struct buf *text = api_buf(r);
+            route_split_describe(text, &split);
+            json_emit(j, "{Service:?,Split:?}", J(route->service), J(text));
+        }
+    } while ((position = t->peers[position]) != 0 && n_peers++ < ROUTE_PEERS_MAX);
+    json_arr_end(j);
+}
+
 /* A derived rule is shown as its origin, with the restrictions that the rule has. */
 static void put_matched_route(struct json *j,
                               const struct route_table *t,
@@ -262,8 +284,12 @@ void routes_match_render(struct api_req *r, struct buf *out)
         json_nil(&j);
     }
     route_put_near(r, &j, t, &q, rule != NULL ? &t->routes[rule->origin] : NULL);
+    const bool is_served = rule != NULL && rule->route->closure == ROUTE_NOT_CLOSED;
+    if (is_served) {
+        put_splits(r, &j, t, rule->origin);
+    }
     json_emit(&j, "Instances:[");
-    if (rule != NULL && rule->route->closure == ROUTE_NOT_CLOSED) {
+    if (is_served) {
         put_instances(r, &j, t, rule->origin);
     }
     json_emit(&j, "]}");
@@ -310,6 +336,20 @@ static void put_error(struct json *j, struct slice service, struct slice where, 
     json_emit(j, "{Service:?,Where:?,Error:?}", J(service), J(where), J(text));
 }
 
+/* Returns the metadata key with the plain paths of @service, which the route does not store. */
+static struct slice path_list_location(struct api_req *r, struct slice service)
+{
+    struct buf *where = api_buf(r);
+    struct reg_iter it;
+    struct reg_service s;
+    reg_instances(r->reader, &it, service);
+    while (where->len == 0 && reg_instances_next(&it, &s)) {
+        route_locate_path_list(&s, reg_reader_feature_version(r->reader), where);
+    }
+    reg_iter_end(&it);
+    return where->len > 0 ? buf_slice(where) : SLICE_LIT("Meta routes or routes-NAME");
+}
+
 /* Report each service whose key `routes` takes effect only with `route_imports`. */
 static void put_ignored_path_lists(struct api_req *r, struct json *j)
 {
@@ -320,7 +360,7 @@ static void put_ignored_path_lists(struct api_req *r, struct json *j)
     while (reg_routes_next(&it, &route)) {
         if (route.source == ROUTE_PATH_LIST && !slice_eq(route.service, previous)) {
             previous = api_copy(r, route.service);
-            put_error(j, route.service, SLICE_LIT("Meta routes"),
+            put_error(j, route.service, path_list_location(r, previous),
                       "paths without methods or options are ignored; to publish them, rename the "
                       "key to route-NAME or set route_imports");
         }
@@ -393,4 +433,50 @@ void routes_put_stored_errors(struct api_req *r, struct json *j)
         put_ignored_path_lists(r, j);
     }
     put_findings(r, j);
+}
+
+/* Returns true if @e rejects a route of @service, and the caller may see it. An error at "route ID"
+ * is a remark on a valid route. */
+static bool error_rejects_route_of(struct api_req *r,
+                                   const struct reg_route_error *e,
+                                   struct slice service)
+{
+    return slice_ieq(e->service, service) && !slice_starts(e->where, SLICE_LIT("route ")) &&
+           (r->server->settings.route_imports || !route_where_is_import(e->where)) &&
+           !error_is_hidden(r, e);
+}
+
+void routes_describe_problems(struct api_req *r, struct slice service, struct buf *note)
+{
+    struct reg_iter it;
+    struct reg_route_error e;
+    unsigned n_rejected = 0;
+    /* The errors of other services must not mark the response as filtered. */
+    const struct acl *caller = reg_read_as(r->reader, NULL);
+    reg_route_errors(r->reader, &it);
+    while (n_rejected < 2 && reg_route_errors_next(&it, &e)) {
+        if (error_rejects_route_of(r, &e, service) && n_rejected++ == 0) {
+            buf_printf(note, "%sA route was rejected (%.*s): %s.", note->len > 0 ? " " : "",
+                       SLICE_ARGS(e.where), route_message(e.text).text);
+        }
+    }
+    reg_iter_end(&it);
+    (void)reg_read_as(r->reader, caller);
+    struct reg_route route;
+    bool has_closed = false; /* only then is the table needed */
+    reg_routes(r->reader, &it, service);
+    while (!has_closed && reg_routes_next(&it, &route)) {
+        has_closed = route.closure != ROUTE_NOT_CLOSED;
+    }
+    reg_iter_end(&it);
+    const struct route_table *t = has_closed ? route_table(r) : NULL;
+    unsigned n_closed = 0;
+    for (unsigned i = 0; t != NULL && i < t->n; i++) {
+        if ((t->findings[i] & ROUTE_DENIES) != 0 && slice_ieq(t->routes[i].service, service) &&
+            n_closed++ == 0) {
+            buf_printf(note, "%sThe route %.*s is closed: %s.", note->len > 0 ? " " : "",
+                       SLICE_ARGS(t->routes[i].id), finding_text(r, &t->routes[i], ROUTE_DENIES));
+        }
+    }
+    buf_add_str(note, n_rejected > 1 || n_closed > 1 ? " /v1/routes/errors lists more." : "");
 }

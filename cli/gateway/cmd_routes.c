@@ -153,8 +153,16 @@ static void pretty_match(struct buf *out, const json_t *root)
     if (*path != '\0') {
         escape_line(out, "The service receives the path %s", path);
     }
-    buf_add_str(out,
-                json_array_size(instances) == 0 ? "The service has no healthy instance.\n" : "");
+    const json_t *splits = json_object_get(root, "Splits");
+    for (size_t i = 0; i < json_array_size(splits); i++) {
+        const json_t *split = json_array_get(splits, i);
+        escape_line(out, "The traffic split of %s is %s. Instances without a share are omitted.",
+                    object_str(split, "Service"), object_str(split, "Split"));
+    }
+    if (json_array_size(instances) == 0) {
+        buf_printf(out, "The service has no healthy instance%s.\n",
+                   json_array_size(splits) > 0 ? " with a share" : "");
+    }
     for (size_t i = 0; i < json_array_size(instances); i++) {
         const json_t *instance = json_array_get(instances, i);
         escape_line(out, "%s  %s:%lld", object_str(instance, "ID"), object_str(instance, "Address"),

@@ -241,6 +241,34 @@ void route_publish(const struct reg_service *s, uint8_t rules, const struct rout
     }
 }
 
+struct path_list_search {
+    struct route_about about;
+    struct buf *where;
+};
+
+static void on_searched_route(void *arg, const struct reg_route *route)
+{
+    const struct path_list_search *search = arg;
+    if (route->source == ROUTE_PATH_LIST && search->where->len == 0) {
+        buf_add_str(search->where, search->about.where);
+    }
+}
+
+static void on_searched_error(void *arg, const char *where, const char *text)
+{
+    (void)arg;
+    (void)where;
+    (void)text;
+}
+
+void route_locate_path_list(const struct reg_service *s, uint8_t rules, struct buf *where)
+{
+    struct path_list_search search = {
+        {.source = ROUTE_META, .rules = rules, .closes = rules >= FEATURE_CLOSED_ROUTES}, where};
+    const struct route_sink sink = {on_searched_route, on_searched_error, &search};
+    (void)publish_meta(s, &search.about, &sink); /* the sink has the result */
+}
+
 bool route_key_split(struct slice key, struct slice *service, struct slice *id)
 {
     if (!slice_starts(key, key_prefix) || key.len == key_prefix.len) {

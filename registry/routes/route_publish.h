@@ -12,6 +12,8 @@
 uint64_t route_published(const struct reg_service *s, uint8_t rules);
 /* Hand over its routes and errors, as @rules have it (route_about.rules). */
 void route_publish(const struct reg_service *s, uint8_t rules, const struct route_sink *to);
+/* Writes "Meta KEY" to the empty @where, for the first key of @s that has plain paths, if any. */
+void route_locate_path_list(const struct reg_service *s, uint8_t rules, struct buf *where);
 
 /* The keys of operators: "routes/<service>/<id>". False: @key is none of them. With a name in
  * capitals, or without an id, @id is empty. */

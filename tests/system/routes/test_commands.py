@@ -112,6 +112,7 @@ def test_metadata_routes_with_a_suffix_is_read_like_routes(node):
     [route] = node.get("/v1/routes")
     assert (route["Path"], route["Auth"]) == ("/o", "required")
     assert route["ID"] != "orders"
+    assert [error["Where"] for error in node.get("/v1/routes/errors")] == ["Meta routes-bare"]
 
 
 def test_closed_route_is_listed_after_its_pinned_replacement(node):
@@ -119,3 +120,31 @@ def test_closed_route_is_listed_after_its_pinned_replacement(node):
     node.put("/v1/routes/service/orders/a", "/o")
     assert node.get("/v1/routes/match?path=/o")["Route"]["ID"] == "a"
     assert [route["ID"] for route in node.get("/v1/routes")] == ["a", "a.closed"]
+
+
+def test_explain_names_rejected_and_closed_routes(node):
+    def explain(service, **options):
+        return " ".join(node.output("explain", service, **options).split())
+
+    register(node, "orders", 1, {"route-a": "GTE /o"})
+    register(node, "shop", 1, {"route-a": "/admin auht=required"})
+    register(node, "blog", 1, {"route-a": "/blog"})
+    assert 'A route was rejected (instance orders, Meta route-a): "GTE"' in explain("orders")
+    assert "closed" not in explain("orders") and "route" not in explain("blog")
+    assert "The route a.closed is closed: gateways deny requests for /admin" in explain("shop")
+    token = node.create_token('service "orders" { policy = "read" }')
+    assert "GTE" not in node.request("GET", "/v1/x/explain?service=orders", token=token).text
+    rules = 'service "blog" { policy = "read" } node_prefix "" { policy = "read" }'
+    assert "Warning" not in explain("blog", token=node.create_token(rules))
+
+
+def test_match_names_the_split(node):
+    register(node, "orders", 1, {"route-a": "/o; /v2 subset=v2"}, ID="one", Tags=["v1"])
+    register(node, "orders", 2, {}, ID="two", Tags=["v2"])
+    node.output("routes", "split", "orders", "v1=100", "v2=0")
+    output = node.output("routes", "match", "/o")
+    assert "split of orders is v1=100 v2=0" in output and "two" not in output
+    assert "split" not in node.output("routes", "match", "/v2")
+    node.put("/v1/agent/service/deregister/one")
+    register(node, "orders", 2, {"route-a": "/o"}, ID="two", Tags=["v2"])
+    assert "no healthy instance with a share" in node.output("routes", "match", "/o")
