@@ -172,25 +172,6 @@ struct split_write {
     struct route_split split;
 };
 
-/* Returns the first group above 0% that has no passing instance, or NULL. */
-static const struct split_group *split_empty_group(struct api_req *r,
-                                                   const struct route_split *split)
-{
-    struct split_state state;
-    reg_read_begin(r->reader);
-    const struct acl *caller = reg_read_as(r->reader, NULL); /* a writer needs no node:read */
-    (void)split_state_of_service(r->reader, split, r->tail, r->server->settings.route_imports,
-                                 &state);
-    (void)reg_read_as(r->reader, caller);
-    reg_read_end(r->reader);
-    for (unsigned i = 0; i < split->n_groups; i++) {
-        if (split->groups[i].percent > 0 && state.counts[i] == 0) {
-            return &split->groups[i];
-        }
-    }
-    return NULL;
-}
-
 static bool split_key_has_route(struct api_req *r, struct slice key)
 {
     struct reg_kv entry;
@@ -218,8 +199,11 @@ static void split_store(struct api_req *r)
                         SLICE_ARGS(write->key));
         return;
     }
-    const struct split_group *empty = is_forced ? NULL : split_empty_group(r, &write->split);
-    if (empty != NULL) {
+    reg_read_begin(r->reader);
+    const struct split_group *empty = split_find_empty_group(r->reader, &write->split, r->tail,
+                                                             r->server->settings.route_imports);
+    reg_read_end(r->reader);
+    if (empty != NULL && !is_forced) {
         api_reply_error(r, 409,
                         "No passing instance of %.*s would receive the %u%% of the tag %s. Check "
                         "the names and their case, or wait for an instance. An instance counts "

@@ -60,6 +60,23 @@ bool split_state_of_service(struct reg_reader *reader,
     return found;
 }
 
+const struct split_group *split_find_empty_group(struct reg_reader *reader,
+                                                 const struct route_split *split,
+                                                 struct slice service,
+                                                 bool imports)
+{
+    struct split_state state;
+    const struct acl *caller = reg_read_as(reader, NULL);
+    (void)split_state_of_service(reader, split, service, imports, &state); /* it needs no route */
+    (void)reg_read_as(reader, caller);
+    for (unsigned i = 0; i < split->n_groups; i++) {
+        if (split->groups[i].percent > 0 && state.counts[i] == 0) {
+            return &split->groups[i];
+        }
+    }
+    return NULL;
+}
+
 bool split_state_describe_problem(struct buf *out,
                                   const struct route_split *split,
                                   const struct split_state *state)

@@ -28,6 +28,12 @@ bool split_state_of_service(struct reg_reader *reader,
                             struct slice service,
                             bool imports,
                             struct split_state *out);
+/* Returns the first group above 0% that has no passing instance, or NULL. It counts all instances,
+ * because a writer needs no node:read. */
+const struct split_group *split_find_empty_group(struct reg_reader *reader,
+                                                 const struct route_split *split,
+                                                 struct slice service,
+                                                 bool imports);
 /* If the service has passing instances, but the shares are not the requested ones, appends the
  * reason as a sentence without a final period, and returns true. */
 bool split_state_describe_problem(struct buf *out,

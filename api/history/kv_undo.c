@@ -154,6 +154,7 @@ static void start_undo(struct api_req *r)
         .recurse = api_flag(r, "recurse"),
         .force = api_flag(r, "force"),
         .skip_blocked = api_flag(r, "skip-blocked"),
+        .route_imports = r->server->settings.route_imports,
         .cas = UINT64_MAX,
         .keys = json_to(api_buf(r)),
         .skipped = json_to(api_buf(r)),

@@ -3,8 +3,10 @@
 
 #include <sys/param.h>
 
+#include "api/gateways/split_state.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/service_names.h"
+#include "registry/feature.h"
 #include "registry/history/changelog.h"
 #include "registry/history/history_purge.h"
 #include "registry/kv/reserved_keys.h"
@@ -69,6 +71,32 @@ static void block_key(struct kv_undo *undo, struct slice key, enum kv_undo_actio
     }
 }
 
+/* Blocks @target if it is a traffic split that /v1/routes/split would refuse. Returns true then. */
+static bool block_unmet_split(const struct comparison *c, const struct reg_kv *target)
+{
+    struct kv_undo *undo = c->undo;
+    struct slice service;
+    struct route_split split;
+    if (!route_split_is_key(target->key, &service) ||
+        reg_reader_feature_version(c->now) < FEATURE_ROUTE_SPLITS ||
+        route_split_parse(target->value, &split, NULL) != 0) {
+        return false;
+    }
+    const struct split_group *empty =
+        split_find_empty_group(c->now, &split, service, undo->route_imports);
+    if (empty != NULL && undo->skip_blocked) {
+        list_key(&undo->skipped, target->key, "Reason", "split_unmet");
+    } else if (empty != NULL) {
+        stepped_write_refuse(&undo->write, 409,
+                             "The earlier split of %.*s gives %u%% to the tag %s, which has no "
+                             "passing instance. Use -force to restore it anyway, or -skip-blocked "
+                             "to revert only the other keys (API: ?force, ?skip-blocked)",
+                             (int)MIN(service.len, KEY_SHOWN_MAX), service.p, empty->percent,
+                             empty->tag);
+    }
+    return empty != NULL;
+}
+
 static void refuse_modified_key(struct kv_undo *undo, struct slice key)
 {
     stepped_write_refuse(&undo->write, 409, "Key modified after the ?cas index: %.*s", (int)key.len,
@@ -76,12 +104,13 @@ static void refuse_modified_key(struct kv_undo *undo, struct slice key)
 }
 
 /* Plans one key. At least one of @target and @current is not NULL. */
-static void plan_key(struct kv_undo *undo,
+static void plan_key(const struct comparison *c,
                      const struct reg_kv *target,
                      const struct reg_kv *current)
 {
     static const char *const verbs[] = {
         [KV_UNDO_CREATE] = "create", [KV_UNDO_CHANGE] = "change", [KV_UNDO_DELETE] = "delete"};
+    struct kv_undo *undo = c->undo;
     const struct slice key = target != NULL ? target->key : current->key;
     const enum kv_undo_action action = kv_undo_decide(target, current, undo->force);
     if (action == KV_UNDO_NONE || kv_is_reserved(key) ||
@@ -91,6 +120,9 @@ static void plan_key(struct kv_undo *undo,
     stepped_write_require(&undo->write, ACL_KEY, key);
     if (action == KV_UNDO_LOCKED || action == KV_UNDO_PURGED) {
         block_key(undo, key, action);
+        return;
+    }
+    if (target != NULL && !undo->force && block_unmet_split(c, target)) {
         return;
     }
     if (current != NULL && current->modify_index > undo->cas) {
@@ -119,14 +151,14 @@ static void plan_through(struct comparison *c, const struct reg_kv *target)
         if (order > 0) {
             break;
         }
-        plan_key(c->undo, order == 0 ? target : NULL, &c->current);
+        plan_key(c, order == 0 ? target : NULL, &c->current);
         c->has_current = reg_kvs_next(&c->current_keys, &c->current);
         if (order == 0) {
             return;
         }
     }
     if (target != NULL) {
-        plan_key(c->undo, target, NULL);
+        plan_key(c, target, NULL);
     }
 }
 
@@ -200,7 +232,7 @@ static void plan_single_key(struct comparison *c)
     const bool existed = reg_kv_find(c->then, c->undo->key, &target);
     const bool exists = reg_kv_find(c->now, c->undo->key, &c->current);
     if (existed || exists) {
-        plan_key(c->undo, existed ? &target : NULL, exists ? &c->current : NULL);
+        plan_key(c, existed ? &target : NULL, exists ? &c->current : NULL);
     }
     reg_read_end(c->then);
 }

@@ -30,7 +30,8 @@ struct kv_undo {
     struct key_listing listing;
     struct slice key; /* with @recurse, a prefix */
     bool recurse, force, skip_blocked;
-    uint64_t target; /* the index whose state is restored */
+    bool route_imports; /* the setting */
+    uint64_t target;    /* the index whose state is restored */
     int64_t target_ms;
     uint64_t cas; /* a planned key must not have changed after this index */
 

@@ -61,17 +61,26 @@ const struct cli_command cli_routes_policy_write = {
 
 static int policy_delete_run(struct cli_call *call)
 {
-    struct cli_request *q = cli_request(call, "DELETE", POLICY_PATH);
-    return cli_send(q, "Error deleting the gateway policy")
-               ? cli_println("Deleted the gateway policy.")
-               : 1;
+    struct cli_request *current = cli_request(call, "GET", POLICY_PATH);
+    current->any_status = true;
+    const bool is_absent = cli_try(current) && current->response.status == 404;
+    /* The deletion follows in any case. It reports errors, and the read may have been stale. */
+    if (!cli_send(cli_request(call, "DELETE", POLICY_PATH), "Error deleting the gateway policy")) {
+        return 1;
+    }
+    if (is_absent) {
+        (void)cli_error("Warning: no gateway policy was set, so nothing was deleted.");
+        return 0;
+    }
+    return cli_println("Deleted the gateway policy.");
 }
 
 const struct cli_command cli_routes_policy_delete = {
     .name = "routes policy delete",
     .synopsis = "Delete the gateway policy",
     .help =
-        "Deletes the gateway policy. Gateways then lose the plugins and settings that it added.",
+        "Deletes the gateway policy. Gateways then lose the plugins and settings that it added. "
+        "If no policy is set, the command prints a warning and succeeds.",
     .example = "rollcall routes policy delete",
     .api = CLI_QUERY_API,
     .run = policy_delete_run,

@@ -351,8 +351,8 @@ static int split_delete(struct cli_call *call)
     return current == NULL ? 1 : split_send(call, NULL, v->cas, v->note);
 }
 
-/* Writes the previous version again. Unlike `kv undo`, that checks its tags for instances. It never
- * deletes the split, because that would raise the share of a canary. */
+/* Writes the previous version again. Unlike `kv undo`, it never deletes the split, because that
+ * would raise the share of a canary. */
 static int split_undo(struct cli_call *call)
 {
     const struct split_values *v = call->values;

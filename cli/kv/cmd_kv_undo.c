@@ -19,8 +19,8 @@ static const struct flag undo_flags[] = {
     {"dry-run", FLAG_BOOL, offsetof(struct undo_flags, dry_run), NULL,
      "Print the changes without applying them."},
     {"force", FLAG_BOOL, offsetof(struct undo_flags, force), NULL,
-     "Also revert keys that a session has locked. With -index, also revert the later changes to "
-     "the key."},
+     "Also revert keys that a session has locked, and traffic splits that would give a share to a "
+     "tag without a passing instance. With -index, also revert the later changes to the key."},
     {"index", FLAG_STRING, offsetof(struct undo_flags, index), "index",
      "Index of the change to revert, as shown by `kv history`. The default is the latest change."},
     {"note", FLAG_STRING, offsetof(struct undo_flags, note), "text",
@@ -28,7 +28,8 @@ static const struct flag undo_flags[] = {
     {"recurse", FLAG_BOOL, offsetof(struct undo_flags, recurse), NULL,
      "Revert all keys that start with the prefix. Requires -to."},
     {"skip-blocked", FLAG_BOOL, offsetof(struct undo_flags, skip_blocked), NULL,
-     "Leave locked keys and keys with a purged value unchanged, and revert the other keys."},
+     "Leave locked keys, keys with a purged value and traffic splits that lack instances "
+     "unchanged, and revert the other keys."},
     {"to", FLAG_STRING, offsetof(struct undo_flags, to), "time",
      "Revert to the state at this point: a time such as 14:03, an offset such as -10m, or an "
      "index. A plain number is an index."},

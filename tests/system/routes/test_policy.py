@@ -231,7 +231,9 @@ def test_commands_write_read_and_delete_a_file(node, tmp_path, encoding):
     (tmp_path / "policy.json").write_bytes(text.encode(encoding))
     node.output("routes", "policy", "write", str(tmp_path / "policy.json"))
     assert json.loads(node.output("routes", "policy", "read")) == policy
-    node.output("routes", "policy", "delete")
+    assert node.output("routes", "policy", "delete") == "Deleted the gateway policy.\n"
+    again = node.cli("routes", "policy", "delete")
+    assert (again.returncode, again.stdout) == (0, b"") and b"no gateway policy" in again.stderr
     assert "No gateway policy is set" in node.output("routes", "policy", "read", status=1)
 
 

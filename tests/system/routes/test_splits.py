@@ -106,6 +106,23 @@ def test_command(server):
     assert "1 passing instance has several tags" in split(node, SERVICE)
 
 
+def test_kv_undo_checks_the_instances_of_a_split(server):
+    node = with_canary(server())
+    set_split(node, stable=100, canary=0)
+    earlier = f"-to={node.get(SPLIT)['ModifyIndex']}"
+    set_split(node, stable=0, canary=100)
+    node.put("/v1/kv/routes/_other", "1")
+    assert f"change {KEY}" in node.output("kv", "undo", "-dry-run", KEY)
+    node.put("/v1/agent/service/deregister/8001")
+    assert "100% to the tag stable" in node.output("kv", "undo", KEY, status=1)
+    node.output("kv", "undo", "-recurse", earlier, "routes/", status=1)
+    output = node.output("kv", "undo", "-recurse", "-skip-blocked", earlier, "routes/")
+    assert f"skip {KEY} (split_unmet)" in output and "delete routes/_other" in output
+    assert weights(node) == {9000: 1}
+    node.output("kv", "undo", "-force", KEY)
+    assert node.get(SPLIT)["Splits"][0]["Weight"] == 100
+
+
 def test_wait_fails_for_a_hidden_gateway_and_for_a_replaced_split(server):
     node = with_canary(server(acl=True))
     node.put("/v1/routes/gateways/edge", {"Format": "nginx", "Index": 1})
