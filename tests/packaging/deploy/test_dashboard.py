@@ -4,21 +4,18 @@ import http.client
 import http.server
 import itertools
 import json
-import math
 import re
 import socket
-import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing
-from urllib.parse import parse_qs, urlencode, urlparse
+from urllib.parse import parse_qs, urlparse
 
 import dns.message
 import pytest
 
+from tests.packaging.deploy.monitoring import Prometheus
 from tests.packaging.deploy.shipped import DEFAULT_PORTS, DEPLOY
 from tests.support.harness import until
-from tests.support.ports import free_ports
 from tests.support.programs import conda_program
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
@@ -100,43 +97,6 @@ def kubernetes_api(servers):
         api.shutdown()
 
 
-class Prometheus:
-    def __init__(self, program, folder):
-        self.program, self.folder, self.log_path = program, folder, folder / "log"
-        self.port, self.jobs, self.process = free_ports(1)[0], {STATIC_JOB, POD_JOB}, None
-
-    def start(self, config):
-        (self.folder / "prometheus.yml").write_text(config)
-        flags = [
-            f"--config.file={self.folder}/prometheus.yml",
-            f"--storage.tsdb.path={self.folder}/data",
-            f"--web.listen-address=127.0.0.1:{self.port}",
-        ]
-        with self.log_path.open("wb") as log:
-            self.process = subprocess.Popen([self.program, *flags], stdout=log, stderr=log)
-        until("Prometheus", lambda: re.search("Server is ready|level=error", self.log()))
-
-    def stop(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-    def log(self):
-        return self.log_path.read_text()
-
-    def get(self, path, **parameters):
-        assert self.process.poll() is None, self.log()[-2000:]
-        with closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=10)) as connection:
-            connection.request("GET", f"/api/v1/{path}?{urlencode(parameters)}")
-            response = json.load(connection.getresponse())
-        assert response["status"] == "success", (parameters, response)
-        return response["data"]
-
-    def has_data(self, expression):
-        results = self.get("query", query=expression)["result"]
-        return any(math.isfinite(float(result["value"][1])) for result in results)
-
-
 @pytest.fixture(scope="module")
 def prometheus(program, servers, kubernetes_api, tmp_path_factory):
     config = (DEPLOY / "monitoring/scrape.yaml").read_text()
@@ -146,6 +106,7 @@ def prometheus(program, servers, kubernetes_api, tmp_path_factory):
     config = config.replace("{role: pod}", f'{{role: pod, api_server: "{kubernetes_api}"}}')
     config = "global: {scrape_interval: 1s, scrape_timeout: 1s}\n" + config
     created = Prometheus(program, tmp_path_factory.mktemp("prometheus"))
+    created.jobs = {STATIC_JOB, POD_JOB}
     try:
         created.start(config)
         if "kubernetes_sd_configs not found" in created.log():  # Debian's build

@@ -3,22 +3,16 @@
 The durations of the service rules are shortened: a minute takes four seconds.
 """
 
-import http.server
-import json
 import re
-import subprocess
-import threading
 import time
 from contextlib import ExitStack
 
 import pytest
 
 from tests.packaging.deploy.alert_check import RULES
+from tests.packaging.deploy.monitoring import Monitoring
 from tests.packaging.deploy.shipped import DEPLOY, load_yaml
-from tests.packaging.deploy.test_dashboard import Prometheus
 from tests.support.harness import until
-from tests.support.ports import free_ports
-from tests.support.programs import require
 
 pytestmark = [pytest.mark.release, pytest.mark.long, pytest.mark.elections]
 
@@ -39,64 +33,18 @@ def shortened_rules():
     return servers + name + re.sub(r"(for: |\[)(\d+)([mh])", shorten, services)
 
 
-class Monitoring:
-    """Runs the webhook, Alertmanager and Prometheus until `cleanup` closes."""
-
+class ServiceMonitoring(Monitoring):
     def __init__(self, cleanup, folder, servers):
-        self.folder, self.received = folder, []
-        self.token_path = folder / "token"
+        self.received, self.token_path = [], folder / "token"
         self.token_path.write_text(servers[0].create_token(TOKEN_RULES))
-        alertmanager = self.start_alertmanager(cleanup, self.start_webhook(cleanup))
-        self.prometheus = Prometheus(require("prometheus"), folder)
-        cleanup.callback(self.prometheus.stop)
-        self.prometheus.start(json.dumps(self.prometheus_config(servers, alertmanager)))
-
-    def start_webhook(self, cleanup):
-        received = self.received
-
-        class Handler(http.server.BaseHTTPRequestHandler):
-            def do_POST(self):
-                received.append(json.loads(self.rfile.read(int(self.headers["Content-Length"]))))
-                self.send_response(200)
-                self.end_headers()
-
-        webhook = cleanup.enter_context(http.server.HTTPServer(("127.0.0.1", 0), Handler))
-        threading.Thread(target=webhook.serve_forever, daemon=True).start()
-        cleanup.callback(webhook.shutdown)
-        return f"127.0.0.1:{webhook.server_port}"
-
-    def start_alertmanager(self, cleanup, webhook):
-        text = (DEPLOY / "monitoring/alertmanager.yaml").read_text()
-        [config] = load_yaml(text.replace("127.0.0.1:5001", webhook))
-        config["route"].update(group_wait="1s", group_interval="1s")
-        (self.folder / "alertmanager.yml").write_text(json.dumps(config))
-        address, log_path = f"127.0.0.1:{free_ports(1)[0]}", self.folder / "alertmanager.log"
-        command = [
-            require("prometheus-alertmanager"),
-            f"--config.file={self.folder}/alertmanager.yml",
-            f"--storage.path={self.folder}/alertmanager",
-            f"--web.listen-address={address}",
-            "--cluster.listen-address=",
-        ]
-        with log_path.open("wb") as log:
-            process = cleanup.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
-        cleanup.callback(process.kill)
-        until("Alertmanager", lambda: "Listening" in log_path.read_text())
-        return address
-
-    def prometheus_config(self, servers, alertmanager):
         [shipped] = load_yaml((DEPLOY / "monitoring/scrape.yaml").read_text())
         jobs = [job for job in shipped["scrape_configs"] if "static_configs" in job]
         for job in jobs:
             job["static_configs"][0]["targets"] = [node.http_address for node in servers]
             job["authorization"] = {"credentials_file": str(self.token_path)}
-        (self.folder / "alerts.yaml").write_text(shortened_rules())
-        return {
-            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
-            "rule_files": [str(self.folder / "alerts.yaml")],
-            "alerting": {"alertmanagers": [{"static_configs": [{"targets": [alertmanager]}]}]},
-            "scrape_configs": jobs,
-        }
+        super().__init__(
+            cleanup, folder / "monitoring", shortened_rules(), jobs, self.received.append
+        )
 
     def wait_for(self, expression):
         until(expression, lambda: self.prometheus.has_data(expression), 60, interval_s=0.25)
@@ -125,9 +73,8 @@ def servers(network):
 
 @pytest.fixture
 def monitoring(servers, tmp_path):
-    (tmp_path / "monitoring").mkdir()
     with ExitStack() as cleanup:
-        created = Monitoring(cleanup, tmp_path / "monitoring", servers)
+        created = ServiceMonitoring(cleanup, tmp_path, servers)
         created.wait_scraped(3)
         yield created
 
