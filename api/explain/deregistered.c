@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/text/json_emit.h"
+#include "registry/kv/kube_heartbeat.h"
 
 enum {
     WINDOW_MS = 3600 * 1000, /* an older deregistration is unlikely to be a mistake */
@@ -42,6 +43,13 @@ static bool deregistered_is_known(struct reg_reader *rd,
     }
     return reg_service_find(rd, s->node, s->id, &current) ||
            deregistration_is_move(rd, s, &current);
+}
+
+/* Returns true for an instance of a Kubernetes sync, which would remove it again after an undo. */
+static bool deregistered_is_synced(const struct reg_service *s)
+{
+    return slice_starts(s->node, SLICE_LIT(KUBE_NODE_PREFIX)) &&
+           reg_map_value(s->meta, "external-k8s-ns").len > 0;
 }
 
 /* The size of the service at the position of the change log, relative to its present size. */
@@ -105,6 +113,7 @@ static unsigned find_instances(struct api_req *r,
         }
         found.cause = deregistration_cause(r->reader, log, &c.by, s);
         found.suggests_undo = found.cause == DEREGISTERED_BY_OPERATOR &&
+                              !deregistered_is_synced(s) &&
                               !deregistration_is_final(r->server->store, r->reader, log, &c);
         buf_add(list, &found, sizeof found);
         n = (unsigned)(list->len / sizeof found);

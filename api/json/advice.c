@@ -167,6 +167,21 @@ static void judge_zone(struct advice *a, const struct reg_service *s)
     }
 }
 
+void advise_meta(struct advice *a, const struct reg_service *s)
+{
+    struct slice warmup;
+    if (reg_map_get(s->meta, "warmup", &warmup) && warmup.len > 0 && reg_warmup_ns(s) == 0) {
+        say(a, "Meta warmup \"%s\" has no effect: use a duration from 1s to 1h, such as 60s",
+            show(warmup).text);
+    }
+    bool is_watched;
+    if (!reg_connection_watch(s, &is_watched)) {
+        say(a, "Meta " REG_CONNECTION_WATCH_KEY " \"%s\" has no effect: use true or false",
+            show(reg_map_value(s->meta, REG_CONNECTION_WATCH_KEY)).text);
+    }
+    judge_zone(a, s);
+}
+
 void advise_service(struct advice *a, const struct reg_service *s)
 {
     if (!is_label(s->name)) {
@@ -179,17 +194,7 @@ void advise_service(struct advice *a, const struct reg_service *s)
     judge_port(a, "Port", s->port);
     judge_weight(a, "Weights.Passing", s->weight_passing);
     judge_weight(a, "Weights.Warning", s->weight_warning);
-    struct slice warmup;
-    if (reg_map_get(s->meta, "warmup", &warmup) && warmup.len > 0 && reg_warmup_ns(s) == 0) {
-        say(a, "Meta warmup \"%s\" has no effect: use a duration from 1s to 1h, such as 60s",
-            show(warmup).text);
-    }
-    bool is_watched;
-    if (!reg_connection_watch(s, &is_watched)) {
-        say(a, "Meta " REG_CONNECTION_WATCH_KEY " \"%s\" has no effect: use true or false",
-            show(reg_map_value(s->meta, REG_CONNECTION_WATCH_KEY)).text);
-    }
-    judge_zone(a, s);
+    advise_meta(a, s);
     struct rd it = reg_list_iter(s->tagged);
     struct slice name;
     struct slice packed;

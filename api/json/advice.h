@@ -23,6 +23,8 @@ struct advice {
 
 void advise_node(struct advice *a, const struct reg_node *n);
 void advise_service(struct advice *a, const struct reg_service *s);
+/* Reports only the metadata values that have no effect. advise_service() includes them. */
+void advise_meta(struct advice *a, const struct reg_service *s);
 void advise_check(struct advice *a, const struct reg_check *c);
 
 /* The id @asked belongs to an instance at the address @other. This one is listed as @listed; empty:

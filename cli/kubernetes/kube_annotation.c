@@ -7,6 +7,7 @@
 
 #include "api/json/registration_parts.h"
 #include "base/text/flags.h"
+#include "base/text/suggest.h"
 #include "cli/object.h"
 #include "cli/sync/sync_driver.h"
 #include "registry/feature.h"
@@ -14,6 +15,7 @@
 #include "registry/routes/route_publish.h"
 
 #define SPACES " \t\r\n"
+#define SERVICE_PREFIX KUBE_ANNOTATION "service-"
 
 enum {
     SERVICE_NAME_MAX = 253,
@@ -234,6 +236,25 @@ bool kube_annotation_is_used(const char *name)
 bool kube_annotation_is_misspelled(const char *name)
 {
     return slice_starts(slice_str(name), SLICE_LIT("rollcall/")) && !kube_annotation_is_fixed(name);
+}
+
+/* consul-k8s also has service-ignore and service-metrics-*, for its service mesh. */
+bool kube_annotation_is_unknown(const char *name, const char **meant)
+{
+    const struct slice prefix = SLICE_LIT(SERVICE_PREFIX);
+    if (!slice_starts(slice_str(name), prefix) || kube_annotation_is_used(name) ||
+        strcmp(name, SERVICE_PREFIX "ignore") == 0 ||
+        slice_starts(slice_str(name), SLICE_LIT(SERVICE_PREFIX "metrics-"))) {
+        return false;
+    }
+    struct suggest nearest = suggest_for(name + prefix.len);
+    for (size_t i = 0; i < sizeof annotation_table / sizeof annotation_table[0]; i++) {
+        if (slice_starts(slice_str(annotation_table[i].name), prefix)) {
+            suggest_try(&nearest, annotation_table[i].name + prefix.len);
+        }
+    }
+    *meant = nearest.best != NULL ? nearest.best - prefix.len : NULL;
+    return true;
 }
 
 bool kube_annotation_has_routes(const char *name)

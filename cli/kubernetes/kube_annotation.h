@@ -24,6 +24,10 @@ bool kube_annotation_is_misspelled(const char *name);
 /* Returns true if the annotation @name holds routes, or metadata from which servers import them. */
 bool kube_annotation_has_routes(const char *name);
 
+/* Returns true if @name starts like the annotations of consul-k8s's sync, but neither program knows
+ * it. Sets *@meant to the name that it resembles, or to NULL. */
+bool kube_annotation_is_unknown(const char *name, const char **meant);
+
 /* Applies the object @annotations to the reduced @service (kube_object.h), whose `template` must
  * have the defaults. It may add `port` (the default port: a name or a number) and `pods` (register
  * the pods). E_INVAL: @e names an invalid annotation, and @service is partly changed. */

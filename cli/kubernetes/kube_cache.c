@@ -74,6 +74,8 @@ static void cache_store(struct kube_cache *cache,
     }
     if (kind == KUBE_SERVICE) {
         kube_set(cache->changed, key, json_null());
+        cache->unselected += object_bool(object, "unselected");
+        cache->unselected -= object_bool(previous, "unselected");
     } else if (kind == KUBE_SLICE) {
         cache_index_slice(cache, key, previous, object);
     } else {
@@ -236,7 +238,7 @@ struct kube_cache_state kube_cache_state(struct kube_cache *cache)
     }
     state.throttled = state.throttled && !state.current;
     memcpy(state.uid, cache->uid, sizeof state.uid);
-    state.services = json_object_size(cache->objects[KUBE_SERVICE]);
+    state.services = json_object_size(cache->objects[KUBE_SERVICE]) - cache->unselected;
     pthread_mutex_unlock(&cache->mutex);
     return state;
 }

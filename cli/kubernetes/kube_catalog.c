@@ -212,10 +212,12 @@ static int catalog_compare_service(struct kube_catalog *catalog, const char *key
         catalog_schedule(catalog, key, (json_int_t)clock_mono_ms() + UNREADABLE_RETRY_MS);
         return 0;
     }
-    json_t *service = catalog_resolve(catalog, key, reduced);
-    json_t *targets = reduced != NULL && !object_bool(service, "excluded")
+    json_t *selected = object_bool(reduced, "unselected") ? NULL : reduced;
+    json_t *service = catalog_resolve(catalog, key, selected);
+    json_t *targets = selected != NULL && !object_bool(service, "excluded")
                           ? kube_cache_targets(catalog->cache, key, service)
                           : NULL;
+    kube_settings_report_ignored(service, reduced);
     if (object_str(service, "error")[0] != '\0') {
         kube_set(catalog->errors, key, json_incref(json_object_get(service, "error")));
     } else {

@@ -14,6 +14,7 @@ struct kube_catalog {
     struct kube_cache *cache;
     unsigned removal_delay_ms; /* for an endpoint that disappears without terminating */
     unsigned retry_ms;         /* after a rejection; 0: never */
+    bool has_timestamps;       /* changes and errors are printed as log lines */
 
     /* Read-only for the caller. */
     json_t *errors;       /* the message for each Service that has a problem, by its key */

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/log/log.h"
 #include "base/thread.h"
 #include "base/vector.h"
 
@@ -67,7 +68,8 @@ static int monitor_check_holder(struct observation *seen, const struct kube_writ
     struct cli_request *q =
         cli_request(writer->call, "PUT", "/v1/session/destroy/%s", seen->holder);
     if (cli_try(q)) {
-        (void)cli_error("The holder of the lock sends no heartbeats, so its session was destroyed");
+        log_warn("kubernetes",
+                 "The holder of the lock sends no heartbeats, so its session was destroyed");
     }
     return q->rc;
 }

@@ -6,6 +6,8 @@
 #include "cli/kubernetes/kube_annotation.h"
 #include "cli/object.h"
 
+enum { UNKNOWN_ANNOTATIONS_MAX = 4 }; /* that the status names for one Service */
+
 static const char *object_namespace(const json_t *object)
 {
     return kube_str(kube_get(object, "metadata", "namespace"));
@@ -68,14 +70,47 @@ static json_t *object_service_addresses(const json_t *object)
     return addresses;
 }
 
+/* Returns a new array with the names of the unknown annotations, or NULL if there are none. With
+ * @only_sync, it has only those that resemble service-sync. */
+static json_t *object_unknown_annotations(const json_t *object, bool only_sync)
+{
+    json_t *names = NULL;
+    const char *name, *meant;
+    json_t *value;
+    json_object_foreach(kube_get(object, "metadata", "annotations"), name, value)
+    {
+        if (json_array_size(names) < UNKNOWN_ANNOTATIONS_MAX &&
+            kube_annotation_is_unknown(name, &meant) &&
+            (!only_sync || (meant != NULL && strcmp(meant, KUBE_ANNOTATION_SYNC) == 0))) {
+            names = names != NULL ? names : kube_new(json_array());
+            kube_append(names, json_string(name));
+        }
+    }
+    return names;
+}
+
+/* Returns NULL, unless a misspelled service-sync may be the reason why it is not selected. */
+static json_t *object_reduce_unselected(const json_t *object)
+{
+    const json_t *annotations = kube_get(object, "metadata", "annotations");
+    json_t *unknown = object_str(annotations, KUBE_ANNOTATION_SYNC)[0] == '\0'
+                          ? object_unknown_annotations(object, true)
+                          : NULL;
+    return unknown != NULL
+               ? kube_new(json_pack("{s:b, s:o}", "unselected", true, "unknown", unknown))
+               : NULL;
+}
+
 static json_t *object_reduce_service(const json_t *object, const struct kube_selection *selection)
 {
     const json_t *spec = json_object_get(object, "spec");
     const char *namespace = object_namespace(object);
     const char *name = kube_str(kube_get(object, "metadata", "name"));
-    if (!object_is_selected(object, selection) ||
-        strcmp(object_str(spec, "type"), "ExternalName") == 0) {
+    if (strcmp(object_str(spec, "type"), "ExternalName") == 0) {
         return NULL;
+    }
+    if (!object_is_selected(object, selection)) {
+        return object_reduce_unselected(object);
     }
     json_t *template = kube_new(json_pack(
         "{s:o, s:[s], s:{s:s, s:s}, s:{s:i, s:i}}", "Service",
@@ -92,9 +127,10 @@ static json_t *object_reduce_service(const json_t *object, const struct kube_sel
         }
     }
     return kube_new(json_pack(
-        "{s:s, s:O*, s:O*, s:o*, s:o, s:o}", "type", object_str(spec, "type"), "families",
+        "{s:s, s:O*, s:O*, s:o*, s:o, s:o, s:o*}", "type", object_str(spec, "type"), "families",
         json_object_get(spec, "ipFamilies"), "ports", json_object_get(spec, "ports"), "addresses",
-        object_service_addresses(object), "annotations", annotations, "template", template));
+        object_service_addresses(object), "annotations", annotations, "template", template,
+        "unknown", object_unknown_annotations(object, false)));
 }
 
 /* `ready` is true for every pod of a Service with publishNotReadyAddresses, but `serving` is not.

@@ -3,6 +3,8 @@
  * - A Service has `type`, `families` (the primary first), `ports` [{name, port, nodePort}],
  *   `addresses` (of the load balancer, or external), `annotations` (those for the sync), and
  *   `template` (the fields that all its instances share, before kube_settings.h changes them).
+ *   `unknown` names its misspelled annotations. A Service that is not selected has only `unknown`
+ *   and `unselected`, if its service-sync is misspelled, and is otherwise omitted.
  * - An EndpointSlice has `service` (its key), `ports` {name: number}, and `endpoints`
  *   [enum kube_endpoint_field].
  * - A Node maps each family to its first external address, or else to its first internal one.

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/duration.h"
+#include "base/log/log.h"
 
 enum {
     LOCK_WAIT_MS = 1000,
@@ -135,9 +136,14 @@ int kube_process_report(struct kube_process *process, json_t *status, struct err
     json_t *error;
     json_object_foreach(json_object_get(status, "Errors"), name, error)
     {
-        if (!json_equal(error, kube_get(process->status, "Errors", name))) {
-            (void)cli_error("Error in %s%s: %s", name[0] != '-' ? "the Service " : "", name,
-                            kube_str(error));
+        const char *kind = name[0] != '-' ? "the Service " : "";
+        if (json_equal(error, kube_get(process->status, "Errors", name))) {
+            continue;
+        }
+        if (process->catalog.has_timestamps) {
+            log_error("kubernetes", "Error in %s%s: %s", kind, name, kube_str(error));
+        } else {
+            (void)cli_error("Error in %s%s: %s", kind, name, kube_str(error));
         }
     }
     json_decref(process->status);

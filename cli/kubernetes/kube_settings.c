@@ -5,6 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "api/json/advice.h"
 #include "cli/kubernetes/kube_annotation.h"
 #include "cli/kubernetes/kube_closure.h"
 #include "cli/object.h"
@@ -32,6 +33,29 @@ void kube_settings_add_error(json_t *service, const char *format, ...)
         snprintf(all, sizeof all, "%s%s%s", earlier, earlier[0] != '\0' ? "; " : "", message) > 0) {
         kube_set(service, "error", kube_text(slice_str(all)));
     }
+}
+
+void kube_settings_report_ignored(json_t *service, const json_t *reduced)
+{
+    const json_t *unknown = json_object_get(reduced, "unknown");
+    for (size_t i = 0; i < json_array_size(unknown); i++) {
+        const char *meant = NULL;
+        (void)kube_annotation_is_unknown(array_str(unknown, i), &meant); /* it is unknown */
+        kube_settings_add_error(service, "%s: this annotation is unknown and has no effect (%s%s)",
+                                array_str(unknown, i),
+                                meant != NULL ? "the nearest name is " : "correct or remove it",
+                                meant != NULL ? meant : "");
+    }
+    struct buf memory = BUF_INIT;
+    const struct reg_service instance = {
+        .origin = REG_ORIGIN_CATALOG,
+        .meta = kube_annotation_meta_list(kube_get(service, "template", "Meta"), &memory)};
+    struct advice advice = {.full = false};
+    advise_meta(&advice, &instance);
+    if (advice.text[0] != '\0') {
+        kube_settings_add_error(service, KUBE_ANNOTATION_META "*: %s", advice.text);
+    }
+    buf_fini(&memory);
 }
 
 /* Returns a new array with the @tags that describe routes, or with the others if not @wanted. */

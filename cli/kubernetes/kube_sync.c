@@ -11,6 +11,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/log/log.h"
 #include "cli/kubernetes/kube_monitor.h"
 #include "cli/kubernetes/kube_process.h"
 
@@ -191,8 +192,8 @@ static int sync_follow(struct kube_sync *s, struct errmsg *e)
     int rc = sync_check(s, e);
     rc = rc != 0 ? rc : kube_process_lock(process, e);
     if (rc == E_TIMEOUT && !s->is_standby) {
-        (void)cli_error("This process is a standby, and waits for the lock %s/.lock",
-                        process->writer.prefix);
+        log_info("kubernetes", "This process is a standby, and waits for the lock %s/.lock",
+                 process->writer.prefix);
         s->is_standby = true;
     }
     if (rc != 0) {
@@ -205,7 +206,8 @@ static int sync_follow(struct kube_sync *s, struct errmsg *e)
         if (rc != 0) {
             return rc;
         }
-        (void)cli_error("This process is active, and writes the node %s", process->writer.node);
+        log_info("kubernetes", "This process is active, and writes the node %s",
+                 process->writer.node);
         s->is_active = s->is_listing = true;
         s->is_standby = false;
         s->scanned_index = 0;
@@ -268,9 +270,9 @@ static enum kube_role sync_role(const struct kube_sync *s)
 static void sync_log(struct errmsg *previous, const char *action, const struct errmsg *error)
 {
     if (error->text[0] == '\0' && previous->text[0] != '\0') {
-        (void)cli_error("Resumed %s", action);
+        log_info("kubernetes", "Resumed %s", action);
     } else if (strcmp(error->text, previous->text) != 0) {
-        (void)cli_error("Error %s, will retry: %s", action, error->text);
+        log_error("kubernetes", "Error %s, will retry: %s", action, error->text);
     }
     *previous = *error;
 }
@@ -327,6 +329,7 @@ int kube_sync_forever(struct cli_call *call, const struct kube_sync_options *opt
     kube_process_init(&s.process, call, options);
     s.process.catalog.removal_delay_ms = REMOVAL_DELAY_MS;
     s.process.catalog.retry_ms = REJECTED_RETRY_MS;
+    s.process.catalog.has_timestamps = true;
     int rc = kube_process_connect(&s.process, &e);
     rc = rc != 0 ? rc : kube_watches_start(&s.process.watches, &e);
     rc = rc != 0 ? rc : kube_monitor_start(&s.monitor, &call->client, &e);
@@ -336,5 +339,8 @@ int kube_sync_forever(struct cli_call *call, const struct kube_sync_options *opt
     kube_process_end_session(&s.process);
     kube_monitor_stop(&s.monitor);
     kube_process_fini(&s.process);
-    return rc == 0 ? 0 : cli_error("Error synchronizing %s: %s", options->cluster, e.text);
+    if (rc != 0) {
+        log_error("kubernetes", "Error synchronizing %s: %s", options->cluster, e.text);
+    }
+    return rc == 0 ? 0 : 1;
 }

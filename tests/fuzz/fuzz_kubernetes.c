@@ -25,13 +25,15 @@ static void check_service(struct kube_cache *cache, const char *key)
 {
     json_t *reduced = NULL;
     (void)kube_cache_find(cache, key, &reduced); /* every source is current */
-    if (reduced == NULL) {
+    if (reduced == NULL || object_bool(reduced, "unselected")) {
+        json_decref(reduced);
         return;
     }
     json_t *first = kube_settings_resolve(reduced, &(struct kube_history){.stored = NULL});
     const struct kube_history history = {.stored = json_object_get(first, "settings"),
                                          .has_instances = true};
     json_t *service = kube_settings_resolve(reduced, &history);
+    kube_settings_report_ignored(service, reduced);
     json_t *targets =
         object_bool(service, "excluded") ? NULL : kube_cache_targets(cache, key, service);
     const char *name;

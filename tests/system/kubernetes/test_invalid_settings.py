@@ -5,6 +5,7 @@ Each run with -once is a new process, which knows only what the servers store.
 
 import copy
 import random
+import re
 
 import pytest
 
@@ -107,6 +108,60 @@ def test_other_annotations_still_apply(server, api):
         assert len(routes(node, "web-shop")) == 3
         api.send("services", {"type": "DELETED", "object": api.objects["services"]["web"]})
         until("the removal", lambda: node.request("GET", SETTINGS + "shop.web").status == 404)
+
+
+def test_annotations_without_effect_are_reported_and_change_nothing(server, api):
+    node = server()
+    foreign = ("service-ignore", "service-metrics-port", "connect-inject", "connect-service")
+    cases = {
+        "typo": {PREFIX + "service-tgas": "v2", "rollcall/routes": "/typo"},
+        "far": {PREFIX + "service-metadata-team": "sales"},
+        "warmup": {PREFIX + "service-meta-warmup": "60"},
+        "zone": {PREFIX + "service-meta-zone-aware": "yes"},
+        "valid": {META + "warmup": "60s", META + "zone-aware": "true"},
+        "foreign": {PREFIX + name: "true" for name in foreign},
+    }
+    for name, annotations in cases.items():
+        add_service(api, name, annotations)
+    once(node, api, status=1)
+    errors = status(node)["Errors"]
+    assert set(errors) == {"shop/typo", "shop/far", "shop/warmup", "shop/zone"}
+    assert re.search("service-tgas: .*unknown.*/service-tags", errors["shop/typo"])
+    assert 'warmup "60" has no effect' in errors["shop/warmup"]
+    assert 'zone-aware "yes" has no effect' in node.output("kubernetes", "status", status=2)
+    assert all(states(node, name) == {"p": "passing"} for name in cases)
+    assert routes(node, "typo-shop") == {"/typo"}
+    assert definitions(node, "warmup")["p"]["Meta"]["warmup"] == "60"
+
+
+def test_misspelled_selection_is_reported_and_selects_nothing(server, api):
+    node = server()
+    with Sync(node, api.flags) as sync:
+        wait_for_instances(node, EXPECTED)
+        selected = until("the status", lambda: status(node).get("Services"))
+        api.annotate("dual", {PREFIX + "service-sync": None, PREFIX + "service-tgas": "v2"})
+        api.annotate("web", {PREFIX + "service-sync": None, PREFIX + "service-snyc": "true"})
+        until("the error", lambda: set(status(node)["Errors"]) == {"shop/web"})
+        until("the removal", lambda: not states(node) and status(node)["Services"] == selected - 2)
+        api.annotate("web", SELECTED | {PREFIX + "service-snyc": None})
+        until("the correction", lambda: states(node) and not status(node)["Errors"])
+        until("the count", lambda: status(node)["Services"] == selected - 1)
+    assert "Error in the Service shop/web" in sync.log() and "delete shop.web.web-1" in sync.log()
+    for line in sync.log().splitlines():
+        assert re.match(r"\d{4}-\d\d-\d\dT[\d:.]+Z \[\w+\] +kubernetes: ", line), line
+
+
+def test_explain_suggests_no_undo_for_deleted_pods(server, api):
+    node = server()
+    once(node, api)
+    api.set_pods("web", {"web-1": "10.1.0.1"})
+    once(node, api)
+    text = node.output("explain", "web-shop")
+    assert "shop.web.web-2" in text and "undo" not in text
+    api.set_pods("web", {})
+    once(node, api)
+    text = node.output("explain", "web-shop", status=1)
+    assert "Its last instance" in text and "undo" not in text
 
 
 def test_new_service_gets_the_defaults(server, api):
