@@ -325,18 +325,17 @@ static void fix_maintenance(struct api_req *r,
             json_quote(r, check->service_name), json_quote(r, check->service_id),
             json_quote(r, check->node), json_quote(r, reg_maintenance_selector(check)));
         out->command = curl_put(r, "/v1/x/maintenance", body);
-    } else if (check->origin == REG_ORIGIN_CATALOG) {
+    } else if (check->origin == REG_ORIGIN_CATALOG &&
+               !slice_is(check->check_id, "_node_maintenance")) {
         out->fix = "Disable maintenance mode for the node.";
         out->command =
             curl_put(r, "/v1/catalog/deregister",
                      handler_printf(r, "{\"Node\":%s,\"CheckID\":%s}", json_quote(r, check->node),
                                     json_quote(r, check->check_id)));
-    } else { /* the agent API applies to the node of the server that receives the request */
-        out->fix = handler_printf(
-            r, "Disable maintenance mode for the node through the agent API of %.*s.",
-            SLICE_ARGS(check->node));
-        out->command = handler_printf(r, "rollcall maint -disable -http-addr=%s",
-                                      remedy_quote(r, slice_str(agent_url(r, check, out))));
+    } else {
+        out->fix = "Disable maintenance mode for the node.";
+        out->command =
+            handler_printf(r, "rollcall maint -disable -node=%s", remedy_quote(r, check->node));
     }
 }
 

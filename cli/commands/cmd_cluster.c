@@ -1,9 +1,11 @@
 /* join, force-leave and reload. */
 #include <limits.h>
+#include <poll.h>
 #include <stdlib.h>
+#include <strings.h>
 
 #include "base/process/reload_signal.h"
-#include "cli/request.h"
+#include "cli/notice.h"
 
 struct join_values {
     bool wan;
@@ -66,13 +68,73 @@ static const struct flag force_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
+enum { MEMBER_ALIVE = 1, MEMBER_LEFT = 3 };         /* Status in agent/members */
+enum { FIRST_PAUSE_MS = 100, LAST_PAUSE_MS = 800 }; /* between its reads, 1.5 s in total */
+
+/* Returns the Status of the member @name, MEMBER_LEFT if it is not listed, or 0 if the list is
+ * unavailable or may omit it. */
+static long long force_leave_read_status(struct cli_call *call, const char *name)
+{
+    const size_t mark = cli_mark(call);
+    struct cli_request *q = cli_get(call, "/v1/agent/members");
+    q->is_auxiliary = true;
+    const bool succeeded = cli_try(q);
+    long long status = 0;
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        const json_t *member = json_array_get(q->json, i);
+        if (strcasecmp(object_str(member, "Name"), name) == 0) {
+            status = object_int(member, "Status");
+        }
+    }
+    if (status == 0 && (strcmp(q->response.rights.filtered, "true") == 0 ||
+                        q->response.rights.missing[0] != '\0')) {
+        call->notices |= NOTICE_FILTERED;
+    } else if (status == 0 && succeeded) {
+        status = MEMBER_LEFT;
+    }
+    cli_release(call, mark);
+    return status;
+}
+
+/* Prints the result on standard error, because Consul's command has no output. The API responds
+ * before the member list changes, and also succeeds for a running agent. */
+static void force_leave_report(struct cli_call *call, const char *name)
+{
+    long long status = force_leave_read_status(call, name);
+    for (int ms = FIRST_PAUSE_MS; status != 0 && status != MEMBER_LEFT && ms <= LAST_PAUSE_MS;
+         ms *= 2) {
+        (void)poll(NULL, 0, ms); /* a shorter pause does no harm */
+        status = force_leave_read_status(call, name);
+    }
+    if (status == MEMBER_LEFT) {
+        (void)cli_error("Member \"%s\" has left the cluster", name);
+    } else if (status == MEMBER_ALIVE) {
+        (void)cli_error(
+            "Warning: member \"%s\" is still listed as alive, and force-leave has no effect on a "
+            "running agent. Run `%s leave` on its host. If it has just failed, repeat this "
+            "command.",
+            name, call->program);
+    } else {
+        (void)cli_error("The removal of \"%s\" was requested. `%s members` shows the result.", name,
+                        call->program);
+    }
+}
+
 static int force_leave_run(struct cli_call *call)
 {
     const struct force_values *v = call->values;
     struct cli_request *q = cli_request(call, "PUT", "/v1/agent/force-leave/%s", call->args[0]);
     cli_param_if(q, v->prune, "prune=1");
     cli_param_if(q, v->wan, "wan=1");
-    return cli_send(q, "Error force leaving") ? 0 : 1;
+    if (!cli_send(q, "Error force leaving")) {
+        return 1;
+    }
+    if (v->wan) { /* the API refuses to remove a live server of another datacenter */
+        (void)cli_error("Member \"%s\" has left the WAN pool", call->args[0]);
+    } else {
+        force_leave_report(call, call->args[0]);
+    }
+    return 0;
 }
 
 const struct cli_command cli_force_leave = {
@@ -85,7 +147,8 @@ const struct cli_command cli_force_leave = {
     .help =
         "Declares that the failed server NAME will not return, so that the cluster stops waiting "
         "for it. If NAME is a failed client agent, its node and services are removed from the "
-        "catalog. An agent that is still running remains a member.",
+        "catalog. An agent that is still running remains a member. The command then prints a "
+        "warning, and still exits with 0. All messages go to standard error.",
     .example = "rollcall force-leave -prune registry-3",
     .flags = force_flags,
     .values_size = sizeof(struct force_values),

@@ -46,6 +46,10 @@ def test_cut_lists_name_the_flag(server):
     assert b"-limit=400" in node.cli("history").stderr
     assert b"-limit=41" in node.cli("explain", "-limit=2", "web").stderr
     assert node.cli("explain", "-limit=41", "web").stderr == b""
+    for number in range(101):
+        node.put(REGISTER, {"Name": f"failing{number}", "Check": {"TTL": "1h"}})
+    result = node.cli("explain")
+    assert b"... and 1 more" in result.stdout and b"only the most severe" in result.stderr
 
 
 @pytest.mark.ci
@@ -77,6 +81,24 @@ def test_deletion_of_a_folder_names_the_remaining_keys(server):
     node.put("/v1/kv/secrets/a", "1")
     assert b"Use -recurse" in node.cli("kv", "delete", "secrets/").stderr
     assert node.cli("kv", "delete", "empty/").stderr == b""
+
+
+def test_force_leave_reports_its_result(server, client_agent):
+    node = server()
+    agent = client_agent(node)
+    until("the member", lambda: agent.name in node.output("members"))
+    for name in (node.name, agent.name):
+        result = node.cli("force-leave", name)
+        assert (result.returncode, result.stdout) == (0, b"") and b"no effect" in result.stderr
+    agent.kill()
+    until("the removal", lambda: b"has left" in node.cli("force-leave", agent.name).stderr)
+    assert agent.name not in node.output("catalog", "nodes")
+
+
+def test_force_leave_does_not_confirm_the_removal_of_a_hidden_member(server):
+    node = server(acl=True)
+    text = node.output("force-leave", node.name, token=node.create_token('operator = "write"'))
+    assert "was requested" in text and "are hidden" in text
 
 
 def test_members_and_catalog_print_json(server):

@@ -74,6 +74,18 @@ def test_node_in_maintenance(node):
     assert_suggestion_fixes_it(node, output)
 
 
+@pytest.mark.parametrize("flags", [[], ["-node={}"]], ids=["by the agent", "by another host"])
+def test_client_agent_in_maintenance(node, client_agent, flags):
+    agent = client_agent(node)
+    agent.put(REGISTER, WEB)
+    until("the instance", lambda: node.get("/v1/health/service/web?passing"))
+    (node if flags else agent).output("maint", "-enable", *(f.format(agent.name) for f in flags))
+    until("the maintenance", lambda: not node.get("/v1/health/service/web?passing"))
+    output = node.output("explain", "web")
+    assert f"rollcall maint -disable -node='{agent.name}'" in output
+    assert_suggestion_fixes_it(node, output)
+
+
 def test_instance_in_maintenance(node):
     add_instance(node, "web-1")
     body = {"Service": "web", "IDs": ["web-1"], "Enable": True, "Reason": "it's old"}
