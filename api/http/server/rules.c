@@ -74,10 +74,19 @@ static struct answer *rule_rate(struct request *r)
     return a;
 }
 
+/* Returns true if the path ends in the ID of a service or a check to change. A registration accepts
+ * unprintable characters in the ID, so its heartbeats and its deregistration must too. */
+static bool rules_path_has_id(const struct request *r)
+{
+    const struct api_endpoint *endpoint = r->pub.endpoint;
+    return endpoint != NULL && endpoint->operation != NULL && (endpoint->flags & API_TAIL) != 0 &&
+           memchr(r->pub.path.p, '\0', r->pub.path.len) == NULL; /* no ID contains NUL */
+}
+
 /* Rejects or redirects a path that is not canonical. */
 static struct answer *rule_path(struct request *r)
 {
-    if (r->options_star || !target_printable(r->pub.path)) {
+    if (r->options_star || (!target_printable(r->pub.path) && !rules_path_has_id(r))) {
         return response_plain(r->options_star ? 200 : 400, NULL);
     }
     const bool is_clean = target_is_clean(r->raw_path);

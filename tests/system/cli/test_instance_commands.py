@@ -2,6 +2,7 @@
 
 import json
 import re
+from urllib.parse import quote
 
 import pytest
 
@@ -72,6 +73,26 @@ def test_passing_instances_include_other_zones(server):
         add_external(node, "n1", zone, Meta={"zone-aware": "true", "zone": zone})
     assert passing(node) == ["n1/north"]
     assert len(rows(node, "-passing")) == 2
+
+
+@pytest.mark.parametrize("on_client", [False, True], ids=["server", "client agent"])
+def test_ids_with_invisible_characters_can_be_deregistered(server, client_agent, on_client):
+    leader = server()
+    agent = client_agent(leader) if on_client else leader
+    for name in ("web\u200b", "\ufeffweb", "web\xa01", "web\t", "web\r\n", "web\x7f"):
+        definition = {"Name": "web", "ID": name, "Check": {"TTL": "1h"}}
+        agent.put(REGISTER, definition)
+        agent.put(f"/v1/agent/check/pass/service:{quote(name)}")
+        until("the instance", lambda: passing(leader))
+        agent.output("maint", "-enable", f"-service={name}")
+        agent.put(f"/v1/agent/check/deregister/service:{quote(name)}")
+        agent.put(f"/v1/agent/service/deregister/{quote(name)}")
+        assert name not in agent.get("/v1/agent/services")
+        agent.put(REGISTER, definition)
+        agent.output("services", "deregister", f"-id={name}")
+        until("the deregistration", lambda: not leader.get("/v1/catalog/service/web"))
+    for path in ("/v1/agent/service/deregister/web%00", "/v1/kv/a%09"):
+        assert agent.request("PUT", path).status == 400
 
 
 def test_maint_never_guesses_an_instance(server):
