@@ -54,6 +54,14 @@ void history_on_new_tables(struct reg *reg)
     reg->history->has_garbage = reg->history->size_max == 0;
 }
 
+void history_load(struct reg *reg, struct tx *tx)
+{
+    /* The expiry ends with a check of the limits, which otherwise waits for the next entry. */
+    if (mvcc_size(tx) > reg->history->size_max) {
+        reg->history->has_garbage = true;
+    }
+}
+
 static int64_t entry_time_ms(const struct reg *reg)
 {
     return reg->wall_ns / 1000000;

@@ -14,6 +14,8 @@ uint64_t history_size_max(const struct reg *reg);
 bool history_has_garbage(const struct reg *reg);
 /* Note that the tables were opened or replaced. They may hold history that is now disabled. */
 void history_on_new_tables(struct reg *reg);
+/* Start to shrink the history in @tx if it exceeds the size limit. Call it when the store opens. */
+void history_load(struct reg *reg, struct tx *tx);
 
 /* Start an entry at reg->wall_ns, @elapsed_ns after the previous one by the log clock. */
 void history_entry_begin(struct reg *reg, int64_t elapsed_ns);

@@ -97,6 +97,7 @@ static int load_state(struct reg *r, struct errmsg *e)
     }
     feature_version_load(r, tx);
     warmup_load(r, tx);
+    history_load(r, tx);
     tx_read_end(tx);
     tx_read_free(tx);
     if (rc != 0) {

@@ -257,6 +257,18 @@ def test_size_limit_drops_the_oldest_history(server):
     assert read(node, at("/v1/kv/?recurse", recent)) == original
 
 
+def test_lowered_size_limit_applies_without_a_write(server):
+    node = server()
+    oldest = advance_index(node)
+    for _ in range(60):
+        node.put("/v1/kv/large", random.randbytes(50_000).hex())
+    recent = advance_index(node)
+    node.config["history"] = {"max_size": 1 << 20}
+    node.restart()
+    until("the expiry", lambda: status_of(node, "GET", at("/v1/kv/zz", oldest)) == 410)
+    assert status_of(node, "GET", at("/v1/kv/large", recent - 1)) == 200
+
+
 def test_history_has_the_warmup_weights_of_that_time(server):
     node, path = server(), "/v1/routes/render/haproxy"
     for number, meta in ((1, {}), (2, {"warmup": "30s"})):
