@@ -187,6 +187,17 @@ groups:
         annotations:
           summary: Rollcall server {{ $labels.instance }} failed to save a scheduled snapshot
           description: The latest backup is older than planned. The server's log has the error.
+      # This rule needs kube-state-metrics. Change the pattern if the name of the chart's release lacks "rollcall".
+      - alert: RollcallBackupJobFails
+        expr: >-
+          max by (namespace, cronjob) (kube_cronjob_status_last_schedule_time{cronjob=~".*rollcall.*-backup"})
+          unless max by (namespace, cronjob) (kube_cronjob_status_last_successful_time)
+            >= max by (namespace, cronjob) (kube_cronjob_status_last_schedule_time)
+        for: 45m
+        labels: {severity: warning}
+        annotations:
+          summary: The last Job of the CronJob {{ $labels.namespace }}/{{ $labels.cronjob }} has not uploaded a backup
+          description: The latest backup is older than planned. The log of the container "snapshot" or "upload" has the error.
       - alert: RollcallAuditTrail
         expr: increase(rollcall_audit_failed[5m]) > 0 or increase(rollcall_audit_lost[5m]) > 0
         labels: {severity: warning}

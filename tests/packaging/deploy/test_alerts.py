@@ -112,7 +112,8 @@ def fill_disk(node, folder, free_bytes):
 
 def test_each_alert_has_a_test():
     rules = RULES.read_text().partition("- name: rollcall-services")[0]  # test_service_rules.py
-    assert sorted(re.findall(r"alert: Rollcall(\w+)", rules)) == sorted(TESTED_ALERTS)
+    tested = TESTED_ALERTS | {"BackupJobFails"}  # test_backup_rule.py
+    assert sorted(re.findall(r"alert: Rollcall(\w+)", rules)) == sorted(tested)
 
 
 @fires("ServerDown", "ServerMissing", "NoFaultTolerance")
