@@ -81,7 +81,8 @@ static bool ready_all_well(struct reg_cluster_view *view)
     return all_well;
 }
 
-/* A server is declared failed only after two seconds, but a restart is unsafe from the first sign. */
+/* A server is declared failed only after two seconds, but a restart is unsafe from the first sign.
+ */
 static void ready_judge_contact(struct reg_cluster_view *view)
 {
     enum { SILENT_MS = 750 }; /* three status messages */
@@ -125,7 +126,8 @@ static void ready_judge_size(struct reg_cluster_view *view, unsigned min_quorum)
         intended = TOLERANT_MIN;
         absent = "see rollcall members on the other server";
     }
-    view->missing_voters = voters < TOLERANT_MIN && intended >= TOLERANT_MIN ? intended - voters : 0;
+    view->missing_voters =
+        voters < TOLERANT_MIN && intended >= TOLERANT_MIN ? intended - voters : 0;
     if (view->missing_voters > 0 && voters > 0) {
         reg_view_add_problem(
             view, CONDITION_TOO_FEW_VOTERS, NULL,
@@ -191,7 +193,9 @@ bool ready_judge(struct reg_cluster_view *view, const struct ready_state *state)
     view->not_ready[0] = '\0';
     view->n_problems = 0;
     const bool part = ready_takes_part(view, state, self);
-    const bool fits = part && !ready_is_twin(view, self);
+    /* A duplicate name also prevents the bootstrap, so it is reported without a leader too. */
+    const bool is_twin = self != NULL && ready_is_twin(view, self);
+    const bool fits = part && !is_twin;
     const bool settled = fits && ready_all_well(view);
     const bool others = ready_others_serve(view);
     const bool outside = view->leader_id != 0 && !part && others;

@@ -1,5 +1,6 @@
 """ACL administration through the CLI: bootstrap, tokens, error hints, auditing and snapshots."""
 
+import contextlib
 import re
 import subprocess
 import time
@@ -19,6 +20,7 @@ from tests.system.acl.acl_secrets import (
     stop_and_check_files,
     track,
 )
+from tests.system.status.problems import problems, wait_problem, wait_resolved
 
 pytestmark = pytest.mark.ci
 
@@ -180,6 +182,35 @@ def test_audit_log_is_complete_and_has_no_secret(server, tmp_path):
     node.output("kv", "put", "a", "z")
     # The key that encrypts the secrets survives the restart.
     assert node.token in [token.get("SecretID") for token in cli_json(node, "acl", "token", "list")]
+
+
+def test_unwritable_audit_log_is_a_problem(server):
+    node = start_bootstrapped(server)
+    path = node.directory / "audit"
+
+    def block():
+        path.unlink(missing_ok=True)
+        with contextlib.suppress(FileExistsError):  # a late line has created the file again
+            path.mkdir()
+        return path.is_dir()
+
+    until("a directory in place of the log", block)
+    call(node, "PUT", "/v1/kv/during", "x")
+    assert str(path) in wait_problem(node, "audit_failing", Severity="warning")["Cause"]
+    assert "audit log cannot be written" in node.output("status", status=1)
+    path.rmdir()
+    wait_resolved(node, "audit_failing")
+    assert "/v1/kv/during" in path.read_text()
+
+    until("a directory in place of the log", block)
+
+    def drops_lines():
+        for _ in range(100):
+            call(node, "PUT", "/v1/kv/" + "k" * 1000, "x")
+        return any("were dropped" in each["Cause"] for each in problems(node))
+
+    until("the report of dropped lines", drops_lines)
+    path.rmdir()
 
 
 def test_snapshot_restores_tokens_in_another_cluster(node, server, tmp_path):

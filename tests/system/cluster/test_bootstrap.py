@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.ports import free_ports
+from tests.system.status.problems import wait_healthy, wait_problem
 
 pytestmark = pytest.mark.ci
 
@@ -73,11 +74,15 @@ def test_servers_with_the_same_name_do_not_bootstrap(cluster):
         each.wait_listening()
         assert each.get("/v1/status/leader") == ""
     assert servers[0].wait_logged("Two servers have the same name")
+    for each in servers[:2]:
+        wait_problem(each, "duplicate_name", Severity="critical")
+    assert "its own node_name" in servers[0].output("status", status=1)
 
     servers[1].stop()
     servers[1].config["node_name"] = "node2"
     servers[1].start()
     until("three nodes", lambda: len(servers[1].get("/v1/catalog/nodes")) == 3)
+    wait_healthy(*servers)
 
 
 def test_joining_server_with_a_used_name_accepts_no_registration(server):

@@ -24,6 +24,7 @@ from tests.system.migration.following import (
     wait_status,
 )
 from tests.system.migration.test_snapshots import comparable
+from tests.system.status.problems import wait_problem, wait_resolved
 
 pytestmark = [pytest.mark.ci, pytest.mark.consuls(*ALL_CONSULS)]
 
@@ -137,9 +138,12 @@ def test_a_bad_response_is_reported_and_removes_nothing(node, consul, response, 
     assert error in node.output("follow", "status", status=2)
     assert nodes_with(node, "orders") == ["host-a"]
     assert metric(node, "rollcall_migration_failing") == 1
+    assert error in wait_problem(node, "migration", Severity="critical")["Cause"]
+    assert "rollcall follow status" in node.output("status", status=1)
     consul.is_filtered, consul.before_request = False, lambda *_: None
     wait_status(node, Error="")
     assert metric(node, "rollcall_migration_failing") == 0
+    wait_resolved(node, "migration")
 
 
 def test_without_consul_lookups_continue_and_the_lag_grows(node, consul):

@@ -18,6 +18,13 @@ def wait_problem(node, condition, **fields):
     return until(f"{condition} {fields} on {node.name}", matching)[0]
 
 
+def wait_resolved(node, condition):
+    def is_resolved():
+        return all(each["Condition"] != condition for each in problems(node))
+
+    until(f"the end of {condition} on {node.name}", is_resolved)
+
+
 def wait_healthy(*nodes):
     """Wait until every node has heard from all servers, and lists no problem."""
 
