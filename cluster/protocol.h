@@ -147,7 +147,11 @@ enum agent_call_kind {
     /* Likewise (federation/fallback_protocol.h). */
     AGENT_CALL_FALLBACK,
     /* Likewise (federation/keyring_protocol.h). */
-    AGENT_CALL_KEYRING
+    AGENT_CALL_KEYRING,
+    /* Body: up to AGENT_COMMANDS_MAX pairs of a token and a service name, as buf_put_bytes(). An
+     * empty name means a check of the node. The response has a result for each pair, which says
+     * whether the token may register it. It requires FEATURE_PROBLEM_REPORTS. */
+    AGENT_CALL_CHECK_TOKENS
 };
 
 enum agent_leave {

@@ -125,6 +125,11 @@ void explain_describe_sync(const struct explain *x, struct explain_result *out);
 /* Appends sentences about the outdated syncs in x->syncs to @note. */
 void explain_add_sync_note(const struct explain *x, struct buf *note);
 
+/* ---- rejections.c ---- */
+
+/* Appends sentences to @note if the servers reject a client agent's registration of @service. */
+void explain_add_rejection_note(struct api_req *r, struct slice service, struct buf *note);
+
 /* ---- remedy.c: commands for a shell on a server ---- */
 
 /* Quotes @text as one shell word, so that a registered name cannot become a command. */

@@ -80,9 +80,14 @@ const char *explain_not_found(struct api_req *r, struct slice service)
 {
     const char *name = handler_printf(r, "%.*s", SLICE_ARGS(service));
     struct buf *text = api_buf(r);
-    if (*name != '\0' && !deregistered_describe_last(r, service, text) &&
+    struct buf *rejections = api_buf(r);
+    explain_add_rejection_note(r, service, rejections);
+    if (*name != '\0' && !deregistered_describe_last(r, service, text) && rejections->len == 0 &&
         !describe_dns_name(r, name, text) && !describe_node_or_id(r, service, text)) {
         suggest_service(r, name, text);
+    }
+    if (rejections->len > 0) {
+        buf_printf(text, " %.*s", SLICE_ARGS(*rejections));
     }
     /* The hint depends only on the token's rules, so it does not reveal a hidden service. */
     const bool unfiltered = r->acl == NULL || (acl_check(r->acl, ACL_SERVICE, service, ACL_READ) &&

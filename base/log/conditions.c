@@ -94,6 +94,9 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Repair the instances, or change or delete the split with `rollcall routes split`."),
     ROW(REGISTRATION_REJECTED, "registration_rejected", WARNING, ALL_SERVICES, ON_AGENTS, 60,
         "Correct the registration or its token, and register again."),
+    ROW(REGISTRATION_TOKEN, "registration_token", WARNING, ALL_SERVICES, ON_AGENTS, 0,
+        "Register it again on that host with the new token, before the agent restarts. For a "
+        "definition file, replace the token and reload."),
     ROW(DNS_TOKEN, "dns_token", CRITICAL, OPERATOR, ON_AGENTS, 0,
         "Set a token with `rollcall acl set-agent-token dns` on that host. The problem ends with "
         "the next DNS query."),

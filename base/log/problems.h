@@ -16,6 +16,10 @@ enum {
     PROBLEM_CAUSE_SIZE = 512
 };
 
+/* Begins the cause of a client agent's CONDITION_REGISTRATION_REJECTED, with the name of the
+ * service. /v1/x/explain finds the problems of a service by it. */
+#define PROBLEM_REJECTED_SERVICE "The servers reject a registration of the service \"%.*s\""
+
 /* The source of a problem decides when it ends, and whether other agents receive it. */
 enum problem_source {
     /* These end with the first problems_end_round() without a report. Every server finds those of

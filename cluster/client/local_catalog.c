@@ -53,6 +53,7 @@ void local_node_set_leader(struct local_node *node, bool has_leader)
 void local_node_tokens_changed(struct local_node *node)
 {
     node->delayed_until_ms = 0;
+    node->tokens.due_ms = 0;
 }
 
 bool local_node_ready(const struct local_node *node)

@@ -77,6 +77,10 @@ struct local_entry {
     bool in_file;               /* the local state may have a row for it */
     size_t size;                /* bytes that count for the limit of the local state */
 
+    unsigned token_round;   /* the next round that checks the token; see local_tokens.c */
+    uint8_t token_position; /* in that file's call, from 1; 0: the call has no result for it */
+    bool token_reported;    /* the token is reported as a problem */
+
     struct local_entry *service; /* of a local check; NULL for a check of the node */
     struct list checks;          /* the local checks of a service, by `sibling` */
     struct list sibling;

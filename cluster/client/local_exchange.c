@@ -89,6 +89,21 @@ static void exchange_on_success(struct local_node *node, const struct local_sent
     }
 }
 
+static void exchange_report_rejection(const struct local_entry *entry, struct slice reason)
+{
+    const struct slice id = entry->key.id;
+    if (entry->key.kind == LOCAL_SERVICE && entry->record.len > 0) {
+        const struct slice name = local_service_of(entry->record).name;
+        problem_report(FROM_EVENT, CONDITION_REGISTRATION_REJECTED, id,
+                       PROBLEM_REJECTED_SERVICE " with the ID %.*s: %.*s", SLICE_ARGS(name),
+                       SLICE_ARGS(id), SLICE_ARGS(reason));
+    } else {
+        problem_report(FROM_EVENT, CONDITION_REGISTRATION_REJECTED, id,
+                       "The servers reject a change of the %s %.*s: %.*s", local_entry_noun(entry),
+                       SLICE_ARGS(id), SLICE_ARGS(reason));
+    }
+}
+
 static void exchange_on_rejection(struct local_node *node,
                                   const struct local_sent *sent,
                                   const struct agent_result *result)
@@ -109,9 +124,7 @@ static void exchange_on_rejection(struct local_node *node,
         return; /* the entry has changed again */
     }
     exchange_back_off(node, exchange_retry_of(entry, sent->action), BACKOFF_DOUBLINGS_MAX);
-    problem_report(FROM_EVENT, CONDITION_REGISTRATION_REJECTED, entry->key.id,
-                   "The servers reject a change of the %s %.*s: %.*s", local_entry_noun(entry),
-                   SLICE_ARGS(entry->key.id), SLICE_ARGS(result->text));
+    exchange_report_rejection(entry, result->text);
     if (!entry->logged) {
         entry->logged = true;
         log_error(LOCAL_LOG,
@@ -188,12 +201,10 @@ static struct slice exchange_own_token(const struct local_node *node,
     return acl != NULL ? acl_own_get(acl, which, room) : slice_of(NULL, 0);
 }
 
-/* Returns the token for a command, as Consul chooses it. The servers require one only for a
- * registration, and to remove a record of the catalog. Otherwise it names the author in history. */
-static struct slice exchange_token(const struct local_node *node,
-                                   const struct local_entry *entry,
-                                   enum local_action action,
-                                   char room[ACL_SECRET_MAX + 1])
+struct slice local_exchange_token(const struct local_node *node,
+                                  const struct local_entry *entry,
+                                  enum local_action action,
+                                  char room[ACL_SECRET_MAX + 1])
 {
     struct slice token = local_slice(entry->token);
     if (action == LOCAL_SEND_STATUS) {
@@ -316,7 +327,7 @@ static void exchange_add_command(struct local_node *node,
     }
     exchange_track(node, entry, action, false);
     exchange_encode(node, entry, action, &encoded);
-    const struct agent_command command = {.token = exchange_token(node, entry, action, room),
+    const struct agent_command command = {.token = local_exchange_token(node, entry, action, room),
                                           .address = author.address,
                                           .note = author.note,
                                           .command = local_buf_content(&encoded)};

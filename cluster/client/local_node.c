@@ -196,6 +196,7 @@ uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
     const uint64_t late_ms = local_catalog_step(node);
     local_undo_restore(node);
     const uint64_t retry_ms = local_exchange_step(node);
+    const uint64_t tokens_ms = local_tokens_step(node);
     const uint64_t expiry_ms = local_undo_expire(node);
     const uint64_t reply_ms = local_requests_step(node);
     const uint64_t write_ms = local_journal_deadline(node);
@@ -205,7 +206,7 @@ uint64_t local_node_step(struct local_node *node, uint64_t now_ms)
     }
     reg_reader_sync(node->reader); /* discards the notifications of our own commits */
     const uint64_t due_ms = MIN(MIN(late_ms, retry_ms), MIN(reply_ms, write_ms));
-    return MIN(due_ms, expiry_ms);
+    return MIN(due_ms, MIN(tokens_ms, expiry_ms));
 }
 
 size_t local_node_unsynced(const struct local_node *node)

@@ -7,6 +7,7 @@
  *     local_requests.c  proposals: applies, reverts and answers them
  *     local_catalog.c   the connection and the catalog's records
  *     local_exchange.c  compares entries and sends commands
+ *     local_tokens.c    reports stored tokens that are no longer valid
  *     local_undo.c      retains deregistered records, and restores them after an undo
  *
  * Each local change gets the next *sequence number*. A write or a call covers all changes up to the
@@ -69,6 +70,13 @@ struct local_call {
     VECTOR(struct local_sent) sent;
 };
 
+/* The progress of local_tokens.c. */
+struct local_tokens {
+    unsigned round;
+    uint64_t due_ms; /* of the next call */
+    bool in_call;
+};
+
 struct local_node {
     struct local_node_options options;
     struct reg_reader *reader;
@@ -106,6 +114,7 @@ struct local_node {
     struct list delayed;   /* they also wait for their backoff */
     uint64_t delayed_until_ms;
     struct local_call call;
+    struct local_tokens tokens;
 };
 
 /* ---- local_node.c ---- */
@@ -194,8 +203,22 @@ void local_undo_restore(struct local_node *node);
 /* Discards old records. Returns the time at which the next one expires, or UINT64_MAX. */
 uint64_t local_undo_expire(struct local_node *node);
 
+/* ---- local_tokens.c ---- */
+
+/* Starts the call that is due. Returns the time of the next one, or UINT64_MAX. */
+uint64_t local_tokens_step(struct local_node *node);
+/* Ends the problem of @entry, and ignores a result that is in flight. Call it when the entry is
+ * registered again or removed. */
+void local_tokens_forget(struct local_entry *entry);
+
 /* ---- local_exchange.c ---- */
 
+/* Returns the token for a command, as Consul chooses it. The servers require one only for a
+ * registration, and to remove a record of the catalog. Otherwise it names the author in history. */
+struct slice local_exchange_token(const struct local_node *node,
+                                  const struct local_entry *entry,
+                                  enum local_action action,
+                                  char room[ACL_SECRET_MAX + 1]);
 /* Compares the queued entries and starts a call. Returns the time of the next retry, or
  * UINT64_MAX. */
 uint64_t local_exchange_step(struct local_node *node);

@@ -144,6 +144,7 @@ static void records_update_cache(struct local_node *node, struct local_entry *en
     const bool present = entry->record.len > 0;
     if (!present) {
         records_drop_checks(node, entry);
+        local_tokens_forget(entry);
     }
     local_mark_changed(node, entry);
     if ((present ? records_write(node, entry, &why) : records_remove(node, entry->key, &why)) !=

@@ -163,6 +163,7 @@ static void change_record_definition(struct local_entry *entry, bool present, ui
         problem_clear(CONDITION_REGISTRATION_REJECTED, entry->key.id);
     }
     entry->logged = false;
+    local_tokens_forget(entry);
 }
 
 /* Copies the result of the command from the cache to the entry, or frees a change without effect.

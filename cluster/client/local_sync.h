@@ -48,7 +48,8 @@ void local_sync_on_update(struct local_sync *sync, const struct reg_update *upda
 void local_sync_set_leader(struct local_sync *sync, bool has_leader);
 /* Sets the servers' agent_failure_timeout. A shorter pause does not reset any check. */
 void local_sync_set_failure_timeout(struct local_sync *sync, uint32_t timeout_ms);
-/* Retries rejected commands at once. Call it after one of the agent's own tokens has changed. */
+/* Retries rejected commands and checks the stored tokens at once. Call it after one of the agent's
+ * own tokens has changed. */
 void local_sync_tokens_changed(struct local_sync *sync);
 /* Returns true once the differences that were found on this connection have been sent and
  * answered. */

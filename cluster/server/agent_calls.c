@@ -114,6 +114,29 @@ static int agent_call_coordinates(struct pending_call *call)
     return 0;
 }
 
+/* It passes no read barrier, because the agent repeats the call and only reports the results. */
+static int agent_call_check_tokens(struct pending_call *call, struct slice body)
+{
+    const struct vet_context context = listener_vet_context(call->agent);
+    struct rd in = rd_of(body);
+    for (unsigned count = 0; rd_left(&in) > 0; count++) {
+        const struct slice token = rd_bytes(&in);
+        const struct slice service = rd_bytes(&in);
+        if (!rd_ok(&in) || count == AGENT_COMMANDS_MAX) {
+            buf_reset(&call->response);
+            return E_PROTO;
+        }
+        struct errmsg why;
+        const int rc = vet_token(&context, token, service, &why);
+        const struct agent_result denial = {.rejection = rc,
+                                            .text = slice_str(rc != 0 ? why.text : "")};
+        agent_result_encode(&call->response,
+                            rc == E_DENIED ? &denial : &(struct agent_result){.status = rc});
+    }
+    agent_call_finish(call, 0);
+    return 0;
+}
+
 /* Returns 0 if the response follows later, and otherwise its status. */
 static int agent_call_start(struct pending_call *call, const struct agent_call *request)
 {
@@ -126,6 +149,8 @@ static int agent_call_start(struct pending_call *call, const struct agent_call *
             return agent_call_leave(call, request->body);
         case AGENT_CALL_COORDINATES:
             return agent_call_coordinates(call);
+        case AGENT_CALL_CHECK_TOKENS:
+            return agent_call_check_tokens(call, request->body);
         default:
             return E_UNSUPPORTED;
     }

@@ -238,6 +238,28 @@ static int vet_caller(struct vetting *v, struct catalog_caller *out)
                    "The rules of this token cannot be used: %s", err_text(v->token_status));
 }
 
+int vet_token(const struct vet_context *context,
+              struct slice secret,
+              struct slice service,
+              struct errmsg *e)
+{
+    struct vetting v = {.context = context, .has_acls = vet_has_acls(context), .e = e};
+    struct catalog_caller caller;
+    if (!v.has_acls) {
+        return 0;
+    }
+    v.token_status = vet_find_token(context, secret, &v.token);
+    int rc = vet_caller(&v, &caller);
+    const enum acl_resource resource = service.len > 0 ? ACL_SERVICE : ACL_NODE;
+    const struct slice name = service.len > 0 ? service : context->node;
+    if (rc == 0 && !acl_may(caller.acl, resource, name, ACL_WRITE)) {
+        (void)vet_deny(&v, resource, name, false); /* it sets @e */
+        rc = E_DENIED;
+    }
+    acl_who_unref(v.token);
+    return rc;
+}
+
 /* ---- commands ---- */
 
 static int vet_forbid(const struct vetting *v, const char *action)

@@ -38,6 +38,13 @@ bool vet_may_write_node(const struct vet_context *context,
                         struct slice secret,
                         struct slice node_id);
 
+/* Returns 0 if the token @secret may register @service on the context's node, or a check of that
+ * node if @service is empty. Otherwise returns E_DENIED or E_NOMEM, with a text in @e. */
+int vet_token(const struct vet_context *context,
+              struct slice secret,
+              struct slice service,
+              struct errmsg *e);
+
 /* Validates and authorizes @command. On success, it writes the command for the log to the empty
  * buffer @out: without probe definitions and tokens, and signed with its author.
  *

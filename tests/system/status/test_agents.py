@@ -8,6 +8,7 @@ import pytest
 from tests.support.clock_shim import Clocks
 from tests.support.harness import until
 from tests.support.pki import ExtendedPki, Pki
+from tests.system.client_agents.registrations import services
 from tests.system.status.problems import (
     is_settled,
     problems,
@@ -172,3 +173,79 @@ def test_a_rejected_service_of_a_file_is_listed_until_it_has_a_token(server, cli
     agent.write_config()
     agent.signal(signal.SIGHUP)
     wait_healthy(node)
+
+
+WEB_RULE = 'service "web" { policy = "write" }'
+
+
+def register_web(agent, token, instance="web-1"):
+    body = {"Name": "web", "ID": instance, "Check": {"TTL": "1h", "Status": "passing"}}
+    agent.put("/v1/agent/service/register", body, token=token)
+
+
+def delete_token(node, token):
+    accessor = node.get("/v1/acl/token/self", token=token)["AccessorID"]
+    node.delete(f"/v1/acl/token/{accessor}")
+
+
+def agent_with_acls(node, client_agent, **config):
+    config["acl"] = {"tokens": {"agent": node.token}}
+    return client_agent(node, name="host", acl=True, config=config)
+
+
+def test_a_deleted_token_of_a_registration_is_listed_until_it_is_replaced(server, client_agent):
+    node = server(acl=True)
+    agent = agent_with_acls(node, client_agent, leave_on_terminate=False)
+    old, new = node.create_token(WEB_RULE), node.create_token(WEB_RULE)
+    for number in range(70):  # more than one call holds
+        register_web(agent, new, f"other-{number}")
+    register_web(agent, old)
+    register_web(agent, old, "web-2")
+    delete_token(node, old)
+    agent.stop()  # the first check follows the start
+    agent.start()
+    problem = wait_problem(node, "registration_token", Node="host", Subject="web-1")
+    assert "ACL not found" in problem["Cause"] and "new token" in problem["NextStep"]
+    wait_counted(node, "registration_token", "warning", 2, "rollcall_agents_condition")
+    assert old not in str(problems(node))
+
+    register_web(agent, new)
+    agent.put("/v1/agent/service/deregister/web-2", token=new)
+    wait_healthy(node)
+
+
+def test_a_file_is_checked_with_the_present_token_of_the_agent(server, client_agent):
+    node = server(acl=True)
+    agent = agent_with_acls(node, client_agent, service={"name": "web"})
+    path = "/v1/agent/token/config_file_service_registration"
+    agent.put(path, {"Token": node.create_token(WEB_RULE)}, token=node.token)
+    until("the registration", lambda: "web" in services(node, agent))
+    wait_healthy(node)
+    agent.put(path, {"Token": node.create_token('key "a" { policy = "read" }')}, token=node.token)
+    assert "service:write" in wait_problem(node, "registration_token", Subject="web")["Cause"]
+    agent.put(path, {"Token": node.create_token(WEB_RULE)}, token=node.token)
+    wait_healthy(node)
+
+
+@pytest.mark.long
+def test_a_running_agent_notices_a_deleted_token(server, client_agent):
+    node = server(acl=True)
+    agent = agent_with_acls(node, client_agent)
+    token = node.create_token(WEB_RULE)
+    register_web(agent, token)
+    delete_token(node, token)
+    (problem,) = until("the next check", lambda: problems(node), timeout_s=120)
+    assert (problem["Condition"], problem["Subject"]) == ("registration_token", "web-1")
+
+
+def test_explain_names_the_agent_whose_registration_is_rejected(server, client_agent):
+    node = server(acl=True)
+    agent_with_acls(node, client_agent, service={"name": "web", "id": "web-1"})
+    wait_problem(node, "registration_rejected", Subject="web-1")
+    note = "reject a registration of this service by the client agent host"
+    assert note in node.cli("explain", "web").stderr.decode()
+    assert note not in node.cli("explain", "we").stderr.decode()
+    register_web(node, node.token, "web-2")
+    assert note in node.output("explain", "web")
+    no_nodes = node.create_token('service "web" { policy = "read" }')
+    assert note not in node.request("GET", "/v1/x/explain?service=web", token=no_nodes).text
