@@ -25,6 +25,16 @@ static void definition_print_warnings(const struct config *c)
     }
 }
 
+/* Returns true if @text is a body for /v1/agent/service/register. */
+static bool definition_is_api_body(struct slice text)
+{
+    json_t *root = json_loadb(text.p, text.len, 0, NULL);
+    const bool has_name =
+        json_object_get(root, "Name") != NULL || json_object_get(root, "name") != NULL;
+    json_decref(root);
+    return has_name;
+}
+
 /* Appends the service definitions of the file @path to @list. */
 static int definition_read_file(struct cli_call *call,
                                 json_t *list,
@@ -41,6 +51,13 @@ static int definition_read_file(struct cli_call *call,
     config_init(&c, true);
     rc = buf_ok(text) ? config_load_hcl(&c, buf_slice(text), path, e)
                       : err_set(e, E_NOMEM, "%s: %s", path, err_text(E_NOMEM));
+    if (rc == E_INVAL && definition_is_api_body(buf_slice(text))) {
+        const struct errmsg cause = *e;
+        rc = err_set(e, rc,
+                     "%s; the file has the format of the HTTP API, so put its content in a "
+                     "\"service\" block: {\"service\": {...}}",
+                     cause.text);
+    }
     for (size_t i = 0; rc == 0 && i < c.definitions.n; i++) {
         const struct definition *d = &c.definitions.items[i];
         if (d->service_body != NULL && json_array_append_new(list, json_loads(d->text, 0, NULL))) {

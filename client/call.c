@@ -103,7 +103,10 @@ int call(struct loop *l,
 
 bool answer_is_trouble(const struct answer *a)
 {
-    return a->http.status == 429 || a->http.status >= 500;
+    /* As in Consul, the refusal of a script check has the status 500. */
+    const bool refuses_script =
+        slice_starts(buf_slice(&a->http.body), SLICE_LIT("Scripts are disabled"));
+    return a->http.status == 429 || (a->http.status >= 500 && !refuses_script);
 }
 
 int refused(const struct answer *a, struct rollcall_error *e)

@@ -18,13 +18,13 @@
 #include <sys/param.h>
 
 #include "base/clock.h"
+#include "base/net/drain_reason.h"
 #include "base/thread.h"
 #include "client/call.h"
 #include "client/fail.h"
 #include "client/placement.h"
 #include "client/register_private.h"
 
-#define DRAIN_REASON "draining: rollcall run is stopping the program"
 #define OLDEST_STAMP "0"
 
 enum {
@@ -33,10 +33,11 @@ enum {
     DRAIN_READ_MS = 500, /* a successor that fails can end the drain and hand the instance back */
     FAILOVER_MS = 1500,  /* above the second for which a client agent waits for its servers */
     NODE_FAILURE_MS = 2500, /* until lookups omit the entries of a stopped server */
-    /* Reading checks costs a server more, so it ends after the first period if they pass, and after
-     * the second in any case. */
+    /* Reading checks costs a server more, so it slows down after the first period if they pass, and
+     * after the second in any case. */
     SETTLE_MS = 10000,
-    STARTUP_MAX_MS = 300000
+    STARTUP_MAX_MS = 300000,
+    CHECKS_INTERVAL_MS = 30000 /* from then on */
 };
 
 enum step {
@@ -57,9 +58,10 @@ struct supervision {
     enum step step;    /* of the request under way */
     bool reads_checks; /* the request under way does */
     uint64_t registered_ms;
+    uint64_t checks_read_ms;
     bool has_passed; /* since the last registration */
     bool may_have_been_listed;
-    bool has_reported_failure;
+    bool has_reported_failure; /* the log's last line about the checks */
     bool has_removed_stale;
     bool has_taken_over;    /* it has replaced the instance of a process on the same port */
     bool keeps_maintenance; /* an operator's, as of the last read of the checks */
@@ -211,9 +213,10 @@ static void supervision_ask_step(struct supervision *s, struct request *out)
 static bool supervision_needs_checks(const struct supervision *s, uint64_t now_ms)
 {
     const enum state state = s->registration.state;
+    const bool is_starting =
+        now_ms - s->registered_ms < (s->has_passed ? SETTLE_MS : STARTUP_MAX_MS);
     return s->is_draining || state == ABSENT || state == LEAVING ||
-           (state == PRESENT &&
-            now_ms - s->registered_ms < (s->has_passed ? SETTLE_MS : STARTUP_MAX_MS));
+           (state == PRESENT && (is_starting || now_ms - s->checks_read_ms >= CHECKS_INTERVAL_MS));
 }
 
 static bool supervision_ask(struct task *t,
@@ -400,24 +403,37 @@ static void supervision_on_first_read(struct supervision *s,
     }
 }
 
+/* Logs each change between passing and failing. A failure is normal while the program starts. */
+static void supervision_log_health(struct supervision *s,
+                                   const struct listing *listing,
+                                   uint64_t age_ms)
+{
+    const struct rollcall_registration *r = &s->registration;
+    const bool failure_is_unusual =
+        s->has_passed || (age_ms >= SETTLE_MS && listing->output[0] != '\0');
+    if (!listing->is_critical && (!s->has_passed || s->has_reported_failure)) {
+        s->has_passed = s->may_have_been_listed = true;
+        s->has_reported_failure = false;
+        loop_log(r->task.loop, "%s passes its checks%s", r->service.id,
+                 listing->has_operator_maintenance ? ", but is in maintenance mode" : "");
+    } else if (listing->is_critical && failure_is_unusual && !s->has_reported_failure) {
+        s->has_reported_failure = true;
+        loop_log(r->task.loop, "%s is %s, because a check fails: %s", r->service.id,
+                 s->has_passed ? "no longer in lookups" : "not in lookups yet", listing->output);
+    }
+}
+
 static void supervision_on_own_checks(struct supervision *s,
                                       const struct listing *listing,
                                       uint64_t now_ms)
 {
-    struct rollcall_registration *r = &s->registration;
     const uint64_t age_ms = now_ms - s->registered_ms;
-    r->task.due_ms = now_ms + MIN(MAX(age_ms / 4, OWNER_POLL_MS), READ_INTERVAL_MS);
+    s->checks_read_ms = now_ms;
+    s->registration.task.due_ms = now_ms + MIN(MAX(age_ms / 4, OWNER_POLL_MS), READ_INTERVAL_MS);
     if (listing->has_drain) {
         supervision_take_step(s, END_DRAIN, now_ms);
-    } else if (!listing->is_critical && !s->has_passed) {
-        s->has_passed = s->may_have_been_listed = true;
-        loop_log(r->task.loop, "%s passes its checks%s", r->service.id,
-                 listing->has_operator_maintenance ? ", but is in maintenance mode" : "");
-    } else if (!s->has_passed && age_ms >= SETTLE_MS && listing->output[0] != '\0' &&
-               !s->has_reported_failure) {
-        s->has_reported_failure = true;
-        loop_log(r->task.loop, "%s is not in lookups yet, because a check fails: %s", r->service.id,
-                 listing->output);
+    } else {
+        supervision_log_health(s, listing, age_ms);
     }
 }
 

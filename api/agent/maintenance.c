@@ -11,6 +11,7 @@
 #include "api/agent/identity.h"
 #include "api/agent/target.h"
 #include "api/endpoints/common.h"
+#include "base/net/drain_reason.h"
 
 enum {
     HOST_INSTANCES_MAX = 1024, /* that one request changes */
@@ -119,10 +120,12 @@ static void maintenance_enable(struct api_req *r,
 
 /* Returns true if enabling maintenance must replace @check, which has its ID. A restored Consul
  * snapshot has such checks without an owner, and `services import` first registers a TTL check.
- * A period of x/maintenance can end earlier, and the state machine moves it to another ID. */
-static bool maintenance_is_placeholder(const struct reg_check *check)
+ * A period of x/maintenance can end earlier, and the state machine moves it to another ID.
+ * The drain of `rollcall run` ends with its program, so it yields to any other @reason. */
+static bool maintenance_is_placeholder(const struct reg_check *check, struct slice reason)
 {
     return check->probe.kind == REG_PROBE_TTL || check->origin == REG_ORIGIN_CATALOG ||
+           (slice_is(check->notes, DRAIN_REASON) && !slice_is(reason, DRAIN_REASON)) ||
            reg_maintenance_until(check) != 0 || reg_maintenance_period(check).len > 0;
 }
 
@@ -198,11 +201,12 @@ static bool maintenance_propose(struct api_req *r,
     buf_add_str(text, maintenance->kind->check_prefix);
     buf_add_slice(text, target->id);
     const struct slice check_id = buf_slice(text);
+    const struct slice reason = api_value(r, "reason");
 
     struct reg_check stored;
     reg_read_begin(r->reader);
     const bool is_enabled = reg_check_find(r->reader, target->node, check_id, &stored) &&
-                            !(maintenance->enable && maintenance_is_placeholder(&stored));
+                            !(maintenance->enable && maintenance_is_placeholder(&stored, reason));
     const char *warning = maintenance->enable || maintenance->has_warned
                               ? NULL
                               : maintenance_period_warning(r->reader, target, check_id);

@@ -158,12 +158,14 @@ def test_exit_status_is_returned_and_recorded(node, program, status, reason):
         ("-name=a\tb", "is not printable ASCII; set one with -id"),
         ("-definition=two.hcl", "defines 2 services"),
         ("-definition=typo.hcl", "prot"),
+        ("-definition=api.json", 'put its content in a "service" block'),
         ("-definition=no-interval.hcl", "Interval"),
         ("-token-file=missing", "missing"),
     ],
 )
 def test_invalid_input_fails_before_the_start(shared, tmp_path, flags, message):
     (tmp_path / "two.hcl").write_text('services = [{name = "a"}, {name = "b"}]')
+    (tmp_path / "api.json").write_text('{"Name": "web", "Port": 80}')
     (tmp_path / "typo.hcl").write_text("service { prot = 1 }")
     (tmp_path / "no-interval.hcl").write_text('service { check { tcp = "localhost:1" } }')
     command = ["run", "-name=web", "-port=1", flags, "--", "touch", "started"]
@@ -205,6 +207,45 @@ def test_operators_maintenance_survives_a_restart(node, start):
     assert old.wait() == 0
     start(node, port=old.port).wait_logged("but is in maintenance mode")
     assert maintenance_reasons(node) == ["disk"]
+
+
+@pytest.mark.parametrize("through_agent", [False, True])
+def test_maintenance_that_starts_during_the_drain_survives(
+    server, client_agent, start, through_agent
+):
+    node = server()
+    agent = client_agent(node) if through_agent else node
+    run = start(agent, LONG_DRAIN)
+    instance = wait_listed(node)["ID"]
+    run.signal()
+    run.wait_logged("draining for")
+    agent.output("maint", "-enable", f"-service={instance}", "-reason=disk")
+    run.signal()
+    assert run.wait() == 0
+    until("the operator's reason", lambda: maintenance_reasons(node) == ["disk"])
+
+
+@pytest.mark.parametrize("delay_s", [0, pytest.param(15, marks=pytest.mark.long)])
+def test_later_failure_and_recovery_are_printed(node, start, tmp_path, delay_s):
+    path = tmp_path / "web.json"
+    path.write_text('{"service": {"Check": {"ID": "db", "TTL": "1h", "Status": "passing"}}}')
+    run = start(node, f"-definition={path}")
+    run.wait_logged("passes its checks")
+    time.sleep(delay_s)  # the command reads the checks less often after 10 s
+    node.put("/v1/agent/check/fail/db?note=unreachable")
+    failure = "is no longer in lookups, because a check fails: unreachable"
+    until("the failure", lambda: failure in run.log(), timeout_s=70)
+    node.put("/v1/agent/check/pass/db")
+    until("the recovery", lambda: run.log().count("passes its checks") == 2, timeout_s=70)
+    assert run.log().count(failure) == 1
+
+
+def test_refused_script_check_is_no_outage(node, start, tmp_path):
+    path = tmp_path / "web.hcl"
+    path.write_text('service { check { args = ["true"], interval = "1s" } }')
+    run = start(node, f"-definition={path}")
+    run.wait_logged("Scripts are disabled")
+    assert "rejected the registration" in run.log() and "responds" not in run.log()
 
 
 @pytest.mark.parametrize("drains_first", [False, True])
