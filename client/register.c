@@ -121,9 +121,30 @@ void registration_begin_request(struct rollcall_registration *r, uint64_t now_ms
     r->sent_token_version = credentials_token_version(r->task.loop->credentials);
 }
 
+/* Returns @to, or a server on another host if @to would bind the instance to its node. */
+static uint64_t choose_server(struct rollcall_registration *r, const struct server *to)
+{
+    struct servers *servers = &r->task.loop->servers;
+    struct ip host;
+    if (servers_count(servers) < 3) {
+        return to->id;
+    }
+    registration_find_address(r, to);
+    if (!ip_parse(slice_str(r->service.address != NULL ? r->service.address : r->own), &host)) {
+        host = (struct ip){.len = 0};
+    }
+    return servers_skip_host(servers, to->id, host);
+}
+
 static bool ask(struct task *t, const struct server *to, struct request *out, uint64_t now_ms)
 {
     struct rollcall_registration *r = registration_of(t);
+    const uint64_t server = choose_server(r, to);
+    if (server != to->id) {
+        t->next_server = server;
+        t->due_ms = now_ms;
+        return false;
+    }
     registration_begin_request(r, now_ms);
     if (r->reads_owner) {
         ask_for_owner(r, out);

@@ -163,12 +163,15 @@ static bool server_is_on_host(const struct server *server, struct ip host)
     return ip_is_loopback(ip) || ip_equal(ip, host);
 }
 
-/* Sets @used to the servers that are not avoided, and returns their number. */
-static unsigned servers_in_use(const struct servers *s, const struct server *used[SERVERS_MAX])
+/* Sets @used to the servers that are not on @host, and returns their number. If @host is NULL or
+ * fewer than two would remain, it selects all servers. */
+static unsigned servers_except(const struct servers *s,
+                               const struct ip *host,
+                               const struct server *used[SERVERS_MAX])
 {
     unsigned n = 0;
-    for (unsigned i = 0; s->avoids_host && i < s->n; i++) {
-        if (!server_is_on_host(&s->list[i], s->host)) {
+    for (unsigned i = 0; host != NULL && i < s->n; i++) {
+        if (!server_is_on_host(&s->list[i], *host)) {
             used[n++] = &s->list[i];
         }
     }
@@ -179,6 +182,28 @@ static unsigned servers_in_use(const struct servers *s, const struct server *use
         used[i] = &s->list[i];
     }
     return s->n;
+}
+
+static unsigned servers_in_use(const struct servers *s, const struct server *used[SERVERS_MAX])
+{
+    return servers_except(s, s->avoids_host ? &s->host : NULL, used);
+}
+
+uint64_t servers_skip_host(struct servers *s, uint64_t id, struct ip host)
+{
+    const struct server *used[SERVERS_MAX];
+    (void)pthread_mutex_lock(&s->lock);
+    const unsigned n = servers_except(s, &host, used);
+    unsigned i = 0;
+    while (i < n && used[i]->id < id) {
+        i++;
+    }
+    const uint64_t next = n > 0 ? used[i % n]->id : id;
+    if (next != id) {
+        s->at = next;
+    }
+    (void)pthread_mutex_unlock(&s->lock);
+    return next;
 }
 
 void servers_avoid_host(struct servers *s, struct ip host)

@@ -78,6 +78,9 @@ void servers_failed(struct servers *s, uint64_t id);
 /* Stops using the servers on the host with the address @host, as long as at least two others are
  * known. Unless @host is a loopback address, that includes all servers on loopback addresses. */
 void servers_avoid_host(struct servers *s, struct ip host);
+/* Returns @id, unless servers_avoid_host() would avoid that server. Then it makes the next one
+ * current and returns its ID. Other requests can still fail over to the server @id. */
+uint64_t servers_skip_host(struct servers *s, uint64_t id, struct ip host);
 /* Returns true if the user has listed at least three addresses, as those of a cluster. */
 bool servers_are_a_cluster(const struct servers *s);
 /* Returns true if every listed name has been resolved, and only to loopback addresses. */

@@ -11,11 +11,11 @@ def program(tmp_path):
     """A function that starts a program in build/. The Popen's log_path has its standard error."""
     processes = []
 
-    def start(name, *args, env, stdin=subprocess.DEVNULL, stdout=None):
+    def start(name, *args, env, stdin=subprocess.DEVNULL, stdout=None, prefix=()):
         log_path = tmp_path / f"program{len(processes) + 1}.log"
         with log_path.open("wb") as log:
             process = subprocess.Popen(
-                [ROOT / "build" / name, *map(str, args)],
+                [*prefix, ROOT / "build" / name, *map(str, args)],
                 env={**os.environ, **env},
                 stdin=stdin,
                 stdout=stdout,

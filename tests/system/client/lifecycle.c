@@ -127,10 +127,11 @@ static struct rollcall_registration *add_service(struct rollcall *client,
                                                  const char *id,
                                                  uint32_t ttl_ms)
 {
+    const char *address = getenv("FIND_ADDRESS") != NULL ? NULL : "127.0.0.71";
     const struct rollcall_service service = {.size = sizeof service,
                                              .name = "web",
                                              .id = id,
-                                             .address = "127.0.0.71",
+                                             .address = address,
                                              .port = 80,
                                              .http = ttl_ms == 0 ? getenv("CHECK_URL") : NULL,
                                              .ttl_ms = ttl_ms};

@@ -172,3 +172,17 @@ def test_heartbeats_continue_if_the_registration_with_a_new_token_fails(server, 
     service.report(process, "new token")
     service.wait_logged(process, "cannot register web-1 with the new token")
     service.wait_check("passing", "new token")
+
+
+def test_server_on_the_same_host_is_avoided(network, program):
+    servers = network.cluster()
+    local = servers[0]
+    env = {"CONSUL_HTTP_ADDR": ",".join(node.http_address for node in servers), "FIND_ADDRESS": "1"}
+    options = {"env": env, "stdin": subprocess.PIPE, "prefix": network.inside(local)}
+    for _ in range(12):  # each client starts with a random server
+        process = program("client-lifecycle", "serve", LONG_TTL_MS, **options)
+        (entry,) = until("the registration", lambda: local.get("/v1/health/service/web"))
+        assert entry["Service"]["Address"] == local.host
+        assert entry["Node"]["Node"] != local.name
+        Service.stop(process)
+        until("the deregistration", lambda: not local.get("/v1/health/service/web"))
