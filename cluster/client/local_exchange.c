@@ -80,6 +80,9 @@ static void exchange_on_success(struct local_node *node, const struct local_sent
     }
     local_mark_unsaved(node, entry);
     exchange_confirm(node, entry);
+    if (!is_status) {
+        local_requests_await_confirmation(node, entry);
+    }
     /* A command that succeeds without removing the difference must not be repeated in a loop. */
     struct local_retry *retry = exchange_retry_of(entry, sent->action);
     if (retry->attempts > 0) {

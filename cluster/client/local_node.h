@@ -1,8 +1,8 @@
 /* The synchronization core of the local node. It has no event loop, file or clock: the caller
  * supplies the time and performs the writes. All functions run on one thread.
  *
- *     proposal ─► cache ─► write() ─┬─► fdatasync() ────────┬─► response
- *                                   └─► call to the server ─┘
+ *     proposal ─► cache ─► write() ─┬─► fdatasync() ───────────────────┬─► response
+ *                                   └─► call to the server ─► write() ─┘
  *
  * A change is written before it is sent, so after a crash the agent knows every command that may
  * still be committed. The core never retransmits a command. It compares the entries that changed on

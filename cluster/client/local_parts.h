@@ -172,6 +172,10 @@ int local_records_rebuild(struct local_node *node, struct errmsg *e);
 /* Ends the wait for the servers of all changes of @entry up to @sequence, which are either changes
  * of its status or of its definition. */
 void local_requests_release(struct local_entry *entry, uint64_t sequence, bool of_status);
+/* Delays the replies for the definition of the unsaved @entry, at most until their deadline, until
+ * the servers' confirmation is written. An agent that is killed earlier repeats the change, which
+ * can undo a later change through the servers. */
+void local_requests_await_confirmation(struct local_node *node, struct local_entry *entry);
 /* Fails and reverts the proposal that made the change @sequence of @entry. Returns false if that
  * proposal has been answered. */
 bool local_requests_reject(struct local_node *node,

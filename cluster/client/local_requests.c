@@ -44,7 +44,8 @@ struct local_request {
     bool is_from_file; /* each start repeats it, so a failed write does not revert it either */
     bool failed;
     uint64_t sequence;
-    uint64_t durable_at; /* the sequence number that must be synced before the reply */
+    uint64_t durable_at;   /* the sequence number that must be synced before the reply */
+    uint64_t confirmed_at; /* the sequence number whose write has the servers' confirmation */
     uint64_t deadline_ms;
     size_t unreleased;
     struct list changes;
@@ -520,6 +521,22 @@ void local_requests_release(struct local_entry *entry, uint64_t sequence, bool o
     }
 }
 
+void local_requests_await_confirmation(struct local_node *node, struct local_entry *entry)
+{
+    for (struct list *at = entry->changes.next; at != &entry->changes; at = at->next) {
+        struct local_request *request = container_of(at, struct local_change, in_entry)->request;
+        if (!request->is_status) {
+            request->confirmed_at = ++node->sequence;
+        }
+    }
+    if (entry->key.kind == LOCAL_CHECK && entry->record.len > 0) {
+        const struct reg_check check = local_check_of(entry->record);
+        if (reg_is_maintenance(&check)) { /* a power failure often follows */
+            local_mark_urgent(node, LOCAL_URGENT_REMOVAL);
+        }
+    }
+}
+
 bool local_requests_reject(struct local_node *node,
                            struct local_entry *entry,
                            uint64_t sequence,
@@ -582,7 +599,10 @@ uint64_t local_requests_step(struct local_node *node)
     for (struct list *at = node->requests.next, *next; at != &node->requests; at = next) {
         struct local_request *request = container_of(at, struct local_request, link);
         next = at->next;
-        if (servers_can_respond && request->unreleased > 0 && node->now_ms < request->deadline_ms) {
+        const bool awaits_servers = servers_can_respond && request->unreleased > 0;
+        const bool awaits_write =
+            request->confirmed_at > node->journal.written && !node->journal.failing;
+        if ((awaits_servers || awaits_write) && node->now_ms < request->deadline_ms) {
             next_ms = MIN(next_ms, request->deadline_ms);
         } else if (request->durable_at <= node->journal.finished) {
             request_finish(node, request, 0);

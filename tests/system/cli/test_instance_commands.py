@@ -214,9 +214,7 @@ def test_maintenance_outlasts_the_client_agent(server, client_agent, target):
 
     agent.output("maint", "-disable", *target)
     agent.output("maint", "-enable", *target)
-    # An agent repeats a change until it has saved its confirmation. A later write saves that.
-    wait_synced(agent)
-    agent.put(REGISTER, {"Name": "other"})
+    wait_synced(agent)  # the response waits for the servers for only a second
     agent.kill()
     until("the failure", lambda: checks(leader, agent)["serfHealth"]["Status"] == "critical")
     assert "unreachable" in leader.output("maint", "-disable", *remote)

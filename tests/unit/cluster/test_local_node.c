@@ -102,6 +102,24 @@ static void the_sync_overlaps_the_call_and_the_reply_waits_for_both(void **state
     assert_int_equal(finish(), 0);
 }
 
+static void a_crash_after_the_reply_does_not_repeat_the_change(void **state)
+{
+    (void)state;
+    begin_registration("a", 1, "good");
+    host_flush(&host);
+    host_respond(&host);
+    for (int calls = 0; !answered; calls++) {
+        assert_true(calls < 10);
+        host_advance_disk(&host);
+    }
+    host_crash(&host);
+    catalog_deregister(&host, "a", true);
+    assert_int_equal(host_start(&host), 0);
+    host_connect(&host);
+    host_run(&host);
+    assert_int_equal(host_port(&host, &catalog.store, "a"), 0);
+}
+
 static void a_reply_waits_for_the_servers_for_one_second(void **state)
 {
     (void)state;
@@ -394,6 +412,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(the_sync_overlaps_the_call_and_the_reply_waits_for_both),
+        TEST(a_crash_after_the_reply_does_not_repeat_the_change),
         TEST(a_reply_waits_for_the_servers_for_one_second),
         TEST(an_automatic_deregistration_spares_a_later_registration),
         TEST(a_rejection_restores_the_previous_definition),
