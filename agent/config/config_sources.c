@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "agent/config/config_load.h"
+#include "agent/config/config_recursors.h"
 #include "agent/config/packaged_defaults.h"
 
 /* Variables that may hold secrets. They are taken out of the environment, where programs that this
@@ -93,6 +94,13 @@ static bool has_server_settings(const struct config *c)
            c->encrypt_servers != NULL;
 }
 
+static bool skip_lookup(const char *host, char address[INET6_ADDRSTRLEN])
+{
+    (void)host;
+    address[0] = '\0';
+    return false;
+}
+
 int config_sources_load(struct config *c, const struct config_sources *from, struct errmsg *e)
 {
     config_init(c, from->dev);
@@ -112,7 +120,8 @@ int config_sources_load(struct config *c, const struct config_sources *from, str
         c->data_dir = from->data_dir;
     }
     c->server = c->server || (from->server && has_server_settings(c));
-    return config_finish(c, e);
+    rc = from->skip_lookups ? config_expand_recursors(c, skip_lookup, e) : 0;
+    return rc == 0 ? config_finish(c, e) : rc;
 }
 
 int config_sources_reload(struct config *c, const struct config_sources *from, struct errmsg *e)

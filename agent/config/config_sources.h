@@ -22,6 +22,7 @@ struct config_sources {
      * agent. NULL and false: as the agent has it. */
     const char *data_dir;
     bool server;
+    bool skip_lookups; /* omit the recursors that are host names, so that loading cannot wait */
 };
 
 /* Read all sources into @c and finish it. E_INVAL and whatever loading a file ends with: @e is what

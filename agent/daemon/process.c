@@ -20,6 +20,7 @@
 #include "agent/config/config_exposed.h"
 #include "agent/confine.h"
 #include "agent/daemon/banner.h"
+#include "agent/daemon/config_monitor.h"
 #include "agent/daemon/daemon.h"
 #include "agent/import/from_consul.h"
 #include "agent/leaving.h"
@@ -166,6 +167,8 @@ static void warn_of_exposure(const struct config *c)
     }
 }
 
+static struct config_monitor config_monitor;
+
 /* Reads all sources again, and applies the reloadable settings: see daemon_reload.c. */
 static enum reload_result process_reload(const struct config_sources *from, struct daemon *d)
 {
@@ -183,8 +186,10 @@ static enum reload_result process_reload(const struct config_sources *from, stru
         problem_report(FROM_COMPONENT, CONDITION_RELOAD_FAILED, SLICE_LIT(""),
                        "The last reload has rejected the configuration. The log of this agent has "
                        "the error");
+        config_monitor_on_reload(&config_monitor, true);
     } else {
         problem_clear(CONDITION_RELOAD_FAILED, SLICE_LIT("")); /* a task reports a later error */
+        config_monitor_on_reload(&config_monitor, false);
         size_t n = c.definitions.n;
         rc = daemon_commit_reload(d, &c, &e);
         if (rc == 0) {
@@ -232,6 +237,15 @@ static enum daemon_exit process_exit_mode(const struct config *c, int sig)
 {
     if (leaving_asked()) {
         return DAEMON_LEAVE;
+    }
+    /* A node that has left raises no alert, so a failed restart would go unnoticed. */
+    struct errmsg cause;
+    if (!c->server && config_monitor_start_would_fail(&config_monitor, &cause)) {
+        log_error("agent",
+                  "Stopping without leaving the cluster, because a start would reject the "
+                  "configuration. Check it with `rollcall validate`: error=%s",
+                  cause.text);
+        return DAEMON_STOP;
     }
     const bool leave = sig == SIGINT ? !c->skip_leave_on_interrupt : c->leave_on_terminate;
     return leave ? DAEMON_LEAVE_ON_SIGNAL : DAEMON_STOP;
@@ -326,8 +340,8 @@ static int process_next_signal(const sigset_t *set, siginfo_t *info)
     return -1;
 }
 
-/* Returns the signal that ended the wait, or an error. Between signals certificates are looked
- * after. */
+/* Returns the signal that ended the wait, or an error. Between signals, it checks the certificate
+ * and configuration files. */
 static int wait_for_end(const struct config_sources *from,
                         struct running *run,
                         const sigset_t *set,
@@ -338,6 +352,7 @@ static int wait_for_end(const struct config_sources *from,
         const int sig = process_next_signal(set, &info);
         if (sig < 0) {
             daemon_refresh(run->daemon);
+            config_monitor_check(&config_monitor);
             const int rc = process_check_address(run, e);
             if (rc != 0) {
                 return rc;
@@ -459,6 +474,7 @@ static int process_begin(const struct config_sources *from,
                          struct errmsg *e)
 {
     struct datadir dir;
+    config_monitor_init(&config_monitor, from);
     int rc = config_sources_load(c, from, e);
     if (rc != 0) {
         return rc;

@@ -26,6 +26,7 @@ DERIVED_DEFAULTS = {"limits.cache_max_size", "limits.http_max_held_size"}
 FILE_SUFFIXES = (".json", ".hcl", ".log", ".pem", ".crt", ".key", ".md")
 CHART_VALUES = {"tls.secret"}  # they start like a setting
 NOT_SETTINGS = {"lan_ipv4", "wan_ipv4", "consul_agent_tls_cert_expiry", "base_path", "api_path"}
+NOT_SETTINGS |= {"config_invalid", "reload_failed"}  # conditions
 
 
 @pytest.fixture(scope="module")

@@ -1,0 +1,226 @@
+/* A check runs the steps of `rollcall validate` on a configuration that it then discards.
+ *
+ * The errors of those steps can quote a value, and a problem is sent to other hosts. The cause is
+ * therefore built only from the parts of an error that name a file, a line or a key. */
+#include "agent/daemon/config_monitor.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "agent/config/config_addresses.h"
+#include "agent/identities.h"
+#include "agent/settings/setting.h"
+#include "base/hash.h"
+#include "base/log/problems.h"
+
+enum { FINDINGS_NEEDED = 2 }; /* one check can see a file that is being written */
+
+/* ---- changes of the files ---- */
+
+/* Adds @path to @hash. The inode identifies the target of a link. */
+static uint64_t monitor_hash_file(uint64_t hash, const char *path)
+{
+    struct stat st;
+    if (stat(path, &st) != 0) {
+        st = (struct stat){0};
+    }
+    const int64_t facts[] = {(int64_t)st.st_dev, (int64_t)st.st_ino, st.st_size,
+                             st.st_mtim.tv_sec,  st.st_mtim.tv_nsec, st.st_ctim.tv_sec,
+                             st.st_ctim.tv_nsec};
+    return hash64(hash64(hash, slice_str(path)), slice_of((const char *)facts, sizeof facts));
+}
+
+/* Adds the configuration files in @path to @hash. Other files, such as an editor's, are omitted. */
+static uint64_t monitor_hash_directory(uint64_t hash, const char *path)
+{
+    struct config memory = {0};
+    struct config_list files = {0};
+    struct errmsg e = {""};
+    (void)config_list_directory(&memory, path, &files, &e); /* its error is hashed */
+    for (size_t i = 0; i < files.n; i++) {
+        hash = monitor_hash_file(hash, files.items[i]);
+    }
+    config_fini(&memory);
+    return hash64(hash, slice_str(e.text));
+}
+
+static uint64_t monitor_fingerprint(const struct config_sources *from)
+{
+    uint64_t hash = HASH64_INIT;
+    for (size_t i = 0; i < from->files.n; i++) {
+        const char *path = from->files.items[i];
+        struct stat st;
+        if (stat(path, &st) == 0 && S_ISDIR(st.st_mode)) {
+            hash = monitor_hash_directory(hash64_step(hash, (unsigned char)st.st_mode), path);
+        } else {
+            hash = monitor_hash_file(hash, path);
+        }
+    }
+    return hash;
+}
+
+/* Returns true if a source is a pipe or a terminal, whose content only a start can read. */
+static bool monitor_has_stream(const struct config_sources *from)
+{
+    for (size_t i = 0; i < from->files.n; i++) {
+        if (config_check_rereadable(from->files.items[i], NULL) == E_INVAL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* ---- the cause ---- */
+
+static bool monitor_starts_with(const char *text, const char *prefix)
+{
+    return strncmp(text, prefix, strlen(prefix)) == 0;
+}
+
+/* Returns the length of "FILE: " or "FILE: line N: " at the start of @error, or 0. */
+static size_t monitor_location_length(const struct config_sources *from, const char *error)
+{
+    for (size_t i = 0; i < from->files.n; i++) {
+        const char *path = from->files.items[i];
+        const char *end =
+            monitor_starts_with(error, path) ? strstr(error + strlen(path), ": ") : NULL;
+        if (end != NULL && strchr(":/", error[strlen(path)]) != NULL) {
+            if (monitor_starts_with(end, ": line ")) {
+                end += strlen(": line ");
+                end += strspn(end, "0123456789, column");
+            }
+            return (size_t)(end - error) + strspn(end, ": ");
+        }
+    }
+    return 0;
+}
+
+/* Copies the setting with which @message starts to @key. @key is "" if there is none. */
+static void monitor_find_key(const char *message, char *key, size_t size)
+{
+    if (monitor_starts_with(message, "Invalid log level")) { /* Consul's text lacks the key */
+        message = "log_level";
+    }
+    (void)snprintf(key, size, "%.*s", (int)strcspn(message, ".[: "), message); /* may truncate */
+    const bool is_setting = setting_find(key).name != NULL;
+    (void)snprintf(key, size, "%.*s", is_setting ? (int)strcspn(message, ": ") : 0, message);
+}
+
+/* Writes the file, line and key of @error to @cause. @c is the configuration that has failed. */
+static void monitor_describe(const struct config_sources *from,
+                             const struct config *c,
+                             const char *error,
+                             struct errmsg *cause)
+{
+    const size_t location_length = monitor_location_length(from, error);
+    const char *message = error + location_length;
+    if (monitor_starts_with(message, "invalid config key ") ||
+        monitor_starts_with(message, "writable by all users") ||
+        monitor_starts_with(error, "cannot read ")) {
+        (void)err_set(cause, 0, "%s", error); /* these errors quote no value */
+        return;
+    }
+    char key[128];
+    monitor_find_key(message, key, sizeof key);
+    (void)err_set(cause, 0, "%.*s%s%s", (int)location_length, error,
+                  key[0] != '\0' ? "invalid setting " : "invalid syntax or settings", key);
+    for (size_t i = c->given.n; location_length == 0 && i-- > 0;) {
+        if (strcmp(c->given.items[i].path, key) == 0) {
+            err_prefix(cause, "%s", c->given.items[i].origin);
+            break;
+        }
+    }
+}
+
+/* ---- checks ---- */
+
+/* Checks the addresses and certificates of @c. A start is retried if an address is missing. */
+static int monitor_check_host(struct config *c, struct errmsg *e)
+{
+    struct config_addresses addresses;
+    if (config_find_addresses(&addresses, c, e) == E_INVAL) {
+        return E_INVAL;
+    }
+    struct identities identities;
+    const int rc = identities_open(&identities, c, e);
+    if (rc == 0) {
+        identities_close(&identities);
+    }
+    return rc;
+}
+
+/* Returns true if a start would fail. Sets *@may_be_external if the reason can lie outside the
+ * files, as with a missing certificate or the permissions of a parent directory. */
+static bool monitor_load(const struct config_monitor *monitor,
+                         struct errmsg *cause,
+                         bool *may_be_external)
+{
+    *may_be_external = false;
+    if (!monitor->is_enabled || monitor_has_stream(&monitor->sources)) {
+        return false;
+    }
+    struct config c;
+    struct errmsg e = {""};
+    const int load_rc = config_sources_reload(&c, &monitor->sources, &e);
+    const int rc = load_rc == 0 ? monitor_check_host(&c, &e) : load_rc;
+    if (rc != 0) {
+        monitor_describe(&monitor->sources, &c, e.text, cause);
+        *may_be_external = load_rc != E_INVAL && load_rc != E_TOOBIG;
+    }
+    config_fini(&c);
+    return rc != 0;
+}
+
+void config_monitor_init(struct config_monitor *monitor, const struct config_sources *from)
+{
+    *monitor = (struct config_monitor){.sources = *from,
+                                       .is_enabled = !monitor_has_stream(from),
+                                       .fingerprint = monitor_fingerprint(from)};
+    monitor->sources.skip_lookups = true;
+}
+
+void config_monitor_check(struct config_monitor *monitor)
+{
+    const uint64_t fingerprint = monitor_fingerprint(&monitor->sources);
+    const bool has_changed = fingerprint != monitor->fingerprint;
+    if (!has_changed && monitor->is_reload_failure) {
+        return;
+    }
+    monitor->fingerprint = fingerprint;
+    monitor->is_reload_failure = false;
+    const bool is_invalid = has_changed || monitor->may_be_external
+                                ? monitor_load(monitor, &monitor->cause, &monitor->may_be_external)
+                                : monitor->findings > 0;
+    if (!is_invalid) {
+        monitor->findings = 0;
+        problem_clear(CONDITION_CONFIG_INVALID, SLICE_LIT(""));
+        return;
+    }
+    if (monitor->findings < FINDINGS_NEEDED) {
+        monitor->findings++;
+    }
+    if (monitor->findings == FINDINGS_NEEDED) {
+        problem_report(FROM_COMPONENT, CONDITION_CONFIG_INVALID, SLICE_LIT(""),
+                       "A start would reject the configuration: %s", monitor->cause.text);
+    }
+}
+
+void config_monitor_on_reload(struct config_monitor *monitor, bool is_rejected)
+{
+    monitor->is_reload_failure = is_rejected;
+    if (is_rejected) {
+        monitor->fingerprint = monitor_fingerprint(&monitor->sources);
+        monitor->may_be_external = true; /* a later reload may accept the same files */
+        monitor->findings = 0;
+        problem_clear(CONDITION_CONFIG_INVALID, SLICE_LIT(""));
+    } else if (monitor->findings == FINDINGS_NEEDED) {
+        config_monitor_check(monitor); /* a reload ignores some settings that a start rejects */
+    }
+}
+
+bool config_monitor_start_would_fail(const struct config_monitor *monitor, struct errmsg *cause)
+{
+    bool may_be_external;
+    return monitor_load(monitor, cause, &may_be_external);
+}

@@ -1,0 +1,132 @@
+"""A running agent reports configuration files that a start would reject."""
+
+import json
+import os
+import signal
+import threading
+
+import pytest
+
+from tests.support.gauges import metric
+from tests.support.harness import until
+from tests.system.status.problems import is_settled, problems, wait_healthy, wait_problem
+
+pytestmark = pytest.mark.ci
+
+SECRET = "hunter2"
+NO_LEAVE = "Stopping without leaving"
+
+
+@pytest.fixture
+def directory(tmp_path):
+    path = tmp_path / "conf.d"
+    path.mkdir(mode=0o755)
+    return path
+
+
+@pytest.fixture
+def pair(server, client_agent, directory):
+    """A server, and its client agent with a configuration directory."""
+    node = server()
+    agent = client_agent(node, name="host", args=[f"-config-dir={directory}"])
+    until("the agent's node", lambda: node.get("/v1/health/node/host"))
+    return node, agent
+
+
+@pytest.mark.long
+def test_invalid_files_are_listed_until_they_are_corrected(pair, directory):
+    node, agent = pair
+    typo = directory / "typo.hcl"
+    typo.write_text('log_levle = "info"\n')
+    node.config_path.write_text(f'{{"encrypt": {SECRET}}}')
+    cause = wait_problem(node, "config_invalid", Node="host", UnsafeToRestart=False)["Cause"]
+    assert f"{typo}: line 1: invalid config key log_levle" in cause
+    cause = wait_problem(node, "config_invalid", Node=node.name, UnsafeToRestart=True)["Cause"]
+    assert f"{node.config_path}: line 1" in cause
+    assert not is_settled(node)
+    assert SECRET not in node.output("status", status=1) + node.log()
+    assert len(agent.logged("condition=config_invalid")) == 1
+
+    typo.write_text('node_meta { applied = "yes" }\n')
+    node.write_config()
+    wait_healthy(node, agent)
+    assert is_settled(node)
+    assert "applied" not in node.get("/v1/catalog/node/host")["Node"]["Meta"]
+
+
+@pytest.mark.long
+def test_a_failed_reload_replaces_the_problem_until_the_files_change(server):
+    node = server()
+    node.config_path.write_text("{")
+    wait_problem(node, "config_invalid")
+    assert node.request("PUT", "/v1/agent/reload").status != 200
+    assert [each["Condition"] for each in problems(node)] == ["reload_failed"]
+    node.config_path.write_text('{"prots": {}}')
+    assert "prots" in wait_problem(node, "config_invalid")["Cause"]
+    node.reload()
+    assert not problems(node)
+
+
+@pytest.mark.long
+def test_the_problem_ends_when_a_missing_certificate_appears(server, tmp_path):
+    node = server()
+    node.output("tls", "ca", "create", cwd=tmp_path)
+    ca = tmp_path / "ca.pem"
+    node.config["tls"] = {"defaults": {"ca_file": str(ca)}}
+    node.write_config()
+    assert "tls." in wait_problem(node, "config_invalid")["Cause"]
+    next(tmp_path.glob("*-ca.pem")).rename(ca)
+    wait_healthy(node)
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_an_agent_that_cannot_start_again_does_not_leave(pair, directory, number):
+    node, agent = pair
+    (directory / "typo.hcl").write_text('log_levle = "info"\n')
+    agent.signal(number)
+    assert agent.wait_exit() == 0
+    assert agent.logged("[ERROR]", NO_LEAVE, "typo.hcl", "log_levle")
+    wait_problem(node, "agent_failed", Subject="host")
+    series = 'rollcall_members_failed_clients{datacenter="dc1"}'
+    until("the alert's metric", lambda: metric(node, series) == 1)
+    assert node.get("/v1/health/node/host")[0]["Status"] == "critical"
+
+
+def test_the_leave_command_leaves_with_invalid_files(pair, directory):
+    node, agent = pair
+    (directory / "typo.hcl").write_text('log_levle = "info"\n')
+    agent.output("leave")
+    assert agent.wait_exit() == 0 and not agent.logged(NO_LEAVE)
+    until("the removal", lambda: not node.get("/v1/health/node/host"))
+
+
+def test_the_cause_names_the_place_and_no_value(pair, directory):
+    _, agent = pair
+    for name, text, expected in [
+        ("a.hcl", f"\nencrypt = {SECRET}", "a.hcl: line 2: invalid syntax"),
+        ("a.json", f'{{"encrypt": {SECRET}}}', "a.json: line 1, column 18: invalid syntax"),
+        ("a.hcl", f'retry_interval = "{SECRET}"', "a.hcl: line 1: invalid setting retry_interval"),
+        ("a.hcl", f'node_id = "{SECRET}"', "a.hcl: invalid setting node_id"),
+        ("a.hcl", f'log_level = "{SECRET}"', "a.hcl: invalid setting log_level"),
+        ("a.hcl", f'advertise_addr = "{SECRET}!"', "invalid setting advertise_addr"),
+        ("a.hcl", 'service { name = "web"\nprot = 1 }', "prot"),
+    ]:
+        (directory / name).write_text(text)
+        agent.stop()
+        assert expected in agent.logged(NO_LEAVE)[-1]
+        (directory / name).unlink()
+        agent.start()
+    assert SECRET not in agent.log()
+
+
+def test_an_agent_with_a_configuration_from_a_pipe_leaves(server, client_agent, tmp_path):
+    node = server()
+    pipe = tmp_path / "pipe.json"
+    os.mkfifo(pipe, 0o600)
+    threading.Thread(target=pipe.write_text, args=[json.dumps({})], daemon=True).start()
+    agent = client_agent(node, name="host", args=[f"-config-file={pipe}"])
+    until("the agent's node", lambda: node.get("/v1/health/node/host"))
+    pipe.unlink()
+    agent.stop()
+    assert not agent.logged(NO_LEAVE)
+    until("the removal", lambda: not node.get("/v1/health/node/host"))
