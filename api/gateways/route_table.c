@@ -280,10 +280,59 @@ static int by_rank(const void *a, const void *b)
     if (x->rank != y->rank) {
         return x->rank < y->rank ? -1 : 1;
     }
-    if (x->service == y->service && x->strictness != y->strictness) {
-        return x->strictness > y->strictness ? -1 : 1;
+    if (x->service == y->service && (x->strictness > 0) != (y->strictness > 0)) {
+        return x->strictness > 0 ? -1 : 1;
     }
     return (x->at > y->at) - (x->at < y->at);
+}
+
+/* Decodes the route of @s for a comparison. A closed route has its own rules (rules/rules.h), so
+ * only its other restrictions are compared. */
+static bool decode_tied(const struct buf *records, const struct sorted *s, struct reg_route *out)
+{
+    const int rc = reg_route_decode(slice_of(records->p + s->at, s->len), out);
+    out->closure = ROUTE_NOT_CLOSED;
+    return rc == 0;
+}
+
+/* Returns the position to which the route @at moves: before the tied routes that are weaker in
+ * every respect. It passes no other route with which it can share a request. */
+static unsigned find_tie_position(const struct buf *records, const struct sorted *s, unsigned at)
+{
+    enum { DISTANCE_MAX = 64 };
+    unsigned first = at; /* the earliest route that may be weaker */
+    for (unsigned i = at; i-- > 0 && at - i <= DISTANCE_MAX && s[i].rank == s[at].rank &&
+                          s[i].service == s[at].service;) {
+        first = s[i].strictness < s[at].strictness ? i : first;
+    }
+    unsigned position = at;
+    struct reg_route route;
+    struct reg_route other;
+    if (first == at || !decode_tied(records, &s[at], &route)) {
+        return at;
+    }
+    for (unsigned i = at; i-- > first && decode_tied(records, &s[i], &other);) {
+        if (route_is_stricter(&route, &other)) {
+            position = i;
+        } else if (routes_overlap_loosely(&route, &other) ||
+                   routes_overlap_loosely(&other, &route)) {
+            break;
+        }
+    }
+    return position;
+}
+
+/* Sorts the @n routes into the matching order. Strictness is only a partial order, so qsort()
+ * cannot apply it among restricted routes. */
+static void sort_routes(const struct buf *records, struct sorted *s, unsigned n)
+{
+    qsort(s, n, sizeof *s, by_rank);
+    for (unsigned i = 1; i < n; i++) {
+        const struct sorted moved = s[i];
+        const unsigned position = moved.strictness > 0 ? find_tie_position(records, s, i) : i;
+        memmove(&s[position + 1], &s[position], (i - position) * sizeof *s);
+        s[position] = moved;
+    }
 }
 
 /* The ids as names. Each byte may take three; the room is there before the first slice is taken. */
@@ -434,7 +483,7 @@ static struct table *make(struct api_req *r, uint64_t use, const struct route_sw
     struct sorted *s = (struct sorted *)(void *)order.p;
     bool good = buf_ok(&records) && buf_ok(&order) && number_places(t, &records, s, n);
     if (good && n > 0) {
-        qsort(s, n, sizeof *s, by_rank);
+        sort_routes(&records, s, n);
     }
     good = good && fill(t, &records, s, n);
     buf_fini(&order);

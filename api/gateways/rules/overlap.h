@@ -37,7 +37,8 @@ bool routes_match_equally(const struct reg_route *a, const struct reg_route *b);
 bool route_is_as_strict(const struct reg_route *a, const struct reg_route *b);
 /* Returns true if @a denies those clients and further ones. */
 bool route_is_stricter(const struct reg_route *a, const struct reg_route *b);
-/* Returns a sort key that is higher for the stricter of two routes that are not closed. */
+/* Returns 0 for a route without restrictions. Of two routes that are not closed, the stricter one
+ * has the higher number, but a higher number does not imply that a route is stricter. */
 unsigned route_strictness(const struct reg_route *route);
 
 #endif

@@ -152,6 +152,30 @@ def test_stricter_route_wins_a_tie(node, ids, weaker, stricter, get, post):
     assert results[1] == get or get == "shop"
 
 
+@pytest.mark.parametrize(
+    ("lines", "scopes"),
+    [
+        (["POST /o/* scopes=admin", "/o/* scopes=read,write"], "admin"),
+        (["/o/* scopes=read,write", "POST /o/* scopes=admin"], "read write"),
+        (["/o/*", "POST /o/* scopes=admin", "/o/* scopes=read,write"], "admin"),
+        (["POST /o/* scopes=read", "/p/* scopes=admin", "/o/* scopes=read,write"], "read write"),
+        (["POST /o/* scopes=read", "PUT /o/* scopes=admin", "/o/* scopes=read,write"], "read"),
+    ],
+)
+def test_tie_removes_no_scope(node, lines, scopes):
+    publish(node, "shop", *lines)
+    assert access(node, "/o/x", method="POST") == f"shop login {scopes}"
+
+
+def test_tie_removes_no_restricting_plugin(node):
+    publish(node, "shop", "/other", "/admin/* auth=required")
+    plugins = {"apisix": {"ip-restriction": {"whitelist": ["10.0.0.0/8"]}}}
+    route = {"Path": "/admin/*", "Methods": ["POST"], "Plugins": plugins}
+    node.put("/v1/routes/service/shop/a", route)
+    assert match(node, "/admin/x", method="POST")["Route"]["ID"] == "a"
+    assert node.get("/v1/routes/conflicts")[0]["Serves"]["ID"] == "a"
+
+
 def test_tie_between_services_stays_a_conflict(node):
     publish(node, "shop", "GET /admin/*", "/admin/* auth=required")
     assert node.get("/v1/routes/conflicts") == []
