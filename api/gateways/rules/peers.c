@@ -46,19 +46,23 @@ static uint64_t peers_path_key(const struct reg_route *route)
 struct protected_routes {
     struct hash_map last;
     unsigned *previous; /* for each, the position of the one before it plus 1, or 0 */
+    unsigned *serving;  /* for every route, the position of its first peer, or its own */
 };
 
-/* Returns true if a protected route of its own service precedes the route at @at only by name. A
- * peer would then serve the route ahead of that protection. */
+/* Returns true if a protected route of its own service precedes the route at @at only by name, and
+ * the peer at @serving would serve the route ahead of that protection. The protection can itself be
+ * served by an earlier peer. */
 static bool peers_is_hidden(const struct protected_routes *known,
                             const struct reg_route *routes,
-                            unsigned at)
+                            unsigned at,
+                            unsigned serving)
 {
     enum { COMPARISONS_MAX = 64 };
     const uint64_t *last = hash_map_find(&known->last, peers_path_key(&routes[at]));
     unsigned n = 0;
     for (unsigned i = last != NULL ? (unsigned)*last : 0; i > 0; i = known->previous[i - 1]) {
-        if (++n > COMPARISONS_MAX || routes_overlap(&routes[i - 1], &routes[at])) {
+        if (++n > COMPARISONS_MAX ||
+            (known->serving[i - 1] > serving && routes_overlap(&routes[i - 1], &routes[at]))) {
             return true;
         }
     }
@@ -72,18 +76,22 @@ bool route_link_peers(const struct reg_route *routes, unsigned n, unsigned *next
         has_pools = routes[i].pool.len > 0;
     }
     struct hash_map last = {0};
-    struct protected_routes known = {.previous = calloc(n + 1, sizeof *known.previous)};
+    struct protected_routes known = {.previous = calloc(n + 1, sizeof *known.previous),
+                                     .serving = calloc(n + 1, sizeof *known.serving)};
+    const bool has_memory = known.previous != NULL && known.serving != NULL;
     struct buf record = BUF_INIT;
-    for (unsigned i = 0; i < n && has_pools && known.previous != NULL; i++) {
+    for (unsigned i = 0; i < n && has_pools && has_memory; i++) {
         const struct reg_route *route = &routes[i];
+        known.serving[i] = i;
         if (route->pool.len > 0 && !route->disabled) {
             peers_encode(&record, route);
             const uint64_t hash = hash64_mix(hash64(HASH64_INIT, buf_slice(&record)));
             const uint64_t *previous = hash_map_find(&last, hash);
             const bool is_peer = previous != NULL && routes_are_peers(&routes[*previous], route) &&
-                                 !peers_is_hidden(&known, routes, i);
+                                 !peers_is_hidden(&known, routes, i, known.serving[*previous]);
             if (is_peer) {
                 next[*previous] = i;
+                known.serving[i] = known.serving[*previous];
             }
             if (is_peer || previous == NULL) {
                 (void)hash_map_put(&last, hash, i); /* a failure is checked below */
@@ -95,11 +103,11 @@ bool route_link_peers(const struct reg_route *routes, unsigned n, unsigned *next
             (void)hash_map_put(&known.last, peers_path_key(route), i + 1);
         }
     }
-    const bool complete =
-        known.previous != NULL && !last.failed && !known.last.failed && buf_ok(&record);
+    const bool complete = has_memory && !last.failed && !known.last.failed && buf_ok(&record);
     hash_map_fini(&last);
     hash_map_fini(&known.last);
     free(known.previous);
+    free(known.serving);
     buf_fini(&record);
     return complete;
 }

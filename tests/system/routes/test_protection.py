@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.releases import finalize, start_upgraded
+from tests.system.routes.import_cases import router, service
 from tests.system.routes.protected_cases import random_cases, register_case
 from tests.system.routes.sample_services import register
 from tests.system.routes.watcher import deregister_all
@@ -295,6 +296,19 @@ def test_route_of_another_service_does_not_expose_its_peer(node):
     assert len(match(node, "/x")["Instances"]) == 2
     assert access(node, "/admin/x") == "closed"
     assert access(node, "/Keys") == "b login"
+
+
+@pytest.mark.parametrize("name", ["all", "write"])  # sorts before and after "post"
+def test_services_share_an_open_route_beside_a_shared_protected_one(node, name):
+    open_tags = router(name, "PathPrefix(`/api`)") + service("shared")
+    post = router("post", "PathPrefix(`/api`) && Method(`POST`)", "middlewares=staff@file")
+    publish(node, "a", Tags=open_tags + post[1:])
+    publish(node, "b", Tags=open_tags + post[1:])
+    assert access(node, "/api", method="POST") == "a login"
+    assert [len(match(node, "/api", method)["Instances"]) for method in ("GET", "POST")] == [2, 2]
+
+    publish(node, "a", Tags=open_tags)  # its open route must not reach b's protected requests
+    assert len(match(node, "/api", "POST")["Instances"]) == 1
 
 
 def test_broader_protected_route_does_not_replace_an_estimated_closure(node):
