@@ -45,9 +45,12 @@ static uint64_t monitor_hash_directory(uint64_t hash, const char *path)
     return hash64(hash, slice_str(e.text));
 }
 
+/* Also changes when the host gets a second private address, which fails a start without bind_addr.
+ */
 static uint64_t monitor_fingerprint(const struct config_sources *from)
 {
-    uint64_t hash = HASH64_INIT;
+    char address[ADDRESS_SIZE];
+    uint64_t hash = hash64_step(HASH64_INIT, address_private(address, NULL) == E_EXISTS);
     for (size_t i = 0; i < from->files.n; i++) {
         const char *path = from->files.items[i];
         struct stat st;
@@ -117,7 +120,7 @@ static void monitor_describe(const struct config_sources *from,
     const char *message = error + location_length;
     if (monitor_starts_with(message, "invalid config key ") ||
         monitor_starts_with(message, "writable by all users") ||
-        monitor_starts_with(error, "cannot read ")) {
+        monitor_starts_with(error, "cannot read ") || monitor_starts_with(error, "Multiple ")) {
         (void)err_set(cause, 0, "%s", error); /* these errors quote no value */
         return;
     }
@@ -135,15 +138,21 @@ static void monitor_describe(const struct config_sources *from,
 
 /* ---- checks ---- */
 
-/* Checks the addresses and certificates of @c. A start is retried if an address is missing. */
+/* Checks the addresses and certificates of @c. A start is retried if an address is missing, so a
+ * substitute is used to check the other addresses. */
 static int monitor_check_host(struct config *c, struct errmsg *e)
 {
     struct config_addresses addresses;
-    if (config_find_addresses(&addresses, c, e) == E_INVAL) {
-        return E_INVAL;
+    int rc = config_find_addresses(&addresses, c, e);
+    if (rc == E_NOADDR) {
+        c->bind_addr = "127.0.0.1";
+        rc = config_find_addresses(&addresses, c, e);
+    }
+    if (rc != 0) {
+        return rc;
     }
     struct identities identities;
-    const int rc = identities_open(&identities, c, e);
+    rc = identities_open(&identities, c, e);
     if (rc == 0) {
         identities_close(&identities);
     }

@@ -9,12 +9,18 @@ import pytest
 
 from tests.support.gauges import metric
 from tests.support.harness import until
+from tests.support.network import ip
 from tests.system.status.problems import is_settled, problems, wait_healthy, wait_problem
 
 pytestmark = pytest.mark.ci
 
 SECRET = "hunter2"
 NO_LEAVE = "Stopping without leaving"
+DOCKER = [
+    "link add docker0 type bridge",
+    "address add 172.17.0.1/16 dev docker0",
+    "link set docker0 up",
+]
 
 
 @pytest.fixture
@@ -130,3 +136,34 @@ def test_an_agent_with_a_configuration_from_a_pipe_leaves(server, client_agent, 
     agent.stop()
     assert not agent.logged(NO_LEAVE)
     until("the removal", lambda: not node.get("/v1/health/node/host"))
+
+
+@pytest.mark.long
+def test_a_second_private_address_is_reported_without_bind_addr(network):
+    node = network.server(config={"bind_addr": None})
+    ip(DOCKER, network.inside(node))
+    assert "Multiple private IPv4" in wait_problem(node, "config_invalid")["Cause"]
+    node.stop()
+    node.start(wait=False)
+    assert node.wait_exit() == 1
+
+
+def test_an_agent_with_an_ambiguous_address_does_not_leave(network):
+    agent = network.client_agent(network.server(), name="host")
+    ip(DOCKER, network.inside(agent))
+    agent.config["bind_addr"] = None
+    agent.write_config()
+    agent.stop()
+    assert agent.logged(NO_LEAVE, "Multiple private IPv4")
+    agent.start(wait=False)
+    assert agent.wait_exit() == 1
+
+
+@pytest.mark.parametrize("client_addr", ["127.0.0.1", "invalid!"])
+def test_a_missing_address_is_accepted_and_hides_no_error(pair, directory, client_addr):
+    _, agent = pair
+    settings = {"bind_addr": '{{ GetInterfaceIP "absent0" }}', "client_addr": client_addr}
+    (directory / "a.json").write_text(json.dumps(settings))
+    agent.stop()
+    assert bool(agent.logged(NO_LEAVE, "client_addr")) == (client_addr == "invalid!")
+    assert bool(agent.logged(NO_LEAVE)) == (client_addr == "invalid!")
