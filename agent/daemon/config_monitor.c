@@ -4,6 +4,7 @@
  * therefore built only from the parts of an error that name a file, a line or a key. */
 #include "agent/daemon/config_monitor.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -15,6 +16,8 @@
 #include "base/log/problems.h"
 
 enum { FINDINGS_NEEDED = 2 }; /* one check can see a file that is being written */
+
+enum verdict { VERDICT_VALID, VERDICT_INVALID, VERDICT_UNKNOWN };
 
 /* ---- changes of the files ---- */
 
@@ -159,26 +162,47 @@ static int monitor_check_host(struct config *c, struct errmsg *e)
     return rc;
 }
 
-/* Returns true if a start would fail. Sets *@may_be_external if the reason can lie outside the
- * files, as with a missing certificate or the permissions of a parent directory. */
-static bool monitor_load(const struct config_monitor *monitor,
-                         struct errmsg *cause,
-                         bool *may_be_external)
+/* Returns true if a check has failed with @rc, @error and errno because this process lacks memory
+ * or file descriptors. No error code identifies the latter, and cleanup can overwrite errno. */
+static bool monitor_lacks_resources(int rc, const char *error)
 {
-    *may_be_external = false;
+    static const int reasons[] = {EMFILE, ENFILE, ENOMEM};
+    const int last_errno = errno;
+    for (size_t i = 0; i < sizeof reasons / sizeof reasons[0]; i++) {
+        if (last_errno == reasons[i] || strstr(error, strerror(reasons[i])) != NULL) {
+            return true;
+        }
+    }
+    return rc == E_NOMEM;
+}
+
+/* Finds out whether a start would fail. Sets *@may_be_external if the reason can lie outside the
+ * files, as with a missing certificate or the permissions of a parent directory. VERDICT_UNKNOWN
+ * changes neither that nor @cause. */
+static enum verdict monitor_load(const struct config_monitor *monitor,
+                                 struct errmsg *cause,
+                                 bool *may_be_external)
+{
     if (!monitor->is_enabled || monitor_has_stream(&monitor->sources)) {
-        return false;
+        *may_be_external = false;
+        return VERDICT_VALID;
     }
     struct config c;
     struct errmsg e = {""};
+    errno = 0;
     const int load_rc = config_sources_reload(&c, &monitor->sources, &e);
     const int rc = load_rc == 0 ? monitor_check_host(&c, &e) : load_rc;
-    if (rc != 0) {
+    enum verdict verdict = VERDICT_UNKNOWN;
+    if (rc == 0) {
+        verdict = VERDICT_VALID;
+        *may_be_external = false;
+    } else if (!monitor_lacks_resources(rc, e.text)) {
+        verdict = VERDICT_INVALID;
         monitor_describe(&monitor->sources, &c, e.text, cause);
         *may_be_external = load_rc != E_INVAL && load_rc != E_TOOBIG;
     }
     config_fini(&c);
-    return rc != 0;
+    return verdict;
 }
 
 void config_monitor_init(struct config_monitor *monitor, const struct config_sources *from)
@@ -196,12 +220,16 @@ void config_monitor_check(struct config_monitor *monitor)
     if (!has_changed && monitor->is_reload_failure) {
         return;
     }
+    enum verdict verdict = monitor->findings > 0 ? VERDICT_INVALID : VERDICT_VALID;
+    if (has_changed || monitor->may_be_external) {
+        verdict = monitor_load(monitor, &monitor->cause, &monitor->may_be_external);
+    }
+    if (verdict == VERDICT_UNKNOWN) {
+        return; /* the state stays, so the next check tries again */
+    }
     monitor->fingerprint = fingerprint;
     monitor->is_reload_failure = false;
-    const bool is_invalid = has_changed || monitor->may_be_external
-                                ? monitor_load(monitor, &monitor->cause, &monitor->may_be_external)
-                                : monitor->findings > 0;
-    if (!is_invalid) {
+    if (verdict == VERDICT_VALID) {
         monitor->findings = 0;
         problem_clear(CONDITION_CONFIG_INVALID, SLICE_LIT(""));
         return;
@@ -231,5 +259,7 @@ void config_monitor_on_reload(struct config_monitor *monitor, bool is_rejected)
 bool config_monitor_start_would_fail(const struct config_monitor *monitor, struct errmsg *cause)
 {
     bool may_be_external;
-    return monitor_load(monitor, cause, &may_be_external);
+    *cause = monitor->cause;
+    const enum verdict verdict = monitor_load(monitor, cause, &may_be_external);
+    return verdict == VERDICT_UNKNOWN ? monitor->findings > 0 : verdict == VERDICT_INVALID;
 }

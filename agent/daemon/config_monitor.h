@@ -30,7 +30,8 @@ void config_monitor_check(struct config_monitor *monitor);
 void config_monitor_on_reload(struct config_monitor *monitor, bool is_rejected);
 
 /* Loads the files now, and returns true if a start would reject them. @cause then names the file
- * and the key as far as they are known, and contains no value. */
+ * and the key as far as they are known, and contains no value. If the process lacks memory or file
+ * descriptors for that, the result of the last check applies. */
 bool config_monitor_start_would_fail(const struct config_monitor *monitor, struct errmsg *cause);
 
 #endif

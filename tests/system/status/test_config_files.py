@@ -2,6 +2,7 @@
 
 import json
 import os
+import resource
 import signal
 import threading
 
@@ -167,3 +168,26 @@ def test_a_missing_address_is_accepted_and_hides_no_error(pair, directory, clien
     agent.stop()
     assert bool(agent.logged(NO_LEAVE, "client_addr")) == (client_addr == "invalid!")
     assert bool(agent.logged(NO_LEAVE)) == (client_addr == "invalid!")
+
+
+def exhaust_descriptors(agent):
+    """Let the agent open no further file."""
+    _, hard = resource.prlimit(agent.process.pid, resource.RLIMIT_NOFILE)
+    resource.prlimit(agent.process.pid, resource.RLIMIT_NOFILE, (3, hard))
+
+
+def test_an_agent_without_free_descriptors_leaves(pair):
+    _, agent = pair
+    exhaust_descriptors(agent)
+    agent.stop()
+    assert not agent.logged(NO_LEAVE)
+
+
+@pytest.mark.long
+def test_an_agent_without_free_descriptors_keeps_the_last_result(pair, directory):
+    node, agent = pair
+    (directory / "typo.hcl").write_text('log_levle = "info"\n')
+    wait_problem(node, "config_invalid")
+    exhaust_descriptors(agent)
+    agent.stop()
+    assert agent.logged(NO_LEAVE, "log_levle")
