@@ -80,6 +80,7 @@ struct local_entry {
     unsigned token_round;   /* the next round that checks the token; see local_tokens.c */
     uint8_t token_position; /* in that file's call, from 1; 0: the call has no result for it */
     bool token_reported;    /* the token is reported as a problem */
+    bool token_denied;      /* the last check has denied the token */
 
     struct local_entry *service; /* of a local check; NULL for a check of the node */
     struct list checks;          /* the local checks of a service, by `sibling` */

@@ -75,6 +75,8 @@ struct local_tokens {
     unsigned round;
     uint64_t due_ms; /* of the next call */
     bool in_call;
+    bool has_more;         /* the round needs a further call */
+    bool has_first_denial; /* the round has a denial that the next one must confirm */
 };
 
 struct local_node {

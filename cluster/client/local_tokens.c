@@ -2,7 +2,8 @@
  *
  * The servers authorize an entry only when it is sent, which can next happen months after its token
  * was deleted. The agent therefore asks its server about each entry once in a *round*. The server
- * responds from its own state, without a read barrier or a log entry. */
+ * responds from its own state, without a read barrier or a log entry. It can therefore deny a
+ * new token that has not been replicated yet, so only a repeated denial is reported. */
 #include "cluster/client/local_parts.h"
 
 #include "base/log/problems.h"
@@ -10,6 +11,7 @@
 
 enum {
     ROUND_INTERVAL_MS = 60000, /* from the end of a round to the next one */
+    REPEAT_INTERVAL_MS = 5000, /* the same, after a round with a first denial */
     CALL_INTERVAL_MS = 1000    /* within a round */
 };
 
@@ -19,6 +21,7 @@ void local_tokens_forget(struct local_entry *entry)
         problem_clear(CONDITION_REGISTRATION_TOKEN, entry->key.id);
     }
     entry->token_reported = false;
+    entry->token_denied = false;
     entry->token_position = 0;
 }
 
@@ -36,10 +39,17 @@ static struct slice tokens_service_name(const struct local_entry *entry)
                                             : slice_of(NULL, 0);
 }
 
-static void tokens_on_result(struct local_entry *entry, const struct agent_result *result)
+static void tokens_on_result(struct local_tokens *tokens,
+                             struct local_entry *entry,
+                             const struct agent_result *result)
 {
     if (result->rejection == 0) {
         local_tokens_forget(entry);
+        return;
+    }
+    if (!entry->token_denied) {
+        entry->token_denied = true;
+        tokens->has_first_denial = true;
         return;
     }
     entry->token_reported = true;
@@ -47,6 +57,16 @@ static void tokens_on_result(struct local_entry *entry, const struct agent_resul
                    "The agent cannot restore the %s %.*s after an outage, because the servers no "
                    "longer accept its token: %.*s",
                    local_entry_noun(entry), SLICE_ARGS(entry->key.id), SLICE_ARGS(result->text));
+}
+
+/* Starts the next round early if the round has ended with a first denial. */
+static void tokens_schedule_repeat(struct local_node *node)
+{
+    struct local_tokens *tokens = &node->tokens;
+    if (tokens->has_first_denial && !tokens->has_more) {
+        tokens->has_first_denial = false;
+        tokens->due_ms = MIN(tokens->due_ms, node->now_ms + REPEAT_INTERVAL_MS);
+    }
 }
 
 /* An entry without a result keeps its state until the next round. */
@@ -65,7 +85,7 @@ static void tokens_on_response(void *arg, int status, struct slice body)
         const unsigned position = entry->token_position;
         entry->token_position = 0;
         if (position > 0 && position <= count && results[position - 1].status == 0) {
-            tokens_on_result(entry, &results[position - 1]);
+            tokens_on_result(&node->tokens, entry, &results[position - 1]);
         }
     }
     node->tokens.in_call = false;
@@ -103,13 +123,14 @@ uint64_t local_tokens_step(struct local_node *node)
         reg_feature_version(node->options.store) < FEATURE_PROBLEM_REPORTS) {
         return UINT64_MAX;
     }
+    tokens_schedule_repeat(node);
     if (node->now_ms < tokens->due_ms) {
         return tokens->due_ms;
     }
     struct buf body = BUF_INIT;
-    const bool has_more = tokens_fill_call(node, &body);
-    tokens->round += !has_more;
-    tokens->due_ms = node->now_ms + (has_more ? CALL_INTERVAL_MS : ROUND_INTERVAL_MS);
+    tokens->has_more = tokens_fill_call(node, &body);
+    tokens->round += !tokens->has_more;
+    tokens->due_ms = node->now_ms + (tokens->has_more ? CALL_INTERVAL_MS : ROUND_INTERVAL_MS);
     if (body.len > 0) {
         const int rc = link->call(link, AGENT_CALL_CHECK_TOKENS, local_buf_content(&body),
                                   tokens_on_response, node);
@@ -117,6 +138,8 @@ uint64_t local_tokens_step(struct local_node *node)
         if (rc != 0) {
             tokens_on_response(node, rc, slice_of(NULL, 0));
         }
+    } else {
+        tokens_schedule_repeat(node);
     }
     buf_fini(&body);
     return tokens->due_ms;

@@ -2,6 +2,7 @@
 
 import shutil
 import signal
+import time
 
 import pytest
 
@@ -225,6 +226,22 @@ def test_a_file_is_checked_with_the_present_token_of_the_agent(server, client_ag
     assert "service:write" in wait_problem(node, "registration_token", Subject="web")["Cause"]
     agent.put(path, {"Token": node.create_token(WEB_RULE)}, token=node.token)
     wait_healthy(node)
+
+
+@pytest.mark.long
+def test_a_token_that_arrives_late_is_not_reported(server, client_agent):
+    node = server(acl=True)
+    agent = agent_with_acls(node, client_agent, service={"name": "web"})
+    path = "/v1/agent/token/config_file_service_registration"
+    agent.put(path, {"Token": node.create_token(WEB_RULE)}, token=node.token)
+    until("the registration", lambda: "web" in services(node, agent))
+    wait_healthy(node)
+    secret = "5e0f6a52-8c1d-4b7e-9a33-0d2c4e6f8a10"
+    agent.put(path, {"Token": secret}, token=node.token)
+    time.sleep(1.5)  # the delay of a replication, during which the first check is denied
+    node.put("/v1/acl/token", {"SecretID": secret, "ServiceIdentities": [{"ServiceName": "web"}]})
+    time.sleep(7)  # the repeated check leaves no trace if it succeeds
+    assert not agent.logged("registration_token") and not problems(node)
 
 
 @pytest.mark.long
