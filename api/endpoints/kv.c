@@ -120,6 +120,9 @@ static void render_below(struct api_req *r, struct buf *out)
     struct reg_iter it;
     struct reg_kv e;
     struct buf *encoded = api_flag(r, "base64-keys") ? api_buf(r) : NULL;
+    if (encoded != NULL) {
+        api_set_header(r, "X-Rollcall-Base64-Keys", SLICE_LIT("true"));
+    }
     json_arr(&j);
     reg_kvs(r->reader, &it, r->tail, slice_of(NULL, 0));
     while (reg_kvs_next(&it, &e)) {

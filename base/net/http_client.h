@@ -95,6 +95,7 @@ enum { HTTP_HASH_SIZE = 24 };
 
 struct http_answer {
     int status;
+    bool has_base64_keys;      /* the server has applied ?base64-keys */
     uint64_t index;            /* X-Consul-Index; 0 if it is absent */
     char hash[HTTP_HASH_SIZE]; /* X-Consul-Contenthash */
     struct buf body;

@@ -237,6 +237,8 @@ static int http_reading_on_header(struct http_response *response,
         }
     } else if (slice_ieq(name, SLICE_LIT("X-Rollcall-At"))) {
         answer->is_historical = true;
+    } else if (slice_ieq(name, SLICE_LIT("X-Rollcall-Base64-Keys"))) {
+        answer->has_base64_keys = true;
     } else if (slice_ieq(name, SLICE_LIT("Location")) && answer->transfer != NULL &&
                answer->transfer->location != NULL) {
         buf_reset(answer->transfer->location);

@@ -113,8 +113,11 @@ static int export_run(struct cli_call *call)
     if (q != NULL && export_has_replacement(q)) {
         buf_fini(&q->response.body); /* it can be large */
         q = export_read(call, true);
-        /* Consul and earlier releases ignore the parameter. */
-        form = q != NULL && export_has_replacement(q) ? KEYS_REPLACED : KEYS_BASE64;
+    }
+    if (q != NULL && q->response.has_base64_keys) {
+        form = KEYS_BASE64;
+    } else if (q != NULL && export_has_replacement(q)) {
+        form = KEYS_REPLACED; /* Consul and earlier releases ignore the parameter */
     }
     if (q == NULL || cli_report_filtered(q, "keys") != 0) {
         return 1;

@@ -268,6 +268,29 @@ def test_kv_export_warns_about_a_name_that_is_not_utf8(node):
     assert 'not valid UTF-8 as "bytes/a\\ufffd"' in node.output("kv", "export", "bytes/a")
 
 
+class AgentWithoutBase64Keys(AgentWithoutHistory):
+    """It ignores ?base64-keys, and its invalid key is deleted after the first read."""
+
+    def do_GET(self):
+        invalid = b"" if "base64-keys" in self.path else b', {"Key": "b\\ufffd", "Value": "MQ=="}'
+        self.respond(200, b'[{"Key": "YWJj", "Value": "MQ=="}' + invalid + b"]")
+
+
+def test_kv_export_decodes_names_only_if_the_server_has_encoded_them(node):
+    with http.server.HTTPServer(("127.0.0.1", 0), AgentWithoutBase64Keys) as agent:
+        threading.Thread(target=agent.serve_forever, args=(0.01,), daemon=True).start()
+        output = node.output("kv", "export", f"-http-addr=127.0.0.1:{agent.server_port}")
+        agent.shutdown()
+    assert [entry["key"] for entry in json.loads(output)] == ["YWJj"]
+
+
+def test_kv_export_reads_exact_names_through_a_client_agent(server, client_agent):
+    agent = client_agent(server())
+    agent.put("/v1/kv/a%FF", "1")
+    for _ in range(2):  # the second response can come from the cache
+        assert json.loads(agent.cli("kv", "export").stdout)[0]["key_base64"] == "Yf8="
+
+
 def test_kv_import_reproduces_every_exported_key(server, tmp_path):
     source, target = server(), server()
     names = ["a\tb", "a\0b", "a\0c", "a\n", "a\u200b", "a\x7f", "/a", "a//b", "../\x01", "\\ufffd"]
