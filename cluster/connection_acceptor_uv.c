@@ -89,7 +89,8 @@ static void acceptor_on_failed(void *owner, const struct cluster_conn_error *err
     if (error->status != E_EOF && error->status != E_CONN) { /* not: the agent has gone */
         acceptor_log_rejection(conn->acceptor, conn->peer, error->why.text);
     }
-    if (error->status == E_DENIED) {
+    /* A server also dials its own cluster at its start, even while a key is being rolled out. */
+    if (error->status == E_DENIED && !cluster_purpose_is_wan(conn->purpose)) {
         problem_report(FROM_EVENT, CONDITION_AGENT_REJECTED, slice_str(conn->peer),
                        "This server rejects connections from %s: %s", conn->peer, error->why.text);
     }

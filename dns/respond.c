@@ -592,6 +592,7 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
     responder->deps.gap = DNS_GAP_NONE;
     responder->renderer.zone = &responder->zone;
     responder->needs_leader = responder->too_stale;
+    const bool is_learning = reg_federation_is_learning(responder->zone.options.federation);
     const bool ours = request->tunnel == NULL
                           ? respond_plan_find(responder, query, request->from, &plan)
                           : respond_plan_for_agent(responder, query, request, &plan);
@@ -616,6 +617,9 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
         /* A cached plan has left the name unparsed. */
         dns_ask_parse(&responder->ask, responder->renderer.zone);
         return respond_ask_remote(responder, DNS_REMOTE_FAILOVER);
+    } else if (is_learning && (responder->ask.datacenter.len > 0 || plan->fails_over)) {
+        /* Resolvers would cache an NXDOMAIN, although the datacenter may exist. */
+        *len = dns_answer_refuse(query, DNS_RCODE_SERVFAIL, true, out);
     } else {
         *len = dns_answer_render(&responder->renderer, query, request->transport, plan,
                                  request->now, out);

@@ -52,6 +52,8 @@ struct reg_acl_replication {
 struct reg_federation {
     atomic_bool is_used; /* another datacenter is known */
     bool shares_keyring; /* the links use the keys of `encrypt`, and not encrypt_servers */
+    /* This server has just started, and its cluster may know more datacenters than it does. */
+    atomic_bool is_learning;
     /* Returns false if no other datacenter has this name. */
     bool (*find)(struct reg_federation *self, struct slice name, struct reg_datacenter *out);
     /* Lists the other datacenters, the nearest first. Returns their number. */
@@ -75,6 +77,13 @@ struct reg_federation {
 static inline bool reg_federation_is_used(struct reg_federation *federation)
 {
     return federation != NULL && atomic_load(&federation->is_used);
+}
+
+/* Returns true while an unknown datacenter may exist nevertheless. Call it before find(), because
+ * the datacenters are published before it becomes false. @federation may be NULL. */
+static inline bool reg_federation_is_learning(struct reg_federation *federation)
+{
+    return federation != NULL && atomic_load(&federation->is_learning);
 }
 
 #endif

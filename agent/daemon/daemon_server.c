@@ -246,6 +246,7 @@ static struct federation_settings daemon_federation_settings(const struct daemon
         .n_join = c->join_wan.n,
         .data_dir = c->dev ? NULL : c->data_dir,
         .primary_datacenter = c->primary_datacenter,
+        .starts_alone = (c->dev || c->bootstrap) && c->join.n == 0,
         .has_server_key = c->encrypt_servers != NULL && c->encrypt_servers[0] != '\0',
         .replaces_own_acls = c->acl_replace_with_primary,
         .fallback_datacenters = c->fallback_datacenters.items,

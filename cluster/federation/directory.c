@@ -283,8 +283,7 @@ void directory_encode_identities(const struct directory *directory, struct buf *
     }
 }
 
-/* Returns true if a server outside @datacenter has neither responded nor failed yet. */
-static bool directory_expects_report(const struct directory *directory, const char *datacenter)
+bool directory_expects_report(const struct directory *directory, const char *datacenter)
 {
     for (size_t i = 0; i < directory->members.len; i++) {
         const struct wan_member *member = directory->members.items[i];
@@ -435,7 +434,8 @@ void directory_follow_cluster(struct directory *directory, const struct reg_clus
         struct wan_member *member = directory->members.items[i];
         member->removed = member->removed || directory_is_local(directory, member);
     }
-    const unsigned n_peers = directory_is_federated(directory) ? view->n : 0;
+    const unsigned n_peers =
+        directory->is_learning || directory_is_federated(directory) ? view->n : 0;
     for (unsigned i = 0; i < n_peers; i++) {
         const struct reg_server *peer = &view->servers[i];
         if (!peer->self && peer->name[0] != '\0' && peer->status != REG_SERVER_LEFT &&

@@ -52,6 +52,7 @@ struct directory {
     uint64_t last_generation;
     struct wan_removals removals; /* a removal applies to a member that is older */
     uint64_t now_ms;              /* Unix time; the owner sets it */
+    bool is_learning;             /* the owner asks the local servers for other datacenters */
 };
 
 void directory_fini(struct directory *directory);
@@ -71,6 +72,8 @@ struct wan_member *directory_admit(struct directory *directory,
  * cluster keeps its name, unless @hello has the name and the address of one of its servers: then it
  * was rebuilt in place. */
 bool directory_has_namesake(const struct directory *directory, const struct wan_hello *hello);
+/* Returns true if a server outside @datacenter has neither responded nor failed yet. */
+bool directory_expects_report(const struct directory *directory, const char *datacenter);
 /* Confirms the cluster ID of each datacenter. With @awaits_reports, it first waits until each
  * server outside that datacenter has responded or failed. */
 void directory_confirm(struct directory *directory, bool awaits_reports);
@@ -97,7 +100,8 @@ void directory_encode(const struct directory *directory, bool has_identities, st
 /* Adds the output of directory_encode(), up to the first damage. Returns true if it has identities.
  */
 bool directory_decode(struct directory *directory, struct slice encoded);
-/* Makes the local members match @view. There are none unless the directory is federated. */
+/* Makes the local members match @view. There are none unless the directory is federated or
+ * learning. */
 void directory_follow_cluster(struct directory *directory, const struct reg_cluster_view *view);
 /* Frees the removed members. */
 void directory_sweep(struct directory *directory);

@@ -1,7 +1,8 @@
 /* A server's connections to the servers of other datacenters.
  *
  * All functions run on the thread of the agent listener, which accepts these connections too. Other
- * threads use federation_port(). A server that knows no other datacenter runs no timer. */
+ * threads use federation_port(). A server that knows no other datacenter runs no timer, except
+ * while it asks the servers of its cluster for other datacenters after its start. */
 #ifndef CLUSTER_FEDERATION_FEDERATION_H_
 #define CLUSTER_FEDERATION_FEDERATION_H_
 
@@ -25,6 +26,7 @@ struct federation_settings {
     size_t n_fallback_datacenters;
     const char *const *fallback_services; /* route_fallback.services; none: all */
     size_t n_fallback_services;
+    bool starts_alone;   /* it bootstraps a cluster, and has no address of another local server */
     bool has_server_key; /* encrypt_servers */
     bool imports_routes; /* route_imports */
     bool translates;     /* translate_wan_addrs */

@@ -84,6 +84,8 @@ struct federation {
     struct list seeds; /* join addresses */
     unsigned n_seeds;
     uv_timer_t timer;
+    uv_timer_t start_timer;     /* polls the local cluster, which reports no events */
+    uint64_t learning_until_ms; /* the limit of directory.is_learning; 0 without a cluster */
     bool dirty;
     bool stopped;
     /* The local cluster, as of the last federation_update(): */

@@ -8,6 +8,7 @@
 #include "transport/keyring.h"
 
 enum { REQUESTS_MAX = 64, TUNNELS_OPENING_MAX = 256 };
+enum { START_POLL_MS = 100, LEARNING_MAX_MS = 10000 };
 
 /* ---- HELLO ---- */
 
@@ -236,6 +237,43 @@ static void federation_on_tick(uv_timer_t *timer)
     federation->dirty = true;
 }
 
+static void federation_on_start_poll(uv_timer_t *timer)
+{
+    container_of(timer, struct federation, start_timer)->dirty = true;
+}
+
+/* Returns true if every known server and join address has responded or failed. A follower also
+ * needs one response. */
+static bool federation_has_learned(const struct federation *federation)
+{
+    const struct directory *directory = &federation->directory;
+    bool is_informed = federation->is_leader;
+    for (size_t i = 0; i < directory->members.len; i++) {
+        is_informed |= directory->members.items[i]->alive;
+    }
+    return is_informed && !directory_expects_report(directory, "") &&
+           !seeds_are_pending(federation);
+}
+
+/* Ends the learning of the other datacenters when it is complete, or at its limit. Call it after
+ * snapshot_publish(). */
+static void federation_update_learning(struct federation *federation)
+{
+    if (!federation->has_cluster) {
+        return;
+    }
+    const uint64_t now_ms = clock_mono_ms();
+    if (federation->learning_until_ms == 0) {
+        federation->learning_until_ms = now_ms + LEARNING_MAX_MS;
+    }
+    if (!federation->directory.is_learning || now_ms >= federation->learning_until_ms ||
+        federation_has_learned(federation)) {
+        federation->directory.is_learning = false;
+        atomic_store(&federation->port.is_learning, false);
+        (void)uv_timer_stop(&federation->start_timer); /* it cannot fail */
+    }
+}
+
 static void federation_update_timer(struct federation *federation)
 {
     const bool is_needed =
@@ -262,6 +300,7 @@ void federation_update(struct federation *federation)
         directory_choose_targets(&federation->directory);
         snapshot_publish(federation);
         seeds_update(federation);
+        federation_update_learning(federation);
         known_servers_save(federation);
         federation_update_timer(federation);
     }
@@ -306,11 +345,18 @@ struct federation *federation_new(const struct federation_options *options)
     list_init(&federation->seeds);
     list_init(&federation->keyring_calls);
     list_init(&federation->keyring_tasks);
-    (void)uv_timer_init(options->loop, &federation->timer); /* it cannot fail */
+    /* These calls cannot fail. */
+    (void)uv_timer_init(options->loop, &federation->timer);
+    (void)uv_timer_init(options->loop, &federation->start_timer);
+    (void)uv_timer_start(&federation->start_timer, federation_on_start_poll, START_POLL_MS,
+                         START_POLL_MS);
     for (size_t i = 0; i < options->settings.n_join; i++) {
         seeds_add_configured(federation, options->settings.join[i]);
     }
     known_servers_load(federation);
+    federation->directory.is_learning =
+        !federation->has_loaded && (!options->settings.starts_alone || federation->n_seeds > 0);
+    atomic_store(&federation->port.is_learning, federation->directory.is_learning);
     snapshot_publish(federation);
     federation->dirty = true;
     return federation;
@@ -329,6 +375,7 @@ void federation_stop(struct federation *federation)
         wan_link_close(federation->directory.members.items[i]->link);
     }
     uv_close((uv_handle_t *)&federation->timer, NULL);
+    uv_close((uv_handle_t *)&federation->start_timer, NULL);
     replicator_stop(federation);
 }
 

@@ -55,9 +55,18 @@ int wan_link_call(struct wan_link *link, enum agent_call_kind kind, struct slice
     return rc;
 }
 
-static void member_note_failure(struct wan_member *member, const char *why)
+/* Without another datacenter, the links only ask the local servers once, and are not logged. */
+static bool outbound_is_logged(const struct federation *federation, const struct wan_member *member)
 {
-    if (member->failures++ == 0) {
+    return !directory_is_local(&federation->directory, member) ||
+           directory_is_federated(&federation->directory);
+}
+
+static void member_note_failure(const struct federation *federation,
+                                struct wan_member *member,
+                                const char *why)
+{
+    if (member->failures++ == 0 && outbound_is_logged(federation, member)) {
         log_warn(WAN_LOG, "A server is unreachable: server=%s.%s address=%s error=\"%s\"",
                  member->server.name, member->server.datacenter, member->address, why);
     }
@@ -71,7 +80,7 @@ static void link_finish(struct wan_link *link, const char *failure)
     const struct wan_link ended = *link;
     link->federation->dirty = true;
     if (link->member != NULL) {
-        member_note_failure(link->member, failure);
+        member_note_failure(link->federation, link->member, failure);
     }
     wan_link_close(link);
     if (ended.member == NULL) {
@@ -118,7 +127,7 @@ static void link_on_heartbeat(struct wan_link *link, struct slice payload)
         link_finish(link, "the server sent a malformed heartbeat");
         return;
     }
-    if (!member->alive) {
+    if (!member->alive && outbound_is_logged(link->federation, member)) {
         log_info(WAN_LOG, "A server is reachable: server=%s.%s address=%s", member->server.name,
                  member->server.datacenter, member->address);
     }
@@ -234,8 +243,10 @@ void outbound_update(struct federation *federation)
     for (size_t i = 0; i < federation->directory.members.len; i++) {
         struct wan_member *member = federation->directory.members.items[i];
         if (member->removed) {
-            log_info(WAN_LOG, "A server was removed from the WAN members: server=%s.%s",
-                     member->server.name, member->server.datacenter);
+            if (outbound_is_logged(federation, member)) {
+                log_info(WAN_LOG, "A server was removed from the WAN members: server=%s.%s",
+                         member->server.name, member->server.datacenter);
+            }
             wan_link_close(member->link);
         } else if (member->link != NULL && member->link->welcomed &&
                    memcmp(member->link->cluster, member->cluster, AGENT_CLUSTER_ID) != 0) {

@@ -4,6 +4,11 @@
 
 #include <stdlib.h>
 
+/* Consul's clients compare the beginning. */
+#define DATACENTER_NOT_LEARNED                                                                  \
+    "Remote DC has no server currently reachable: this server has not learned the datacenters " \
+    "of its cluster yet; try again"
+
 struct datacenter_pool {
     struct datacenter_pool *next;
     struct tunnel_source source;
@@ -45,8 +50,9 @@ bool datacenter_forward(struct request *r, struct slice name, struct forward_ext
 {
     struct reg_federation *federation = r->pub.server->federation;
     struct reg_datacenter datacenter;
+    const bool is_learning = reg_federation_is_learning(federation);
     if (federation == NULL || !federation->find(federation, name, &datacenter)) {
-        forward_reject(r, external, 500, DATACENTER_UNKNOWN);
+        forward_reject(r, external, 500, is_learning ? DATACENTER_NOT_LEARNED : DATACENTER_UNKNOWN);
         return false;
     }
     return forward_start_with(datacenter_pool_get(r->loop, &datacenter)->forwarder, r, external);

@@ -27,8 +27,8 @@ static struct slice datacenter_route_of_body(struct request *r)
     struct rj_value name;
     if ((!slice_is(r->pub.path, "/v1/catalog/register") &&
          !slice_is(r->pub.path, "/v1/catalog/deregister")) ||
-        !datacenter_is_federated(r) || !forward_body_member(r->pub.body, "Datacenter", &name) ||
-        name.type != RJ_STRING) {
+        !(reg_federation_is_learning(r->pub.server->federation) || datacenter_is_federated(r)) ||
+        !forward_body_member(r->pub.body, "Datacenter", &name) || name.type != RJ_STRING) {
         return slice_of(NULL, 0);
     }
     struct buf *text = api_buf(&r->pub);

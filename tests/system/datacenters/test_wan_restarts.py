@@ -1,0 +1,113 @@
+"""Lookups of another datacenter while servers are restarted or replaced."""
+
+import signal
+
+import pytest
+
+from tests.support.harness import client_options, until
+from tests.system.datacenters.federation import (
+    KEY,
+    UNKNOWN,
+    UNREACHABLE,
+    lookup,
+    register,
+    settings,
+    wait_federated,
+    wait_saved,
+    wait_unreachable,
+)
+from tests.system.status.problems import problems
+
+pytestmark = pytest.mark.long
+
+WEB = "web.service.dc2.consul"
+FOUND = ("NOERROR", ["10.2.0.1"])
+SERVFAIL = ("SERVFAIL", [])
+NXDOMAIN = ("NXDOMAIN", [])
+
+
+def wait_for(what, condition):
+    return until(what, condition, interval_s=0.005)
+
+
+def replace(node):
+    node.kill()
+    node.wipe()
+    node.start(wait=False)
+    node.wait_listening()
+
+
+def test_a_replaced_server_does_not_deny_another_datacenter(cluster, server):
+    first = cluster(config=settings("dc1"))
+    second = server(config=settings("dc2", first[0]))
+    node = first.followers()[0]
+    agent = server(**client_options(node))
+    wait_federated(*first, second)
+    register(second, "web", "10.2.0.1")
+    query = {"Name": "web", "Service": {"Service": "web", "Failover": {"NearestN": 1}}}
+    node.call("POST", "/v1/query", query)
+    replace(node)
+
+    def is_found():
+        results = [lookup(node, WEB), lookup(agent, WEB), lookup(node, "web.query.consul")]
+        assert all(result in (FOUND, SERVFAIL) for result in results), results
+        assert node.request("GET", "/v1/status/leader?dc=dc2").text != UNKNOWN
+        return results == [FOUND] * 3
+
+    wait_for("the instance", is_found)
+    until("NXDOMAIN", lambda: lookup(node, "web.service.dc9.consul") == NXDOMAIN)
+
+
+def test_a_replaced_server_learns_of_a_datacenter_that_is_down(cluster, server):
+    first = cluster(config=settings("dc1"))
+    second = server(config=settings("dc2", first[0]))
+    wait_federated(*first, second)
+    for each in first:
+        wait_saved(each, second)
+    second.kill()
+    node = first.followers()[0]
+    replace(node)
+    until("dc2", lambda: node.get("/v1/catalog/datacenters") == ["dc1", "dc2"])
+    wait_unreachable(node, "dc2")
+    assert lookup(node, WEB) == SERVFAIL
+
+
+def test_a_cluster_without_federation_denies_other_datacenters(cluster):
+    for each in cluster(config=settings("dc1")):
+        until("NXDOMAIN", lambda each=each: lookup(each, WEB) == NXDOMAIN, timeout_s=5)
+        assert each.request("GET", "/v1/kv/a?dc=dc2").text == UNKNOWN
+        assert "agent.wan" not in each.log()
+
+
+def test_a_rejected_request_for_the_datacenters_raises_no_condition(cluster):
+    servers = cluster(config=settings("dc1", encrypt=KEY))
+    node, other = servers.followers()
+    node.config["encrypt_servers"] = "Y2NjY2NjY2NjY2NjY2NjYw=="
+    node.restart()  # as the first step of a rolling change
+    other.wait_logged("connection rejected")
+    until("the time limit", lambda: lookup(node, WEB) == NXDOMAIN)
+    assert "agent_rejected" not in [each["Condition"] for each in problems(other)]
+
+
+def test_a_single_server_denies_other_datacenters_at_once(server):
+    node = server(start=False, config=settings("dc1"))
+    node.start(wait=False)
+    node.wait_listening()
+    assert node.request("GET", "/v1/kv/a?dc=dc2").text == UNKNOWN
+    node.wait_ready()
+    assert lookup(node, WEB) == NXDOMAIN
+
+
+def test_a_join_address_that_does_not_respond_delays_nxdomain_for_a_limited_time(server):
+    second = server(config=settings("dc2"))
+    second.signal(signal.SIGSTOP)
+    node = server(config=settings("dc1", second))
+    query = {"Name": "web", "Service": {"Service": "web", "Failover": {"NearestN": 1}}}
+    node.call("POST", "/v1/query", query)
+    assert lookup(node, WEB) == lookup(node, "web.query.consul") == SERVFAIL
+    assert lookup(node, "web.service.consul") == NXDOMAIN
+    assert node.request("GET", "/v1/kv/a?dc=dc2").text.startswith(UNREACHABLE)
+    body = {"Datacenter": "dc2", "Node": "a", "Address": "10.2.0.1"}
+    assert node.request("PUT", "/v1/catalog/register", body).text.startswith(UNREACHABLE)
+    until("NXDOMAIN", lambda: lookup(node, WEB) == NXDOMAIN)
+    second.signal(signal.SIGCONT)
