@@ -43,6 +43,7 @@ struct wan_member {
     struct wan_link *link;
     unsigned failures;   /* in a row */
     unsigned wait_ticks; /* until the next attempt */
+    unsigned n_skipped;  /* the waits that were skipped in this tick */
 };
 
 struct directory {

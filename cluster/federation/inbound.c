@@ -9,6 +9,7 @@
 #include "registry/acl/acl_grant.h"
 
 enum { INBOUND_MAX = 4096, HELLO_TIMEOUT_TICKS = 5, SILENCE_TIMEOUT_TICKS = 15 };
+enum { SKIPPED_WAITS_MAX = 4 }; /* for one member in one tick */
 
 struct inbound {
     struct list link;
@@ -98,7 +99,11 @@ static int inbound_admit(struct inbound *inbound, const struct wan_hello *hello,
     if (member == NULL) {
         return E_DENIED;
     }
-    member->wait_ticks = MIN(member->wait_ticks, 1U); /* it is probably reachable again */
+    /* It is probably reachable again. The limit keeps two servers whose links fail after the HELLO
+     * from redialing each other without a pause. */
+    if (member->wait_ticks > 0) {
+        member->wait_ticks = member->n_skipped++ < SKIPPED_WAITS_MAX ? 0 : 1;
+    }
     federation->dirty = true;
     return 0;
 }

@@ -266,6 +266,7 @@ void outbound_tick(struct federation *federation)
     for (size_t i = 0; i < federation->directory.members.len; i++) {
         struct wan_member *member = federation->directory.members.items[i];
         struct wan_link *link = member->link;
+        member->n_skipped = 0;
         if (link == NULL) {
             member->wait_ticks -= member->wait_ticks > 0;
         } else if (link->welcomed && link->sent_ns == 0) {

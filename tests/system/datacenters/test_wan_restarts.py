@@ -111,3 +111,26 @@ def test_a_join_address_that_does_not_respond_delays_nxdomain_for_a_limited_time
     assert node.request("PUT", "/v1/catalog/register", body).text.startswith(UNREACHABLE)
     until("NXDOMAIN", lambda: lookup(node, WEB) == NXDOMAIN)
     second.signal(signal.SIGCONT)
+
+
+def test_lookups_survive_a_fast_rolling_restart(cluster, server):
+    first = server(config=settings("dc1"))
+    second = cluster(config=settings("dc2", first))
+    wait_federated(first, *second)
+    register(second[0], "web", "10.2.0.1")
+    for each in second:
+        wait_saved(each, first)
+        until("the instance", lambda each=each: lookup(each, WEB) == FOUND)
+
+    def is_settled(node):
+        assert first.get("/v1/health/service/web?dc=dc2&stale")
+        assert lookup(first, WEB) == FOUND
+        return node.request("GET", "/v1/status/settled").status == 200
+
+    for each in [*second] * 4:
+        each.stop()
+        assert lookup(first, WEB) == FOUND
+        each.start(wait=False)
+        each.wait_listening()
+        wait_for("a settled cluster", lambda each=each: is_settled(each))
+    assert not first.logged("A datacenter is unreachable")
