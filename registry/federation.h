@@ -15,7 +15,8 @@ enum {
 struct reg_datacenter {
     char name[REG_DATACENTER_SIZE];
     /* Identifies the server to which tunnels lead. It is 0 if no server is reachable. A tunnel of
-     * another generation must not be reused. */
+     * another generation must not be reused. While a server that has just started still dials the
+     * datacenter, it is not 0 although no tunnel can be opened yet, so that requests wait. */
     uint64_t generation;
     uint64_t rtt_ns; /* the median of its servers; 0: not measured yet */
     unsigned n_servers;

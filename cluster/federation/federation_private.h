@@ -14,6 +14,7 @@
 #define WAN_LOG "agent.wan"
 
 enum { WAN_TICK_MS = 1000 };
+enum { WAN_START_TICKS = 2 }; /* requests wait at most this long for the first links */
 
 /* The copy of the directory that other threads read. */
 struct federation_snapshot {
@@ -86,6 +87,7 @@ struct federation {
     uv_timer_t timer;
     uv_timer_t start_timer;     /* polls the local cluster, which reports no events */
     uint64_t learning_until_ms; /* the limit of directory.is_learning; 0 without a cluster */
+    unsigned start_ticks;       /* since the start, up to WAN_START_TICKS */
     bool dirty;
     bool stopped;
     /* The local cluster, as of the last federation_update(): */

@@ -229,6 +229,7 @@ static void federation_take_requests(struct federation *federation)
 static void federation_on_tick(uv_timer_t *timer)
 {
     struct federation *federation = container_of(timer, struct federation, timer);
+    federation->start_ticks += federation->start_ticks < WAN_START_TICKS;
     outbound_tick(federation);
     inbound_tick(federation);
     seeds_tick(federation);

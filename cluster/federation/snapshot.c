@@ -3,6 +3,8 @@
 
 #include "base/log/log.h"
 
+#define GENERATION_DIALING UINT64_MAX /* no server has it */
+
 static struct federation_snapshot *snapshot_lock(struct reg_federation *port)
 {
     struct federation_snapshot *snapshot = &container_of(port, struct federation, port)->snapshot;
@@ -62,12 +64,29 @@ static void snapshot_log_change(struct federation *federation, const struct reg_
 {
     struct reg_datacenter before = {.generation = 0};
     (void)snapshot_find(&federation->port, slice_str(now->name), &before); /* it may be new */
-    if (now->generation != 0 && before.generation == 0) {
+    const bool was_reachable = before.generation != 0 && before.generation != GENERATION_DIALING;
+    if (now->generation != 0 && !was_reachable) {
         log_info(WAN_LOG, "A datacenter is reachable: datacenter=%s", now->name);
-    } else if (now->generation == 0 && before.generation != 0) {
+    } else if (now->generation == 0 && was_reachable) {
         log_warn(WAN_LOG, "A datacenter is unreachable: datacenter=%s error=\"%s\"", now->name,
                  now->why);
     }
+}
+
+/* Returns true if this server has just started, and a link to @datacenter has no result yet. */
+static bool snapshot_is_dialing(const struct federation *federation, const char *datacenter)
+{
+    const struct directory *directory = &federation->directory;
+    if (federation->start_ticks == WAN_START_TICKS) {
+        return false;
+    }
+    for (size_t i = 0; i < directory->members.len; i++) {
+        const struct wan_member *member = directory->members.items[i];
+        if (member->failures == 0 && strcmp(member->server.datacenter, datacenter) == 0) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Without memory, the lists stay incomplete until the next tick. */
@@ -78,6 +97,10 @@ void snapshot_publish(struct federation *federation)
     const unsigned count = directory_datacenters(directory, datacenters);
     for (unsigned i = 0; i < count; i++) {
         snapshot_log_change(federation, &datacenters[i]);
+        if (datacenters[i].generation == 0 &&
+            snapshot_is_dialing(federation, datacenters[i].name)) {
+            datacenters[i].generation = GENERATION_DIALING;
+        }
     }
     struct federation_snapshot *snapshot = snapshot_lock(&federation->port);
     atomic_store(&federation->port.is_used, count > 0);

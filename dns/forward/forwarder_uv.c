@@ -9,7 +9,8 @@
  * has received nothing since an earlier query, if that one is older than its timeout.
  *
  * A handshake fails if its server stops or is replaced. The queries then wait for another
- * handshake, until they time out or no server is reachable.
+ * handshake, until they time out or no server is reachable. A client agent that has just lost its
+ * server first waits for the next one.
  *
  * A tunnel to another datacenter is kept open from the first query on, because a handshake takes
  * several round trips. */
@@ -19,6 +20,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/log/log.h"
 #include "base/mailbox.h"
 #include "base/net/tcp_progress.h"
@@ -27,6 +29,7 @@
 enum { ID_SIZE = 2, HEADER_SIZE = 12, ATTEMPTS_MAX = 2, REOPEN_DELAY_MS = 50 };
 enum { BACKLOG_MAX = 1024 * 1024 }; /* bytes that wait to be sent */
 enum { TUNNEL_AGE_MIN_MS = 5000 };  /* limits the handshakes at a server that is only slow */
+enum { FAILOVER_MS = 800 };         /* queries wait this long for a client agent's next server */
 
 /* It is freed when its stream is closed, which can be after its replacement has opened. */
 struct dns_tunnel {
@@ -55,6 +58,7 @@ struct dns_forwarder {
     struct dns_tunnel *tunnel; /* may be NULL */
     uint64_t generation;       /* of @tunnel */
     unsigned token_version;    /* of the token that @tunnel has sent */
+    uint64_t lost_ms;          /* when a query first found the client agent without a server */
     struct list queries;
     unsigned n_queries;
     uint16_t next_id;
@@ -218,6 +222,20 @@ static void forwarder_drop_stalled_tunnel(struct dns_forwarder *forwarder)
     forwarder_drop_tunnel(forwarder);
 }
 
+/* Returns true if the queries should wait although no server is reachable. */
+static bool forwarder_awaits_failover(struct dns_forwarder *forwarder)
+{
+    struct reg_client *client = forwarder->source.client;
+    if (client == NULL) {
+        return false;
+    }
+    const uint64_t now_ms = clock_mono_ms();
+    if (client->status(client).age_ms < now_ms - forwarder->lost_ms) {
+        forwarder->lost_ms = now_ms; /* the agent has had a server since the previous loss */
+    }
+    return forwarder->lost_ms != 0 && now_ms - forwarder->lost_ms < FAILOVER_MS;
+}
+
 static void forwarder_on_opened(struct reg_reply *reply);
 static void forwarder_on_timer(uv_timer_t *timer);
 
@@ -230,7 +248,9 @@ static int forwarder_request_tunnel(struct dns_forwarder *forwarder)
     const int rc =
         tunnel_source_open(&forwarder->source, &forwarder->request, REG_TUNNEL_DNS, reply);
     forwarder->opening = rc == 0;
-    return rc;
+    /* A stopping server closes the tunnels of its client agents next. They then repeat their
+     * queries at another server, which a SERVFAIL would prevent. */
+    return rc == E_CANCELED && forwarder->source.federation != NULL ? 0 : rc;
 }
 
 static void forwarder_on_message(struct dns_forwarder *forwarder, struct slice message)
@@ -301,7 +321,8 @@ static void forwarder_on_opened(struct reg_reply *reply)
     forwarder->opening = false;
     if (forwarder->request.status != 0 || forwarder_start_tunnel(forwarder) != 0) {
         forwarder_drop_tunnel(forwarder);
-        if (tunnel_source_generation(&forwarder->source) == 0) {
+        if (tunnel_source_generation(&forwarder->source) == 0 &&
+            !forwarder_awaits_failover(forwarder)) {
             forwarder_fail_all(forwarder);
         } else if (forwarder->n_queries > 0) {
             (void)uv_timer_start(&forwarder->timer, forwarder_on_timer, REOPEN_DELAY_MS, 0);
@@ -366,7 +387,7 @@ int dns_forwarder_send(struct dns_forwarder *forwarder,
 {
     assert(query.len >= HEADER_SIZE);
     const uint64_t generation = tunnel_source_generation(&forwarder->source);
-    if (generation == 0) {
+    if (generation == 0 && !forwarder_awaits_failover(forwarder)) {
         return E_CONN;
     }
     if (forwarder->n_queries == DNS_FORWARD_PENDING_MAX) {

@@ -30,6 +30,7 @@ enum {
     FORWARD_LARGE_HEAD_SIZE = 64 * 1024, /* for such a head, a server may close the tunnel */
     FORWARD_UNPARKED_MAX = 128,          /* with more requests, short reads are parked too */
     FORWARD_POLL_MS = 5,
+    FORWARD_TARGET_POLL_MS = 50,
     FORWARD_STOP_MS = 2000
 };
 
@@ -44,6 +45,10 @@ struct forwarder {
     struct reg_reply notice; /* of a change of the connection */
     uint64_t lost_ms;        /* since when there has been no control connection */
     uint64_t stopped_ms;
+    /* Of forwarder_poll_target(): */
+    uv_timer_t *timer;
+    uint64_t enqueued_ms; /* of the latest request */
+    uint64_t checked_generation;
 };
 
 struct forward {
@@ -268,10 +273,13 @@ static bool forward_has_waited_enough(const struct forward *f)
     return forwarder_is_cut_off(forwarder) || forward_now_ms(f) - since_ms >= forward_hold_ms(f);
 }
 
+static void forwarder_poll_target(struct forwarder *forwarder);
+
 static void forward_enqueue(struct forward *f)
 {
     f->state = FORWARD_QUEUED;
     f->progress_ms = forward_now_ms(f);
+    forwarder_poll_target(f->forwarder);
     tunnel_pool_acquire(&f->forwarder->pool, &f->call);
     forward_park(f);
 }
@@ -463,9 +471,22 @@ static bool forward_should_stream(const struct forward *f)
            (response->http.body.len >= collected_max || !response->http.keep_alive);
 }
 
+/* A stopping server fails the reads that it cannot finish, such as those that it has forwarded to
+ * another datacenter. Its GOAWAY precedes the end of these responses. */
+static bool forward_was_failed_by_stop(const struct forward *f)
+{
+    const struct http_response *response = &f->call.response.http;
+    return f->is_read && f->state == FORWARD_SENT && response->complete &&
+           response->status == 500 && !tunnel_is_usable(f->call.tunnel);
+}
+
 static void on_forward_call_received(struct tunnel_call *call)
 {
     struct forward *f = container_of(call, struct forward, call);
+    if (forward_was_failed_by_stop(f)) {
+        on_forward_call_failed(call, E_CONN);
+        return;
+    }
     struct request *r = forward_unpark(f);
     f->progress_ms = forward_now_ms(f);
     forward_count_memory(f);
@@ -701,6 +722,39 @@ static void forwarder_check_all(struct forwarder *forwarder)
     }
 }
 
+static void on_forwarder_timer(uv_timer_t *timer)
+{
+    struct forwarder *forwarder = timer->data;
+    struct api_loop *a = forwarder->loop;
+    forwarder_reset(forwarder, tunnel_source_generation(forwarder->pool.source));
+    if (forwarder->checked_generation != forwarder->pool.generation) {
+        forwarder->checked_generation = forwarder->pool.generation;
+        forwarder_check_all(forwarder);
+    }
+    if (a->stopping || list_empty(&forwarder->forwards) ||
+        uv_now(a->uv) - forwarder->enqueued_ms >= FORWARD_ATTEMPT_MS) {
+        forwarder->timer = NULL;
+        timer->data = a;
+        uv_close((uv_handle_t *)timer, on_forward_timer_closed);
+    }
+}
+
+/* The federation sends no notice when it chooses another server of a datacenter. A recent request
+ * must not wait until the next tick for that change. */
+static void forwarder_poll_target(struct forwarder *forwarder)
+{
+    forwarder->enqueued_ms = uv_now(forwarder->loop->uv);
+    if (forwarder->timer != NULL || forwarder_datacenter(forwarder) == NULL) {
+        return;
+    }
+    forwarder->timer = must(malloc(sizeof *forwarder->timer));
+    (void)uv_timer_init(forwarder->loop->uv, forwarder->timer); /* neither call can fail */
+    (void)uv_timer_start(forwarder->timer, on_forwarder_timer, FORWARD_TARGET_POLL_MS,
+                         FORWARD_TARGET_POLL_MS);
+    forwarder->timer->data = forwarder;
+    loop_retain(forwarder->loop);
+}
+
 /* Requests the next notice before it reads the status, so that no change is missed. */
 static void forwarder_follow(struct forwarder *forwarder)
 {
@@ -774,7 +828,7 @@ void forwarder_stop(struct forwarder *forwarder)
 
 bool forwarder_is_idle(const struct forwarder *forwarder)
 {
-    return list_empty(&forwarder->forwards) &&
+    return list_empty(&forwarder->forwards) && forwarder->timer == NULL &&
            forwarder->pool.n_tunnels + forwarder->pool.n_opening == 0;
 }
 

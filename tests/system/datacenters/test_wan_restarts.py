@@ -1,6 +1,10 @@
 """Lookups of another datacenter while servers are restarted or replaced."""
 
+import contextlib
 import signal
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -134,3 +138,96 @@ def test_lookups_survive_a_fast_rolling_restart(cluster, server):
         each.wait_listening()
         wait_for("a settled cluster", lambda each=each: is_settled(each))
     assert not first.logged("A datacenter is unreachable")
+
+
+@contextlib.contextmanager
+def continuous_lookups(nodes, phases):
+    """Look up the other datacenter at each node. Yield the list of the lookups that failed or took
+    a second. phases[node] counts the beginnings and ends of its restarts, which are exempt."""
+    failures = []
+    done = threading.Event()
+
+    def by_http(node, datacenter):
+        response = node.request("GET", f"/v1/health/service/web?dc={datacenter}")
+        return response.status == 200 and "10.2.0.1" in response.text or response.text
+
+    def by_dns(node, datacenter):
+        result = lookup(node, f"web.service.{datacenter}.consul", timeout_s=1)
+        return result == FOUND or result
+
+    def repeat(node, read):
+        datacenter = "dc2" if node.config["datacenter"] == "dc1" else "dc1"
+        while not done.wait(0.005):
+            phase = phases[node]
+            if phase % 2:
+                continue
+            started = time.monotonic()
+            try:
+                result = read(node, datacenter)
+            except Exception as error:
+                result = repr(error)
+            took_s = time.monotonic() - started
+            if (result is not True or took_s >= 1) and phases[node] == phase:
+                failures.append(f"{read.__name__} at {node.name}: {took_s:.2f} s, {result}")
+
+    threads = [
+        threading.Thread(target=repeat, args=(node, read))
+        for node in nodes
+        for read in (by_http, by_dns)
+    ]
+    for thread in threads:
+        thread.start()
+    try:
+        yield failures
+    finally:
+        done.set()
+        for thread in threads:
+            thread.join()
+
+
+def test_planned_restarts_fail_no_lookup_at_other_nodes(cluster, server):
+    first = cluster(config=settings("dc1"))
+    second = cluster(config=settings("dc2", first[0]))
+    wait_federated(*first, *second)
+    nodes = [*first, *second]
+    for servers, other in ((first, second), (second, first)):
+        register(servers[0], "web", "10.2.0.1")
+        config = {"datacenter": servers[0].config["datacenter"]}
+        nodes += [server(**client_options(each, config)) for each in servers[:2]]
+        for each in servers:
+            wait_saved(each, other[0])
+    for each in nodes:
+        for name in (WEB, "web.service.dc1.consul"):
+            until("the instance", lambda each=each, name=name: lookup(each, name) == FOUND)
+    phases = dict.fromkeys(nodes, 0)
+    with continuous_lookups(nodes, phases) as failures:
+        for planned in [*first] * 4 + [None] * 12:
+            each = planned or first.leader()
+            phases[each] += 1
+            each.stop()
+            each.start(wait=False)
+            each.wait_listening()
+            wait_for(
+                "a settled cluster",
+                lambda each=each: each.request("GET", "/v1/status/settled").status == 200,
+            )
+            phases[each] += 1
+    assert not failures, "\n".join(failures)
+
+
+def test_a_single_read_is_repeated_as_soon_as_its_server_has_closed(cluster, server):
+    first = cluster(config=settings("dc1"))
+    second = server(config=settings("dc2", first[0]))
+    register(first[0], "web", "10.2.0.1")
+    path = "/v1/health/service/web?dc=dc1&stale"
+    with ThreadPoolExecutor() as pool:
+        for _ in range(8):
+            wait_federated(*first, second)
+            leader = first.leader()
+            until("the instance", lambda: second.get(path))
+            leader.signal(signal.SIGSTOP)
+            read = pool.submit(second.request, "GET", path)
+            time.sleep(0.05)  # The read must reach the server, which cannot be observed.
+            leader.kill()
+            assert read.result(timeout=0.5).status == 200
+            leader.start()
