@@ -149,8 +149,8 @@ static const char *maintenance_period_warning(struct reg_reader *reader,
     reg_iter_end(&it);
     if (host_is_in_maintenance) {
         return "the instance stays in maintenance, because its host is: end that in the console, "
-               "or "
-               "with `rollcall maint -disable` on that host";
+               "with /v1/x/maintenance and the Period \"node\", or with `rollcall maint -disable` "
+               "on that host";
     }
     if (has_other_period) {
         return "the instance stays in maintenance, because it has another period: end that in the "

@@ -152,6 +152,7 @@ static int maint_report(const struct cli_request *q, const char *node)
 struct maint_state {
     const json_t *own; /* the check with the agent API's ID, or NULL */
     bool has_other_period;
+    bool has_host_maintenance; /* of all instances of a host without an agent */
     bool node_has_failed;
 };
 
@@ -170,6 +171,7 @@ static bool maint_read_state(struct cli_call *call,
     }
     const char *own_id =
         id[0] != '\0' ? cli_sprintf(call, "_service_maintenance:%s", id) : "_node_maintenance";
+    const char *host_id = cli_sprintf(call, "_node_maintenance:%s", id);
     *state = (struct maint_state){.own = NULL};
     for (size_t i = 0; i < json_array_size(q->json); i++) {
         const json_t *check = json_array_get(q->json, i);
@@ -177,6 +179,8 @@ static bool maint_read_state(struct cli_call *call,
             state->node_has_failed = true;
         } else if (strcmp(object_str(check, "CheckID"), own_id) == 0) {
             state->own = check;
+        } else if (strcmp(object_str(check, "CheckID"), host_id) == 0) {
+            state->has_host_maintenance = true;
         } else if (strcmp(object_str(check, "ServiceID"), id) == 0) {
             state->has_other_period |= strcmp(object_str(check, "Type"), "maintenance") == 0;
         }
@@ -220,7 +224,13 @@ static int maint_change_remote(struct cli_call *call, const char *node, const js
         return cli_error("%s: another client has reverted the change. Repeat the command.",
                          maint_failure(call));
     }
-    if (v->disable && after.has_other_period) {
+    if (v->disable && after.has_host_maintenance) {
+        (void)cli_error(
+            "Warning: the instance stays in maintenance, because its host is: end that in the "
+            "console, with /v1/x/maintenance and the Period \"node\", or with `%s maint -disable` "
+            "on that host",
+            call->program);
+    } else if (v->disable && after.has_other_period) {
         (void)cli_error(
             "Warning: the instance stays in maintenance, because it has another period: end that "
             "in the console or with /v1/x/maintenance");

@@ -135,6 +135,21 @@ def test_maint_keeps_the_periods_of_the_console(server):
     assert passing(node) == ["n1/web"]
 
 
+def test_maint_names_the_ways_to_end_the_maintenance_of_a_host(server):
+    node = server()
+    host = "127.0.0.7"
+    node.put(REGISTER, {"Name": "web", "Address": host}, source=host)
+    node.put("/v1/agent/maintenance?enable=true", source=host)
+    for flags in ([], [f"-node={node.name}"]):
+        warning = node.output("maint", "-disable", "-service=web", *flags)
+        assert "because its host is" in warning and 'the Period "node"' in warning
+    response = node.request("PUT", "/v1/agent/service/maintenance/web?enable=false", source=host)
+    assert 'the Period "node"' in response.headers["X-Definition-Warnings"]
+    assert not passing(node)
+    node.put("/v1/x/maintenance", {"Service": "web", "Period": "node", "Enable": False})
+    assert passing(node)
+
+
 def test_other_nodes_need_the_permissions_of_local_maintenance(server):
     node = server(acl=True)
     add_external(node, "n1", "web")
