@@ -31,7 +31,20 @@ static bool deregistration_is_still_critical(const struct hc_check *check)
     return is_critical;
 }
 
-/* If the proposal fails, the next review repeats it. */
+/* Logs the outcome. After an error, such as a change of the leader, the command may still have been
+ * applied. */
+static void on_deregistration_outcome(struct slice subject, int code, bool has_effect)
+{
+    if (has_effect) {
+        log_info("agent",
+                 "Check for service has been critical for too long; deregistering service: %.*s",
+                 SLICE_ARGS(subject));
+    } else if (code != 0) {
+        log_warn("agent", "Automatic deregistration was not confirmed: %.*s error=%s",
+                 SLICE_ARGS(subject), err_text(code));
+    }
+}
+
 static void deregistration_propose(const struct hc_check *check, uint64_t term)
 {
     struct hc *hc = check->hc;
@@ -40,14 +53,11 @@ static void deregistration_propose(const struct hc_check *check, uint64_t term)
         command.check_id = check->id;
         command.decided_index = hc->deregistration.index;
     }
-    struct hc_decision decision = {.term = term};
+    struct hc_decision decision = {.term = term, .on_outcome = on_deregistration_outcome};
     reg_command_deregister(&decision.command, &command);
-    if (hc_proposals_decide(&hc->proposals, &decision)) {
-        log_info("agent",
-                 "Check for service has been critical for too long; deregistering service: "
-                 "service=%.*s check=%.*s",
-                 SLICE_ARGS(check->service_id), SLICE_ARGS(check->id));
-    }
+    buf_printf(&decision.subject, "service=%.*s check=%.*s", SLICE_ARGS(check->service_id),
+               SLICE_ARGS(check->id));
+    (void)hc_proposals_decide(&hc->proposals, &decision); /* the next review repeats it */
 }
 
 void hc_deregistration_confirmed(struct hc_check *check)

@@ -15,6 +15,8 @@
 struct decision_proposal {
     struct hc_proposal proposal;
     unsigned metric;
+    void (*on_outcome)(struct slice subject, int code, bool has_effect);
+    struct buf subject;
 };
 
 static void on_pause_ended(struct hc_timer *timer, uint64_t now_ns)
@@ -85,6 +87,11 @@ static void on_decision_done(struct hc_proposal *proposal, int code)
 {
     struct decision_proposal *decided = container_of(proposal, struct decision_proposal, proposal);
     metrics_count(decided->metric, code == 0 ? 1 : 0);
+    if (decided->on_outcome != NULL) {
+        decided->on_outcome(buf_slice(&decided->subject), code,
+                            code == 0 && proposal->request.result.ok);
+    }
+    buf_fini(&decided->subject);
     buf_fini(&proposal->request.cmd);
     free(decided);
 }
@@ -95,16 +102,20 @@ bool hc_proposals_decide(struct hc_proposals *proposals, struct hc_decision *dec
     struct decision_proposal *decided = may_propose ? calloc(1, sizeof *decided) : NULL;
     if (decided == NULL) {
         buf_fini(&decision->command);
+        buf_fini(&decision->subject);
         return false;
     }
     decided->metric = decision->metric;
+    decided->on_outcome = decision->on_outcome;
+    decided->subject = decision->subject;
     decided->proposal.done = on_decision_done;
     decided->proposal.request.cmd = decision->command;
     decided->proposal.request.term = decision->term;
     atomic_store(&decided->proposal.request.perishable, !decision->survives_stall);
-    decision->command = (struct buf)BUF_INIT;
+    decision->command = decision->subject = (struct buf)BUF_INIT;
     const int rc = hc_proposals_submit(proposals, &decided->proposal);
     if (rc != 0) {
+        decided->on_outcome = NULL;
         on_decision_done(&decided->proposal, rc);
     }
     return rc == 0;

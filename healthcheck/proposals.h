@@ -36,6 +36,10 @@ struct hc_decision {
     uint64_t term;       /* only the leader of this term accepts it */
     bool survives_stall; /* otherwise it is refused after a stall */
     unsigned metric;     /* counts it when it is applied; may be 0 */
+    /* May be NULL. Receives @subject and the outcome: @code as in struct hc_proposal, and whether
+     * the command has found its target. It is not called if the decision was not proposed. */
+    void (*on_outcome)(struct slice subject, int code, bool has_effect);
+    struct buf subject; /* text for a log line */
 };
 
 /* @on_capacity is called after each reply and each pause. */
@@ -55,8 +59,8 @@ void hc_proposals_pause(struct hc_proposals *proposals);
 /* Returns 0, and done() is called later. Returns E_NOMEM or the proposer's error, and the caller
  * keeps @proposal. */
 int hc_proposals_submit(struct hc_proposals *proposals, struct hc_proposal *proposal);
-/* Proposes @decision, also during a pause, and frees its command. Returns false if it was not
- * proposed. */
+/* Proposes @decision, also during a pause, and frees its command and subject. Returns false if it
+ * was not proposed. */
 bool hc_proposals_decide(struct hc_proposals *proposals, struct hc_decision *decision);
 
 #endif

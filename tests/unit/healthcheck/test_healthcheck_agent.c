@@ -46,6 +46,8 @@ struct world {
     unsigned n_statuses; /* of them: REG_CMD_CHECK_STATUS */
     unsigned failures;   /* proposals to fail with E_NOTLEADER */
     unsigned refusals;   /* proposals to refuse with E_FULL */
+    /* The log's thread calls it before it applies a deregistration. Set it before start(). */
+    void (*before_deregistration)(void);
     struct reg_reader *reader;
 };
 static struct world w;
@@ -86,6 +88,10 @@ static void *write_log(void *arg)
             w.failures -= fail;
             pthread_mutex_unlock(&w.lock);
             p->status = fail ? E_NOTLEADER : 0;
+            if (w.before_deregistration != NULL &&
+                (uint8_t)p->cmd.p[sizeof(uint32_t)] == REG_CMD_DEREGISTER) {
+                w.before_deregistration();
+            }
             if (!fail) {
                 apply_one(p);
             }
@@ -1046,6 +1052,41 @@ static void a_service_critical_for_too_long_is_deregistered(void **state)
     assert_string_not_equal(stored("node-check"), "");
 }
 
+/* Changes the instance "brief", which cancels the deregistration that is applied next. */
+static void register_brief_again(void)
+{
+    struct reg_proposal p = {.cmd = BUF_INIT};
+    const struct reg_register r = {.flags = REG_REG_SERVICE,
+                                   .node.name = NODE,
+                                   .service = {.id = SLICE_LIT("brief"),
+                                               .name = SLICE_LIT("brief"),
+                                               .weight_passing = 2,
+                                               .weight_warning = 1,
+                                               .origin = REG_ORIGIN_AGENT}};
+    reg_command_register(&p.cmd, &r);
+    apply_one(&p);
+    buf_fini(&p.cmd);
+    w.before_deregistration = NULL;
+}
+
+static void a_canceled_deregistration_is_not_logged(void **state)
+{
+    (void)state;
+    static const char line[] = "deregistering service: service=brief check=b\n";
+    logged[0] = '\0';
+    log_set_tap(on_line, LOG_LEVEL_INFO);
+    w.before_deregistration = register_brief_again;
+    start();
+    add_ttl("brief", "b", 5 * MS, 10 * MS);
+    wait_stored("b", ""); /* a later attempt succeeds */
+    wait_logged(line);
+    hc_stop(w.hc);
+    w.hc = NULL;
+    log_set_tap(NULL, LOG_LEVEL_ERROR);
+    assert_null(w.before_deregistration);
+    assert_null(strstr(strstr(logged, line) + 1, line));
+}
+
 /* ---- start and stop ---- */
 
 static void a_restart_goes_on_from_the_store(void **state)
@@ -1183,6 +1224,7 @@ int main(void)
         T(an_alias_finds_its_service_on_another_server),
         T(a_written_status_holds_until_the_next_result),
         T(a_service_critical_for_too_long_is_deregistered),
+        T(a_canceled_deregistration_is_not_logged),
         T(a_restart_goes_on_from_the_store),
         T(a_status_from_before_a_restart_is_held_by_its_threshold),
         T(stopping_answers_what_waits),
