@@ -248,10 +248,16 @@ void config_monitor_on_reload(struct config_monitor *monitor, bool is_rejected)
     monitor->is_reload_failure = is_rejected;
     if (is_rejected) {
         monitor->fingerprint = monitor_fingerprint(&monitor->sources);
+        /* A start can accept files that a reload rejects, so they need their own check. It counts
+         * as one finding at most, because reload_failed is the reported problem. */
+        const enum verdict verdict =
+            monitor_load(monitor, &monitor->cause, &monitor->may_be_external);
+        const bool is_invalid =
+            verdict == VERDICT_UNKNOWN ? monitor->findings > 0 : verdict == VERDICT_INVALID;
+        monitor->findings = is_invalid ? 1 : 0;
         monitor->may_be_external = true; /* a later reload may accept the same files */
-        monitor->findings = 0;
         problem_clear(CONDITION_CONFIG_INVALID, SLICE_LIT(""));
-    } else if (monitor->findings == FINDINGS_NEEDED) {
+    } else if (monitor->findings > 0) {
         config_monitor_check(monitor); /* a reload ignores some settings that a start rejects */
     }
 }

@@ -191,3 +191,18 @@ def test_an_agent_without_free_descriptors_keeps_the_last_result(pair, directory
     exhaust_descriptors(agent)
     agent.stop()
     assert agent.logged(NO_LEAVE, "log_levle")
+
+
+@pytest.mark.parametrize("is_corrected", [False, True])
+def test_an_agent_without_free_descriptors_remembers_a_failed_reload(pair, directory, is_corrected):
+    _, agent = pair
+    typo = directory / "typo.hcl"
+    typo.write_text('log_levle = "info"\n')
+    assert agent.request("PUT", "/v1/agent/reload").status != 200
+    if is_corrected:
+        typo.unlink()
+        agent.reload()
+    exhaust_descriptors(agent)
+    agent.stop()
+    assert bool(agent.logged(NO_LEAVE)) != is_corrected
+    assert bool(agent.logged(NO_LEAVE, "log_levle")) != is_corrected
