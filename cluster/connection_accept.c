@@ -56,8 +56,7 @@ static int accept_on_preamble(struct cluster_conn *conn, struct slice bytes, str
         return err_set(e, E_PROTO, "malformed preamble");
     }
     if (preamble.version != HANDSHAKE_VERSION || preamble.purpose < CLUSTER_CONTROL ||
-        preamble.purpose >
-            (conn->trust->wan != NULL ? CLUSTER_WAN_DNS_TUNNEL : CLUSTER_DNS_TUNNEL)) {
+        preamble.purpose > CLUSTER_WAN_DNS_TUNNEL) {
         (void)accept_reply(conn, HANDSHAKE_UNSUPPORTED, HANDSHAKE_VERSION); /* it is closed */
         return err_set(e, E_UNSUPPORTED,
                        "unsupported handshake version %u or purpose %u; upgrade the servers first",
@@ -65,6 +64,10 @@ static int accept_on_preamble(struct cluster_conn *conn, struct slice bytes, str
     }
     conn->purpose = (enum cluster_purpose)preamble.purpose;
     const bool is_wan = cluster_purpose_is_wan(conn->purpose);
+    if (is_wan && conn->trust->wan == NULL) {
+        (void)accept_reply(conn, HANDSHAKE_UNSUPPORTED, HANDSHAKE_VERSION); /* it is closed */
+        return err_set(e, E_UNSUPPORTED, "ports.serf_wan is -1 on this server");
+    }
     if (is_wan) {
         conn->trust = conn->trust->wan;
     }

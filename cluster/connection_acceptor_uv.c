@@ -58,10 +58,9 @@ static void acceptor_schedule(struct cluster_acceptor *acceptor, unsigned ms)
 
 /* ---- handshakes in progress ---- */
 
-static void acceptor_log_rejection(struct cluster_acceptor *acceptor,
-                                   const char *peer,
-                                   const char *why)
+static void acceptor_log_rejection(const struct cluster_conn *conn, const char *why)
 {
+    struct cluster_acceptor *acceptor = conn->acceptor;
     const uint64_t now_ms = clock_mono_ms();
     if (now_ms >= acceptor->log_period_end_ms) {
         acceptor->log_period_end_ms = now_ms + LOG_PERIOD_MS;
@@ -69,8 +68,8 @@ static void acceptor_log_rejection(struct cluster_acceptor *acceptor,
     }
     if (acceptor->n_logged < LOG_MAX) {
         acceptor->n_logged++;
-        log_warn("agent.server", "Client agent connection rejected: address=%s error=\"%s\"", peer,
-                 why);
+        log_warn("agent.server", "%s connection rejected: address=%s error=\"%s\"",
+                 cluster_purpose_is_wan(conn->purpose) ? "WAN" : "Client agent", conn->peer, why);
     }
 }
 
@@ -85,12 +84,13 @@ static void acceptor_drop(struct cluster_conn *conn)
 static void acceptor_on_failed(void *owner, const struct cluster_conn_error *error)
 {
     struct cluster_conn *conn = owner;
-    conn->acceptor->rejected++;
-    if (error->status != E_EOF && error->status != E_CONN) { /* not: the agent has gone */
-        acceptor_log_rejection(conn->acceptor, conn->peer, error->why.text);
-    }
     /* A server also dials its own cluster at its start, even while a key is being rolled out. */
-    if (error->status == E_DENIED && !cluster_purpose_is_wan(conn->purpose)) {
+    const bool is_agent = !cluster_purpose_is_wan(conn->purpose);
+    conn->acceptor->rejected += is_agent;
+    if (error->status != E_EOF && error->status != E_CONN) { /* not: the agent has gone */
+        acceptor_log_rejection(conn, error->why.text);
+    }
+    if (error->status == E_DENIED && is_agent) {
         problem_report(FROM_EVENT, CONDITION_AGENT_REJECTED, slice_str(conn->peer),
                        "This server rejects connections from %s: %s", conn->peer, error->why.text);
     }

@@ -44,6 +44,7 @@ struct wan_member {
     unsigned failures;   /* in a row */
     unsigned wait_ticks; /* until the next attempt */
     unsigned n_skipped;  /* the waits that were skipped in this tick */
+    bool refuses_wan;    /* it has replied that it accepts no WAN connections */
 };
 
 struct directory {

@@ -201,7 +201,11 @@ static void link_on_open(void *owner)
 
 static void link_on_failed(void *owner, const struct cluster_conn_error *error)
 {
-    link_finish(owner, error->why.text);
+    struct wan_link *link = owner;
+    if (link->member != NULL) {
+        link->member->refuses_wan = error->status == E_UNSUPPORTED;
+    }
+    link_finish(link, error->why.text);
 }
 
 static struct wan_link *link_dial(struct federation *federation, const char *address)

@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from tests.support.harness import client_options, until
+from tests.system.client_agents.light_agents import metric
 from tests.system.datacenters.federation import (
     KEY,
     UNKNOWN,
@@ -88,9 +89,20 @@ def test_a_rejected_request_for_the_datacenters_raises_no_condition(cluster):
     node, other = servers.followers()
     node.config["encrypt_servers"] = "Y2NjY2NjY2NjY2NjY2NjYw=="
     node.restart()  # as the first step of a rolling change
-    other.wait_logged("connection rejected")
+    other.wait_logged("WAN connection rejected")
     until("the time limit", lambda: lookup(node, WEB) == NXDOMAIN)
     assert "agent_rejected" not in [each["Condition"] for each in problems(other)]
+    assert metric(other, "rejected_total") == 0
+
+
+def test_servers_without_a_wan_port_do_not_delay_nxdomain(cluster):
+    servers = cluster(config=settings("dc1", ports={"serf_wan": -1}))
+    node, other = servers.followers()
+    del node.config["ports"]["serf_wan"]
+    node.restart()
+    until("NXDOMAIN", lambda: lookup(node, WEB) == NXDOMAIN, timeout_s=5)
+    other.wait_logged("WAN connection rejected", "ports.serf_wan")
+    assert not other.logged("upgrade the servers")
 
 
 def test_a_single_server_denies_other_datacenters_at_once(server):
