@@ -45,6 +45,7 @@ struct wan_member {
     unsigned wait_ticks; /* until the next attempt */
     unsigned n_skipped;  /* the waits that were skipped in this tick */
     bool refuses_wan;    /* it has replied that it accepts no WAN connections */
+    bool is_logged_down; /* one of the `failures` has been logged */
 };
 
 struct directory {

@@ -66,7 +66,9 @@ static void member_note_failure(const struct federation *federation,
                                 struct wan_member *member,
                                 const char *why)
 {
-    if (member->failures++ == 0 && outbound_is_logged(federation, member)) {
+    member->failures++;
+    if (!member->is_logged_down && outbound_is_logged(federation, member)) {
+        member->is_logged_down = true;
         log_warn(WAN_LOG, "A server is unreachable: server=%s.%s address=%s error=\"%s\"",
                  member->server.name, member->server.datacenter, member->address, why);
     }
@@ -139,6 +141,7 @@ static void link_on_heartbeat(struct wan_link *link, struct slice payload)
         link->federation->acl_replication = status.acl_replication;
     }
     member->failures = 0;
+    member->is_logged_down = false;
     link->sent_ns = 0;
 }
 

@@ -105,6 +105,23 @@ def test_servers_without_a_wan_port_do_not_delay_nxdomain(cluster):
     assert not other.logged("upgrade the servers")
 
 
+def test_a_replaced_server_logs_a_local_server_that_failed_before_it_was_federated(cluster, server):
+    first = cluster(config=settings("dc1"))
+    node, closed = first.followers()
+    informed = first.leader()
+    closed.config["ports"]["serf_wan"] = -1
+    closed.restart()
+    second = server(config=settings("dc2", informed))
+    until("the saved list", (informed.data_dir / "wan-servers.bin").exists)
+    wait_saved(informed, second)
+    second.kill()  # otherwise it could announce itself before the first failure
+    node.kill()
+    node.wipe()
+    node.log_path.write_text("")
+    node.start()
+    node.wait_logged("A server is unreachable", f"server={closed.name}.dc1", timeout_s=10)
+
+
 def test_a_single_server_denies_other_datacenters_at_once(server):
     node = server(start=False, config=settings("dc1"))
     node.start(wait=False)
