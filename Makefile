@@ -329,7 +329,7 @@ bench: all $(B)/bench-load $(B)/light-agents
 	@tests/bench/run $(B)/rollcall $(ARGS)
 
 ## make soak            run two datacenters under load and faults for HOURS=1 or SECONDS=; SEED= repeats the faults
-##                      SUITE=random_faults or partial_faults runs that chaos test instead
+##                      SUITE=lifecycle, random_faults or partial_faults runs that test instead
 SUITE   ?= site
 HOURS   ?= 1
 SECONDS ?= $(shell expr $(HOURS) '*' 3600)

@@ -4,6 +4,7 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -41,4 +42,14 @@ time_t time(time_t *out)
         *out = now.tv_sec;
     }
     return now.tv_sec;
+}
+
+/* The kernel's packet timestamps are not shifted, so every DNS query would look too old. */
+/* NOLINTNEXTLINE(readability-inconsistent-declaration-parameter-name) */
+int setsockopt(int fd, int level, int name, const void *value, socklen_t size)
+{
+    if (level == SOL_SOCKET && name == SO_TIMESTAMPNS) {
+        return 0;
+    }
+    return (int)syscall(SYS_setsockopt, fd, level, name, value, size);
 }

@@ -20,6 +20,7 @@ FIXED_SEED = "1"
 # The parts of the long level. A suite belongs to the first part that has a pattern for its name.
 PARTS = {
     "chaos": "chaos-* soak-* sim-*",
+    "lifecycle": "lifecycle-*",
     "fuzz": "fuzz-*",
     "threads": "tsan-* threads-*",
     "analyzer": "analyzer",

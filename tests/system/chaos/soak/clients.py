@@ -98,7 +98,10 @@ class Tokens:
     and the agents' caches may accept it during a fault, and for REVOCATION_LIMIT_S afterwards.
     """
 
-    def __init__(self, site):
+    def __init__(self, site, service):
+        self.path = (
+            f"/v1/health/service/{service}?passing&stale"  # both datacenters have the service
+        )
         self.site, self.revoked, self.longest_s = site, collections.deque(), 0.0
         self.paused = threading.RLock()  # no token changes while another thread holds it
         self.accessors = collections.defaultdict(
@@ -112,9 +115,8 @@ class Tokens:
         response = attempt(node, "PUT", "/v1/kv/revocable", b"x", token["SecretID"], 0.5)
         return bool(response) and response.status == 200
 
-    @staticmethod
-    def _reads(node, token):
-        response = attempt(node, "GET", f"{LOOKUP}&stale", None, token["SecretID"], 0.5)
+    def _reads(self, node, token):
+        response = attempt(node, "GET", self.path, None, token["SecretID"], 0.5)
         return bool(response) and response.status == 200 and bool(response.json())
 
     def _create(self, dc, is_local):
@@ -154,9 +156,12 @@ class Tokens:
                 self.site.count("uses of revoked tokens")
                 if self._writes(node, token):
                     self.site.report(f"a revoked token has written through {node.name}")
+            if len(self.revoked) > ACCESSORS // 2:  # its accessor will soon be needed again
+                owner, token = self.revoked.popleft()
+                owner.delete_token(token)
 
     def verify(self):
-        """Measure one more revocation, and try all since the last call. No fault may be active."""
+        """Measure one more revocation, and try the recent ones. No fault may be active."""
         with self.paused:
             token = self._create(self.site.primary, is_local=False)
             for node in self.site.nodes:

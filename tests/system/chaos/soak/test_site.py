@@ -22,7 +22,7 @@ from tests.system.chaos.soak import faults
 from tests.system.chaos.soak.clients import Tokens, Writer, look_up
 from tests.system.chaos.soak.resources import Resources, heap_of, measure
 from tests.system.chaos.soak.services import Gateway, Services, start_probe_target
-from tests.system.chaos.soak.topology import Site, attempt, succeed
+from tests.system.chaos.soak.topology import Site, attempt, log, succeed
 
 pytestmark = [pytest.mark.long, pytest.mark.release]
 
@@ -37,10 +37,6 @@ ACTIVITIES = (
     "valid tokens accepted",
     "writes verified",
 )
-
-
-def log(text):
-    print(f"{time.strftime('%H:%M:%S', time.gmtime())} {text}", flush=True)
 
 
 class Soak:
@@ -63,7 +59,7 @@ class Soak:
             for dc in site.datacenters
             for number in range(WRITERS_PER_DATACENTER)
         ]
-        self.tokens = Tokens(site)
+        self.tokens = Tokens(site, "hello")
         for _ in range(2):
             site.repeat(0.05, look_up, site)
 

@@ -23,6 +23,10 @@ READ_CATALOG = 'service_prefix "" { policy = "read" } node_prefix "" { policy = 
 _thread = threading.local()
 
 
+def log(text):
+    print(f"{time.strftime('%H:%M:%S', time.gmtime())} {text}\n", end="", flush=True)
+
+
 class Connection(HttpClient):
     """The connection of one thread to a node. A restart of the node does not close it."""
 
@@ -37,6 +41,7 @@ def attempt(node, method, path, body=None, token=..., timeout_s=3.0):
     try:
         return connection.request(method, path, body, token, timeout_s=timeout_s)
     except CONNECTION_ERRORS:
+        connection.disconnect()  # the node's address or certificate may have changed
         return None
 
 
@@ -180,7 +185,7 @@ class Site:
         with self.mutex:
             self.problems.append(problem)
             self.counts["problems"] += 1
-        print(f"{time.strftime('%H:%M:%S', time.gmtime())} PROBLEM: {problem}", flush=True)
+        log(f"PROBLEM: {problem}")
 
     def repeat(self, pause_s, function, *arguments):
         """Call a function again and again in a new thread, until stop() or an exception."""

@@ -1,0 +1,199 @@
+"""Two datacenters whose configuration files are read from the production tutorial."""
+
+import base64
+import json
+import os
+import re
+import subprocess
+
+from tests.support import network
+from tests.support.clock_shim import Clocks
+from tests.support.harness import MANAGEMENT_TOKEN, ROOT, TIMEOUT_S, Cluster
+from tests.support.mounts import tmpfs
+from tests.system.chaos.partial_workload import wait_for
+from tests.system.chaos.soak.lifecycle.credentials import replace_file
+from tests.system.chaos.soak.topology import AGENTS, PORTS, Datacenter, Site, succeed
+
+TUTORIAL = ROOT / "docs/tutorials/production-cluster.md"
+TLS_FOLDER = "/etc/rollcall/tls"
+DISK_MIB = 2048
+# docs/guides/upgrades.md adds this setting after an upgrade, and removes it before a rollback.
+NEW_SETTING = "check_connection_watch"
+
+
+def documented(page, language):
+    """Return the code blocks of a page that are in this language."""
+    return re.findall(rf"^```{language}\n(.*?)^```$", page.read_text(), re.MULTILINE | re.DOTALL)
+
+
+def new_key():
+    return base64.b64encode(os.urandom(32)).decode()
+
+
+class Machine:
+    """A host with its own network namespace, clock and disk, which runs a server or an agent."""
+
+    def __init__(self, site, dc, node):
+        self.dc, self.node, self.prefix = dc, node, site.network.inside(node)
+        self.port = f"veth{node.host.removeprefix(network.SUBNET)}"  # on the bridge
+        self.clocks = Clocks(node.directory)
+        node.env = self.clocks.env
+        site.mounts.enter_context(tmpfs(node.data_dir, DISK_MIB))
+        self.config_dir = node.directory / "config.d"
+        self.config_dir.mkdir()
+        node.args.append(f"-config-dir={self.config_dir}")
+        self.ip(f"route add default via {network.CLIENT}")
+        self.instances = []
+
+    @property
+    def address(self):
+        return self.node.host
+
+    def ip(self, *commands):
+        network.ip(commands, self.prefix)
+
+
+class ProductionSite(Site):
+    """README.md lists the differences from the tutorial."""
+
+    def __init__(self, network, directory, mounts, programs, authority):
+        super().__init__(network, directory, programs["previous"], pki=None)
+        self.options["acl"] = False  # the tutorial enables ACLs, and bootstraps them
+        self.mounts, self.programs, self.authority = mounts, programs, authority
+        self.operator = authority.add("operator", "operator", ("-cli",))
+        self.operator.token.write_text(MANAGEMENT_TOKEN)
+        self.keys = {"encrypt": new_key(), "encrypt_servers": new_key()}
+        self.machines = {}  # node -> Machine
+        self.dns_token = None
+
+    @property
+    def servers(self):
+        return [server for dc in self.datacenters for server in dc.servers]
+
+    def start(self):
+        primary = self._create_servers("dc1")
+        succeed(
+            primary.servers, "PUT", "/v1/acl/bootstrap", {"BootstrapSecret": MANAGEMENT_TOKEN}, None
+        )
+        self.dns_token = self.create_dns_token()
+        self.secrets["reader"] = self.create_dns_token()["SecretID"]
+        replication = self.grant("replication", 'acl = "write"')
+        wan = {"retry_join_wan": [server.host for server in primary.servers]}
+        self._create_servers("dc2", replication, primary_datacenter="dc1", **wan)
+        for dc in self.datacenters:
+            dc.agents += [self._create_agent(dc, n + 1) for n in range(AGENTS[dc.name])]
+        for server in self.servers:
+            self.set_dns_token(server)
+        self.wait_settled()
+
+    def _create_node(self, dc, name, config):
+        base = {"datacenter": dc.name, "ports": PORTS, "bootstrap_expect": None}
+        node = self.network.server(base | config, name=name, **self.options)
+        node.token = MANAGEMENT_TOKEN
+        self.machines[node] = Machine(self, dc, node)
+        return node
+
+    def _create_servers(self, name, replication=None, **settings):
+        dc = Datacenter(name, Cluster(), [])
+        self.datacenters.append(dc)
+        dc.servers += [self._create_node(dc, f"{name}-server-{n}", settings) for n in (1, 2, 3)]
+        for node in dc.servers:
+            flags = ("-server", f"-dc={name}", f"-additional-ipaddress={node.host}")
+            identity = self.authority.add(node.name, "server", flags)
+            text = documented(TUTORIAL, "json")[0].replace(TLS_FOLDER, str(identity.folder))
+            (node.directory / "backups").mkdir()
+            config = json.loads(text.replace("/var/backups/rollcall", f"{node.directory}/backups"))
+            del config["data_dir"], config[NEW_SETTING]
+            config["ports"] |= PORTS
+            config["retry_join"] = [server.host for server in dc.servers]
+            if replication:
+                config["acl"]["tokens"] = {"replication": replication}
+            node.config |= config | self.keys
+            node.tls = self.operator.context()
+            node.start(wait=False)
+        return dc
+
+    def _create_agent(self, dc, number):
+        name = f"{dc.name}-agent-{number}"
+        identities = {
+            "agent": {"NodeIdentities": [{"NodeName": name, "Datacenter": dc.name}]},
+            "config_file_service_registration": {"ServiceIdentities": [{"ServiceName": "api"}]},
+        }
+        tokens = {
+            kind: self.primary.create_token(**fields)["SecretID"]
+            for kind, fields in identities.items()
+        }
+        config = {
+            "server": None,
+            "bind_addr": None,
+            "client_addr": "0.0.0.0",
+            "ports": {**PORTS, "https": -1},
+            "encrypt": self.keys["encrypt"],
+            "acl": {"tokens": {"dns": self.dns_token["SecretID"], **tokens}},
+        }
+        node = self._create_node(dc, name, config)
+        self.authority.add(name, "agent")
+        self.install(node, self.programs["previous"])
+        node.start()
+        return node
+
+    def install(self, node, program):
+        """Select the program of the next start, and write the settings that it knows."""
+        node.binary, is_current = str(program), program == self.programs["current"]
+        machine = self.machines[node]
+        if node in machine.dc.servers:
+            node.config[NEW_SETTING] = is_current or None
+            return
+        text = documented(TUTORIAL, "hcl")[0]
+        text = text.replace(TLS_FOLDER, str(self.authority.identities[node.name].folder))
+        for number, server in enumerate(machine.dc.servers, 1):
+            text = text.replace(f'"10.0.0.{number}"', f'"{server.host}"')
+        assert f"{NEW_SETTING} = true" in text
+        text = text if is_current else text.replace(f"{NEW_SETTING} = true", "")
+        (machine.config_dir / "agent.hcl").write_text(text)
+
+    def create_dns_token(self):
+        return self.primary.create_token(TemplatedPolicies=[{"TemplateName": "builtin/dns"}])
+
+    def set_dns_token(self, node):
+        """Servers persist the token, and the tutorial's agents have it in a file."""
+        secret = self.dns_token["SecretID"]
+        succeed([node], "GET", "/v1/acl/token/self", token=secret)
+        if node in self.servers:
+            succeed([node], "PUT", "/v1/agent/token/dns", {"Token": secret})
+        else:
+            node.config["acl"]["tokens"]["dns"] = secret
+            node.write_config()
+            succeed([node], "PUT", "/v1/agent/reload")
+
+    def add_client(self, name, **token_fields):
+        """Create the certificate and the token file of a command. Return its Identity."""
+        identity = self.authority.add(name, name)
+        replace_file(identity.token, self.primary.create_token(**token_fields)["SecretID"])
+        return identity
+
+    def command(self, nodes, *arguments):
+        """Run the current program as the operator, and return its CompletedProcess."""
+        return subprocess.run(
+            [self.programs["current"], *arguments],
+            env=self.operator.environment(nodes),
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=TIMEOUT_S,
+            check=False,
+        )
+
+    def operate(self, nodes, *arguments):
+        """Run a command that must succeed."""
+        done = self.command(nodes, *arguments)
+        assert done.returncode == 0, f"rollcall {arguments[0]}: {done.stdout}{done.stderr}"
+
+    def wait_safe_to_restart(self, node):
+        """Run the tutorial's command for a server. A client agent can restart at any time."""
+        if node in self.servers:
+            wait_for(
+                f"{node.name} to be settled",
+                lambda: self.command([node], "ready", "-settled").returncode == 0,
+                interval_s=0.5,
+            )
