@@ -170,22 +170,33 @@ def test_a_missing_address_is_accepted_and_hides_no_error(pair, directory, clien
     assert bool(agent.logged(NO_LEAVE)) == (client_addr == "invalid!")
 
 
+@pytest.fixture
+def pair_without_leak_check(pair):
+    """LeakSanitizer needs a free descriptor at the exit."""
+    _, agent = pair
+    agent.env["ASAN_OPTIONS"] = os.environ.get("ASAN_OPTIONS", "") + ":detect_leaks=0"
+    agent.restart()
+    return pair
+
+
 def exhaust_descriptors(agent):
     """Let the agent open no further file."""
     _, hard = resource.prlimit(agent.process.pid, resource.RLIMIT_NOFILE)
     resource.prlimit(agent.process.pid, resource.RLIMIT_NOFILE, (3, hard))
 
 
-def test_an_agent_without_free_descriptors_leaves(pair):
-    _, agent = pair
+def test_an_agent_without_free_descriptors_leaves(pair_without_leak_check):
+    _, agent = pair_without_leak_check
     exhaust_descriptors(agent)
     agent.stop()
     assert not agent.logged(NO_LEAVE)
 
 
 @pytest.mark.long
-def test_an_agent_without_free_descriptors_keeps_the_last_result(pair, directory):
-    node, agent = pair
+def test_an_agent_without_free_descriptors_keeps_the_last_result(
+    pair_without_leak_check, directory
+):
+    node, agent = pair_without_leak_check
     (directory / "typo.hcl").write_text('log_levle = "info"\n')
     wait_problem(node, "config_invalid")
     exhaust_descriptors(agent)
@@ -194,8 +205,10 @@ def test_an_agent_without_free_descriptors_keeps_the_last_result(pair, directory
 
 
 @pytest.mark.parametrize("is_corrected", [False, True])
-def test_an_agent_without_free_descriptors_remembers_a_failed_reload(pair, directory, is_corrected):
-    _, agent = pair
+def test_an_agent_without_free_descriptors_remembers_a_failed_reload(
+    pair_without_leak_check, directory, is_corrected
+):
+    _, agent = pair_without_leak_check
     typo = directory / "typo.hcl"
     typo.write_text('log_levle = "info"\n')
     assert agent.request("PUT", "/v1/agent/reload").status != 200
