@@ -344,7 +344,8 @@ def test_chart_keeps_names_that_yaml_would_read_as_other_types(name):
     }
     documents = render_chart(values)
     check_schemas(documents)
-    assert json.dumps(documents).count(f'"{name}"') == 8  # the TLS Secret is used twice
+    # The servers use the TLS Secret, and both scrape endpoints use it and the token's Secret.
+    assert json.dumps(documents).count(f'"{name}"') == 10
 
 
 def test_chart_values_replace_default_annotations_and_variables():
