@@ -168,12 +168,11 @@ static void set_federation(const struct stats *s)
         n_datacenters += others[i].n_reachable == 0;
         n_servers += others[i].n_servers - others[i].n_reachable;
     }
-    const int64_t lag_ns = acls.last_success_ns == 0 ? 0 : clock_wall_ns() - acls.last_success_ns;
     gauges_set_one(s, GAUGE_DATACENTERS, count);
     gauges_set_one(s, GAUGE_UNREACHABLE, n_datacenters);
     gauges_set_one(s, GAUGE_WAN_FAILED, n_servers);
     gauges_set_one(s, GAUGE_ACL_FAILING, acls.last_error_ns > acls.last_success_ns);
-    gauges_set_one(s, GAUGE_ACL_LAG, lag_ns > 0 ? (double)lag_ns / 1e9 : 0);
+    gauges_set_one(s, GAUGE_ACL_LAG, (double)acls.lag_ms / 1000);
 }
 
 static void set_space(const struct stats *s, struct reg_reader *reader)

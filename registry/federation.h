@@ -48,6 +48,9 @@ struct reg_acl_replication {
     int64_t last_success_ns;
     int64_t last_error_ns;
     char last_error[REG_WHY];
+    /* The time since this server saw the last success, or 0 without one. The times above are from
+     * the leader's clock, so they must not be compared with the local one. */
+    uint64_t lag_ms;
 };
 
 struct reg_federation {

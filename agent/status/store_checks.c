@@ -197,12 +197,11 @@ static void status_check_federation(struct reg_federation *federation)
         }
     }
     const struct reg_acl_replication acls = federation->acl_replication(federation);
-    const int64_t lag_s = (clock_wall_ns() - acls.last_success_ns) / 1000000000;
     if (acls.last_error_ns > acls.last_success_ns) {
         problem_report(FROM_STORE, CONDITION_ACL_REPLICATION, SLICE_LIT(""),
                        "ACL replication fails, so deleted global tokens still work here: %s",
                        acls.last_error);
-    } else if (acls.last_success_ns != 0 && lag_s > ACL_LAG_MAX_S) {
+    } else if (acls.lag_ms / 1000 > ACL_LAG_MAX_S) {
         problem_report(FROM_STORE, CONDITION_ACL_REPLICATION, SLICE_LIT(""),
                        "ACL replication is more than %d s behind", ACL_LAG_MAX_S);
     }

@@ -46,6 +46,16 @@ static void replicator_enter(struct acl_replicator *replicator,
     }
 }
 
+/* Records the time of a result. The later of the two times tells whether replication works, so the
+ * @other one must stay earlier even if the clock has been set back. */
+static void replicator_record(int64_t *result_ns, int64_t *other_ns)
+{
+    *result_ns = clock_wall_ns();
+    if (*other_ns >= *result_ns) {
+        *other_ns = *result_ns - 1;
+    }
+}
+
 static void replicator_fail(struct federation *federation, const char *why)
 {
     struct reg_acl_replication *status = &federation->acl_replication;
@@ -55,7 +65,7 @@ static void replicator_fail(struct federation *federation, const char *why)
         log_warn(WAN_LOG, "ACL replication has failed; retrying: error=\"%s\"", why);
     }
     (void)snprintf(status->last_error, sizeof status->last_error, "%.255s", why);
-    status->last_error_ns = clock_wall_ns();
+    replicator_record(&status->last_error_ns, &status->last_success_ns);
     federation->replicator.may_wait = false;
     federation->dirty = true;
     replicator_enter(&federation->replicator, REPLICATOR_PAUSED, RETRY_MS);
@@ -75,7 +85,7 @@ static void replicator_finish_round(struct federation *federation)
                      (unsigned long long)replicator->plan.index);
         }
         status->index = replicator->plan.index;
-        status->last_success_ns = clock_wall_ns();
+        replicator_record(&status->last_success_ns, &status->last_error_ns);
         federation->dirty = true;
     }
     replicator->may_wait = replicator->plan.is_complete;
@@ -407,7 +417,8 @@ void replicator_update(struct federation *federation)
         if (replicator->is_due) {
             replicator_fail(federation, "the primary datacenter did not respond in time");
         } else if (replicator->may_wait && primary->has_leader) {
-            federation->acl_replication.last_success_ns = clock_wall_ns(); /* nothing has changed */
+            struct reg_acl_replication *status = &federation->acl_replication;
+            replicator_record(&status->last_success_ns, &status->last_error_ns); /* no change */
         }
     } else if (is_waiting || replicator->is_due || (replicator->awaits_link && primary != NULL)) {
         replicator_begin_round(federation, primary);

@@ -22,6 +22,7 @@ struct federation_snapshot {
     VECTOR(struct reg_datacenter) datacenters;
     VECTOR(struct reg_wan_member) members;
     struct reg_acl_replication acl_replication;
+    uint64_t replicated_ms; /* when acl_replication.last_success_ns last changed */
 };
 
 enum replicator_state { REPLICATOR_PAUSED, REPLICATOR_WAITING, REPLICATOR_APPLYING };

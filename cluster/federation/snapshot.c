@@ -1,6 +1,7 @@
 /* The copy of the directory that other threads read under a lock. */
 #include "cluster/federation/federation_private.h"
 
+#include "base/clock.h"
 #include "base/log/log.h"
 
 #define GENERATION_DIALING UINT64_MAX /* no server has it */
@@ -55,7 +56,8 @@ static unsigned snapshot_members(struct reg_federation *port,
 static struct reg_acl_replication snapshot_acl_replication(struct reg_federation *port)
 {
     struct federation_snapshot *snapshot = snapshot_lock(port);
-    const struct reg_acl_replication state = snapshot->acl_replication;
+    struct reg_acl_replication state = snapshot->acl_replication;
+    state.lag_ms = state.last_success_ns == 0 ? 0 : clock_mono_ms() - snapshot->replicated_ms;
     pthread_mutex_unlock(&snapshot->lock);
     return state;
 }
@@ -104,6 +106,9 @@ void snapshot_publish(struct federation *federation)
     }
     struct federation_snapshot *snapshot = snapshot_lock(&federation->port);
     atomic_store(&federation->port.is_used, count > 0);
+    if (snapshot->acl_replication.last_success_ns != federation->acl_replication.last_success_ns) {
+        snapshot->replicated_ms = clock_mono_ms();
+    }
     snapshot->acl_replication = federation->acl_replication;
     snapshot->datacenters.len = 0;
     snapshot->members.len = 0;
