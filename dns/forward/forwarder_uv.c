@@ -59,6 +59,7 @@ struct dns_forwarder {
     uint64_t generation;       /* of @tunnel */
     unsigned token_version;    /* of the token that @tunnel has sent */
     uint64_t lost_ms;          /* when a query first found the client agent without a server */
+    uint64_t lost_generation;  /* of the last tunnel before that loss */
     struct list queries;
     unsigned n_queries;
     uint16_t next_id;
@@ -230,8 +231,12 @@ static bool forwarder_awaits_failover(struct dns_forwarder *forwarder)
         return false;
     }
     const uint64_t now_ms = clock_mono_ms();
-    if (client->status(client).age_ms < now_ms - forwarder->lost_ms) {
-        forwarder->lost_ms = now_ms; /* the agent has had a server since the previous loss */
+    /* Either shows that the agent has had a server since the previous loss. A short connection may
+     * not have confirmed the cache, and a long one may not have had a tunnel. */
+    if (forwarder->generation != forwarder->lost_generation ||
+        client->status(client).age_ms < now_ms - forwarder->lost_ms) {
+        forwarder->lost_ms = now_ms;
+        forwarder->lost_generation = forwarder->generation;
     }
     return forwarder->lost_ms != 0 && now_ms - forwarder->lost_ms < FAILOVER_MS;
 }
