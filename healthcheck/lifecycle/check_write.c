@@ -23,12 +23,10 @@ static bool write_has_new_output(const struct check_write *write)
     return write->has_result && write->newest.output_hash != write->stored.output_hash;
 }
 
-/* Returns true if the check fails, and the stored output does not state a reason. */
+/* Returns true if the check fails, and the stored output is empty or a fixed text. */
 static bool write_lacks_reason(const struct check_write *write)
 {
-    return write->newest.status != REG_PASSING &&
-           (write->stored.output_kind == CHECK_OUTPUT_EMPTY ||
-            write->stored.output_kind == CHECK_OUTPUT_PENDING);
+    return write->newest.status != REG_PASSING && write->stored.output_kind != CHECK_OUTPUT_RESULT;
 }
 
 bool check_write_is_due(const struct check_write *write)

@@ -428,3 +428,18 @@ def test_deregistration_before_the_node_fails_is_not_final(network):
     wait_connected(agent, False)
     network.heal()
     assert_only_the_console_was_final(leader, agent)
+
+
+@pytest.mark.long
+def test_first_failure_after_a_reboot_replaces_the_placeholder(leader, agent, clocks):
+    start(agent)
+    register(agent, "web", {"HTTP": "http://127.0.0.1:1/", "Interval": "1s"})
+
+    def has_reason():
+        return any("refused" in each["Output"] for each in leader.get("/v1/health/checks/web"))
+
+    until("the first result", has_reason)
+    before = leader.get("/v1/health/checks/web")[0]["ModifyIndex"]
+    reboot(agent, clocks, HOUR)
+    until("a write", lambda: leader.get("/v1/health/checks/web")[0]["ModifyIndex"] > before)
+    until("the new result", has_reason)
