@@ -13,6 +13,7 @@
 #include "api/history/author_name.h"
 #include "base/net/http_client.h"
 #include "base/text/json_emit.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/dns_settings.h"
 #include "registry/history/changelog.h"
 #include "registry/query/visibility.h"
@@ -211,6 +212,31 @@ static void put_stages(const struct explain *x,
     json_arr_end(j);
 }
 
+/* Returns the author of the present reason of @check, if it is a maintenance whose reason was
+ * replaced. Otherwise returns the author of @start, the change that has set its status. */
+static struct reg_author explain_status_author(struct reg_reader *reader,
+                                               const struct reg_check *check,
+                                               const struct reg_change *start)
+{
+    enum { CHANGES_MAX = 16 };
+    if (!reg_is_maintenance(check) || check->modify_index <= start->index) {
+        return start->by;
+    }
+    uint64_t index = 0;
+    struct reg_change c;
+    struct reg_changelog *log =
+        reg_changelog_of(reader, REG_KIND_CHECK, check->node, check->check_id);
+    for (unsigned n = 0;
+         index == 0 && n < CHANGES_MAX && reg_changelog_next(log, &c) && c.index > start->index;
+         n++) {
+        if (c.existed && c.exists && !slice_eq(c.before.check.notes, c.after.check.notes)) {
+            index = c.index;
+        }
+    }
+    reg_changelog_end(log);
+    return index != 0 ? reg_author_of(reader, index) : start->by;
+}
+
 static void put_instance(const struct explain *x,
                          struct json *j,
                          const struct reg_service *s,
@@ -228,6 +254,9 @@ static void put_instance(const struct explain *x,
     struct reg_change change;
     const bool has_author =
         unhealthy && c.by.probe.kind == REG_PROBE_NONE && reg_check_since(reader, &c.by, &change);
+    if (has_author) {
+        change.by = explain_status_author(reader, &c.by, &change);
+    }
     json_emit(j, "{ID:?,Node:?,Address:?,In:?", J(s->id), J(s->node), J(buf_slice(address)),
               J_BOOL(result.stage == STAGE_RETURNED));
     json_emit(j, "Stage:?,State:?,Pending:?,Why:?", J(position), J(reg_state_name(c.state)),

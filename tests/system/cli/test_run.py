@@ -225,6 +225,25 @@ def test_maintenance_that_starts_during_the_drain_survives(
     until("the operator's reason", lambda: maintenance_reasons(node) == ["disk"])
 
 
+@pytest.mark.parametrize("through_agent", [False, True])
+def test_explain_names_the_operator_who_replaces_the_drain(
+    server, client_agent, start, through_agent
+):
+    node = server(acl=True)
+    agent = client_agent(node, acl=True) if through_agent else node
+    policies = [{"Name": "global-management"}]
+    token = node.put("/v1/acl/token", {"Description": "alice", "Policies": policies})["SecretID"]
+    if through_agent:
+        agent.put("/v1/agent/token/agent", {"Token": node.token})
+    run = start(agent, LONG_DRAIN)
+    instance = wait_listed(node)["ID"]
+    run.signal()
+    until("the drain", lambda: maintenance_reasons(node))
+    agent.output("maint", "-enable", f"-service={instance}", "-reason=disk", token=token)
+    until("the operator's reason", lambda: maintenance_reasons(node) == ["disk"])
+    assert b"disk (by alice)" in node.cli("explain", "web").stdout
+
+
 @pytest.mark.parametrize("delay_s", [0, pytest.param(15, marks=pytest.mark.long)])
 def test_later_failure_and_recovery_are_printed(node, start, tmp_path, delay_s):
     path = tmp_path / "web.json"
