@@ -58,8 +58,11 @@ static void add_tree_entry(struct buf *out,
             SLICE_ARGS(slice_from(buf_slice(out), start)));
         buf_printf(out, ",\n\t\t\"key_base64\": \"%s\"", object_str(entry, "Key"));
     } else if (form == KEYS_REPLACED && strstr(object_str(entry, "Key"), "\uFFFD") != NULL) {
-        (void)cli_error("Warning: exported a name that is not valid UTF-8 as %s",
-                        object_str(entry, "Key"));
+        (void)cli_error(
+            "Warning: exported a name that is not valid UTF-8 as %s. If several names become "
+            "equal, an import keeps only one of these keys. The exact names need a server of "
+            "Rollcall 0.3.0 or later",
+            object_str(entry, "Key"));
     }
     buf_printf(out, ",\n\t\t\"flags\": %llu,\n\t\t\"value\": \"%s\"\n\t}",
                (unsigned long long)flags, object_str(entry, "Value"));
@@ -135,7 +138,8 @@ const struct cli_command cli_kv_export = {
     .synopsis = "Export keys as JSON",
     .help =
         "Prints all entries under the prefix as JSON, or all entries if no prefix is given. `kv "
-        "import` reads this format, which is compatible with Consul's.",
+        "import` reads this format, which is compatible with Consul's. Exporting the exact "
+        "bytes of a name that is not valid UTF-8 needs a current Rollcall server.",
     .example = "rollcall kv export app/ > app.json",
     .api = CLI_QUERY_API,
     .run = export_run,

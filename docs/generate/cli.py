@@ -40,7 +40,9 @@ outputs differ:
 - JSON output uses JSON escapes, so it decodes to the original text.
 - `kv get` prints values unchanged, but escapes key names. `kv export` contains the exact names.
   For a name that is not valid UTF-8, it adds the field `key_base64` and warns, because Consul
-  ignores that field. `kv import` uses the field unless you have edited `key`.
+  ignores that field. `kv import` uses the field unless you have edited `key`. The exact
+  bytes of such a name need a current server. With Consul or an earlier release, two such
+  names can get the same `key`, and an import then keeps only one of the keys.
 - `routes render` escapes its output only on a terminal.
 """
 # Options, paths, settings, variables and placeholders, which the page sets in code font.

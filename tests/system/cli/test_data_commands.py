@@ -276,6 +276,19 @@ class AgentWithoutBase64Keys(AgentWithoutHistory):
         self.respond(200, b'[{"Key": "YWJj", "Value": "MQ=="}' + invalid + b"]")
 
 
+class AgentWithEqualNames(AgentWithoutHistory):
+    def do_GET(self):
+        self.respond(200, json.dumps([{"Key": "b\ufffd", "Value": "MQ=="}] * 2).encode())
+
+
+def test_kv_export_warns_that_replaced_names_can_collide(node):
+    with http.server.HTTPServer(("127.0.0.1", 0), AgentWithEqualNames) as agent:
+        threading.Thread(target=agent.serve_forever, args=(0.01,), daemon=True).start()
+        output = node.output("kv", "export", f"-http-addr=127.0.0.1:{agent.server_port}")
+        agent.shutdown()
+    assert "an import keeps only one of these keys" in output
+
+
 def test_kv_export_decodes_names_only_if_the_server_has_encoded_them(node):
     with http.server.HTTPServer(("127.0.0.1", 0), AgentWithoutBase64Keys) as agent:
         threading.Thread(target=agent.serve_forever, args=(0.01,), daemon=True).start()
