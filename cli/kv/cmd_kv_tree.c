@@ -314,6 +314,25 @@ static bool import_batch(struct cli_call *call, const json_t *list, size_t at, s
     return *count > 1 && buf_ok(body) && buf_ok(lines) && cli_try(q) && cli_print(lines) == 0;
 }
 
+/* Warns about each key that starts with a slash, because other commands remove that slash from
+ * their argument. The entries of @list have been imported. */
+static void import_warn_of_slashes(struct cli_call *call, const json_t *list)
+{
+    const size_t mark = cli_mark(call);
+    for (size_t at = 0; at < json_array_size(list); at++) {
+        struct tree_entry t;
+        if (read_tree_entry(call, list, at, &t, NULL) == 0 &&
+            slice_starts(buf_slice(t.key), SLICE_LIT("/"))) {
+            const char *key = cli_string(t.key);
+            (void)cli_error(
+                "Warning: the key %s starts with a slash. Other commands need a second slash to "
+                "find it, as in `rollcall kv get /%s`",
+                key, key);
+        }
+        cli_release(call, mark);
+    }
+}
+
 static int import_all(struct cli_call *call, const json_t *list)
 {
     const size_t mark = cli_mark(call);
@@ -328,6 +347,7 @@ static int import_all(struct cli_call *call, const json_t *list)
             cli_release(call, mark);
         }
     }
+    import_warn_of_slashes(call, list);
     return 0;
 }
 

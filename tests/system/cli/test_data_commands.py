@@ -261,6 +261,16 @@ def test_commands_report_an_agent_without_history(node):
         agent.shutdown()
 
 
+def test_kv_import_warns_about_a_leading_slash(node):
+    data = json.dumps([{"key": key, "value": "MQ=="} for key in ("/lead", "plain")])
+    result = node.cli("kv", "import", data)
+    assert (result.returncode, result.stdout) == (0, b"Imported: /lead\nImported: plain\n")
+    (warning,) = result.stderr.splitlines()
+    assert b"`rollcall kv get //lead`" in warning
+    assert node.output("kv", "get", "//lead") == "1\n"
+    assert "Warning" not in node.output("kv", "import", "-prefix=under", data)
+
+
 def test_kv_export_warns_about_a_name_that_is_not_utf8(node):
     node.put("/v1/kv/bytes/valid%EF%BF%BD", "1")
     assert "Warning" not in node.output("kv", "export", "bytes/")
