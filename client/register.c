@@ -183,7 +183,7 @@ void registration_set_refused(struct rollcall_registration *r, const struct answ
     r->refused = true;
     (void)refused(a, &r->trouble);
     if (first) {
-        loop_log(r->task.loop, "the server rejected the registration of %s: %s%s", r->service.id,
+        loop_log(r->task.loop, "the agent rejected the registration of %s: %s%s", r->service.id,
                  r->trouble.text, a->http.status == 403 ? r->denial_hint : "");
     }
 }

@@ -248,14 +248,23 @@ void config_monitor_on_reload(struct config_monitor *monitor, bool is_rejected)
     monitor->is_reload_failure = is_rejected;
     if (is_rejected) {
         monitor->fingerprint = monitor_fingerprint(&monitor->sources);
-        /* A start can accept files that a reload rejects, so they need their own check. It counts
-         * as one finding at most, because reload_failed is the reported problem. */
+        /* A start can accept files that a reload rejects, so they need their own check. */
         const enum verdict verdict =
             monitor_load(monitor, &monitor->cause, &monitor->may_be_external);
         const bool is_invalid =
             verdict == VERDICT_UNKNOWN ? monitor->findings > 0 : verdict == VERDICT_INVALID;
-        monitor->findings = is_invalid ? 1 : 0;
+        /* The reload's own error can quote the configuration, so it stays on this host. */
+        problem_report(FROM_COMPONENT, CONDITION_RELOAD_FAILED, SLICE_LIT(""),
+                       "The last reload has rejected the configuration%s%s",
+                       is_invalid ? ": " : ". ",
+                       is_invalid ? monitor->cause.text : "The log of this agent has the error");
         monitor->may_be_external = true; /* a later reload may accept the same files */
+        if (is_invalid && monitor->findings == FINDINGS_NEEDED) {
+            monitor->is_reload_failure =
+                false; /* config_invalid is reported, and is not resolved */
+            return;
+        }
+        monitor->findings = is_invalid ? 1 : 0; /* reload_failed is the reported problem */
         problem_clear(CONDITION_CONFIG_INVALID, SLICE_LIT(""));
     } else if (monitor->findings > 0) {
         config_monitor_check(monitor); /* a reload ignores some settings that a start rejects */

@@ -26,7 +26,7 @@ void config_monitor_init(struct config_monitor *monitor, const struct config_sou
 /* Loads the files if they have changed, and reports or ends the problem. Call it periodically. */
 void config_monitor_check(struct config_monitor *monitor);
 
-/* Call it after a reload has read the files. @is_rejected: it has reported reload_failed. */
+/* Call it after a reload has read the files. If @is_rejected, it reports reload_failed. */
 void config_monitor_on_reload(struct config_monitor *monitor, bool is_rejected);
 
 /* Loads the files now, and returns true if a start would reject them. @cause then names the file

@@ -182,10 +182,6 @@ static enum reload_result process_reload(const struct config_sources *from, stru
     if (rc != 0) {
         const struct errmsg cause = e;
         (void)err_set(&e, rc, "%.480s. No changes were applied", cause.text);
-        /* The error can quote the configuration, so it stays on this host. */
-        problem_report(FROM_COMPONENT, CONDITION_RELOAD_FAILED, SLICE_LIT(""),
-                       "The last reload has rejected the configuration. The log of this agent has "
-                       "the error");
         config_monitor_on_reload(&config_monitor, true);
     } else {
         problem_clear(CONDITION_RELOAD_FAILED, SLICE_LIT("")); /* a task reports a later error */

@@ -161,7 +161,8 @@ static int status_run(struct cli_call *call)
         return status;
     }
     if (q->rc == 0 || q->response.status == 404) {
-        (void)cli_error("The agent has no status. It may be Consul or an earlier release.");
+        (void)cli_error(
+            "No status is available. The agent or its server may be Consul or an earlier release.");
     } else if (cli_send(q, "Error reading the status")) { /* it adds hints to the error */
         return status_show(call, q->json);
     }

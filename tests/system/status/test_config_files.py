@@ -62,14 +62,16 @@ def test_invalid_files_are_listed_until_they_are_corrected(pair, directory):
 
 
 @pytest.mark.long
-def test_a_failed_reload_replaces_the_problem_until_the_files_change(server):
+def test_a_failed_reload_does_not_resolve_the_problem(server):
     node = server()
     node.config_path.write_text("{")
     wait_problem(node, "config_invalid")
     assert node.request("PUT", "/v1/agent/reload").status != 200
-    assert [each["Condition"] for each in problems(node)] == ["reload_failed"]
+    assert {each["Condition"] for each in problems(node)} == {"reload_failed", "config_invalid"}
+    assert f"{node.config_path}: line 1" in wait_problem(node, "reload_failed")["Cause"]
+    assert not node.logged("Problem resolved")
     node.config_path.write_text('{"prots": {}}')
-    assert "prots" in wait_problem(node, "config_invalid")["Cause"]
+    until("the new cause", lambda: "prots" in wait_problem(node, "config_invalid")["Cause"])
     node.reload()
     assert not problems(node)
 
