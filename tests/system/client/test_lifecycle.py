@@ -149,7 +149,7 @@ def test_heartbeats_use_the_current_token_file(server, tmp_path, program):
     accessor = node.get("/v1/acl/token/self", token=tokens[0])["AccessorID"]
     node.delete(f"/v1/acl/token/{accessor}")
     service.report(process, "new token")
-    service.wait_logged(process, "the server rejected")
+    service.wait_logged(process, "the agent rejected")
     path.write_text(tokens[1])
     service.wait_check("passing", "new token")
     service.wait_logged(process, "with the new token")
