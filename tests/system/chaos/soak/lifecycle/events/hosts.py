@@ -68,12 +68,23 @@ def wrong_server_clock(run):
 
 
 @event(KIND, "hosts")
-def wrong_host_clock(run):
+def fast_host_clock(run):
     host = run.host()
-    host.clocks.shift(wall_s=run.random.choice((-7200, 7200)))
+    host.clocks.shift(wall_s=7200)
     steps.replace_web(run, host)
     host.clocks.shift(wall_s=0)
     run.observe_for(PROBE_S)
+
+
+@event(KIND, "hosts", "servers")
+def slow_host_clock(run):
+    """The servers' certificates are not yet valid for the agent, so it could not reconnect."""
+    host = run.host()
+    with run.alarm(host.dc, "cannot_reconnect", host.node.name, "RollcallAgentProblem") as reported:
+        host.clocks.shift(wall_s=-7 * 86400)
+        steps.replace_web(run, host)
+        reported()
+        host.clocks.shift(wall_s=0)
 
 
 @event(KIND, "servers")
