@@ -10,6 +10,7 @@ from tests.system.timelines.life import (
     DETECTION_S,
     FALL,
     HEALTH,
+    INTERVAL_S,
     KINDS,
     LONG_S,
     REAP_S,
@@ -29,6 +30,9 @@ RESTARTS = [(0, "reload"), (EVENT_S, "restart")]
 
 def running(rng, kind, topology, in_file, until_s):
     life = Life(kind, rng.choice(STATUSES), topology, in_file)
+    # Consul's catalog misses a first result that a reload follows within milliseconds, until the
+    # agent's next full sync. An instance therefore uses the API only after the first reload.
+    life.now_s = 0 if in_file else INTERVAL_S
     life.do("serve", "register")
     life.settle(recovered=True)
     life.now_s = until_s
