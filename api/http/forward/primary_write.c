@@ -37,7 +37,8 @@ struct primary_write {
     int status;
     struct slice error;
     struct slice hash; /* of the updated object, in base64 */
-    int64_t responded_ns;
+    uint64_t responded_ms; /* on the monotonic clock */
+    int64_t responded_ns;  /* on the leader's wall clock, or later */
 };
 
 static bool primary_write_is(const struct request *r, const char *pattern)
@@ -136,6 +137,17 @@ static struct reg_acl_replication primary_write_replication(const struct primary
     return federation->acl_replication(federation);
 }
 
+/* Returns the time with which a later success of the leader is compared. If this server's clock is
+ * behind, it would let a success from before an outage confirm the update. */
+static int64_t primary_write_leader_time(const struct primary_write *write)
+{
+    const struct reg_acl_replication replication = primary_write_replication(write);
+    const int64_t local_ns = clock_wall_ns(), lag_ns = (int64_t)replication.lag_ms * NS_PER_MS;
+    const bool is_behind = replication.last_success_ns > local_ns - lag_ns &&
+                           replication.last_success_ns <= INT64_MAX - lag_ns;
+    return is_behind ? replication.last_success_ns + lag_ns : local_ns;
+}
+
 /* The hash never matches if a later write has replaced the update, or if the primary has passed
  * the request to Consul. Replication then confirms the update by still working some time later.
  * That time is shorter if the copy has changed. */
@@ -155,7 +167,7 @@ static bool primary_write_update_is_decided(struct forward_external *external)
     const bool is_failing = replication.last_error_ns > replication.last_success_ns;
     return primary_write_is_updated(write) ||
            ((is_failing || write->request->loop->stopping) &&
-            clock_wall_ns() - write->responded_ns >= (int64_t)REPLICATION_WAIT_MS * NS_PER_MS);
+            clock_mono_ms() - write->responded_ms >= REPLICATION_WAIT_MS);
 }
 
 static void primary_write_finish_update(struct forward_external *external)
@@ -275,7 +287,6 @@ static void primary_write_on_response(struct forward_external *external,
     struct request *r = write->request;
     const struct slice body = buf_slice(&response->http.body);
     write->status = response->http.status;
-    write->responded_ns = clock_wall_ns();
     if (write->deletes) {
         write->error = api_copy(&r->pub, slice_trim(body, "\n"));
         primary_write_continue_deletion(write);
@@ -288,6 +299,8 @@ static void primary_write_on_response(struct forward_external *external,
         slice_is(primary_write_member(r, body, "Local"), "true")) {
         forward_finish(r);
     } else if (write->updates) {
+        write->responded_ms = clock_mono_ms();
+        write->responded_ns = primary_write_leader_time(write);
         external->on_waited = primary_write_finish_update;
         forward_finish_when(r, primary_write_update_is_decided, UPDATE_WAIT_MS);
     } else {

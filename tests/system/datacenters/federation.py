@@ -1,5 +1,7 @@
 """Helpers for tests with several datacenters."""
 
+import uuid
+
 import dns.rcode
 
 from tests.support.harness import MANAGEMENT_TOKEN, until
@@ -104,3 +106,25 @@ def objects(node):
         for each in listed
         if not each.get("Local")
     ]
+
+
+def resume_replication(primary, replicas):
+    for each in replicas:
+        each.put("/v1/agent/token/replication", {"Token": MANAGEMENT_TOKEN})
+    for each in replicas:
+        until("the replication", lambda each=each: objects(each) == objects(primary))
+
+
+def break_replication(primary, replicas):
+    """Wait until the replicas are current, and give them an unknown replication token."""
+    resume_replication(primary, replicas)
+    for each in replicas:
+        each.put("/v1/agent/token/replication", {"Token": str(uuid.uuid4())})
+
+    def has_failed():
+        primary.put("/v1/acl/token", {})  # ends the request that has the previous token
+        states = [each.get("/v1/acl/replication") for each in replicas]
+        return all(state["LastError"] > state["LastSuccess"] for state in states)
+
+    until("the failure of the replication", has_failed)
+    wait_error(replicas[0], "does not know the replication token")

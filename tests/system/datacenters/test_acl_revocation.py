@@ -11,8 +11,9 @@ from tests.support.harness import MANAGEMENT_TOKEN, Cluster, client_options, unt
 from tests.support.releases import switch
 from tests.system.acl.jwt_login import generate_key, public_key, sign
 from tests.system.datacenters.federation import (
+    break_replication,
     is_known,
-    objects,
+    resume_replication,
     secondary,
     settings,
     wait_error,
@@ -40,28 +41,6 @@ def world(module_server):
     agent = module_server(**options)
     wait_federated(primary, *replicas)
     return SimpleNamespace(primary=primary, replicas=replicas, agent=agent)
-
-
-def resume_replication(primary, replicas):
-    for each in replicas:
-        each.put("/v1/agent/token/replication", {"Token": MANAGEMENT_TOKEN})
-    for each in replicas:
-        until("the replication", lambda each=each: objects(each) == objects(primary))
-
-
-def break_replication(primary, replicas):
-    """Wait until the replicas are current, and give them an unknown replication token."""
-    resume_replication(primary, replicas)
-    for each in replicas:
-        each.put("/v1/agent/token/replication", {"Token": str(uuid.uuid4())})
-
-    def has_failed():
-        primary.put("/v1/acl/token", {})  # ends the request that has the previous token
-        states = [each.get("/v1/acl/replication") for each in replicas]
-        return all(state["LastError"] > state["LastSuccess"] for state in states)
-
-    until("the failure of the replication", has_failed)
-    wait_error(replicas[0], "does not know the replication token")
 
 
 def create_reader(node):

@@ -6,23 +6,44 @@ import pytest
 
 from tests.support.clock_shim import Clocks
 from tests.support.harness import until
-from tests.system.datacenters.federation import gauge, replication, secondary, settings
+from tests.system.datacenters.federation import (
+    break_replication,
+    gauge,
+    replication,
+    secondary,
+    settings,
+)
 
 pytestmark = pytest.mark.ci
 
 SHIFT_S = 7200
 
 
-def test_follower_with_a_fast_clock_reports_no_lag(server, cluster):
-    servers = cluster(start=False, **secondary("dc2", server(acl=True, config=settings("dc1"))))
+def start_with_shifted_follower(servers, shift_s):
     clocks = {node: Clocks(node.directory) for node in servers}
     for node in servers:
         node.env = clocks[node].env
     servers.start()
     follower = servers.followers()[0]
     until("the leader's report", lambda: replication(follower)["ReplicatedIndex"])
-    clocks[follower].shift(wall_s=SHIFT_S)
+    clocks[follower].shift(wall_s=shift_s)
+    return follower
+
+
+def test_follower_with_a_fast_clock_reports_no_lag(server, cluster):
+    servers = cluster(start=False, **secondary("dc2", server(acl=True, config=settings("dc1"))))
+    follower = start_with_shifted_follower(servers, SHIFT_S)
     assert gauge(follower, "acl_replication.lag_seconds") < SHIFT_S / 2
+
+
+def test_follower_with_a_slow_clock_does_not_confirm_an_unreplicated_update(server, cluster):
+    primary = server(acl=True, config=settings("dc1"))
+    policy = primary.put("/v1/acl/policy", {"Name": "reader", "Rules": 'operator = "read"'})
+    servers = cluster(start=False, **secondary("dc2", primary))
+    follower = start_with_shifted_follower(servers, -SHIFT_S)
+    break_replication(primary, servers)
+    response = follower.request("PUT", f"/v1/acl/policy/{policy['ID']}", policy | {"Rules": ""})
+    assert response.status == 500 and "dc2 has not confirmed its replication" in response.text
 
 
 def test_failure_is_reported_after_the_clock_is_set_back(server, tmp_path):
