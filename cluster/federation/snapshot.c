@@ -92,6 +92,20 @@ static bool snapshot_is_dialing(const struct federation *federation, const char 
 }
 
 /* Without memory, the lists stay incomplete until the next tick. */
+/* A server that starts during an outage takes its length from the leader's two times. */
+static void snapshot_set_replication(struct federation_snapshot *snapshot,
+                                     const struct reg_acl_replication *state)
+{
+    const int64_t previous_ns = snapshot->acl_replication.last_success_ns;
+    const int64_t outage_ns = state->last_error_ns - state->last_success_ns;
+    if (outage_ns <= 0 && state->last_success_ns != previous_ns) {
+        snapshot->replicated_ms = clock_mono_ms();
+    } else if (outage_ns > 0 && previous_ns == 0) {
+        snapshot->replicated_ms = clock_mono_ms() - (uint64_t)outage_ns / 1000000; /* may wrap */
+    }
+    snapshot->acl_replication = *state;
+}
+
 void snapshot_publish(struct federation *federation)
 {
     const struct directory *directory = &federation->directory;
@@ -106,10 +120,7 @@ void snapshot_publish(struct federation *federation)
     }
     struct federation_snapshot *snapshot = snapshot_lock(&federation->port);
     atomic_store(&federation->port.is_used, count > 0);
-    if (snapshot->acl_replication.last_success_ns != federation->acl_replication.last_success_ns) {
-        snapshot->replicated_ms = clock_mono_ms();
-    }
-    snapshot->acl_replication = federation->acl_replication;
+    snapshot_set_replication(snapshot, &federation->acl_replication);
     snapshot->datacenters.len = 0;
     snapshot->members.len = 0;
     for (unsigned i = 0; i < count; i++) {

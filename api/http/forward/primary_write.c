@@ -36,7 +36,7 @@ struct primary_write {
     /* From the primary's response: */
     int status;
     struct slice error;
-    struct slice hash; /* of the updated object, in base64 */
+    struct slice hash;     /* of the updated object, in base64 */
     uint64_t responded_ms; /* on the monotonic clock */
     int64_t responded_ns;  /* on the leader's wall clock, or later */
 };

@@ -19,20 +19,21 @@ pytestmark = pytest.mark.ci
 SHIFT_S = 7200
 
 
-def start_with_shifted_follower(servers, shift_s):
+def start_with_clocks(servers):
+    """Start the servers. Return a follower, and the clocks of each server."""
     clocks = {node: Clocks(node.directory) for node in servers}
     for node in servers:
         node.env = clocks[node].env
     servers.start()
     follower = servers.followers()[0]
     until("the leader's report", lambda: replication(follower)["ReplicatedIndex"])
-    clocks[follower].shift(wall_s=shift_s)
-    return follower
+    return follower, clocks
 
 
 def test_follower_with_a_fast_clock_reports_no_lag(server, cluster):
     servers = cluster(start=False, **secondary("dc2", server(acl=True, config=settings("dc1"))))
-    follower = start_with_shifted_follower(servers, SHIFT_S)
+    follower, clocks = start_with_clocks(servers)
+    clocks[follower].shift(wall_s=SHIFT_S)
     assert gauge(follower, "acl_replication.lag_seconds") < SHIFT_S / 2
 
 
@@ -40,10 +41,24 @@ def test_follower_with_a_slow_clock_does_not_confirm_an_unreplicated_update(serv
     primary = server(acl=True, config=settings("dc1"))
     policy = primary.put("/v1/acl/policy", {"Name": "reader", "Rules": 'operator = "read"'})
     servers = cluster(start=False, **secondary("dc2", primary))
-    follower = start_with_shifted_follower(servers, -SHIFT_S)
+    follower, clocks = start_with_clocks(servers)
+    clocks[follower].shift(wall_s=-SHIFT_S)
     break_replication(primary, servers)
     response = follower.request("PUT", f"/v1/acl/policy/{policy['ID']}", policy | {"Rules": ""})
     assert response.status == 500 and "dc2 has not confirmed its replication" in response.text
+
+
+def test_restarted_follower_reports_the_whole_outage(server, cluster):
+    primary = server(acl=True, config=settings("dc1"))
+    servers = cluster(start=False, **secondary("dc2", primary))
+    follower, clocks = start_with_clocks(servers)
+    break_replication(primary, servers)
+    leader = servers.leader()
+    clocks[leader].shift(wall_s=SHIFT_S)  # the next errors are that much later
+    before = replication(leader)["LastError"]
+    until("the next error", lambda: replication(leader)["LastError"] > before)
+    follower.restart()
+    until("the lag", lambda: gauge(follower, "acl_replication.lag_seconds") > SHIFT_S / 2)
 
 
 def test_failure_is_reported_after_the_clock_is_set_back(server, tmp_path):
