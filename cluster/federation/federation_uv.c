@@ -244,15 +244,18 @@ static void federation_on_start_poll(uv_timer_t *timer)
 }
 
 /* Returns true if every known server and join address has responded or failed. A follower also
- * needs one response. A server that accepts no WAN connections has no datacenter to report. */
+ * needs one response, unless no server accepts WAN connections. */
 static bool federation_has_learned(const struct federation *federation)
 {
     const struct directory *directory = &federation->directory;
     bool is_informed = federation->is_leader;
+    size_t n_refusing = 0;
     for (size_t i = 0; i < directory->members.len; i++) {
         const struct wan_member *member = directory->members.items[i];
-        is_informed |= member->alive || member->refuses_wan;
+        is_informed |= member->alive;
+        n_refusing += member->refuses_wan;
     }
+    is_informed |= n_refusing > 0 && n_refusing == directory->members.len;
     return is_informed && !directory_expects_report(directory, "") &&
            !seeds_are_pending(federation);
 }
