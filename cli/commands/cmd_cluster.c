@@ -68,10 +68,10 @@ static const struct flag force_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-enum { MEMBER_ALIVE = 1, MEMBER_LEFT = 3 };         /* Status in agent/members */
+enum { MEMBER_UNLISTED = -1, MEMBER_ALIVE = 1, MEMBER_LEFT = 3 }; /* Status in agent/members */
 enum { FIRST_PAUSE_MS = 100, LAST_PAUSE_MS = 800 }; /* between its reads, 1.5 s in total */
 
-/* Returns the Status of the member @name, MEMBER_LEFT if it is not listed, or 0 if the list is
+/* Returns the Status of the member @name, MEMBER_UNLISTED, or 0 if the list is
  * unavailable or may omit it. */
 static long long force_leave_read_status(struct cli_call *call, const char *name)
 {
@@ -90,7 +90,7 @@ static long long force_leave_read_status(struct cli_call *call, const char *name
                         q->response.rights.missing[0] != '\0')) {
         call->notices |= NOTICE_FILTERED;
     } else if (status == 0 && succeeded) {
-        status = MEMBER_LEFT;
+        status = MEMBER_UNLISTED;
     }
     cli_release(call, mark);
     return status;
@@ -101,13 +101,16 @@ static long long force_leave_read_status(struct cli_call *call, const char *name
 static void force_leave_report(struct cli_call *call, const char *name)
 {
     long long status = force_leave_read_status(call, name);
-    for (int ms = FIRST_PAUSE_MS; status != 0 && status != MEMBER_LEFT && ms <= LAST_PAUSE_MS;
+    for (int ms = FIRST_PAUSE_MS; status > 0 && status != MEMBER_LEFT && ms <= LAST_PAUSE_MS;
          ms *= 2) {
         (void)poll(NULL, 0, ms); /* a shorter pause does no harm */
         status = force_leave_read_status(call, name);
     }
     if (status == MEMBER_LEFT) {
         (void)cli_error("Member \"%s\" has left the cluster", name);
+    } else if (status == MEMBER_UNLISTED) { /* an agent without a server has a partial list */
+        (void)cli_error("The removal of \"%s\" was requested, and this agent does not list it.",
+                        name);
     } else if (status == MEMBER_ALIVE) {
         (void)cli_error(
             "Warning: member \"%s\" is still listed as alive, and force-leave has no effect on a "
@@ -129,8 +132,9 @@ static int force_leave_run(struct cli_call *call)
     if (!cli_send(q, "Error force leaving")) {
         return 1;
     }
-    if (v->wan) { /* the API refuses to remove a live server of another datacenter */
-        (void)cli_error("Member \"%s\" has left the WAN pool", call->args[0]);
+    if (v->wan) {
+        (void)cli_error("The removal of \"%s\" was requested. `%s members -wan` shows the result.",
+                        call->args[0], call->program);
     } else {
         force_leave_report(call, call->args[0]);
     }
