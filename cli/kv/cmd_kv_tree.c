@@ -323,11 +323,12 @@ static void import_warn_of_slashes(struct cli_call *call, const json_t *list)
         struct tree_entry t;
         if (read_tree_entry(call, list, at, &t, NULL) == 0 &&
             slice_starts(buf_slice(t.key), SLICE_LIT("/"))) {
-            const char *key = cli_string(t.key);
+            struct buf *shown = cli_buf(call);
+            escape_add(shown, buf_slice(t.key), ESCAPE_FIELD);
             (void)cli_error(
                 "Warning: the key %s starts with a slash. Other commands need a second slash to "
-                "find it, as in `rollcall kv get /%s`",
-                key, key);
+                "find it, as in `rollcall kv get //NAME`",
+                cli_string(shown));
         }
         cli_release(call, mark);
     }

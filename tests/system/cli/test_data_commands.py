@@ -266,7 +266,9 @@ def test_kv_import_warns_about_a_leading_slash(node):
     result = node.cli("kv", "import", data)
     assert (result.returncode, result.stdout) == (0, b"Imported: /lead\nImported: plain\n")
     (warning,) = result.stderr.splitlines()
-    assert b"`rollcall kv get //lead`" in warning
+    assert b"the key /lead starts" in warning and b"`rollcall kv get //NAME`" in warning
+    two_lines = json.dumps([{"key": "/first\nsecond", "value": "MQ=="}])
+    assert len(node.cli("kv", "import", two_lines).stderr.splitlines()) == 1
     assert node.output("kv", "get", "//lead") == "1\n"
     assert "Warning" not in node.output("kv", "import", "-prefix=under", data)
 
