@@ -268,6 +268,10 @@ static void kubernetes_print_cluster(struct buf *out, const json_t *status)
         escape_line(out, "Error:      %lld Services have errors in total",
                     object_int(status, "ErrorCount"));
     }
+    json_object_foreach(json_object_get(status, "Warnings"), name, value)
+    {
+        escape_line(out, "Warning:    %s: %s", name, kube_str(value));
+    }
 }
 
 static void kubernetes_print_clusters(struct buf *out, const json_t *clusters)
@@ -333,7 +337,7 @@ const struct cli_command cli_kubernetes_status = {
     .synopsis = "Show the state of each Kubernetes sync",
     .help =
         "Shows the active process and the standbys of each cluster, and the Services that have "
-        "errors. "
+        "errors or warnings. "
         "Exits with 2 if no process is active, the instances are outdated or a Service has an "
         "error, and "
         "with 1 if the status cannot be read.",

@@ -8,7 +8,6 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
-#include "base/log/log.h"
 #include "cli/kubernetes/kube_catalog_private.h"
 
 enum {
@@ -118,23 +117,6 @@ static void batch_record_settings(struct kube_catalog *catalog, const json_t *ch
     }
 }
 
-/* Prints the lines of @text on standard output. A closed output must not stop the sync. */
-static void batch_print(const struct kube_catalog *catalog, const struct buf *text)
-{
-    struct buf log = BUF_INIT;
-    struct slice rest = buf_slice(text);
-    const char *end;
-    while (catalog->has_timestamps && rest.len > 0 &&
-           (end = memchr(rest.p, '\n', rest.len)) != NULL) {
-        char line[LOG_LINE_MAX];
-        const struct slice change = slice_of(rest.p, (size_t)(end - rest.p));
-        buf_add(&log, line, log_format(line, LOG_LEVEL_INFO, "kubernetes", change, false));
-        rest = slice_from(rest, change.len + 1);
-    }
-    (void)cli_print(catalog->has_timestamps ? &log : text);
-    buf_fini(&log);
-}
-
 /* Updates the entries after @change was written at @index, and appends its log line. */
 static void batch_record_instance(struct kube_catalog *catalog,
                                   const json_t *change,
@@ -201,7 +183,7 @@ int kube_batch_flush(struct kube_catalog *catalog, struct errmsg *e)
         }
     }
     if (text.len > 0) {
-        batch_print(catalog, &text);
+        (void)cli_print(&text); /* a closed log must not stop the sync */
     }
     (void)json_array_clear(catalog->batch); /* it is an array */
     catalog->batch_size = 0;

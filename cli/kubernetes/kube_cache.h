@@ -38,7 +38,7 @@ struct kube_cache {
     json_t *objects[KUBE_KINDS];
     json_t *slices_by_service;
     json_t *changed;
-    size_t unselected; /* Services that are cached only for their error */
+    size_t unselected; /* Services that are cached only for their warning */
     bool nodes_changed, nodes_wanted;
     unsigned generation;
     char uid[KUBE_UID_SIZE];

@@ -33,6 +33,7 @@ static void catalog_renew(json_t **object)
 void kube_catalog_forget(struct kube_catalog *catalog)
 {
     catalog_renew(&catalog->errors);
+    catalog_renew(&catalog->warnings);
     catalog_renew(&catalog->entries);
     catalog_renew(&catalog->settings);
     catalog_renew(&catalog->inherited);
@@ -53,6 +54,7 @@ void kube_catalog_init(struct kube_catalog *catalog)
 void kube_catalog_fini(struct kube_catalog *catalog)
 {
     json_decref(catalog->errors);
+    json_decref(catalog->warnings);
     json_decref(catalog->expiry_check);
     json_decref(catalog->entries);
     json_decref(catalog->settings);
@@ -205,6 +207,16 @@ static int catalog_compare_instances(struct kube_catalog *catalog,
     return rc;
 }
 
+/* Sets the member @key of @messages, or removes it if @message is NULL or empty. */
+static void catalog_set_message(json_t *messages, const char *key, json_t *message)
+{
+    if (json_string_length(message) > 0) {
+        kube_set(messages, key, json_incref(message));
+    } else {
+        (void)json_object_del(messages, key); /* it may be missing */
+    }
+}
+
 static int catalog_compare_service(struct kube_catalog *catalog, const char *key, struct errmsg *e)
 {
     json_t *reduced = NULL;
@@ -218,11 +230,8 @@ static int catalog_compare_service(struct kube_catalog *catalog, const char *key
                           ? kube_cache_targets(catalog->cache, key, service)
                           : NULL;
     kube_settings_report_ignored(service, reduced);
-    if (object_str(service, "error")[0] != '\0') {
-        kube_set(catalog->errors, key, json_incref(json_object_get(service, "error")));
-    } else {
-        (void)json_object_del(catalog->errors, key); /* it may be missing */
-    }
+    catalog_set_message(catalog->errors, key, json_object_get(service, "error"));
+    catalog_set_message(catalog->warnings, key, json_object_get(service, "warning"));
     int rc = catalog_compare_instances(catalog, key, service, targets, e);
     json_t *stored = json_object_get(catalog->settings, key);
     kube_settings_note_port(service, kube_mapping_default_port(targets), stored);

@@ -14,10 +14,11 @@ struct kube_catalog {
     struct kube_cache *cache;
     unsigned removal_delay_ms; /* for an endpoint that disappears without terminating */
     unsigned retry_ms;         /* after a rejection; 0: never */
-    bool has_timestamps;       /* changes and errors are printed as log lines */
+    bool has_timestamps;       /* errors and warnings are printed as log lines */
 
     /* Read-only for the caller. */
     json_t *errors;       /* the message for each Service that has a problem, by its key */
+    json_t *warnings;     /* the same for annotations without effect */
     json_t *expiry_check; /* the node's check KUBE_EXPIRY_CHECK at the last scan, or NULL */
     size_t instances;
     bool has_hidden; /* the last scan found instances that the token cannot read */

@@ -121,6 +121,29 @@ json_t *kube_process_status(const struct kube_process *process, const char *mode
     return status;
 }
 
+/* Prints the errors of @status, or else its warnings, that the previous status did not have. */
+static void process_print_new(const struct kube_process *process, const json_t *status, bool errors)
+{
+    const char *member = errors ? "Errors" : "Warnings",
+               *start = errors ? "Error in" : "Warning for";
+    const char *name;
+    json_t *message;
+    json_object_foreach(json_object_get(status, member), name, message)
+    {
+        const char *kind = name[0] != '-' ? "the Service " : "";
+        if (json_equal(message, kube_get(process->status, member, name))) {
+            continue;
+        }
+        if (!process->catalog.has_timestamps) {
+            (void)cli_error("%s %s%s: %s", start, kind, name, kube_str(message));
+        } else if (errors) {
+            log_error("kubernetes", "%s %s%s: %s", start, kind, name, kube_str(message));
+        } else {
+            log_warn("kubernetes", "%s %s%s: %s", start, kind, name, kube_str(message));
+        }
+    }
+}
+
 int kube_process_report(struct kube_process *process, json_t *status, struct errmsg *e)
 {
     const struct kube_writer *writer = &process->writer;
@@ -132,20 +155,8 @@ int kube_process_report(struct kube_process *process, json_t *status, struct err
         json_decref(status);
         return rc;
     }
-    const char *name;
-    json_t *error;
-    json_object_foreach(json_object_get(status, "Errors"), name, error)
-    {
-        const char *kind = name[0] != '-' ? "the Service " : "";
-        if (json_equal(error, kube_get(process->status, "Errors", name))) {
-            continue;
-        }
-        if (process->catalog.has_timestamps) {
-            log_error("kubernetes", "Error in %s%s: %s", kind, name, kube_str(error));
-        } else {
-            (void)cli_error("Error in %s%s: %s", kind, name, kube_str(error));
-        }
-    }
+    process_print_new(process, status, true);
+    process_print_new(process, status, false);
     json_decref(process->status);
     process->status = status;
     process->is_reported = true;

@@ -47,7 +47,7 @@ int kube_process_scan(struct kube_process *process, bool is_first, struct errmsg
 
 /* Returns the new status of the catalog. @mode is the member Heartbeat or Once. */
 json_t *kube_process_status(const struct kube_process *process, const char *mode);
-/* Stores @status unless the key has it, and prints its new errors. Takes @status. */
+/* Stores @status unless the key has it, and prints its new errors and warnings. Takes @status. */
 int kube_process_report(struct kube_process *process, json_t *status, struct errmsg *e);
 
 #endif

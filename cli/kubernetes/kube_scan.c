@@ -187,6 +187,7 @@ int kube_catalog_scan(struct kube_catalog *catalog, const char *uid, struct errm
                         .known_settings = cli_own(call, json_incref(catalog->settings)),
                         .node = cli_own(call, kube_new(json_object()))};
     scan_mark_changes(catalog, catalog->errors, NULL); /* the scan forgets them */
+    scan_mark_changes(catalog, catalog->warnings, NULL);
     kube_catalog_forget(catalog);
     struct cli_request *settings =
         cli_request(call, "GET", "/v1/kv/%s" KUBE_SETTINGS_FOLDER, writer->prefix);

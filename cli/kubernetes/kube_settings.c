@@ -20,6 +20,17 @@ enum {
 #define ROUTE_TAGS "route-tags"
 #define PORT_NUMBER "port-number"
 
+/* Appends @message to the @member of @service, unless the member contains it. */
+static void settings_add_message(json_t *service, const char *member, const char *message)
+{
+    const char *earlier = object_str(service, member);
+    char all[ERROR_SIZE_MAX];
+    if (strstr(earlier, message) == NULL &&
+        snprintf(all, sizeof all, "%s%s%s", earlier, earlier[0] != '\0' ? "; " : "", message) > 0) {
+        kube_set(service, member, kube_text(slice_str(all)));
+    }
+}
+
 void kube_settings_add_error(json_t *service, const char *format, ...)
 {
     char message[ERROR_SIZE_MAX];
@@ -27,24 +38,21 @@ void kube_settings_add_error(json_t *service, const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(message, sizeof message, format, arguments); /* it may be truncated */
     va_end(arguments);
-    const char *earlier = object_str(service, "error");
-    char all[ERROR_SIZE_MAX];
-    if (strstr(earlier, message) == NULL &&
-        snprintf(all, sizeof all, "%s%s%s", earlier, earlier[0] != '\0' ? "; " : "", message) > 0) {
-        kube_set(service, "error", kube_text(slice_str(all)));
-    }
+    settings_add_message(service, "error", message);
 }
 
 void kube_settings_report_ignored(json_t *service, const json_t *reduced)
 {
+    char message[ERROR_SIZE_MAX]; /* it may be truncated */
     const json_t *unknown = json_object_get(reduced, "unknown");
     for (size_t i = 0; i < json_array_size(unknown); i++) {
         const char *meant = NULL;
         (void)kube_annotation_is_unknown(array_str(unknown, i), &meant); /* it is unknown */
-        kube_settings_add_error(service, "%s: this annotation is unknown and has no effect (%s%s)",
-                                array_str(unknown, i),
-                                meant != NULL ? "the nearest name is " : "correct or remove it",
-                                meant != NULL ? meant : "");
+        (void)snprintf(
+            message, sizeof message, "%s: this annotation is unknown and has no effect (%s%s)",
+            array_str(unknown, i), meant != NULL ? "the nearest name is " : "correct or remove it",
+            meant != NULL ? meant : "");
+        settings_add_message(service, "warning", message);
     }
     struct buf memory = BUF_INIT;
     const struct reg_service instance = {
@@ -52,8 +60,9 @@ void kube_settings_report_ignored(json_t *service, const json_t *reduced)
         .meta = kube_annotation_meta_list(kube_get(service, "template", "Meta"), &memory)};
     struct advice advice = {.full = false};
     advise_meta(&advice, &instance);
-    if (advice.text[0] != '\0') {
-        kube_settings_add_error(service, KUBE_ANNOTATION_META "*: %s", advice.text);
+    if (advice.text[0] != '\0' &&
+        snprintf(message, sizeof message, KUBE_ANNOTATION_META "*: %s", advice.text) > 0) {
+        settings_add_message(service, "warning", message);
     }
     buf_fini(&memory);
 }

@@ -31,8 +31,8 @@ void kube_settings_note_port(json_t *service, json_int_t port, const json_t *sto
 /* Returns new settings that describe the catalog's @instance. Release 0.2.0 stored none. */
 json_t *kube_settings_inherit(const json_t *instance);
 
-/* Adds an error to the resolved @service for the unknown annotations of @reduced, which may be
- * NULL, and for metadata values without effect. Neither changes the instances. */
+/* Sets the member `warning` of the resolved @service for the unknown annotations of @reduced, which
+ * may be NULL, and for metadata values without effect. Neither changes the instances. */
 void kube_settings_report_ignored(json_t *service, const json_t *reduced);
 
 /* Appends a message to the member `error` of the resolved @service. */

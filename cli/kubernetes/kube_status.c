@@ -1,6 +1,6 @@
 /* The stored status has the members Node, Services, Instances, ErrorCount and Errors, and either
- * Heartbeat or Once. ExpireAfter is optional. While the active process cannot read Kubernetes or
- * write the instances, the status also has OutdatedSince and OutdatedReason. */
+ * Heartbeat or Once. ExpireAfter and Warnings are optional. While the active process cannot read
+ * Kubernetes or write the instances, the status also has OutdatedSince and OutdatedReason. */
 #include "cli/kubernetes/kube_status.h"
 
 #include <stdio.h>
@@ -10,7 +10,7 @@
 #include "base/date.h"
 #include "cli/request.h"
 
-enum { ERRORS_MAX = 100 };
+enum { MESSAGES_MAX = 100 }; /* errors, and warnings */
 
 void kube_status_session_name(const char *cluster,
                               const char *host,
@@ -164,6 +164,23 @@ int kube_status_read(struct cli_call *call,
     return q->response.status == 404 ? 0 : rc;
 }
 
+/* Adds the first of the @messages to the @member of @status, by NAMESPACE/NAME. */
+static void status_add_messages(json_t *status, const char *member, json_t *messages)
+{
+    size_t count = 0;
+    const char **keys = sorted_names(messages, &count);
+    for (size_t i = 0; keys != NULL && i < count && i < MESSAGES_MAX; i++) {
+        const char *dot = strchr(keys[i], '.');
+        json_t *name =
+            kube_new(dot != NULL ? json_sprintf("%.*s/%s", (int)(dot - keys[i]), keys[i], dot + 1)
+                                 : json_string(keys[i]));
+        kube_set(kube_child(status, member), kube_str(name),
+                 json_incref(json_object_get(messages, keys[i])));
+        json_decref(name);
+    }
+    free(keys);
+}
+
 json_t *kube_status_new(const struct kube_catalog *catalog,
                         size_t services,
                         const struct errmsg *expiry_error)
@@ -182,18 +199,8 @@ json_t *kube_status_new(const struct kube_catalog *catalog,
         kube_new(json_pack("{s:s, s:I, s:I, s:I, s:{}}", "Node", catalog->writer->node, "Services",
                            (json_int_t)services, "Instances", (json_int_t)catalog->instances,
                            "ErrorCount", (json_int_t)json_object_size(errors), "Errors"));
-    size_t count = 0;
-    const char **keys = sorted_names(errors, &count);
-    for (size_t i = 0; keys != NULL && i < count && i < ERRORS_MAX; i++) {
-        const char *dot = strchr(keys[i], '.');
-        json_t *name =
-            kube_new(dot != NULL ? json_sprintf("%.*s/%s", (int)(dot - keys[i]), keys[i], dot + 1)
-                                 : json_string(keys[i]));
-        kube_set(kube_child(status, "Errors"), kube_str(name),
-                 json_incref(json_object_get(errors, keys[i])));
-        json_decref(name);
-    }
-    free(keys);
+    status_add_messages(status, "Errors", errors);
+    status_add_messages(status, "Warnings", catalog->warnings);
     json_decref(errors);
     return status;
 }

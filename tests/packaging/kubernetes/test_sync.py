@@ -165,7 +165,7 @@ def test_faults_remove_nothing(control_plane, cluster, client_agent):
                 line
                 for each in (first, second)
                 for line in each.log().splitlines()
-                if "kubernetes: delete " in line
+                if line.startswith("delete ")
             ]
 
             snapshot = node.request("GET", "/v1/snapshot").body

@@ -123,11 +123,12 @@ def test_annotations_without_effect_are_reported_and_change_nothing(server, api)
     }
     for name, annotations in cases.items():
         add_service(api, name, annotations)
-    once(node, api, status=1)
-    errors = status(node)["Errors"]
-    assert set(errors) == {"shop/typo", "shop/far", "shop/warmup", "shop/zone"}
-    assert re.search("service-tgas: .*unknown.*/service-tags", errors["shop/typo"])
-    assert 'warmup "60" has no effect' in errors["shop/warmup"]
+    assert "Warning for the Service shop/typo" in once(node, api)
+    warnings = status(node)["Warnings"]
+    assert set(warnings) == {"shop/typo", "shop/far", "shop/warmup", "shop/zone"}
+    assert status(node)["ErrorCount"] == 0
+    assert re.search("service-tgas: .*unknown.*/service-tags", warnings["shop/typo"])
+    assert 'warmup "60" has no effect' in warnings["shop/warmup"]
     assert 'zone-aware "yes" has no effect' in node.output("kubernetes", "status", status=2)
     assert all(states(node, name) == {"p": "passing"} for name in cases)
     assert routes(node, "typo-shop") == {"/typo"}
@@ -141,14 +142,17 @@ def test_misspelled_selection_is_reported_and_selects_nothing(server, api):
         selected = until("the status", lambda: status(node).get("Services"))
         api.annotate("dual", {PREFIX + "service-sync": None, PREFIX + "service-tgas": "v2"})
         api.annotate("web", {PREFIX + "service-sync": None, PREFIX + "service-snyc": "true"})
-        until("the error", lambda: set(status(node)["Errors"]) == {"shop/web"})
+        until("the warning", lambda: set(status(node).get("Warnings", ())) == {"shop/web"})
         until("the removal", lambda: not states(node) and status(node)["Services"] == selected - 2)
+        assert "Warning:    shop/web" in node.output("kubernetes", "status")
         api.annotate("web", SELECTED | {PREFIX + "service-snyc": None})
-        until("the correction", lambda: states(node) and not status(node)["Errors"])
+        until("the correction", lambda: states(node) and "Warnings" not in status(node))
         until("the count", lambda: status(node)["Services"] == selected - 1)
-    assert "Error in the Service shop/web" in sync.log() and "delete shop.web.web-1" in sync.log()
+    assert "Warning for the Service shop/web" in sync.log()
+    assert "\ndelete shop.web.web-1" in sync.log()
+    change_or_log = r"create |update |delete |\d{4}-\d\d-\d\dT[\d:.]+Z \[\w+\] +kubernetes: "
     for line in sync.log().splitlines():
-        assert re.match(r"\d{4}-\d\d-\d\dT[\d:.]+Z \[\w+\] +kubernetes: ", line), line
+        assert re.match(change_or_log, line), line
 
 
 def test_explain_suggests_no_undo_for_deleted_pods(server, api):
