@@ -130,7 +130,11 @@ static void begin(void)
         .bind = "127.0.0.1",
         .self = hello_of(1),
         .trust = r.options.trust,
-        .on = {on_message, on_call, on_changed, on_died, on_stream, NULL},
+        .on = {.message = on_message,
+               .call = on_call,
+               .changed = on_changed,
+               .died = on_died,
+               .stream = on_stream},
         .arg = &r,
     };
     assert(peers_start(&r.peers, &o, &e) == 0);

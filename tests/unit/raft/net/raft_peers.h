@@ -156,7 +156,11 @@ static inline struct peers_options options_of(uint64_t id)
         .fail_ms = FAIL_MS,
         .stall_ms = STALL_MS,
         .seed = id,
-        .on = {on_message, on_call, on_changed, on_died, on_stream, NULL},
+        .on = {.message = on_message,
+               .call = on_call,
+               .changed = on_changed,
+               .died = on_died,
+               .stream = on_stream},
         .arg = &nodes[id],
     };
 }
