@@ -6,7 +6,6 @@
  * Files are read only up to the end of the checks, which precede the keys. */
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -181,10 +180,12 @@ static int schedule_set_aside(const char *dir, int number, struct errmsg *e)
     int error = files == NULL ? errno : 0;
     for (const struct dirent *file;
          files != NULL && error == 0 && (file = readdir(files)) != NULL;) {
-        char path[PATH_MAX];
+        char from[PATH_MAX];
+        char to[PATH_MAX];
         if (fnmatch("consul-*.snap", file->d_name, 0) == 0 &&
-            snprintf(path, sizeof path, "%s/%s", target, file->d_name) < PATH_MAX &&
-            renameat(dirfd(files), file->d_name, AT_FDCWD, path) != 0) {
+            snprintf(from, sizeof from, "%s/%s", dir, file->d_name) < PATH_MAX &&
+            snprintf(to, sizeof to, "%s/%s", target, file->d_name) < PATH_MAX &&
+            rename(from, to) != 0) {
             error = errno;
         }
     }
