@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 
 from tests.packaging.kubernetes.example_cluster import NAMESPACE, SLICES, sync_flags
 from tests.system.chaos.soak.lifecycle.applications import Instance, PlainHost, routes
+from tests.system.chaos.soak.lifecycle.credentials import replace_file
 from tests.system.chaos.soak.services import spawn
 from tests.system.kubernetes.sync import PREFIX, RULES
 
@@ -82,6 +83,10 @@ class Kubernetes:
             for pod, state in self.published.items()
         ]
         self.plane.call("PATCH", f"{SLICES}/orders", {"endpoints": endpoints})
+
+    def renew_service_account_token(self):
+        """Replace the sync's token file, as a kubelet does. A token expires after an hour."""
+        replace_file(self.plane.directory / "token", self.plane.token("default", "sync"))
 
     def restart_sync(self):
         if self.sync:

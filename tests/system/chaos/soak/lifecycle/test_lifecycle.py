@@ -67,6 +67,7 @@ def test_lookups_stay_true(world, seed):
             schedule.run(schedule.shuffled(events))
             while time.monotonic() < deadline:
                 world.verify()
+                world.kubernetes.renew_service_account_token()
                 schedule.run(schedule.shuffled(events), deadline)
             world.verify()
             world.alarms.verify()
