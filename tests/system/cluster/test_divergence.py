@@ -21,6 +21,7 @@ from tests.system.cluster.histories import (
 
 pytestmark = [pytest.mark.elections, pytest.mark.ci]
 LONG = pytest.mark.long
+HASH_INTERVAL = 1024  # log entries between two comparisons of the state hash
 
 
 def form(cluster, **options):
@@ -290,6 +291,10 @@ def damage_state(node):
 def reveal_damage(node, is_found):
     """Only the damaged server changes the value. Its state hash then differs."""
     write(node, "intact-value")
+    for _ in range(HASH_INTERVAL):  # The time limit below does not include these writes.
+        if is_found():
+            return
+        node.request("PUT", "/v1/kv/other", "x")
     until(
         "the comparison of the hashes",
         lambda: node.request("PUT", "/v1/kv/other", "x") and is_found(),
