@@ -36,10 +36,12 @@ def wait_for(what, condition):
 
 
 def replace(node):
+    """Return as soon as the new server responds. It drops a UDP query that waits until then."""
     node.kill()
     node.wipe()
     node.start(wait=False)
     node.wait_listening()
+    node.request("GET", "/v1/status/leader")
 
 
 def test_a_replaced_server_does_not_deny_another_datacenter(cluster, server):
