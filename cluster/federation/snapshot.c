@@ -91,7 +91,6 @@ static bool snapshot_is_dialing(const struct federation *federation, const char 
     return false;
 }
 
-/* Without memory, the lists stay incomplete until the next tick. */
 /* A server that starts during an outage takes its length from the leader's two times. */
 static void snapshot_set_replication(struct federation_snapshot *snapshot,
                                      const struct reg_acl_replication *state)
@@ -106,6 +105,7 @@ static void snapshot_set_replication(struct federation_snapshot *snapshot,
     snapshot->acl_replication = *state;
 }
 
+/* Without memory, the lists stay incomplete until the next tick. */
 void snapshot_publish(struct federation *federation)
 {
     const struct directory *directory = &federation->directory;

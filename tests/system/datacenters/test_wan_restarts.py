@@ -36,7 +36,7 @@ def wait_for(what, condition):
 
 
 def replace(node):
-    """Return as soon as the new server responds. It drops a UDP query that waits until then."""
+    """Return as soon as the new server responds. It may drop earlier UDP queries."""
     node.kill()
     node.wipe()
     node.start(wait=False)
