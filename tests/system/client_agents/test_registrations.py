@@ -289,8 +289,8 @@ def test_frozen_agent_gives_expired_ttls_another_period(agent):
     register(agent, "web", {"TTL": "4s", "Status": "passing"})
     agent.signal(signal.SIGSTOP)
     time.sleep(4.5)  # the duration of the freeze
-    agent.signal(signal.SIGCONT)
     resumed = time.monotonic()
+    agent.signal(signal.SIGCONT)
     until("the TTL to expire", lambda: local_status(agent, "service:web") == "critical")
     assert time.monotonic() - resumed > 3
 

@@ -287,8 +287,8 @@ def test_lock_delay_survives_the_crash_of_the_leader(shared_servers):
         return (response.status, response.body) == (200, b"true")
 
     assert acquire(first)
+    released = time.monotonic()  # the delay begins before the response, which waits for the disks
     follower.put(f"/v1/session/destroy/{first}")
-    released = time.monotonic()
     time.sleep(delay_s / 2)  # the leader fails in the middle of the lock delay
     leader.kill()
     wait_for("the lock", lambda: acquire(second))
@@ -296,7 +296,7 @@ def test_lock_delay_survives_the_crash_of_the_leader(shared_servers):
     leader.start()
     wait_healthy(shared_servers)
     print(f"the lock was acquired after {elapsed_s:.2f} s")
-    assert elapsed_s > delay_s - 0.1
+    assert elapsed_s > delay_s
 
 
 def test_node_scope_keeps_registrations_separate_for_each_server(cluster, target):
