@@ -132,6 +132,14 @@ class Migration:
         until("the token", lambda: servers[0].request("GET", "/v1/acl/token/self").status == 200)
         follow(servers, consul, *consul.tls_flags)
 
+    def switch(self):
+        """Let clients use Rollcall. Its mirror may still lack Consul's latest revocation."""
+        self.observer.step = step = "the switch to Rollcall"
+        self.model.settled = [token for token in self.model.settled if not token.is_revoked]
+        for datacenter in self.datacenters:
+            datacenter.current = {CONSUL, ROLLCALL}
+        self.settle(step)
+
     def move(self, datacenter, host):
         def replace_agent():
             servers[0].output("follow", "move-host", host.name)
@@ -280,8 +288,7 @@ def test_there_and_back_under_random_changes(real_consul, network, binary, tmp_p
         for datacenter in [dc1, dc2]:
             migration.follow(datacenter)
             migration.settle(f"follow in {datacenter.name}")
-        dc1.current = dc2.current = {CONSUL, ROLLCALL}
-        migration.settle("the switch to Rollcall")
+        migration.switch()
         migration.move(dc1, dc1.hosts[0])
         migration.move(dc2, dc2.hosts[0])
         datacenter = migration.model.random.choice([dc1, dc2])
