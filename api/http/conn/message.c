@@ -76,7 +76,9 @@ uint64_t exchange_patience_s(const struct exchange *x)
     const struct request *r = x->request;
     uint64_t most = loop_seconds(x->loop->opts.settings.body_ns);
     uint64_t all = most + (r->pub.body_len + r->body.len) / BODY_RATE_MIN;
-    uint64_t took = uv_now(x->loop->uv) / 1000 - x->began_ns / 1000000000;
+    const uint64_t began_ms = x->began_ns / 1000000;
+    const uint64_t now_ms = uv_now(x->loop->uv); /* the iteration may have begun before the head */
+    uint64_t took = now_ms > began_ms ? (now_ms - began_ms) / 1000 : 0;
     uint64_t left = took < all ? all - took : 0;
     return left < most ? left : most;
 }

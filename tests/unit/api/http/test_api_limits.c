@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 
 #include "api/http/conn/conn_uv.h"
+#include "api/http/conn/message.h"
 #include "api/http/request_limits.h"
 #include "tests/support/api.h"
 
@@ -220,6 +221,27 @@ static void a_body_that_trickles_is_cut_off(void **state)
     test_api_stop(&t);
 }
 
+/* The head can be read in a later second than the one in which the loop's iteration began. */
+static void a_long_loop_iteration_does_not_expire_a_body(void **state)
+{
+    (void)state;
+    static struct test_api t;
+    struct test_client c;
+    unsigned turns = 0;
+    test_api_init(&t);
+    test_api_start(&t);
+    test_client_open(&t, &c);
+    push(&t, &c, SLICE_LIT("PUT /v1/kv/a HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\nab"));
+    struct conn *conn = container_of(t.loop->conns.next, struct conn, link);
+    while (conn->state != CONN_BODY) {
+        test_api_turn(&t, &turns);
+    }
+    conn->x.began_ns = uv_now(&t.uv) * 1000000 + SECOND;
+    assert_int_equal(exchange_patience_s(&conn->x), loop_seconds(t.loop->opts.settings.body_ns));
+    test_client_close(&c, true);
+    test_api_stop(&t);
+}
+
 /* ---- what is kept ---- */
 
 static void a_state_that_is_full_takes_no_more(void **state)
@@ -252,6 +274,7 @@ int main(void)
         cmocka_unit_test(the_oldest_debts_go_first),
         cmocka_unit_test(heads_without_an_end_make_room_for_others),
         cmocka_unit_test(a_body_that_trickles_is_cut_off),
+        cmocka_unit_test(a_long_loop_iteration_does_not_expire_a_body),
         cmocka_unit_test(a_state_that_is_full_takes_no_more),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
