@@ -79,6 +79,7 @@ def test_policy_draft_survives_navigation_and_concurrent_changes(acl_ui, browser
     browser.wait(f"{element('.notes')}.lastElementChild.innerText.startsWith('Not saved')")
     assert ui.server.get(path)["Rules"] == THEIRS + "\n"
 
+    wait_value(browser, RULES, THEIRS + "\n")  # otherwise MINE would not be a change
     ui.fill(RULES, MINE)
     ui.server.delete(path)
     ui.click("Use my draft for a new policy")
