@@ -91,7 +91,8 @@ static bool snapshot_is_dialing(const struct federation *federation, const char 
     return false;
 }
 
-/* A server that starts during an outage takes its length from the leader's two times. */
+/* A server that learns of the last success during an outage takes the outage's length from the
+ * leader's two times. */
 static void snapshot_set_replication(struct federation_snapshot *snapshot,
                                      const struct reg_acl_replication *state)
 {
@@ -99,7 +100,7 @@ static void snapshot_set_replication(struct federation_snapshot *snapshot,
     const int64_t outage_ns = state->last_error_ns - state->last_success_ns;
     if (outage_ns <= 0 && state->last_success_ns != previous_ns) {
         snapshot->replicated_ms = clock_mono_ms();
-    } else if (outage_ns > 0 && previous_ns == 0) {
+    } else if (outage_ns > 0 && state->last_success_ns > previous_ns) {
         snapshot->replicated_ms = clock_mono_ms() - (uint64_t)outage_ns / 1000000; /* may wrap */
     }
     snapshot->acl_replication = *state;

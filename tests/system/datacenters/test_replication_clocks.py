@@ -60,6 +60,11 @@ def test_restarted_follower_reports_the_whole_outage(server, cluster):
     follower.restart()
     until("the lag", lambda: gauge(follower, "acl_replication.lag_seconds") > SHIFT_S / 2)
 
+    follower.signal(signal.SIGSTOP)  # it misses the successes between two outages
+    break_replication(primary, [node for node in servers if node is not follower])
+    follower.signal(signal.SIGCONT)
+    until("the new lag", lambda: gauge(follower, "acl_replication.lag_seconds") < SHIFT_S / 2)
+
 
 def test_failure_is_reported_after_the_clock_is_set_back(server, tmp_path):
     primary, clocks = server(acl=True, config=settings("dc1")), Clocks(tmp_path)
