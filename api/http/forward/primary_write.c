@@ -155,9 +155,10 @@ static bool primary_write_is_updated(const struct primary_write *write)
 {
     const struct local_copy copy = primary_write_read_copy(write);
     const int64_t delay_ms = copy.is_changed ? CHANGE_CONFIRMATION_MS : OUTAGE_DETECTION_MS;
+    const struct reg_acl_replication replication = primary_write_replication(write);
     return copy.has_hash || (!copy.is_replica && !copy.exists) ||
-           primary_write_replication(write).last_success_ns - write->responded_ns >=
-               delay_ms * NS_PER_MS;
+           (replication.last_error_ns <= replication.last_success_ns &&
+            replication.last_success_ns - write->responded_ns >= delay_ms * NS_PER_MS);
 }
 
 static bool primary_write_update_is_decided(struct forward_external *external)
