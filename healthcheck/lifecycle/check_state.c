@@ -122,13 +122,13 @@ static uint64_t probes_next(const struct check_state *state,
                : (next_ns + PROBE_GRID_NS / 2) / PROBE_GRID_NS * PROBE_GRID_NS;
 }
 
-static struct extra_context probes_extra_context(const struct step *step)
+static struct extra_probes_context probes_extra_context(const struct step *step)
 {
     const struct check_state *state = step->state;
-    return (struct extra_context){.now_ns = step->context->now_ns,
-                                  .status = state->status,
-                                  .threshold = &state->probe.threshold,
-                                  .has_early_probes = state->definition.has_early_probes};
+    return (struct extra_probes_context){.now_ns = step->context->now_ns,
+                                         .status = state->status,
+                                         .threshold = &state->probe.threshold,
+                                         .has_early_probes = state->definition.has_early_probes};
 }
 
 uint64_t check_timer_ns(const struct check_state *state)
@@ -158,7 +158,7 @@ static void probes_register(struct step *step)
 {
     struct check_state *state = step->state;
     struct extra_probes *extra = &state->probe.extra;
-    const struct extra_context context = probes_extra_context(step);
+    const struct extra_probes_context context = probes_extra_context(step);
     const bool was_wanted = extra->wanted != EXTRA_NONE;
     if (state->probe.is_urgent) {
         return;
@@ -185,7 +185,7 @@ static void probes_start(struct step *step)
         probes_register(step);
     }
     if (state->definition.starts_watched && !state->probe.is_urgent) {
-        const struct extra_context context = probes_extra_context(step);
+        const struct extra_probes_context context = probes_extra_context(step);
         extra_attach(&state->probe.extra, &context);
     }
 }
@@ -194,7 +194,7 @@ static void probes_reach_deadline(struct step *step)
 {
     struct check_state *state = step->state;
     struct extra_probes *extra = &state->probe.extra;
-    const struct extra_context context = probes_extra_context(step);
+    const struct extra_probes_context context = probes_extra_context(step);
     if (extra->wanted == EXTRA_NONE || context.now_ns >= state->deadline_ns) {
         extra_start_regular(extra);
     } else if (!extra_start(extra, &context, step->context->budget, step->context->is_busy)) {
@@ -249,7 +249,7 @@ static void probes_end(struct step *step)
 {
     struct check_state *state = step->state;
     struct extra_probes *extra = &state->probe.extra;
-    const struct extra_context context = probes_extra_context(step);
+    const struct extra_probes_context context = probes_extra_context(step);
     uint64_t duration_ns = step->event->duration_ns;
     if (extra->running != EXTRA_NONE && context.now_ns >= state->deadline_ns) {
         extra_start_regular(extra);
@@ -269,7 +269,7 @@ static void probes_end(struct step *step)
 
 static void probes_connection_closed(struct step *step)
 {
-    const struct extra_context context = probes_extra_context(step);
+    const struct extra_probes_context context = probes_extra_context(step);
     extra_connection_closed(&step->state->probe.extra, &context);
     probes_follow_extra(step);
 }
@@ -287,7 +287,7 @@ static void probes_count_result(struct step *step)
         countdown_stop(state);
     }
     if (status == REG_CRITICAL) {
-        const struct extra_context context = probes_extra_context(step);
+        const struct extra_probes_context context = probes_extra_context(step);
         extra_failed(&state->probe.extra, &context, !was_critical);
         probes_follow_extra(step);
     }

@@ -80,7 +80,7 @@ static bool extra_is_early(enum extra_purpose purpose)
 }
 
 static bool early_is_useful(const struct extra_probes *extra,
-                            const struct extra_context *context,
+                            const struct extra_probes_context *context,
                             enum extra_purpose purpose)
 {
     const struct hc_threshold *threshold = context->threshold;
@@ -98,7 +98,7 @@ static uint64_t early_next_ns(const struct extra_probes *extra, uint64_t now_ns)
 }
 
 /* Wants the next probe of the series, unless the series is over. */
-static void early_continue(struct extra_probes *extra, const struct extra_context *context)
+static void early_continue(struct extra_probes *extra, const struct extra_probes_context *context)
 {
     const uint64_t now_ns = context->now_ns;
     if (extra->wanted == EXTRA_NONE && extra->has_series &&
@@ -109,7 +109,7 @@ static void early_continue(struct extra_probes *extra, const struct extra_contex
     }
 }
 
-void extra_registered(struct extra_probes *extra, const struct extra_context *context)
+void extra_registered(struct extra_probes *extra, const struct extra_probes_context *context)
 {
     const uint64_t now_ns = context->now_ns;
     if (!early_is_useful(extra, context, EXTRA_FIRST)) {
@@ -126,7 +126,9 @@ void extra_registered(struct extra_probes *extra, const struct extra_context *co
     extra->wanted = outages_are_frequent(extra, now_ns) ? EXTRA_NONE : EXTRA_FIRST;
 }
 
-void extra_failed(struct extra_probes *extra, const struct extra_context *context, bool is_change)
+void extra_failed(struct extra_probes *extra,
+                  const struct extra_probes_context *context,
+                  bool is_change)
 {
     const bool starts_series =
         (extra->was_refused || extra->is_provisional) && (is_change || !extra->has_series);
@@ -189,14 +191,14 @@ static void watch_verify(struct extra_probes *extra,
     }
 }
 
-void extra_attach(struct extra_probes *extra, const struct extra_context *context)
+void extra_attach(struct extra_probes *extra, const struct extra_probes_context *context)
 {
     if (context->status == REG_PASSING && extra_may_keep_connection(extra, context)) {
         watch_want(extra, EXTRA_ATTACH, context->now_ns);
     }
 }
 
-void extra_connection_closed(struct extra_probes *extra, const struct extra_context *context)
+void extra_connection_closed(struct extra_probes *extra, const struct extra_probes_context *context)
 {
     if (extra->wanted == EXTRA_NONE && extra_may_keep_connection(extra, context)) {
         watch_want(extra, EXTRA_CLOSED, context->now_ns);
@@ -204,7 +206,7 @@ void extra_connection_closed(struct extra_probes *extra, const struct extra_cont
 }
 
 bool extra_may_keep_connection(const struct extra_probes *extra,
-                               const struct extra_context *context)
+                               const struct extra_probes_context *context)
 {
     return context->threshold->failures_before_critical <= 1 &&
            context->threshold->success_before_passing <= 1 &&
@@ -249,7 +251,7 @@ static bool extra_take_budget(struct extra_budget *budget,
 }
 
 bool extra_start(struct extra_probes *extra,
-                 const struct extra_context *context,
+                 const struct extra_probes_context *context,
                  struct extra_budget *budget,
                  bool is_busy)
 {
@@ -294,7 +296,7 @@ static enum extra_verdict watch_verdict(struct extra_probes *extra,
 }
 
 enum extra_verdict extra_probe_ended(struct extra_probes *extra,
-                                     const struct extra_context *context,
+                                     const struct extra_probes_context *context,
                                      struct hc_probe_outcome outcome,
                                      enum reg_status status)
 {

@@ -47,7 +47,7 @@ struct extra_budget {
 };
 
 /* The inputs of one call. */
-struct extra_context {
+struct extra_probes_context {
     uint64_t now_ns;
     enum reg_status status;
     const struct hc_threshold *threshold;
@@ -76,21 +76,24 @@ struct extra_probes {
 void extra_redefine(struct extra_probes *extra);
 
 /* Reports a registration of the check. */
-void extra_registered(struct extra_probes *extra, const struct extra_context *context);
+void extra_registered(struct extra_probes *extra, const struct extra_probes_context *context);
 
 /* Reports the start of a check that is to be watched. */
-void extra_attach(struct extra_probes *extra, const struct extra_context *context);
+void extra_attach(struct extra_probes *extra, const struct extra_probes_context *context);
 
 /* Reports a failure that has made the check critical, if @is_change, or has kept it so. */
-void extra_failed(struct extra_probes *extra, const struct extra_context *context, bool is_change);
+void extra_failed(struct extra_probes *extra,
+                  const struct extra_probes_context *context,
+                  bool is_change);
 
 /* Reports that the target has closed the watched connection. */
-void extra_connection_closed(struct extra_probes *extra, const struct extra_context *context);
+void extra_connection_closed(struct extra_probes *extra,
+                             const struct extra_probes_context *context);
 
 /* Starts the wanted probe, which is due, and returns true. Otherwise it postpones or drops the
  * probe. No extra probe starts on a node that @is_busy. */
 bool extra_start(struct extra_probes *extra,
-                 const struct extra_context *context,
+                 const struct extra_probes_context *context,
                  struct extra_budget *budget,
                  bool is_busy);
 
@@ -99,14 +102,14 @@ void extra_start_regular(struct extra_probes *extra);
 
 /* Returns true if the probe that starts now may keep its connection. */
 bool extra_may_keep_connection(const struct extra_probes *extra,
-                               const struct extra_context *context);
+                               const struct extra_probes_context *context);
 
 /* Returns true if the check may hold a watched connection until its next probe ends. */
 bool extra_may_hold_connection(const struct extra_probes *extra);
 
 /* Reports the end of any probe, whose result is @status. */
 enum extra_verdict extra_probe_ended(struct extra_probes *extra,
-                                     const struct extra_context *context,
+                                     const struct extra_probes_context *context,
                                      struct hc_probe_outcome outcome,
                                      enum reg_status status);
 
