@@ -6,6 +6,7 @@ that wakes on Consul must also wake on Rollcall, unless its node or service does
 """
 
 import contextlib
+import dataclasses
 import itertools
 import json
 import os
@@ -54,6 +55,7 @@ CONSUL_CONFIG = {
     "ports": {"grpc": -1, "https": -1},
 }
 SERVER_PORT = re.compile(rb'"Port":[12]\d{4},')  # the range of free_ports()
+UUID = re.compile(r"[0-9a-f]{8}-[0-9a-f-]{27}")
 INDEXES = re.compile(rb'"(?:CreateIndex|ModifyIndex|Index)":\d+')
 # A restore keeps the running server's own check.
 OWN_HEALTH_TIME = re.compile(rb'("CheckID":"serfHealth".*?)"LastChange":"[^"]*"')
@@ -173,12 +175,20 @@ def own_node(consul):
     return [node for node in consul.get("/v1/catalog/nodes") if node["Node"] == AGENT_NODE]
 
 
-def wakes_of_consul(consul, consul_queries, own_before, write, status):
-    """Send the write. Return the paths that it woke, unless Consul also updated its own node."""
-    is_comparable = write.send(consul).status == status
+def repeat_on_consul(consul, consul_ids, write, response):
+    """Send the write with Consul's own IDs. Return whether its status equals that of response."""
+    path = UUID.sub(lambda found: consul_ids.get(found[0], found[0]), write.path)
+    theirs = dataclasses.replace(write, path=path).send(consul)
+    if path in ("/v1/session/create", "/v1/query") and response.status == theirs.status == 200:
+        consul_ids[response.json()["ID"]] = theirs.json()["ID"]
+    return theirs.status == response.status
+
+
+def wakes_of_consul(consul, consul_queries, own_before):
+    """Return the paths that a write woke, unless Consul also updated its own node."""
     while consul_queries.receive(0.05):
         pass
-    if not is_comparable or own_node(consul) != own_before:
+    if own_node(consul) != own_before:
         return set()
     woken = consul_queries.sockets.keys() - consul_queries.pending.keys()
     return {path for path in woken if not names_absent_object(consul, path)}
@@ -188,7 +198,7 @@ def run_single_round(start, seed, acl, consul_binary):
     rng = random.Random(seed)
     writer, history, changes = Writer(rng), [], 0
     config = {"node_id": NODE_ID} | ({"acl": ACL} if acl else {})
-    node, consul = start(config=config), None
+    node, consul, consul_ids = start(config=config), None, {}
     paths = consul_reads() + rollcall_reads()
     if acl:
         writer.policy_id = node.put("/v1/acl/policy", {"Name": "guest", "Rules": ""})["ID"]
@@ -196,6 +206,7 @@ def run_single_round(start, seed, acl, consul_binary):
         paths = as_guest(paths)
     if consul_binary:
         writer.reloads = False  # Consul updates its catalog seconds after a reload.
+        writer.named_ports = False  # Consul 1.16 refuses them, so the two states would differ.
         consul = start(binary=consul_binary, config=CONSUL_CONFIG)
         time.sleep(5)  # Consul updates its own catalog entry.
     # Consul writes coordinates and its own node at unpredictable times.
@@ -218,8 +229,8 @@ def run_single_round(start, seed, acl, consul_binary):
             writer.record_ids(write, response.body)
             for question in rng.sample(dns_questions(), 10):
                 resolve(node, *question)  # fills the cache with responses that can become stale
-            if consul:
-                woken = wakes_of_consul(consul, consul_queries, own_before, write, response.status)
+            if consul and repeat_on_consul(consul, consul_ids, write, response):
+                woken = wakes_of_consul(consul, consul_queries, own_before)
                 blocked = queries.still_blocked(woken, WAKE_S)
                 assert not blocked, f"{blocked} woke only on Consul; {context}"
             changes += assert_changes_woke(queries, before, read_all(node, paths), context)

@@ -68,6 +68,7 @@ class Writer:
         self.sessions: list[str] = []
         self.queries: list[str] = []
         self.reloads = True
+        self.named_ports = True
         # Whether files and the API use the same IDs. A restart then reverts an entry to its file.
         self.shares_ids = False
         self.policy_id = ""  # the policy of GUEST_TOKEN, or empty without ACLs
@@ -124,7 +125,7 @@ class Writer:
         if self.rng.random() < 0.2:
             path = f"/{name}/v{self.rng.randrange(2)}"
             s["Meta"] = {"route-1": path + self.rng.choice(["", " port=admin"])}
-        if self.rng.random() < 0.2:
+        if self.rng.random() < 0.2 and self.named_ports:
             s["Ports"] = [
                 {"Name": "http", "Port": s.pop("Port"), "Default": True},
                 {"Name": "admin", "Port": 9000 + self.rng.randrange(2)},
