@@ -92,7 +92,8 @@ static bool snapshot_is_dialing(const struct federation *federation, const char 
 }
 
 /* A server that learns of the last success during an outage takes the outage's length from the
- * leader's two times. */
+ * leader's two times. They can be from different clocks, so a newer success may only shorten the
+ * lag. */
 static void snapshot_set_replication(struct federation_snapshot *snapshot,
                                      const struct reg_acl_replication *state)
 {
@@ -101,7 +102,10 @@ static void snapshot_set_replication(struct federation_snapshot *snapshot,
     if (outage_ns <= 0 && state->last_success_ns != previous_ns) {
         snapshot->replicated_ms = clock_mono_ms();
     } else if (outage_ns > 0 && state->last_success_ns > previous_ns) {
-        snapshot->replicated_ms = clock_mono_ms() - (uint64_t)outage_ns / 1000000; /* may wrap */
+        const uint64_t now_ms = clock_mono_ms(), outage_ms = (uint64_t)outage_ns / 1000000;
+        if (previous_ns == 0 || outage_ms < now_ms - snapshot->replicated_ms) {
+            snapshot->replicated_ms = now_ms - outage_ms; /* may wrap */
+        }
     }
     snapshot->acl_replication = *state;
 }

@@ -1,6 +1,7 @@
 """The reported state of ACL replication does not depend on the servers' clocks."""
 
 import signal
+from datetime import UTC, datetime, timedelta
 
 import pytest
 
@@ -64,6 +65,28 @@ def test_restarted_follower_reports_the_whole_outage(server, cluster):
     break_replication(primary, [node for node in servers if node is not follower])
     follower.signal(signal.SIGCONT)
     until("the new lag", lambda: gauge(follower, "acl_replication.lag_seconds") < SHIFT_S / 2)
+
+
+def test_missed_success_does_not_add_a_clock_difference_to_the_lag(server, cluster):
+    """The leader's last success and its last error are from different clocks."""
+    primary = server(acl=True, config=settings("dc1"))
+    servers = cluster(start=False, **secondary("dc2", primary))
+    follower, clocks = start_with_clocks(servers)
+    leader = servers.leader()
+    follower.signal(signal.SIGSTOP)
+    known = replication(leader)["LastSuccess"]
+    until("the next success", lambda: replication(leader)["LastSuccess"] > known)
+    break_replication(primary, [node for node in servers if node is not follower])
+    clocks[leader].shift(wall_s=SHIFT_S)
+    shifted = datetime.now(UTC) + timedelta(seconds=SHIFT_S / 2)
+
+    def knows_shifted_error(node):
+        return datetime.fromisoformat(replication(node)["LastError"]) > shifted
+
+    until("the next error", lambda: knows_shifted_error(leader))
+    follower.signal(signal.SIGCONT)
+    until("the leader's report", lambda: knows_shifted_error(follower))
+    assert gauge(follower, "acl_replication.lag_seconds") < SHIFT_S / 2
 
 
 def test_failure_is_reported_after_the_clock_is_set_back(server, tmp_path):
