@@ -38,7 +38,7 @@ struct primary_write {
     struct slice error;
     struct slice hash;     /* of the updated object, in base64 */
     uint64_t responded_ms; /* on the monotonic clock */
-    int64_t responded_ns;  /* on the leader's wall clock, or later */
+    int64_t responded_ns;  /* on the leader's wall clock, or later; 0 until a success is known */
 };
 
 static bool primary_write_is(const struct request *r, const char *pattern)
@@ -138,10 +138,14 @@ static struct reg_acl_replication primary_write_replication(const struct primary
 }
 
 /* Returns the time with which a later success of the leader is compared. If this server's clock is
- * behind, it would let a success from before an outage confirm the update. */
+ * behind, it would let a success from before an outage confirm the update. Returns 0 if this server
+ * knows of no success yet. */
 static int64_t primary_write_leader_time(const struct primary_write *write)
 {
     const struct reg_acl_replication replication = primary_write_replication(write);
+    if (replication.last_success_ns == 0) {
+        return 0;
+    }
     const int64_t local_ns = clock_wall_ns(), lag_ns = (int64_t)replication.lag_ms * NS_PER_MS;
     const bool is_behind = replication.last_success_ns > local_ns - lag_ns &&
                            replication.last_success_ns <= INT64_MAX - lag_ns;
@@ -157,13 +161,16 @@ static bool primary_write_is_updated(const struct primary_write *write)
     const int64_t delay_ms = copy.is_changed ? CHANGE_CONFIRMATION_MS : OUTAGE_DETECTION_MS;
     const struct reg_acl_replication replication = primary_write_replication(write);
     return copy.has_hash || (!copy.is_replica && !copy.exists) ||
-           (replication.last_error_ns <= replication.last_success_ns &&
+           (write->responded_ns != 0 && replication.last_error_ns <= replication.last_success_ns &&
             replication.last_success_ns - write->responded_ns >= delay_ms * NS_PER_MS);
 }
 
 static bool primary_write_update_is_decided(struct forward_external *external)
 {
-    const struct primary_write *write = container_of(external, struct primary_write, external);
+    struct primary_write *write = container_of(external, struct primary_write, external);
+    if (write->responded_ns == 0) {
+        write->responded_ns = primary_write_leader_time(write);
+    }
     const struct reg_acl_replication replication = primary_write_replication(write);
     const bool is_failing = replication.last_error_ns > replication.last_success_ns;
     return primary_write_is_updated(write) ||
