@@ -116,7 +116,7 @@ enum {
     FEATURE_GATEWAY_INSTANCES = 14,    /* a gateway's report says whether it lists instances */
     FEATURE_ROUTE_SPLITS = 14,         /* a key divides the requests of a service among tags */
 
-    FEATURE_VERSION = 14 /* of this program: the highest value above */
+    FEATURE_VERSION = 15 /* of this program: the highest value above */
 };
 
 /* Returns true if a cluster with the version @active waits for a finalization. A new cluster has no

@@ -55,7 +55,10 @@ static const char *upgrade_release_of(uint8_t version)
     if (version == FEATURE_MIGRATION) {
         return "0.1.0, revision 8d10c126";
     }
-    return version == FEATURE_FILE_VERSIONS ? "0.2.0" : "";
+    if (version == FEATURE_FILE_VERSIONS) {
+        return "0.2.0";
+    }
+    return version == FEATURE_REGISTRATION_INDEX ? "0.3.0" : "";
 }
 
 static void upgrade_put_features(struct json *j, uint8_t active)
