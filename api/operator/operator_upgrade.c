@@ -44,6 +44,8 @@ static const struct {
     {FEATURE_ADDRESS_LOSS, "Saved addresses, and failure of a server that has lost its own"},
     {FEATURE_LOCAL_ACL_DELETION, "ACL deletions that apply to one datacenter only"},
     {FEATURE_MIRROR_PROBE, "New tokens of a followed Consul that work at once on agents"},
+    {FEATURE_STABLE_OWNER, "Checks that continue after a registration through another server"},
+    {FEATURE_SAVED_TTLS, "TTL checks that expire despite repeated restarts and moves"},
 };
 
 /* Returns the release whose feature version is @version, or "". */
