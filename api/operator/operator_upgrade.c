@@ -46,6 +46,7 @@ static const struct {
     {FEATURE_MIRROR_PROBE, "New tokens of a followed Consul that work at once on agents"},
     {FEATURE_STABLE_OWNER, "Checks that continue after a registration through another server"},
     {FEATURE_SAVED_TTLS, "TTL checks that expire despite repeated restarts and moves"},
+    {FEATURE_ALIAS_TOKENS, "Alias checks on servers that show the outputs their token may read"},
 };
 
 /* Returns the release whose feature version is @version, or "". */
