@@ -8,6 +8,7 @@ import threading
 import pytest
 
 from tests.packaging.debian.mixed_cluster import HASH_INTERVAL, LARGE_VALUE, make_leader
+from tests.packaging.deploy.shipped import run
 from tests.support.harness import MANAGEMENT_TOKEN, until
 from tests.support.pki import Pki
 from tests.support.releases import (
@@ -15,6 +16,7 @@ from tests.support.releases import (
     OLDER_VERSION,
     PREVIOUS_VERSION,
     STATUS,
+    VERSION_0_2,
     finalize,
     switch,
 )
@@ -155,10 +157,15 @@ def assert_refuses_to_start(node, program):
     node.binary = own_program
 
 
-@pytest.fixture(params=[PREVIOUS_VERSION, OLDER_VERSION])
-def earlier(request, previous_binary, older_binary):
+@pytest.fixture(params=[PREVIOUS_VERSION, VERSION_0_2, OLDER_VERSION])
+def earlier(request, previous_binary, binary_0_2, older_binary):
     """The program and the feature version of an earlier release."""
-    return previous_binary if request.param == PREVIOUS_VERSION else older_binary, request.param
+    programs = {
+        PREVIOUS_VERSION: previous_binary,
+        VERSION_0_2: binary_0_2,
+        OLDER_VERSION: older_binary,
+    }
+    return programs[request.param], request.param
 
 
 @pytest.mark.parametrize("rounds", [1, pytest.param(5, marks=pytest.mark.long)])
@@ -224,7 +231,9 @@ def test_state_transfer_keeps_the_period_open(cluster, binary, previous_binary):
     transfer_state()
     make_leader(servers, receiver)
     receiver.put("/v1/kv/key", "value")
-    assert receiver.get(STATUS)["RollbackPossible"]
+    status = receiver.get(STATUS)
+    assert status["RollbackPossible"]
+    assert f"Rollcall v{status['RollbackTo']}" in run(previous_binary, "version")
     switch(receiver, previous_binary, kill=True)
     assert receiver.request("GET", "/v1/kv/key?raw").text == "value"
 

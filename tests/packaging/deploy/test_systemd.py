@@ -15,10 +15,10 @@ PACKAGE_KINDS = ["debian", "static", "rpm"]
 
 
 @pytest.fixture(scope="module", params=["bookworm", "trixie"])
-def disk(request, release_binary, previous_binary):
+def disk(request, release_binary, binary_0_2):
     if not IS_ROOT or not can_boot_systemd():
         pytest.skip("cannot create a machine: it needs root and systemd")
-    return create_disk(request.param, release_binary, previous_binary)
+    return create_disk(request.param, release_binary, binary_0_2)
 
 
 @pytest.fixture

@@ -17,16 +17,25 @@ BOTH_HELMS = pytest.mark.parametrize("kube", [3, 4], indirect=True, ids=["helm3"
 AGENTS = {"client": {"enabled": True, "config": {"log_level": "info"}}}
 
 
+def release_chart(kube, variable, program, directory):
+    """Return the chart of the release that a Makefile variable names. Its image has the program."""
+    commit = re.search(rf"{variable} +:= (\w+)", (ROOT / "Makefile").read_text())[1]
+    run("git", "archive", "-o", directory / "chart.tar", commit, "deploy/helm", cwd=ROOT)
+    run("tar", "-xf", "chart.tar", cwd=directory)
+    chart = directory / "deploy/helm/rollcall"
+    [metadata] = load_yaml((chart / "Chart.yaml").read_text())
+    kube.kubelet.images[f"rollcall:{metadata['appVersion']}"] = program
+    return chart
+
+
 @pytest.fixture
 def previous_chart(kube, previous_binary, tmp_path):
-    """The chart of the previous release, whose image has the previous program."""
-    commit = re.search(r"PREVIOUS_RELEASE := (\w+)", (ROOT / "Makefile").read_text())[1]
-    run("git", "archive", "-o", tmp_path / "chart.tar", commit, "deploy/helm", cwd=ROOT)
-    run("tar", "-xf", "chart.tar", cwd=tmp_path)
-    chart = tmp_path / "deploy/helm/rollcall"
-    [metadata] = load_yaml((chart / "Chart.yaml").read_text())
-    kube.kubelet.images[f"rollcall:{metadata['appVersion']}"] = previous_binary
-    return chart
+    return release_chart(kube, "PREVIOUS_RELEASE", previous_binary, tmp_path)
+
+
+@pytest.fixture
+def chart_0_2(kube, binary_0_2, tmp_path):
+    return release_chart(kube, "RELEASE_0_2", binary_0_2, tmp_path)
 
 
 def identities(kube):
@@ -80,7 +89,7 @@ def test_previous_release_is_upgraded_and_rolled_back(kube, previous_chart, valu
     kube.assert_one_complete_cluster()
 
 
-def test_sync_of_the_previous_release_keeps_node_ports_and_gets_a_token_file(kube, previous_chart):
+def test_sync_of_release_0_2_keeps_node_ports_and_gets_a_token_file(kube, chart_0_2):
     def expose(name):
         kube.kubectl("expose", "pod/web", f"--name={name}", "--port=80", "--type=NodePort")
         until(name, lambda: client.get(f"/v1/health/service/{name}-default?passing"), TIMEOUT_S)
@@ -90,10 +99,10 @@ def test_sync_of_the_previous_release_keeps_node_ports_and_gets_a_token_file(kub
         kube.apply_secret("sync", {"token": f"{token['SecretID']}\n".encode()})
         return token
 
-    client = secure_release.install(kube, {"replicas": 1}, chart=previous_chart)
+    client = secure_release.install(kube, {"replicas": 1}, chart=chart_0_2)
     old = store_token()
     sync = {"enabled": True, "cluster": "test", "all": True, "tokenSecret": "sync"}
-    kube.upgrade({"sync": sync | {"namespaces": ["default", "not-yet-created"]}}, previous_chart)
+    kube.upgrade({"sync": sync | {"namespaces": ["default", "not-yet-created"]}}, chart_0_2)
     kube.kubectl("run", "web", "--image=web", "--command", "--", "sleep", "1d")
     expose("before")
     kube.upgrade()

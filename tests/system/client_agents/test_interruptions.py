@@ -153,10 +153,10 @@ def test_connected_agent_obeys_the_catalog_api(leader, agent):
 
 @pytest.mark.ci
 def test_deregistration_is_final_until_the_upgrade_is_finalized(
-    server, client_agent, previous_binary, binary
+    server, client_agent, binary_0_2, binary
 ):
     leader = server(config={"upgrade": {"auto_finalize": "never"}}, start=False)
-    leader.binary = previous_binary
+    leader.binary = binary_0_2
     leader.start()
     leader.stop()
     leader.binary = binary
@@ -170,7 +170,7 @@ def test_deregistration_is_final_until_the_upgrade_is_finalized(
 
     populate(agent)
     agent.stop()
-    agent.binary = previous_binary  # it must be able to read the local state
+    agent.binary = binary_0_2  # it must be able to read the local state
     start(agent)
     leader.output("operator", "upgrade", "finalize")
     agent.kill()

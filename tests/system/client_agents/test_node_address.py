@@ -167,9 +167,9 @@ def test_address_stays_lost_after_a_restart(network, setting):
 
 
 @LONG
-def test_record_waits_for_the_upgrade_and_for_the_disk(network, previous_binary, binary):
+def test_record_waits_for_the_upgrade_and_for_the_disk(network, binary_0_2, binary):
     leader = network.server(config={"upgrade": {"auto_finalize": "never"}}, start=False)
-    leader.binary = previous_binary
+    leader.binary = binary_0_2
     leader.start()
     leader.stop()
     leader.binary = binary

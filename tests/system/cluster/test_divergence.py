@@ -246,12 +246,12 @@ def test_recovery_can_be_repeated_on_one_survivor(cluster):
 
 
 @LONG
-def test_leader_of_the_previous_release_overwrites_nothing(cluster, previous_binary, binary):
-    first, second, third = form(cluster, binary=previous_binary)
+def test_leader_of_release_0_2_overwrites_nothing(cluster, binary_0_2, binary):
+    first, second, third = form(cluster, binary=binary_0_2)
     lose_writes(first, second, third)
     first.binary = second.binary = str(binary)
     recover([first])
-    first.binary = str(previous_binary)
+    first.binary = str(binary_0_2)
     start(first)
     write(first, "recovered", 60)
     start(second)
@@ -260,8 +260,8 @@ def test_leader_of_the_previous_release_overwrites_nothing(cluster, previous_bin
 
 
 @LONG
-def test_lost_server_of_the_previous_release_is_not_added(cluster, previous_binary, binary):
-    first, second, third = form(cluster, binary=previous_binary)
+def test_lost_server_of_release_0_2_is_not_added(cluster, binary_0_2, binary):
+    first, second, third = form(cluster, binary=binary_0_2)
     lose_writes(first, second, third)
     first.binary = str(binary)
     recover([first])
@@ -275,7 +275,7 @@ def test_lost_server_of_the_previous_release_is_not_added(cluster, previous_bina
     second.binary = str(binary)
     start(second)
     expect_refusal(second)
-    releases.switch(first, previous_binary)
+    releases.switch(first, binary_0_2)
     assert owner(first) == "recovered"
 
 
@@ -352,8 +352,8 @@ def test_disputed_state_is_not_transferred_to_a_third_server(cluster):
 
 
 @LONG
-def test_majority_of_the_previous_release_decides_about_a_state(cluster, previous_binary, binary):
-    first, _, damaged = form(cluster, binary=previous_binary)
+def test_majority_of_release_0_2_decides_about_a_state(cluster, binary_0_2, binary):
+    first, _, damaged = form(cluster, binary=binary_0_2)
     write(damaged, "intact-value")
     damaged.binary = str(binary)
     damage_state(damaged)

@@ -55,8 +55,8 @@ def test_refused_servers_wait_even_while_the_cluster_is_down(server, binary, tmp
 
 
 @pytest.mark.long
-def test_refused_servers_of_the_previous_release_wait(server, previous_binary):
-    for node in start_pair(server, server(), binary=previous_binary):
+def test_refused_servers_of_release_0_2_wait(server, binary_0_2):
+    for node in start_pair(server, server(), binary=binary_0_2):
         node.wait_logged(WAITING, "to add this server")
         assert node.logged("runs an earlier release") and not node.logged("ootstrapping")
 

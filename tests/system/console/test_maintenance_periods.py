@@ -274,9 +274,9 @@ def test_periods_follow_their_instance(cluster):
 
 
 @pytest.mark.ci
-def test_the_later_end_applies_beside_the_previous_release(cluster, previous_binary):
+def test_the_later_end_applies_beside_release_0_2(cluster, binary_0_2):
     nodes = cluster(start=False)
-    nodes[0].binary = previous_binary
+    nodes[0].binary = binary_0_2
     nodes.start()
     node = nodes[1]
     for name in "ab":

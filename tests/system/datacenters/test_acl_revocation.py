@@ -174,10 +174,10 @@ def test_an_auth_method_deletes_only_the_tokens_of_its_datacenter(world, key):
 
 
 @pytest.mark.long
-def test_deletions_apply_before_an_upgrade_is_finalized(server, binary, previous_binary, key):
+def test_deletions_apply_before_an_upgrade_is_finalized(server, binary, binary_0_2, key):
     primary = server(acl=True, config=settings("dc1"))
     replica = server(start=False, **secondary("dc2", primary))
-    replica.binary = str(previous_binary)
+    replica.binary = str(binary_0_2)
     replica.start()
     replica.config["upgrade"] = {"auto_finalize": "never"}
     switch(replica, binary)
@@ -196,11 +196,11 @@ def test_deletions_apply_before_an_upgrade_is_finalized(server, binary, previous
 
 @pytest.mark.long
 def test_expiring_tokens_do_not_stall_replication_before_finalizing(
-    network, binary, previous_binary
+    network, binary, binary_0_2
 ):
     primary = network.server(acl=True, config=settings("dc1"))
     replica = network.server(start=False, **secondary("dc2", primary))
-    replica.binary = str(previous_binary)
+    replica.binary = str(binary_0_2)
     replica.start()
     replica.config["upgrade"] = {"auto_finalize": "never"}
     switch(replica, binary)

@@ -57,9 +57,9 @@ def test_takeover_when_a_server_is_lost_too(network, servers, api, role, failure
     lost.kill()
 
 
-def test_upgrade_and_rollback(server, api, binary, previous_binary):
-    node = server(binary=previous_binary)
-    with Sync(node, api.flags, program=previous_binary):
+def test_upgrade_and_rollback(server, api, binary, binary_0_2):
+    node = server(binary=binary_0_2)
+    with Sync(node, api.flags, program=binary_0_2):
         wait_for_instances(node, EXPECTED)
     with Sync(node, [*api.flags, "-expire-after=5m"], program=binary) as new:
         until("the new status", lambda: status(node).get("ExpireAfter"))
@@ -68,11 +68,11 @@ def test_upgrade_and_rollback(server, api, binary, previous_binary):
         switch(node, binary)
         roll_out(node, api, "new-server")
         until("a heartbeat", lambda: "LastHeartbeat" in status(node))
-        switch(node, previous_binary)
+        switch(node, binary_0_2)
         roll_out(node, api, "rolled-back-server")
         assert node.cli("kubernetes", "status").returncode == 0
     switch(node, binary)
-    with Sync(node, api.flags, program=previous_binary):
+    with Sync(node, api.flags, program=binary_0_2):
         roll_out(node, api, "rolled-back-sync")
         [session] = node.get("/v1/session/node/k8s-test")
         node.put(f"/v1/session/destroy/{session['ID']}")  # as at its expiry

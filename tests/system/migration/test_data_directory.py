@@ -461,7 +461,7 @@ def test_a_restart_keeps_newer_registrations_unless_consul_has_run(host, consul,
 
 
 def test_an_upgrade_and_a_rollback_keep_newer_registrations(
-    server, client_agent, consul, binary, previous_binary
+    server, client_agent, consul, binary, binary_0_2
 ):
     def restart(program):
         agent.stop()
@@ -472,17 +472,17 @@ def test_an_upgrade_and_a_rollback_keep_newer_registrations(
         return list(agent.get("/v1/agent/services"))
 
     leader = server(start=False)
-    leader.binary = previous_binary
+    leader.binary = binary_0_2
     leader.start()
     agent = client_agent(leader, name="host-a", start=False)
-    agent.binary = previous_binary
+    agent.binary = binary_0_2
     outdated = consul.service("outdated")
     migrate(agent, consul)
     agent.put("/v1/agent/service/deregister/outdated")
     agent.put("/v1/agent/service/register", {"Name": "newer"})
-    assert restart(binary) == restart(previous_binary) == ["newer"]
+    assert restart(binary) == restart(binary_0_2) == ["newer"]
     consul.service("added")
-    assert sorted(restart(binary)) == sorted(restart(previous_binary)) == ["added", "outdated"]
+    assert sorted(restart(binary)) == sorted(restart(binary_0_2)) == ["added", "outdated"]
     until("the catalog", lambda: sorted(catalog_services(leader)) == ["added", "outdated"])
 
 

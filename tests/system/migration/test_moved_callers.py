@@ -89,7 +89,7 @@ def test_unknown_tokens_cause_no_request_to_consul(node, consul, agent):
 
 @pytest.mark.ci
 def test_an_agent_sends_no_probe_before_the_finalization(
-    server, client_agent, previous_binary, binary
+    server, client_agent, binary_0_2, binary
 ):
     def denial_sends_probe():
         assert agent.request("PUT", REGISTER, {"Name": "db"}, token=token).status == 403
@@ -97,7 +97,7 @@ def test_an_agent_sends_no_probe_before_the_finalization(
         return re.search(r'_count{method="GET",path="v1_status_leader"} [1-9]', metrics)
 
     node = server(acl=True, config={"upgrade": {"auto_finalize": "never"}}, start=False)
-    node.binary = previous_binary
+    node.binary = binary_0_2
     node.start()
     agent = client_agent(node, acl=True, config={"acl": {"tokens": {"agent": node.token}}})
     token = node.put("/v1/acl/token", WEB)["SecretID"]

@@ -98,11 +98,11 @@ def test_an_unchecked_certificate_does_not_prevent_a_restart(server, client_agen
 
 
 def test_the_certificate_of_an_earlier_release_is_checked(
-    server, client_agent, previous_binary, pki
+    server, client_agent, binary_0_2, pki
 ):
     node = server(config=tls(pki, pki.server))
     pair = short_lived(pki)
-    agent = client_agent(node, name="host", binary=previous_binary, config=tls(pki, pair))
+    agent = client_agent(node, name="host", binary=binary_0_2, config=tls(pki, pair))
     assert "needs a restart" in wait_problem(node, "cannot_reconnect", Node="host")["Cause"]
     assert not is_settled(node)
     renew(pki, pair)
@@ -111,12 +111,12 @@ def test_the_certificate_of_an_earlier_release_is_checked(
 
 
 def test_a_renewed_certificate_of_an_earlier_release_is_no_problem(
-    server, client_agent, previous_binary, pki, tmp_path
+    server, client_agent, binary_0_2, pki, tmp_path
 ):
     clocks = Clocks(tmp_path)
     node = server(config=tls(pki, pki.server), env=clocks.env)
     pair = pki.sign("daily", names="DNS:client.dc1.consul", days=(-1, 1))
-    agent = client_agent(node, name="host", binary=previous_binary, config=tls(pki, pair))
+    agent = client_agent(node, name="host", binary=binary_0_2, config=tls(pki, pair))
     wait_problem(node, "certificate_expiring", Node="host")
     renew(pki, pair)
     agent.reload()

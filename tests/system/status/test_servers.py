@@ -102,8 +102,8 @@ def test_the_state_is_reported_before_and_after_it_is_full(server):
     node.wait_logged("Problem resolved: condition=state_full")
 
 
-def test_an_upgrade_is_listed_until_it_is_finalized(cluster, binary, previous_binary):
-    servers = cluster(size=2, binary=previous_binary)
+def test_an_upgrade_is_listed_until_it_is_finalized(cluster, binary, binary_0_2):
+    servers = cluster(size=2, binary=binary_0_2)
     first, second = servers
     first.binary = str(binary)
     first.restart()

@@ -17,8 +17,6 @@ from tests.system.chaos.soak.topology import AGENTS, PORTS, Datacenter, Site, su
 TUTORIAL = ROOT / "docs/tutorials/production-cluster.md"
 TLS_FOLDER = "/etc/rollcall/tls"
 DISK_MIB = 2048
-# docs/guides/upgrades.md adds this setting after an upgrade, and removes it before a rollback.
-NEW_SETTING = "check_connection_watch"
 
 
 def documented(page, language):
@@ -103,7 +101,7 @@ class ProductionSite(Site):
             text = documented(TUTORIAL, "json")[0].replace(TLS_FOLDER, str(identity.folder))
             (node.directory / "backups").mkdir()
             config = json.loads(text.replace("/var/backups/rollcall", f"{node.directory}/backups"))
-            del config["data_dir"], config[NEW_SETTING]
+            del config["data_dir"]
             config["ports"] |= PORTS
             config["retry_join"] = [server.host for server in dc.servers]
             if replication:
@@ -138,18 +136,15 @@ class ProductionSite(Site):
         return node
 
     def install(self, node, program):
-        """Select the program of the next start, and write the settings that it knows."""
-        node.binary, is_current = str(program), program == self.programs["current"]
+        """Select the program of the next start, and write an agent's configuration."""
+        node.binary = str(program)
         machine = self.machines[node]
         if node in machine.dc.servers:
-            node.config[NEW_SETTING] = is_current or None
             return
         text = documented(TUTORIAL, "hcl")[0]
         text = text.replace(TLS_FOLDER, str(self.authority.identities[node.name].folder))
         for number, server in enumerate(machine.dc.servers, 1):
             text = text.replace(f'"10.0.0.{number}"', f'"{server.host}"')
-        assert f"{NEW_SETTING} = true" in text
-        text = text if is_current else text.replace(f"{NEW_SETTING} = true", "")
         (machine.config_dir / "agent.hcl").write_text(text)
 
     def create_dns_token(self):
