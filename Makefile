@@ -19,9 +19,9 @@ TOUR_PACKAGES := python3 curl bind9-dnsutils
 # Each level of tests also needs the packages of the levels before it. `make test` installs no server.
 TEST_PACKAGES := libcmocka-dev python3-pytest python3-pytest-xdist python3-dnspython python3-h2 python3-jwt \
                  python3-cryptography python3-msgpack python3-yaml python3-jsonschema curl openssl iproute2 procps \
-                 xz-utils libsystemd-dev
-# A test that lacks one of these fails, unless tests/expected-skips.txt lists it.
-CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox e2fsprogs mount jq victoria-metrics nginx libnginx-mod-http-lua \
+                 xz-utils libsystemd-dev e2fsprogs mount
+# In .ci/run and the long level, a test that lacks one of these fails, unless tests/expected-skips.txt lists it.
+CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox jq victoria-metrics nginx libnginx-mod-http-lua \
                  lua-cjson knot-dnsutils ldnsutils haproxy socat prometheus caddy xfsprogs clang mmdebstrap \
                  nftables
 LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base \
