@@ -12,7 +12,14 @@ from concurrent.futures import FIRST_COMPLETED, ThreadPoolExecutor, wait
 
 from tests.support.runner.load import CPUS, RUNNING_MAX, SAMPLE_S, Load
 from tests.support.runner.suites import BUILDS, CI, EXTRA, LONG, QUICK, Suite, level_of
-from tests.support.runner.verdict import FAULT_REPORT, holds, judge, may_retry
+from tests.support.runner.verdict import (
+    FAULT_REPORT,
+    STRICT_SKIPS,
+    holds,
+    judge,
+    may_retry,
+    skips_are_strict,
+)
 
 LIMITS_S = {QUICK: 900, CI: 3000, LONG: 3600, EXTRA: 7200}  # after which a command counts as hung
 PACKAGES = {QUICK: "quick-deps", CI: "ci-deps", LONG: "test-deps", EXTRA: "test-deps"}
@@ -37,9 +44,12 @@ class Run:
         command = shlex.split(suite.command.format(**self.variables))
         if suite.deterministic and not suite.downloads and not holds("unprivileged"):
             command = OWN_NETWORK + command
+        # Some suites start tests/run themselves, which must apply the same rule.
+        environment = {**os.environ, STRICT_SKIPS: "1" if skips_are_strict(suite) else ""}
         with log_path.open("wb") as log:
             process = subprocess.Popen(
                 command,
+                env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,

@@ -20,6 +20,7 @@ from tests.support.runner.suites import (
     optimize_large,
     tree_variables,
 )
+from tests.support.runner.verdict import STRICT_SKIPS
 
 SUMMARY_LINES = 20
 TREES = ("asan", "debug", "obj", "clang", "coverage", "static")
@@ -30,7 +31,9 @@ BUDGETS_S = {("debug", QUICK): 400, ("asan", QUICK, CI): 2000}
 def parse_arguments():
     parser = argparse.ArgumentParser(
         prog="tests/run",
-        description="Build and run test suites. SEED=N in the environment repeats a run.",
+        description="Build and run test suites. SEED=N in the environment repeats a run. "
+        "STRICT_SKIPS=1 fails each skip that tests/expected-skips.txt does not list, as the long "
+        "level does.",
     )
     parser.add_argument(
         "names",
@@ -87,9 +90,14 @@ def print_costs(run, budget_s):
     print(f"CPU time: {total_s:.0f} s, of which {total_s - suites_s:.0f} s for builds{budget}")
 
 
+def names_long_level(names):
+    """Return whether the command line names the long level, one of its parts or the extra level."""
+    return any(name.split("-")[0] in (LONG, EXTRA) for name in names)
+
+
 def choose_seed(names):
     """Return SEED if it is set. Otherwise only the long and extra levels get a new seed."""
-    explores = any(name.split("-")[0] in (LONG, EXTRA) for name in names)
+    explores = names_long_level(names)
     return os.environ.get("SEED") or (str(random.randrange(1, 2**30)) if explores else FIXED_SEED)
 
 
@@ -134,6 +142,8 @@ def main():
         ASAN_OPTIONS="detect_leaks=1:abort_on_error=0:handle_sigill=1",
         UBSAN_OPTIONS="print_stacktrace=1",
     )
+    if names_long_level(args.names):  # the part "seeds" consists of suites of the lower levels
+        os.environ[STRICT_SKIPS] = "1"
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(128 + signal.SIGTERM))
     print(f"{len(suites)} suites, SEED={seed}", flush=True)
     run, start = Run(variables, Path("build/test-logs"), args.verbose), time.monotonic()

@@ -12,6 +12,7 @@ from pathlib import Path
 
 EXPECTED_SKIPS = Path("tests/expected-skips.txt")
 TIMING_SENSITIVE = Path("tests/timing-sensitive.txt")
+STRICT_SKIPS = "STRICT_SKIPS"  # the environment variable that .ci/run sets to 1
 
 SUMMARY = re.compile(r"(\d+) passed, (\d+) failed(?:, (\d+) skipped)?")
 FAULT_REPORT = re.compile(
@@ -66,6 +67,11 @@ def rows(path):
     return [[cell.strip() for cell in line.split(" | ", 2)] for line in lines]
 
 
+def skips_are_strict(suite):
+    """Return whether a skip that EXPECTED_SKIPS does not list fails the suite."""
+    return not suite.deterministic or os.environ.get(STRICT_SKIPS) == "1"
+
+
 def skip_is_expected(suite, line):
     return any(
         fnmatchcase(suite.name, name) and fnmatchcase(line, pattern) and holds(condition)
@@ -104,7 +110,10 @@ def read_cmocka(log):
         return [name for name in lines_after(rf"\[ +{word} +\]", log) if "test(s)" not in name]
 
     passed = len(re.findall(r"^\[ +OK \]", log, re.MULTILINE))
-    verdict = Verdict(passed, tests("FAILED"), tests("SKIPPED"))
+    # cmocka names a skipped test, and SKIP() of tests/support/skip.h prints the reason.
+    reasons = {line.partition(":")[0]: line for line in lines_after("skip", log)}
+    skips = [reasons.get(name, name) for name in tests("SKIPPED")]
+    verdict = Verdict(passed, tests("FAILED"), skips)
     # cmocka catches signals such as SIGSEGV, and reports them as ordinary failures.
     verdict.faults += re.findall(r"Test failed with exception.*", log)[:1]
     return verdict
@@ -124,6 +133,6 @@ def judge(suite, status, log):
     if not (verdict.passed or verdict.failed or verdict.skips):
         verdict.faults.append("ran no test")
     for line in verdict.skips:
-        if not skip_is_expected(suite, line):
+        if skips_are_strict(suite) and not skip_is_expected(suite, line):
             verdict.faults.append(f"this skip is not in {EXPECTED_SKIPS}: {line}")
     return verdict

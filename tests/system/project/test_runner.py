@@ -1,12 +1,14 @@
 """The test runner reports every failure, and retries only tests that are sensitive to timing."""
 
+import os
 import shlex
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
 from tests.support.harness import ROOT
-from tests.support.runner import execution, load, verdict
+from tests.support.runner import execution, load, main, verdict
 from tests.support.runner.main import choose_seed, parse_arguments, print_summary
 from tests.support.runner.suites import (
     CI,
@@ -40,6 +42,7 @@ def run_twice(tmp_path, monkeypatch, capsys):
     monkeypatch.setitem(verdict.CONDITIONS, "never", lambda: False)
     monkeypatch.setattr(execution, "builds_for", lambda _: [])
     monkeypatch.setenv("SEED", "4711")
+    monkeypatch.setenv(verdict.STRICT_SKIPS, "")
     monkeypatch.chdir(tmp_path)
 
     def run(first, second=PASS, output="counted", level=LONG):
@@ -145,6 +148,65 @@ def test_listed_skip_passes(run_twice):
     failed, _, lines = run_twice("echo 'skip envoy: absent'; echo '1 passed, 0 failed, 1 skipped'")
     assert not failed
     assert lines[-1] == "1 passed, 0 failed"
+
+
+UNLISTED_SKIP = "echo 'skip disk: needs root'; echo '0 passed, 0 failed, 1 skipped'"
+
+
+@pytest.mark.parametrize(
+    ("level", "variable", "fails"),
+    [
+        (QUICK, None, False),
+        (CI, None, False),
+        (QUICK, "CI", False),  # a user's own CI sets this variable
+        (QUICK, verdict.STRICT_SKIPS, True),
+        (CI, verdict.STRICT_SKIPS, True),
+        (LONG, None, True),
+        (EXTRA, None, True),
+    ],
+)
+def test_unlisted_skip_fails_only_a_strict_run(run_twice, monkeypatch, level, variable, fails):
+    if variable:
+        monkeypatch.setenv(variable, "1")
+    failed, _, lines = run_twice(UNLISTED_SKIP, level=level)
+    assert failed == fails
+    assert "     skipped: disk: needs root" in lines
+    assert any(", 1 skips, " in line for line in lines)
+
+
+def test_failure_beside_a_skip_fails_every_run(run_twice):
+    failed, _, _ = run_twice(f"echo 'skip disk: needs root'; {LATE}; {ONE_FAILED}", level=QUICK)
+    assert failed
+
+
+def test_skipped_unit_test_has_its_reason(run_twice):
+    script = "echo 'skip listens: no IPv6'; echo '[  SKIPPED ] listens'"
+    failed, _, lines = run_twice(script, output="cmocka", level=QUICK)
+    assert not failed
+    assert "     skipped: listens: no IPv6" in lines
+
+
+@pytest.mark.parametrize(("level", "value"), [(QUICK, ""), (LONG, "1")])
+def test_suite_passes_the_rule_for_skips_to_its_commands(run_twice, level, value):
+    run_twice(f"printf %s ${verdict.STRICT_SKIPS} >value; {PASS}", level=level)
+    assert Path("value").read_text() == value
+
+
+@pytest.mark.parametrize(("name", "fails"), [(QUICK, False), (LONG, True), ("long-seeds", True)])
+@pytest.mark.usefixtures("run_twice")
+def test_quick_suite_is_strict_as_a_part_of_the_long_level(monkeypatch, name, fails):
+    suite = Suite("sample", QUICK, f"sh -c {shlex.quote(UNLISTED_SKIP)}", seeded=True)
+    monkeypatch.setattr(main, "all_suites", lambda: [suite])
+    monkeypatch.setattr(main, "make_root_a_mount_point", lambda: None)
+    monkeypatch.setattr("signal.signal", lambda *_: None)
+    monkeypatch.setattr("sys.argv", ["tests/run", name])
+    with mock.patch.dict(os.environ):
+        assert main.main() == fails
+
+
+def test_ci_is_strict_in_all_its_steps():
+    before_steps = (ROOT / ".ci/run").read_text().partition("\nmake ")[0]
+    assert f"export {verdict.STRICT_SKIPS}=1" in before_steps.splitlines()
 
 
 def test_lists_name_existing_suites_and_conditions(monkeypatch):

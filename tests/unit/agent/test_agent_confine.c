@@ -17,6 +17,7 @@
 
 #include "agent/confine.h"
 #include "base/log/log.h"
+#include "tests/support/skip.h"
 
 enum { FINE = 40, UNSUPPORTED = 41 };
 
@@ -130,7 +131,7 @@ static void what_is_denied_fails_and_is_named(void **state)
     char log[1024];
     int rc = confined(false, start_program, log, sizeof log);
     if (rc == UNSUPPORTED) {
-        skip();
+        SKIP("seccomp filters are unavailable");
     }
     assert_int_equal(rc, FINE);
     assert_non_null(strstr(log, "Blocked an unexpected system call"));
@@ -152,7 +153,7 @@ static void no_denied_call_ends_the_process(void **state)
     char log[1024];
     int rc = confined(false, block_signals, log, sizeof log);
     if (rc == UNSUPPORTED) {
-        skip();
+        SKIP("seccomp filters are unavailable");
     }
     assert_int_equal(rc, FINE);
     assert_non_null(strstr(log, "call=\"unshare\""));
@@ -165,7 +166,7 @@ static void programs_run_where_they_are_wanted(void **state)
     char log[1024];
     int rc = confined(true, start_program, log, sizeof log);
     if (rc == UNSUPPORTED) {
-        skip();
+        SKIP("seccomp filters are unavailable");
     }
     assert_int_equal(rc, 0); /* true's */
     assert_int_equal(confined(true, leave_namespace, log, sizeof log), FINE);

@@ -20,6 +20,7 @@
 
 #include "agent/confine.h"
 #include "agent/notify.h"
+#include "tests/support/skip.h"
 
 enum thread_state { THREAD_NOT_CREATED = 40, THREAD_STARTING, THREAD_RUNNING };
 
@@ -85,7 +86,7 @@ static void confine_waits_for_its_thread(void **state)
     (void)state;
     const int thread_state = thread_state_after(start_confinement);
     if (thread_state == THREAD_NOT_CREATED) {
-        skip(); /* seccomp notifications are unavailable */
+        SKIP("seccomp notifications are unavailable");
     }
     assert_int_equal(thread_state, THREAD_RUNNING);
 }

@@ -26,6 +26,7 @@
 #include "registry/machine/machine.h"
 #include "registry/query/query.h"
 #include "tests/support/ports.h"
+#include "tests/support/skip.h"
 
 enum { SERVERS = 5, PATH = 256, PATIENCE_MS = 60000 };
 
@@ -387,7 +388,7 @@ static void servers_meet_over_ipv6_and_by_name(void **state)
     (void)state;
     char by_name[32];
     if (!has_v6()) {
-        skip();
+        SKIP("no IPv6");
     }
     host = "::1";
     for (unsigned i = 0; i < 3; i++) {
