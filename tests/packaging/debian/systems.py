@@ -1,4 +1,4 @@
-"""Runs commands as an ordinary user in the empty Debian systems of deploy/on-debian."""
+"""Runs commands in the empty Debian systems of deploy/on-debian."""
 
 import os
 import platform
@@ -11,6 +11,7 @@ import pytest
 from tests.support.harness import ROOT
 
 UNAVAILABLE = 77  # exit status of deploy/on-debian
+USERS = ["container", "root", "sudo"]  # the values of its variable RUN_AS
 
 
 def other_release():
@@ -23,11 +24,11 @@ def system_root(system):
     return ROOT / "build/debian" / system
 
 
-def run_on(release, *command, system=None):
+def run_on(release, *command, system=None, user="sudo"):
     """Run a command that must succeed. Skip the test if the system cannot be created."""
     result = subprocess.run(
         [ROOT / "deploy/on-debian", release, *command],
-        env={**os.environ, "SYSTEM": system or release},
+        env={**os.environ, "SYSTEM": system or release, "RUN_AS": user},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,

@@ -6,9 +6,12 @@ import shlex
 import pytest
 
 from tests.packaging.debian.mixed_cluster import check_mixed_cluster
-from tests.packaging.debian.systems import other_release, run_on, system_root
+from tests.packaging.debian.systems import USERS, other_release, run_on, system_root
 
 pytestmark = [pytest.mark.release, pytest.mark.long, pytest.mark.exclusive]
+
+DOCKER_CAPABILITIES = 0xA80425FB
+USER_PATH = "PATH=/usr/local/bin:/usr/bin:/bin"  # Debian gives an ordinary user no sbin directory
 
 
 @pytest.fixture(scope="module")
@@ -18,14 +21,34 @@ def built_release():
     return other_release()
 
 
-def test_quick_level_passes():
-    """This system has only the packages that `make test` installs."""
-    run_on(other_release(), "make", "test", system=f"{other_release()}-quick")
+@pytest.mark.parametrize(
+    ("user", "is_root", "capabilities"),
+    [("container", True, DOCKER_CAPABILITIES), ("root", True, None), ("sudo", False, 0)],
+)
+def test_user_has_the_intended_privileges(user, is_root, capabilities):
+    script = f"[ $(id -u) {'=' if is_root else '!='} 0 ] && "
+    if capabilities is None:
+        script += "unshare --net true"
+    else:
+        script += f"grep 'CapEff:.{capabilities:016x}' /proc/self/status"
+    run_on(other_release(), "sh", "-c", script, user=user)
 
 
-def test_server_works_as_the_readme_starts_it(built_release):
+@pytest.mark.parametrize("user", USERS)
+def test_quick_level_passes(user):
+    """This system has only the packages that `make test` installs. The users share its build.
+
+    The long level is strict about skips, so a program that `make test` fails to install is noticed.
+    """
+    path = [USER_PATH] if user == "sudo" else []
+    system = f"{other_release()}-quick"
+    run_on(other_release(), "env", *path, "make", "test", system=system, user=user)
+
+
+@pytest.mark.parametrize("user", USERS)
+def test_server_works_as_the_readme_starts_it(built_release, user):
     port = 20000 + 4 * random.randrange(2000)  # no other suite is running
-    run_on(built_release, "tests/packaging/debian/smoke", str(port))
+    run_on(built_release, "tests/packaging/debian/smoke", str(port), user=user)
 
 
 def test_unit_tests_pass_with_clang():
