@@ -146,6 +146,11 @@ int hc_h2_send(struct hc_probe *probe)
     }
 }
 
+bool hc_h2_was_refused(const struct hc_probe *probe)
+{
+    return probe->h2.closed && probe->h2.reset_code == NGHTTP2_REFUSED_STREAM;
+}
+
 void hc_h2_end(struct hc_probe *probe)
 {
     nghttp2_session_del(probe->h2.session);

@@ -20,6 +20,9 @@ int hc_h2_begin(struct hc_probe *probe, const struct hc_h2_events *events);
 int hc_h2_ask(struct hc_probe *probe, const nghttp2_nv *fields, size_t n);
 /* Send what the session has to send. E_NOMEM. */
 int hc_h2_send(struct hc_probe *probe);
+/* Returns true if the target has refused the request's stream, by GOAWAY or RST_STREAM. It has then
+ * not processed the request (RFC 9113, 8.7). */
+bool hc_h2_was_refused(const struct hc_probe *probe);
 /* Free the session, if there is one. */
 void hc_h2_end(struct hc_probe *probe);
 

@@ -130,6 +130,7 @@ struct hc_probe {
     const struct reg_probe *def;
     size_t output_max;
     uint64_t deadline_ns;
+    bool has_retried;
     struct hc_conn conn;
     struct hc_timer timer; /* free for the kind while running; then reports the end */
     struct hc_tail tail;
@@ -168,6 +169,9 @@ void hc_probe_finish(struct hc_probe *probe, enum reg_status status);
 /* Moves the idle connection and any HTTP/2 session to probe->watch, if the caller has asked for
  * that. Call it directly before a successful hc_probe_finish(). */
 void hc_probe_keep_connection(struct hc_probe *probe);
+/* Handles a request that the target has declared as unprocessed. The first call of a run closes the
+ * connection, calls @resend later, and returns true. After a later call, the kind must fail. */
+bool hc_probe_retry(struct hc_probe *probe, void (*resend)(struct hc_conn *c));
 /* As hc_probe_finish() with critical and the output @text, which is the note, too. */
 void hc_probe_fail(struct hc_probe *probe, const char *text);
 /* Say in the log why the status is what it is; the first note of a run counts. No header, no body,

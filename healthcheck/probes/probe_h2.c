@@ -52,11 +52,25 @@ static int grpc_code_of_http(int status)
     }
 }
 
+static void h2_resend(struct hc_conn *c)
+{
+    struct hc_probe *probe = container_of(c, struct hc_probe, conn);
+    hc_h2_end(probe);
+    buf_reset(&probe->text_url);
+    buf_reset(&probe->text);
+    buf_reset(&probe->reason);
+    buf_reset(&probe->scratch);
+    probe->kind->start(probe);
+}
+
 static void grpc_result(struct hc_probe *probe)
 {
     const struct hc_h2 *h2 = &probe->h2;
     char text[160];
     int status;
+    if (h2->http_status == 0 && hc_h2_was_refused(probe) && hc_probe_retry(probe, h2_resend)) {
+        return;
+    }
     if (h2->http_status != 200 && h2->http_status != 0) {
         int n = snprintf(text, sizeof text, "unexpected HTTP status code received from server: %d",
                          h2->http_status);
@@ -215,7 +229,8 @@ static void on_data(struct hc_conn *c, struct slice data)
         h2_session_failed(probe, err_text(E_NOMEM));
     } else if (h2->closed) {
         grpc_result(probe);
-    } else if (!nghttp2_session_want_read(h2->session)) {
+    } else if (!nghttp2_session_want_read(h2->session) &&
+               !(h2->ping_only && hc_probe_retry(probe, h2_resend))) {
         h2_session_failed(probe, "http2: the connection was closed by GOAWAY");
     }
 }

@@ -218,7 +218,7 @@ static void on_data_h2(struct hc_probe *probe, struct slice data)
     } else if (probe->http.headers_done) { /* the body is as long as it got */
         probe->http.complete = true;
         http_decide(probe);
-    } else {
+    } else if (!hc_h2_was_refused(probe) || !hc_probe_retry(probe, on_conn_closed)) {
         http_fail(probe, e.text);
     }
 }
