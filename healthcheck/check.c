@@ -126,6 +126,7 @@ static void check_start_probe(struct hc_check *check, bool may_keep_connection)
         .definition = buf_slice(&check->def),
         .output_max = check->output_max,
         .due_ns = is_extra ? extra->due_ns : check->state.deadline_ns,
+        .mode = extra_request_mode(extra),
         .keeps_connection = may_keep_connection && check_watches_connection(check),
     };
     if (is_extra) {
@@ -189,7 +190,12 @@ void hc_check_init(struct hc_check *check)
 
 void hc_check_stop(struct hc_check *check)
 {
+    const uint8_t n_drops = check->state.probe.extra.n_drops;
+    struct reg_check definition;
     hc_schedule_clear(&check->hc->loop.schedule, &check->timer);
+    if (n_drops > 0 && reg_check_decode(buf_slice(&check->def), &definition) == 0) {
+        hc_drops_save(&check->hc->drops, definition.probe.target, n_drops, hc_loop_now());
+    }
 }
 
 bool hc_check_is_disabled(const struct hc *hc, const struct reg_check *stored)
@@ -237,6 +243,9 @@ void hc_check_take_row(struct hc_check *check,
     hc_publisher_take_row(check, &row);
     if (!check_row_event(&row, &check->publication.write, &event)) {
         return;
+    }
+    if (change != CHECK_ROW_UPDATED) {
+        event.start.n_drops = hc_drops_take(&check->hc->drops, stored->probe.target, hc_loop_now());
     }
     if (change == CHECK_ROW_AT_START || change == CHECK_ROW_ADDED) {
         log_debug("agent", "Check adopted: node=%.*s check=%.*s moved=%s", SLICE_ARGS(check->node),

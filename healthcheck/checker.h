@@ -17,6 +17,7 @@
 #include "healthcheck/countdown.h"
 #include "healthcheck/deregistration.h"
 #include "healthcheck/hc.h"
+#include "healthcheck/lifecycle/drops.h"
 #include "healthcheck/probes/pool.h"
 #include "healthcheck/proposals.h"
 #include "healthcheck/publisher.h"
@@ -47,6 +48,7 @@ struct hc {
     struct hc_sessions sessions;
     uint64_t spread;            /* check.c: see struct check_context */
     struct extra_budget budget; /* check.c */
+    struct hc_drops drops;      /* check.c */
     unsigned extra_metric;      /* probing.c */
     struct list external_nodes; /* external.c */
     struct list remote_jobs;    /* remote.c */

@@ -128,6 +128,7 @@ static struct extra_probes_context probes_extra_context(const struct step *step)
     return (struct extra_probes_context){.now_ns = step->context->now_ns,
                                          .status = state->status,
                                          .threshold = &state->probe.threshold,
+                                         .interval_ns = state->definition.period_ns,
                                          .has_early_probes = state->definition.has_early_probes};
 }
 
@@ -251,7 +252,8 @@ static void probes_end(struct step *step)
     struct extra_probes *extra = &state->probe.extra;
     const struct extra_probes_context context = probes_extra_context(step);
     uint64_t duration_ns = step->event->duration_ns;
-    if (extra->running != EXTRA_NONE && context.now_ns >= state->deadline_ns) {
+    if (extra->running != EXTRA_NONE && context.now_ns >= state->deadline_ns &&
+        step->event->outcome.reply != HC_REPLY_CONNECTED) {
         extra_start_regular(extra);
         duration_ns = context.now_ns - state->deadline_ns;
     }
@@ -464,6 +466,7 @@ static void step_start(struct step *step)
     state->probe.threshold = event->start.threshold;
     state->probe.is_urgent = state->probe.is_urgent || event->kind == CHECK_MOVED;
     extra_redefine(&state->probe.extra);
+    extra_inherit_drops(&state->probe.extra, event->start.n_drops);
     countdown_stop(state); /* as in Consul, a new definition restarts it */
     state->countdown.is_inherited =
         continues && event->status == REG_CRITICAL && event->start.inherits_countdown;

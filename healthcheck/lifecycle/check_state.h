@@ -47,8 +47,9 @@ struct check_start {
     struct check_definition definition;
     struct hc_threshold threshold;
     enum check_basis basis;
-    uint64_t saved_ttl_ns;          /* the rest of a TTL from before a reboot, or 0 */
-    bool inherits_countdown;        /* the store knows how long the check has been critical */
+    uint8_t n_drops;         /* of an earlier check of the same target; see struct extra_probes */
+    uint64_t saved_ttl_ns;   /* the rest of a TTL from before a reboot, or 0 */
+    bool inherits_countdown; /* the store knows how long the check has been critical */
     bool failed_since_registration; /* the last registration precedes the stored failure */
 };
 

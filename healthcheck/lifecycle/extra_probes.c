@@ -13,6 +13,14 @@
 /* Registrations within this time after the start of a series belong to it. */
 #define SERIES_GRACE_NS SECOND_NS
 
+/* A request may have ended the process that dropped it. Early probes stop after this many drops,
+ * well below the five starts in 10 s after which systemd gives up. */
+enum { DROPS_MAX = 2 };
+
+/* A target that passes only an early probe may be in a crash loop, and was listed while it was
+ * down. Its failure counts as this many outages. */
+enum { BRIEF_RETURN_OUTAGES = 3 };
+
 /* If a timer fires this late, the probe thread is overloaded, and the probe waits for a pause. */
 #define LATE_NS (100 * MS_NS)
 #define BUSY_PAUSE_NS (250 * MS_NS)
@@ -23,6 +31,11 @@ enum { WATCH_PAUSE_STEPS = 4 };
 /* After this time without a pause, the next one counts as the first. */
 #define WATCH_RECOVERY_NS (600 * SECOND_NS)
 
+/* A watch is renewed soon after a request at most once in this many intervals, or in the maximum.
+ */
+enum { REATTACH_INTERVALS = 6 };
+#define REATTACH_COST_MAX_NS (3600 * SECOND_NS)
+
 /* A rate of one use per cost_ns, after a burst of uses. */
 struct extra_rate {
     uint64_t cost_ns;
@@ -30,6 +43,7 @@ struct extra_rate {
 };
 
 static const struct extra_rate outage_rate = {60 * SECOND_NS, 6};
+static const struct extra_rate registration_rate = {60 * SECOND_NS, 6};
 static const struct extra_rate check_watch_rate = {SECOND_NS, 6};
 static const struct extra_rate node_rate = {SECOND_NS / 2000, 2000};
 /* Repeated early probes leave half of the burst to the first probes of new checks. */
@@ -88,11 +102,17 @@ static bool early_is_useful(const struct extra_probes *extra,
     const bool is_at_threshold =
         purpose == EXTRA_FIRST && threshold->successes >= threshold->success_before_passing;
     return (context->has_early_probes || extra->is_provisional) && context->status != REG_PASSING &&
+           extra->n_drops < DROPS_MAX &&
            (threshold->success_before_passing <= 1 || is_at_threshold);
 }
 
-static uint64_t early_next_ns(const struct extra_probes *extra, uint64_t now_ns)
+static uint64_t early_next_ns(const struct extra_probes *extra,
+                              const struct extra_probes_context *context)
 {
+    const uint64_t now_ns = context->now_ns;
+    if (extra->was_processed) {
+        return MAX(now_ns + EARLY_PAUSE_MAX_NS, extra->requested_ns + context->interval_ns / 2);
+    }
     const uint64_t pause_ns = (now_ns - extra->series_started_ns) / 4;
     return now_ns + MIN(MAX(pause_ns, EARLY_PAUSE_MIN_NS), EARLY_PAUSE_MAX_NS);
 }
@@ -105,25 +125,30 @@ static void early_continue(struct extra_probes *extra, const struct extra_probes
         early_is_useful(extra, context, EXTRA_AGAIN) &&
         now_ns - extra->series_started_ns < SERIES_LENGTH_NS &&
         (extra->is_provisional || !outages_are_frequent(extra, now_ns))) {
-        extra_want(extra, EXTRA_AGAIN, early_next_ns(extra, now_ns));
+        extra_want(extra, EXTRA_AGAIN, early_next_ns(extra, context));
     }
 }
 
+/* A registration above a limit changes nothing, so a periodic one never delays an early probe. */
 void extra_registered(struct extra_probes *extra, const struct extra_probes_context *context)
 {
     const uint64_t now_ns = context->now_ns;
-    if (!early_is_useful(extra, context, EXTRA_FIRST)) {
+    if (!early_is_useful(extra, context, EXTRA_FIRST) || outages_are_frequent(extra, now_ns)) {
         return;
     }
     if (extra->series_started_ns == 0 || now_ns - extra->series_started_ns >= SERIES_GRACE_NS) {
-        outages_count(extra, now_ns);
+        if (!limit_take(&extra->registrations, registration_rate, now_ns)) {
+            return;
+        }
         extra->series_started_ns = now_ns;
         extra->due_ns = now_ns;
-    } else if (extra->wanted != EXTRA_FIRST) { /* frequent registrations share their probes */
+    } else if (extra->was_processed) { /* frequent registrations share their probes */
+        extra->due_ns = extra->series_started_ns + SERIES_GRACE_NS;
+    } else if (extra->wanted != EXTRA_FIRST) {
         extra->due_ns = MAX(now_ns, MIN(extra->due_ns, now_ns) + EARLY_PAUSE_MIN_NS);
     }
     extra->has_series = true;
-    extra->wanted = outages_are_frequent(extra, now_ns) ? EXTRA_NONE : EXTRA_FIRST;
+    extra->wanted = EXTRA_FIRST;
 }
 
 void extra_failed(struct extra_probes *extra,
@@ -133,6 +158,9 @@ void extra_failed(struct extra_probes *extra,
     const bool starts_series =
         (extra->was_refused || extra->is_provisional) && (is_change || !extra->has_series);
     if (is_change || starts_series) {
+        outages_count(extra, context->now_ns);
+    }
+    for (unsigned i = 1; is_change && extra->has_passed_early && i < BRIEF_RETURN_OUTAGES; i++) {
         outages_count(extra, context->now_ns);
     }
     if (starts_series) {
@@ -173,10 +201,11 @@ static void watch_verify(struct extra_probes *extra,
                          uint64_t now_ns)
 {
     const bool has_succeeded = outcome.reply == HC_REPLY_SUCCEEDED;
-    const bool has_harmed = (outcome.overlap == HC_OVERLAP_RELEASED && !extra->is_verified) ||
-                            (purpose == EXTRA_VERIFY && !has_succeeded) ||
-                            (purpose == EXTRA_CLOSED && outcome.reply == HC_REPLY_FAILED) ||
-                            (extra->suspects_watch && has_succeeded);
+    const bool has_harmed =
+        (outcome.overlap == HC_OVERLAP_RELEASED && !extra->is_verified) ||
+        (purpose == EXTRA_VERIFY && (!has_succeeded || outcome.overlap != HC_OVERLAP_OPEN)) ||
+        (purpose == EXTRA_CLOSED && outcome.reply == HC_REPLY_FAILED) ||
+        (extra->suspects_watch && has_succeeded);
     extra->suspects_watch =
         purpose == EXTRA_NONE && !has_succeeded && outcome.overlap == HC_OVERLAP_OPEN;
     if (!has_succeeded || has_harmed || outcome.overlap == HC_OVERLAP_RELEASED) {
@@ -198,10 +227,24 @@ void extra_attach(struct extra_probes *extra, const struct extra_probes_context 
     }
 }
 
+/* A target with a short keep-alive time closes each connection soon after its request. It gets at
+ * most two requests in an interval. The allowance is for an occasional close, as by a reload. */
+static bool watch_take_request(struct extra_probes *extra,
+                               const struct extra_probes_context *context)
+{
+    const uint64_t interval_ns = context->interval_ns;
+    const struct extra_rate rate = {
+        REATTACH_INTERVALS * MIN(interval_ns, REATTACH_COST_MAX_NS / REATTACH_INTERVALS), 1};
+    /* The margin is for a keep-alive time of exactly half the interval, such as 5 s. */
+    return context->now_ns - extra->requested_ns >= interval_ns / 2 - interval_ns / 100 ||
+           limit_take(&extra->reattachments, rate, context->now_ns);
+}
+
 void extra_connection_closed(struct extra_probes *extra, const struct extra_probes_context *context)
 {
     if (extra->wanted == EXTRA_NONE && extra_may_keep_connection(extra, context)) {
-        watch_want(extra, EXTRA_CLOSED, context->now_ns);
+        watch_want(extra, watch_take_request(extra, context) ? EXTRA_CLOSED : EXTRA_CONNECT,
+                   context->now_ns);
     }
 }
 
@@ -225,8 +268,25 @@ void extra_redefine(struct extra_probes *extra)
 {
     *extra = (struct extra_probes){.due_ns = extra->due_ns,
                                    .series_started_ns = extra->series_started_ns,
+                                   .requested_ns = extra->requested_ns,
                                    .outages = extra->outages,
-                                   .watch_probes = extra->watch_probes};
+                                   .registrations = extra->registrations,
+                                   .watch_probes = extra->watch_probes,
+                                   .reattachments = extra->reattachments,
+                                   .was_processed = extra->was_processed};
+}
+
+void extra_inherit_drops(struct extra_probes *extra, uint8_t n_drops)
+{
+    extra->n_drops = n_drops;
+}
+
+enum hc_request_mode extra_request_mode(const struct extra_probes *extra)
+{
+    if (extra->running == EXTRA_CONNECT) {
+        return HC_REQUEST_NONE;
+    }
+    return extra->n_drops > 0 ? HC_REQUEST_DELAYED : HC_REQUEST_AT_ONCE;
 }
 
 static bool extra_take_budget(struct extra_budget *budget,
@@ -241,6 +301,7 @@ static bool extra_take_budget(struct extra_budget *budget,
         case EXTRA_ATTACH:
         case EXTRA_VERIFY:
         case EXTRA_CLOSED:
+        case EXTRA_CONNECT:
             return limit_take(&budget->watch, node_rate, now_ns);
         case EXTRA_REPEAT: /* it follows a probe that was counted */
             return true;
@@ -286,13 +347,30 @@ static enum extra_verdict watch_verdict(struct extra_probes *extra,
                                         enum hc_reply reply,
                                         uint64_t now_ns)
 {
-    if (purpose == EXTRA_CLOSED && reply == HC_REPLY_REFUSED) {
+    if ((purpose == EXTRA_CLOSED || purpose == EXTRA_CONNECT) && reply == HC_REPLY_REFUSED) {
         extra_want(extra, EXTRA_REPEAT, now_ns + EXTRA_REPEAT_PAUSE_NS);
     }
     /* The address of a container disappears soon after its process. */
     extra->is_provisional =
         purpose == EXTRA_REPEAT && (reply == HC_REPLY_REFUSED || reply == HC_REPLY_NONE);
     return reply == HC_REPLY_SUCCEEDED || extra->is_provisional ? EXTRA_APPLY : EXTRA_IGNORE;
+}
+
+static void extra_count_request(struct extra_probes *extra,
+                                struct hc_probe_outcome outcome,
+                                uint64_t now_ns)
+{
+    const bool was_dropped = outcome.has_sent_request && outcome.reply == HC_REPLY_REFUSED;
+    extra->was_processed =
+        outcome.has_sent_request && !was_dropped && outcome.reply != HC_REPLY_SUCCEEDED;
+    if (outcome.has_sent_request) {
+        extra->requested_ns = now_ns;
+    }
+    if (outcome.reply == HC_REPLY_SUCCEEDED) {
+        extra->n_drops = 0;
+    } else if (was_dropped && extra->n_drops < DROPS_MAX) {
+        extra->n_drops++;
+    }
 }
 
 enum extra_verdict extra_probe_ended(struct extra_probes *extra,
@@ -302,6 +380,11 @@ enum extra_verdict extra_probe_ended(struct extra_probes *extra,
 {
     const enum extra_purpose purpose = extra->running;
     const bool is_watch = purpose != EXTRA_NONE && !extra_is_early(purpose);
+    if (outcome.reply == HC_REPLY_CONNECTED) { /* the next regular probe renews the watch */
+        extra->running = EXTRA_NONE;
+        return EXTRA_IGNORE;
+    }
+    extra_count_request(extra, outcome, context->now_ns);
     const bool may_be_limited = is_watch
                                     ? status != context->status
                                     : status == REG_WARNING && outcome.overlap == HC_OVERLAP_OPEN;
@@ -312,6 +395,7 @@ enum extra_verdict extra_probe_ended(struct extra_probes *extra,
     extra->running = EXTRA_NONE;
     extra->wanted = has_succeeded ? EXTRA_NONE : extra->wanted;
     extra->due_ns = MAX(extra->due_ns, context->now_ns);
+    extra->has_passed_early = has_succeeded ? extra_is_early(purpose) : extra->has_passed_early;
     extra->was_refused = outcome.reply == HC_REPLY_REFUSED;
     extra->is_provisional = extra->is_provisional && !has_succeeded && purpose != EXTRA_NONE;
     extra->has_series = extra->has_series && (extra->was_refused || extra->is_provisional ||

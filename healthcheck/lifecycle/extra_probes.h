@@ -16,12 +16,13 @@
 
 enum extra_purpose {
     EXTRA_NONE,
-    EXTRA_FIRST,  /* early: the check was registered */
-    EXTRA_AGAIN,  /* early: the target has refused the last probe, or its failure is provisional */
-    EXTRA_ATTACH, /* watch: opens the first connection of a check that is already passing */
-    EXTRA_VERIFY, /* watch: tests whether the watched connection blocks other clients */
-    EXTRA_CLOSED, /* watch: the target has closed the watched connection */
-    EXTRA_REPEAT  /* watch: the target has refused the last watch probe */
+    EXTRA_FIRST,   /* early: the check was registered */
+    EXTRA_AGAIN,   /* early: the target has refused the last probe, or its failure is provisional */
+    EXTRA_ATTACH,  /* watch: opens the first connection of a check that is already passing */
+    EXTRA_VERIFY,  /* watch: tests whether the watched connection blocks other clients */
+    EXTRA_CLOSED,  /* watch: the target has closed the watched connection */
+    EXTRA_CONNECT, /* watch: the same, but it is too soon for another request */
+    EXTRA_REPEAT   /* watch: the target has refused the last watch probe */
 };
 
 /* What to do with the result of a probe. */
@@ -51,6 +52,7 @@ struct extra_probes_context {
     uint64_t now_ns;
     enum reg_status status;
     const struct hc_threshold *threshold;
+    uint64_t interval_ns;
     bool has_early_probes;
 };
 
@@ -58,22 +60,31 @@ struct extra_probes_context {
 struct extra_probes {
     enum extra_purpose wanted; /* the next extra probe */
     enum extra_purpose running;
-    uint64_t due_ns;            /* of the wanted probe */
-    uint64_t series_started_ns; /* when the last series of early probes started */
-    uint64_t watch_resumes_ns;  /* no connection is kept before this time */
-    struct extra_limit outages; /* failures and registrations; above its limit, the target flaps */
+    uint64_t due_ns;                  /* of the wanted probe */
+    uint64_t series_started_ns;       /* when the last series of early probes started */
+    uint64_t watch_resumes_ns;        /* no connection is kept before this time */
+    uint64_t requested_ns;            /* when the last probe with a request ended */
+    struct extra_limit outages;       /* above its limit, the target flaps */
+    struct extra_limit registrations; /* that have started a series */
     struct extra_limit watch_probes;
+    struct extra_limit reattachments; /* requests soon after another one, to renew the watch */
+    uint8_t n_drops; /* requests since the last success that were closed without a response */
     uint8_t n_watch_pauses;
-    bool was_refused;    /* the target has refused the last probe */
-    bool has_series;     /* a series has started since the last probe that was not refused */
-    bool is_provisional; /* the last probe has failed, but no regular one has */
-    bool suspects_watch; /* the last probe has failed beside a watched connection */
-    bool is_verified;    /* the target has responded beside a watched connection */
+    bool was_refused;      /* the target has refused the last probe */
+    bool was_processed;    /* the last probe has failed after its request, but was not dropped */
+    bool has_passed_early; /* the last success was that of an early probe */
+    bool has_series;       /* a series has started since the last probe that was not refused */
+    bool is_provisional;   /* the last probe has failed, but no regular one has */
+    bool suspects_watch;   /* the last probe has failed beside a watched connection */
+    bool is_verified;      /* the target has responded beside a watched connection */
 };
 
 /* Prepares for a new definition. The limits continue, so that frequent changes cannot avoid them.
  */
 void extra_redefine(struct extra_probes *extra);
+
+/* Continues with the @n_drops of an earlier check of the same target. */
+void extra_inherit_drops(struct extra_probes *extra, uint8_t n_drops);
 
 /* Reports a registration of the check. */
 void extra_registered(struct extra_probes *extra, const struct extra_probes_context *context);
@@ -99,6 +110,9 @@ bool extra_start(struct extra_probes *extra,
 
 /* Reports the start of a regular probe, which replaces the wanted one. */
 void extra_start_regular(struct extra_probes *extra);
+
+/* Returns when the probe that starts now sends its request. */
+enum hc_request_mode extra_request_mode(const struct extra_probes *extra);
 
 /* Returns true if the probe that starts now may keep its connection. */
 bool extra_may_keep_connection(const struct extra_probes *extra,

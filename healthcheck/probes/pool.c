@@ -148,6 +148,9 @@ static bool pool_is_quick(const struct hc_pool_entry *entry)
 
 static enum hc_reply pool_reply_of(const struct hc_probe *probe)
 {
+    if (probe->only_connected) {
+        return HC_REPLY_CONNECTED;
+    }
     if (probe->status != REG_CRITICAL) {
         return probe->silent ? HC_REPLY_NONE : HC_REPLY_SUCCEEDED;
     }
@@ -164,6 +167,7 @@ static struct hc_probe_outcome pool_outcome_of(const struct hc_run *run)
         .reply = pool_reply_of(&run->probe),
         .overlap = run->has_released_watch ? HC_OVERLAP_RELEASED : kept,
         .is_watched = run->probe.watch != NULL,
+        .has_sent_request = run->probe.n_requests > 0,
     };
 }
 
@@ -183,7 +187,9 @@ static void on_probe_done(struct hc_probe *probe)
         pool_close_slow_connection(run, result.duration_ns);
         result.outcome = pool_outcome_of(run);
         run->entry->run = NULL;
-        run->entry->last_duration_ns = result.duration_ns;
+        if (!probe->only_connected) {
+            run->entry->last_duration_ns = result.duration_ns;
+        }
         pool_replace_watch(run->entry, probe);
         pool->callbacks->done(run->entry, &result);
     }
@@ -239,6 +245,7 @@ static bool pool_start(struct hc_pool *pool, struct hc_pool_entry *entry)
     run->lost_ns = pool->loop->schedule.lost_ns;
     pool_count(pool, run->is_slow);
     metrics_observe_ns(pool->late_metric, run->started_ns - entry->request.due_ns);
+    run->probe.request_mode = entry->request.mode;
     run->probe.keeps_connection = entry->request.keeps_connection;
     hc_probe_start(&run->probe, &run->decoded.probe, entry->request.output_max);
     if (entry->watch != NULL) {

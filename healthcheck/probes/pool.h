@@ -24,6 +24,7 @@ struct hc_pool_request {
     struct slice definition; /* an encoded reg_check, borrowed until the probe has ended */
     size_t output_max;
     uint64_t due_ns;
+    enum hc_request_mode mode;
     bool keeps_connection; /* after a success, the entry watches the connection */
 };
 

@@ -105,6 +105,8 @@ void hc_probe_start(struct hc_probe *probe, const struct reg_probe *def, size_t 
     probe->cause = HC_CAUSE_TARGET;
     probe->silent = false;
     probe->refused = false;
+    probe->only_connected = false;
+    probe->n_requests = 0;
     probe->has_retried = false;
     probe->why[0] = '\0';
     probe->state = HC_PROBE_RUNNING;
@@ -172,18 +174,6 @@ void hc_probe_keep_connection(struct hc_probe *probe)
         probe->watch = hc_conn_keep(&probe->conn, probe->h2.session);
         probe->h2.session = NULL;
     }
-}
-
-bool hc_probe_retry(struct hc_probe *probe, void (*resend)(struct hc_conn *c))
-{
-    if (probe->has_retried) {
-        probe->cause = HC_CAUSE_REJECTED;
-        probe->refused = true;
-        return false;
-    }
-    probe->has_retried = true;
-    hc_conn_close(&probe->conn, resend);
-    return true;
 }
 
 void hc_probe_fail(struct hc_probe *probe, const char *text)

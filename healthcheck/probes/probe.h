@@ -13,6 +13,7 @@
 #include "base/net/http_response.h"
 #include "base/net/url.h"
 #include "healthcheck/probes/conn_uv.h"
+#include "healthcheck/probes/outcome.h"
 #include "healthcheck/probes/result.h"
 #include "registry/model.h"
 
@@ -120,6 +121,9 @@ struct hc_probe {
     bool canceled;
     char why[HC_WHY_SIZE]; /* of the status, for the log: hc_probe_note(); empty without debug */
     bool refused; /* the target refused, reset or closed the connection before its response */
+    unsigned n_requests; /* that were sent, and may have reached the application */
+    enum hc_request_mode request_mode; /* the caller sets it */
+    bool only_connected;               /* it passed without a request: HC_REQUEST_NONE */
     /* If the caller sets keeps_connection, a successful HTTP, gRPC or H2PING probe leaves its
      * connection in `watch`, where that is possible. done() must take it and reset the member. */
     bool keeps_connection;
@@ -130,6 +134,7 @@ struct hc_probe {
     const struct reg_probe *def;
     size_t output_max;
     uint64_t deadline_ns;
+    const struct hc_protocol *protocol; /* probe_conn.h */
     bool has_retried;
     struct hc_conn conn;
     struct hc_timer timer; /* free for the kind while running; then reports the end */
@@ -169,9 +174,6 @@ void hc_probe_finish(struct hc_probe *probe, enum reg_status status);
 /* Moves the idle connection and any HTTP/2 session to probe->watch, if the caller has asked for
  * that. Call it directly before a successful hc_probe_finish(). */
 void hc_probe_keep_connection(struct hc_probe *probe);
-/* Handles a request that the target has declared as unprocessed. The first call of a run closes the
- * connection, calls @resend later, and returns true. After a later call, the kind must fail. */
-bool hc_probe_retry(struct hc_probe *probe, void (*resend)(struct hc_conn *c));
 /* As hc_probe_finish() with critical and the output @text, which is the note, too. */
 void hc_probe_fail(struct hc_probe *probe, const char *text);
 /* Say in the log why the status is what it is; the first note of a run counts. No header, no body,

@@ -10,6 +10,7 @@
 #include "base/list.h"
 #include "healthcheck/probes/grpc.h"
 #include "healthcheck/probes/h2_session.h"
+#include "healthcheck/probes/probe_conn.h"
 
 /* ---- how it ends ---- */
 
@@ -257,8 +258,6 @@ static void h2_dial_failed(struct hc_probe *probe, int status)
 static void on_end(struct hc_conn *c, int status)
 {
     struct hc_probe *probe = container_of(c, struct hc_probe, conn);
-    probe->cause = c->cause;
-    probe->refused = c->was_dropped;
     if (status == E_TIMEOUT && probe->h2.ping_only) {
         h2_ping_failed(probe, "context deadline exceeded");
     } else if (status == E_TIMEOUT) {
@@ -312,10 +311,9 @@ static void h2_connect(struct hc_probe *probe, struct slice target)
         options.tls.name = options.host.len > 0 ? options.host : SLICE_LIT("localhost");
     }
     grpc_set_authority(probe, target);
-    probe->conn.on_open = on_open;
-    probe->conn.on_data = on_data;
-    probe->conn.on_end = on_end;
-    hc_conn_start(&probe->conn, &options);
+    static const struct hc_protocol protocol = {
+        .on_open = on_open, .on_data = on_data, .on_end = on_end, .sends_request = true};
+    hc_probe_connect(probe, &protocol, &options);
 }
 
 static void grpc_start(struct hc_probe *probe)

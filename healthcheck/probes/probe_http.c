@@ -22,7 +22,7 @@
 #include "healthcheck/probes/http_body.h"
 #include "healthcheck/probes/http_head.h"
 #include "healthcheck/probes/http_request.h"
-#include "healthcheck/probes/probe.h"
+#include "healthcheck/probes/probe_conn.h"
 
 static void http_send_request(struct hc_probe *probe);
 
@@ -257,15 +257,16 @@ static void on_end(struct hc_conn *c, int status)
     struct hc_http *http = &probe->http;
     if (http->headers_done) { /* the body is as long as it got */
         http->complete = true;
+        probe->cause = HC_CAUSE_TARGET;
+        probe->refused = false;
         http_decide(probe);
     } else if (status == E_TIMEOUT) {
         probe->cause = HC_CAUSE_UNREACHED;
         http_fail(probe,
                   "context deadline exceeded (Client.Timeout exceeded while awaiting headers)");
     } else {
-        probe->cause = http->at_proxy && status == E_CONN ? HC_CAUSE_UNREACHED : c->cause;
-        probe->refused = c->was_dropped;
         if (http->at_proxy && status == E_CONN) {
+            probe->cause = HC_CAUSE_UNREACHED;
             err_prefix(&c->error, "proxyconnect tcp");
         }
         http_fail(probe, c->error.text);
@@ -355,7 +356,9 @@ static void http_send_request(struct hc_probe *probe)
         .deadline_ns = probe->deadline_ns,
         .tunnel = buf_slice(&tunnel),
     };
-    hc_conn_start(&probe->conn, &options);
+    static const struct hc_protocol protocol = {
+        .on_open = on_open, .on_data = on_data, .on_end = on_end, .sends_request = true};
+    hc_probe_connect(probe, &protocol, &options);
     buf_fini(&tunnel);
 }
 
@@ -367,9 +370,6 @@ static void http_start(struct hc_probe *probe)
         .own_host = true,
         .same_site = true,
     };
-    probe->conn.on_open = on_open;
-    probe->conn.on_data = on_data;
-    probe->conn.on_end = on_end;
     buf_add_slice(&probe->text_url, probe->def->target);
     http_send_request(probe);
 }

@@ -1,7 +1,7 @@
 /* TCP checks: connect, with TCPUseTLS also shake hands, close. After Consul's CheckTCP. And checks
  * inside of Docker containers, which this program cannot run: they are critical and say so. */
 #include "base/list.h"
-#include "healthcheck/probes/probe.h"
+#include "healthcheck/probes/probe_conn.h"
 
 static void on_open(struct hc_conn *c)
 {
@@ -23,8 +23,6 @@ static void on_end(struct hc_conn *c, int status)
 {
     (void)status; /* the text says it */
     struct hc_probe *probe = container_of(c, struct hc_probe, conn);
-    probe->cause = c->cause;
-    probe->refused = c->was_dropped;
     hc_probe_fail(probe, c->error.text);
 }
 
@@ -46,10 +44,9 @@ static void tcp_start(struct hc_probe *probe)
     if (options.tls.name.len == 0) { /* an empty name would match every certificate */
         options.tls.name = options.host.len > 0 ? options.host : SLICE_LIT("localhost");
     }
-    probe->conn.on_open = on_open;
-    probe->conn.on_data = on_data;
-    probe->conn.on_end = on_end;
-    hc_conn_start(&probe->conn, &options);
+    static const struct hc_protocol protocol = {
+        .on_open = on_open, .on_data = on_data, .on_end = on_end};
+    hc_probe_connect(probe, &protocol, &options);
 }
 
 const struct hc_probe_kind hc_probe_tcp = {.start = tcp_start};

@@ -125,11 +125,11 @@ def test_each_network_check_is_probed_at_once_and_no_script(server, tmp_path):
     assert metric(node, WATCHED) == 0
 
 
-def test_a_close_without_a_response_is_repeated_and_an_error_is_not(server):
+def test_a_close_before_the_request_is_repeated_and_an_error_is_not(server):
     node = server()
     with targets() as target:
         failing = target(http1({"/": b"HTTP/1.0 503 Busy\r\n\r\nThe close ends this body."}))
-        closing = target(http1({"/": b""}))
+        closing = target(lambda _, each: each.requests.append(None))  # like docker-proxy
         register(node, "failing", http_check(failing.port))
         register(node, "closing", http_check(closing.port))
         until("repeated probes", lambda: len(closing.requests) >= 4 and failing.requests)
@@ -176,11 +176,19 @@ def test_a_closed_connection_changes_no_status(server):
         register(node, "web", http_check(web.server_port))
         wait_status(node, "web", "passing")
         before = stored(node, "web")
-        for n_probes in range(2, 5):
+        for n_probes in (2, 3):
             wait_watched(node, 1, n_probes)
             web.connections[-1].shutdown(socket.SHUT_RDWR)
-        wait_watched(node, 1, 5)
+        wait_watched(node, 0, 4)
+        assert len(web.connections) == 3  # after the second close, the probe sends no request
         assert stored(node, "web") == before
+
+
+def test_a_deregistration_closes_the_connection(server):
+    node = server(config=WATCH)
+    with web_thread() as web:
+        register(node, "web", http_check(web.server_port))
+        wait_watched(node, 1, 2)
         node.put("/v1/agent/service/deregister/web")
         until("the connection to close", lambda: web.connections[-1].fileno() == -1)
 

@@ -2,10 +2,15 @@
 
 import struct
 
+import pytest
+
+from tests.support.gauges import metric
+from tests.support.harness import until
 from tests.system.health.probe_helpers import (
     SERVING,
     create_certificate,
     grpc,
+    http1,
     http2,
     register,
     result,
@@ -78,3 +83,23 @@ def test_a_second_refusal_is_a_failure(server, tmp_path):
             register(node, f"{kind}-{refusal}", {**h2_check(kind, h2), "Status": "passing"})
         for kind, refusal in H2_CASES:
             assert node.wait_logged(f"check={kind}-{refusal} ", "to=critical")
+
+
+@pytest.mark.parametrize("restart", ["silent", "registers", "deregisters"])
+def test_a_request_that_ends_the_process_is_repeated_once(server, restart):
+    """No regular probe starts. The other target shows that early probes continue meanwhile."""
+    node = server()
+    with targets() as target:
+        crashing = target(http1({"/": b""}))
+        check = {"HTTP": f"http://{crashing.address}/", "Interval": "100000h"}
+        register(node, "crashing", check)
+        until("the repetition", lambda: len(crashing.requests) == 2)
+        until("its end", lambda: metric(node, "rollcall_check_probe_count") >= 2)
+        for _ in range(3):
+            if restart == "deregisters":
+                node.put("/v1/agent/check/deregister/crashing")
+            if restart != "silent":
+                register(node, "crashing", check)
+        register(node, "refusing", {"TCP": "127.0.0.1:1", "Interval": "100000h"})
+        until("more probes", lambda: metric(node, "rollcall_check_extra_probes_total") >= 8)
+        assert len(crashing.requests) == 2

@@ -29,6 +29,9 @@ struct instance {
     bool has_one_slot;  /* it refuses a second connection */
     bool warns_if_full; /* it responds to a second connection with status 429 */
     bool always_warns;
+    bool is_forwarded; /* a port forwarder accepts each connection, and closes it if refused */
+    bool exits;        /* each request ends the process, which is restarted at once */
+    unsigned n_requests;
     uint64_t spacing_ns; /* it responds with an error to a request that follows a success sooner */
     uint64_t served_ns;
     /* The pool. */
@@ -36,6 +39,7 @@ struct instance {
     uint64_t watched_ns;
     bool keeps_connection;
     bool is_blocked;
+    enum hc_request_mode mode;
     uint64_t started_ns;
     uint64_t timer_ns; /* of the probe's end, or of the check */
     /* The check, and what the tests observe. */
@@ -87,6 +91,7 @@ static struct check_actions send(struct instance *instance, struct check_event e
         instance->n_extra += is_extra;
         instance->n_regular += !is_extra;
         instance->keeps_connection = actions.may_keep_connection && world.has_watch;
+        instance->mode = extra_request_mode(&instance->check.probe.extra);
         instance->is_blocked = instance->is_single_threaded && instance->is_watched;
         instance->started_ns = world.context.now_ns;
         instance->timer_ns = world.context.now_ns + (instance->reply == HC_REPLY_NONE ? TIMEOUT
@@ -104,6 +109,12 @@ static enum hc_reply take_reply(struct instance *instance)
     if (instance->has_one_slot && instance->is_watched) {
         return HC_REPLY_REFUSED;
     }
+    if (instance->mode == HC_REQUEST_NONE) {
+        return HC_REPLY_CONNECTED;
+    }
+    if (instance->exits) {
+        return HC_REPLY_REFUSED;
+    }
     if (world.context.now_ns < instance->served_ns + instance->spacing_ns) {
         return HC_REPLY_FAILED;
     }
@@ -115,6 +126,10 @@ static void end_probe(struct instance *instance)
 {
     const enum hc_reply reply = take_reply(instance);
     const bool has_succeeded = reply == HC_REPLY_SUCCEEDED;
+    const bool is_served =
+        has_succeeded || reply == HC_REPLY_FAILED || (instance->exits && reply == HC_REPLY_REFUSED);
+    const bool is_lost = instance->is_forwarded && instance->mode == HC_REQUEST_AT_ONCE;
+    instance->n_requests += is_served;
     const bool warns = instance->always_warns || (instance->warns_if_full && instance->is_watched);
     const enum reg_status status = !has_succeeded ? REG_CRITICAL
                                    : warns        ? REG_WARNING
@@ -131,7 +146,8 @@ static void end_probe(struct instance *instance)
         .duration_ns = world.context.now_ns - instance->started_ns,
         .outcome = {.reply = reply,
                     .overlap = instance->is_blocked ? HC_OVERLAP_RELEASED : kept,
-                    .is_watched = instance->is_watched}};
+                    .is_watched = instance->is_watched,
+                    .has_sent_request = is_served || is_lost}};
     if (send(instance, ended).use_result) {
         send(instance, (struct check_event){.kind = CHECK_RESULT, .status = status});
     }
@@ -299,8 +315,8 @@ static void frequent_registrations_are_limited(void **unused)
         send(repeated, (struct check_event){.kind = CHECK_REGISTERED});
         advance(3 * STEP);
     }
-    assert_in_range(redefined->n_extra, 1, 130);
-    assert_in_range(repeated->n_extra, 1, 130);
+    assert_in_range(redefined->n_extra, 1, 24);
+    assert_in_range(repeated->n_extra, 1, 24);
 }
 
 static void a_registration_above_the_limit_starts_no_regular_probe(void **unused)
@@ -309,12 +325,86 @@ static void a_registration_above_the_limit_starts_no_regular_probe(void **unused
     add(HC_REPLY_REFUSED);
     advance_past_regular_probe(one);
     const unsigned n_regular = one->n_regular;
-    for (unsigned i = 0; i < 8; i++) { /* one of them cancels the wanted early probe */
+    for (unsigned i = 0; i < 8; i++) {
         send(one, (struct check_event){.kind = CHECK_REGISTERED});
         advance(1100 * MS);
     }
-    assert_int_equal(one->check.probe.extra.wanted, EXTRA_NONE);
     assert_int_equal(one->n_regular, n_regular);
+}
+
+static void periodic_registrations_delay_no_return_and_no_crash(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_REFUSED);
+    for (unsigned i = 0; i < 30; i++) {
+        send(one, (struct check_event){.kind = CHECK_REGISTERED});
+        advance(2 * SECOND);
+    }
+    one->reply = HC_REPLY_SUCCEEDED;
+    assert_in_range(run_until(one, REG_PASSING), 0, 800 * MS);
+    advance(SECOND);
+    crash(one);
+    assert_in_range(run_until(one, REG_CRITICAL), 0, 150 * MS);
+}
+
+static void a_request_that_ends_the_process_is_repeated_once(void **unused)
+{
+    for (unsigned variant = 0; variant < 8; variant++) {
+        set_up(unused);
+        world.has_watch = (variant & 1) != 0;
+        const bool registers = (variant & 2) != 0; /* at each start */
+        add(HC_REPLY_SUCCEEDED);
+        advance((variant & 4) != 0 ? MINUTE : 0);
+        one->exits = true;
+        one->n_requests = 0;
+        close_connection(one);
+        for (uint64_t passed_ns = 0; passed_ns < 5 * MINUTE; passed_ns += STEP) {
+            const unsigned n_before = one->n_requests;
+            advance(STEP);
+            if (registers && one->n_requests > n_before) {
+                send(one, (struct check_event){.kind = CHECK_REGISTERED});
+            }
+            assert_in_range(one->n_requests, 0, 3 + passed_ns / INTERVAL);
+        }
+        one->exits = false;
+        assert_in_range(run_until(one, REG_PASSING), 0, INTERVAL);
+    }
+}
+
+static void a_start_behind_a_port_forwarder_is_followed(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_REFUSED)->is_forwarded = true;
+    for (unsigned i = 0; i < 3; i++) {
+        advance(MINUTE + 2 * SECOND);
+        one->reply = HC_REPLY_SUCCEEDED;
+        assert_in_range(run_until(one, REG_PASSING), 0, 800 * MS);
+        advance(MINUTE);
+        crash(one);
+        assert_in_range(run_until(one, REG_CRITICAL), 0, 150 * MS);
+    }
+}
+
+/* Each target is up for 1 s in 7 s. Regular probes alone list it for a seventh of the time. */
+static void a_crash_loop_soon_returns_to_its_interval(void **unused)
+{
+    (void)unused;
+    world.has_watch = false;
+    for (unsigned i = 0; i < 50; i++) {
+        add(HC_REPLY_REFUSED);
+    }
+    unsigned n_listed = 0;
+    unsigned n_samples = 0;
+    for (unsigned second = 0; second < 70; second++) {
+        for (unsigned i = 0; i < world.n_instances; i++) {
+            struct instance *instance = &world.instances[i];
+            instance->reply = second % 7 == 0 ? HC_REPLY_SUCCEEDED : HC_REPLY_REFUSED;
+            n_listed += instance->check.status == REG_PASSING;
+            n_samples++;
+        }
+        advance(SECOND);
+    }
+    assert_in_range(100 * n_listed / n_samples, 10, 50);
 }
 
 static void a_reload_changes_no_status(void **unused)
@@ -337,18 +427,44 @@ static void a_reload_changes_no_status(void **unused)
     assert_int_equal(one->n_changes, 1);
 }
 
+static void a_short_keep_alive_time_adds_few_requests(void **unused)
+{
+    (void)unused;
+    for (uint64_t idle_ms = 10; idle_ms < 4900; idle_ms += 490) {
+        add(HC_REPLY_SUCCEEDED)->idle_ns = idle_ms * MS;
+    }
+    advance(60 * MINUTE);
+    for (unsigned i = 0; i < world.n_instances; i++) {
+        assert_int_equal(world.instances[i].n_changes, 1);
+        assert_in_range(world.instances[i].n_requests, 359, 360 + 360 / 5);
+    }
+}
+
+static void a_crash_soon_after_a_request_is_found(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_SUCCEEDED)->idle_ns = 2 * SECOND;
+    for (unsigned i = 0; i < 10; i++) {
+        advance(2 * MINUTE);
+        advance_past_regular_probe(one);
+        advance(SECOND);
+        crash(one);
+        assert_in_range(run_until(one, REG_CRITICAL), 0, 150 * MS);
+        one->reply = HC_REPLY_SUCCEEDED;
+    }
+}
+
 static void idle_closes_keep_the_watch_for_an_hour(void **unused)
 {
     (void)unused;
-    for (uint64_t idle_s = 2; idle_s <= 12; idle_s++) {
+    for (uint64_t idle_s = 5; idle_s <= 12; idle_s++) {
         add(HC_REPLY_SUCCEEDED)->idle_ns = idle_s * SECOND;
     }
     advance(60 * MINUTE + 500 * MS);
     for (unsigned i = 0; i < world.n_instances; i++) {
         struct instance *instance = &world.instances[i];
         assert_int_equal(instance->n_changes, 1);
-        assert_in_range(instance->n_regular + instance->n_extra, 359,
-                        60 * MINUTE / instance->idle_ns + 363);
+        assert_in_range(instance->n_requests, 359, 2 * 360 + 3);
         crash(instance);
         assert_in_range(run_until(instance, REG_CRITICAL), 0, 150 * MS);
     }
@@ -358,10 +474,8 @@ static void a_target_that_closes_at_once_returns_to_its_interval(void **unused)
 {
     (void)unused;
     add(HC_REPLY_SUCCEEDED)->idle_ns = 1;
-    add(HC_REPLY_SUCCEEDED)->idle_ns = 200 * MS;
     advance(60 * MINUTE);
-    assert_in_range(world.instances[0].n_extra, 1, 50);
-    assert_in_range(world.instances[1].n_extra, 1, 50);
+    assert_in_range(one->n_extra, 1, 10);
 }
 
 static void a_single_threaded_target_is_not_left_blocked(void **unused)
@@ -436,11 +550,11 @@ static void an_error_is_found_within_an_interval(void **unused)
 static void rare_errors_pause_the_watch_briefly(void **unused)
 {
     (void)unused;
-    add(HC_REPLY_SUCCEEDED)->idle_ns = 2 * SECOND;
+    add(HC_REPLY_SUCCEEDED)->idle_ns = 5 * SECOND;
     for (unsigned i = 0; i < 6; i++) {
         advance(20 * MINUTE);
         one->reply = HC_REPLY_FAILED;
-        advance(2100 * MS);
+        advance(5100 * MS);
         one->reply = HC_REPLY_SUCCEEDED;
         assert_false(one->is_watched);
         advance(30 * SECOND);
@@ -461,13 +575,15 @@ static void a_short_restart_is_a_short_failure(void **unused)
     assert_int_equal(one->check.status, REG_CRITICAL);
     assert_false(one->check.countdown.is_running);
     one->reply = HC_REPLY_FAILED; /* it warms up */
+    one->n_requests = 0;
     advance(2 * SECOND);
+    assert_int_equal(one->n_requests, 1);
     one->reply = HC_REPLY_SUCCEEDED;
-    assert_in_range(run_until(one, REG_PASSING), 0, 800 * MS);
+    assert_in_range(run_until(one, REG_PASSING), 0, INTERVAL / 2 - SECOND);
 
     advance(SECOND);
     crash(one);
-    advance(INTERVAL);
+    advance_past_regular_probe(one);
     assert_true(one->check.countdown.is_running);
 
     world.limits.success_before_passing = 3; /* its return would take three intervals */
@@ -636,7 +752,13 @@ int main(void)
         TEST(a_restart_of_the_node_starts_no_early_probes),
         TEST(frequent_registrations_are_limited),
         TEST(a_registration_above_the_limit_starts_no_regular_probe),
+        TEST(periodic_registrations_delay_no_return_and_no_crash),
+        TEST(a_request_that_ends_the_process_is_repeated_once),
+        TEST(a_start_behind_a_port_forwarder_is_followed),
+        TEST(a_crash_loop_soon_returns_to_its_interval),
         TEST(a_reload_changes_no_status),
+        TEST(a_short_keep_alive_time_adds_few_requests),
+        TEST(a_crash_soon_after_a_request_is_found),
         TEST(idle_closes_keep_the_watch_for_an_hour),
         TEST(a_target_that_closes_at_once_returns_to_its_interval),
         TEST(a_single_threaded_target_is_not_left_blocked),
