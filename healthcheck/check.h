@@ -44,6 +44,7 @@ struct hc_check {
 
     /* confirm.c */
     struct hc_confirmation *confirmation; /* may be NULL */
+    uint8_t n_recheck_skips; /* further failures after a request that get no confirmation */
     uint64_t confirm_after_ns;            /* no routine confirmation starts before this time */
 
     /* alias.c and alias_fetch.c */

@@ -1,15 +1,18 @@
-/* A check has a confirmation from its first doubtful failure until its own probe succeeds.
+/* A check has a confirmation from its first doubtful or overdue probe until its own probe succeeds.
  *
  *     failure ──► queue ──► round ──► reached: publish that result, and move the instance
  *                   ▲         ├─────► failed: publish the held failure, or deregister
  *                   │         └─────► unknown
  *                   └──── timer ◄────────┘
  *
+ * An overdue probe starts an early round, whose results count only if that probe fails.
+ *
  * The check keeps its own schedule meanwhile. The timer also publishes a held failure that cannot
  * be confirmed; see may_publish_unconfirmed(). */
 #include "healthcheck/confirm.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/log/log.h"
 #include "base/log/metrics.h"
@@ -28,6 +31,8 @@
 /* The shortest time between two confirmations of a check that stays critical. */
 #define ROUTINE_UNREACHED_NS (1000 * MS)
 #define ROUTINE_REJECTED_NS (10000 * MS)
+/* While requests reach a critical target, other servers repeat only one in this many. */
+enum { ROUTINE_REQUESTS = 5 };
 #define DISTRUST_NS (10000 * MS)
 #define MOVE_RETRY_NS (5000 * MS)
 #define WARN_EVERY_NS (30000 * MS)
@@ -41,13 +46,15 @@ struct hc_confirmation {
     struct list link;       /* in a queue of the confirmer */
     struct hc_round *round; /* NULL: none is running */
     struct hc_timer timer;  /* set while a failure or a deregistration waits */
-    unsigned timeout_ms;
+    uint64_t round_ends_ns; /* when the probes of the round time out */
+    unsigned timeout_ms;    /* of the check */
     enum hc_cause cause; /* of the newest failure */
     unsigned n_held;     /* failures that the thresholds have not counted yet */
     struct buf output;   /* of the newest held failure */
     uint64_t held_ns;    /* since when they are held in this term */
     uint64_t term;
     uint64_t move_after_ns;
+    bool is_early;  /* the round starts, or has started, for a probe that is still running */
     bool reaping;   /* a deregistration waits */
     bool may_move;  /* a success is no coincidence with the target's recovery */
     bool delegated; /* the status comes from another server's probe */
@@ -81,8 +88,23 @@ static bool check_is_confirmable(const struct hc_check *check, unsigned *timeout
 
 /* ---- one confirmation ---- */
 
+/* Returns the timeout of the other servers' probes. If a status waits for them, they end with this
+ * server's probe, provided that the target gets enough time for its usual response. This server
+ * does not know that time while the status comes from other servers. */
+static uint64_t confirmation_timeout_ns(const struct hc_confirmation *c, uint64_t now_ns)
+{
+    const struct hc_pool_entry *entry = &c->check->pool_entry;
+    const uint64_t whole_ns = c->timeout_ms * MS;
+    if (c->delegated || (c->n_held == 0 && !c->is_early)) {
+        return whole_ns;
+    }
+    const uint64_t left_ns = entry->deadline_ns - MIN(entry->deadline_ns, now_ns);
+    return MIN(whole_ns, MAX(left_ns, hc_response_times_proof_ns(&entry->times, whole_ns)));
+}
+
 static void confirmation_leave_round(struct hc_confirmation *c)
 {
+    c->is_early = false;
     list_remove(&c->link);
     if (c->round != NULL) {
         hc_round_abandon(c->round);
@@ -211,7 +233,8 @@ static bool may_publish_unconfirmed(const struct hc_confirmation *c, uint64_t no
 {
     const struct hc_confirmer *confirmer = &c->check->hc->confirmer;
     const uint64_t held_ns = now_ns - c->held_ns;
-    const uint64_t probe_ns = c->timeout_ms * MS;
+    const uint64_t probe_ns =
+        hc_response_times_proof_ns(&c->check->pool_entry.times, c->timeout_ms * MS);
     if (c->term == 0 || now_ns < confirmer->distrust_until_ns) {
         return false;
     }
@@ -264,13 +287,19 @@ static void confirmation_start_round(struct hc_confirmation *c)
 {
     struct hc *hc = c->check->hc;
     if (!check_is_confirmable(c->check, &c->timeout_ms)) { /* the other servers have left */
-        confirmation_fail(c);
+        if (!c->is_early) {
+            confirmation_fail(c);
+        }
         return;
     }
+    const uint64_t now_ns = hc_loop_now();
+    const unsigned timeout_ms = (unsigned)((confirmation_timeout_ns(c, now_ns) + MS - 1) / MS);
+    c->round_ends_ns = now_ns + timeout_ms * MS;
     buf_reset(&hc->scratch);
-    hc_remote_check_query(&hc->scratch, c->check, c->timeout_ms, c->n_held > 0);
+    hc_remote_check_query(&hc->scratch, c->check, timeout_ms, c->n_held > 0 || c->is_early);
     const struct hc_round_options options = {.query = buf_slice(&hc->scratch),
-                                             .timeout_ms = c->timeout_ms,
+                                             .timeout_ms = timeout_ms,
+                                             .is_early = c->is_early,
                                              .cause = c->cause,
                                              .done = on_round_done,
                                              .arg = c};
@@ -300,6 +329,26 @@ static struct hc_confirmation *confirmation_of(struct hc_check *check)
 
 /* ---- results of this server's probes ---- */
 
+/* Starts the confirmation of the first held failure, or continues its early round. */
+static void held_begin(struct hc_confirmation *c)
+{
+    const uint64_t now_ns = hc_loop_now();
+    const bool has_early_round = c->is_early && c->round != NULL;
+    const uint64_t expected_ns = c->round != NULL
+                                     ? c->round_ends_ns - MIN(c->round_ends_ns, now_ns)
+                                     : confirmation_timeout_ns(c, now_ns);
+    c->is_early = false;
+    c->held_ns = now_ns;
+    c->term = current_term(c->check->hc);
+    c->busy = false;
+    confirmation_wake_in(c, (c->cause == HC_CAUSE_UNREACHED ? expected_ns : 0) + STRAGGLER_NS);
+    if (has_early_round) {
+        hc_round_resume(c->round, c->cause);
+    } else {
+        confirmation_enqueue(c, HC_PRIORITY_HELD);
+    }
+}
+
 /* Holds a failure until other servers have probed the target. Returns false if they cannot. */
 static bool failure_hold(struct hc_check *check, const struct hc_probe *probe)
 {
@@ -312,26 +361,28 @@ static bool failure_hold(struct hc_check *check, const struct hc_probe *probe)
     c->may_move = true;
     buf_reset(&c->output);
     buf_add(&c->output, probe->output.p, len < HC_REMOTE_OUTPUT_MAX ? len : HC_REMOTE_OUTPUT_MAX);
+    check->n_recheck_skips = ROUTINE_REQUESTS - 1;
     if (c->n_held++ == 0) {
-        c->held_ns = hc_loop_now();
-        c->term = current_term(check->hc);
-        c->busy = false;
-        const uint64_t expected_ns = c->cause == HC_CAUSE_UNREACHED ? c->timeout_ms * MS : 0;
-        confirmation_wake_in(c, expected_ns + STRAGGLER_NS);
-        confirmation_enqueue(c, HC_PRIORITY_HELD);
+        held_begin(c);
     }
     return true;
 }
 
 /* Lets other servers probe a critical check from time to time: the target may be new, or it may
  * have recovered while this server cannot reach it. */
-static void failure_recheck(struct hc_check *check, enum hc_cause cause)
+static void failure_recheck(struct hc_check *check, const struct hc_probe *probe)
 {
     const uint64_t now_ns = hc_loop_now();
+    const enum hc_cause cause = probe->cause;
     const bool first = check->confirmation == NULL;
+    if (probe->n_requests > 0 && check->n_recheck_skips > 0) {
+        check->n_recheck_skips--;
+        return;
+    }
     if (now_ns < check->confirm_after_ns) {
         return;
     }
+    check->n_recheck_skips = ROUTINE_REQUESTS - 1;
     check->confirm_after_ns =
         now_ns + (cause == HC_CAUSE_UNREACHED ? ROUTINE_UNREACHED_NS : ROUTINE_REJECTED_NS);
     struct hc_confirmation *c = confirmation_of(check);
@@ -357,7 +408,28 @@ static void failure_handle(struct hc_check *check, const struct hc_probe *probe)
     }
     hc_check_result(check, REG_CRITICAL, buf_slice(&probe->output));
     if (doubtful && check->state.status == REG_CRITICAL) {
-        failure_recheck(check, probe->cause);
+        failure_recheck(check, probe);
+    }
+}
+
+void hc_confirm_overdue(struct hc_check *check)
+{
+    const bool delegated = check->confirmation != NULL && check->confirmation->delegated;
+    struct hc_confirmation *c =
+        delegated || check_failure_changes_status(&check->state) ? confirmation_of(check) : NULL;
+    if (c != NULL && c->round == NULL && c->n_held == 0 && !c->reaping) {
+        c->is_early = true;
+        c->cause = HC_CAUSE_UNREACHED;
+        confirmation_enqueue(c, HC_PRIORITY_NORMAL);
+        hc_confirm_next(check->hc);
+    }
+}
+
+void hc_confirm_probe_ended(struct hc_check *check)
+{
+    if (check->confirmation != NULL && check->confirmation->is_early) {
+        confirmation_leave_round(check->confirmation);
+        hc_confirm_next(check->hc);
     }
 }
 
@@ -393,6 +465,7 @@ void hc_confirm_cancel(struct hc_check *check)
 {
     struct hc_confirmation *c = check->confirmation;
     check->confirm_after_ns = 0;
+    check->n_recheck_skips = 0;
     if (c == NULL) {
         return;
     }

@@ -25,7 +25,7 @@ enum hc_outcome {
 
 enum hc_priority {
     HC_PRIORITY_HELD,    /* a status change waits for the confirmation */
-    HC_PRIORITY_NORMAL,  /* a deregistration, or the first confirmation of a critical check */
+    HC_PRIORITY_NORMAL,  /* an overdue probe, a deregistration, or a newly critical check */
     HC_PRIORITY_ROUTINE, /* a check that stays critical */
     HC_PRIORITIES
 };
@@ -47,6 +47,11 @@ struct hc_confirmer {
 void hc_confirmer_init(struct hc_confirmer *confirmer,
                        void (*on_reap_confirmed)(struct hc_check *check));
 
+/* Reports that the running probe of @check is overdue. If its failure would need a confirmation,
+ * the other servers start now. Call hc_confirm_probe_ended() after that probe. */
+void hc_confirm_overdue(struct hc_check *check);
+/* Discards the results of the other servers, unless hc_confirm_result() has needed them. */
+void hc_confirm_probe_ended(struct hc_check *check);
 /* Publishes the result of @probe through the thresholds of @check, now or after a confirmation.
  * Like hc_confirm_reap(), it must be called outside any read transaction. */
 void hc_confirm_result(struct hc_check *check, const struct hc_probe *probe);

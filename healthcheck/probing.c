@@ -36,6 +36,19 @@ static void on_probing_done(struct hc_pool_entry *entry, const struct hc_pool_re
     if (hc_check_probe_ended(check, result)) {
         probing_log(check, result);
         hc_confirm_result(check, result->probe);
+    }
+    hc_confirm_probe_ended(check);
+    hc_publisher_flush(check->hc);
+}
+
+/* The timeout of an extra probe is ignored, unless the probe then counts as the regular one or
+ * follows a refusal of the watched target. */
+static void on_probing_overdue(struct hc_pool_entry *entry)
+{
+    struct hc_check *check = container_of(entry, struct hc_check, pool_entry);
+    if (entry->deadline_ns >= check->state.deadline_ns ||
+        check->state.probe.extra.running == EXTRA_REPEAT) {
+        hc_confirm_overdue(check);
         hc_publisher_flush(check->hc);
     }
 }
@@ -47,7 +60,7 @@ static void on_probing_watch_ended(struct hc_pool_entry *entry)
 
 void hc_probing_init(struct hc *hc)
 {
-    static const struct hc_pool_callbacks callbacks = {.done = on_probing_done,
+    static const struct hc_pool_callbacks callbacks = {.done = on_probing_done, .overdue = on_probing_overdue,
                                                        .watch_ended = on_probing_watch_ended};
     hc_pool_init(&hc->pool, &hc->loop, &callbacks);
     hc->extra_metric = metrics_declare(

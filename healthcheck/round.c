@@ -31,6 +31,8 @@ struct hc_round {
     unsigned n_silent;
     bool rejected; /* a server was refused, so silence is no evidence of health */
     bool busy;
+    bool is_early;
+    const struct call *success; /* the first call that reached the target */
     const struct call *silent; /* a call whose UDP probe got no response */
     struct call calls[];
 };
@@ -83,11 +85,6 @@ bool hc_round_is_confirmed(const struct hc_round *round)
            !hc_stalled_since(round->hc, round->lost_ns);
 }
 
-void hc_round_abandon(struct hc_round *round)
-{
-    round->done = NULL;
-}
-
 /* Reports the verdict. @success is the call that reached the target, or NULL. */
 static void round_decide(struct hc_round *round, const struct call *success)
 {
@@ -119,8 +116,8 @@ static void round_count(struct hc_round *round, const struct call *call)
     } else if (result.silent) {
         round->n_silent++;
         round->silent = call;
-    } else {
-        round_decide(round, call);
+    } else if (round->success == NULL) {
+        round->success = call;
     }
 }
 
@@ -134,6 +131,36 @@ static void round_free(struct hc_round *round)
     free(round);
 }
 
+/* Decides the round as soon as that is possible, and frees it when it is over. */
+static void round_advance(struct hc_round *round)
+{
+    if (round->is_early) {
+        return;
+    }
+    if (round->done != NULL && round->success != NULL) {
+        round_decide(round, round->success);
+    } else if (round->done != NULL && round->n_pending == 0) {
+        round_decide(round, round->rejected ? NULL : round->silent);
+    }
+    if (round->n_pending == 0) {
+        round_free(round);
+    }
+}
+
+void hc_round_resume(struct hc_round *round, enum hc_cause cause)
+{
+    round->is_early = false;
+    round->rejected = round->rejected || cause == HC_CAUSE_REJECTED;
+    round_advance(round);
+}
+
+void hc_round_abandon(struct hc_round *round)
+{
+    round->done = NULL;
+    round->is_early = false;
+    round_advance(round);
+}
+
 static void on_call_done(struct reg_reply *reply)
 {
     const struct call *call = container_of(reply, struct call, req.reply);
@@ -141,13 +168,8 @@ static void on_call_done(struct reg_reply *reply)
     if (round->done != NULL) {
         round_count(round, call);
     }
-    if (--round->n_pending > 0) {
-        return;
-    }
-    if (round->done != NULL) {
-        round_decide(round, round->rejected ? NULL : round->silent);
-    }
-    round_free(round);
+    round->n_pending--;
+    round_advance(round);
 }
 
 static void round_send(struct hc_round *round, unsigned timeout_ms)
@@ -194,6 +216,7 @@ struct hc_round *hc_round_start(struct hc *hc, const struct hc_round_options *op
     round->hc = hc;
     round->done = options->done;
     round->arg = options->arg;
+    round->is_early = options->is_early;
     round->text = text;
     round->term = reg_proposer_status(hc->options.proposer).term;
     round->lost_ns = hc->loop.schedule.lost_ns;

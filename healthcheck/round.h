@@ -23,6 +23,7 @@ struct hc_round_options {
     unsigned timeout_ms;
     bool with_self;      /* this server runs the query too; otherwise its probe has failed */
     enum hc_cause cause; /* of that failure */
+    bool is_early;       /* this server's probe is still running; see hc_round_resume() */
     /* Called once, never inside hc_round_start(). @verdict is valid during the call. */
     void (*done)(void *arg, const struct hc_verdict *verdict);
     void *arg;
@@ -36,6 +37,9 @@ bool hc_round_is_possible(struct hc *hc);
 struct hc_round *hc_round_start(struct hc *hc, const struct hc_round_options *options);
 /* Returns true if the failure is confirmed, although a server may still be probing. */
 bool hc_round_is_confirmed(const struct hc_round *round);
+/* Reports that this server's probe has failed with @cause. An early round keeps its results until
+ * this call, which calls done() if they are sufficient. */
+void hc_round_resume(struct hc_round *round, enum hc_cause cause);
 /* Ignores the remaining results: done() is not called. */
 void hc_round_abandon(struct hc_round *round);
 

@@ -323,6 +323,7 @@ static void on_readable(struct hc_conn *c)
 
 static void on_connected(struct hc_conn *c)
 {
+    c->connected_ns = hc_loop_now();
     hc_schedule_set(&c->loop->schedule, &c->timer, c->deadline_ns);
     hc_socket_watch(c->socket, UV_READABLE);
     if (c->head.len == 0) {
@@ -491,6 +492,7 @@ void hc_conn_start(struct hc_conn *c, const struct hc_conn_options *options)
     c->tls_options = options->tls;
     c->deadline_ns = options->deadline_ns;
     c->lost_mark = c->loop->schedule.lost_ns;
+    c->connected_ns = 0;
     c->pending = 0;
     c->next_addr = 0;
     c->haste = false;

@@ -55,6 +55,7 @@ struct hc_conn {
     struct errmsg error;
     enum hc_cause cause; /* of the end; set before on_end */
     bool was_dropped;    /* the peer has refused, reset or closed it; set before on_end */
+    uint64_t connected_ns; /* when the TCP connection opened; 0: it has not */
     /* Private. */
     struct hc_loop *loop;
     enum hc_conn_state {

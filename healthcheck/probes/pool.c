@@ -37,6 +37,7 @@ struct hc_run {
     uint64_t started_ns;
     uint64_t lost_ns;
     struct hc_timer overlap_timer; /* set while the entry has a watched connection */
+    struct hc_timer overdue_timer;
     bool has_released_watch;
     bool is_slow;
 };
@@ -139,6 +140,50 @@ static void pool_close_slow_connection(struct hc_run *run, uint64_t duration_ns)
     }
 }
 
+/* ---- response times ---- */
+
+/* A UDP probe is never overdue, because it passes without a response. */
+static bool pool_uses_tcp(const struct hc_run *run)
+{
+    const uint8_t kind = run->decoded.probe.kind;
+    return hc_probe_goes_out(kind) && kind != REG_PROBE_UDP;
+}
+
+static uint64_t pool_overdue_at(const struct hc_run *run, bool is_connected)
+{
+    const uint64_t timeout_ns = run->probe.deadline_ns - run->started_ns;
+    return run->started_ns +
+           hc_response_times_overdue_ns(&run->entry->times, timeout_ns, is_connected);
+}
+
+static void on_overdue_timer(struct hc_timer *timer, uint64_t now_ns)
+{
+    struct hc_run *run = container_of(timer, struct hc_run, overdue_timer);
+    if (run->entry == NULL || run->probe.state != HC_PROBE_RUNNING) {
+        return;
+    }
+    const uint64_t overdue_ns = pool_overdue_at(run, run->probe.conn.connected_ns != 0);
+    if (now_ns < overdue_ns) {
+        hc_schedule_set(&run->pool->loop->schedule, timer, overdue_ns);
+    } else {
+        run->pool->callbacks->overdue(run->entry);
+    }
+}
+
+/* The first success after a failure has often waited for the recovery, so it is no sample unless
+ * there is no other. */
+static void pool_record_times(struct hc_run *run, uint64_t duration_ns)
+{
+    struct hc_pool_entry *entry = run->entry;
+    const uint64_t connected_ns = MAX(run->probe.conn.connected_ns, run->started_ns);
+    const bool has_failed = run->probe.status == REG_CRITICAL;
+    if (pool_uses_tcp(run) && !has_failed && (!entry->has_failed || entry->times.n_samples == 0)) {
+        hc_response_times_add(&entry->times, connected_ns - run->started_ns, duration_ns);
+    }
+    entry->has_failed = has_failed;
+    entry->last_duration_ns = duration_ns;
+}
+
 /* ---- probes ---- */
 
 static bool pool_is_quick(const struct hc_pool_entry *entry)
@@ -180,6 +225,7 @@ static void on_probe_done(struct hc_probe *probe)
                                     .duration_ns = hc_loop_now() - run->started_ns,
                                     .lost_ns = run->lost_ns};
     hc_schedule_clear(&pool->loop->schedule, &run->overlap_timer);
+    hc_schedule_clear(&pool->loop->schedule, &run->overdue_timer);
     if (!probe->canceled) {
         metrics_observe_ns(pool->duration_metric, result.duration_ns);
     }
@@ -188,7 +234,7 @@ static void on_probe_done(struct hc_probe *probe)
         result.outcome = pool_outcome_of(run);
         run->entry->run = NULL;
         if (!probe->only_connected) {
-            run->entry->last_duration_ns = result.duration_ns;
+            pool_record_times(run, result.duration_ns);
         }
         pool_replace_watch(run->entry, probe);
         pool->callbacks->done(run->entry, &result);
@@ -215,6 +261,7 @@ static struct hc_run *pool_take_run(struct hc_pool *pool, struct slice definitio
         run->pool = pool;
         list_init(&run->link);
         hc_timer_init(&run->overlap_timer, on_overlap_timer);
+        hc_timer_init(&run->overdue_timer, on_overdue_timer);
         hc_probe_init(&run->probe, pool->loop, on_probe_done);
     }
     buf_add_slice(&run->definition, definition);
@@ -248,6 +295,10 @@ static bool pool_start(struct hc_pool *pool, struct hc_pool_entry *entry)
     run->probe.request_mode = entry->request.mode;
     run->probe.keeps_connection = entry->request.keeps_connection;
     hc_probe_start(&run->probe, &run->decoded.probe, entry->request.output_max);
+    entry->deadline_ns = run->probe.deadline_ns;
+    if (pool_uses_tcp(run)) {
+        hc_schedule_set(&pool->loop->schedule, &run->overdue_timer, pool_overdue_at(run, false));
+    }
     if (entry->watch != NULL) {
         pool_limit_overlap(run);
     }
@@ -333,6 +384,7 @@ void hc_pool_cancel(struct hc_pool_entry *entry)
     struct hc_run *run = entry->run;
     list_remove(&entry->link);
     hc_pool_close_watch(entry);
+    entry->times = (struct hc_response_times){0};
     if (run != NULL) {
         entry->run = NULL;
         run->entry = NULL;

@@ -11,6 +11,7 @@
 #include "base/list.h"
 #include "healthcheck/probes/outcome.h"
 #include "healthcheck/probes/probe.h"
+#include "healthcheck/probes/response_times.h"
 
 enum { HC_POOL_MAX = 4096 }; /* probes at once; also at most half of the file descriptors */
 
@@ -28,14 +29,18 @@ struct hc_pool_request {
     bool keeps_connection; /* after a success, the entry watches the connection */
 };
 
-/* The place of one check in the pool. All members are private. */
+/* The place of one check in the pool. */
 struct hc_pool_entry {
+    struct hc_response_times times; /* of TCP-based probes */
+    uint64_t deadline_ns;           /* of the running or last probe */
+    /* Private. */
     struct list link;   /* in a queue of the pool */
     struct hc_run *run; /* NULL: no probe is running */
     struct hc_pool *pool;
     struct hc_watch *watch; /* of the last probe, until the next one ends; may be NULL */
     struct hc_pool_request request;
     uint64_t last_duration_ns; /* UINT64_MAX: no probe has ended */
+    bool has_failed;           /* the last probe has */
 };
 
 /* A probe that has ended. The pointers are valid during the callback. */
@@ -49,6 +54,7 @@ struct hc_pool_result {
 
 struct hc_pool_callbacks {
     void (*done)(struct hc_pool_entry *entry, const struct hc_pool_result *result);
+    void (*overdue)(struct hc_pool_entry *entry); /* once for a probe; see response_times.h */
     void (*watch_ended)(struct hc_pool_entry *entry); /* the target has closed the connection */
 };
 
@@ -87,7 +93,7 @@ static inline bool hc_pool_is_busy(const struct hc_pool *pool)
 void hc_pool_entry_init(struct hc_pool *pool, struct hc_pool_entry *entry);
 /* Runs a probe for the idle @entry as soon as possible, and calls done() later. */
 void hc_pool_submit(struct hc_pool_entry *entry, const struct hc_pool_request *request);
-/* Makes @entry idle at once, and closes its watched connection. done() is not called. */
+/* Makes @entry idle at once, closes its watched connection, and discards its times. done() is not called. */
 void hc_pool_cancel(struct hc_pool_entry *entry);
 /* Closes the watched connection of @entry, if it has one. */
 void hc_pool_close_watch(struct hc_pool_entry *entry);
