@@ -269,9 +269,17 @@ bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *r
     return check_dispatch(check, &event, slice_of(NULL, 0)).use_result;
 }
 
-void hc_check_connection_closed(struct hc_check *check)
+void hc_check_connection_closed(struct hc_check *check, bool was_silent)
 {
-    check_send(check, (struct check_event){.kind = CHECK_CONNECTION_CLOSED}, slice_of(NULL, 0));
+    check_send(check,
+               (struct check_event){.kind = CHECK_CONNECTION_CLOSED, .was_silent = was_silent},
+               slice_of(NULL, 0));
+}
+
+void hc_check_host_lost(struct hc_check *check, struct slice output)
+{
+    check_send(check, (struct check_event){.kind = CHECK_HOST_LOST, .status = REG_CRITICAL},
+               output);
 }
 
 void hc_check_result(struct hc_check *check, enum reg_status status, struct slice output)

@@ -15,6 +15,7 @@
 struct hc;
 struct hc_alias_fetch;
 struct hc_confirmation;
+struct hc_host_test;
 
 /* Each group of members is assigned only by the file that its comment names. */
 struct hc_check {
@@ -44,8 +45,10 @@ struct hc_check {
 
     /* confirm.c */
     struct hc_confirmation *confirmation; /* may be NULL */
-    uint8_t n_recheck_skips; /* further failures after a request that get no confirmation */
-    uint64_t confirm_after_ns;            /* no routine confirmation starts before this time */
+    uint8_t n_recheck_skips;   /* further failures after a request that get no confirmation */
+    uint64_t confirm_after_ns; /* no routine confirmation starts before this time */
+
+    struct hc_host_test *host_test; /* lost_host.c; may be NULL */
 
     /* alias.c and alias_fetch.c */
     struct reg_sub alias_checks;
@@ -78,8 +81,10 @@ void hc_check_take_row(struct hc_check *check,
 void hc_check_registered(struct hc_check *check);
 /* Reports the end of a probe. Returns false if its result does not apply. */
 bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *result);
-/* Reports that the target has closed the watched connection. */
-void hc_check_connection_closed(struct hc_check *check);
+/* Reports the end of the watched connection. The target has closed it, unless it @was_silent. */
+void hc_check_connection_closed(struct hc_check *check, bool was_silent);
+/* Reports that the host of the watched connection is lost. */
+void hc_check_host_lost(struct hc_check *check, struct slice output);
 /* Reports the result of a probe or an alias. */
 void hc_check_result(struct hc_check *check, enum reg_status status, struct slice output);
 /* Reports the success of another server's probe, after this server's probe has failed. */

@@ -18,6 +18,7 @@
 #include "healthcheck/deregistration.h"
 #include "healthcheck/hc.h"
 #include "healthcheck/lifecycle/drops.h"
+#include "healthcheck/lost_host.h"
 #include "healthcheck/probes/pool.h"
 #include "healthcheck/proposals.h"
 #include "healthcheck/publisher.h"
@@ -45,6 +46,7 @@ struct hc {
     struct hc_countdowns countdowns;
     struct hc_deregistration deregistration;
     struct hc_confirmer confirmer;
+    struct hc_host_tests host_tests;
     struct hc_sessions sessions;
     uint64_t spread;            /* check.c: see struct check_context */
     struct extra_budget budget; /* check.c */

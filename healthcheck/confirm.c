@@ -48,10 +48,10 @@ struct hc_confirmation {
     struct hc_timer timer;  /* set while a failure or a deregistration waits */
     uint64_t round_ends_ns; /* when the probes of the round time out */
     unsigned timeout_ms;    /* of the check */
-    enum hc_cause cause; /* of the newest failure */
-    unsigned n_held;     /* failures that the thresholds have not counted yet */
-    struct buf output;   /* of the newest held failure */
-    uint64_t held_ns;    /* since when they are held in this term */
+    enum hc_cause cause;    /* of the newest failure */
+    unsigned n_held;        /* failures that the thresholds have not counted yet */
+    struct buf output;      /* of the newest held failure */
+    uint64_t held_ns;       /* since when they are held in this term */
     uint64_t term;
     uint64_t move_after_ns;
     bool is_early;  /* the round starts, or has started, for a probe that is still running */
@@ -84,6 +84,12 @@ static bool check_is_confirmable(const struct hc_check *check, unsigned *timeout
     reg_read_end(hc->reader);
     *timeout_ms = hc_remote_timeout_ms(&def.probe);
     return confirmable;
+}
+
+bool hc_confirm_is_possible(const struct hc_check *check)
+{
+    unsigned timeout_ms;
+    return check_is_confirmable(check, &timeout_ms);
 }
 
 /* ---- one confirmation ---- */
@@ -334,9 +340,8 @@ static void held_begin(struct hc_confirmation *c)
 {
     const uint64_t now_ns = hc_loop_now();
     const bool has_early_round = c->is_early && c->round != NULL;
-    const uint64_t expected_ns = c->round != NULL
-                                     ? c->round_ends_ns - MIN(c->round_ends_ns, now_ns)
-                                     : confirmation_timeout_ns(c, now_ns);
+    const uint64_t expected_ns = c->round != NULL ? c->round_ends_ns - MIN(c->round_ends_ns, now_ns)
+                                                  : confirmation_timeout_ns(c, now_ns);
     c->is_early = false;
     c->held_ns = now_ns;
     c->term = current_term(c->check->hc);
@@ -446,8 +451,7 @@ void hc_confirm_result(struct hc_check *check, const struct hc_probe *probe)
 
 bool hc_confirm_reap(struct hc_check *check)
 {
-    unsigned timeout_ms;
-    if (!check_is_confirmable(check, &timeout_ms)) {
+    if (!hc_confirm_is_possible(check)) {
         return false;
     }
     struct hc_confirmation *c = confirmation_of(check);

@@ -47,6 +47,8 @@ struct hc_confirmer {
 void hc_confirmer_init(struct hc_confirmer *confirmer,
                        void (*on_reap_confirmed)(struct hc_check *check));
 
+/* Returns true if other servers confirm the failures of @check. */
+bool hc_confirm_is_possible(const struct hc_check *check);
 /* Reports that the running probe of @check is overdue. If its failure would need a confirmation,
  * the other servers start now. Call hc_confirm_probe_ended() after that probe. */
 void hc_confirm_overdue(struct hc_check *check);

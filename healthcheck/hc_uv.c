@@ -82,6 +82,7 @@ static int hc_thread_init(struct hc *hc, struct errmsg *e)
         return rc;
     }
     hc->loop.tls = hc->options.tls;
+    hc->loop.host_timeout_s = (int)((hc->options.settings.host_timeout_ns + 999999999) / 1000000000);
     mailbox_open(&hc->mailbox, &hc->loop.uv, on_async);
     hc_timer_init(&hc->turn, on_turn);
     rc = hc_state_open(hc, hc_wake, e);

@@ -33,6 +33,10 @@ static void on_probing_done(struct hc_pool_entry *entry, const struct hc_pool_re
                   "node=%.*s check=%.*s",
                   SLICE_ARGS(check->node), SLICE_ARGS(check->id));
     }
+    if (result->outcome.reply != HC_REPLY_NONE && check->host_test != NULL) {
+        hc_host_test_cancel(check); /* the host has responded */
+        hc_host_tests_next(check->hc);
+    }
     if (hc_check_probe_ended(check, result)) {
         probing_log(check, result);
         hc_confirm_result(check, result->probe);
@@ -53,14 +57,20 @@ static void on_probing_overdue(struct hc_pool_entry *entry)
     }
 }
 
-static void on_probing_watch_ended(struct hc_pool_entry *entry)
+static void on_probing_watch_ended(struct hc_pool_entry *entry, const union hc_addr *silent)
 {
-    hc_check_connection_closed(container_of(entry, struct hc_check, pool_entry));
+    struct hc_check *check = container_of(entry, struct hc_check, pool_entry);
+    if (silent != NULL) {
+        hc_host_test_start(check, silent);
+    } else {
+        hc_check_connection_closed(check, false);
+    }
 }
 
 void hc_probing_init(struct hc *hc)
 {
-    static const struct hc_pool_callbacks callbacks = {.done = on_probing_done, .overdue = on_probing_overdue,
+    static const struct hc_pool_callbacks callbacks = {.done = on_probing_done,
+                                                       .overdue = on_probing_overdue,
                                                        .watch_ended = on_probing_watch_ended};
     hc_pool_init(&hc->pool, &hc->loop, &callbacks);
     hc->extra_metric = metrics_declare(
@@ -73,5 +83,6 @@ void hc_probing_cancel(struct hc_check *check)
 {
     check->has_logged_probe = false;
     hc_confirm_cancel(check);
+    hc_host_test_cancel(check);
     hc_pool_cancel(&check->pool_entry);
 }

@@ -44,23 +44,33 @@ unsigned hc_remote_timeout_ms(const struct reg_probe *def)
     return ms < HC_REMOTE_TIMEOUT_MAX_MS ? (unsigned)ms : HC_REMOTE_TIMEOUT_MAX_MS;
 }
 
-/* Returns true if the target of @def depends on the machine that runs the probe: it is that
- * machine, or its IPv6 zone names an interface of that machine. */
-static bool target_is_loopback(const struct reg_probe *def)
+bool hc_remote_parse_target(const struct reg_probe *def, struct url *url)
 {
-    struct url url = {0};
     struct slice target = def->target;
+    struct errmsg e;
+    *url = (struct url){0};
+    if (def->kind == REG_PROBE_HTTP) {
+        return url_parse(target, url, &e) == 0;
+    }
     if (def->kind == REG_PROBE_GRPC) {
         const char *slash = target.len == 0 ? NULL : memchr(target.p, '/', target.len);
         target.len = slash == NULL ? target.len : (size_t)(slash - target.p);
     }
-    struct errmsg e;
-    const int rc = def->kind == REG_PROBE_HTTP
-                       ? url_parse(target, &url, &e)
-                       : url_hostport_split(target, &url.host, &url.port, &e);
-    return rc == 0 && (url_is_loopback(url.host) || url.host.len == 0 || url.zone.len > 0 ||
-                       url_zone_split(&url.host).len > 0 || slice_is(url.host, "0.0.0.0") ||
-                       slice_is(url.host, "::"));
+    if (url_hostport_split(target, &url->host, &url->port, &e) != 0) {
+        return false;
+    }
+    url->zone = url_zone_split(&url->host);
+    return true;
+}
+
+/* Returns true if the target of @def depends on the machine that runs the probe: it is that
+ * machine, or its IPv6 zone names an interface of that machine. */
+static bool target_is_loopback(const struct reg_probe *def)
+{
+    struct url url;
+    return hc_remote_parse_target(def, &url) &&
+           (url_is_loopback(url.host) || url.host.len == 0 || url.zone.len > 0 ||
+            slice_is(url.host, "0.0.0.0") || slice_is(url.host, "::"));
 }
 
 bool hc_remote_is_possible(struct hc *hc, const struct reg_probe *def)

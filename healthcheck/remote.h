@@ -27,6 +27,8 @@ struct hc_remote_result {
 
 /* Returns the timeout of a remote probe of @def. */
 unsigned hc_remote_timeout_ms(const struct reg_probe *def);
+/* Sets the host and the zone in @url from the target of @def. Returns false if that is invalid. */
+bool hc_remote_parse_target(const struct reg_probe *def, struct url *url);
 /* Returns true if @def reaches the same target from every server. Call it in a read transaction. */
 bool hc_remote_is_possible(struct hc *hc, const struct reg_probe *def);
 

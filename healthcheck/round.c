@@ -33,7 +33,7 @@ struct hc_round {
     bool busy;
     bool is_early;
     const struct call *success; /* the first call that reached the target */
-    const struct call *silent; /* a call whose UDP probe got no response */
+    const struct call *silent;  /* a call whose UDP probe got no response */
     struct call calls[];
 };
 

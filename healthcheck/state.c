@@ -67,6 +67,7 @@ int hc_state_init(struct hc *hc, const struct hc_options *options, void (*wake)(
                       on_proposal_capacity);
     hc_publisher_init(&hc->publisher);
     hc_confirmer_init(&hc->confirmer, hc_deregistration_confirmed);
+    hc_host_tests_init(&hc->host_tests);
     hc_checks_init(hc);
     list_init(&hc->external_nodes);
     list_init(&hc->remote_jobs);
@@ -159,5 +160,6 @@ void hc_state_turn(struct hc *hc)
     hc_requests_run(hc);
     hc_remote_run(hc);
     hc_confirm_next(hc);
+    hc_host_tests_next(hc);
     hc_publisher_flush(hc);
 }

@@ -56,6 +56,15 @@ static int finish_role(struct config *c, struct errmsg *e)
     return 0;
 }
 
+/* The host timeout applies only to watched connections. */
+static int finish_checks(struct config *c, struct errmsg *e)
+{
+    (void)e;
+    c->checks.connection_watch =
+        finish_switch(c->connection_watch_given, c->checks.host_timeout_ns > 0);
+    return 0;
+}
+
 static int finish_logging(struct config *c, struct errmsg *e)
 {
     enum log_level level;
@@ -408,6 +417,7 @@ static int finish_watches(struct config *c, struct errmsg *e)
 static int (*const finish_steps[])(struct config *c, struct errmsg *e) = {
     finish_data_dir,
     finish_role,
+    finish_checks,
     finish_logging,
     finish_acl,
     finish_audit,

@@ -272,7 +272,7 @@ static void probes_end(struct step *step)
 static void probes_connection_closed(struct step *step)
 {
     const struct extra_probes_context context = probes_extra_context(step);
-    extra_connection_closed(&step->state->probe.extra, &context);
+    extra_connection_closed(&step->state->probe.extra, &context, step->event->was_silent);
     probes_follow_extra(step);
 }
 
@@ -322,6 +322,12 @@ static void step_probed(struct step *step)
         case CHECK_PROBE_STALLED:
             if (state->phase == CHECK_PROBING) {
                 probes_end(step);
+            }
+            break;
+        case CHECK_HOST_LOST:
+            if (state->status != REG_CRITICAL) {
+                extra_host_lost(&state->probe.extra);
+                probes_count_result(step);
             }
             break;
         case CHECK_REACHED:
@@ -536,6 +542,7 @@ struct check_actions check_step(struct check_state *state,
         case CHECK_PROBE_ENDED:
         case CHECK_PROBE_STALLED:
         case CHECK_CONNECTION_CLOSED:
+        case CHECK_HOST_LOST:
         case CHECK_RESULT:
         case CHECK_REACHED:
         case CHECK_HEARTBEAT:

@@ -66,6 +66,7 @@ enum check_event_kind {
     CHECK_PROBE_ENDED,
     CHECK_PROBE_STALLED,     /* a probe has ended, and this thread was stalled while it ran */
     CHECK_CONNECTION_CLOSED, /* the target has closed the watched connection */
+    CHECK_HOST_LOST,         /* the host of the watched connection responds to no server */
     CHECK_RESULT,            /* of an alias, or of a probe after any confirmation */
     CHECK_REACHED,           /* another server's probe has succeeded where this server's failed */
     CHECK_HEARTBEAT
@@ -75,6 +76,7 @@ struct check_event {
     enum check_event_kind kind;
     enum reg_status status; /* of the check at its start, or of a row, probe, result or heartbeat */
     uint64_t duration_ns;   /* of a probe */
+    bool was_silent; /* a connection has ended by the host timeout, but the host is not lost */
     struct hc_probe_outcome outcome;
     struct check_start start;
 };

@@ -228,24 +228,37 @@ void extra_attach(struct extra_probes *extra, const struct extra_probes_context 
 }
 
 /* A target with a short keep-alive time closes each connection soon after its request. It gets at
- * most two requests in an interval. The allowance is for an occasional close, as by a reload. */
+ * most two requests in an interval. The allowance is for an occasional close, as by a reload. A
+ * silence uses less of it, because a faulty link often precedes the loss of a host. */
 static bool watch_take_request(struct extra_probes *extra,
-                               const struct extra_probes_context *context)
+                               const struct extra_probes_context *context,
+                               bool was_silent)
 {
     const uint64_t interval_ns = context->interval_ns;
-    const struct extra_rate rate = {
-        REATTACH_INTERVALS * MIN(interval_ns, REATTACH_COST_MAX_NS / REATTACH_INTERVALS), 1};
+    const uint64_t allowance_ns =
+        REATTACH_INTERVALS * MIN(interval_ns, REATTACH_COST_MAX_NS / REATTACH_INTERVALS);
+    const unsigned burst = was_silent ? REATTACH_INTERVALS : 1;
+    const struct extra_rate rate = {allowance_ns / burst, burst};
     /* The margin is for a keep-alive time of exactly half the interval, such as 5 s. */
     return context->now_ns - extra->requested_ns >= interval_ns / 2 - interval_ns / 100 ||
            limit_take(&extra->reattachments, rate, context->now_ns);
 }
 
-void extra_connection_closed(struct extra_probes *extra, const struct extra_probes_context *context)
+void extra_connection_closed(struct extra_probes *extra,
+                             const struct extra_probes_context *context,
+                             bool was_silent)
 {
     if (extra->wanted == EXTRA_NONE && extra_may_keep_connection(extra, context)) {
-        watch_want(extra, watch_take_request(extra, context) ? EXTRA_CLOSED : EXTRA_CONNECT,
+        watch_want(extra,
+                   watch_take_request(extra, context, was_silent) ? EXTRA_CLOSED : EXTRA_CONNECT,
                    context->now_ns);
     }
+}
+
+void extra_host_lost(struct extra_probes *extra)
+{
+    extra->is_provisional = true;
+    extra->is_verified = false;
 }
 
 bool extra_may_keep_connection(const struct extra_probes *extra,

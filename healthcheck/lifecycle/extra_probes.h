@@ -97,9 +97,13 @@ void extra_failed(struct extra_probes *extra,
                   const struct extra_probes_context *context,
                   bool is_change);
 
-/* Reports that the target has closed the watched connection. */
+/* Reports the end of the watched connection. The target has closed it, unless it @was_silent. */
 void extra_connection_closed(struct extra_probes *extra,
-                             const struct extra_probes_context *context);
+                             const struct extra_probes_context *context,
+                             bool was_silent);
+
+/* Reports that the host of the watched connection is lost. That failure is provisional. */
+void extra_host_lost(struct extra_probes *extra);
 
 /* Starts the wanted probe, which is due, and returns true. Otherwise it postpones or drops the
  * probe. No extra probe starts on a node that @is_busy. */

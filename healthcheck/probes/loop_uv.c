@@ -106,6 +106,7 @@ int hc_loop_init(struct hc_loop *loop, uint64_t seed, struct errmsg *e)
     *loop = (struct hc_loop){.armed_ms = UINT64_MAX, .files_max = files_for_many()};
     loop->watches_max =
         known && lim.rlim_cur / 3 < HC_WATCHES_MAX ? (unsigned)(lim.rlim_cur / 3) : HC_WATCHES_MAX;
+    list_init(&loop->watches);
     hc_schedule_init(&loop->schedule);
     rng_seed(&loop->rng, seed);
     loop->read = malloc(HC_READ_SIZE);

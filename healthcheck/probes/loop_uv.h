@@ -13,6 +13,7 @@
 #include <uv.h>
 
 #include "base/err.h"
+#include "base/list.h"
 #include "base/net/proxy.h"
 #include "base/owner.h"
 #include "base/rand.h"
@@ -43,6 +44,8 @@ struct hc_loop {
     struct proxies proxies;
     unsigned n_watches; /* watch.h */
     unsigned watches_max;
+    struct list watches;
+    int host_timeout_s; /* a watch ends after this silence of its host; 0: never */
     unsigned files_max; /* no watch gets a descriptor from this one on: base/files.h */
     struct rng rng;
     uint64_t wake_by_ns; /* when the loop went to wait: until when, at the latest */

@@ -96,8 +96,10 @@ void hc_pool_close_watch(struct hc_pool_entry *entry)
 static void on_watch_ended(void *arg)
 {
     struct hc_pool_entry *entry = arg;
+    const union hc_addr *silent = hc_watch_silent_address(entry->watch);
+    const union hc_addr address = silent != NULL ? *silent : (union hc_addr){0};
     hc_pool_close_watch(entry);
-    entry->pool->callbacks->watch_ended(entry);
+    entry->pool->callbacks->watch_ended(entry, silent != NULL ? &address : NULL);
 }
 
 /* Replaces the watched connection of @entry with that of its ended @probe, if there is one. */
@@ -112,12 +114,21 @@ static void pool_replace_watch(struct hc_pool_entry *entry, struct hc_probe *pro
     }
 }
 
+/* While the probe cannot connect and the host may be lost, the connection stays open, so that its
+ * keepalive probes can continue. */
 static void on_overlap_timer(struct hc_timer *timer, uint64_t now_ns)
 {
-    (void)now_ns;
     struct hc_run *run = container_of(timer, struct hc_run, overlap_timer);
-    if (run->entry != NULL && run->entry->watch != NULL && run->probe.state == HC_PROBE_RUNNING) {
-        run->has_released_watch = true;
+    if (run->entry == NULL || run->entry->watch == NULL || run->probe.state != HC_PROBE_RUNNING) {
+        return;
+    }
+    const uint64_t age_ns = now_ns - run->started_ns;
+    const bool is_patient = age_ns < (run->probe.deadline_ns - run->started_ns) / 2;
+    run->has_released_watch = true;
+    if (run->probe.conn.connected_ns == 0 &&
+        hc_watch_may_be_silent(run->entry->watch, age_ns, is_patient)) {
+        hc_schedule_set(&run->pool->loop->schedule, timer, now_ns + POOL_OVERLAP_MARGIN_NS);
+    } else {
         hc_pool_close_watch(run->entry);
     }
 }

@@ -55,7 +55,8 @@ struct hc_pool_result {
 struct hc_pool_callbacks {
     void (*done)(struct hc_pool_entry *entry, const struct hc_pool_result *result);
     void (*overdue)(struct hc_pool_entry *entry); /* once for a probe; see response_times.h */
-    void (*watch_ended)(struct hc_pool_entry *entry); /* the target has closed the connection */
+    /* The target has closed the connection, or its host at @silent, if that is set, is silent. */
+    void (*watch_ended)(struct hc_pool_entry *entry, const union hc_addr *silent);
 };
 
 struct hc_pool {
@@ -93,7 +94,8 @@ static inline bool hc_pool_is_busy(const struct hc_pool *pool)
 void hc_pool_entry_init(struct hc_pool *pool, struct hc_pool_entry *entry);
 /* Runs a probe for the idle @entry as soon as possible, and calls done() later. */
 void hc_pool_submit(struct hc_pool_entry *entry, const struct hc_pool_request *request);
-/* Makes @entry idle at once, closes its watched connection, and discards its times. done() is not called. */
+/* Makes @entry idle at once, closes its watched connection, and discards its times. done() is not
+ * called. */
 void hc_pool_cancel(struct hc_pool_entry *entry);
 /* Closes the watched connection of @entry, if it has one. */
 void hc_pool_close_watch(struct hc_pool_entry *entry);

@@ -6,10 +6,19 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
+#include "base/net/keepalive.h"
+#include "base/net/tcp_activity.h"
+
+/* The first keepalive probe is sent after 1 s, and its response is overdue after this silence. */
+enum { KEEPALIVE_OVERDUE_MS = 1500 };
+enum { CLOCK_TICK_MS = 10 }; /* the precision of the kernel's times */
+
 struct hc_watch {
+    struct list link; /* in loop->watches */
     struct hc_socket *socket;
     nghttp2_session *session; /* NULL: HTTP/1 */
     size_t n_received;
+    bool is_silent;            /* the kernel has given up on the host */
     void (*on_end)(void *arg); /* NULL: not started */
     void *arg;
 };
@@ -70,6 +79,9 @@ static bool watch_receive(struct hc_watch *watch)
 {
     char *bytes = watch->socket->loop->read;
     const ssize_t n = recv(watch->socket->fd, bytes, HC_READ_SIZE, 0);
+    /* After an ICMP message, the kernel reports that error instead of the timeout. */
+    watch->is_silent = n < 0 && (errno == ETIMEDOUT || errno == EHOSTUNREACH ||
+                                 errno == ENETUNREACH || errno == EHOSTDOWN);
     return n > 0 ? watch_take_input(watch, slice_of(bytes, (size_t)n)) : n < 0 && errno == EAGAIN;
 }
 
@@ -102,6 +114,13 @@ struct hc_watch *hc_watch_new(struct hc_socket *socket,
     }
     *watch = (struct hc_watch){.socket = socket, .session = session};
     loop->n_watches++;
+    list_init(&watch->link);
+    list_push(&loop->watches, &watch->link);
+    if (loop->host_timeout_s > 0) {
+        keepalive_set_times(
+            socket->fd,
+            (struct keepalive){.idle_s = 1, .interval_s = 1, .count = loop->host_timeout_s - 1});
+    }
     socket->ready = on_watch_ready;
     socket->user = watch;
     if (session != NULL) {
@@ -121,10 +140,37 @@ void hc_watch_start(struct hc_watch *watch, void (*on_end)(void *arg), void *arg
     hc_socket_watch(watch->socket, UV_READABLE);
 }
 
+const union hc_addr *hc_watch_silent_address(const struct hc_watch *watch)
+{
+    return watch->is_silent && watch->socket->loop->host_timeout_s > 0 ? &watch->socket->to : NULL;
+}
+
+bool hc_watch_may_be_silent(const struct hc_watch *watch, uint64_t age_ns, bool is_patient)
+{
+    struct tcp_activity activity;
+    return watch->socket->loop->host_timeout_s > 0 &&
+           tcp_activity_read(watch->socket->fd, &activity) &&
+           activity.silent_ms + CLOCK_TICK_MS >= age_ns / 1000000 &&
+           (is_patient || activity.probes > 0);
+}
+
+void hc_watches_list(const struct hc_loop *loop, struct buf *hosts)
+{
+    for (struct list *link = loop->watches.next; link != &loop->watches; link = link->next) {
+        const struct hc_watch *watch = container_of(link, struct hc_watch, link);
+        const struct hc_watched_host host = {
+            .ip = sockaddr_ip(&watch->socket->to),
+            .is_silent =
+                hc_watch_may_be_silent(watch, KEEPALIVE_OVERDUE_MS * (uint64_t)1000000, false)};
+        buf_add(hosts, &host, sizeof host);
+    }
+}
+
 void hc_watch_close(struct hc_watch *watch)
 {
     if (watch != NULL) {
         watch->socket->loop->n_watches--;
+        list_remove(&watch->link);
         nghttp2_session_del(watch->session);
         hc_socket_close(watch->socket);
         free(watch);

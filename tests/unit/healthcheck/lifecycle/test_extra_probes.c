@@ -592,6 +592,28 @@ static void a_short_restart_is_a_short_failure(void **unused)
     assert_false(slow->is_watched);
 }
 
+static void a_lost_host_is_a_provisional_failure(void **unused)
+{
+    const struct check_event lost = {.kind = CHECK_HOST_LOST, .status = REG_CRITICAL};
+    for (uint64_t phase_ns = 0; phase_ns < INTERVAL; phase_ns += SECOND) {
+        set_up(unused);
+        add(HC_REPLY_SUCCEEDED);
+        advance(MINUTE + phase_ns);
+        one->reply = HC_REPLY_NONE;
+        advance(3 * SECOND);
+        one->is_watched = false;
+        send(one, lost);
+        assert_int_equal(one->check.status, REG_CRITICAL);
+        assert_false(one->check.countdown.is_running);
+        advance(INTERVAL + TIMEOUT);
+        assert_true(one->check.countdown.is_running);
+        send(one, lost);
+        assert_true(one->check.countdown.is_running);
+        one->reply = HC_REPLY_SUCCEEDED;
+        assert_in_range(run_until(one, REG_PASSING), 0, INTERVAL + TIMEOUT);
+    }
+}
+
 static void a_passing_check_is_watched_from_its_start(void **unused)
 {
     (void)unused;
@@ -768,6 +790,7 @@ int main(void)
         TEST(an_error_is_found_within_an_interval),
         TEST(rare_errors_pause_the_watch_briefly),
         TEST(a_short_restart_is_a_short_failure),
+        TEST(a_lost_host_is_a_provisional_failure),
         TEST(a_passing_check_is_watched_from_its_start),
         TEST(a_flapping_target_returns_to_its_interval),
         TEST(an_extra_probe_does_not_delay_a_timeout),
