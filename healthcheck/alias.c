@@ -9,10 +9,13 @@
  * A client agent has only the nodes that it has fetched (alias_fetch.h). It looks for the service on
  * the named node alone, and the check keeps its status until that node is cached.
  *
+ * The name and output of a failing check are copied only with permission (alias_access.h).
+ *
  * The checks and services of the node that has it are watched; while no node has it, all services.
  * All aliases are looked at together, see hc_sync_all(). */
 #include "healthcheck/alias.h"
 
+#include "healthcheck/alias_access.h"
 #include "healthcheck/alias_fetch.h"
 #include "healthcheck/checker.h"
 #include "healthcheck/probes/result.h"
@@ -28,10 +31,14 @@ struct verdict {
     bool local;
     bool incomplete; /* an imported check has no status yet */
     enum reg_status status;
+    struct hc_alias_cause cause; /* of the output, unless the status is passing */
 };
 
-/* Count in the checks that @it yields, worst first found; true once one is critical. */
-static bool alias_count_checks(struct verdict *verdict, struct reg_iter *it)
+/* Count in the checks that @it yields, worst first found; true once one is critical. @instance_name
+ * is empty for the checks of a node. */
+static bool alias_count_checks(struct verdict *verdict,
+                               struct reg_iter *it,
+                               struct slice instance_name)
 {
     struct reg_check rec;
     struct buf *text = &verdict->hc->text;
@@ -49,6 +56,7 @@ static bool alias_count_checks(struct verdict *verdict, struct reg_iter *it)
         enum reg_status status = reg_status_of(rec.status);
         if (status == REG_CRITICAL || status == REG_WARNING) {
             verdict->status = status;
+            verdict->cause = (struct hc_alias_cause){rec.node, rec.service_name, instance_name};
             buf_reset(text);
             buf_add_str(text, "Aliased check ");
             hc_text_quote(text, rec.name);
@@ -94,6 +102,7 @@ void hc_alias_unwatch(struct hc_check *check)
 {
     alias_remove_watches(check);
     hc_alias_release(check);
+    check->alias_is_open = false;
 }
 
 /* Watch @node; for a service that is @lost all services, too: it may come back anywhere. */
@@ -156,7 +165,28 @@ static bool alias_find(struct hc_check *check,
     return true;
 }
 
-/* Makes @check critical if the client agent cannot cache @node. */
+/* Reports the result in hc->text. @is_open is false if the text replaces a hidden output. A change
+ * of access must not wait for check_update_interval, nor must the first result of this process. */
+static void alias_report(struct hc_check *check, enum reg_status status, bool is_open)
+{
+    hc_check_result(check, status, buf_slice(&check->hc->text));
+    if (!is_open || !check->alias_is_open) {
+        hc_publisher_write_output(check);
+    }
+    check->alias_is_open = is_open;
+}
+
+/* Returns true if @check has had a result, in this process or an earlier one. */
+static bool alias_has_result(const struct hc_check *check)
+{
+    reg_read_begin(check->hc->reader);
+    const bool has_output = hc_publisher_output(check).len > 0;
+    reg_read_end(check->hc->reader);
+    return has_output || check->publication.write.has_result;
+}
+
+/* Makes @check critical if the client agent cannot cache @node. After a denial, an alias with a
+ * result keeps its status, so that the rotation of the agent's token causes no outage. */
 static void alias_report_uncached(struct hc_check *check,
                                   struct slice node,
                                   enum hc_alias_source source)
@@ -171,13 +201,41 @@ static void alias_report_uncached(struct hc_check *check,
         buf_printf(text,
                    "the servers denied the request. Give acl.tokens.agent the rule node \"%.*s\" "
                    "{ policy = \"read\" }, and service:read for every service on that node. If it "
-                   "has these rules, see the agent's log.",
+                   "has these rules, see the agent's log. Until then, the status of this check "
+                   "does not change.",
                    SLICE_ARGS(node));
     } else {
         buf_add_str(text, "the name is invalid, the agent's cache is full, or the servers do not "
                           "respond. See the agent's log.");
     }
-    hc_check_result(check, REG_CRITICAL, buf_slice(text));
+    const bool keeps_status = source == HC_ALIAS_DENIED && alias_has_result(check);
+    alias_report(check, keeps_status ? check->state.status : REG_CRITICAL, false);
+}
+
+/* Ends the read transaction. Replaces hc->text and returns false if the alias may not copy the
+ * output of @cause, which points into that transaction. */
+static bool alias_authorize(struct hc_check *check,
+                            const struct reg_probe *probe,
+                            struct hc_alias_cause cause)
+{
+    struct hc *hc = check->hc;
+    struct buf names = BUF_INIT;
+    buf_put_bytes(&names, cause.node);
+    buf_put_bytes(&names, cause.service_name);
+    buf_put_bytes(&names, cause.instance_name);
+    reg_read_end(hc->reader);
+    struct rd in = rd_of(buf_slice(&names));
+    cause.node = rd_bytes(&in);
+    cause.service_name = rd_bytes(&in);
+    cause.instance_name = rd_bytes(&in);
+    const char *denial =
+        buf_ok(&names) ? hc_alias_access_denial(check, probe, &cause) : err_text(E_NOMEM);
+    buf_fini(&names);
+    if (denial != NULL) {
+        buf_reset(&hc->text);
+        buf_add_str(&hc->text, denial);
+    }
+    return denial == NULL;
 }
 
 void hc_alias_eval(struct hc_check *check)
@@ -196,6 +254,7 @@ void hc_alias_eval(struct hc_check *check)
     buf_reset(&hc->text);
     buf_add_str(&hc->text, "No checks found.");
 
+    hc_alias_access_prepare(check);
     reg_read_begin(hc->reader);
     const bool is_client = hc_is_client_agent(hc);
     const enum hc_alias_source source =
@@ -211,10 +270,10 @@ void hc_alias_eval(struct hc_check *check)
     alias_watch(check, node, lost && !is_client);
     found.node = node;
     reg_host_checks(hc->reader, &it, &found);
-    bool done = alias_count_checks(&verdict, &it);
+    bool done = alias_count_checks(&verdict, &it, slice_of(NULL, 0));
     if (!done && service.len > 0) {
         reg_instance_checks(hc->reader, &it, node, lost ? service : found.id);
-        (void)alias_count_checks(&verdict, &it); /* nothing comes behind */
+        (void)alias_count_checks(&verdict, &it, found.name); /* nothing comes behind */
     }
     if (lost) {
         verdict.status = REG_CRITICAL;
@@ -222,8 +281,13 @@ void hc_alias_eval(struct hc_check *check)
         buf_printf(&hc->text, "Service %.*s could not be found on node %.*s", (int)service.len,
                    service.p, (int)other.len, other.len == 0 ? "" : other.p);
     }
-    reg_read_end(hc->reader);
+    bool is_open = true;
+    if (lost || verdict.status == REG_PASSING) {
+        reg_read_end(hc->reader);
+    } else {
+        is_open = alias_authorize(check, &def.probe, verdict.cause);
+    }
     if (!verdict.incomplete || verdict.status == REG_CRITICAL) {
-        hc_check_result(check, verdict.status, buf_slice(&hc->text));
+        alias_report(check, verdict.status, is_open);
     }
 }

@@ -7,6 +7,7 @@
 #include "healthcheck/alias_fetch.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "registry/cache/cache.h"
 #include "registry/client_agent.h"
@@ -25,8 +26,14 @@ struct hc_alias_fetch {
     enum hc_alias_source source;
     bool in_flight;
     unsigned failures;
-    char node[];
+    char name[]; /* of a node, or the secret of a token */
 };
+
+static void alias_fetch_free(struct hc_alias_fetch *fetch)
+{
+    explicit_bzero(fetch->name, fetch->request.name.len);
+    free(fetch);
+}
 
 static void alias_fetch_wait(struct hc_alias_fetch *fetch, uint64_t delay_ns)
 {
@@ -46,7 +53,7 @@ static void alias_fetch_on_reply(struct reg_reply *reply)
     fetch->hc->n_alias_fetches--;
     fetch->in_flight = false;
     if (fetch->check == NULL) {
-        free(fetch);
+        alias_fetch_free(fetch);
         return;
     }
     fetch->failures = fetch->request.status == E_DENIED ? fetch->failures + 1 : 0;
@@ -59,17 +66,19 @@ static void alias_fetch_on_reply(struct reg_reply *reply)
     hc_changes_mark(&fetch->hc->changes, HC_TOPIC_ALIASES);
 }
 
-static struct hc_alias_fetch *alias_fetch_new(struct hc_check *check, struct slice node)
+static struct hc_alias_fetch *alias_fetch_new(struct hc_check *check,
+                                              enum reg_cache_kind kind,
+                                              struct slice name)
 {
-    struct hc_alias_fetch *fetch = calloc(1, sizeof *fetch + node.len);
+    struct hc_alias_fetch *fetch = calloc(1, sizeof *fetch + name.len);
     if (fetch == NULL) {
         return NULL;
     }
-    memcpy(fetch->node, node.p, node.len);
+    memcpy(fetch->name, name.p, name.len);
     fetch->request =
         (struct reg_fetch_req){.reply = {.to = &check->hc->replies, .done = alias_fetch_on_reply},
-                               .kind = REG_CACHE_NODE,
-                               .name = slice_of(fetch->node, node.len)};
+                               .kind = kind,
+                               .name = slice_of(fetch->name, name.len)};
     fetch->hc = check->hc;
     fetch->check = check;
     fetch->source = HC_ALIAS_PENDING;
@@ -80,6 +89,9 @@ static struct hc_alias_fetch *alias_fetch_new(struct hc_check *check, struct sli
 static void alias_fetch_submit(struct hc_alias_fetch *fetch)
 {
     struct reg_cache_port *cache = fetch->hc->options.cache;
+    if (fetch->in_flight || heap_is_set(&fetch->timer.node)) {
+        return;
+    }
     const int rc = cache->fetch(cache, &fetch->request);
     if (rc == 0) {
         fetch->in_flight = true;
@@ -97,7 +109,7 @@ enum hc_alias_source hc_alias_fetch(struct hc_check *check, struct slice node)
 {
     struct hc *hc = check->hc;
     if (check->alias_fetch == NULL) {
-        check->alias_fetch = alias_fetch_new(check, node);
+        check->alias_fetch = alias_fetch_new(check, REG_CACHE_NODE, node);
     }
     struct hc_alias_fetch *fetch = check->alias_fetch;
     if (fetch == NULL) {
@@ -114,22 +126,39 @@ enum hc_alias_source hc_alias_fetch(struct hc_check *check, struct slice node)
         fetch->source = HC_ALIAS_PENDING;
         hc_schedule_clear(&hc->loop.schedule, &fetch->timer);
     }
-    if (!fetch->in_flight && !heap_is_set(&fetch->timer.node)) {
-        alias_fetch_submit(fetch);
-    }
+    alias_fetch_submit(fetch);
     return fetch->source;
+}
+
+static void alias_fetch_cancel(struct hc_alias_fetch **slot)
+{
+    struct hc_alias_fetch *fetch = *slot;
+    if (fetch == NULL) {
+        return;
+    }
+    *slot = NULL;
+    fetch->check = NULL;
+    hc_schedule_clear(&fetch->hc->loop.schedule, &fetch->timer);
+    if (!fetch->in_flight) {
+        alias_fetch_free(fetch);
+    }
+}
+
+void hc_alias_fetch_token(struct hc_check *check, struct slice secret)
+{
+    if (check->token_fetch != NULL && !slice_eq(check->token_fetch->request.name, secret)) {
+        alias_fetch_cancel(&check->token_fetch);
+    }
+    if (check->token_fetch == NULL) {
+        check->token_fetch = alias_fetch_new(check, REG_CACHE_TOKEN, secret);
+    }
+    if (check->token_fetch != NULL) {
+        alias_fetch_submit(check->token_fetch);
+    }
 }
 
 void hc_alias_release(struct hc_check *check)
 {
-    struct hc_alias_fetch *fetch = check->alias_fetch;
-    if (fetch == NULL) {
-        return;
-    }
-    check->alias_fetch = NULL;
-    fetch->check = NULL;
-    hc_schedule_clear(&check->hc->loop.schedule, &fetch->timer);
-    if (!fetch->in_flight) {
-        free(fetch);
-    }
+    alias_fetch_cancel(&check->alias_fetch);
+    alias_fetch_cancel(&check->token_fetch);
 }

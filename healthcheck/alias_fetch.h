@@ -1,5 +1,5 @@
-/* Keeps the node of an alias check in the cache of a client agent. Only alias.c uses this header.
- */
+/* Keeps the node and the token of an alias check in the cache of a client agent. Only alias.c and
+ * alias_access.c use this header. */
 #ifndef HEALTHCHECK_ALIAS_FETCH_H_
 #define HEALTHCHECK_ALIAS_FETCH_H_
 
@@ -16,6 +16,9 @@ enum hc_alias_source {
  * and marks HC_TOPIC_ALIASES when the result may have changed. @node must stay the same until
  * hc_alias_release(). */
 enum hc_alias_source hc_alias_fetch(struct hc_check *check, struct slice node);
+/* Fetches the token with @secret, which the cache lacks, at most once a second. It marks
+ * HC_TOPIC_ALIASES after the reply, and when it can be called again. @secret is copied. */
+void hc_alias_fetch_token(struct hc_check *check, struct slice secret);
 /* Stops fetching for @check, and lets the cache evict the node. */
 void hc_alias_release(struct hc_check *check);
 

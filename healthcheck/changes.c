@@ -42,6 +42,9 @@ void hc_changes_were_read(struct hc_changes *changes, uint64_t started_ns)
     const uint64_t now_ns = hc_loop_now();
     changes->next_read_ns =
         now_ns + MAX((now_ns - started_ns) * READ_PAUSE_FACTOR, READ_PAUSE_MIN_NS);
+    if (heap_is_set(&changes->timer.node)) { /* a topic was marked during the reading */
+        hc_schedule_set(changes->schedule, &changes->timer, changes->next_read_ns);
+    }
 }
 
 void hc_changes_status_applied(struct hc_changes *changes, uint64_t index)

@@ -57,6 +57,9 @@ struct hc {
     unsigned n_rounds;          /* round.c: those that wait for a reply */
     unsigned n_address_rounds;
     size_t n_alias_fetches; /* alias_fetch.c: those that wait for a reply */
+    /* alias_access.c */
+    struct acl_book *alias_tokens; /* NULL: ACLs are disabled */
+    struct hc_timer alias_review;
 
     /* Other threads use these. */
     struct reg_prober prober;

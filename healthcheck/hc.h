@@ -19,8 +19,10 @@
 #include "registry/core/store.h"
 #include "registry/port.h"
 
+struct acl_config;
 struct hc;
 struct reg_cache_port;
+struct reg_client;
 struct reg_remote_prober;
 struct reg_ttl_port;
 
@@ -37,6 +39,8 @@ struct hc_options {
     struct reg_remote_prober *peers; /* reaches the other servers; NULL: nothing is confirmed */
     struct reg_cache_port *cache;    /* of a client agent; NULL on a server */
     struct reg_ttl_port *ttls;       /* likewise */
+    struct reg_client *client;       /* likewise */
+    struct acl_config *acl;          /* for the tokens of aliases; NULL: ACLs are disabled */
     uint64_t seed;              /* spreads the first runs; 0 = from the kernel */
 };
 

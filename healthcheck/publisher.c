@@ -170,6 +170,12 @@ void hc_publisher_expedite(struct hc_check *check)
     publisher_send(check, WRITE_EXPEDITE, 0);
 }
 
+void hc_publisher_write_output(struct hc_check *check)
+{
+    publisher_send(check, WRITE_EXPEDITE, 0); /* for an output behind a proposal in flight */
+    publisher_send(check, WRITE_FLUSH, 0);
+}
+
 void hc_publisher_acknowledge(struct hc_check *check, struct reg_probe_req *heartbeat)
 {
     struct hc_publication *publication = &check->publication;

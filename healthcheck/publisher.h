@@ -46,6 +46,8 @@ void hc_publisher_take_row(struct hc_check *check, const struct check_row *row);
 void hc_publisher_take_result(struct hc_check *check, enum reg_status status, struct slice output);
 void hc_publisher_expedite(struct hc_check *check);
 
+/* Queues the newest output of @check without waiting for check_update_interval. */
+void hc_publisher_write_output(struct hc_check *check);
 /* Replies to @heartbeat when the newest result of @check is written, which may be at once. */
 void hc_publisher_acknowledge(struct hc_check *check, struct reg_probe_req *heartbeat);
 /* Returns the newest output of @check. Call it in a read transaction. */

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/rand.h"
+#include "healthcheck/alias_access.h"
 #include "healthcheck/external.h"
 #include "healthcheck/probing.h"
 #include "healthcheck/remote.h"
@@ -97,8 +98,10 @@ int hc_state_open(struct hc *hc, void (*wake)(void *hc), struct errmsg *e)
                                                .is_client_agent = hc_is_client_agent(hc),
                                                .probes_external_nodes = hc->options.settings.external,
                                                .read = on_changes_due};
-    rc = hc_changes_open(&hc->changes, &changes);
+    rc = hc_alias_access_open(hc);
+    rc = rc != 0 ? rc : hc_changes_open(&hc->changes, &changes);
     if (rc != 0) {
+        hc_alias_access_close(hc);
         reg_reader_close(hc->reader);
         return err_set(e, rc, "watch: %s", err_text(rc));
     }
@@ -119,6 +122,7 @@ void hc_state_close(struct hc *hc)
     hc_external_unwatch(hc);
     reg_check_listener_stop(hc->options.store, &hc->registrations);
     hc_changes_close(&hc->changes);
+    hc_alias_access_close(hc);
     reg_reader_close(hc->reader);
     hc_checks_fini(hc);
     buf_fini(&hc->scratch);
@@ -137,6 +141,7 @@ void hc_state_stop(struct hc *hc)
     hc_proposals_stop(&hc->proposals);
     hc_countdowns_stop(hc);
     hc_checks_stop(hc);
+    hc_alias_access_stop(hc);
     hc_remote_stop(hc);
     hc_sessions_fini(&hc->sessions);
 }

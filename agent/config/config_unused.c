@@ -119,7 +119,9 @@ static const char *unused_role_reason(const struct config *c, const char *path)
          "acl?enable_key_list_policy",
          "only servers use it, and this is a client agent"},
         {c->server,
-         "advertise_reconnect_timeout acl?down_policy auto_encrypt.*_san dns_config.use_cache "
+         "advertise_reconnect_timeout acl?down_policy auto_encrypt.*_san dns_config.use_cache",
+         "only client agents use it, and this is a server"},
+        {c->server && !definitions_have_alias(&c->definitions, slice_of(NULL, 0)),
          "acl.tokens.config_file_service_registration service.token check.token",
          "only client agents use it, and this is a server"},
     };

@@ -294,3 +294,22 @@ int definitions_finish(struct config *c, struct errmsg *e)
     }
     return rc;
 }
+
+struct slice definition_token(const struct definition *d)
+{
+    return d->service_body != NULL ? d->service_body->token : d->check_body->token;
+}
+
+bool definitions_have_alias(const struct definitions *all, struct slice check_id)
+{
+    for (size_t i = 0; i < all->n; i++) {
+        const struct definition *d = &all->items[i];
+        for (unsigned k = 0; k < d->n_checks; k++) {
+            if (d->checks[k].probe.kind == REG_PROBE_ALIAS &&
+                (check_id.len == 0 || slice_eq(d->checks[k].check_id, check_id))) {
+                return true;
+            }
+        }
+    }
+    return false;
+}

@@ -30,6 +30,11 @@ struct definition {
     unsigned n_checks;
 };
 
+/* Returns the `token` of @d, which also applies to the checks of a service. It may be empty. */
+struct slice definition_token(const struct definition *d);
+/* Returns true if @all defines the alias check @check_id, or any alias if @check_id is empty. */
+bool definitions_have_alias(const struct definitions *all, struct slice check_id);
+
 /* Take one definition, or a list of them, which stands under @key. Unknown keys and wrong types are
  * E_INVAL with file, line and key; E_TOOBIG: too many. For config_load.c only. */
 int definitions_add(const struct place *p, const char *key, json_t *v, bool services);

@@ -287,6 +287,8 @@ struct hc_options daemon_hc_options(const struct daemon *d)
         .node = c->node_name,
         .outputs_max = d->shares.outputs,
         .cache = c->server ? NULL : options_client_port(d)->cache,
+        .client = options_client_port(d),
+        .acl = d->acl == NULL ? NULL : &d->acl->config,
         .ttls = c->server ? NULL : cluster_client_ttl_port(d->client),
         .tls = d->identities.checks,
     };

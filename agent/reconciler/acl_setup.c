@@ -9,11 +9,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "agent/config/definitions.h"
 #include "agent/reconciler/propose.h"
 #include "base/clock.h"
 #include "base/durable.h"
 #include "base/log/log.h"
 #include "base/rand.h"
+#include "registry/acl/acl_alias.h"
 #include "registry/acl/acl_book.h"
 #include "registry/acl/acl_builtin.h"
 #include "registry/acl/acl_replica.h"
@@ -134,12 +136,35 @@ int acl_setup_check_tokens(struct acl_setup *s, const struct config *c, struct e
     return rc;
 }
 
+static bool acl_setup_defines_alias(const void *definitions, struct slice check_id)
+{
+    return definitions_have_alias(definitions, check_id);
+}
+
+/* Passes the tokens of the aliases in a server's files to the probe thread. */
+static void acl_setup_alias_tokens(struct acl_setup *s, const struct definitions *all)
+{
+    for (size_t i = 0; i < all->n; i++) {
+        const struct definition *d = &all->items[i];
+        for (unsigned k = 0; k < d->n_checks; k++) {
+            if (d->checks[k].probe.kind == REG_PROBE_ALIAS &&
+                definitions_find_replacement(all, i) == NULL) {
+                acl_alias_set_secret(&s->config, d->checks[k].check_id, definition_token(d));
+            }
+        }
+    }
+    acl_alias_prune_secrets(&s->config, acl_setup_defines_alias, all);
+}
+
 int acl_setup_tokens(struct acl_setup *s, const struct config *c, struct errmsg *e)
 {
     const char *tokens[ACL_OWN_TOKENS];
     acl_setup_list_tokens(c, tokens);
     enum acl_own_conflict conflicts[ACL_OWN_TOKENS];
     const int rc = acl_own_reload(&s->config, tokens, acl_setup_persists(s, c), conflicts, e);
+    if (c->server) {
+        acl_setup_alias_tokens(s, &c->definitions);
+    }
     for (int i = 0; i < ACL_OWN_TOKENS; i++) {
         if (conflicts[i] == ACL_OWN_IGNORED_CONFIGURED) {
             log_warn("acl",

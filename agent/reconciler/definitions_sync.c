@@ -62,10 +62,7 @@ static bool sync_check_is_stored(const struct sync *s, const struct reg_check *c
 /* Returns the token with which a client agent registers @d. A server needs none. */
 static struct slice sync_token(const struct sync *s, const struct definition *d)
 {
-    if (!s->client_agent) {
-        return slice_of(NULL, 0);
-    }
-    return d->service_body != NULL ? d->service_body->token : d->check_body->token;
+    return s->client_agent ? definition_token(d) : slice_of(NULL, 0);
 }
 
 /* As all servers can read it: the ports follow when the last one is updated. */

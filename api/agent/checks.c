@@ -26,7 +26,8 @@ static void check_propose(struct api_req *r, const struct reg_check *check, stru
     if (node.len == 0) {
         handler_to_own_node(r, &command);
     }
-    if (!authorize_change(r, authorize_agent_probe(r, command.node.name, check)) ||
+    if (target_fetch_aliased_nodes(r, check, 1) ||
+        !authorize_change(r, authorize_agent_probe(r, command.node.name, check)) ||
         !authorize_change(r, authorize_ids(r, &command))) {
         return;
     }
@@ -103,6 +104,7 @@ static bool check_parse(struct api_req *r, struct target_call *call)
         handler_refuse(r, &error);
         return false;
     }
+    authorize_bind_aliases(r, check, 1);
     if (check->service_id.len > 0) {
         target_set_id(call, check->service_id);
     } else {

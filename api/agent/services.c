@@ -79,6 +79,7 @@ static bool registration_parse(struct api_req *r, struct target_call *call)
         call->operation = &node_bound_registration;
     }
     client_address_rewrite_checks(r, service, checks, *n_checks, &advice);
+    authorize_bind_aliases(r, checks, *n_checks);
 
     registration->flags = registration_flags(r, service);
     registration->id = service->id;
@@ -179,6 +180,9 @@ static void registration_act(struct api_req *r, struct target_call *call)
     struct registration *registration = call->state;
     struct reg_register *command = &registration->command;
     struct advice advice = {.reap_min_ns = r->server->reap_min_ns};
+    if (target_fetch_aliased_nodes(r, registration->checks, command->n_checks)) {
+        return;
+    }
     if (registration->advice != NULL) {
         advice = *registration->advice;
     }

@@ -116,6 +116,21 @@ static void target_attempt(struct api_req *r)
     target_resume(r);
 }
 
+bool target_fetch_aliased_nodes(struct api_req *r, const struct reg_check *checks, unsigned n)
+{
+    struct target_call *call = r->user;
+    while (r->acl != NULL && call->n_prepared < n) {
+        const struct reg_probe *probe = &checks[call->n_prepared++].probe;
+        /* A caller that may not read the node must not fill the cache. */
+        if (probe->kind == REG_PROBE_ALIAS && probe->alias_node.len > 0 && probe->target.len > 0 &&
+            acl_may(r->acl, ACL_NODE, probe->alias_node, ACL_READ) &&
+            api_fetch_node(r, probe->alias_node, target_resume)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void target_set_id(struct target_call *call, struct slice id)
 {
     call->id = id;

@@ -46,6 +46,7 @@ struct target_call {
     struct target target; /* of the current attempt */
     bool may_lag;         /* the target was resolved in a store that may lag */
     unsigned attempts;    /* for the current ID, including the current attempt */
+    unsigned n_prepared;  /* the checks that target_fetch_aliased_nodes() has handled */
 };
 
 typedef void (*target_act_fn)(struct api_req *r, struct target_call *call);
@@ -78,6 +79,10 @@ void target_resume(struct api_req *r);
 /* Resolves @call->id to @call->target, which may be missing, and authorizes the caller. Returns
  * false after responding with 403 or 409. An operation calls it only if it has several targets. */
 bool target_select(struct api_req *r, struct target_call *call, enum target_kind kind);
+
+/* Returns true if a client agent fetches the node of an alias among the @n @checks, and then
+ * resumes the request. The permission for an alias depends on the service names on that node. */
+bool target_fetch_aliased_nodes(struct api_req *r, const struct reg_check *checks, unsigned n);
 
 /* Makes @id the ID of @call, with the full number of attempts. */
 void target_set_id(struct target_call *call, struct slice id);

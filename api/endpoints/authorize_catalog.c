@@ -2,6 +2,7 @@
  * to requests, and adds the rules for transactions and for the agent's IDs. */
 #include "api/endpoints/authorize_catalog.h"
 
+#include "registry/acl/acl_alias.h"
 #include "registry/catalog/catalog_acl.h"
 #include "registry/catalog/owned.h"
 #include "registry/kv/reserved_keys.h"
@@ -256,6 +257,19 @@ static const char *authorize_alias(struct api_req *r, struct slice host, const s
         denial = api_denial_stored(r, ACL_SERVICE, rd_bytes(&it), ACL_READ);
     }
     return denial;
+}
+
+void authorize_bind_aliases(struct api_req *r, struct reg_check *checks, unsigned n)
+{
+    if (r->who == NULL || r->server->client != NULL ||
+        reg_feature_version(r->server->store) < FEATURE_ALIAS_TOKENS) {
+        return;
+    }
+    for (unsigned i = 0; i < n; i++) {
+        if (checks[i].probe.kind == REG_PROBE_ALIAS) {
+            acl_alias_set_hash(&checks[i].probe, r->who->hash, api_buf(r));
+        }
+    }
 }
 
 const char *authorize_agent_probe(struct api_req *r, struct slice node, const struct reg_check *c)

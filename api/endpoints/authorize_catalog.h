@@ -20,6 +20,8 @@ const char *authorize_split_value(struct api_req *r, const struct reg_kv_op *op)
 const char *authorize_txn_op(struct api_req *r, struct reg_txn_op *ops, unsigned n);
 /* A check that is to be registered with the agent and run for @node. Whose it is was looked at. */
 const char *authorize_agent_probe(struct api_req *r, struct slice node, const struct reg_check *c);
+/* Records the caller's token in the aliases among the @n @checks, if a server will store them. */
+void authorize_bind_aliases(struct api_req *r, struct reg_check *checks, unsigned n);
 /* Is this result of a transaction for the caller? */
 bool authorize_shows(const struct api_req *r, uint8_t kind, struct slice record);
 

@@ -428,6 +428,9 @@ void api_propose(struct api_req *r,
                  void (*done)(struct api_req *r, int status, const struct reg_result *result));
 /* Returns false if api_propose() would reject @cmd with 507. For writes that a request can skip. */
 bool api_has_capacity(struct api_req *r, const struct buf *cmd);
+/* Returns true if a client agent fetches @node into its cache, and calls @then afterwards, also if
+ * the fetch has failed. @node must live as long as @r. */
+bool api_fetch_node(struct api_req *r, struct slice node, api_call_fn then);
 /* Sends a request to the prober. @q is zero except for `op` and its arguments. */
 void api_probe(struct api_req *r,
                const struct reg_probe_req *q,

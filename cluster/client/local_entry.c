@@ -145,6 +145,19 @@ static bool local_entry_link(struct local_table *table, struct local_entry *chec
     return service != NULL || id.len == 0;
 }
 
+static void entry_share_alias_token(const struct local_table *table,
+                                    const struct local_entry *entry)
+{
+    if (table->acl == NULL || entry->key.kind != LOCAL_CHECK) {
+        return;
+    }
+    if (entry->record.len > 0 && local_check_of(entry->record).probe.kind == REG_PROBE_ALIAS) {
+        acl_alias_set_secret(table->acl, entry->key.id, local_slice(entry->token));
+    } else {
+        acl_alias_remove_secret(table->acl, entry->key.id);
+    }
+}
+
 bool local_entry_set(struct local_table *table,
                      struct local_entry *entry,
                      struct slice record,
@@ -153,6 +166,7 @@ bool local_entry_set(struct local_table *table,
     struct reg_check check = {0};
     local_bytes_set(&entry->record, record);
     local_bytes_set(&entry->token, token);
+    entry_share_alias_token(table, entry);
     if (entry->key.kind == LOCAL_CHECK && record.len > 0) {
         check = local_check_of(entry->record);
     }

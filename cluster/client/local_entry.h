@@ -8,6 +8,7 @@
 
 #include "base/list.h"
 #include "cluster/protocol.h"
+#include "registry/acl/acl_alias.h"
 
 enum local_kind { LOCAL_SERVICE = 1, LOCAL_CHECK };
 
@@ -100,8 +101,9 @@ struct local_table {
     struct list retained;    /* the entries with a retained record, oldest first */
     size_t retained_size;    /* their bytes in memory */
     size_t count;
-    size_t size; /* the sum of local_entry.size */
-    void *tree;  /* private */
+    size_t size;            /* the sum of local_entry.size */
+    struct acl_config *acl; /* receives the tokens of alias checks; may be NULL */
+    void *tree;             /* private */
 };
 
 static inline struct slice local_slice(struct local_bytes bytes)

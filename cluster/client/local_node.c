@@ -128,6 +128,7 @@ int local_node_new(struct local_node **out,
     node->journal.needs_snapshot = true; /* it records this boot, and clears `clean` */
     node->delayed_until_ms = UINT64_MAX;
     local_table_init(&node->table);
+    node->table.acl = options->acl;
     list_init(&node->journal.unsaved);
     list_init(&node->journal.writing);
     list_init(&node->requests);

@@ -441,6 +441,21 @@ static int request_add_changes(struct local_node *node,
     }
 }
 
+/* The probe thread needs the token of a new alias as soon as the cache shows the alias.
+ * change_complete() removes the token again for a check of another type. */
+static void request_share_token(const struct local_node *node, const struct local_request *request)
+{
+    if (node->table.acl == NULL || request->is_status || request->proposal->result.status != 0) {
+        return;
+    }
+    for (struct list *at = request->changes.next; at != &request->changes; at = at->next) {
+        const struct local_change *change = container_of(at, struct local_change, in_request);
+        if (change->named && change->entry->key.kind == LOCAL_CHECK && !request->removes_check) {
+            acl_alias_set_secret(node->table.acl, change->entry->key.id, request->proposal->token);
+        }
+    }
+}
+
 static void request_apply(struct local_node *node, struct local_request *request)
 {
     struct reg_proposal *proposal = request->proposal;
@@ -451,6 +466,7 @@ static void request_apply(struct local_node *node, struct local_request *request
             container_of(request->changes.next, struct local_change, in_request);
         local_records_restore_period(node, change->entry);
     }
+    request_share_token(node, request);
     reg_commit(node->options.store);
     if (proposal->result.status != 0) {
         change_free_all(node, request);

@@ -443,6 +443,14 @@ int acl_book_find(struct acl_book *b, struct slice secret, int64_t now_ns, struc
     return rc;
 }
 
+int acl_book_find_hash(struct acl_book *b,
+                       const unsigned char hash[REG_ACL_HASH],
+                       int64_t now_ns,
+                       struct acl_who **out)
+{
+    return unless_expired(find(b, hash, slice_of(NULL, 0), out), now_ns, out);
+}
+
 int acl_book_again(struct acl_book *b, struct acl_who *w, int64_t now_ns, struct acl_who **out)
 {
     sync_own(b);

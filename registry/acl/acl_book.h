@@ -46,6 +46,11 @@ void acl_book_free(struct acl_book *b); /* nobody may be referred to; NULL is fi
  * anonymous one. *@out is a reference. E_NOTFOUND: nobody, or it has expired. E_CORRUPT: what it
  * may do cannot be told. E_NOMEM. */
 int acl_book_find(struct acl_book *b, struct slice secret, int64_t now_ns, struct acl_who **out);
+/* Finds the stored token whose secret has the salted @hash, like acl_book_find(). */
+int acl_book_find_hash(struct acl_book *b,
+                       const unsigned char hash[REG_ACL_HASH],
+                       int64_t now_ns,
+                       struct acl_who **out);
 struct acl_who *acl_who_ref(struct acl_who *w);
 void acl_who_unref(struct acl_who *w); /* NULL is fine */
 

@@ -5,6 +5,8 @@
 
 #include <openssl/crypto.h>
 
+#include "registry/acl/acl_alias.h"
+
 void acl_config_init(struct acl_config *c)
 {
     (void)pthread_mutex_init(&c->lock, NULL); /* fails only for bad attributes */
@@ -15,6 +17,8 @@ void acl_config_init(struct acl_config *c)
 void acl_config_fini(struct acl_config *c)
 {
     acl_used_free(c->used);
+    acl_alias_prune_secrets(c, NULL, NULL);
+    hash_table_fini(&c->alias_secrets);
     OPENSSL_cleanse(c->tokens, sizeof c->tokens);
     (void)pthread_mutex_destroy(&c->lock);
 }

@@ -12,6 +12,7 @@
 
 #include "base/buf.h"
 #include "base/err.h"
+#include "base/intrusive/hash_table.h"
 #include "base/slice.h"
 #include "registry/acl.h"
 #include "registry/acl/acl_used.h"
@@ -21,7 +22,7 @@ enum acl_own_token {
     ACL_OWN_AGENT,        /* Consul's own writes; not needed here */
     ACL_OWN_RECOVERY,     /* opens the agent's routes even when no other token can be looked up */
     ACL_OWN_REPLICATION,  /* authorizes ACL replication in the primary datacenter */
-    ACL_OWN_REGISTRATION, /* of services in files; kept, not used */
+    ACL_OWN_REGISTRATION, /* of definitions in files without a token */
     ACL_OWN_DNS,          /* of DNS; empty: the default one */
     ACL_OWN_TOKENS
 };
@@ -71,6 +72,7 @@ struct acl_config {
     bool persists;
     bool given[ACL_OWN_TOKENS]; /* by acl_own_set() */
     char tokens[ACL_OWN_TOKENS][ACL_SECRET_MAX + 1];
+    struct hash_table alias_secrets; /* acl_alias.h */
 };
 
 /* @c is zeroed but for the settings. */

@@ -30,6 +30,13 @@ struct acl_mode acl_mode(struct reg_reader *rd, const struct acl_config *c)
     return m;
 }
 
+bool acl_mode_is_laxer(struct reg_reader *rd, struct acl_mode mode)
+{
+    struct acl_agreed servers;
+    acl_agreed(rd, &servers);
+    return servers.on && (!mode.on || (mode.allow && servers.told && !servers.allow));
+}
+
 void acl_agree(struct buf *cmd, const struct acl_agreed *was, const struct acl_agreed *now)
 {
     static const char unused[REG_ACL_SALT]; /* snapshots want one in all records of this kind */

@@ -27,6 +27,9 @@ struct acl_mode {
 void acl_agreed(struct reg_reader *rd, struct acl_agreed *out);
 /* For the settings @c of this server; the same. */
 struct acl_mode acl_mode(struct reg_reader *rd, const struct acl_config *c);
+/* Returns true if a client agent with @mode would show records that the servers deny. Call it
+ * inside a read transaction. */
+bool acl_mode_is_laxer(struct reg_reader *rd, struct acl_mode mode);
 /* Append the command that stores .all and .allow of @now in the place of @was. */
 void acl_agree(struct buf *cmd, const struct acl_agreed *was, const struct acl_agreed *now);
 

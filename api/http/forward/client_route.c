@@ -68,6 +68,10 @@ static void client_route_on_fetch(struct request *r, int status)
 {
     if (r->op.fetch.kind == REG_CACHE_TOKEN) {
         client_route_on_token(r, status);
+    } else if (r->op.fetch.kind == REG_CACHE_NODE) {
+        if (authorize_again(r)) {
+            r->then.call(&r->pub);
+        }
     } else {
         client_route_on_service(r, status);
     }
@@ -80,8 +84,8 @@ static void on_client_fetched(struct request *r, int status)
     client_route_on_fetch(r, r->op.fetch.status);
 }
 
-/* Fetches a token or a service into the cache, and continues @r. @name must live as long as @r. */
-static void client_route_fetch(struct request *r, enum reg_cache_kind kind, struct slice name)
+/* Returns 0 if @r waits for the fetch of @name, which must live as long as @r. */
+static int client_route_submit(struct request *r, enum reg_cache_kind kind, struct slice name)
 {
     static const struct wait_type type = {.resume = on_client_fetched, .needs_client = true};
     struct reg_cache_port *cache = r->pub.server->client->cache;
@@ -90,9 +94,33 @@ static void client_route_fetch(struct request *r, enum reg_cache_kind kind, stru
     const int rc = loop_is_disconnected(r->loop) ? E_CONN : cache->fetch(cache, &r->op.fetch);
     if (rc == 0) {
         request_wait(r, &type);
-    } else {
+    }
+    return rc;
+}
+
+/* Fetches a token or a service into the cache, and continues @r. @name must live as long as @r. */
+static void client_route_fetch(struct request *r, enum reg_cache_kind kind, struct slice name)
+{
+    const int rc = client_route_submit(r, kind, name);
+    if (rc != 0) {
         client_route_on_fetch(r, rc);
     }
+}
+
+bool api_fetch_node(struct api_req *pub, struct slice node, api_call_fn then)
+{
+    struct request *r = request_of(pub);
+    if (pub->server->client == NULL || loop_is_disconnected(r->loop)) {
+        return false;
+    }
+    reg_read_begin(pub->reader);
+    const bool is_cached = reg_cache_contains(pub->reader, REG_CACHE_NODE, node);
+    reg_read_end(pub->reader);
+    if (is_cached) {
+        return false;
+    }
+    r->then.call = then;
+    return client_route_submit(r, REG_CACHE_NODE, node) == 0;
 }
 
 /* ---- the service ---- */
@@ -109,21 +137,11 @@ static void client_route_on_service(struct request *r, int status)
     r->next(r);
 }
 
-/* Returns true if this agent's ACL settings would show records that the servers deny. Call it
- * inside a read transaction. */
-static bool client_route_is_laxer_than_servers(const struct request *r)
-{
-    const struct acl_mode *mode = &r->loop->acl_mode;
-    struct acl_agreed servers;
-    acl_agreed(r->pub.reader, &servers);
-    return servers.on && (!mode->on || (mode->allow && servers.told && !servers.allow));
-}
-
 /* @may_fetch is false for a caller that may not read the service, and must not fill the cache. */
 static void client_route_find_service(struct request *r, bool may_fetch)
 {
     reg_read_begin(r->pub.reader);
-    const bool lax = client_route_is_laxer_than_servers(r);
+    const bool lax = acl_mode_is_laxer(r->pub.reader, r->loop->acl_mode);
     const bool cached = reg_cache_contains(r->pub.reader, REG_CACHE_SERVICE, r->pub.tail);
     reg_read_end(r->pub.reader);
     if (lax || (!cached && !may_fetch)) {
