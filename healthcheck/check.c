@@ -236,10 +236,12 @@ static struct check_row check_describe_row(const struct hc_check *check,
 
 void hc_check_take_row(struct hc_check *check,
                        const struct reg_check *stored,
-                       enum check_row_change change)
+                       enum check_row_change change,
+                       enum check_probe_fate fate)
 {
-    const struct check_row row = check_describe_row(check, stored, change);
+    struct check_row row = check_describe_row(check, stored, change);
     struct check_event event;
+    row.fate = fate;
     hc_publisher_take_row(check, &row);
     if (!check_row_event(&row, &check->publication.write, &event)) {
         return;
@@ -261,6 +263,7 @@ void hc_check_registered(struct hc_check *check)
 
 bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *result)
 {
+    buf_fini(&check->probed_def);
     const bool stalled = hc_stalled_since(check->hc, result->lost_ns);
     const struct check_event event = {.kind = stalled ? CHECK_PROBE_STALLED : CHECK_PROBE_ENDED,
                                       .status = result->probe->status,

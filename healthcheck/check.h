@@ -31,6 +31,8 @@ struct hc_check {
     size_t output_max;
     uint64_t create_index;
     uint64_t reading; /* the number of the last reading that found it */
+    /* An earlier definition, which the pool has borrowed. check.c frees it when the probe ends. */
+    struct buf probed_def;
 
     /* check.c */
     struct check_state state;
@@ -75,10 +77,12 @@ void hc_check_init(struct hc_check *check);
 /* Cancels the deadline, before the check is freed or gets a new definition. */
 void hc_check_stop(struct hc_check *check);
 
-/* Applies the changed @stored row to both machines. Call it in a read transaction. */
+/* Applies the changed @stored row to both machines. Call it in a read transaction. Only
+ * CHECK_ROW_REDEFINED uses @fate. */
 void hc_check_take_row(struct hc_check *check,
                        const struct reg_check *stored,
-                       enum check_row_change change);
+                       enum check_row_change change,
+                       enum check_probe_fate fate);
 /* Reports that the check was registered again. */
 void hc_check_registered(struct hc_check *check);
 /* Reports the end of a probe. Returns false if its result does not apply. */

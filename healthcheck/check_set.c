@@ -86,6 +86,28 @@ static void checks_undefine(struct hc_check *check)
     check->hc->checks.n_aliases -= check->kind == REG_PROBE_ALIAS;
     check->hc->checks.n_ttls -= check->kind == REG_PROBE_TTL;
     buf_fini(&check->def);
+    buf_fini(&check->probed_def);
+}
+
+/* Replaces the definition of @check with that of @stored, which is in hc->scratch. */
+static enum check_probe_fate checks_redefine(struct hc_check *check, const struct reg_check *stored)
+{
+    struct reg_check before;
+    enum check_probe_fate fate = CHECK_PROBE_RESET;
+    if (!hc_check_is_disabled(check->hc, stored) &&
+        reg_check_decode(buf_slice(&check->def), &before) == 0) {
+        fate = check_row_probe_fate(&check->state, &before.probe, &stored->probe,
+                                    check->confirmation != NULL);
+    }
+    if (fate != CHECK_PROBE_KEPT) {
+        checks_undefine(check);
+    } else if (check->state.phase == CHECK_PROBING && check->probed_def.len == 0) {
+        check->probed_def = check->def;
+    } else {
+        buf_fini(&check->def);
+    }
+    checks_define(check);
+    return fate;
 }
 
 /* Adds the check of @stored, whose definition is in hc->scratch. Returns NULL without memory. */
@@ -105,7 +127,8 @@ static struct hc_check *checks_add(struct hc *hc, const struct reg_check *stored
     hc_alias_init(check);
     hash_table_insert(&hc->checks.by_id, &check->by_id, checks_hash(check->node, check->id));
     check->reading = hc->checks.readings[checks_scope_of(check)];
-    hc_check_take_row(check, stored, check->reading <= 1 ? CHECK_ROW_AT_START : CHECK_ROW_ADDED);
+    hc_check_take_row(check, stored, check->reading <= 1 ? CHECK_ROW_AT_START : CHECK_ROW_ADDED,
+                      CHECK_PROBE_RESET);
     return check;
 }
 
@@ -139,10 +162,10 @@ static struct hc_check *checks_update(struct hc *hc,
         !slice_eq(buf_slice(&hc->scratch), buf_slice(&check->def)) ||
         hc_check_is_disabled(hc, stored) != check->state.definition.is_disabled;
     if (is_redefined) {
-        checks_undefine(check);
-        checks_define(check);
+        hc_check_take_row(check, stored, CHECK_ROW_REDEFINED, checks_redefine(check, stored));
+    } else {
+        hc_check_take_row(check, stored, CHECK_ROW_UPDATED, CHECK_PROBE_RESET);
     }
-    hc_check_take_row(check, stored, is_redefined ? CHECK_ROW_REDEFINED : CHECK_ROW_UPDATED);
     return check;
 }
 

@@ -2,6 +2,7 @@
  * also recognizes an imported check among its sources (alias.c). */
 #include "healthcheck/lifecycle/check_row.h"
 
+#include <string.h>
 #include <sys/param.h>
 
 #include "base/hash.h"
@@ -41,6 +42,47 @@ struct check_write_event check_row_write_event(const struct check_row *row)
         .kind = is_foreign ? WRITE_FOREIGN_ROW : WRITE_ROW,
         .report = check_report_of(reg_status_of(row->stored->status), row->stored->output),
     };
+}
+
+/* Returns the target of @probe without the query of a URL. */
+static struct slice row_endpoint(const struct reg_probe *probe)
+{
+    const struct slice target = probe->target;
+    const char *query = target.len == 0 ? NULL : memchr(target.p, '?', target.len);
+    return query == NULL ? target : slice_of(target.p, (size_t)(query - target.p));
+}
+
+/* Returns true if a probe of @before tests the same endpoint as one of @after, and ends no later.
+ */
+static bool row_probe_applies(const struct reg_probe *before, const struct reg_probe *after)
+{
+    const bool ends_in_time = before->timeout_ns == after->timeout_ns ||
+                              (before->timeout_ns > 0 && before->timeout_ns < after->timeout_ns);
+    return ends_in_time && before->use_tls == after->use_tls &&
+           slice_eq(row_endpoint(before), row_endpoint(after)) &&
+           slice_eq(before->args.raw, after->args.raw);
+}
+
+enum check_probe_fate check_row_probe_fate(const struct check_state *state,
+                                           const struct reg_probe *before,
+                                           const struct reg_probe *after,
+                                           bool is_confirming)
+{
+    const bool is_probing = state->phase == CHECK_PROBING;
+    if ((!is_probing && state->phase != CHECK_WAITING) || before->kind != after->kind) {
+        return CHECK_PROBE_RESET;
+    }
+    if (row_probe_applies(before, after)) {
+        return CHECK_PROBE_KEPT;
+    }
+    const bool awaits_result = (is_probing && state->probe.extra.running == EXTRA_NONE) ||
+                               (is_confirming && state->status != REG_CRITICAL);
+    if (!awaits_result) {
+        return CHECK_PROBE_RESET;
+    }
+    /* Only one result in a row is dropped. Otherwise frequent changes would prevent every result.
+     */
+    return state->probe.was_dropped ? CHECK_PROBE_KEPT : CHECK_PROBE_DROPPED;
 }
 
 static enum check_event_kind row_event_kind(const struct check_row *row)
@@ -109,6 +151,7 @@ bool check_row_event(const struct check_row *row,
     out->start = (struct check_start){
         .definition = row_definition(row),
         .basis = row_basis(&write->newest),
+        .fate = row->fate,
         .saved_ttl_ns = row->saved_ttl_ns,
         .inherits_countdown = row->records_registrations,
         .failed_since_registration = row_failed_since_registration(row),

@@ -19,6 +19,7 @@ enum check_row_change {
 struct check_row {
     const struct reg_check *stored;
     enum check_row_change change;
+    enum check_probe_fate fate; /* only for CHECK_ROW_REDEFINED */
     bool is_disabled;      /* it is a script that this node may not run */
     bool has_early_probes; /* they are enabled, and it is a network check */
     bool is_watched;       /* the connection watch applies to it */
@@ -28,6 +29,13 @@ struct check_row {
     bool records_registrations; /* the store has FEATURE_REGISTRATION_INDEX */
     uint64_t registered_index;  /* of the instance's last registration; 0: not read */
 };
+
+/* Decides whether the probes of a check in @state continue when its definition changes from @before
+ * to @after, which this node may run. @is_confirming: other servers are confirming a failure. */
+enum check_probe_fate check_row_probe_fate(const struct check_state *state,
+                                           const struct reg_probe *before,
+                                           const struct reg_probe *after,
+                                           bool is_confirming);
 
 /* Returns the report of a result or row. */
 struct check_report check_report_of(enum reg_status status, struct slice output);

@@ -170,9 +170,31 @@ static void probes_register(struct step *step)
     }
 }
 
-static void probes_start(struct step *step)
+static bool probes_are_scheduled(const struct check_state *state)
+{
+    return state->phase == CHECK_WAITING || state->phase == CHECK_PROBING;
+}
+
+/* Returns the first deadline of a definition that starts within @window_ns. A new definition never
+ * postpones the probe that the previous one, with the interval @previous_ns, has scheduled. */
+static uint64_t probes_first(const struct step *step, uint64_t window_ns, uint64_t previous_ns)
+{
+    const struct check_state *state = step->state;
+    if (step->event->kind != CHECK_REDEFINED || !probes_are_scheduled(state)) {
+        return probes_spread(step->context, window_ns);
+    }
+    if (step->event->start.fate == CHECK_PROBE_DROPPED) {
+        return step->context->now_ns;
+    }
+    return window_ns < previous_ns
+               ? MIN(state->deadline_ns, probes_spread(step->context, window_ns))
+               : state->deadline_ns;
+}
+
+static void probes_start(struct step *step, uint64_t previous_interval_ns)
 {
     struct check_state *state = step->state;
+    const enum check_probe_fate fate = step->event->start.fate;
     const enum check_basis basis = step->event->start.basis;
     if (basis == CHECK_BASIS_RESULT) { /* restarts and moves often coincide with network faults */
         hc_threshold_hold(&state->probe.threshold, state->status);
@@ -181,11 +203,17 @@ static void probes_start(struct step *step)
     const uint64_t interval_ns = state->definition.period_ns;
     const uint64_t window_ns =
         state->probe.is_urgent ? MIN(interval_ns, URGENT_PROBE_NS) : interval_ns;
-    step_wait_until(step, CHECK_WAITING, probes_spread(step->context, window_ns));
+    const uint64_t deadline_ns = probes_first(step, window_ns, previous_interval_ns);
+    state->probe.was_dropped = state->probe.was_dropped || fate == CHECK_PROBE_DROPPED;
+    if (fate == CHECK_PROBE_KEPT && state->phase == CHECK_PROBING) {
+        state->deadline_ns = deadline_ns;
+    } else {
+        step_wait_until(step, CHECK_WAITING, deadline_ns);
+    }
     if (step->event->kind != CHECK_RESUMED || basis == CHECK_BASIS_INITIAL) {
         probes_register(step);
     }
-    if (state->definition.starts_watched && !state->probe.is_urgent) {
+    if (state->definition.starts_watched && !state->probe.is_urgent && fate != CHECK_PROBE_KEPT) {
         const struct extra_probes_context context = probes_extra_context(step);
         extra_attach(&state->probe.extra, &context);
     }
@@ -281,6 +309,7 @@ static void probes_count_result(struct step *step)
     struct check_state *state = step->state;
     const bool was_critical = state->status == REG_CRITICAL;
     enum reg_status status;
+    state->probe.was_dropped = false;
     if (!hc_threshold_step(&state->probe.threshold, step->event->status, &status)) {
         return;
     }
@@ -463,6 +492,7 @@ static void step_start(struct step *step)
     const struct check_event *event = step->event;
     const struct check_definition *definition = &event->start.definition;
     const struct hc_threshold previous = state->probe.threshold;
+    const uint64_t previous_period_ns = state->definition.period_ns;
     const bool had_probes =
         event->kind == CHECK_REDEFINED && state->definition.type == CHECK_TYPE_PROBE;
     const bool continues = event->kind == CHECK_MOVED || event->kind == CHECK_RESUMED;
@@ -471,8 +501,10 @@ static void step_start(struct step *step)
     state->definition = *definition;
     state->probe.threshold = event->start.threshold;
     state->probe.is_urgent = state->probe.is_urgent || event->kind == CHECK_MOVED;
-    extra_redefine(&state->probe.extra);
-    extra_inherit_drops(&state->probe.extra, event->start.n_drops);
+    if (event->start.fate != CHECK_PROBE_KEPT) {
+        extra_redefine(&state->probe.extra);
+        extra_inherit_drops(&state->probe.extra, event->start.n_drops);
+    }
     countdown_stop(state); /* as in Consul, a new definition restarts it */
     state->countdown.is_inherited =
         continues && event->status == REG_CRITICAL && event->start.inherits_countdown;
@@ -485,7 +517,7 @@ static void step_start(struct step *step)
         state->phase = CHECK_DISABLED;
         step_publish(step, REG_CRITICAL, CHECK_PUBLISH_DISABLED);
     } else {
-        probes_start(step);
+        probes_start(step, previous_period_ns);
     }
     if (had_probes) {
         hc_threshold_continue(&state->probe.threshold, &previous, state->status);
@@ -554,6 +586,6 @@ struct check_actions check_step(struct check_state *state,
 
 bool check_step_needs_stalls(const struct check_state *state, const struct check_event *event)
 {
-    const bool is_probed = state->phase == CHECK_WAITING || state->phase == CHECK_PROBING;
-    return !is_probed || event->kind == CHECK_REDEFINED || event->status == REG_CRITICAL;
+    return !probes_are_scheduled(state) || event->kind == CHECK_REDEFINED ||
+           event->status == REG_CRITICAL;
 }

@@ -42,11 +42,19 @@ enum check_basis {
     CHECK_BASIS_PLACEHOLDER /* an undo, import or reboot, after which a result is urgent */
 };
 
+/* The effect of a new definition on the running probe and on the confirmation of a failure. */
+enum check_probe_fate {
+    CHECK_PROBE_RESET,   /* both are canceled, and no regular result is lost */
+    CHECK_PROBE_DROPPED, /* both are canceled, and a regular result is lost */
+    CHECK_PROBE_KEPT     /* both continue, and so does the connection watch */
+};
+
 /* The data of an event that starts a check. */
 struct check_start {
     struct check_definition definition;
     struct hc_threshold threshold;
     enum check_basis basis;
+    enum check_probe_fate fate; /* only for CHECK_REDEFINED */
     uint8_t n_drops;         /* of an earlier check of the same target; see struct extra_probes */
     uint64_t saved_ttl_ns;   /* the rest of a TTL from before a reboot, or 0 */
     bool inherits_countdown; /* the store knows how long the check has been critical */
@@ -58,7 +66,7 @@ enum check_event_kind {
     CHECK_CREATED,   /* a registration has created it */
     CHECK_MOVED,     /* it has come from another server */
     CHECK_RESUMED,   /* it ran on this node before a restart */
-    CHECK_REDEFINED, /* its definition has changed, and its probe is canceled */
+    CHECK_REDEFINED, /* its definition has changed */
 
     CHECK_REGISTERED,  /* it was registered again, with or without a change */
     CHECK_OVERWRITTEN, /* the status in the store applies, because this node has no newer result */
@@ -122,6 +130,7 @@ struct check_state {
         struct extra_probes extra;
         bool is_urgent;     /* the check has moved or has a placeholder, and no probe has ended */
         bool was_discarded; /* the last result was discarded because of a stall */
+        bool was_dropped;   /* a new definition has canceled a probe since the last result */
     } probe;
     struct { /* the sums of the context when the deadline was last set or extended */
         uint64_t stalled_ns;

@@ -96,11 +96,46 @@ static void only_an_own_enabled_check_adopts_a_foreign_status(void **unused)
     }
 }
 
+static void only_a_probe_of_another_endpoint_is_dropped_and_only_once(void **unused)
+{
+    (void)unused;
+    static const struct {
+        const char *target;
+        int64_t timeout_ns;
+        enum check_probe_fate fate;
+        uint8_t kind;
+    } rows[] = {
+        {"http://a/health?2", 5, CHECK_PROBE_KEPT, REG_PROBE_HTTP},
+        {"http://a/health", 6, CHECK_PROBE_KEPT, REG_PROBE_HTTP},
+        {"http://a/health", 4, CHECK_PROBE_DROPPED, REG_PROBE_HTTP},
+        {"http://b/health", 5, CHECK_PROBE_DROPPED, REG_PROBE_HTTP},
+        {"", 0, CHECK_PROBE_RESET, REG_PROBE_TTL},
+    };
+    const struct reg_probe before = {
+        .kind = REG_PROBE_HTTP, .target = SLICE_LIT("http://a/health?1"), .timeout_ns = 5};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        const enum check_probe_fate fate = rows[i].fate;
+        const struct reg_probe after = {.kind = rows[i].kind,
+                                        .target = slice_str(rows[i].target),
+                                        .timeout_ns = rows[i].timeout_ns};
+        struct check_state state = {.phase = CHECK_WAITING, .status = REG_PASSING};
+        assert_int_equal(check_row_probe_fate(&state, &before, &after, false),
+                         fate == CHECK_PROBE_DROPPED ? CHECK_PROBE_RESET : fate);
+        assert_int_equal(check_row_probe_fate(&state, &before, &after, true), fate);
+        state.phase = CHECK_PROBING;
+        assert_int_equal(check_row_probe_fate(&state, &before, &after, false), fate);
+        state.probe.was_dropped = true;
+        assert_int_equal(check_row_probe_fate(&state, &before, &after, false),
+                         fate == CHECK_PROBE_DROPPED ? CHECK_PROBE_KEPT : fate);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_row_determines_the_event_and_the_basis),
         cmocka_unit_test(a_definition_has_the_limits_of_the_node),
+        cmocka_unit_test(only_a_probe_of_another_endpoint_is_dropped_and_only_once),
         cmocka_unit_test(only_an_own_enabled_check_adopts_a_foreign_status),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -258,6 +258,38 @@ static void thresholds_protect_a_result_and_survive_new_definitions(void **unuse
     assert_int_equal(check.status, REG_PASSING);
 }
 
+static void a_new_definition_never_postpones_a_probe(void **unused)
+{
+    (void)unused;
+    for (int i = 0; i < 60; i++) {
+        struct check_event event = start_event(CHECK_REDEFINED, CHECK_TYPE_PROBE, REG_PASSING);
+        event.start.fate = (enum check_probe_fate)(i % 3);
+        event.start.definition.period_ns = PERIOD * (uint64_t)(1 + i % 4) / 2;
+        enter(CHECK_WAITING);
+        const uint64_t due_ns = check.deadline_ns;
+        assert_true(check_step(&check, &event, &context).set_timer);
+        assert_in_range(check.deadline_ns, context.now_ns, due_ns);
+        assert_true(check.deadline_ns <= context.now_ns + event.start.definition.period_ns);
+        assert_true(event.start.fate != CHECK_PROBE_DROPPED || check.deadline_ns == context.now_ns);
+    }
+}
+
+static void the_result_of_a_kept_probe_applies(void **unused)
+{
+    (void)unused;
+    struct check_event event = start_event(CHECK_REDEFINED, CHECK_TYPE_PROBE, REG_PASSING);
+    enter(CHECK_PROBING);
+    event.start.fate = CHECK_PROBE_DROPPED;
+    check_step(&check, &event, &context);
+    assert_true(reach_deadline().start_probe && check.probe.was_dropped);
+    event.start.fate = CHECK_PROBE_KEPT;
+    assert_false(check_step(&check, &event, &context).set_timer);
+    assert_true(send(CHECK_PROBE_ENDED, REG_CRITICAL).use_result);
+    send(CHECK_RESULT, REG_CRITICAL);
+    assert_int_equal(check.status, REG_CRITICAL);
+    assert_false(check.probe.was_dropped);
+}
+
 static void stalls_and_refused_heartbeats_extend_a_ttl(void **unused)
 {
     (void)unused;
@@ -337,6 +369,8 @@ int main(void)
         cmocka_unit_test(a_late_probe_does_not_shift_the_schedule),
         cmocka_unit_test(only_every_other_stalled_probe_is_discarded),
         cmocka_unit_test(thresholds_protect_a_result_and_survive_new_definitions),
+        cmocka_unit_test(a_new_definition_never_postpones_a_probe),
+        cmocka_unit_test(the_result_of_a_kept_probe_applies),
         cmocka_unit_test(stalls_and_refused_heartbeats_extend_a_ttl),
         cmocka_unit_test(a_saved_ttl_continues),
         cmocka_unit_test(a_countdown_excludes_stalls_and_ends_with_a_registration),

@@ -1,0 +1,90 @@
+"""Periodic registrations do not keep a check from changing its status.
+
+Each test registers much more often than a check needs to change, and never pauses. A registration
+that restarts a probe, its confirmation or a threshold therefore prevents the change for good.
+"""
+
+import contextlib
+import itertools
+
+import pytest
+
+from tests.support.harness import until
+from tests.support.probe_target import HANG, RESET, Target
+
+pytestmark = pytest.mark.ci
+
+ADDRESS = "127.0.8.1"
+# Each returns the fields of the instance and of its check in registration number n.
+CHANGES = {
+    "nothing": lambda n, url: ({}, {}),
+    "meta": lambda n, url: ({"Meta": {"sync": str(n)}}, {}),
+    "tags": lambda n, url: ({"Tags": [f"sync-{n}"]}, {}),
+    "notes": lambda n, url: ({}, {"Notes": str(n)}),
+    "header": lambda n, url: ({}, {"Header": {"X-Sync": [str(n)]}}),
+    "query": lambda n, url: ({}, {"HTTP": f"{url}?sync={n}"}),
+    "path": lambda n, url: ({}, {"HTTP": f"{url}{n}"}),
+    "interval": lambda n, url: ({}, {"Interval": f"{1000 + n % 2}ms"}),
+    "timeout": lambda n, url: ({}, {"Timeout": f"{2000 + n % 2}ms"}),
+}
+
+
+@pytest.fixture(params=["server", "client agent"])
+def nodes(request, cluster, server, client_agent):
+    """The nodes that receive the registrations in turn."""
+    if request.param == "client agent":
+        return [client_agent(server())]
+    servers = cluster()
+    return servers[:1] if request.param == "server" else servers
+
+
+@pytest.fixture
+def target():
+    with contextlib.closing(Target()) as created:
+        yield created
+
+
+def register_until(nodes, target, thresholds, status):
+    """Register an instance for each kind of change, until all have the status."""
+    numbers = itertools.count()
+
+    def have_the_status():
+        n = next(numbers)
+        node = nodes[n % len(nodes)]
+        for name, change in CHANGES.items():
+            service, fields = change(n, target.url)
+            check = {"HTTP": target.url, "Interval": "1s", "Timeout": "2s", **thresholds, **fields}
+            body = {"Name": "web", "ID": name, "Address": ADDRESS, "Check": check, **service}
+            node.put("/v1/agent/service/register", body)
+        return [c["Status"] for c in node.get("/v1/health/checks/web")] == [status] * len(CHANGES)
+
+    until(f"all instances to be {status}", have_the_status, interval_s=0.1)
+
+
+def test_hung_target_fails(nodes, target):
+    register_until(nodes, target, {}, "passing")
+    target.default = HANG
+    register_until(nodes, target, {}, "critical")
+
+
+def test_thresholds_are_reached(nodes, target):
+    thresholds = {"FailuresBeforeCritical": 3, "SuccessBeforePassing": 3}
+    for behavior, status in (200, "passing"), (RESET, "critical"), (200, "passing"):
+        target.default = behavior
+        register_until(nodes, target, thresholds, status)
+
+
+def test_probe_of_a_previous_target_does_not_fail_the_new_one(server, target):
+    node = server()
+
+    def register(url):
+        check = {"HTTP": url, "Interval": "1s", "Timeout": "1h", "Status": "passing"}
+        node.put("/v1/agent/service/register", {"Name": "web", "Check": check})
+
+    with contextlib.closing(Target()) as previous:
+        previous.default = HANG
+        register(previous.url)
+        until("a probe of the previous target", lambda: previous.last_probed)
+        register(target.url)
+        until("a probe of the new target", lambda: target.last_probed)
+    assert not node.logged("Check status changed", "to=critical")
