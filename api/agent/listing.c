@@ -21,6 +21,9 @@ bool listing_awaits_store(struct api_req *r, api_call_fn then)
 void listing_begin(struct api_req *r, struct listing *listing)
 {
     listing->host = listing_is_by_host(r) ? api_client(r) : slice_of(NULL, 0);
+    listing->node = handler_node(r);
+    listing->skips_own = false;
+    reg_received_begin(r->reader, &listing->received, handler_node(r));
     if (listing->host.len > 0) {
         reg_owned_at(r->reader, &listing->it, listing->host);
     } else {
@@ -37,7 +40,7 @@ static bool listing_selects(void *arg, struct slice node, const struct reg_servi
 }
 
 /* With reg_read_select(), an instance outside the list does not count as hidden by ACLs. */
-bool listing_next(struct listing *listing, struct reg_service *service)
+static bool listing_next_own(struct listing *listing, struct reg_service *service)
 {
     bool found = false;
     reg_read_select(listing->it.rd, listing_selects, listing);
@@ -48,8 +51,27 @@ bool listing_next(struct listing *listing, struct reg_service *service)
     return found;
 }
 
+/* An ID is a key in the response, so an instance on this node hides a received one. */
+static bool listing_next_received(struct listing *listing, struct reg_service *service)
+{
+    struct reg_service own;
+    while (listing->host.len == 0 && reg_received_next(&listing->received, service)) {
+        if (!reg_service_find(listing->it.rd, listing->node, service->id, &own)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool listing_next(struct listing *listing, struct reg_service *service)
+{
+    listing->skips_own = listing->skips_own || !listing_next_own(listing, service);
+    return !listing->skips_own || listing_next_received(listing, service);
+}
+
 void listing_end(struct listing *listing)
 {
+    reg_received_end(&listing->received);
     reg_iter_end(&listing->it);
 }
 

@@ -1,16 +1,20 @@
 /* Selects the instances that the agent's lists show to a caller.
  *
- * By default, the lists show the instances on this agent's node. Nomad and some registrars
- * deregister every listed instance that they do not recognize. With registration_scope "host", a
- * client host therefore sees the instances at its address, on all servers, under the IDs that it
- * has registered. */
+ * By default, the lists show the instances on this agent's node, and those of other servers whose
+ * latest registration this server has received. Nomad and some registrars deregister every listed
+ * instance that they do not recognize. With registration_scope "host", a client host therefore sees
+ * the instances at its address, on all servers, under the IDs that it has registered. */
 #ifndef API_AGENT_LISTING_H_
 #define API_AGENT_LISTING_H_
 
 #include "api/http/endpoint.h"
+#include "registry/catalog/receiver.h"
 
 struct listing {
     struct reg_iter it;
+    struct reg_received received;
+    bool skips_own;    /* only received instances are left; the caller may set it */
+    struct slice node; /* this agent's */
     struct slice host; /* the client host whose instances are listed; empty: this agent's node */
 };
 

@@ -27,6 +27,9 @@ void agent_services_find(struct api_req *r, struct api_resource *res)
     } else {
         res->index = reg_index(r->reader, REG_W_NODE, handler_node(r));
         handler_watch(res, REG_W_AGENT, handler_node(r));
+        if (reg_received_any(r->reader)) {
+            handler_watch(res, REG_W_INSTANCES, slice_of(NULL, 0));
+        }
     }
 }
 
@@ -117,7 +120,11 @@ static bool agent_checks_write(struct api_req *r,
     struct reg_check check;
     bool has_hidden = false;
     while (reg_checks_next(it, &check)) {
-        if (!reg_check_is_local(r->reader, &check) || reg_check_lacks_definition(&check)) {
+        struct reg_check own;
+        const bool is_shadowed = listing->skips_own && /* an ID is a key in the response */
+                                 reg_check_find(r->reader, listing->node, check.check_id, &own);
+        if (is_shadowed || !reg_check_is_local(r->reader, &check) ||
+            reg_check_lacks_definition(&check)) {
             continue;
         }
         if (!reg_check_is_visible_on_any_node(r->acl, &check)) {
@@ -148,12 +155,11 @@ static void agent_checks_render(struct api_req *r, struct buf *out)
     if (listing.host.len == 0) {
         reg_node_checks(r->reader, &checks, handler_node(r)); /* this includes the node checks */
         has_hidden = agent_checks_write(r, &listing, &checks, &j);
-    } else {
-        struct reg_service service;
-        while (listing_next(&listing, &service)) {
-            reg_instance_checks(r->reader, &checks, service.node, service.id);
-            has_hidden = agent_checks_write(r, &listing, &checks, &j) || has_hidden;
-        }
+        listing.skips_own = true;
+    }
+    for (struct reg_service service; listing_next(&listing, &service);) {
+        reg_instance_checks(r->reader, &checks, service.node, service.id);
+        has_hidden = agent_checks_write(r, &listing, &checks, &j) || has_hidden;
     }
     listing_end(&listing);
     json_obj_end(&j);

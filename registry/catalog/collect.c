@@ -5,6 +5,7 @@
 #include "base/vector.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owner.h"
+#include "registry/catalog/receiver.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/core/registered.h"
@@ -51,6 +52,7 @@ void catalog_collect_service(struct reg *r,
     deferred_index_find(r->tx, s.node, &n);
     owner_forget_service(r, &s);
     departed_note(r, &s);
+    receiver_forget(r, &s);
     if (r->feature_version >= FEATURE_REGISTRATION_INDEX) {
         registered_index_delete(r, &s);
     }

@@ -4,6 +4,7 @@
 #include "registry/catalog/coord.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owner.h"
+#include "registry/catalog/receiver.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/write/legacy.h"
@@ -45,6 +46,7 @@ void catalog_drop_service(struct reg *r, struct slice node, struct slice id)
         deregister_instance_checks(r, &instance);
         owner_forget_service(r, &instance);
         departed_note(r, &instance);
+        receiver_forget(r, &instance);
         if (instance.origin == REG_ORIGIN_CLUSTER ||
             r->feature_version >= FEATURE_REGISTRATION_INDEX) {
             registered_index_delete(r, &instance);

@@ -5,7 +5,8 @@
  * runs its checks. It changes hosts in two ways, each one command, with its checks, their status,
  * the sessions that hang on them, and its CreateIndex:
  *
- *     REG_REG_MOVE   the same instance (id and address) is registered through another server
+ *     REG_REG_MOVE   the same instance (id and address) is registered through another server,
+ *                    unless it stays on its host (receiver.h)
  *     REG_CMD_REHOME the leader says that its host is gone, and which servers are alive
  *
  * Many programs use one id on each host, as each has an agent in Consul: the service's name, say.

@@ -3,6 +3,7 @@
 #include "registry/catalog/owned_move.h"
 
 #include "registry/catalog/commands.h"
+#include "registry/catalog/receiver.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/write/legacy.h"
@@ -51,6 +52,7 @@ static void on_instance_moved(struct reg *r, const struct instance_change *chang
 {
     (void)arg; /* the change has both nodes */
     warmup_follow(r, change->before->node, change->after->node, change->after->id);
+    receiver_follow(r, change->after);
 }
 
 void owned_move_instance(struct reg *r, struct slice from, struct slice to, struct slice id)

@@ -5,6 +5,7 @@
 #include "registry/catalog/handover.h"
 #include "registry/catalog/owned_move.h"
 #include "registry/catalog/owner.h"
+#include "registry/catalog/receiver.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/superseded.h"
@@ -272,8 +273,16 @@ void catalog_refresh_checks(struct reg *r, struct slice node, const struct reg_s
 
 void apply_register(struct reg *r, const struct reg_register *c, struct reg_result *out)
 {
-    catalog_write_records(r, c, out);
-    if (register_has(c, REG_REG_SERVICE) && out->status == 0) {
-        catalog_refresh_checks(r, c->node.name, &c->service);
+    struct buf owner = BUF_INIT;
+    struct reg_register command = *c;
+    if (receiver_keeps_owner(r, c, &owner)) {
+        command.node.name = buf_slice(&owner);
+        command.flags &= ~(uint32_t)REG_REG_NODE;
     }
+    catalog_write_records(r, &command, out);
+    if (register_has(c, REG_REG_SERVICE) && out->status == 0) {
+        catalog_refresh_checks(r, command.node.name, &c->service);
+        receiver_record(r, c, command.node.name);
+    }
+    buf_fini(&owner);
 }

@@ -78,15 +78,23 @@ void registered_notify_unknown(struct reg *r)
 
 /* ---- the stored index ---- */
 
-static struct slice registered_key(struct key *k, const struct reg_service *s)
+struct slice registered_row_key(struct key *k,
+                                const char *kind,
+                                uint64_t create_index,
+                                struct slice id)
 {
     char created[21];
-    (void)snprintf(created, sizeof created, "%" PRIu64, s->create_index); /* at most 20 digits */
+    (void)snprintf(created, sizeof created, "%" PRIu64, create_index); /* at most 20 digits */
     key_reset(k);
-    key_id(k, SLICE_LIT("registered"));
+    key_id(k, slice_str(kind));
     key_id(k, slice_str(created));
-    key_id(k, s->id);
+    key_id(k, id);
     return key_slice(k);
+}
+
+static struct slice registered_key(struct key *k, const struct reg_service *s)
+{
+    return registered_row_key(k, "registered", s->create_index, s->id);
 }
 
 uint64_t registered_index_get(struct tx *tx, const struct reg_service *s)

@@ -13,6 +13,7 @@
 #include "base/list.h"
 #include "registry/model.h"
 
+struct key;
 struct reg;
 struct reg_reader;
 struct tx;
@@ -48,6 +49,13 @@ uint64_t reg_registered_index(struct reg_reader *rd, const struct reg_service *s
 void registered_notify(struct reg *r, const struct reg_check *check);
 /* Reports to the listeners that any check may have been registered again. */
 void registered_notify_unknown(struct reg *r);
+
+/* Sets @k to the key of a row in T_META that belongs to an instance or check, and returns it. The
+ * key does not change when the record moves to another node. */
+struct slice registered_row_key(struct key *k,
+                                const char *kind,
+                                uint64_t create_index,
+                                struct slice id);
 
 /* These read the index of @s, set it to that of the current command, and delete it. */
 uint64_t registered_index_get(struct tx *tx, const struct reg_service *s);

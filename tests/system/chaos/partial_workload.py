@@ -145,7 +145,10 @@ class Workload:
             if nodes != [instance.home.name]:
                 self.count("instances that had moved", bool(nodes))
                 host = instance.home.host
-                register(host, HEALTHY_SERVICE, instance.id, instance.address, instance.check)
+                # A probed instance moves to the receiving server only if its name changes.
+                names = ["returning"] if nodes and "TTL" not in instance.check else []
+                for name in *names, HEALTHY_SERVICE:
+                    register(host, name, instance.id, instance.address, instance.check)
         self.session_generations.append(self._create_sessions(f"fault-{number}"))
         if len(self.session_generations) > SESSION_GENERATIONS:
             self._retire(self.session_generations.popleft())

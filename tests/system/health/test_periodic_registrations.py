@@ -29,7 +29,7 @@ CHANGES = {
 }
 
 
-@pytest.fixture(params=["server", "client agent"])
+@pytest.fixture(params=["server", "servers in turn", "client agent"])
 def nodes(request, cluster, server, client_agent):
     """The nodes that receive the registrations in turn."""
     if request.param == "client agent":
@@ -88,3 +88,52 @@ def test_probe_of_a_previous_target_does_not_fail_the_new_one(server, target):
         register(target.url)
         until("a probe of the new target", lambda: target.last_probed)
     assert not node.logged("Check status changed", "to=critical")
+
+
+def test_registration_does_not_renew_a_separate_ttl_check(cluster):
+    servers = cluster()
+    turns = itertools.cycle(servers)
+    service = {"Name": "web", "Address": ADDRESS}
+    check = {"Name": "job", "ServiceID": "web", "TTL": "3s", "Status": "passing"}
+    servers[0].put("/v1/agent/service/register", service)
+    servers[0].put("/v1/agent/check/register", check)
+
+    def expired_after_a_registration():
+        node = next(turns)
+        node.put("/v1/agent/service/register", service)
+        return node.get("/v1/health/checks/web")[0]["Status"] == "critical"
+
+    until("the expiry", expired_after_a_registration, interval_s=0.1)
+
+
+def test_receiving_server_acts_as_the_agent_of_the_instance(cluster, target):
+    owner, first, second = cluster(acl=True)
+    checks = [{"HTTP": target.url, "Interval": "1s"}, {"CheckID": "ttl", "TTL": "1h"}]
+    service = {"Name": "web", "Address": ADDRESS, "Checks": checks}
+    token = owner.create_token('service "web" { policy = "write" }')
+    stranger = owner.create_token('service "db" { policy = "write" }')
+
+    def listed(node, **options):
+        return {*node.get("/v1/agent/services", **options), *node.get("/v1/agent/checks", **options)}
+
+    owner.put("/v1/agent/service/register", service, token=token)
+    for node in first, second:
+        assert not listed(node)
+        node.put("/v1/agent/service/register", service, token=token)
+        assert listed(node, token=token) == {"web", "service:web:1", "ttl"}
+        assert not listed(node, token=stranger)
+    until("the previous receiver to omit the instance", lambda: not listed(first))
+    assert [entry["Node"] for entry in second.get("/v1/catalog/service/web")] == [owner.name]
+
+    second.put("/v1/agent/check/pass/ttl", token=token)
+    assert second.get("/v1/agent/checks")["ttl"]["Status"] == "passing"
+    for path in "/v1/agent/health/service/id/web", "/v1/agent/health/service/name/web":
+        until(path, lambda path=path: second.request("GET", path, token=token).status == 200)
+
+    second.put("/v1/agent/service/register", {**service, "Port": 81}, token=token)
+    assert second.get("/v1/agent/services")["web"]["Port"] == 81
+    owner.kill()
+    until("the move", lambda: second.get("/v1/catalog/service/web")[0]["Node"] != owner.name)
+    assert listed(second) == {"web", "service:web:1", "ttl"}
+    second.put("/v1/agent/service/deregister/web", token=token)
+    assert not listed(second)

@@ -19,6 +19,7 @@
 #include "base/log/log.h"
 #include "healthcheck/hc.h"
 #include "registry/batch.h"
+#include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
 #include "registry/machine/machine.h"
 #include "registry/query/query.h"
@@ -741,7 +742,10 @@ static void a_check_that_moves_here_runs_soon(void **state)
     add_ttl(NULL, "mem", 3600000 * MS, 0);
     assert_int_equal(ttl("mem", "passing", ""), 0); /* the thread has read its set */
     own_instance("node2", &c);
-    own_instance("node1", &c);
+    struct buf move = BUF_INIT;
+    reg_command_move(&move,
+                     &(struct reg_move){SLICE_LIT("node2"), SLICE_LIT("node1"), c.service_id});
+    assert_int_equal(apply(&move), 0);
     wait_stored("c", "critical: dial tcp: address 127.0.0.1: missing port in address");
 }
 

@@ -842,6 +842,12 @@ static void targets_that_hang_together_are_all_noticed(void **state)
                                         .target = slice_str(url),
                                         .interval_ns = (int64_t)interval,
                                         .timeout_ns = (int64_t)timeouts[k]};
+            struct buf cmd = BUF_INIT; /* a registration alone would leave it on its server */
+            reg_command_deregister(
+                &cmd, &(struct reg_deregister){.node = slice_str(w.servers[i % SERVERS].name),
+                                               .service_id = slice_str(w.targets[i].id)});
+            assert_true(apply(&cmd).ok);
+            buf_fini(&cmd);
             own(w.targets[i].id, 100 + (int)i, &p, 0);
         }
         pass(10 * SECOND);
