@@ -396,11 +396,11 @@ static void damage_is_detected_and_an_interrupted_write_is_ignored(void **state)
     for (size_t at = 0; at < host.file.len; at++) {
         const int cut = decode(slice_of(host.file.p, at), &host.boot, &entries);
         assert_true(at < snapshot ? cut == E_CORRUPT : cut == 0 && entries == 2);
-        host.file.p[at] ^= 1;
+        host.file.p[at] ^= 0x40; /* a low bit could turn the version into another valid one */
         assert_int_not_equal(decode(buf_slice(&host.file), &host.boot, &entries), 0);
         const int rebooted = decode(buf_slice(&host.file), "another", &entries);
         assert_true(at < snapshot ? rebooted != 0 : rebooted == 0 && entries == 2);
-        host.file.p[at] ^= 1;
+        host.file.p[at] ^= 0x40;
     }
     assert_int_equal(decode(buf_slice(&host.file), &host.boot, &entries), 0);
     assert_int_equal(entries, 4);
