@@ -50,11 +50,10 @@ struct check_context hc_check_expiry_context(struct hc *hc)
     return context;
 }
 
-/* Returns the port that saves the TTL of @check through a reboot, or NULL. */
+/* Returns the port through which a client agent saves the TTL of @check, or NULL. */
 static struct reg_ttl_port *check_ttl_port(const struct hc_check *check)
 {
-    const bool is_saved = check->kind == REG_PROBE_TTL && check->service_id.len == 0;
-    return is_saved ? check->hc->options.ttls : NULL;
+    return check->kind == REG_PROBE_TTL ? check->hc->options.ttls : NULL;
 }
 
 /* Returns the output of an expiry, which is valid until the next use of hc->text. */
@@ -145,6 +144,9 @@ static struct check_actions check_dispatch(struct hc_check *check,
     const struct check_context context = needs_stalls && event->kind == CHECK_DEADLINE
                                              ? hc_check_expiry_context(hc)
                                              : check_read_context(hc, needs_stalls);
+    /* The check of a service has no saved deadline after a heartbeat. */
+    const bool saves_deadline =
+        check->service_id.len == 0 || check->state.phase != CHECK_TTL_RENEWED;
     const struct check_actions actions = check_step(&check->state, event, &context);
     const uint64_t deadline_ns = check->state.deadline_ns;
     struct reg_ttl_port *port = check_ttl_port(check);
@@ -157,7 +159,7 @@ static struct check_actions check_dispatch(struct hc_check *check,
     if (actions.close_connection) {
         hc_pool_close_watch(&check->pool_entry);
     }
-    if (actions.ttl_restarted && port != NULL) {
+    if (actions.ttl_restarted && port != NULL && saves_deadline) {
         port->renew(port, check->id, (deadline_ns - context.now_ns) / MS_NS);
     }
     if (actions.countdown_started) {
@@ -259,6 +261,13 @@ void hc_check_take_row(struct hc_check *check,
 void hc_check_registered(struct hc_check *check)
 {
     check_send(check, (struct check_event){.kind = CHECK_REGISTERED}, slice_of(NULL, 0));
+}
+
+void hc_check_interrupted(struct hc_check *check, uint64_t saved_ttl_ns)
+{
+    const struct check_event event = {.kind = CHECK_INTERRUPTED,
+                                      .start.saved_ttl_ns = saved_ttl_ns};
+    check_send(check, event, slice_of(NULL, 0));
 }
 
 bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *result)

@@ -41,6 +41,8 @@ struct hc_check {
     struct hc_publication publication; /* publisher.c */
     struct hc_pool_entry pool_entry;   /* probes/pool.c */
 
+    bool has_saved_ttl; /* ttl_saver.c: a remaining time has been proposed */
+
     /* probing.c */
     bool has_logged_probe;
     enum reg_status logged_status;
@@ -85,6 +87,8 @@ void hc_check_take_row(struct hc_check *check,
                        enum check_probe_fate fate);
 /* Reports that the check was registered again. */
 void hc_check_registered(struct hc_check *check);
+/* Reports that heartbeats can arrive again after a restart or move. @saved_ttl_ns may be 0. */
+void hc_check_interrupted(struct hc_check *check, uint64_t saved_ttl_ns);
 /* Reports the end of a probe. Returns false if its result does not apply. */
 bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *result);
 /* Reports the end of the watched connection. The target has closed it, unless it @was_silent. */

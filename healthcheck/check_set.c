@@ -129,6 +129,7 @@ static struct hc_check *checks_add(struct hc *hc, const struct reg_check *stored
     check->reading = hc->checks.readings[checks_scope_of(check)];
     hc_check_take_row(check, stored, check->reading <= 1 ? CHECK_ROW_AT_START : CHECK_ROW_ADDED,
                       CHECK_PROBE_RESET);
+    hc_ttl_saver_adopt(check, stored);
     return check;
 }
 

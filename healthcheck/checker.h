@@ -23,6 +23,7 @@
 #include "healthcheck/proposals.h"
 #include "healthcheck/publisher.h"
 #include "healthcheck/session_leases.h"
+#include "healthcheck/ttl_saver.h"
 #include "registry/core/registered.h"
 #include "registry/remote_probe.h"
 
@@ -44,6 +45,7 @@ struct hc {
     struct hc_proposals proposals;
     struct hc_publisher publisher;
     struct hc_countdowns countdowns;
+    struct hc_ttl_saver ttl_saver;
     struct hc_deregistration deregistration;
     struct hc_confirmer confirmer;
     struct hc_host_tests host_tests;

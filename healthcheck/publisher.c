@@ -176,6 +176,11 @@ void hc_publisher_write_output(struct hc_check *check)
     publisher_send(check, WRITE_FLUSH, 0);
 }
 
+void hc_publisher_require(struct hc_check *check)
+{
+    publisher_send(check, WRITE_REQUIRE, 0);
+}
+
 void hc_publisher_acknowledge(struct hc_check *check, struct reg_probe_req *heartbeat)
 {
     struct hc_publication *publication = &check->publication;

@@ -45,6 +45,8 @@ void hc_publisher_remove(struct hc_check *check, int code);
 void hc_publisher_take_row(struct hc_check *check, const struct check_row *row);
 void hc_publisher_take_result(struct hc_check *check, enum reg_status status, struct slice output);
 void hc_publisher_expedite(struct hc_check *check);
+/* Writes the first result of @check, even if it equals the stored one. */
+void hc_publisher_require(struct hc_check *check);
 
 /* Queues the newest output of @check without waiting for check_update_interval. */
 void hc_publisher_write_output(struct hc_check *check);

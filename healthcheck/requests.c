@@ -42,6 +42,7 @@ static void on_ttl(struct hc *hc, struct reg_probe_req *req)
         rc = E_INVAL;
     }
     if (rc == 0) {
+        hc_ttl_saver_expect_heartbeat(check);
         rc = hc_check_heartbeat(check, status, req->output);
     }
     if (rc == 0) {

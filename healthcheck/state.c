@@ -111,6 +111,7 @@ int hc_state_open(struct hc *hc, void (*wake)(void *hc), struct errmsg *e)
                      &hc->loop.schedule);
     hc->spread = rng_next(&hc->loop.rng);
     hc_countdowns_start(hc, hc_deregistration_review);
+    hc_ttl_saver_start(hc);
     return 0;
 }
 
@@ -140,6 +141,7 @@ void hc_state_stop(struct hc *hc)
     hc_changes_stop(&hc->changes);
     hc_proposals_stop(&hc->proposals);
     hc_countdowns_stop(hc);
+    hc_ttl_saver_stop(hc);
     hc_checks_stop(hc);
     hc_alias_access_stop(hc);
     hc_remote_stop(hc);
@@ -159,6 +161,7 @@ void hc_state_turn(struct hc *hc)
     if (hc->stopping) {
         return;
     }
+    hc_ttl_saver_turn(hc);
     reg_reader_sync(hc->reader);
     hc_sync_registrations(hc);
     hc_sessions_lead(&hc->sessions, atomic_load(&hc->leading));

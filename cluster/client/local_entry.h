@@ -52,9 +52,11 @@ struct local_entry {
     uint64_t synced_index;
     struct local_epoch synced_epoch;
     struct local_bytes retained; /* the last deregistered record and its token, for an undo */
-    /* The end of the TTL of a node check, or 0. The file has wall times, and so has a loaded entry
-     * until local_ttl_resume(). Afterwards it is a time of local_node_step(). */
+    /* The end of the TTL of a node check or of an interrupted TTL, or 0. The file has wall times,
+     * and so has a loaded entry until it is resumed. Afterwards it is a time of local_node_step().
+     */
     int64_t ttl_deadline_ms;
+    bool is_ttl_interrupted; /* the agent has restarted since the TTL started */
 
     struct local_bytes remote;    /* the encoded record of the catalog; empty: absent */
     uint64_t remote_create_index; /* these three fields are not part of @remote */

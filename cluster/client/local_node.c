@@ -75,9 +75,12 @@ static void node_resume_entry(struct local_node *node,
     if (!same_node || (present && local_entry_origin(entry, entry->record) == REG_ORIGIN_FILE)) {
         entry->synced_index = 0;
     }
-    if (!local_ttl_resume(node, entry, rebooted) &&
+    if (!(rebooted && local_ttl_resume_after_reboot(node, entry)) &&
         node_result_is_old(entry, rebooted ? UINT64_MAX : options->downtime_ms)) {
         node_reset_check(node, entry);
+    }
+    if (!rebooted) {
+        local_ttl_resume_after_restart(node, entry);
     }
     local_mark_unsynced(node, entry, entry->pending || entry->status_pending);
 }

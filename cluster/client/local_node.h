@@ -86,9 +86,10 @@ void local_node_mark_unreachable(struct local_node *node);
 
 /* Reports the wall clock at @now_ms. Call it before each step. */
 void local_node_set_wall_clock(struct local_node *node, int64_t wall_ms, uint64_t now_ms);
-/* Records that the TTL of the node check @id ends at @deadline_ms, a time like that of a step. */
+/* Records that the TTL of the check @id has started anew, and ends at @deadline_ms, a time like
+ * that of a step. */
 void local_node_renew_ttl(struct local_node *node, struct slice id, uint64_t deadline_ms);
-/* Moves the milliseconds that the TTLs of node checks have left after a reboot to @out, which the
+/* Moves the milliseconds that the continued TTLs have left at the start to @out, which the
  * caller frees. The key is hash64(0, ID). */
 void local_node_take_ttls(struct local_node *node, struct hash_map *out);
 

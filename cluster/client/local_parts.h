@@ -24,7 +24,7 @@
 /* Changes that keep traffic from an instance may use the file's reserve when the disk is full. */
 enum local_urgency {
     LOCAL_NOT_URGENT,
-    LOCAL_URGENT_RENEWAL, /* a new deadline of a node's TTL check; it may use a quarter */
+    LOCAL_URGENT_RENEWAL, /* a new deadline of a TTL check; it may use a quarter */
     LOCAL_URGENT_STATUS,  /* a worse status; it may use half, because a check can flap for days */
     LOCAL_URGENT_REMOVAL  /* a deregistration, or the start of maintenance */
 };
@@ -146,8 +146,10 @@ bool local_awaits_write(const struct local_node *node, uint64_t sequence, bool i
 /* ---- local_ttl.c ---- */
 
 bool local_ttl_is_node_check(const struct local_entry *entry);
-/* Converts the deadline of a loaded entry. Returns true if its status outlasts a reboot. */
-bool local_ttl_resume(struct local_node *node, struct local_entry *entry, bool rebooted);
+/* These continue the TTL of a loaded entry, if it has one. The first returns true if the entry's
+ * status outlasts the reboot. */
+bool local_ttl_resume_after_reboot(struct local_node *node, struct local_entry *entry);
+void local_ttl_resume_after_restart(struct local_node *node, struct local_entry *entry);
 
 /* ---- local_records.c ---- */
 

@@ -18,7 +18,8 @@ enum {
     ROW_LATE_STATUS = 8,
     ROW_RETAINED = 16,     /* the extra row */
     ROW_HAS_RETAINED = 32, /* the row after it */
-    ROW_HAS_DEADLINE = 64
+    ROW_HAS_DEADLINE = 64,
+    ROW_TTL_INTERRUPTED = 128
 };
 
 /* ---- encoding ---- */
@@ -75,8 +76,12 @@ static void state_put_row(struct buf *out,
                           const struct local_state_header *header,
                           const struct local_entry *entry)
 {
-    const bool has_deadline = entry->ttl_deadline_ms != 0 && entry->record.len > 0 &&
-                              header->feature_version >= FEATURE_TTL_DEADLINES;
+    const bool has_deadline =
+        entry->ttl_deadline_ms != 0 && entry->record.len > 0 &&
+        header->feature_version >=
+            (entry->service == NULL ? FEATURE_TTL_DEADLINES : FEATURE_SAVED_TTLS);
+    const bool is_interrupted =
+        has_deadline && entry->is_ttl_interrupted && header->feature_version >= FEATURE_SAVED_TTLS;
     if (entry->retained.len > 0) {
         state_put_retained(out, entry);
     }
@@ -84,6 +89,7 @@ static void state_put_row(struct buf *out,
     buf_put_bytes(out, entry->key.id);
     buf_put_u8(
         out, (uint8_t)((entry->pending ? ROW_PENDING : 0) | (has_deadline ? ROW_HAS_DEADLINE : 0) |
+                       (is_interrupted ? ROW_TTL_INTERRUPTED : 0) |
                        (entry->retained.len > 0 ? ROW_HAS_RETAINED : 0) |
                        (entry->status_pending ? ROW_STATUS_PENDING : 0) |
                        (entry->late_definition ? ROW_LATE_DEFINITION : 0) |
@@ -211,6 +217,7 @@ static int state_read_row(struct rd *in, struct local_table *table)
     entry->synced_index = synced_index;
     entry->synced_epoch = epoch;
     entry->ttl_deadline_ms = (int64_t)deadline_ms;
+    entry->is_ttl_interrupted = (flags & ROW_TTL_INTERRUPTED) != 0;
     entry->in_file = true;
     local_table_release(table, entry);
     return 0;

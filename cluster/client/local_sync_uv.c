@@ -252,7 +252,7 @@ struct reg_proposer *local_sync_proposer(struct local_sync *sync)
     return &sync->proposer;
 }
 
-/* ---- the TTLs of node checks ---- */
+/* ---- TTLs ---- */
 
 static uint64_t local_sync_take_remaining_ms(struct reg_ttl_port *self, struct slice id)
 {

@@ -20,12 +20,12 @@ struct check_row {
     const struct reg_check *stored;
     enum check_row_change change;
     enum check_probe_fate fate; /* only for CHECK_ROW_REDEFINED */
-    bool is_disabled;      /* it is a script that this node may not run */
-    bool has_early_probes; /* they are enabled, and it is a network check */
-    bool is_watched;       /* the connection watch applies to it */
+    bool is_disabled;           /* it is a script that this node may not run */
+    bool has_early_probes;      /* they are enabled, and it is a network check */
+    bool is_watched;            /* the connection watch applies to it */
     uint64_t interval_min_ns;
     uint64_t deregister_min_ns;
-    uint64_t saved_ttl_ns;      /* the rest of a TTL from before a reboot, or 0 */
+    uint64_t saved_ttl_ns;      /* the rest of a TTL from before a client agent's start, or 0 */
     bool records_registrations; /* the store has FEATURE_REGISTRATION_INDEX */
     uint64_t registered_index;  /* of the instance's last registration; 0: not read */
 };

@@ -186,9 +186,9 @@ static uint64_t probes_first(const struct step *step, uint64_t window_ns, uint64
     if (step->event->start.fate == CHECK_PROBE_DROPPED) {
         return step->context->now_ns;
     }
-    return window_ns < previous_ns
-               ? MIN(state->deadline_ns, probes_spread(step->context, window_ns))
-               : state->deadline_ns;
+    const uint64_t latest_ns =
+        window_ns < previous_ns ? probes_spread(step->context, window_ns) : UINT64_MAX;
+    return MIN(state->deadline_ns, latest_ns);
 }
 
 static void probes_start(struct step *step, uint64_t previous_interval_ns)
@@ -382,16 +382,37 @@ static void ttl_restart(struct step *step, enum check_phase phase, uint64_t leng
     struct check_state *state = step->state;
     state->ttl.stalled_ns = step->context->stalled_ns;
     state->ttl.lost_ns = step->context->lost_ns;
+    state->ttl.resumed_ns = 0;
     step->actions.ttl_restarted = true;
     step_wait_until(step, phase, step->context->now_ns + length_ns);
+}
+
+/* Continues a TTL after a restart or move. Without a saved time, this is the first interruption
+ * since the last heartbeat. It may have prevented the next heartbeat, so it grants a whole TTL. */
+static void ttl_resume(struct step *step)
+{
+    const uint64_t ttl_ns = step->state->definition.period_ns;
+    const uint64_t saved_ns = step->event->start.saved_ttl_ns;
+    ttl_restart(step, CHECK_TTL_STARTED, saved_ns > 0 ? MIN(saved_ns, ttl_ns) : ttl_ns);
+    step->state->ttl.resumed_ns = step->context->now_ns;
+    step->actions.ttl_restarted = false;
+}
+
+bool check_ttl_is_interrupted(const struct check_state *state)
+{
+    return state->phase == CHECK_TTL_STARTED && state->ttl.resumed_ns != 0 &&
+           state->status != REG_CRITICAL;
 }
 
 static void ttl_start(struct step *step)
 {
     struct check_state *state = step->state;
     const struct check_start *start = &step->event->start;
-    ttl_restart(step, CHECK_TTL_STARTED,
-                start->saved_ttl_ns > 0 ? start->saved_ttl_ns : state->definition.period_ns);
+    if (start->saved_ttl_ns > 0) {
+        ttl_resume(step);
+    } else {
+        ttl_restart(step, CHECK_TTL_STARTED, state->definition.period_ns);
+    }
     /* The first result needs a heartbeat or a whole TTL. A node that restarts often would never
      * continue its countdown. */
     if (step->event->kind == CHECK_RESUMED && state->countdown.is_inherited &&
@@ -410,9 +431,21 @@ static uint64_t ttl_take_extension(struct check_state *state, const struct check
     const uint64_t stalled_ns =
         hc_stall_extension(&state->ttl.stalled_ns, context->stalled_ns, ttl_ns);
     const uint64_t extension_ns = MAX(stalled_ns, MIN(delayed_ns, ttl_ns));
+    struct reg_contact contact = context->contact;
     state->ttl.lost_ns = UINT64_MAX;
-    return extension_ns > 0 ? extension_ns
-                            : hc_ttl_postponement(ttl_ns, context->contact, context->now_ns);
+    if (contact.lost_ms * MS_NS <= state->ttl.resumed_ns) {
+        contact.lost_ms = 0; /* that outage was a part of the restart */
+    }
+    return extension_ns > 0 ? extension_ns : hc_ttl_postponement(ttl_ns, contact, context->now_ns);
+}
+
+uint64_t check_ttl_remaining_ns(const struct check_state *state,
+                                const struct check_context *context)
+{
+    struct check_state copy = *state;
+    const uint64_t remaining_ns = state->deadline_ns - MIN(state->deadline_ns, context->now_ns);
+    const uint64_t extension_ns = ttl_take_extension(&copy, context);
+    return MIN(remaining_ns + extension_ns, state->definition.period_ns);
 }
 
 static void ttl_reach_deadline(struct step *step)
@@ -450,6 +483,11 @@ static void step_ttl(struct step *step)
             step->actions.expedite_output = is_expired;
             countdown_stop(state);
             ttl_restart(step, is_expired ? CHECK_TTL_STARTED : state->phase, ttl_ns);
+            break;
+        case CHECK_INTERRUPTED:
+            if (state->phase == CHECK_TTL_STARTED && state->status != REG_CRITICAL) {
+                ttl_resume(step);
+            }
             break;
         case CHECK_OVERWRITTEN:
             if (is_expired) { /* the written status must expire too */
@@ -570,6 +608,7 @@ struct check_actions check_step(struct check_state *state,
             step_phase(&step);
             break;
         case CHECK_REGISTERED:
+        case CHECK_INTERRUPTED:
         case CHECK_DEADLINE:
         case CHECK_PROBE_ENDED:
         case CHECK_PROBE_STALLED:

@@ -55,9 +55,9 @@ struct check_start {
     struct hc_threshold threshold;
     enum check_basis basis;
     enum check_probe_fate fate; /* only for CHECK_REDEFINED */
-    uint8_t n_drops;         /* of an earlier check of the same target; see struct extra_probes */
-    uint64_t saved_ttl_ns;   /* the rest of a TTL from before a reboot, or 0 */
-    bool inherits_countdown; /* the store knows how long the check has been critical */
+    uint8_t n_drops;            /* of an earlier check of the same target; see struct extra_probes */
+    uint64_t saved_ttl_ns;      /* the rest of a TTL from before a restart or move, or 0 */
+    bool inherits_countdown;    /* the store knows how long the check has been critical */
     bool failed_since_registration; /* the last registration precedes the stored failure */
 };
 
@@ -70,6 +70,7 @@ enum check_event_kind {
 
     CHECK_REGISTERED,  /* it was registered again, with or without a change */
     CHECK_OVERWRITTEN, /* the status in the store applies, because this node has no newer result */
+    CHECK_INTERRUPTED, /* a server accepts heartbeats after a restart or move; see saved_ttl_ns */
     CHECK_DEADLINE,
     CHECK_PROBE_ENDED,
     CHECK_PROBE_STALLED,     /* a probe has ended, and this thread was stalled while it ran */
@@ -135,6 +136,8 @@ struct check_state {
     struct { /* the sums of the context when the deadline was last set or extended */
         uint64_t stalled_ns;
         uint64_t lost_ns; /* UINT64_MAX: the deadline has been reached since */
+        /* When the TTL continued after a restart or move. 0: it has started anew since then. */
+        uint64_t resumed_ns;
     } ttl;
     /* The countdown of DeregisterCriticalServiceAfter. */
     struct {
@@ -156,6 +159,13 @@ uint64_t check_timer_ns(const struct check_state *state);
 /* Returns false if check_step() does not read stalled_ns and contact for @event. Reading them takes
  * a lock, which a passing probe avoids. */
 bool check_step_needs_stalls(const struct check_state *state, const struct check_event *event);
+
+/* Returns true if a restart or move has interrupted the TTL that keeps the check from failing. */
+bool check_ttl_is_interrupted(const struct check_state *state);
+
+/* Returns the time until a running TTL expires, including the extensions that are already due. */
+uint64_t check_ttl_remaining_ns(const struct check_state *state,
+                                const struct check_context *context);
 
 /* Returns true if one more failed probe would change the status. */
 bool check_failure_changes_status(const struct check_state *state);

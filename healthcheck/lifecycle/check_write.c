@@ -192,6 +192,9 @@ struct check_write_actions check_write_step(struct check_write *write,
         case WRITE_EXPEDITE:
             write->is_output_due = true;
             break;
+        case WRITE_REQUIRE:
+            write->is_store_unknown = write->is_store_unknown || !write->has_result;
+            break;
         case WRITE_FLUSH:
             if (write->has_flush_timer) {
                 write_flush(&step);

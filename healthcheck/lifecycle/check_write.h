@@ -38,6 +38,7 @@ enum check_write_event_kind {
     WRITE_ROW,         /* the row has changed, and this node's result takes precedence */
     WRITE_FOREIGN_ROW, /* the row has changed, and takes precedence over a written result */
     WRITE_EXPEDITE,    /* the next changed output needs no flush timer */
+    WRITE_REQUIRE,     /* the first result is written, even if the store has it */
     WRITE_FLUSH,       /* the flush timer has fired */
     /* The check has left the queue. */
     WRITE_SUBMITTED, /* the proposer has accepted the newest result */

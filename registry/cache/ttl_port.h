@@ -1,5 +1,5 @@
-/* The interface through which the probe thread of a client agent keeps the TTLs of its node checks
- * through a reboot. The local state implements it. Only the probe thread calls the functions. */
+/* The interface through which the probe thread of a client agent keeps its TTLs through a restart
+ * or reboot. The local state implements it. Only the probe thread calls the functions. */
 #ifndef REGISTRY_CACHE_TTL_PORT_H_
 #define REGISTRY_CACHE_TTL_PORT_H_
 
@@ -8,10 +8,11 @@
 #include "base/slice.h"
 
 struct reg_ttl_port {
-    /* Returns the milliseconds that the check @id had left at the start after a reboot. It returns
-     * 0 for other checks, and at later calls. */
+    /* Returns the milliseconds that the check @id had left at the start. It returns 0 if the TTL
+     * does not continue, and at later calls. */
     uint64_t (*take_remaining_ms)(struct reg_ttl_port *self, struct slice id);
-    /* Reports that the TTL of the check @id, which is copied, ends in @left_ms. */
+    /* Reports that the TTL of the check @id, which is copied, has started anew and ends in
+     * @left_ms. A service's check needs no report after its first heartbeat. */
     void (*renew)(struct reg_ttl_port *self, struct slice id, uint64_t left_ms);
 };
 

@@ -4,6 +4,7 @@
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/restore_pending.h"
+#include "registry/catalog/saved_ttl.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/write/writer.h"
 #include "registry/core/registered.h"
@@ -61,6 +62,7 @@ static void checks_restart_timers(struct reg *r,
                                   const struct reg_check *before,
                                   const struct reg_check *after)
 {
+    saved_ttl_delete(r, before);
     if (before->probe.kind != REG_PROBE_NONE) {
         registered_notify(r, after);
     }
@@ -148,6 +150,7 @@ void apply_check_status(struct reg *r, const struct reg_check_status *c, struct 
                     SLICE_ARGS(c->check_id));
     } else {
         struct reg_check after = before;
+        saved_ttl_delete(r, &before);
         after.status = c->status;
         after.output = c->output;
         const struct check_change change = {
@@ -164,6 +167,7 @@ void catalog_drop_check(struct reg *r, struct slice node, struct slice id)
     struct buf record = BUF_INIT;
     struct reg_check check;
     if (rows_keep_check(r, node, id, &record, &check)) {
+        saved_ttl_delete(r, &check);
         checks_write(r, (struct check_change){.before = &check});
     }
     buf_fini(&record);

@@ -6,6 +6,7 @@
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/receiver.h"
+#include "registry/catalog/saved_ttl.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/core/registered.h"
@@ -70,6 +71,7 @@ void catalog_collect_check(struct reg *r, const struct range_tombstone *range, s
     struct reg_check c;
     struct deferred_index n;
     stored_must(reg_check_decode(record, &c), "check");
+    saved_ttl_delete(r, &c);
     rows_drop_check(r, &c);
     if (c.service_id.len > 0) {
         deferred_index_find(r->tx, c.node, &n);
@@ -115,6 +117,7 @@ void catalog_collect_instance_check(struct reg *r,
     stored_must(reg_check_decode(gc_copy_row(r, T_CHECKS, key, &record), &c), "check");
     deferred_index_find(r->tx, c.node, &n);
     const uint64_t observed = MAX(n.checks, range->index);
+    saved_ttl_delete(r, &c);
     rows_drop_check(r, &c);
     notify_service(r, REG_W_SERVICE, c.service_name, observed);
     notify_service(r, REG_W_SERVICE_CHECKS, c.service_name, observed);

@@ -7,6 +7,7 @@
 #include "registry/batch.h"
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
+#include "registry/catalog/saved_ttl.h"
 #include "registry/command.h"
 #include "registry/history/cluster_event.h"
 #include "registry/operator/migration.h"
@@ -83,6 +84,13 @@ static void try_one(uint8_t type, struct slice body)
                 reg_command_move(&again, &move);
             }
             break;
+        case REG_CMD_SAVE_TTLS: {
+            struct reg_save_ttls ttls;
+            if (reg_save_ttls_decode(body, &ttls) == 0) {
+                reg_command_save_ttls(&again, &ttls);
+            }
+            break;
+        }
         case REG_CMD_MIGRATION: {
             struct reg_migration_op migration;
             if (reg_migration_op_decode(body, &migration) == 0) {

@@ -105,6 +105,7 @@ static const char *const transitions[PHASES][EVENTS] = {
                        [CHECK_RESULT] = "probe Co",
                        [CHECK_REACHED] = "probe Co"},
     [CHECK_TTL_STARTED] = {[CHECK_REGISTERED] = "started TR",
+                           [CHECK_INTERRUPTED] = "started T",
                            [CHECK_OVERWRITTEN] = "started ",
                            [CHECK_DEADLINE] = "expired CEx",
                            [CHECK_HEARTBEAT] = "renewed TRCo"},
@@ -316,6 +317,36 @@ static void a_saved_ttl_continues(void **unused)
     assert_int_equal(check.deadline_ns, context.now_ns + SECOND);
 }
 
+static void an_interruption_continues_a_saved_ttl(void **unused)
+{
+    (void)unused;
+    struct check_event event = {.kind = CHECK_INTERRUPTED};
+    enter(CHECK_TTL_STARTED);
+    context.now_ns += SECOND;
+    check_step(&check, &event, &context);
+    assert_true(check_ttl_is_interrupted(&check));
+    assert_int_equal(check_ttl_remaining_ns(&check, &context), PERIOD);
+
+    context.contact.lost_ms = context.now_ns / MS; /* the server had no leader at its start */
+    event.start.saved_ttl_ns = 3 * SECOND;
+    check_step(&check, &event, &context);
+    context.now_ns += 2 * SECOND;
+    assert_int_equal(check_ttl_remaining_ns(&check, &context), SECOND);
+    context.stalled_ns += SECOND;
+    assert_int_equal(check_ttl_remaining_ns(&check, &context), 2 * SECOND);
+    reach_deadline();
+    reach_deadline();
+    assert_int_equal(check.phase, CHECK_TTL_EXPIRED);
+
+    for (int i = 0; i < 2; i++) {
+        enter(CHECK_TTL_STARTED);
+        check_step(&check, &event, &context);
+        assert_true(send(i ? CHECK_HEARTBEAT : CHECK_REGISTERED, REG_PASSING).ttl_restarted);
+        assert_false(check_ttl_is_interrupted(&check));
+        assert_int_equal(check.deadline_ns, context.now_ns + PERIOD);
+    }
+}
+
 static void a_countdown_excludes_stalls_and_ends_with_a_registration(void **unused)
 {
     (void)unused;
@@ -373,6 +404,7 @@ int main(void)
         cmocka_unit_test(the_result_of_a_kept_probe_applies),
         cmocka_unit_test(stalls_and_refused_heartbeats_extend_a_ttl),
         cmocka_unit_test(a_saved_ttl_continues),
+        cmocka_unit_test(an_interruption_continues_a_saved_ttl),
         cmocka_unit_test(a_countdown_excludes_stalls_and_ends_with_a_registration),
         cmocka_unit_test(a_restart_or_move_inherits_the_countdown),
     };

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "registry/catalog/saved_ttl.h"
 #include "registry/core/registered.h"
 #include "tests/support/store.h"
 
@@ -158,10 +159,52 @@ static void a_listener_receives_its_checks_up_to_a_limit(void **state)
 
 #define TEST(name) cmocka_unit_test_setup_teardown(name, set_up, tear_down)
 
+static void save_ttl(const char *node, uint64_t create_index)
+{
+    struct buf entries = BUF_INIT;
+    struct buf command = BUF_INIT;
+    reg_save_ttls_add(&entries, SLICE_LIT("ttl"), create_index, 5000);
+    reg_command_save_ttls(&command, &(struct reg_save_ttls){slice_str(node), buf_slice(&entries)});
+    apply(&command);
+    buf_fini(&entries);
+}
+
+static uint64_t saved_ttl_ms(uint64_t create_index)
+{
+    reg_read_begin(store.rd);
+    const uint64_t saved_ms = reg_saved_ttl_ms(store.rd, SLICE_LIT("ttl"), create_index);
+    reg_read_end(store.rd);
+    return saved_ms;
+}
+
+static void a_saved_ttl_ends_with_a_result_or_registration(void **state)
+{
+    (void)state;
+    const uint64_t created = register_web("ttl", REG_REG_SERVICE, 0).index;
+    save_ttl("node", created); /* the check is critical */
+    assert_int_equal(saved_ttl_ms(created), 0);
+    set_status("passing");
+    save_ttl("previous owner", created);
+    assert_int_equal(saved_ttl_ms(created), 0);
+    for (int i = 0; i < 3; i++) {
+        save_ttl("node", created);
+        assert_int_equal(saved_ttl_ms(created), 5000);
+        if (i == 0) {
+            set_status("passing"); /* it changes nothing else */
+        } else if (i == 1) {
+            register_web("ttl", REG_REG_SERVICE, 0);
+        } else {
+            test_deregister(&store, "node", "web", NULL);
+        }
+        assert_int_equal(saved_ttl_ms(created), 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {TEST(a_later_registration_cancels_the_deregistration),
                                        TEST(a_recovery_cancels_it_and_a_new_output_does_not),
+                                       TEST(a_saved_ttl_ends_with_a_result_or_registration),
                                        TEST(a_listener_receives_its_checks_up_to_a_limit)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
