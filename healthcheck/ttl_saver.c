@@ -9,7 +9,7 @@
 
 #include "healthcheck/checker.h"
 #include "healthcheck/store_sync.h"
-#include "registry/catalog/saved_ttl.h"
+#include "registry/catalog/continuity/saved_ttl.h"
 
 #define MS_NS ((uint64_t)1000000)
 #define CONTACT_POLL_NS (100 * MS_NS)

@@ -2,8 +2,8 @@
  *
  * The first restart or move after a heartbeat grants a whole TTL, because it may have prevented the
  * next heartbeat. Until a heartbeat arrives, the owning server then saves the remaining time in the
- * store (registry/catalog/saved_ttl.h), and a further restart or move continues with that time.
- * Heartbeats cause no write, except one that deletes a saved time.
+ * store (registry/catalog/continuity/saved_ttl.h), and a further restart or move continues with
+ * that time. Heartbeats cause no write, except one that deletes a saved time.
  *
  * A client agent keeps these times in its local state (registry/cache/ttl_port.h). Probe thread
  * only. */

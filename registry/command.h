@@ -44,7 +44,7 @@ enum reg_command_type {
     REG_CMD_MOVE = 25,       /* catalog/move.h */
     REG_CMD_UPTIME = 26,     /* catalog/uptime.h */
     REG_CMD_SUPERSEDE = 28,  /* catalog/superseded.h */
-    REG_CMD_SAVE_TTLS = 29,  /* catalog/saved_ttl.h */
+    REG_CMD_SAVE_TTLS = 29,  /* catalog/continuity/saved_ttl.h */
     REG_CMD_AUTOPILOT = 32,  /* operator/autopilot.h */
     REG_CMD_STATE_HASH = 33, /* core/statehash.h */
     REG_CMD_ACL = 34,        /* acl/acl_object.h */

@@ -8,7 +8,7 @@
 #define API_AGENT_LISTING_H_
 
 #include "api/http/endpoint.h"
-#include "registry/catalog/receiver.h"
+#include "registry/catalog/continuity/receiver.h"
 
 struct listing {
     struct reg_iter it;

@@ -1,10 +1,10 @@
 /* The registration, the results and the deletion of checks, and their effects on warm-up, routes
  * and sessions. */
 #include "registry/catalog/commands.h"
+#include "registry/catalog/continuity/saved_ttl.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/restore_pending.h"
-#include "registry/catalog/saved_ttl.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/write/writer.h"
 #include "registry/core/registered.h"

@@ -3,10 +3,10 @@
 #include "registry/catalog/collect.h"
 
 #include "base/vector.h"
+#include "registry/catalog/continuity/receiver.h"
+#include "registry/catalog/continuity/saved_ttl.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owner.h"
-#include "registry/catalog/receiver.h"
-#include "registry/catalog/saved_ttl.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
 #include "registry/core/registered.h"

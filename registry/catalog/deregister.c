@@ -1,10 +1,10 @@
 /* The deregistration of instances and nodes. A row is deleted after the rows that belong to it. If
  * those are many, lazy_deregister.c deletes them. */
 #include "registry/catalog/commands.h"
+#include "registry/catalog/continuity/receiver.h"
 #include "registry/catalog/coord.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/owner.h"
-#include "registry/catalog/receiver.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/write/legacy.h"

@@ -6,7 +6,7 @@
  * the sessions that hang on them, and its CreateIndex:
  *
  *     REG_REG_MOVE   the same instance (id and address) is registered through another server,
- *                    unless it stays on its host (receiver.h)
+ *                    unless it stays on its host (continuity/receiver.h)
  *     REG_CMD_REHOME the leader says that its host is gone, and which servers are alive
  *
  * Many programs use one id on each host, as each has an agent in Consul: the service's name, say.

@@ -3,7 +3,7 @@
 #include "registry/catalog/owned_move.h"
 
 #include "registry/catalog/commands.h"
-#include "registry/catalog/receiver.h"
+#include "registry/catalog/continuity/receiver.h"
 #include "registry/catalog/superseded.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/write/legacy.h"
@@ -128,6 +128,87 @@ bool owned_has_moved(struct reg *r, struct slice node, const struct reg_service 
     stored_must(buf_ok(to) ? 0 : E_NOMEM, "name of a node");
     buf_fini(&servers);
     return to->len > 0;
+}
+
+/* ---- an instance that stays on its server ---- */
+
+/* Returns true if the meaning of a check of @kind depends on the server that receives it. */
+static bool owned_check_is_local(uint8_t kind)
+{
+    return kind == REG_PROBE_ALIAS || kind == REG_PROBE_SCRIPT || kind == REG_PROBE_OS_SERVICE;
+}
+
+/* Returns true if the node @owner can take the checks of @c, and then counts its TTL checks that @c
+ * restarts. The sender was authorized for the receiver, so no other check may be replaced. */
+static bool owned_checks_fit(struct reg *r,
+                             const struct reg_register *c,
+                             struct slice owner,
+                             unsigned *n_restarted)
+{
+    for (unsigned i = 0; i < c->n_checks; i++) {
+        const struct reg_check *check = &c->checks[i];
+        struct reg_check stored;
+        const bool exists = rows_find_check(r, owner, check->check_id, &stored);
+        const bool is_known = exists && stored.probe.kind == check->probe.kind &&
+                              slice_eq(stored.probe.target, check->probe.target);
+        if ((exists && !slice_eq(stored.service_id, c->service.id)) ||
+            (!is_known && owned_check_is_local(check->probe.kind))) {
+            return false;
+        }
+        *n_restarted += is_known && check->probe.kind == REG_PROBE_TTL ? 1 : 0;
+    }
+    return true;
+}
+
+/* Counts the checks of @instance whose next status depends on the memory of its owning server. */
+static unsigned owned_count_running(struct reg *r, const struct reg_service *instance)
+{
+    struct buf ids = BUF_INIT;
+    unsigned n = 0;
+    rows_first_instance_check_ids(r, instance, REG_CHECKS_MAX, &ids);
+    for (struct rd it = rd_of(buf_slice(&ids)); rd_left(&it) > 0;) {
+        struct reg_check check;
+        if (rows_find_check(r, instance->node, rd_bytes(&it), &check) &&
+            reg_origin_is_agent(check.origin) && check.probe.kind != REG_PROBE_NONE &&
+            check.probe.kind != REG_PROBE_ALIAS) {
+            n++;
+        }
+    }
+    buf_fini(&ids);
+    return n;
+}
+
+static bool owned_stays_on(struct reg *r, const struct reg_register *c, struct slice server)
+{
+    struct reg_service instance;
+    struct reg_check liveness;
+    unsigned n_restarted = 0;
+    return rows_find_service(r, server, c->service.id, &instance) &&
+           reg_owned_same(&instance, &c->service) && slice_ieq(instance.name, c->service.name) &&
+           rows_find_check(r, server, SLICE_LIT("serfHealth"), &liveness) &&
+           reg_status_of(liveness.status) != REG_CRITICAL &&
+           owned_checks_fit(r, c, server, &n_restarted) &&
+           owned_count_running(r, &instance) > n_restarted;
+}
+
+bool owned_stays(struct reg *r, const struct reg_register *c, struct buf *owner)
+{
+    struct buf servers = BUF_INIT;
+    struct reg_service replaced;
+    if (!receiver_applies_to(r, c) ||
+        rows_find_service(r, c->node.name, c->service.id, &replaced)) {
+        return false;
+    }
+    rows_server_nodes(r, &servers);
+    for (struct rd it = rd_of(buf_slice(&servers)); owner->len == 0 && rd_left(&it) > 0;) {
+        const struct slice server = rd_bytes(&it);
+        if (owned_stays_on(r, c, server)) {
+            buf_add_slice(owner, server);
+        }
+    }
+    stored_must(buf_ok(owner) ? 0 : E_NOMEM, "name of a node");
+    buf_fini(&servers);
+    return owner->len > 0;
 }
 
 /* ---- IDs that several hosts use ---- */

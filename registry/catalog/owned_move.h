@@ -12,6 +12,9 @@ void apply_rehome(struct reg *r, const struct reg_rehome *c, struct reg_result *
 
 /* Removes the instance @s from any other server. Call it before registering @s on @node. */
 void owned_take(struct reg *r, struct slice node, const struct reg_service *s);
+/* Returns true if @c registers an instance that stays on another server. The name of that server is
+ * then in @owner, which must be empty. */
+bool owned_stays(struct reg *r, const struct reg_register *c, struct buf *owner);
 /* Returns true if a catalog write of @s on the server @node refers to an instance that has moved.
  * The name of its owning server is then in @to, which must be empty. */
 bool owned_has_moved(struct reg *r, struct slice node, const struct reg_service *s, struct buf *to);

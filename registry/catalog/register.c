@@ -1,11 +1,11 @@
 /* The registration of a node, an instance and its checks. The whole command is validated before its
  * first write, so a rejected registration changes nothing. */
 #include "registry/catalog/commands.h"
+#include "registry/catalog/continuity/receiver.h"
 #include "registry/catalog/departed.h"
 #include "registry/catalog/handover.h"
 #include "registry/catalog/owned_move.h"
 #include "registry/catalog/owner.h"
-#include "registry/catalog/receiver.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/superseded.h"
@@ -275,7 +275,7 @@ void apply_register(struct reg *r, const struct reg_register *c, struct reg_resu
 {
     struct buf owner = BUF_INIT;
     struct reg_register command = *c;
-    if (receiver_keeps_owner(r, c, &owner)) {
+    if (owned_stays(r, c, &owner)) {
         command.node.name = buf_slice(&owner);
         command.flags &= ~(uint32_t)REG_REG_NODE;
     }

@@ -4,10 +4,10 @@
 #define REGISTRY_MACHINE_COMMAND_TABLE_H_
 
 #include "registry/acl/acl_object.h"
+#include "registry/catalog/continuity/saved_ttl.h"
 #include "registry/catalog/coord.h"
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
-#include "registry/catalog/saved_ttl.h"
 #include "registry/catalog/superseded.h"
 #include "registry/core/statehash.h"
 #include "registry/history/cluster_event.h"

@@ -5,9 +5,9 @@
 
 #include "base/err.h"
 #include "registry/batch.h"
+#include "registry/catalog/continuity/saved_ttl.h"
 #include "registry/catalog/move.h"
 #include "registry/catalog/owned.h"
-#include "registry/catalog/saved_ttl.h"
 #include "registry/command.h"
 #include "registry/history/cluster_event.h"
 #include "registry/operator/migration.h"

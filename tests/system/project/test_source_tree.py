@@ -9,8 +9,8 @@ from pathlib import Path
 from tests.support.harness import ROOT
 
 REGISTRY = (
-    "storage core gc query acl routes kv catalog/write catalog txn prepared operator zones "
-    "lookups history snapshot disk machine cache"
+    "storage core gc query acl routes kv catalog/continuity catalog/write catalog txn prepared "
+    "operator zones lookups history snapshot disk machine cache"
 )
 
 # The layers from the bottom up. A folder may include its own layer and the layers before it.

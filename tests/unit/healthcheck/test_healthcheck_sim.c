@@ -1,7 +1,7 @@
 /* healthcheck/: three servers, their checks and who reports to them, simulated. The clock, the
  * network, the log and the targets are the test's; checks, thresholds, TTLs, the schedule, the
- * store and the leader's decisions (agent/reconciler/reconcile.h) are the real ones. What goes wrong, and
- * when, follows from a seed:
+ * store and the leader's decisions (agent/reconciler/reconcile.h) are the real ones. What goes
+ * wrong, and when, follows from a seed:
  *
  *     test_healthcheck_sim [SEED [COUNT]]      prints each seed that fails; SIM_TRACE=1 tells more
  *

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
+#include "registry/catalog/continuity/receiver.h"
 #include "registry/catalog/move.h"
-#include "registry/catalog/receiver.h"
 #include "tests/support/store.h"
 
 static struct test_store store;

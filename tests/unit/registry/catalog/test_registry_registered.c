@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "registry/catalog/saved_ttl.h"
+#include "registry/catalog/continuity/saved_ttl.h"
 #include "registry/core/registered.h"
 #include "tests/support/store.h"
 

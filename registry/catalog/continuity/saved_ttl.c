@@ -1,7 +1,7 @@
 /* Each saved time is a row in T_META, which follows its check to another server:
  *
  *     "ttl", CreateIndex, check ID -> u64 remaining milliseconds */
-#include "registry/catalog/saved_ttl.h"
+#include "registry/catalog/continuity/saved_ttl.h"
 
 #include "registry/codec.h"
 #include "registry/core/index.h"

@@ -6,8 +6,8 @@
  * The receiver shows the instance in its /v1/agent lists, as if it had moved there.
  *
  * Snapshots omit the receivers, and no command's result depends on them. */
-#ifndef REGISTRY_CATALOG_RECEIVER_H_
-#define REGISTRY_CATALOG_RECEIVER_H_
+#ifndef REGISTRY_CATALOG_CONTINUITY_RECEIVER_H_
+#define REGISTRY_CATALOG_CONTINUITY_RECEIVER_H_
 
 #include "registry/query/query.h"
 
@@ -30,9 +30,8 @@ bool reg_received_any(struct reg_reader *rd);
 
 /* ---- for registry/ only ---- */
 
-/* Returns true if @c registers an instance that stays on another server. The name of that server is
- * then in @owner, which must be empty. */
-bool receiver_keeps_owner(struct reg *r, const struct reg_register *c, struct buf *owner);
+/* Returns true if the instance of @c can have a receiver. */
+bool receiver_applies_to(const struct reg *r, const struct reg_register *c);
 /* Records that @c has registered its instance on the node @owner. */
 void receiver_record(struct reg *r, const struct reg_register *c, struct slice owner);
 /* Keeps the receiver of @instance, which has just moved to its node. */

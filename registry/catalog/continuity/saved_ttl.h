@@ -4,8 +4,8 @@
  * grant a whole TTL again (healthcheck/ttl_saver.h). A result or a registration of the check
  * deletes the saved time. Snapshots omit it, and no command's result depends on it. Needs
  * FEATURE_SAVED_TTLS. */
-#ifndef REGISTRY_CATALOG_SAVED_TTL_H_
-#define REGISTRY_CATALOG_SAVED_TTL_H_
+#ifndef REGISTRY_CATALOG_CONTINUITY_SAVED_TTL_H_
+#define REGISTRY_CATALOG_CONTINUITY_SAVED_TTL_H_
 
 #include "registry/query/query.h"
 
