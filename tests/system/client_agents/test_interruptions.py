@@ -13,6 +13,7 @@ import pytest
 from tests.support.clock_shim import Clocks
 from tests.support.harness import until
 from tests.support.mounts import enter_mount_namespace, mounted, tmpfs
+from tests.support.programs import require
 from tests.system.client_agents.registrations import (
     REGISTER,
     checks,
@@ -257,8 +258,8 @@ def small_disk(agent, request, tmp_path):
             image.touch()
             os.truncate(image, 32 << 20)
             agent.data_dir.mkdir(exist_ok=True)
+            subprocess.run([require("mkfs.ext4"), "-q", "-F", "-b", "4096", image], check=True)
             try:
-                subprocess.run(["mkfs.ext4", "-q", "-F", "-b", "4096", image], check=True)
                 stack.enter_context(mounted(image, agent.data_dir, "-o", "loop"))
             except (OSError, subprocess.CalledProcessError):
                 pytest.skip("cannot mount a loop device")
