@@ -192,12 +192,7 @@ void hc_check_init(struct hc_check *check)
 
 void hc_check_stop(struct hc_check *check)
 {
-    const uint8_t n_drops = check->state.probe.extra.n_drops;
-    struct reg_check definition;
     hc_schedule_clear(&check->hc->loop.schedule, &check->timer);
-    if (n_drops > 0 && reg_check_decode(buf_slice(&check->def), &definition) == 0) {
-        hc_drops_save(&check->hc->drops, definition.probe.target, n_drops, hc_loop_now());
-    }
 }
 
 bool hc_check_is_disabled(const struct hc *hc, const struct reg_check *stored)
@@ -249,7 +244,8 @@ void hc_check_take_row(struct hc_check *check,
         return;
     }
     if (change != CHECK_ROW_UPDATED) {
-        event.start.n_drops = hc_drops_take(&check->hc->drops, stored->probe.target, hc_loop_now());
+        event.start.failed =
+            hc_failed_targets_get(&check->hc->failed_targets, stored->probe.target, hc_loop_now());
     }
     if (change == CHECK_ROW_AT_START || change == CHECK_ROW_ADDED) {
         log_debug("agent", "Check adopted: node=%.*s check=%.*s moved=%s", SLICE_ARGS(check->node),
@@ -278,7 +274,13 @@ bool hc_check_probe_ended(struct hc_check *check, const struct hc_pool_result *r
                                       .status = result->probe->status,
                                       .duration_ns = result->duration_ns,
                                       .outcome = result->outcome};
-    return check_dispatch(check, &event, slice_of(NULL, 0)).use_result;
+    const struct hc_failed_requests *failed = &check->state.probe.extra.failed;
+    const uint64_t failed_ns = failed->last_ns;
+    const bool applies = check_dispatch(check, &event, slice_of(NULL, 0)).use_result;
+    if (failed->last_ns != failed_ns) {
+        hc_failed_targets_set(&check->hc->failed_targets, result->definition->target, *failed);
+    }
+    return applies;
 }
 
 void hc_check_connection_closed(struct hc_check *check, bool was_silent)

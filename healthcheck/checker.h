@@ -17,7 +17,6 @@
 #include "healthcheck/countdown.h"
 #include "healthcheck/deregistration.h"
 #include "healthcheck/hc.h"
-#include "healthcheck/lifecycle/drops.h"
 #include "healthcheck/lost_host.h"
 #include "healthcheck/probes/pool.h"
 #include "healthcheck/proposals.h"
@@ -50,13 +49,13 @@ struct hc {
     struct hc_confirmer confirmer;
     struct hc_host_tests host_tests;
     struct hc_sessions sessions;
-    uint64_t spread;            /* check.c: see struct check_context */
-    struct extra_budget budget; /* check.c */
-    struct hc_drops drops;      /* check.c */
-    unsigned extra_metric;      /* probing.c */
-    struct list external_nodes; /* external.c */
-    struct list remote_jobs;    /* remote.c */
-    unsigned n_rounds;          /* round.c: those that wait for a reply */
+    uint64_t spread;                         /* check.c: see struct check_context */
+    struct extra_budget budget;              /* check.c */
+    struct hc_failed_targets failed_targets; /* check.c */
+    unsigned extra_metric;                   /* probing.c */
+    struct list external_nodes;              /* external.c */
+    struct list remote_jobs;                 /* remote.c */
+    unsigned n_rounds;                       /* round.c: those that wait for a reply */
     unsigned n_address_rounds;
     size_t n_alias_fetches; /* alias_fetch.c: those that wait for a reply */
     /* alias_access.c */

@@ -538,10 +538,11 @@ static void step_start(struct step *step)
     state->status = event->status;
     state->definition = *definition;
     state->probe.threshold = event->start.threshold;
-    state->probe.is_urgent = state->probe.is_urgent || event->kind == CHECK_MOVED;
+    state->probe.is_urgent =
+        state->probe.is_urgent || (event->kind == CHECK_MOVED && event->start.failed.last_ns == 0);
     if (event->start.fate != CHECK_PROBE_KEPT) {
         extra_redefine(&state->probe.extra);
-        extra_inherit_drops(&state->probe.extra, event->start.n_drops);
+        extra_inherit(&state->probe.extra, event->start.failed);
     }
     countdown_stop(state); /* as in Consul, a new definition restarts it */
     state->countdown.is_inherited =

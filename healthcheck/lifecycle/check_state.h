@@ -54,11 +54,11 @@ struct check_start {
     struct check_definition definition;
     struct hc_threshold threshold;
     enum check_basis basis;
-    enum check_probe_fate fate; /* only for CHECK_REDEFINED */
-    uint8_t n_drops;         /* of an earlier check of the same target; see struct extra_probes */
-    uint64_t saved_ttl_ns;   /* the rest of a TTL from before a restart or move, or 0 */
-    bool inherits_countdown; /* the store knows how long the check has been critical */
-    bool failed_since_registration; /* the last registration precedes the stored failure */
+    enum check_probe_fate fate;       /* only for CHECK_REDEFINED */
+    struct hc_failed_requests failed; /* of earlier checks of the same target */
+    uint64_t saved_ttl_ns;            /* the rest of a TTL from before a restart or move, or 0 */
+    bool inherits_countdown;          /* the store knows how long the check has been critical */
+    bool failed_since_registration;   /* the last registration precedes the stored failure */
 };
 
 enum check_event_kind {

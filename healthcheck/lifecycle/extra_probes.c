@@ -16,6 +16,8 @@
 /* A request may have ended the process that dropped it. Early probes stop after this many drops,
  * well below the five starts in 10 s after which systemd gives up. */
 enum { DROPS_MAX = 2 };
+/* After this many error responses, early probes wait for half an interval after each. */
+enum { ERRORS_MAX = 2 };
 
 /* A target that passes only an early probe may be in a crash loop, and was listed while it was
  * down. Its failure counts as this many outages. */
@@ -102,17 +104,24 @@ static bool early_is_useful(const struct extra_probes *extra,
     const bool is_at_threshold =
         purpose == EXTRA_FIRST && threshold->successes >= threshold->success_before_passing;
     return (context->has_early_probes || extra->is_provisional) && context->status != REG_PASSING &&
-           extra->n_drops < DROPS_MAX &&
+           extra->failed.n_drops < DROPS_MAX &&
            (threshold->success_before_passing <= 1 || is_at_threshold);
 }
 
-static uint64_t early_next_ns(const struct extra_probes *extra,
-                              const struct extra_probes_context *context)
+/* Returns the time before which an early probe would repeat a failed request too soon. */
+static uint64_t early_allowed_ns(const struct extra_probes *extra,
+                                 const struct extra_probes_context *context,
+                                 enum extra_purpose purpose)
 {
-    const uint64_t now_ns = context->now_ns;
-    if (extra->was_processed) {
-        return MAX(now_ns + EARLY_PAUSE_MAX_NS, extra->requested_ns + context->interval_ns / 2);
+    if (purpose == EXTRA_AGAIN && extra->was_unsuccessful) {
+        return extra->requested_ns + context->interval_ns / 2;
     }
+    return extra->failed.n_errors < ERRORS_MAX ? 0
+                                               : extra->failed.last_ns + context->interval_ns / 2;
+}
+
+static uint64_t early_next_ns(const struct extra_probes *extra, uint64_t now_ns)
+{
     const uint64_t pause_ns = (now_ns - extra->series_started_ns) / 4;
     return now_ns + MIN(MAX(pause_ns, EARLY_PAUSE_MIN_NS), EARLY_PAUSE_MAX_NS);
 }
@@ -125,7 +134,7 @@ static void early_continue(struct extra_probes *extra, const struct extra_probes
         early_is_useful(extra, context, EXTRA_AGAIN) &&
         now_ns - extra->series_started_ns < SERIES_LENGTH_NS &&
         (extra->is_provisional || !outages_are_frequent(extra, now_ns))) {
-        extra_want(extra, EXTRA_AGAIN, early_next_ns(extra, context));
+        extra_want(extra, EXTRA_AGAIN, early_next_ns(extra, now_ns));
     }
 }
 
@@ -142,9 +151,7 @@ void extra_registered(struct extra_probes *extra, const struct extra_probes_cont
         }
         extra->series_started_ns = now_ns;
         extra->due_ns = now_ns;
-    } else if (extra->was_processed) { /* frequent registrations share their probes */
-        extra->due_ns = extra->series_started_ns + SERIES_GRACE_NS;
-    } else if (extra->wanted != EXTRA_FIRST) {
+    } else if (extra->wanted != EXTRA_FIRST) { /* frequent registrations share their probes */
         extra->due_ns = MAX(now_ns, MIN(extra->due_ns, now_ns) + EARLY_PAUSE_MIN_NS);
     }
     extra->has_series = true;
@@ -258,7 +265,6 @@ void extra_connection_closed(struct extra_probes *extra,
 void extra_host_lost(struct extra_probes *extra)
 {
     extra->is_provisional = true;
-    extra->is_verified = false;
 }
 
 bool extra_may_keep_connection(const struct extra_probes *extra,
@@ -285,13 +291,14 @@ void extra_redefine(struct extra_probes *extra)
                                    .outages = extra->outages,
                                    .registrations = extra->registrations,
                                    .watch_probes = extra->watch_probes,
-                                   .reattachments = extra->reattachments,
-                                   .was_processed = extra->was_processed};
+                                   .reattachments = extra->reattachments};
 }
 
-void extra_inherit_drops(struct extra_probes *extra, uint8_t n_drops)
+void extra_inherit(struct extra_probes *extra, struct hc_failed_requests failed)
 {
-    extra->n_drops = n_drops;
+    if (failed.last_ns > extra->failed.last_ns) {
+        extra->failed = failed;
+    }
 }
 
 enum hc_request_mode extra_request_mode(const struct extra_probes *extra)
@@ -299,7 +306,7 @@ enum hc_request_mode extra_request_mode(const struct extra_probes *extra)
     if (extra->running == EXTRA_CONNECT) {
         return HC_REQUEST_NONE;
     }
-    return extra->n_drops > 0 ? HC_REQUEST_DELAYED : HC_REQUEST_AT_ONCE;
+    return extra->failed.n_drops > 0 ? HC_REQUEST_DELAYED : HC_REQUEST_AT_ONCE;
 }
 
 static bool extra_take_budget(struct extra_budget *budget,
@@ -332,6 +339,12 @@ bool extra_start(struct extra_probes *extra,
     const enum extra_purpose purpose = extra->wanted;
     extra->wanted = EXTRA_NONE;
     if (extra_is_early(purpose) && !early_is_useful(extra, context, purpose)) {
+        return false;
+    }
+    const uint64_t allowed_ns =
+        extra_is_early(purpose) ? early_allowed_ns(extra, context, purpose) : 0;
+    if (context->now_ns < allowed_ns) {
+        extra_want(extra, purpose, allowed_ns);
         return false;
     }
     const bool is_late = context->now_ns > extra->due_ns + LATE_NS;
@@ -369,20 +382,27 @@ static enum extra_verdict watch_verdict(struct extra_probes *extra,
     return reply == HC_REPLY_SUCCEEDED || extra->is_provisional ? EXTRA_APPLY : EXTRA_IGNORE;
 }
 
+/* The errors of regular probes count as one, so a service that has drained returns at once. */
 static void extra_count_request(struct extra_probes *extra,
                                 struct hc_probe_outcome outcome,
                                 uint64_t now_ns)
 {
-    const bool was_dropped = outcome.has_sent_request && outcome.reply == HC_REPLY_REFUSED;
-    extra->was_processed =
-        outcome.has_sent_request && !was_dropped && outcome.reply != HC_REPLY_SUCCEEDED;
+    struct hc_failed_requests *failed = &extra->failed;
+    extra->was_unsuccessful = outcome.has_sent_request &&
+                              (outcome.reply == HC_REPLY_FAILED || outcome.reply == HC_REPLY_NONE);
     if (outcome.has_sent_request) {
         extra->requested_ns = now_ns;
     }
     if (outcome.reply == HC_REPLY_SUCCEEDED) {
-        extra->n_drops = 0;
-    } else if (was_dropped && extra->n_drops < DROPS_MAX) {
-        extra->n_drops++;
+        *failed = (struct hc_failed_requests){0};
+    } else if (outcome.has_sent_request && outcome.reply == HC_REPLY_REFUSED) {
+        failed->last_ns = now_ns;
+        failed->n_drops = (uint8_t)MIN(failed->n_drops + 1, DROPS_MAX);
+    } else if (outcome.has_sent_request && outcome.reply == HC_REPLY_FAILED) {
+        failed->last_ns = now_ns;
+        failed->n_errors =
+            (uint8_t)(extra_is_early(extra->running) ? MIN(failed->n_errors + 1, ERRORS_MAX)
+                                                     : MAX(failed->n_errors, 1));
     }
 }
 

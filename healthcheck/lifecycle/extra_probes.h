@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "healthcheck/lifecycle/failed_requests.h"
 #include "healthcheck/lifecycle/threshold.h"
 #include "healthcheck/probes/outcome.h"
 
@@ -68,10 +69,10 @@ struct extra_probes {
     struct extra_limit registrations; /* that have started a series */
     struct extra_limit watch_probes;
     struct extra_limit reattachments; /* requests soon after another one, to renew the watch */
-    uint8_t n_drops; /* requests since the last success that were closed without a response */
+    struct hc_failed_requests failed;
     uint8_t n_watch_pauses;
     bool was_refused;      /* the target has refused the last probe */
-    bool was_processed;    /* the last probe has failed after its request, but was not dropped */
+    bool was_unsuccessful; /* the last probe has sent a request, and got an error or a timeout */
     bool has_passed_early; /* the last success was that of an early probe */
     bool has_series;       /* a series has started since the last probe that was not refused */
     bool is_provisional;   /* the last probe has failed, but no regular one has */
@@ -83,8 +84,8 @@ struct extra_probes {
  */
 void extra_redefine(struct extra_probes *extra);
 
-/* Continues with the @n_drops of an earlier check of the same target. */
-void extra_inherit_drops(struct extra_probes *extra, uint8_t n_drops);
+/* Continues with the @failed requests of other checks of the same target, if they are newer. */
+void extra_inherit(struct extra_probes *extra, struct hc_failed_requests failed);
 
 /* Reports a registration of the check. */
 void extra_registered(struct extra_probes *extra, const struct extra_probes_context *context);

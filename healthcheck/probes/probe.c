@@ -98,7 +98,8 @@ void hc_probe_start(struct hc_probe *probe, const struct reg_probe *def, size_t 
     probe_buf_reset(&probe->scratch);
     hc_tail_reset(&probe->tail, output_max);
     int64_t timeout = def->timeout_ns > 0 ? def->timeout_ns : HC_TIMEOUT_DEFAULT_NS;
-    probe->deadline_ns = hc_loop_now() + (uint64_t)timeout;
+    probe->started_ns = hc_loop_now();
+    probe->deadline_ns = probe->started_ns + (uint64_t)timeout;
     probe->def = def;
     probe->output_max = output_max;
     probe->canceled = false;

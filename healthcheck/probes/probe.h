@@ -133,6 +133,7 @@ struct hc_probe {
     enum { HC_PROBE_IDLE, HC_PROBE_RUNNING, HC_PROBE_STOPPING } state;
     const struct reg_probe *def;
     size_t output_max;
+    uint64_t started_ns;
     uint64_t deadline_ns;
     const struct hc_protocol *protocol; /* probe_conn.h */
     bool has_retried;

@@ -8,7 +8,8 @@
 #include "base/list.h"
 
 #define MS_NS ((uint64_t)1000000)
-/* How long a probe waits for such a close, at most an eighth of its remaining time. */
+/* How long a probe waits for such a close, beyond the time that it has needed to connect. It waits
+ * for at most an eighth of its remaining time. */
 #define DELAYED_REQUEST_NS (25 * MS_NS)
 #define NO_REQUEST_NS (100 * MS_NS)
 
@@ -40,7 +41,8 @@ static void on_conn_open(struct hc_conn *c)
     const uint64_t now_ns = hc_loop_now();
     const uint64_t left_ns = probe->deadline_ns - MIN(probe->deadline_ns, now_ns);
     const uint64_t delay_ns =
-        probe->request_mode == HC_REQUEST_NONE ? NO_REQUEST_NS : DELAYED_REQUEST_NS;
+        c->connected_ns - probe->started_ns +
+        (probe->request_mode == HC_REQUEST_NONE ? NO_REQUEST_NS : DELAYED_REQUEST_NS);
     hc_timer_init(&probe->timer, on_delay_over);
     hc_schedule_set(&probe->loop->schedule, &probe->timer, now_ns + MIN(delay_ns, left_ns / 8));
 }

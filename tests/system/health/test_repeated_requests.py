@@ -85,7 +85,7 @@ def test_a_second_refusal_is_a_failure(server, tmp_path):
             assert node.wait_logged(f"check={kind}-{refusal} ", "to=critical")
 
 
-@pytest.mark.parametrize("restart", ["silent", "registers", "deregisters"])
+@pytest.mark.parametrize("restart", ["silent", "registers", "deregisters", "has a new ID"])
 def test_a_request_that_ends_the_process_is_repeated_once(server, restart):
     """No regular probe starts. The other target shows that early probes continue meanwhile."""
     node = server()
@@ -95,11 +95,11 @@ def test_a_request_that_ends_the_process_is_repeated_once(server, restart):
         register(node, "crashing", check)
         until("the repetition", lambda: len(crashing.requests) == 2)
         until("its end", lambda: metric(node, "rollcall_check_probe_count") >= 2)
-        for _ in range(3):
+        for number in range(3):
             if restart == "deregisters":
                 node.put("/v1/agent/check/deregister/crashing")
             if restart != "silent":
-                register(node, "crashing", check)
+                register(node, f"new-{number}" if restart == "has a new ID" else "crashing", check)
         register(node, "refusing", {"TCP": "127.0.0.1:1", "Interval": "100000h"})
         until("more probes", lambda: metric(node, "rollcall_check_extra_probes_total") >= 8)
         assert len(crashing.requests) == 2

@@ -206,6 +206,7 @@ static void define(struct instance *instance, enum check_event_kind kind, enum r
                   .basis = status == REG_CRITICAL && kind == CHECK_CREATED ? CHECK_BASIS_INITIAL
                                                                            : CHECK_BASIS_RESULT}};
     hc_threshold_init(&event.start.threshold, &world.limits);
+    event.start.failed = instance->check.probe.extra.failed;
     instance->is_watched = false;
     send(instance, event);
 }
@@ -315,8 +316,8 @@ static void frequent_registrations_are_limited(void **unused)
         send(repeated, (struct check_event){.kind = CHECK_REGISTERED});
         advance(3 * STEP);
     }
-    assert_in_range(redefined->n_extra, 1, 24);
-    assert_in_range(repeated->n_extra, 1, 24);
+    assert_in_range(redefined->n_extra, 1, 12);
+    assert_in_range(repeated->n_extra, 1, 12);
 }
 
 static void a_registration_above_the_limit_starts_no_regular_probe(void **unused)
@@ -369,6 +370,31 @@ static void a_request_that_ends_the_process_is_repeated_once(void **unused)
         one->exits = false;
         assert_in_range(run_until(one, REG_PASSING), 0, INTERVAL);
     }
+}
+
+static void an_error_that_ends_the_process_is_not_repeated_at_each_start(void **unused)
+{
+    (void)unused;
+    add(HC_REPLY_FAILED);
+    for (uint64_t passed_ns = 0; passed_ns < MINUTE; passed_ns += 200 * MS) {
+        const struct hc_failed_requests failed = one->check.probe.extra.failed;
+        one->check = (struct check_state){.probe.extra.failed = failed};
+        define(one, CHECK_CREATED, REG_CRITICAL);
+        advance(200 * MS);
+    }
+    assert_in_range(one->n_extra, 2, 2 + 2 * MINUTE / INTERVAL);
+}
+
+static void a_start_after_a_drain_is_followed(void **unused)
+{
+    (void)unused;
+    run_until(add(HC_REPLY_SUCCEEDED), REG_PASSING);
+    one->reply = HC_REPLY_FAILED;
+    advance(MINUTE);
+    advance_past_regular_probe(one);
+    one->reply = HC_REPLY_SUCCEEDED;
+    send(one, (struct check_event){.kind = CHECK_REGISTERED});
+    assert_in_range(run_until(one, REG_PASSING), 0, 2 * STEP);
 }
 
 static void a_start_behind_a_port_forwarder_is_followed(void **unused)
@@ -776,6 +802,8 @@ int main(void)
         TEST(a_registration_above_the_limit_starts_no_regular_probe),
         TEST(periodic_registrations_delay_no_return_and_no_crash),
         TEST(a_request_that_ends_the_process_is_repeated_once),
+        TEST(an_error_that_ends_the_process_is_not_repeated_at_each_start),
+        TEST(a_start_after_a_drain_is_followed),
         TEST(a_start_behind_a_port_forwarder_is_followed),
         TEST(a_crash_loop_soon_returns_to_its_interval),
         TEST(a_reload_changes_no_status),
