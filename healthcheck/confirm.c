@@ -5,7 +5,7 @@
  *                   │         └─────► unknown
  *                   └──── timer ◄────────┘
  *
- * An overdue probe starts an early round, whose results count only if that probe fails.
+ * An overdue probe starts a speculative round, whose results count only if that probe fails.
  *
  * The check keeps its own schedule meanwhile. The timer also publishes a held failure that cannot
  * be confirmed; see may_publish_unconfirmed(). */
@@ -20,13 +20,12 @@
 #include "registry/catalog/move.h"
 
 #define MS ((uint64_t)1000000)
-/* How long the last server may take, beyond the expected time, when the others have failed. */
-#define STRAGGLER_NS (100 * MS)
 /* How long a rejected connection is held at most. It is nearly always the target's fault. */
 #define REJECTED_HOLD_NS (250 * MS)
 /* How long any other failure is held, beyond one probe, if the servers give no result. */
 #define UNREACHED_HOLD_NS (15000 * MS)
 #define RETRY_HELD_NS (200 * MS)
+#define RETRY_SPECULATIVE_NS (500 * MS)
 #define RETRY_REAP_NS (1000 * MS)
 /* The shortest time between two confirmations of a check that stays critical. */
 #define ROUTINE_UNREACHED_NS (1000 * MS)
@@ -38,14 +37,14 @@ enum { ROUTINE_REQUESTS = 5 };
 #define WARN_EVERY_NS (30000 * MS)
 
 /* A confirmation starts only while fewer than this number are active. All limits are below the
- * number of probe calls that raft/ allows to one server. */
+ * number of probe calls that raft/ allows to one server. The second leaves room for lost_host.c. */
 static const unsigned active_max[HC_PRIORITIES] = {480, 384, 128};
 
 struct hc_confirmation {
     struct hc_check *check;
     struct list link;       /* in a queue of the confirmer */
     struct hc_round *round; /* NULL: none is running */
-    struct hc_timer timer;  /* set while a failure or a deregistration waits */
+    struct hc_timer timer;  /* set while a probe, a failure or a deregistration waits */
     uint64_t round_ends_ns; /* when the probes of the round time out */
     unsigned timeout_ms;    /* of the check */
     enum hc_cause cause;    /* of the newest failure */
@@ -54,11 +53,11 @@ struct hc_confirmation {
     uint64_t held_ns;       /* since when they are held in this term */
     uint64_t term;
     uint64_t move_after_ns;
-    bool is_early;  /* the round starts, or has started, for a probe that is still running */
-    bool reaping;   /* a deregistration waits */
-    bool may_move;  /* a success is no coincidence with the target's recovery */
-    bool delegated; /* the status comes from another server's probe */
-    bool busy;      /* the last round failed because a server was at its limit */
+    bool is_speculative; /* the round starts, or has started, for a probe that is still running */
+    bool reaping;        /* a deregistration waits */
+    bool may_move;       /* a success is no coincidence with the target's recovery */
+    bool delegated;      /* the status comes from another server's probe */
+    bool busy;           /* the last round failed because a server was at its limit */
 };
 
 static uint64_t current_term(const struct hc *hc)
@@ -101,16 +100,16 @@ static uint64_t confirmation_timeout_ns(const struct hc_confirmation *c, uint64_
 {
     const struct hc_pool_entry *entry = &c->check->pool_entry;
     const uint64_t whole_ns = c->timeout_ms * MS;
-    if (c->delegated || (c->n_held == 0 && !c->is_early)) {
+    if (c->delegated || (c->n_held == 0 && !c->is_speculative)) {
         return whole_ns;
     }
     const uint64_t left_ns = entry->deadline_ns - MIN(entry->deadline_ns, now_ns);
-    return MIN(whole_ns, MAX(left_ns, hc_response_times_proof_ns(&entry->times, whole_ns)));
+    return MIN(whole_ns, MAX(left_ns, hc_response_times_confirmation_ns(&entry->times, whole_ns)));
 }
 
 static void confirmation_leave_round(struct hc_confirmation *c)
 {
-    c->is_early = false;
+    c->is_speculative = false;
     list_remove(&c->link);
     if (c->round != NULL) {
         hc_round_abandon(c->round);
@@ -239,8 +238,7 @@ static bool may_publish_unconfirmed(const struct hc_confirmation *c, uint64_t no
 {
     const struct hc_confirmer *confirmer = &c->check->hc->confirmer;
     const uint64_t held_ns = now_ns - c->held_ns;
-    const uint64_t probe_ns =
-        hc_response_times_proof_ns(&c->check->pool_entry.times, c->timeout_ms * MS);
+    const uint64_t probe_ns = c->timeout_ms * MS;
     if (c->term == 0 || now_ns < confirmer->distrust_until_ns) {
         return false;
     }
@@ -250,7 +248,9 @@ static bool may_publish_unconfirmed(const struct hc_confirmation *c, uint64_t no
     /* In a mass failure, the confirmed checks are a sample for the checks that had to wait. */
     const bool waited = c->round == NULL && (c->busy || !list_empty(&c->link));
     const bool sampled = waited && confirmer->confirmed_ns > c->held_ns;
-    return held_ns >= probe_ns + (sampled ? 0 : UNREACHED_HOLD_NS);
+    return held_ns >=
+           (sampled ? hc_response_times_confirmation_ns(&c->check->pool_entry.times, probe_ns)
+                    : probe_ns + UNREACHED_HOLD_NS);
 }
 
 static void held_review(struct hc_confirmation *c, uint64_t now_ns)
@@ -271,11 +271,26 @@ static void held_review(struct hc_confirmation *c, uint64_t now_ns)
     }
 }
 
+/* Replaces a speculative round that an election or a busy server has made useless. */
+static void speculation_review(struct hc_confirmation *c)
+{
+    if (c->round != NULL && hc_round_is_futile(c->round)) {
+        confirmation_leave_round(c);
+    }
+    c->is_speculative = true;
+    if (list_empty(&c->link)) {
+        confirmation_enqueue(c, HC_PRIORITY_NORMAL);
+    }
+    confirmation_wake_in(c, RETRY_SPECULATIVE_NS);
+}
+
 static void on_timer(struct hc_timer *timer, uint64_t now_ns)
 {
     struct hc_confirmation *c = container_of(timer, struct hc_confirmation, timer);
     struct hc *hc = c->check->hc;
-    if (c->n_held > 0) {
+    if (c->is_speculative) {
+        speculation_review(c);
+    } else if (c->n_held > 0) {
         held_review(c, now_ns);
     }
     const bool holds = c->n_held > 0;
@@ -293,7 +308,7 @@ static void confirmation_start_round(struct hc_confirmation *c)
 {
     struct hc *hc = c->check->hc;
     if (!check_is_confirmable(c->check, &c->timeout_ms)) { /* the other servers have left */
-        if (!c->is_early) {
+        if (!c->is_speculative) {
             confirmation_fail(c);
         }
         return;
@@ -302,10 +317,10 @@ static void confirmation_start_round(struct hc_confirmation *c)
     const unsigned timeout_ms = (unsigned)((confirmation_timeout_ns(c, now_ns) + MS - 1) / MS);
     c->round_ends_ns = now_ns + timeout_ms * MS;
     buf_reset(&hc->scratch);
-    hc_remote_check_query(&hc->scratch, c->check, timeout_ms, c->n_held > 0 || c->is_early);
+    hc_remote_check_query(&hc->scratch, c->check, timeout_ms, c->n_held > 0 || c->is_speculative);
     const struct hc_round_options options = {.query = buf_slice(&hc->scratch),
                                              .timeout_ms = timeout_ms,
-                                             .is_early = c->is_early,
+                                             .is_speculative = c->is_speculative,
                                              .cause = c->cause,
                                              .done = on_round_done,
                                              .arg = c};
@@ -335,20 +350,25 @@ static struct hc_confirmation *confirmation_of(struct hc_check *check)
 
 /* ---- results of this server's probes ---- */
 
-/* Starts the confirmation of the first held failure, or continues its early round. */
+/* Starts the confirmation of the first held failure, or continues its speculative round. A reset or
+ * an error is newer than the results of that round. */
 static void held_begin(struct hc_confirmation *c)
 {
+    if (c->is_speculative && c->cause != HC_CAUSE_UNREACHED) {
+        confirmation_leave_round(c);
+    }
     const uint64_t now_ns = hc_loop_now();
-    const bool has_early_round = c->is_early && c->round != NULL;
+    const bool resumes = c->is_speculative && c->round != NULL;
     const uint64_t expected_ns = c->round != NULL ? c->round_ends_ns - MIN(c->round_ends_ns, now_ns)
                                                   : confirmation_timeout_ns(c, now_ns);
-    c->is_early = false;
+    c->is_speculative = false;
     c->held_ns = now_ns;
     c->term = current_term(c->check->hc);
     c->busy = false;
-    confirmation_wake_in(c, (c->cause == HC_CAUSE_UNREACHED ? expected_ns : 0) + STRAGGLER_NS);
-    if (has_early_round) {
-        hc_round_resume(c->round, c->cause);
+    confirmation_wake_in(
+        c, (c->cause == HC_CAUSE_UNREACHED ? expected_ns : 0) + HC_ROUND_STRAGGLER_NS);
+    if (resumes) {
+        hc_round_resume(c->round);
     } else {
         confirmation_enqueue(c, HC_PRIORITY_HELD);
     }
@@ -423,16 +443,16 @@ void hc_confirm_overdue(struct hc_check *check)
     struct hc_confirmation *c =
         delegated || check_failure_changes_status(&check->state) ? confirmation_of(check) : NULL;
     if (c != NULL && c->round == NULL && c->n_held == 0 && !c->reaping) {
-        c->is_early = true;
         c->cause = HC_CAUSE_UNREACHED;
-        confirmation_enqueue(c, HC_PRIORITY_NORMAL);
+        list_remove(&c->link);
+        speculation_review(c);
         hc_confirm_next(check->hc);
     }
 }
 
 void hc_confirm_probe_ended(struct hc_check *check)
 {
-    if (check->confirmation != NULL && check->confirmation->is_early) {
+    if (check->confirmation != NULL && check->confirmation->is_speculative) {
         confirmation_leave_round(check->confirmation);
         hc_confirm_next(check->hc);
     }

@@ -2,7 +2,8 @@
  *                         └─► round ──► round ───┴─► otherwise: the host is lost
  *
  * Any response, and any incomplete result, ends the test as a close. Each other server makes one
- * attempt in a round, so a second round covers a lost packet. */
+ * attempt in a round, so a second round covers a lost packet. It also uses the target's name, which
+ * may have a newer address on the other servers. */
 #include "healthcheck/lost_host.h"
 
 #include <stdio.h>
@@ -20,11 +21,13 @@
 #define COUNT_LIFETIME_NS (250 * MS_NS)
 /* Connections that fall silent together end within a second of each other. */
 #define SUSPENSION_NS (2000 * MS_NS)
+/* The time to connect can include name resolution and redirects. */
+#define ROUND_TRIP_MAX_NS (500 * MS_NS)
 
 enum {
     ROUNDS = 2,
     ROUND_MS = HC_HOST_ATTEMPTS * HC_HOST_PAUSE_MS / ROUNDS,
-    POOL_SHARE = 16,     /* one running test for this many probes of the pool */
+    POOL_SHARE = 32,     /* one running test for this many probes of the pool */
     SILENT_HOSTS_MIN = 3 /* fewer hosts are never most of them */
 };
 
@@ -32,7 +35,8 @@ struct hc_host_test {
     struct hc_check *check;
     struct list link; /* in `waiting` or `running` */
     struct hc_host_probe probe;
-    struct hc_round *round; /* NULL: none is running */
+    struct hc_round *round;          /* NULL: none is running */
+    struct hc_timer straggler_timer; /* ends a round in which one server gives no result */
     unsigned n_rounds_left;
     uint64_t lost_ns; /* of the schedule, when the test started */
     bool is_running;
@@ -105,7 +109,8 @@ static void host_tests_review(struct hc *hc)
         tests->suspended_until_ns =
             now_ns + SUSPENSION_NS + (uint64_t)hc->loop.host_timeout_s * 1000 * MS_NS;
         log_warn("agent",
-                 "Most watched hosts have stopped responding, so the regular probes decide: "
+                 "Most watched hosts have stopped responding, so check_host_timeout is "
+                 "suspended: "
                  "hint=\"check the network of this agent\"");
     }
 }
@@ -122,6 +127,7 @@ void hc_host_test_cancel(struct hc_check *check)
         check->hc->host_tests.n_running--;
         hc_host_probe_cancel(&test->probe);
     }
+    hc_schedule_clear(&check->hc->loop.schedule, &test->straggler_timer);
     if (test->round != NULL) {
         hc_round_abandon(test->round);
     }
@@ -179,26 +185,51 @@ static void on_host_probe_done(struct hc_host_probe *probe, bool is_silent)
 
 static void on_host_round_done(void *arg, const struct hc_verdict *verdict);
 
+static void on_straggler_timer(struct hc_timer *timer, uint64_t now_ns)
+{
+    (void)now_ns;
+    struct hc_host_test *test = container_of(timer, struct hc_host_test, straggler_timer);
+    if (test->round != NULL) {
+        hc_round_conclude(test->round);
+    }
+}
+
+/* Returns the host in the definition of @check, or an empty slice if that is invalid. */
+static struct slice host_of(const struct hc_check *check)
+{
+    struct reg_check definition;
+    struct url target;
+    const bool is_valid = reg_check_decode(buf_slice(&check->def), &definition) == 0 &&
+                          hc_remote_parse_target(&definition.probe, &target);
+    return is_valid ? target.host : slice_of(NULL, 0);
+}
+
 /* Starts the next round, if one is left. Returns false if that fails. */
 static bool host_test_next_round(struct hc_host_test *test)
 {
     struct hc *hc = test->check->hc;
-    char address[SOCKADDR_TEXT_SIZE];
     if (test->n_rounds_left == 0) {
         return true;
     }
-    test->n_rounds_left--;
-    const unsigned timeout_ms =
-        (unsigned)MIN(ROUND_MS + 2 * test->probe.round_trip_ns / MS_NS, HC_REMOTE_TIMEOUT_MAX_MS);
-    sockaddr_format(&test->probe.address, address);
+    char address[URL_HOST_MAX + SOCKADDR_TEXT_SIZE];
+    const struct slice host = host_of(test->check);
+    if (--test->n_rounds_left == 0 && host.len > 0 && ip_version(host) == 0) {
+        (void)snprintf(address, sizeof address, "%.*s:%u", SLICE_ARGS(host),
+                       sockaddr_port(&test->probe.address));
+    } else {
+        sockaddr_format(&test->probe.address, address);
+    }
+    const unsigned timeout_ms = (unsigned)(ROUND_MS + 2 * test->probe.round_trip_ns / MS_NS);
     buf_reset(&hc->scratch);
-    hc_remote_address_query(&hc->scratch, slice_str(address), false, timeout_ms);
+    hc_remote_address_query(&hc->scratch, slice_str(address), false, timeout_ms, true);
     const struct hc_round_options options = {.query = buf_slice(&hc->scratch),
                                              .timeout_ms = timeout_ms,
                                              .cause = HC_CAUSE_UNREACHED,
                                              .done = on_host_round_done,
                                              .arg = test};
     test->round = buf_ok(&hc->scratch) ? hc_round_start(hc, &options) : NULL;
+    hc_schedule_set(&hc->loop.schedule, &test->straggler_timer,
+                    hc_loop_now() + timeout_ms * MS_NS + HC_ROUND_STRAGGLER_NS);
     return test->round != NULL;
 }
 
@@ -215,11 +246,7 @@ static bool host_test_run(struct hc_host_test *test)
 {
     struct hc_check *check = test->check;
     struct hc *hc = check->hc;
-    struct reg_check definition;
-    struct url target;
-    if (host_tests_are_suspended(hc) ||
-        reg_check_decode(buf_slice(&check->def), &definition) != 0 ||
-        !hc_remote_parse_target(&definition.probe, &target)) {
+    if (host_tests_are_suspended(hc)) {
         return false;
     }
     list_remove(&test->link);
@@ -228,7 +255,7 @@ static bool host_test_run(struct hc_host_test *test)
     test->is_running = true;
     test->lost_ns = hc->loop.schedule.lost_ns;
     test->n_rounds_left = hc_confirm_is_possible(check) ? ROUNDS : 0;
-    hc_host_probe_start(&test->probe, target.host);
+    hc_host_probe_start(&test->probe, host_of(check));
     return host_test_next_round(test);
 }
 
@@ -257,7 +284,9 @@ void hc_host_test_start(struct hc_check *check, const union hc_addr *address)
     test->check = check;
     test->probe.loop = &hc->loop;
     test->probe.address = *address;
-    test->probe.round_trip_ns = hc_response_times_connect_ns(&check->pool_entry.times);
+    test->probe.round_trip_ns =
+        MIN(hc_response_times_connect_ns(&check->pool_entry.times), ROUND_TRIP_MAX_NS);
+    hc_timer_init(&test->straggler_timer, on_straggler_timer);
     test->probe.done = on_host_probe_done;
     check->host_test = test;
     list_init(&test->link);

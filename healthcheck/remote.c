@@ -102,9 +102,13 @@ void hc_remote_check_query(struct buf *b,
     buf_put_u64(b, hash64(0, buf_slice(&check->def)));
 }
 
-void hc_remote_address_query(struct buf *b, struct slice address, bool udp, unsigned timeout_ms)
+void hc_remote_address_query(struct buf *b,
+                             struct slice address,
+                             bool udp,
+                             unsigned timeout_ms,
+                             bool urgent)
 {
-    query_begin(b, udp ? QUERY_UDP_ADDRESS : QUERY_ADDRESS, false, timeout_ms);
+    query_begin(b, udp ? QUERY_UDP_ADDRESS : QUERY_ADDRESS, urgent, timeout_ms);
     buf_put_bytes(b, address);
 }
 

@@ -37,7 +37,11 @@ void hc_remote_check_query(struct buf *b,
                            const struct hc_check *check,
                            unsigned timeout_ms,
                            bool urgent);
-void hc_remote_address_query(struct buf *b, struct slice address, bool udp, unsigned timeout_ms);
+void hc_remote_address_query(struct buf *b,
+                             struct slice address,
+                             bool udp,
+                             unsigned timeout_ms,
+                             bool urgent);
 /* Decodes a result, which then points into @bytes. Returns 0 or E_PROTO. */
 int hc_remote_result_decode(struct slice bytes, struct hc_remote_result *out);
 

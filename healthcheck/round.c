@@ -31,7 +31,7 @@ struct hc_round {
     unsigned n_silent;
     bool rejected; /* a server was refused, so silence is no evidence of health */
     bool busy;
-    bool is_early;
+    bool is_speculative;
     const struct call *success; /* the first call that reached the target */
     const struct call *silent;  /* a call whose UDP probe got no response */
     struct call calls[];
@@ -75,14 +75,25 @@ bool hc_round_is_possible(struct hc *hc)
     return servers.n > 1 || (servers.n == 1 && !slice_ieq(servers.names[0], hc->node));
 }
 
+/* After a stall or an election the results may be old. */
+static bool round_is_current(const struct hc_round *round)
+{
+    return round->term != 0 &&
+           round->term == reg_proposer_status(round->hc->options.proposer).term &&
+           !hc_stalled_since(round->hc, round->lost_ns);
+}
+
 bool hc_round_is_confirmed(const struct hc_round *round)
 {
     const unsigned n_failed = round->n_failed + (round->rejected ? round->n_silent : 0);
     const unsigned n_needed = round->n_servers <= 2 ? round->n_servers : round->n_servers - 1;
-    /* After a stall or an election the results may be old. */
-    return n_failed >= n_needed && round->term != 0 &&
-           round->term == reg_proposer_status(round->hc->options.proposer).term &&
-           !hc_stalled_since(round->hc, round->lost_ns);
+    return n_failed >= n_needed && round_is_current(round);
+}
+
+bool hc_round_is_futile(const struct hc_round *round)
+{
+    return round->success == NULL &&
+           !(round->n_pending == 0 ? hc_round_is_confirmed(round) : round_is_current(round));
 }
 
 /* Reports the verdict. @success is the call that reached the target, or NULL. */
@@ -134,7 +145,7 @@ static void round_free(struct hc_round *round)
 /* Decides the round as soon as that is possible, and frees it when it is over. */
 static void round_advance(struct hc_round *round)
 {
-    if (round->is_early) {
+    if (round->is_speculative) {
         return;
     }
     if (round->done != NULL && round->success != NULL) {
@@ -147,17 +158,23 @@ static void round_advance(struct hc_round *round)
     }
 }
 
-void hc_round_resume(struct hc_round *round, enum hc_cause cause)
+void hc_round_resume(struct hc_round *round)
 {
-    round->is_early = false;
-    round->rejected = round->rejected || cause == HC_CAUSE_REJECTED;
+    round->is_speculative = false;
     round_advance(round);
+}
+
+void hc_round_conclude(struct hc_round *round)
+{
+    if (hc_round_is_confirmed(round)) {
+        round_decide(round, NULL); /* a pending call frees the round */
+    }
 }
 
 void hc_round_abandon(struct hc_round *round)
 {
     round->done = NULL;
-    round->is_early = false;
+    round->is_speculative = false;
     round_advance(round);
 }
 
@@ -216,7 +233,7 @@ struct hc_round *hc_round_start(struct hc *hc, const struct hc_round_options *op
     round->hc = hc;
     round->done = options->done;
     round->arg = options->arg;
-    round->is_early = options->is_early;
+    round->is_speculative = options->is_speculative;
     round->text = text;
     round->term = reg_proposer_status(hc->options.proposer).term;
     round->lost_ns = hc->loop.schedule.lost_ns;
@@ -255,7 +272,7 @@ static int address_round_start(struct hc *hc, struct reg_remote_probe *req)
         return E_INVAL;
     }
     buf_reset(&hc->scratch);
-    hc_remote_address_query(&hc->scratch, req->query, req->udp, req->timeout_ms);
+    hc_remote_address_query(&hc->scratch, req->query, req->udp, req->timeout_ms, false);
     const bool room = hc->n_address_rounds < ADDRESS_ROUNDS_MAX && buf_ok(&hc->scratch);
     struct address_request *request = room ? malloc(sizeof *request) : NULL;
     const struct hc_round_options options = {.query = buf_slice(&hc->scratch),

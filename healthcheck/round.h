@@ -8,6 +8,9 @@
 
 #include "healthcheck/remote.h"
 
+/* How long the last server may take, beyond the expected time, when the others have failed. */
+#define HC_ROUND_STRAGGLER_NS ((uint64_t)100000000)
+
 struct hc_round;
 
 struct hc_verdict {
@@ -23,7 +26,7 @@ struct hc_round_options {
     unsigned timeout_ms;
     bool with_self;      /* this server runs the query too; otherwise its probe has failed */
     enum hc_cause cause; /* of that failure */
-    bool is_early;       /* this server's probe is still running; see hc_round_resume() */
+    bool is_speculative; /* this server's probe is still running; see hc_round_resume() */
     /* Called once, never inside hc_round_start(). @verdict is valid during the call. */
     void (*done)(void *arg, const struct hc_verdict *verdict);
     void *arg;
@@ -37,9 +40,13 @@ bool hc_round_is_possible(struct hc *hc);
 struct hc_round *hc_round_start(struct hc *hc, const struct hc_round_options *options);
 /* Returns true if the failure is confirmed, although a server may still be probing. */
 bool hc_round_is_confirmed(const struct hc_round *round);
-/* Reports that this server's probe has failed with @cause. An early round keeps its results until
- * this call, which calls done() if they are sufficient. */
-void hc_round_resume(struct hc_round *round, enum hc_cause cause);
+/* Reports that this server's probe has not reached the target. A speculative round keeps its
+ * results until this call, which calls done() if they are sufficient. */
+void hc_round_resume(struct hc_round *round);
+/* Returns true if the round has no success, and can no longer confirm a failure. */
+bool hc_round_is_futile(const struct hc_round *round);
+/* Calls done() now if hc_round_is_confirmed(). */
+void hc_round_conclude(struct hc_round *round);
 /* Ignores the remaining results: done() is not called. */
 void hc_round_abandon(struct hc_round *round);
 

@@ -1,4 +1,5 @@
-/* The usual time is the second largest sample, so a single slow response has no effect.
+/* The usual time is the second largest sample, so a single slow response does not delay a
+ * confirmation. The other servers wait longer than the largest one.
  * docs/reference/checks.md states the constants of this file. */
 #include "healthcheck/probes/response_times.h"
 
@@ -8,7 +9,8 @@
 /* A confirmation that starts at this age and needs a whole timeout ends less than 1 s late. */
 #define EARLIEST_NS (750 * MS_NS)
 #define OVERDUE_MARGIN_NS (100 * MS_NS)
-#define PROOF_MARGIN_NS (500 * MS_NS)
+#define CONFIRMATION_MARGIN_NS (500 * MS_NS)
+#define CONFIRMATION_MIN_NS (2000 * MS_NS)
 
 static uint32_t sample_of(uint64_t ns)
 {
@@ -38,27 +40,34 @@ static uint64_t usual_ns(const uint32_t *samples_ms, unsigned n_samples)
 
 uint64_t hc_response_times_connect_ns(const struct hc_response_times *times)
 {
-    return usual_ns(times->connect_ms, times->n_samples);
+    uint32_t shortest_ms = times->connect_ms[0];
+    for (unsigned i = 1; i < times->n_samples; i++) {
+        shortest_ms = MIN(shortest_ms, times->connect_ms[i]);
+    }
+    return shortest_ms * MS_NS;
 }
 
-/* A probe that has connected may have delivered its request, so it gets half of its timeout. Other
- * servers would otherwise add load to a target at the first sign of an overload. */
+uint64_t hc_response_times_confirmation_ns(const struct hc_response_times *times,
+                                           uint64_t timeout_ns)
+{
+    uint64_t longest_ns = times->n_samples == 0 ? timeout_ns : 0;
+    for (unsigned i = 0; i < times->n_samples; i++) {
+        longest_ns = MAX(longest_ns, times->total_ms[i] * MS_NS);
+    }
+    const uint64_t needed_ns = longest_ns + longest_ns / 4 + CONFIRMATION_MARGIN_NS;
+    return MIN(timeout_ns, MAX(needed_ns, MAX(timeout_ns / 2, CONFIRMATION_MIN_NS)));
+}
+
+/* A probe that has connected may have delivered its request, so the other servers start as late as
+ * possible. They would otherwise add load to a target at the first sign of an overload. */
 uint64_t hc_response_times_overdue_ns(const struct hc_response_times *times,
                                       uint64_t timeout_ns,
                                       bool is_connected)
 {
     const uint64_t expected_ns =
         usual_ns(is_connected ? times->total_ms : times->connect_ms, times->n_samples);
-    const uint64_t least_ns =
-        is_connected && times->n_samples > 0 ? timeout_ns / 2 : MIN(timeout_ns / 2, EARLIEST_NS);
-    return MAX(least_ns, expected_ns + expected_ns / 8 + OVERDUE_MARGIN_NS);
-}
-
-uint64_t hc_response_times_proof_ns(const struct hc_response_times *times, uint64_t timeout_ns)
-{
-    if (times->n_samples == 0) {
-        return timeout_ns;
-    }
-    const uint64_t expected_ns = usual_ns(times->total_ms, times->n_samples);
-    return MIN(timeout_ns, MAX(timeout_ns / 2, expected_ns + expected_ns / 4 + PROOF_MARGIN_NS));
+    const uint64_t spare_ns =
+        is_connected ? timeout_ns - hc_response_times_confirmation_ns(times, timeout_ns) : 0;
+    return MAX(MIN(timeout_ns / 2, spare_ns + EARLIEST_NS),
+               expected_ns + expected_ns / 8 + OVERDUE_MARGIN_NS);
 }

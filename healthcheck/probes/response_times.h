@@ -22,7 +22,7 @@ struct hc_response_times {
 /* Adds a sample, which replaces the oldest one if there is no room. */
 void hc_response_times_add(struct hc_response_times *times, uint64_t connect_ns, uint64_t total_ns);
 
-/* Returns the usual time until a connection opens, or 0 if there is no sample. */
+/* Returns the shortest time until a connection has opened, or 0 if there is no sample. */
 uint64_t hc_response_times_connect_ns(const struct hc_response_times *times);
 
 /* Returns the age from which a probe with @timeout_ns is overdue. It can exceed the timeout. */
@@ -32,6 +32,7 @@ uint64_t hc_response_times_overdue_ns(const struct hc_response_times *times,
 
 /* Returns the shortest timeout with which another server's probe can confirm a failure. It is at
  * most @timeout_ns. */
-uint64_t hc_response_times_proof_ns(const struct hc_response_times *times, uint64_t timeout_ns);
+uint64_t hc_response_times_confirmation_ns(const struct hc_response_times *times,
+                                           uint64_t timeout_ns);
 
 #endif

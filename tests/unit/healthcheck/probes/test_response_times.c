@@ -23,7 +23,7 @@ static struct hc_response_times steady(uint64_t connect_ns, uint64_t total_ns)
 static uint64_t end_ns(const struct hc_response_times *times, uint64_t timeout_ns, bool connected)
 {
     return hc_response_times_overdue_ns(times, timeout_ns, connected) +
-           hc_response_times_proof_ns(times, timeout_ns);
+           hc_response_times_confirmation_ns(times, timeout_ns);
 }
 
 static void a_confirmation_ends_within_a_second_of_the_timeout(void **unused)
@@ -46,16 +46,18 @@ static void a_usual_response_is_never_overdue_and_always_awaited(void **unused)
         const struct hc_response_times times = steady(usual_ns, usual_ns);
         assert_true(hc_response_times_overdue_ns(&times, 10 * SECOND, false) > usual_ns);
         assert_true(hc_response_times_overdue_ns(&times, 10 * SECOND, true) > usual_ns);
-        assert_in_range(hc_response_times_proof_ns(&times, 10 * SECOND), usual_ns, 10 * SECOND);
+        assert_in_range(hc_response_times_confirmation_ns(&times, 10 * SECOND), usual_ns,
+                        10 * SECOND);
     }
 }
 
-static void one_slow_response_has_no_effect_and_two_have(void **unused)
+static void one_slow_response_causes_no_delay_and_two_do(void **unused)
 {
     (void)unused;
     struct hc_response_times times = steady(MS, MS);
     hc_response_times_add(&times, MS, 8 * SECOND);
-    assert_int_equal(end_ns(&times, 10 * SECOND, true), 10 * SECOND);
+    assert_in_range(end_ns(&times, 10 * SECOND, true), 10 * SECOND, 11 * SECOND);
+    assert_true(hc_response_times_confirmation_ns(&times, 10 * SECOND) > 8 * SECOND);
     hc_response_times_add(&times, MS, MS);
     hc_response_times_add(&times, MS, 8 * SECOND);
     assert_true(hc_response_times_overdue_ns(&times, 10 * SECOND, true) > 8 * SECOND);
@@ -70,7 +72,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_confirmation_ends_within_a_second_of_the_timeout),
         cmocka_unit_test(a_usual_response_is_never_overdue_and_always_awaited),
-        cmocka_unit_test(one_slow_response_has_no_effect_and_two_have),
+        cmocka_unit_test(one_slow_response_causes_no_delay_and_two_do),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
