@@ -92,12 +92,13 @@ int hc_state_open(struct hc *hc, void (*wake)(void *hc), struct errmsg *e)
     if (rc != 0) {
         return err_set(e, rc, "reader: %s", err_text(rc));
     }
-    const struct hc_changes_options changes = {.reader = hc->reader,
-                                               .schedule = &hc->loop.schedule,
-                                               .node = hc->node,
-                                               .is_client_agent = hc_is_client_agent(hc),
-                                               .probes_external_nodes = hc->options.settings.external,
-                                               .read = on_changes_due};
+    const struct hc_changes_options changes = {
+        .reader = hc->reader,
+        .schedule = &hc->loop.schedule,
+        .node = hc->node,
+        .is_client_agent = hc_is_client_agent(hc),
+        .probes_external_nodes = hc->options.settings.external,
+        .read = on_changes_due};
     rc = hc_alias_access_open(hc);
     rc = rc != 0 ? rc : hc_changes_open(&hc->changes, &changes);
     if (rc != 0) {

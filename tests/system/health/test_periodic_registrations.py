@@ -114,7 +114,8 @@ def test_receiving_server_acts_as_the_agent_of_the_instance(cluster, target):
     stranger = owner.create_token('service "db" { policy = "write" }')
 
     def listed(node, **options):
-        return {*node.get("/v1/agent/services", **options), *node.get("/v1/agent/checks", **options)}
+        paths = "/v1/agent/services", "/v1/agent/checks"
+        return {key for path in paths for key in node.get(path, **options)}
 
     owner.put("/v1/agent/service/register", service, token=token)
     for node in first, second:

@@ -51,7 +51,7 @@ def test_silent_checks_expire_despite_restarts(node, end):
     def expired_after_a_restart():
         getattr(node, end)()
         node.start()
-        time.sleep(UPTIME_S)
+        time.sleep(UPTIME_S)  # a part of the TTL passes
         return len(expired(node)) == len(CHECKS)
 
     until("the expiry", expired_after_a_restart, timeout_s=120)
@@ -109,7 +109,7 @@ def test_silent_check_expires_despite_moves(cluster):
         until("the move", lambda: stored(other)["Node"] != owner.name)
         owner.start()
         wait_healthy(servers)
-        time.sleep(UPTIME_S)
+        time.sleep(UPTIME_S)  # a part of the TTL passes
         return stored(other)["Status"] == "critical"
 
     until("the expiry", expired_after_a_move, timeout_s=300)
