@@ -176,17 +176,7 @@ static void alias_report(struct hc_check *check, enum reg_status status, bool is
     check->alias_is_open = is_open;
 }
 
-/* Returns true if @check has had a result, in this process or an earlier one. */
-static bool alias_has_result(const struct hc_check *check)
-{
-    reg_read_begin(check->hc->reader);
-    const bool has_output = hc_publisher_output(check).len > 0;
-    reg_read_end(check->hc->reader);
-    return has_output || check->publication.write.has_result;
-}
-
-/* Makes @check critical if the client agent cannot cache @node. After a denial, an alias with a
- * result keeps its status, so that the rotation of the agent's token causes no outage. */
+/* Makes @check critical if the client agent cannot cache @node. */
 static void alias_report_uncached(struct hc_check *check,
                                   struct slice node,
                                   enum hc_alias_source source)
@@ -201,15 +191,13 @@ static void alias_report_uncached(struct hc_check *check,
         buf_printf(text,
                    "the servers denied the request. Give acl.tokens.agent the rule node \"%.*s\" "
                    "{ policy = \"read\" }, and service:read for every service on that node. If it "
-                   "has these rules, see the agent's log. Until then, the status of this check "
-                   "does not change.",
+                   "has these rules, see the agent's log.",
                    SLICE_ARGS(node));
     } else {
         buf_add_str(text, "the name is invalid, the agent's cache is full, or the servers do not "
                           "respond. See the agent's log.");
     }
-    const bool keeps_status = source == HC_ALIAS_DENIED && alias_has_result(check);
-    alias_report(check, keeps_status ? check->state.status : REG_CRITICAL, false);
+    alias_report(check, REG_CRITICAL, false);
 }
 
 /* Ends the read transaction. Replaces hc->text and returns false if the alias may not copy the

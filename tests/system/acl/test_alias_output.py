@@ -308,20 +308,6 @@ def test_agent_hides_the_output_during_an_outage(leader, client_agent, end):
 
 
 @pytest.mark.ci
-def test_alias_keeps_its_status_without_the_token_of_the_agent(leader, client_agent):
-    own = Team(leader, READ_NODES + READ_SERVICES)
-    agent = client_agent(leader, acl=True, config={"acl": {"tokens": {"agent": own.secret}}})
-    set_target(leader, "passing")
-    Team(leader).register(agent)
-    wait_alias(leader, "passing", "All checks passing.")
-    own.delete()
-    wait_alias(leader, "passing", "Give acl.tokens.agent the rule")
-    set_target(leader, "warning", "private-1")
-    agent.put("/v1/agent/token/agent", {"Token": leader.create_token(READ_NODES + READ_SERVICES)})
-    wait_alias(leader, "warning", "private-1")
-
-
-@pytest.mark.ci
 def test_agent_with_a_laxer_default_policy_hides_the_output(leader, client_agent):
     tokens = {"agent": leader.create_token(READ_NODES + READ_SERVICES)}
     config = {"acl": {"default_policy": "allow", "tokens": tokens}}

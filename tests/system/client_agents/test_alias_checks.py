@@ -81,9 +81,8 @@ def test_a_denied_alias_names_the_rule_and_recovers(server, client_agent):
     wait_alias(agent, "critical", 'node "db-1" { policy = "read" }')
 
     # The second round evicts the cached node, and then fetches it again.
-    # An alias that has a result keeps its status when the agent's token loses its permission.
     for _ in range(2):
         agent.put("/v1/agent/token/agent", {"Token": reader})
         wait_alias(agent, "passing", "All checks passing.")
         agent.put("/v1/agent/token/agent", {"Token": blind})
-        wait_alias(agent, "passing", 'node "db-1" { policy = "read" }')
+        wait_alias(agent, "critical", 'node "db-1" { policy = "read" }')
