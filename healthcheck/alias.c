@@ -102,7 +102,7 @@ void hc_alias_unwatch(struct hc_check *check)
 {
     alias_remove_watches(check);
     hc_alias_release(check);
-    check->alias_is_open = false;
+    check->alias_shows_output = false;
 }
 
 /* Watch @node; for a service that is @lost all services, too: it may come back anywhere. */
@@ -165,15 +165,15 @@ static bool alias_find(struct hc_check *check,
     return true;
 }
 
-/* Reports the result in hc->text. @is_open is false if the text replaces a hidden output. A change
+/* Reports the result in hc->text. @shows_output is false if the text replaces a hidden output. A change
  * of access must not wait for check_update_interval, nor must the first result of this process. */
-static void alias_report(struct hc_check *check, enum reg_status status, bool is_open)
+static void alias_report(struct hc_check *check, enum reg_status status, bool shows_output)
 {
     hc_check_result(check, status, buf_slice(&check->hc->text));
-    if (!is_open || !check->alias_is_open) {
+    if (!shows_output || !check->alias_shows_output) {
         hc_publisher_write_output(check);
     }
-    check->alias_is_open = is_open;
+    check->alias_shows_output = shows_output;
 }
 
 /* Makes @check critical if the client agent cannot cache @node. */
@@ -269,13 +269,13 @@ void hc_alias_eval(struct hc_check *check)
         buf_printf(&hc->text, "Service %.*s could not be found on node %.*s", (int)service.len,
                    service.p, (int)other.len, other.len == 0 ? "" : other.p);
     }
-    bool is_open = true;
+    bool shows_output = true;
     if (lost || verdict.status == REG_PASSING) {
         reg_read_end(hc->reader);
     } else {
-        is_open = alias_authorize(check, &def.probe, verdict.cause);
+        shows_output = alias_authorize(check, &def.probe, verdict.cause);
     }
     if (!verdict.incomplete || verdict.status == REG_CRITICAL) {
-        alias_report(check, verdict.status, is_open);
+        alias_report(check, verdict.status, shows_output);
     }
 }

@@ -60,7 +60,7 @@ struct hc_check {
     uint64_t alias_key;                 /* the watch key of alias_node, or 0 */
     struct hc_alias_fetch *alias_fetch; /* of the node; may be NULL */
     struct hc_alias_fetch *token_fetch; /* may be NULL */
-    bool alias_is_open;                 /* the last result needed no permission, or had it */
+    bool alias_shows_output;            /* the last result needed no permission, or had it */
 };
 
 /* Encodes the fields of @row that determine how the check runs, as a reg_check. Equal definitions
