@@ -23,6 +23,7 @@ void listing_begin(struct api_req *r, struct listing *listing)
     listing->host = listing_is_by_host(r) ? api_client(r) : slice_of(NULL, 0);
     listing->node = handler_node(r);
     listing->skips_own = false;
+    listing->has_receivers = listing->host.len == 0 && reg_received_any(r->reader);
     reg_received_begin(r->reader, &listing->received, handler_node(r));
     if (listing->host.len > 0) {
         reg_owned_at(r->reader, &listing->it, listing->host);
@@ -31,12 +32,27 @@ void listing_begin(struct api_req *r, struct listing *listing)
     }
 }
 
+static bool listing_omits(const struct listing *listing, const struct reg_service *own)
+{
+    return listing->has_receivers && reg_receiver_of(listing->it.rd, own).len > 0;
+}
+
+bool listing_omits_check(const struct listing *listing, const struct reg_check *check)
+{
+    struct reg_service own;
+    return listing->has_receivers && check->service_id.len > 0 &&
+           slice_ieq(check->node, listing->node) &&
+           reg_service_find(listing->it.rd, check->node, check->service_id, &own) &&
+           listing_omits(listing, &own);
+}
+
 static bool listing_selects(void *arg, struct slice node, const struct reg_service *service)
 {
     const struct listing *listing = arg;
     (void)node;
-    return listing->host.len > 0 ? service->origin == REG_ORIGIN_CLUSTER
-                                 : reg_origin_is_agent(service->origin);
+    return listing->host.len > 0
+               ? service->origin == REG_ORIGIN_CLUSTER
+               : reg_origin_is_agent(service->origin) && !listing_omits(listing, service);
 }
 
 /* With reg_read_select(), an instance outside the list does not count as hidden by ACLs. */
@@ -55,8 +71,9 @@ static bool listing_next_own(struct listing *listing, struct reg_service *servic
 static bool listing_next_received(struct listing *listing, struct reg_service *service)
 {
     struct reg_service own;
-    while (listing->host.len == 0 && reg_received_next(&listing->received, service)) {
-        if (!reg_service_find(listing->it.rd, listing->node, service->id, &own)) {
+    while (listing->has_receivers && reg_received_next(&listing->received, service)) {
+        if (!reg_service_find(listing->it.rd, listing->node, service->id, &own) ||
+            listing_omits(listing, &own)) {
             return true;
         }
     }

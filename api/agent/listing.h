@@ -1,9 +1,10 @@
 /* Selects the instances that the agent's lists show to a caller.
  *
- * By default, the lists show the instances on this agent's node, and those of other servers whose
- * latest registration this server has received. Nomad and some registrars deregister every listed
- * instance that they do not recognize. With registration_scope "host", a client host therefore sees
- * the instances at its address, on all servers, under the IDs that it has registered. */
+ * By default, the lists show the instances on this agent's node. An instance whose latest
+ * registration another server has received is shown there instead. Nomad and some registrars
+ * deregister every listed instance that they do not recognize. With registration_scope "host", a
+ * client host therefore sees the instances at its address, on all servers, under the IDs that it
+ * has registered. */
 #ifndef API_AGENT_LISTING_H_
 #define API_AGENT_LISTING_H_
 
@@ -13,9 +14,10 @@
 struct listing {
     struct reg_iter it;
     struct reg_received received;
-    bool skips_own;    /* only received instances are left; the caller may set it */
-    struct slice node; /* this agent's */
-    struct slice host; /* the client host whose instances are listed; empty: this agent's node */
+    bool has_receivers; /* some instance of the cluster may have one */
+    bool skips_own;     /* only received instances are left; the caller may set it */
+    struct slice node;  /* this agent's */
+    struct slice host;  /* the client host whose instances are listed; empty: this agent's node */
 };
 
 /* Returns true if the caller is a client host that has lists of its own. */
@@ -28,6 +30,9 @@ bool listing_awaits_store(struct api_req *r, api_call_fn then);
 void listing_begin(struct api_req *r, struct listing *listing);
 bool listing_next(struct listing *listing, struct reg_service *service);
 void listing_end(struct listing *listing);
+
+/* Returns true if @check is on this agent's node, but another server lists its instance. */
+bool listing_omits_check(const struct listing *listing, const struct reg_check *check);
 
 /* Returns the stored @id of an instance or check in the form that the list shows. */
 struct slice listing_id(const struct listing *listing, struct slice id);

@@ -122,9 +122,10 @@ static bool agent_checks_write(struct api_req *r,
     while (reg_checks_next(it, &check)) {
         struct reg_check own;
         const bool is_shadowed = listing->skips_own && /* an ID is a key in the response */
-                                 reg_check_find(r->reader, listing->node, check.check_id, &own);
-        if (is_shadowed || !reg_check_is_local(r->reader, &check) ||
-            reg_check_lacks_definition(&check)) {
+                                 reg_check_find(r->reader, listing->node, check.check_id, &own) &&
+                                 !listing_omits_check(listing, &own);
+        if (is_shadowed || listing_omits_check(listing, &check) ||
+            !reg_check_is_local(r->reader, &check) || reg_check_lacks_definition(&check)) {
             continue;
         }
         if (!reg_check_is_visible_on_any_node(r->acl, &check)) {

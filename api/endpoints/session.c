@@ -7,9 +7,11 @@
 #include "api/json/session_body.h"
 #include "base/clock.h"
 #include "base/rand.h"
+#include "registry/catalog/continuity/receiver.h"
+#include "registry/catalog/move.h"
 #include "registry/cluster_session.h"
 
-enum { RENEW_RETRIES_MAX = 3 };
+enum { RENEW_RETRIES_MAX = 3, SESSION_MOVES_MAX = 16 };
 
 static const struct slice none = {NULL, 0};
 
@@ -100,6 +102,7 @@ static bool reply_refused(struct api_req *r, int status, const struct reg_result
 struct creation {
     struct reg_session session;
     bool names_node_checks;
+    unsigned n_moves; /* of instances, for this session */
 };
 
 static void create(struct api_req *r);
@@ -208,6 +211,77 @@ static bool belongs_to_cluster(struct api_req *r, const struct reg_session *s)
            has_only_cluster_owned_checks(r, s);
 }
 
+/* Returns true if @node has every check in @list, whose format is that of seek_host(). */
+static bool node_has_checks(struct api_req *r, struct slice node, struct reg_list list, bool pairs)
+{
+    struct rd it = reg_list_iter(list);
+    struct slice id;
+    struct reg_check check;
+    bool has = true;
+    reg_read_begin(r->reader);
+    while (has && reg_list_next(&it, &id)) {
+        has = reg_check_find(r->reader, node, id, &check);
+        (void)(pairs && reg_list_next(&it, &id)); /* the namespace */
+    }
+    reg_read_end(r->reader);
+    return has;
+}
+
+/* Finds an instance on move->from that has a check in @list, and whose receiver is move->to. */
+static bool find_received(struct api_req *r, struct reg_list list, bool pairs, struct reg_move *move)
+{
+    struct rd it = reg_list_iter(list);
+    struct slice id;
+    struct reg_check check;
+    struct reg_service instance;
+    reg_read_begin(r->reader);
+    while (move->service_id.len == 0 && reg_list_next(&it, &id)) {
+        if (reg_check_find(r->reader, move->from, id, &check) && check.service_id.len > 0 &&
+            reg_service_find(r->reader, move->from, check.service_id, &instance) &&
+            slice_ieq(reg_receiver_of(r->reader, &instance), move->to)) {
+            move->service_id = api_copy(r, instance.id);
+        }
+        (void)(pairs && reg_list_next(&it, &id)); /* the namespace */
+    }
+    reg_read_end(r->reader);
+    return move->service_id.len > 0;
+}
+
+static void on_instance_moved(struct api_req *r, int status, const struct reg_result *result)
+{
+    struct creation *creation = r->user;
+    if (status != 0) {
+        api_reply_proposal_error(r, status, result);
+        return;
+    }
+    creation->n_moves = result->status == 0 ? creation->n_moves + 1 : SESSION_MOVES_MAX;
+    create(r);
+}
+
+/* An instance can stay on its owning server when a client registers it through another one. If
+ * the session @s would fail there, this moves the instance to that other server, which the client
+ * has named, and returns true. */
+static bool moves_instance(struct api_req *r, const struct reg_session *s)
+{
+    const struct creation *creation = r->user;
+    struct reg_move move = {.from = s->node, .to = creation->session.node};
+    if (slice_eq(move.from, move.to) || creation->n_moves == SESSION_MOVES_MAX ||
+        api_denial(r, ACL_SESSION, move.to, ACL_WRITE) != NULL) {
+        return false;
+    }
+    const bool is_possible = api_denial(r, ACL_SESSION, s->node, ACL_WRITE) == NULL &&
+                             node_has_checks(r, s->node, s->service_checks, true) &&
+                             node_has_checks(r, s->node, s->node_checks, false);
+    if (is_possible || !(find_received(r, s->service_checks, true, &move) ||
+                         find_received(r, s->node_checks, false, &move))) {
+        return false;
+    }
+    struct buf *cmd = api_buf(r);
+    reg_command_move(cmd, &move);
+    api_propose(r, cmd, on_instance_moved);
+    return true;
+}
+
 /* Checks of a service live where it does, which the caller need not know: so does the session. */
 static void create(struct api_req *r)
 {
@@ -224,7 +298,7 @@ static void create(struct api_req *r)
     if (slice_eq(op.session.node, s->node)) {
         seek_host(r, op.session.node_checks, false, &op.session.node);
     }
-    if (!api_allowed(r, ACL_SESSION, op.session.node, ACL_WRITE)) {
+    if (moves_instance(r, &op.session) || !api_allowed(r, ACL_SESSION, op.session.node, ACL_WRITE)) {
         return;
     }
     if (!creation->names_node_checks && belongs_to_cluster(r, &op.session) &&
@@ -252,6 +326,7 @@ void session_create(struct api_req *r)
     char *id = api_alloc(r, UUID_LEN + 1);
     uuid_make(id);
     creation->session.id = slice_of(id, UUID_LEN);
+    creation->n_moves = 0;
     r->user = creation;
     if (creation->session.ttl_ns > 0 &&
         reg_feature_version(r->server->store) < FEATURE_CLUSTER_SESSIONS) {

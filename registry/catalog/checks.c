@@ -99,6 +99,8 @@ static void checks_register(struct reg *r,
     checks_write(r, change);
     if (change.before != NULL && checks_restarts_timers(r, c, &check)) {
         checks_restart_timers(r, &before, &check);
+    } else if (change.before != NULL && before.probe.ttl_ns != check.probe.ttl_ns) {
+        saved_ttl_delete(r, &before);
     }
     buf_fini(&record);
 }

@@ -138,8 +138,18 @@ static bool owned_check_is_local(uint8_t kind)
     return kind == REG_PROBE_ALIAS || kind == REG_PROBE_SCRIPT || kind == REG_PROBE_OS_SERVICE;
 }
 
-/* Returns true if the node @owner can take the checks of @c, and then counts its TTL checks that @c
- * restarts. The sender was authorized for the receiver, so no other check may be replaced. */
+/* Returns true if the local check @stored may keep its server when it is registered as @check. A
+ * failing script or OS service check may work only on the machine that receives the registration.
+ */
+static bool owned_check_can_stay(const struct reg_check *stored, const struct reg_check *check)
+{
+    return slice_eq(stored->probe.args.raw, check->probe.args.raw) &&
+           slice_ieq(stored->probe.alias_node, check->probe.alias_node) &&
+           (check->probe.kind == REG_PROBE_ALIAS || reg_status_of(stored->status) != REG_CRITICAL);
+}
+
+/* Returns true if the node @owner can accept the checks of @c, and then counts its TTL checks that
+ * @c restarts. The sender was authorized for the receiver, so no other check may be replaced. */
 static bool owned_checks_fit(struct reg *r,
                              const struct reg_register *c,
                              struct slice owner,
@@ -152,7 +162,8 @@ static bool owned_checks_fit(struct reg *r,
         const bool is_known = exists && stored.probe.kind == check->probe.kind &&
                               slice_eq(stored.probe.target, check->probe.target);
         if ((exists && !slice_eq(stored.service_id, c->service.id)) ||
-            (!is_known && owned_check_is_local(check->probe.kind))) {
+            (owned_check_is_local(check->probe.kind) &&
+             !(is_known && owned_check_can_stay(&stored, check)))) {
             return false;
         }
         *n_restarted += is_known && check->probe.kind == REG_PROBE_TTL ? 1 : 0;

@@ -82,6 +82,18 @@ void reg_received_end(struct reg_received *it)
     }
 }
 
+struct slice reg_receiver_of(struct reg_reader *rd, const struct reg_service *instance)
+{
+    struct key k;
+    struct slice value;
+    if (instance->origin != REG_ORIGIN_CLUSTER ||
+        !tx_get(rd->tx, T_META, receiver_key(&k, instance), &value)) {
+        return slice_of(NULL, 0);
+    }
+    const struct receiver_row row = receiver_decode(value);
+    return slice_ieq(row.owner, instance->node) ? row.receiver : slice_of(NULL, 0);
+}
+
 bool reg_received_any(struct reg_reader *rd)
 {
     return tx_any(rd->tx, T_META, SLICE_LIT(RECEIVER_ROWS "\0"));
@@ -143,7 +155,10 @@ void receiver_record(struct reg *r, const struct reg_register *c, struct slice o
     if (is_changed && had_receiver) {
         index_notify(r, REG_W_AGENT, buf_slice(&previous));
     }
-    if (is_changed && !slice_ieq(receiver, owner)) {
+    if (is_changed && !had_receiver) {
+        index_notify(r, REG_W_AGENT, owner);
+    }
+    if (is_changed) {
         index_notify(r, REG_W_AGENT, receiver);
     }
     buf_fini(&previous);

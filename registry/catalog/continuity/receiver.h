@@ -3,7 +3,7 @@
  * A move discards the running probes, their confirmations and the counts of the thresholds, and it
  * restarts every TTL. From FEATURE_STABLE_OWNER on, an instance with such state therefore stays on
  * its live owning server. The server that has received its latest registration is its *receiver*.
- * The receiver shows the instance in its /v1/agent lists, as if it had moved there.
+ * Only the receiver shows the instance in its /v1/agent lists, as if it had moved there.
  *
  * Snapshots omit the receivers, and no command's result depends on them. */
 #ifndef REGISTRY_CATALOG_CONTINUITY_RECEIVER_H_
@@ -25,6 +25,8 @@ void reg_received_begin(struct reg_reader *rd, struct reg_received *it, struct s
 /* Skips the instances whose service the reader's token cannot read. */
 bool reg_received_next(struct reg_received *it, struct reg_service *out);
 void reg_received_end(struct reg_received *it);
+/* Returns the receiver of @instance, or an empty slice if that is its owning server. */
+struct slice reg_receiver_of(struct reg_reader *rd, const struct reg_service *instance);
 /* Returns true if any instance of the cluster may have a receiver. */
 bool reg_received_any(struct reg_reader *rd);
 
