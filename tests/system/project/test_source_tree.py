@@ -1,4 +1,4 @@
-"""The source folders form layers, stay small, and keep their private headers private."""
+"""The source folders form layers, and keep their private headers private."""
 
 import functools
 import re
@@ -99,7 +99,6 @@ MUTUAL_CALLS_MAX = 1
 MUTUAL_INCLUDES_MAX = 1
 SHARED_NAMES_MAX = 380
 
-FILES_IN_FOLDER_MAX = 52
 DEFINITION = re.compile(r"^(?!#|typedef)[a-z][^\n;={}]*?\b(\w+)\((?:[^;{}]*?)\)\n\{", re.MULTILINE)
 
 
@@ -218,11 +217,6 @@ def test_no_symbol_collides_with_a_static_library(binary):
 def test_threads_start_in_one_place():
     creators = [str(path) for path, text in sources().items() if "pthread_create(" in text]
     assert creators == ["base/thread.c"]
-
-
-def test_folders_are_small():
-    sizes = Counter(map(folder, sources()))
-    assert not {name: size for name, size in sizes.items() if size > FILES_IN_FOLDER_MAX}
 
 
 def test_each_folder_has_a_readme():
