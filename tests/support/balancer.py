@@ -59,10 +59,16 @@ def documented_config(name, servers, address):
 
 
 @contextlib.contextmanager
-def balancer(name, servers, host, port, directory, args=()):
-    """Run "haproxy" or "nginx" with the additional flags args. Yield a Balancer once it listens."""
+def balancer(name, servers, host, port, directory, args=(), round_robin=False):
+    """Run "haproxy" or "nginx" with the additional flags args. Yield a Balancer once it listens.
+
+    With round_robin, HAProxy selects the servers in turn instead of by their connections.
+    """
     program = find_balancer(name)
     text = documented_config(name, servers, f"{host}:{port}")
+    if round_robin:
+        assert "balance leastconn" in text, text
+        text = text.replace("balance leastconn", "balance roundrobin")
     if "https" in servers[0].config["ports"]:
         text = add_mtls(name, text, servers, directory)
     config = directory / f"{name}.conf"

@@ -19,7 +19,7 @@ FIXED_SEED = "1"
 
 # The parts of the long level. A suite belongs to the first part that has a pattern for its name.
 PARTS = {
-    "chaos": "chaos-* soak-* sim-*",
+    "chaos": "chaos-* soak-* sim-* health-host_timeout-* health-service_events",
     "lifecycle": "lifecycle-*",
     "fuzz": "fuzz-*",
     "threads": "tsan-* threads-*",
