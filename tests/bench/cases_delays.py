@@ -43,7 +43,7 @@ from tests.support.ports import free_ports
 
 T = TypeVar("T")
 
-EVENTS = ("register", "kill", "restart", "freeze")
+EVENTS = ("register", "kill", "restart")
 CHECK_TIMEOUT_S = 2
 RESTART_AFTER_S = (2.5, 3.5)  # the range, from the time at which the failure is visible
 SPACING_S = 2.7  # between two changes, so that each is isolated at the gateways
@@ -146,6 +146,20 @@ def get(port: int, path: str) -> tuple[http.client.HTTPResponse, bytes]:
         return response, response.read()
 
 
+def wait_passing(server: Member, service: str, healthy: bool) -> float:
+    """Follow ?passing with blocking queries, and return the time of the right result."""
+    index, deadline = "0", time.monotonic() + PATIENCE_S
+    while time.monotonic() < deadline:
+        path = f"/v1/health/service/{service}?passing&wait=20s&index={index}"
+        response, body = get(server.port(8500), path)
+        if response.status != 200:
+            raise Wrong(f"{server.product} at {server.host}: GET {path}: status {response.status}")
+        if bool(json.loads(body)) == healthy:
+            return time.monotonic()
+        index = response.headers["X-Consul-Index"]
+    raise Wrong(f"{server.product} at {server.host}: ?passing did not follow {service}")
+
+
 class Instance:
     """The process that a check probes."""
 
@@ -245,19 +259,6 @@ class Site:
 
     # ---- observations ----
 
-    def wait_passing(self, service: str, healthy: bool) -> float:
-        """Follow ?passing with blocking queries, and return the time of the right result."""
-        index, deadline = "0", time.monotonic() + PATIENCE_S
-        while time.monotonic() < deadline:
-            path = f"/v1/health/service/{service}?passing&wait=20s&index={index}"
-            response, body = get(self.observer.port(8500), path)
-            if response.status != 200:
-                raise Wrong(f"{self.variant}: GET {path}: status {response.status}")
-            if bool(json.loads(body)) == healthy:
-                return time.monotonic()
-            index = response.headers["X-Consul-Index"]
-        raise Wrong(f"{self.variant}: ?passing did not follow the change of {service}")
-
     def is_right(self, point: str, service: str, healthy: bool) -> bool:
         if point == "dns":
             query = dns.message.make_query(f"{service}.service.consul", "A")
@@ -269,7 +270,7 @@ class Site:
 
     def observe(self, service: str, healthy: bool) -> dict[str, float]:
         """Return the time at which each point is right. Polling starts when ?passing is right."""
-        passing_at, points = self.wait_passing(service, healthy), ["dns", *self.gateways]
+        passing_at, points = wait_passing(self.observer, service, healthy), ["dns", *self.gateways]
         times = concurrently(
             partial(
                 first_right,
@@ -305,10 +306,6 @@ class Site:
         sleep_until(visible_at + shortest + instance.share * (longest - shortest))
         self.record("restart", instance, instance.start())
 
-    def freeze_at(self, instance: Instance, moment: float) -> None:
-        sleep_until(moment)
-        self.record("freeze", instance, instance.send(signal.SIGSTOP))
-
     def schedule(self, spacing_s: float, seen_at_once: bool) -> dict[Instance, float]:
         """Return the time of each instance's failure, which is its share of the interval before a
         probe. The failures become visible at least spacing_s apart."""
@@ -338,8 +335,6 @@ class Site:
         )
         kills = self.schedule(RESTART_AFTER_S[1] + SPACING_S, self.variant == "watch")
         concurrently(partial(self.kill_at, *each) for each in kills.items())
-        freezes = self.schedule(SPACING_S, seen_at_once=False)
-        concurrently(partial(self.freeze_at, *each) for each in freezes.items())
 
     def target(self, event: str, point: str) -> str:
         limit_s = TARGETS_S.get((event, self.variant))

@@ -16,7 +16,7 @@ from tests.bench.rounds import significant
 # The cases that the page shows.
 CASES = (
     "ref-nginx peers production-* sizing growth churn knot-* watch-8000 parked-one checks-2000 "
-    "feed-10000 agents agents-5000 delays"
+    "feed-10000 agents agents-5000 delays silent"
 )
 HEADLINES = re.compile(r"(?<=<!-- headline ratios -->\n\n)(\|.*\n)+")
 OPERATIONS = {"write": "Writes", "read": "Reads", "consistent": "Consistent reads"}
@@ -125,19 +125,29 @@ def delay_table(results: Results) -> str:
             names = [f"delays-{event}-{point}-{variant}" for event in EVENTS]
             if point in lookups or names[0] in results.rows:
                 lines.append([label, *(results.row(name).figure for name in names)])
-    return table(["Until the result is right", "Registers", "Killed", "Restarts", "Freezes"], lines)
+    return table(["Until the result is right", "Registers", "Killed", "Restarts"], lines)
 
 
 def delay_headlines(results: Results) -> list[list[str]]:
-    def line(label: str, event: str, variant: str) -> list[str]:
-        rows = (results.row(f"delays-{event}-passing-{each}") for each in (variant, "consul"))
+    def line(label: str, name: str, variant: str = "default") -> list[str]:
+        rows = (results.row(f"{name}-{each}") for each in (variant, "consul"))
         return [label, *(row.figure for row in rows), ""]
 
     return [
-        line("A new instance is returned", "register", "default"),
-        line("A killed instance is omitted, with `check_connection_watch`", "kill", "watch"),
-        line("A restarted instance is returned", "restart", "default"),
-        line("A frozen instance is omitted", "freeze", "default"),
+        line("A new instance is returned", "delays-register-passing"),
+        line(
+            "A killed instance is omitted, with `check_connection_watch`",
+            "delays-kill-passing",
+            "watch",
+        ),
+        line("A restarted instance is returned", "delays-restart-passing"),
+        line("A frozen instance is omitted", "silent-freeze"),
+        line("A lost host is omitted", "silent-lost"),
+        line(
+            'A lost host is omitted, with `check_host_timeout = "3s"`',
+            "silent-lost",
+            "host-timeout",
+        ),
     ]
 
 
@@ -192,7 +202,8 @@ def write(root: Path, rows: list[Row], facts: dict[str, str]) -> None:
         facts | growth_facts(rows),
         comparisons=comparison_table(results),
         delays=delay_table(results),
-        other_load=f"{max(row.others for row in rows):.0%}",
+        other_load=f"{max(row.others for row in rows if not row.name.startswith('silent-')):.0%}",
+        silent_load=f"{results.row('silent-lost-default').others:.0%}",
     )
     readme = HEADLINES.sub(headline_table(results), (root / "README.md").read_text())
     (root / "docs/reference/performance.svg").write_text(production_chart(results))

@@ -13,22 +13,22 @@ ROUNDS = 21
 BRIEFLY = ("-w", 0.1, "-d", 0.35)  # the generator's options for one round
 
 
-def significant(value: float) -> str:
-    """Format a value with two significant digits."""
+def significant(value: float, digits: int = 2) -> str:
+    """Format a value with this number of significant digits."""
     if value == 0:
         return "0"
-    rounded = float(f"{value:.2g}")
-    return f"{rounded:,.{max(0, 1 - math.floor(math.log10(abs(rounded))))}f}"
+    rounded = float(f"{value:.{digits}g}")
+    return f"{rounded:,.{max(0, digits - 1 - math.floor(math.log10(abs(rounded))))}f}"
 
 
-def summary(samples: list[float], unit: str) -> str:
+def summary(samples: list[float], unit: str, digits: int = 2) -> str:
     """Format the median and the range."""
-    low, median, high = (significant(f(samples)) for f in (min, statistics.median, max))
+    low, median, high = (significant(f(samples), digits) for f in (min, statistics.median, max))
     return f"{median} {unit}".rstrip() + (f" ({low}\N{EN DASH}{high})" if low != high else "")
 
 
-def sampled(name: str, samples: list[float], unit: str, target: str = "") -> Row:
-    row = Row(name, target, statistics.median(samples), summary(samples, unit))
+def sampled(name: str, samples: list[float], unit: str, target: str = "", digits: int = 2) -> Row:
+    row = Row(name, target, statistics.median(samples), summary(samples, unit, digits))
     row.samples = samples
     return row
 
