@@ -306,7 +306,9 @@ enum hc_request_mode extra_request_mode(const struct extra_probes *extra)
     if (extra->running == EXTRA_CONNECT) {
         return HC_REQUEST_NONE;
     }
-    return extra->failed.n_drops > 0 ? HC_REQUEST_DELAYED : HC_REQUEST_AT_ONCE;
+    /* After a timeout, the delay could be the reason why a slow target fails. */
+    return extra->failed.n_drops > 0 && !extra->was_unsuccessful ? HC_REQUEST_DELAYED
+                                                                 : HC_REQUEST_AT_ONCE;
 }
 
 static bool extra_take_budget(struct extra_budget *budget,

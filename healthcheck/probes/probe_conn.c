@@ -9,8 +9,8 @@
 
 #define MS_NS ((uint64_t)1000000)
 /* How long a probe waits for such a close, beyond the time that it has needed to connect. It waits
- * for at most an eighth of its remaining time. */
-#define DELAYED_REQUEST_NS (25 * MS_NS)
+ * for at most a quarter of its remaining time. */
+#define DELAYED_REQUEST_NS (500 * MS_NS)
 #define NO_REQUEST_NS (100 * MS_NS)
 
 static void probe_conn_proceed(struct hc_probe *probe)
@@ -44,7 +44,7 @@ static void on_conn_open(struct hc_conn *c)
         c->connected_ns - probe->started_ns +
         (probe->request_mode == HC_REQUEST_NONE ? NO_REQUEST_NS : DELAYED_REQUEST_NS);
     hc_timer_init(&probe->timer, on_delay_over);
-    hc_schedule_set(&probe->loop->schedule, &probe->timer, now_ns + MIN(delay_ns, left_ns / 8));
+    hc_schedule_set(&probe->loop->schedule, &probe->timer, now_ns + MIN(delay_ns, left_ns / 4));
 }
 
 static void on_conn_data(struct hc_conn *c, struct slice data)
