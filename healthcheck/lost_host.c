@@ -33,9 +33,10 @@ enum {
 
 struct hc_host_test {
     struct hc_check *check;
-    struct list link; /* in `waiting` or `running` */
+    struct list link; /* in `waiting` or `running`, once the test is due */
     struct hc_host_probe probe;
-    struct hc_round *round;          /* NULL: none is running */
+    struct hc_round *round; /* NULL: none is running */
+    struct hc_timer start_timer;
     struct hc_timer straggler_timer; /* ends a round in which one server gives no result */
     unsigned n_rounds_left;
     uint64_t lost_ns; /* of the schedule, when the test started */
@@ -127,6 +128,7 @@ void hc_host_test_cancel(struct hc_check *check)
         check->hc->host_tests.n_running--;
         hc_host_probe_cancel(&test->probe);
     }
+    hc_schedule_clear(&check->hc->loop.schedule, &test->start_timer);
     hc_schedule_clear(&check->hc->loop.schedule, &test->straggler_timer);
     if (test->round != NULL) {
         hc_round_abandon(test->round);
@@ -271,10 +273,19 @@ void hc_host_tests_next(struct hc *hc)
     }
 }
 
-void hc_host_test_start(struct hc_check *check, const union hc_addr *address)
+static void on_start_timer(struct hc_timer *timer, uint64_t now_ns)
+{
+    (void)now_ns;
+    struct hc_host_test *test = container_of(timer, struct hc_host_test, start_timer);
+    struct hc *hc = test->check->hc;
+    metrics_count(hc->host_tests.silent_metric, 1);
+    list_push(&hc->host_tests.waiting, &test->link);
+    hc_host_tests_next(hc);
+}
+
+void hc_host_test_start(struct hc_check *check, const union hc_addr *address, uint64_t due_ns)
 {
     struct hc *hc = check->hc;
-    metrics_count(hc->host_tests.silent_metric, 1);
     hc_host_test_cancel(check);
     struct hc_host_test *test = calloc(1, sizeof *test);
     if (test == NULL) {
@@ -290,8 +301,8 @@ void hc_host_test_start(struct hc_check *check, const union hc_addr *address)
     test->probe.done = on_host_probe_done;
     check->host_test = test;
     list_init(&test->link);
-    list_push(&hc->host_tests.waiting, &test->link);
-    hc_host_tests_next(hc);
+    hc_timer_init(&test->start_timer, on_start_timer);
+    hc_schedule_set(&hc->loop.schedule, &test->start_timer, due_ns);
 }
 
 void hc_host_tests_init(struct hc_host_tests *tests)

@@ -27,8 +27,8 @@ struct hc_host_tests {
 
 void hc_host_tests_init(struct hc_host_tests *tests);
 
-/* Starts to test the host of @check, whose connection to @address has fallen silent. */
-void hc_host_test_start(struct hc_check *check, const union hc_addr *address);
+/* Tests the host of @check at @address. It has been silent for the host timeout at @due_ns. */
+void hc_host_test_start(struct hc_check *check, const union hc_addr *address, uint64_t due_ns);
 /* Discards the test of @check, if there is one. */
 void hc_host_test_cancel(struct hc_check *check);
 /* Starts as many waiting tests as the limit allows. Call it outside any read transaction. */

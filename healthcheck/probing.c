@@ -45,11 +45,26 @@ static void on_probing_done(struct hc_pool_entry *entry, const struct hc_pool_re
     hc_publisher_flush(check->hc);
 }
 
+/* The host of a moved check may have been lost together with its previous server, and no connection
+ * is watched yet. The host timeout then applies to the first connection attempt. It does not apply
+ * to later ones, because an overloaded target drops them too. */
+static void probing_test_host_after_move(struct hc_check *check)
+{
+    const uint64_t timeout_ns = (uint64_t)check->hc->loop.host_timeout_s * 1000000000;
+    uint64_t started_ns;
+    const union hc_addr *address = hc_pool_connecting_address(&check->pool_entry, &started_ns);
+    if (address != NULL && timeout_ns > 0 && check->state.probe.is_urgent &&
+        check->state.status != REG_CRITICAL) {
+        hc_host_test_start(check, address, started_ns + timeout_ns);
+    }
+}
+
 /* The timeout of an extra probe is ignored, unless the probe then counts as the regular one or
  * follows a refusal of the watched target. */
 static void on_probing_overdue(struct hc_pool_entry *entry)
 {
     struct hc_check *check = container_of(entry, struct hc_check, pool_entry);
+    probing_test_host_after_move(check);
     if (entry->deadline_ns >= check->state.deadline_ns ||
         check->state.probe.extra.running == EXTRA_REPEAT) {
         hc_confirm_overdue(check);
@@ -61,7 +76,7 @@ static void on_probing_watch_ended(struct hc_pool_entry *entry, const union hc_a
 {
     struct hc_check *check = container_of(entry, struct hc_check, pool_entry);
     if (silent != NULL) {
-        hc_host_test_start(check, silent);
+        hc_host_test_start(check, silent, 0);
     } else {
         hc_check_connection_closed(check, false);
     }

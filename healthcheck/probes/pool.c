@@ -93,6 +93,18 @@ void hc_pool_close_watch(struct hc_pool_entry *entry)
     }
 }
 
+const union hc_addr *hc_pool_connecting_address(const struct hc_pool_entry *entry,
+                                                uint64_t *started_ns)
+{
+    const struct hc_run *run = entry->run;
+    if (run == NULL || !run->probe.keeps_connection ||
+        run->probe.conn.state != HC_CONN_CONNECTING || run->probe.conn.socket == NULL) {
+        return NULL;
+    }
+    *started_ns = run->started_ns;
+    return &run->probe.conn.socket->to;
+}
+
 static void on_watch_ended(void *arg)
 {
     struct hc_pool_entry *entry = arg;

@@ -100,6 +100,11 @@ void hc_pool_cancel(struct hc_pool_entry *entry);
 /* Closes the watched connection of @entry, if it has one. */
 void hc_pool_close_watch(struct hc_pool_entry *entry);
 
+/* Returns the address to which the running probe of @entry is connecting, if that connection is to
+ * be watched, and sets *@started_ns to the start of the probe. Otherwise returns NULL. */
+const union hc_addr *hc_pool_connecting_address(const struct hc_pool_entry *entry,
+                                                uint64_t *started_ns);
+
 /* Counts a probe for another server against the limits. Returns false if there is no capacity. */
 bool hc_pool_reserve(struct hc_pool *pool, bool urgent);
 /* Ends a reservation, and starts the entries that wait. */

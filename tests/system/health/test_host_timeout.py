@@ -129,6 +129,17 @@ def test_many_instances_of_one_host_count_as_one_host(servers, new_host):
 
 
 @pytest.mark.long
+def test_host_that_is_lost_with_its_owning_server_is_omitted(servers, new_host):
+    hosts = [new_host() for _ in range(2)]
+    lost, healthy = watch_hosts(servers[0], hosts)
+    hosts[0].disconnect()
+    servers[0].kill()
+    until("the failure", lambda: failures(*servers[1:]))
+    wait_passing(servers[1], [healthy])
+    assert "(check_host_timeout)" in servers[1].get(f"/v1/health/checks/{lost}")[0]["Output"]
+
+
+@pytest.mark.long
 def test_lost_rack_is_omitted(servers, new_host):
     """Each server loses exactly half of its hosts, which is the most that the timeout handles."""
     rack, others = ([new_host() for _ in range(4)] for _ in range(2))
