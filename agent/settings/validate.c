@@ -5,6 +5,21 @@
 #include <strings.h>
 
 #include "agent/settings/config.h"
+#include "base/duration.h"
+
+static int validate_reject_duration(const struct setting *s, int64_t value, struct errmsg *e)
+{
+    struct buf text = BUF_INIT;
+    duration_format(&text, s->min);
+    buf_add_str(&text, " and ");
+    duration_format(&text, s->max);
+    buf_add_str(&text, ", not ");
+    duration_format(&text, value);
+    const int rc =
+        err_set(e, E_INVAL, "%s: must be between %.*s", s->name, SLICE_ARGS(buf_slice(&text)));
+    buf_fini(&text);
+    return rc;
+}
 
 static int validate_reject_integer(const struct setting *s, long long value, struct errmsg *e)
 {
@@ -24,8 +39,11 @@ static int validate_reject_integer(const struct setting *s, long long value, str
                            s->name, min / CONFIG_SECOND, max / CONFIG_HOUR,
                            (double)value / (double)CONFIG_SECOND);
         default:
-            return err_set(e, E_INVAL, "%s: must be between %lld and %lld%s, not %lld", s->name,
-                           min, max, s->type == SETTING_DURATION ? " ns" : "", value);
+            if (s->type == SETTING_DURATION) {
+                return validate_reject_duration(s, value, e);
+            }
+            return err_set(e, E_INVAL, "%s: must be between %lld and %lld, not %lld", s->name, min,
+                           max, value);
     }
 }
 

@@ -139,7 +139,7 @@ static void values_that_cannot_work_are_refused(void **state)
          "'read_replica = true' cannot be combined with 'bootstrap' or 'bootstrap_expect': a "
          "non-voter cannot bootstrap a cluster"},
         {"{\"dead_server_timeout\": \"10ms\"}",
-         "dead_server_timeout: must be between 1000000000 and 2592000000000000 ns, not 10000000"},
+         "dead_server_timeout: must be between 1s and 720h0m0s, not 10ms"},
         {"{\"autopilot\": {\"min_quorum\": 65}}",
          "autopilot.min_quorum: must be between 0 and 64, not 65"},
         {"{\"server\": false, \"bootstrap\": false, \"advertise_reconnect_timeout\": \"-1s\"}",
