@@ -36,7 +36,7 @@ def delayed(delay_s):
         if delay_s is None:
             connection.recv(1)
         else:
-            time.sleep(delay_s)
+            time.sleep(delay_s)  # the target's response time
             connection.sendall(OK)
 
     return handle
@@ -69,13 +69,14 @@ def test_other_servers_start_before_the_timeout_and_decide_nothing_alone(servers
         web = target(handle)
         check = {"HTTP": f"http://{web.address}/", "Interval": "1s", "Timeout": "1h"}
         register(servers[0], "web-1", "192.0.2.1", {**check, "Status": "passing"})
-        until("the failures of both other servers", lambda: len(finished) == 2)
+        until("the failures of both other servers", lambda: len(finished) >= 2)
         web.handler = delayed(0)
         release.set()
         until("further probes", lambda: probes(servers[0]) >= 2)
     assert "to=critical" not in "".join(server.log() for server in servers)
 
 
+@pytest.mark.long
 def test_a_slow_target_gets_only_the_requests_of_its_owner(servers):
     """Its first response takes longer than half of the timeout, and the others are faster."""
     with targets() as target:

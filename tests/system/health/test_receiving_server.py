@@ -1,4 +1,4 @@
-"""A client that registers through another server can use that server as if the instance had moved."""
+"""A client can use the server that received its registration as if the instance had moved."""
 
 import pytest
 

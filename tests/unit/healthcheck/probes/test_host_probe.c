@@ -1,4 +1,5 @@
 /* The test of a host, on loopback. A listener with a full queue drops connection requests. */
+#include <assert.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -31,6 +32,7 @@ static bool run(enum target target, const char *host)
     socklen_t size = sizeof probe.address.v4;
     const int listener = socket(AF_INET, SOCK_STREAM, 0);
     const int client = socket(AF_INET, SOCK_STREAM, 0);
+    assert(listener >= 0 && client >= 0);
     assert_true(sockaddr_parse(SLICE_LIT("127.0.0.2"), 0, &probe.address));
     assert_int_equal(bind(listener, &probe.address.any, size), 0);
     assert_int_equal(getsockname(listener, &probe.address.any, &size), 0);
