@@ -101,7 +101,7 @@ static void an_instance_stays_if_a_move_would_restart_a_check(void **state)
         uint8_t second;
     } rows[] = {
         {"check", "or-", REG_PROBE_HTTP, REG_PROBE_HTTP},
-        {"check", "or-", REG_PROBE_SCRIPT, REG_PROBE_SCRIPT},
+        {"check", "-o-", REG_PROBE_SCRIPT, REG_PROBE_SCRIPT}, /* it is critical */
         {"other", "or-", REG_PROBE_TCP, REG_PROBE_TTL},
         {"other", "or-", REG_PROBE_TTL, REG_PROBE_TTL},
         {"check", "-o-", REG_PROBE_TTL, REG_PROBE_TTL},
