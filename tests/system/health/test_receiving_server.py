@@ -7,7 +7,11 @@ from tests.support.harness import until
 pytestmark = pytest.mark.ci
 
 ADDRESS = "127.0.8.1"
-PROBED = {"TCP": "127.0.0.1:1", "Interval": "100000h", "Status": "passing"}
+
+
+def probed(node):
+    """Return a check that passes, also when a move starts a probe."""
+    return {"TCP": f"{node.host}:{node.http_port}", "Interval": "100000h", "Status": "passing"}
 
 
 def register(node, name, check, **options):
@@ -28,7 +32,7 @@ def test_only_the_latest_receiver_lists_the_instance(cluster):
         return [[node for node in servers if node.get(path)] for path in lists]
 
     for node in *servers, servers[0]:
-        register(node, "web", PROBED)
+        register(node, "web", probed(servers[0]))
         until("one server's lists", lambda node=node: listing_servers() == [[node], [node]])
         assert owner_of(node, "web") == servers[0].name
 
@@ -37,8 +41,8 @@ def test_a_session_that_needs_the_receiving_server_moves_the_instance(cluster):
     owner, receiver, _ = cluster(acl=True)
     names = ["plain", "token", "node", "first", "second"]
     for name in names:
-        register(owner, name, PROBED)
-        register(receiver, name, PROBED)
+        register(owner, name, probed(owner))
+        register(receiver, name, probed(owner))
     receiver.put("/v1/agent/check/register", {"Name": "disk", "TTL": "1h", "Status": "passing"})
     token = receiver.create_token(
         f'session "{receiver.name}" {{ policy = "write" }} service_prefix "" {{ policy = "read" }}'
