@@ -120,10 +120,12 @@ static uint64_t early_allowed_ns(const struct extra_probes *extra,
                                                : extra->failed.last_ns + context->interval_ns / 2;
 }
 
+/* The delay of a request is part of the longest pause, so it does not postpone a return. */
 static uint64_t early_next_ns(const struct extra_probes *extra, uint64_t now_ns)
 {
     const uint64_t pause_ns = (now_ns - extra->series_started_ns) / 4;
-    return now_ns + MIN(MAX(pause_ns, EARLY_PAUSE_MIN_NS), EARLY_PAUSE_MAX_NS);
+    const uint64_t delay_ns = extra->failed.n_drops > 0 ? HC_REQUEST_DELAY_MS * MS_NS : 0;
+    return now_ns + MIN(MAX(pause_ns, EARLY_PAUSE_MIN_NS), EARLY_PAUSE_MAX_NS - delay_ns);
 }
 
 /* Wants the next probe of the series, unless the series is over. */

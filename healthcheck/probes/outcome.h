@@ -10,6 +10,7 @@ enum hc_request_mode {
     HC_REQUEST_DELAYED, /* only if the connection stays open for a moment */
     HC_REQUEST_NONE     /* the probe only tests whether it stays open */
 };
+enum { HC_REQUEST_DELAY_MS = 500 }; /* of HC_REQUEST_DELAYED */
 
 enum hc_reply {
     HC_REPLY_NONE,    /* the target was not reached, or a UDP target was silent */

@@ -10,7 +10,7 @@
 #define MS_NS ((uint64_t)1000000)
 /* How long a probe waits for such a close, beyond the time that it has needed to connect. It waits
  * for at most a quarter of its remaining time. */
-#define DELAYED_REQUEST_NS (500 * MS_NS)
+#define DELAYED_REQUEST_NS (HC_REQUEST_DELAY_MS * MS_NS)
 #define NO_REQUEST_NS (100 * MS_NS)
 
 static void probe_conn_proceed(struct hc_probe *probe)

@@ -97,6 +97,9 @@ static struct check_actions send(struct instance *instance, struct check_event e
         instance->timer_ns = world.context.now_ns + (instance->reply == HC_REPLY_NONE ? TIMEOUT
                                                      : instance->is_blocked           ? OVERLAP
                                                                                       : 0);
+        if (instance->mode == HC_REQUEST_DELAYED && instance->reply == HC_REPLY_SUCCEEDED) {
+            instance->timer_ns += HC_REQUEST_DELAY_MS * MS;
+        }
     }
     return actions;
 }
@@ -408,6 +411,25 @@ static void a_start_behind_a_port_forwarder_is_followed(void **unused)
         advance(MINUTE);
         crash(one);
         assert_in_range(run_until(one, REG_CRITICAL), 0, 150 * MS);
+    }
+}
+
+/* An exiting process closes its connections before its listener, so it can drop a watch probe. */
+static void a_start_after_a_dropped_request_is_followed(void **unused)
+{
+    for (uint64_t outage_ns = 5 * SECOND; outage_ns < 6 * SECOND; outage_ns += 50 * MS) {
+        set_up(unused);
+        add(HC_REPLY_SUCCEEDED);
+        advance(MINUTE);
+        one->exits = true;
+        close_connection(one);
+        advance(2 * STEP);
+        assert_int_equal(one->check.probe.extra.failed.n_drops, 1);
+        one->exits = false;
+        one->reply = HC_REPLY_REFUSED;
+        advance(outage_ns);
+        one->reply = HC_REPLY_SUCCEEDED;
+        assert_in_range(run_until(one, REG_PASSING), 0, 800 * MS);
     }
 }
 
@@ -805,6 +827,7 @@ int main(void)
         TEST(an_error_that_ends_the_process_is_not_repeated_at_each_start),
         TEST(a_start_after_a_drain_is_followed),
         TEST(a_start_behind_a_port_forwarder_is_followed),
+        TEST(a_start_after_a_dropped_request_is_followed),
         TEST(a_crash_loop_soon_returns_to_its_interval),
         TEST(a_reload_changes_no_status),
         TEST(a_short_keep_alive_time_adds_few_requests),
