@@ -220,7 +220,7 @@ static bool admission_would_overwrite(const struct peer_report *own,
     return differs;
 }
 
-bool admission_accepts(struct repl *repl, const struct raft_message *message)
+bool admission_accepts(struct repl *repl, struct raft_message *message)
 {
     const bool is_vote =
         message->type == RAFT_IO_REQUEST_VOTE || message->type == RAFT_IO_REQUEST_VOTE_RESULT;
@@ -229,7 +229,8 @@ bool admission_accepts(struct repl *repl, const struct raft_message *message)
         return false; /* as leader, it would reuse indexes that its store has applied */
     }
     admission_update(repl);
-    if ((is_vote && repl->admission.abstains) || admission_excludes(repl, message->server_id)) {
+    if ((is_vote && repl->admission.abstains) || admission_excludes(repl, message->server_id) ||
+        !voting_accepts(repl, message)) {
         return false;
     }
     if (message->type == RAFT_IO_APPEND_ENTRIES &&
@@ -282,6 +283,7 @@ void admission_step(struct repl *repl)
     admission_publish(repl);
     if (now_ms >= repl->admission.step_ms) {
         repl->admission.step_ms = now_ms + CORE_BEAT_MS;
+        repl->admission.running_ms += repl->running ? CORE_BEAT_MS : 0;
         admission_age_reports(repl, now_ms);
         divergence_check(repl);
     }

@@ -29,6 +29,8 @@ struct admission {
     uint64_t serving_at_ms;      /* the time that own.serving_ms refers to */
     uint64_t quorum_ms;          /* the last contact with a leader; 0: none since the start */
     uint64_t overruled_since_ms; /* 0: not overruled. An overruled server serves no requests */
+    uint64_t running_ms;         /* for how long Raft has run, without stalls */
+    uint64_t vote_log_ms;        /* the next time at which a withheld vote is logged */
     uint64_t disputed_index;     /* of a state hash that differs from another server's, or 0 */
     uint64_t dispute_id;         /* a server that serves different data, or 0 */
     bool has_conflict;           /* a reachable server has a different history */
@@ -52,13 +54,22 @@ int admission_on_report(void *arg, uint64_t from, struct slice payload);
 const struct peer_report *admission_report(const struct repl *repl, const struct peer *peer);
 /* Returns true if this server must not work with the server @id. */
 bool admission_excludes(const struct repl *repl, uint64_t id);
-/* Returns true if libraft may receive @message. */
-bool admission_accepts(struct repl *repl, const struct raft_message *message);
+/* Returns true if libraft may receive @message. It can change a request for a vote. */
+bool admission_accepts(struct repl *repl, struct raft_message *message);
 
 /* Stores the lineage up to the last applied entry, before a snapshot trims the log. */
 void admission_on_snapshot(void *arg);
 /* Stores the lineage of @from up to the entry @index of @term, before its state is installed. */
 void admission_on_transfer(struct repl *repl, uint64_t from, uint64_t index, uint64_t term);
+
+/* ---- voting.c ---- */
+
+/* Withholds a vote for a candidate that lacks newer data. Returns true if libraft may receive
+ * @message. */
+bool voting_accepts(struct repl *repl, struct raft_message *message);
+/* Returns true if this server cannot become leader, because another server has committed entries
+ * that it lacks. @text then receives a sentence that names that server. */
+bool admission_describe_wait(const struct repl *repl, char *text, size_t size);
 
 /* ---- divergence.c ---- */
 

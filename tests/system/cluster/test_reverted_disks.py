@@ -1,0 +1,97 @@
+"""Servers that return from old or empty disks never overrule a reachable server with newer data."""
+
+import pytest
+
+from tests.support.harness import until
+from tests.system.cluster.histories import (
+    CONFIG,
+    back_up,
+    kill,
+    node_id,
+    restore,
+    start,
+    wait_members,
+    wait_same_state,
+    write,
+)
+
+pytestmark = [pytest.mark.elections, pytest.mark.ci]
+LONG = pytest.mark.long
+WAITS = "Not becoming leader, because another server has newer committed data"
+
+
+def owner(node):
+    def read():
+        response = node.request("GET", "/v1/kv/owner?raw&consistent")
+        return response.status == 200 and response.text
+
+    return until("a consistent read", read)
+
+
+def restart_without_quorum(node):
+    kill(node)
+    start(node)
+    until("its start", lambda: node.request("GET", "/v1/status/leader").status == 200)
+
+
+def age_backups(servers, reverted):
+    """Back up the reverted servers, write newer data, and stop them."""
+    write(servers[0], "yesterday")
+    wait_same_state(servers)
+    kill(*reverted)
+    for node in reverted:
+        back_up(node)
+    start(*reverted)
+    write(servers[0], "today", 20)
+    wait_same_state(servers)
+    kill(*reverted)
+
+
+@pytest.mark.parametrize("size", [3, pytest.param(5, marks=LONG)])
+def test_majority_from_backups_elects_the_server_with_newer_data(cluster, size):
+    servers = cluster(size, config=CONFIG)
+    current, reverted = servers[: size // 2], servers[size // 2 :]
+    for node in current:  # The others then always campaign first.
+        node.config["performance"] = {"raft_multiplier": 10}
+        node.restart()
+    age_backups(servers, reverted)
+    for node in current:  # A leader would send its entries before any election.
+        restart_without_quorum(node)
+    for node in reverted:
+        restore(node)
+    start(*reverted)
+    assert [owner(node) for node in servers] == ["today"] * size
+    wait_members(servers)
+
+
+def test_servers_wait_for_newer_data_on_a_server_that_cannot_lead(cluster, server):
+    voters = cluster(config=CONFIG)
+    join = {"bootstrap_expect": None, "retry_join": [node.server_address for node in voters]}
+    replica = server(config={**CONFIG, **join, "read_replica": True})
+    age_backups([*voters, replica], voters)
+    for node in voters:
+        restore(node)
+    start(*voters)
+    until("the reason", lambda: any(node.logged(WAITS, replica.name) for node in voters))
+    assert [node.get("/v1/status/leader") for node in voters] == [""] * 3
+    assert replica.request("GET", "/v1/kv/owner?raw&stale").text == "today"
+
+    kill(replica, *voters)  # The operator chooses the older data.
+    start(*voters)
+    assert owner(voters[0]) == "yesterday"
+
+
+@LONG
+@pytest.mark.parametrize("n_empty", [1, 2])
+def test_empty_disks_never_replace_the_data(cluster, n_empty):
+    servers = current, *reverted = cluster(config=CONFIG)
+    age_backups(servers, reverted)
+    restart_without_quorum(current)
+    for i, node in enumerate(reverted):
+        node.config["node_id"] = node_id(node)
+        if i < n_empty:
+            node.wipe()
+        else:
+            restore(node)
+    start(*reverted)
+    assert [owner(node) for node in servers] == ["today"] * 3
