@@ -327,6 +327,20 @@ static bool guard_clamp_result(struct guard *g, struct raft_message *m)
     return result->last_log_index > 0;
 }
 
+static bool guard_yields(struct guard *g)
+{
+    if (!stalled_leader_yields(&g->stalled, g->raft, &g->followers, g->low->time(g->low))) {
+        return false;
+    }
+    if (g->yielded_term != g->raft->current_term) {
+        g->yielded_term = g->raft->current_term;
+        log_warn("raft",
+                 "Stopping heartbeats because the disk has stalled, so that another server "
+                 "becomes leader");
+    }
+    return true;
+}
+
 /* A message that is not sent still needs its callback, later: send it to nobody. */
 static int guard_send(struct raft_io *io,
                       struct raft_io_send *req,
@@ -340,6 +354,7 @@ static int guard_send(struct raft_io *io,
     } else if (m.type == RAFT_IO_APPEND_ENTRIES) {
         guard_clamp(&m);
         guard_keep(g, &m);
+        m.server_id = guard_yields(g) ? 0 : m.server_id; /* L11 */
     } else if (m.type == RAFT_IO_REQUEST_VOTE_RESULT && !m.request_vote_result.vote_granted &&
                m.request_vote_result.term < g->raft->current_term) {
         /* S13: refused for its term, which it must learn about: else two servers, one with the
@@ -368,6 +383,8 @@ static void on_append(struct raft_io_append *req, int status)
     guard_check_write(g, "append", status);
     if (a->follower) {
         g->follower_appends--;
+    } else {
+        stalled_leader_write_ended(&g->stalled, g->low->time(g->low));
     }
     raft_free(a);
     upper->cb(upper, status);
@@ -416,7 +433,11 @@ static int guard_append(struct raft_io *io,
             guard_confs_add(&g->confs, first + i, &entries[i].buf);
         }
     }
-    g->follower_appends += follower ? 1 : 0;
+    if (follower) {
+        g->follower_appends++;
+    } else {
+        stalled_leader_write_started(&g->stalled, g->low->time(g->low));
+    }
     return 0;
 }
 

@@ -26,6 +26,7 @@
  *       the log after a crash, and a leader whose disk stands still would go on.
  *   L2  Entries that overlap the log, and other snapshots, are dropped while a snapshot is stored.
  *   L3  No election, and no vote request, while a snapshot is installed.
+ *   L11 A leader whose disk stalls stops its heartbeats (stalled_leader.h).
  *   D2, L5  At most GUARD_SEND_ENTRIES entries and GUARD_SEND_BYTES bytes a message.
  *
  * Also: what breaks the rules of Raft, on which the library would end the process, is dropped
@@ -38,6 +39,7 @@
 
 #include "raft/guard/followers.h"
 #include "raft/guard/guard_conf.h"
+#include "raft/guard/stalled_leader.h"
 #include "raft/log/compat.h"
 
 enum {
@@ -87,6 +89,9 @@ struct guard {
     unsigned follower_appends;
     bool putting;
     bool installing;
+    /* L11 */
+    struct stalled_leader stalled;
+    raft_term yielded_term; /* the last term in which it was logged */
 };
 
 /* Put @g on top of @low, for @raft. @stepped is called after each event that may have changed the

@@ -171,6 +171,24 @@ def test_renewed_session_survives_recovery_of_former_leaders_disk(cluster, shim)
     assert holder(followers[0]) == session
 
 
+def test_leader_is_replaced_if_its_disk_stalls_during_a_membership_change(cluster, server, shim):
+    nodes = cluster(start=False)
+    for node in nodes:
+        preload(node, shim)
+    nodes.start()
+    leader, followers = nodes.leader(), nodes.followers()
+    joiner = server(config={"bootstrap_expect": 0, "retry_join": [leader.server_address]})
+    joiner.kill()
+    leader.wait_logged("Server state changed", joiner.name, "state=failed")
+    flush(leader)
+    with open(leader.env["CHAOS_CONTROL"], "r+b", buffering=0) as control:
+        control.write(struct.pack("=qQQ", 0, 0, 1))
+        with contextlib.closing(send(leader, f"/v1/agent/force-leave/{joiner.name}")):
+            flush(nodes.leader(among=followers))
+        os.pwrite(control.fileno(), bytes(24), 0)
+    flush(leader)
+
+
 def test_queued_work_is_dropped_during_a_disk_stall(server, shim):
     node = server(start=False, config=SHORT_HOLD)
     preload(node, shim)
