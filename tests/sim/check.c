@@ -39,6 +39,7 @@ static struct {
     size_t n_chains;
     size_t used;
     raft_index last_committed;
+    raft_term last_committed_term;
     uint64_t last_acked;
     uint64_t last_read;
 } seen;
@@ -178,6 +179,14 @@ static void check_leader(const struct server *s)
     }
 }
 
+void check_lacks_committed(struct log_position last)
+{
+    if (!w.forked && w.without == 0 && last.term >= seen.last_committed_term &&
+        (last.term > seen.last_committed_term || last.index >= seen.last_committed)) {
+        violated("a vote is withheld from a candidate that has all committed entries");
+    }
+}
+
 /* ---- commitment ---- */
 
 static void check_majority(const struct server *s, raft_index index)
@@ -207,9 +216,17 @@ static void check_commit(const struct server *s, raft_index index)
     if (c->chain == 0) {
         *c = (struct committed){s->known[index].chain, s->raft.current_term};
         seen.last_committed = index > seen.last_committed ? index : seen.last_committed;
+        seen.last_committed_term = MAX(seen.last_committed_term, s->known[index].term);
     } else if (c->chain != s->known[index].chain) {
         violated("state machine safety: commits another entry %llu (of term %llu)", index,
                  s->known[index].term);
+    }
+}
+
+void check_commits(const struct server *s)
+{
+    for (raft_index i = s->seen_commit + 1; !w.forked && i <= s->raft.commit_index; i++) {
+        check_commit(s, i);
     }
 }
 
@@ -236,9 +253,7 @@ void check_server(struct server *s)
     if (r->commit_index > s->seen_commit && r->state == RAFT_LEADER && s->seen_commit > 0) {
         check_majority(s, r->commit_index);
     }
-    for (raft_index i = s->seen_commit + 1; i <= r->commit_index; i++) {
-        check_commit(s, i);
-    }
+    check_commits(s);
     if (r->commit_index < s->seen_commit || r->last_applied > r->commit_index) {
         violated("commit index %llu, before %llu; applied %llu", r->commit_index, s->seen_commit,
                  r->last_applied);

@@ -23,6 +23,7 @@ static struct {
 } applied[COMMANDS_MAX];
 
 static struct disk *backups[SERVERS_MAX];
+static struct server *former_sole_voter;
 
 void disasters_check_apply(uint64_t previous_id, const struct kv *state)
 {
@@ -119,6 +120,17 @@ static void recover_some(unsigned n, bool loses_others)
     }
 }
 
+void disasters_recover_alone(struct server *s)
+{
+    bool survives[SERVERS_MAX] = {false};
+    stop(s);
+    survives[server_place(s)] = true;
+    if (!can_recover(s)) {
+        violated("the server with the longest log cannot be recovered");
+    }
+    recover(s, survives);
+}
+
 static void restore_some(unsigned percent)
 {
     for (unsigned i = 0; i < w.n_servers; i++) {
@@ -132,6 +144,46 @@ static void restore_some(unsigned percent)
     }
 }
 
+static void empty(struct server *s)
+{
+    stop(s);
+    trace(s, "is emptied");
+    disk_init(&s->disk);
+    s->disk.latency = MS;
+    s->founder = false;
+    s->diverged = false;
+}
+
+/* Empties the server that is the only voter in the snapshot of another leader, which keeps that
+ * snapshot. The server then receives a configuration in which it needs no votes. */
+static void empty_former_sole_voter(void)
+{
+    struct server *leader = leader_now();
+    unsigned n_voters = 0;
+    raft_id voter = 0;
+    for (unsigned i = 0; leader != NULL && i < leader->disk.snapshot.n; i++) {
+        if (leader->disk.snapshot.servers[i].role == RAFT_VOTER) {
+            voter = leader->disk.snapshot.servers[i].id;
+            n_voters++;
+        }
+    }
+    if (n_voters == 1 && voter != leader->id && former_sole_voter == NULL) {
+        w.forked = true;
+        former_sole_voter = w.servers[voter - 1];
+        empty(former_sole_voter);
+        former_sole_voter->start_at = w.now;
+        raft_set_snapshot_threshold(&leader->raft, COMMANDS_MAX);
+        leader->disk.checkpoint = leader->disk.live;
+    }
+}
+
+void disasters_on_transfer(struct server *s)
+{
+    if (s == former_sole_voter && !w.healing) {
+        faults_isolate(s, 2 * SECOND);
+    }
+}
+
 static void on_disaster(struct event *e, bool alive)
 {
     (void)alive;
@@ -140,6 +192,7 @@ static void on_disaster(struct event *e, bool alive)
         return;
     }
     plan(e, NULL, between(200 * MS, 2 * SECOND), on_disaster);
+    empty_former_sole_voter();
     if (!one_in(8)) {
         const unsigned i = (unsigned)below(w.n_servers);
         backups[i] = backups[i] != NULL ? backups[i] : must(malloc(sizeof *backups[i]));
@@ -162,12 +215,6 @@ void disasters_start(void)
 
 /* ---- The end of a run ---- */
 
-static void run_for(uint64_t duration)
-{
-    for (const uint64_t until = w.now + duration; world_step(until);) {
-    }
-}
-
 /* Empties the servers that @leader does not admit. Returns false if there are none. */
 static bool empty_refused(const struct server *leader)
 {
@@ -175,12 +222,7 @@ static bool empty_refused(const struct server *leader)
     for (unsigned i = 0; i < w.n_servers; i++) {
         struct server *s = w.servers[i];
         if (!s->gone && (s->diverged || !reports_admit(&leader->report, &s->report))) {
-            stop(s);
-            trace(s, "is emptied");
-            disk_init(&s->disk);
-            s->disk.latency = MS;
-            s->founder = false;
-            s->diverged = false;
+            empty(s);
             found = true;
         }
     }
@@ -195,11 +237,11 @@ void disasters_repair(void)
         w.servers[i]->leaving = false;
     }
     for (unsigned i = 0; i < ATTEMPTS_MAX; i++) {
-        run_for(10 * SECOND);
+        world_run(12 * SECOND); /* until all lost servers have returned and sent a report */
         const struct server *leader = leader_now();
         if (leader == NULL) {
             recover_some(1, true);
-        } else if (w.without != 0 || !empty_refused(leader)) {
+        } else if ((w.without & ~(1U << RULE_ELECTION)) != 0 || !empty_refused(leader)) {
             return;
         }
     }

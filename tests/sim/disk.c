@@ -244,6 +244,11 @@ void disk_append(struct server *s,
                  unsigned n)
 {
     struct op *op = op_new(s, OP_APPEND);
+    if (s->raft.state == RAFT_LEADER && entries[0].type != RAFT_COMMAND &&
+        s->disk.stalls_at_change_until > s->disk.stalled_until) {
+        s->disk.stalled_since = w.now;
+        s->disk.stalled_until = s->disk.stalls_at_change_until;
+    }
     op->append = req;
     op->index = s->entries.next;
     op->entries = must(calloc(n, sizeof op->entries[0]));

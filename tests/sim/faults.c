@@ -70,6 +70,14 @@ static void on_whole(struct event *e, bool alive)
     }
 }
 
+void faults_isolate(const struct server *s, uint64_t duration)
+{
+    bool side[SERVERS_MAX] = {false};
+    side[server_place(s)] = true;
+    split(side, SERVERS_MAX);
+    plan(must(calloc(1, sizeof(struct event))), NULL, duration, on_whole);
+}
+
 static void delay_packets(void)
 {
     for (unsigned i = 0; i < w.n_servers; i++) {
@@ -281,6 +289,7 @@ void faults_heal(void)
         struct server *s = w.servers[i];
         s->disk.slow_until = 0;
         s->disk.stalled_until = 0;
+        s->disk.stalls_at_change_until = 0;
         s->disk.latency = 2 * MS;
         s->disk.fail_next_sync = false;
         s->disk.fail_next_vote = false;

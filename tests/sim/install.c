@@ -23,6 +23,7 @@ static void deliver(struct server *s)
     s->guard.fetching = false;
     admit_set_base(s, w.servers[m.server_id - 1], m.install_snapshot.last_index,
                    m.install_snapshot.last_term);
+    disasters_on_transfer(s);
     low_recv(s, &m);
 }
 

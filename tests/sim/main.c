@@ -7,6 +7,10 @@
  *                                       rules TERM, STALL and HOLD can be taken away, too
  *     --disasters                       add forced recoveries and restored disks (disasters.c);
  *                                       its rule is ADMISSION
+ *     --reverts                         revert a majority of the disks (reverts.c); its rule is
+ *                                       ELECTION
+ *     --partial                         require progress while faults remain (partial.c)
+ *     --rare-states                     fail if no run reaches one of the mode's rare states
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -16,22 +20,27 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/log/log.h"
 #include "tests/sim/sim.h"
 
 enum { STUCK_S = 120 /* real seconds for one seed */ };
 
 static const char *const rule_names[RULES] = {"S1",  "S2", "S3", "S4",  "S5",   "S7",    "S14",
-                                              "S16", "L2", "L3", "all", "TERM", "STALL", "HOLD",
-                                              "ADMISSION"};
+                                              "S16", "L2", "L3", "L11", "all", "TERM", "STALL", "HOLD",
+                                              "ADMISSION", "ELECTION"};
+static const char *const mode_flags[MODES] = {"", "--sessions", "--disasters", "--reverts",
+                                              "--partial"};
 
-static bool with_sessions;
-static bool with_disasters;
+static enum mode mode;
 
 /* ---- one seed ---- */
 
 static unsigned founders(void)
 {
     static const unsigned sizes[] = {1, 2, 3, 3, 3, 3, 3, 3, 4, 5, 5, 5};
+    if (mode == MODE_REVERTS) {
+        return chance(50) ? 3 : 5;
+    }
     return sizes[below(sizeof sizes / sizeof sizes[0])];
 }
 
@@ -46,22 +55,6 @@ static bool all_have(const struct server *leader, raft_index index)
         }
     }
     return true;
-}
-
-static void show_servers(void)
-{
-    for (unsigned i = 0; i < w.n_servers; i++) {
-        const struct server *s = w.servers[i];
-        trace(s,
-              "%s state=%u term=%llu commit=%llu applied=%llu voted=%llu appends=%u putting=%d "
-              "installing=%d ready=%d members=%u",
-              s->gone ? "gone"
-              : s->up ? "up"
-                      : "down",
-              s->raft.state, s->raft.current_term, s->raft.commit_index, s->raft.last_applied,
-              s->raft.voted_for, s->guard.follower_appends, s->guard.putting, s->guard.installing,
-              s->guard.ready, s->raft.configuration.n);
-    }
 }
 
 /* Once nothing goes wrong any more there is a leader, and a new write reaches all. */
@@ -87,7 +80,7 @@ static void settle(void)
             return;
         }
         if (w.now >= until) {
-            show_servers();
+            servers_show();
             violated("liveness: %s", leader == NULL            ? "nobody leads"
                                      : !sessions_all_expired() ? "a session does not expire"
                                                                : "a write does not reach all");
@@ -112,16 +105,23 @@ static void run(uint64_t seed, bool trace_it, unsigned without_rules)
     }
     uint64_t until = w.now + between(8 * SECOND, one_in(3) ? 120 * SECOND : 40 * SECOND);
     clients_start();
-    faults_start(until);
-    w.sessions = with_sessions;
-    if (with_sessions) {
+    faults_start(mode == MODE_REVERTS ? UINT64_MAX : until);
+    w.sessions = mode == MODE_SESSIONS;
+    w.disasters = mode == MODE_DISASTERS || mode == MODE_REVERTS;
+    w.partial = mode == MODE_PARTIAL;
+    if (mode == MODE_SESSIONS) {
         sessions_start();
-    }
-    w.disasters = with_disasters;
-    if (with_disasters) {
+    } else if (mode == MODE_DISASTERS) {
         disasters_start();
+    } else if (mode == MODE_REVERTS) {
+        reverts_start();
     }
-    while (world_step(until)) {
+    world_run(until - w.now);
+    if (mode == MODE_REVERTS && !reverts_finish()) {
+        return;
+    }
+    if (mode == MODE_PARTIAL) {
+        partial_finish();
     }
     settle();
 }
@@ -137,6 +137,16 @@ static unsigned rule_of(const char *name)
     }
     (void)fprintf(stderr, "sim: no rule is called %s\n", name);
     exit(2);
+}
+
+static enum mode mode_of(const char *flag)
+{
+    for (unsigned m = MODE_ORDINARY + 1; m < MODES; m++) {
+        if (strcmp(flag, mode_flags[m]) == 0) {
+            return (enum mode)m;
+        }
+    }
+    return MODE_ORDINARY;
 }
 
 static void summary(uint64_t seed)
@@ -182,6 +192,7 @@ int main(int argc, char **argv)
     uint64_t count = 0;
     bool tracing = false;
     bool verbose = false;
+    bool requires_states = false;
     unsigned without_rules = 0;
     for (int i = 1; i < argc; i++) {
         const char *value = i + 1 < argc ? argv[i + 1] : "";
@@ -189,10 +200,10 @@ int main(int argc, char **argv)
             tracing = true;
         } else if (strcmp(argv[i], "--verbose") == 0) {
             verbose = true;
-        } else if (strcmp(argv[i], "--sessions") == 0) {
-            with_sessions = true;
-        } else if (strcmp(argv[i], "--disasters") == 0) {
-            with_disasters = true;
+        } else if (strcmp(argv[i], "--rare-states") == 0) {
+            requires_states = true;
+        } else if (mode_of(argv[i]) != MODE_ORDINARY) {
+            mode = mode_of(argv[i]);
         } else if (strcmp(argv[i], "--seed") == 0 || strcmp(argv[i], "--from") == 0) {
             from = strtoull(value, NULL, 10);
             i++;
@@ -204,11 +215,14 @@ int main(int argc, char **argv)
             i++;
         } else {
             (void)fprintf(stderr,
-                          "usage: sim [--seed N [--trace]] [--from N --count M [--verbose]]"
-                          " [--sessions | --disasters] [--without-guard RULE]...\n");
+                          "usage: sim [--seed N [--trace]] [--from N --count M [--verbose]"
+                          " [--rare-states]] [--sessions | --disasters | --reverts | --partial]"
+                          " [--without-guard RULE]...\n");
             return 2;
         }
     }
+    rare_states_init();
+    log_set_level(tracing ? LOG_LEVEL_WARN : LOG_LEVEL_ERROR);
     if (count == 0) {
         run(from, tracing, without_rules);
         summary(from);
@@ -218,6 +232,8 @@ int main(int argc, char **argv)
     for (uint64_t seed = from; seed < from + count; seed++) {
         failed += run_apart(seed, verbose, without_rules) ? 0 : 1;
     }
-    printf("%" PRIu64 " passed, %" PRIu64 " failed\n", count - failed, failed);
+    const uint64_t passed = count - failed;
+    failed += requires_states ? rare_states_report(mode) : 0;
+    printf("%" PRIu64 " passed, %" PRIu64 " failed\n", passed, failed);
     return failed == 0 ? 0 : 1;
 }

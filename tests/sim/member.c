@@ -72,7 +72,7 @@ static enum steward_role role_of(const struct server *s, raft_id id)
  * same: so votes are taken and given back, whatever else happens. */
 static bool says_it_stops(unsigned i, uint64_t now)
 {
-    return w.seed % 2 == 1 && !(w.forked && w.healing) && (now / STOPS_MS + i) % 5 < 3;
+    return w.seed % 2 == 1 && !((w.forked || w.partial) && w.healing) && (now / STOPS_MS + i) % 5 < 3;
 }
 
 static struct steward_step decide(struct server *s, uint64_t now)
@@ -140,11 +140,16 @@ static void on_transferred(struct raft_transfer *req)
 
 void member_transfer(struct server *s)
 {
+    member_transfer_to(s, 0);
+}
+
+void member_transfer_to(struct server *s, raft_id id)
+{
     if (s->transferring || s->changing || !server_leads(s)) {
         return;
     }
     s->transfer.data = s;
-    if (raft_transfer(&s->raft, &s->transfer, 0, on_transferred) == 0) {
+    if (raft_transfer(&s->raft, &s->transfer, id, on_transferred) == 0) {
         trace(s, "hands over to s%llu", s->transfer.id);
         s->transferring = true;
         w.transfers++;
@@ -184,5 +189,9 @@ void member_tick(struct server *s)
     look_around(s, now);
     if (server_leads(s)) {
         lead(s, now);
+    }
+    if (s->in_flight && w.now < s->disk.stalled_until &&
+        w.now >= s->disk.stalled_since + MS * 2 * ELECTION_MS) {
+        member_transfer(s); /* as members_hand_over() does */
     }
 }

@@ -30,6 +30,7 @@ struct link {
     uint64_t typical; /* latency */
     uint64_t last_due;
     uint64_t down_until; /* no connection */
+    uint64_t connect_delay;
 };
 static struct link links[SERVERS_MAX][SERVERS_MAX];
 
@@ -161,6 +162,21 @@ void net_server_died(unsigned server)
             net_reset(i, server);
             net_reset(server, i);
         }
+    }
+}
+
+void net_connect_late(unsigned from, unsigned to, uint64_t delay)
+{
+    links[from][to].connect_delay = delay;
+}
+
+void net_server_started(unsigned server)
+{
+    for (unsigned i = 0; i < w.n_servers; i++) {
+        struct link *l = &links[i][server];
+        l->down_until = MAX(l->down_until, w.now + l->connect_delay);
+        l->connect_delay = 0;
+        w.servers[i]->published = NULL; /* a new connection begins with a current report */
     }
 }
 

@@ -202,6 +202,22 @@ struct server *leader_now(void)
     return best;
 }
 
+void servers_show(void)
+{
+    for (unsigned i = 0; i < w.n_servers; i++) {
+        const struct server *s = w.servers[i];
+        trace(s,
+              "%s state=%u term=%llu commit=%llu applied=%llu voted=%llu appends=%u putting=%d "
+              "installing=%d ready=%d members=%u",
+              s->gone ? "gone"
+              : s->up ? "up"
+                      : "down",
+              s->raft.state, s->raft.current_term, s->raft.commit_index, s->raft.last_applied,
+              s->raft.voted_for, s->guard.follower_appends, s->guard.putting, s->guard.installing,
+              s->guard.ready, s->raft.configuration.n);
+    }
+}
+
 void server_end(const char *why)
 {
     if (w.running == NULL) {
@@ -268,6 +284,7 @@ void server_run(struct server *s, struct event *e)
         e->run(e, true);
         settle(s);
     } else {
+        check_commits(s);
         server_die(s, fault(FAULT_POWER) && chance(50));
     }
     w.running = NULL;
@@ -324,6 +341,8 @@ static void begin(struct server *s)
     s->up = true;
     s->asleep_until = 0;
     s->paused_until = 0;
+    s->started_ms = server_ms(s);
+    net_server_started(server_place(s));
     sessions_init(s);
     io_init(s);
     s->fsm = (struct raft_fsm){
@@ -395,11 +414,7 @@ void server_receive(struct server *s,
     }
     m.server_id = w.servers[from]->id;
     m.server_address = w.servers[from]->address;
-    if (s->abstains && (m.type == RAFT_IO_REQUEST_VOTE || m.type == RAFT_IO_REQUEST_VOTE_RESULT)) {
-        return;
-    }
-    if (m.type == RAFT_IO_REQUEST_VOTE_RESULT && m.request_vote_result.vote_granted &&
-        w.without == 0 && !lineage_is_in_log(&s->base, &s->entries)) {
+    if (!admit_message(s, &m)) {
         return;
     }
     if (m.type == RAFT_IO_INSTALL_SNAPSHOT) {

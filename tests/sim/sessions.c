@@ -236,10 +236,6 @@ void sessions_step(struct server *s)
     } else if (leader != NULL) {
         forward_all(s, leader);
     }
-    if (s->in_flight && w.now < s->disk.stalled_until &&
-        w.now >= s->disk.stalled_since + MS * 2 * ELECTION_MS) {
-        member_transfer(s); /* as members_hand_over() does */
-    }
 }
 
 /* ---- the health checker of a server, after healthcheck/session_leases.c ---- */

@@ -19,7 +19,7 @@
 #include "base/rand.h"
 #include "base/slice.h"
 #include "healthcheck/lease.h"
-#include "raft/admission/report.h"
+#include "raft/admission/election.h"
 #include "raft/guard/guard.h"
 #include "raft/log/compat.h"
 #include "raft/log/entrymap.h"
@@ -83,14 +83,19 @@ enum rule {
     RULE_S16,
     RULE_L2,
     RULE_L3,
+    RULE_L11,
     RULE_ALL,
     /* Not the guard's; they matter with --sessions: */
     RULE_TERM,  /* a leader's decision is valid only in its term */
     RULE_STALL, /* a stall of the leader extends the leases */
     RULE_HOLD,  /* a command waits no longer than the hold timeout */
     RULE_ADMISSION, /* with --disasters: servers compare their histories */
+    RULE_ELECTION,  /* with --reverts: no vote for a candidate that lacks newer data */
     RULES
 };
+
+/* What a run adds to the ordinary faults. Each has its file. */
+enum mode { MODE_ORDINARY, MODE_SESSIONS, MODE_DISASTERS, MODE_REVERTS, MODE_PARTIAL, MODES };
 
 struct world {
     uint64_t seed;
@@ -100,8 +105,9 @@ struct world {
     unsigned without; /* bits of enum rule */
     unsigned faults;  /* bits of enum fault */
     bool sessions;    /* sessions.c runs, too */
-    bool disasters;   /* disasters.c runs, too */
-    bool forked;      /* one of its events has happened */
+    bool disasters;   /* disasters.c or reverts.c runs, too */
+    bool forked;      /* one of their events has happened */
+    bool partial;     /* partial.c runs, too */
     bool healing;     /* no faults any more */
     jmp_buf died;     /* where a server goes that ends in the middle of something */
     struct server *running;
@@ -121,6 +127,7 @@ void plan(struct event *e,
           void (*run)(struct event *e, bool alive));
 /* The next event, at or before @until; false when there is none, and the clock stands at @until. */
 bool world_step(uint64_t until);
+void world_run(uint64_t duration);
 uint64_t below(uint64_t n); /* uniform in [0, n) */
 uint64_t between(uint64_t from, uint64_t to);
 bool chance(unsigned percent);
@@ -213,6 +220,7 @@ struct disk {
     uint64_t slow_until;
     uint64_t stalled_since; /* no write completes between these two times */
     uint64_t stalled_until;
+    uint64_t stalls_at_change_until; /* a leader's barrier or configuration starts this stall */
     bool fail_next_sync;
     bool fail_next_vote;
 };
@@ -249,6 +257,9 @@ void net_reset(unsigned from, unsigned to);
 /* Both directions of all connections of @server: it died. */
 void net_server_died(unsigned server);
 void net_latency(unsigned from, unsigned to, uint64_t typical);
+/* Delays the first connection from @from to @to after the next start of @to. */
+void net_connect_late(unsigned from, unsigned to, uint64_t delay);
+void net_server_started(unsigned server);
 void net_heal(void);
 
 /* ---- server.c, io.c: one server ---- */
@@ -292,6 +303,7 @@ struct server {
     bool leaving; /* it says so */
     bool diverged; /* it has exited for that reason, and does not start again */
     bool founder; /* begins with the first configuration */
+    bool is_previous_release; /* it lacks the rules of raft/admission/election.h */
     unsigned life;
     uint64_t asleep_until; /* the core does not run until then */
     uint64_t paused_until; /* nor does any other thread */
@@ -343,6 +355,7 @@ struct server {
     struct peer_report *published; /* NULL: outdated */
     const struct peer_report *reports[SERVERS_MAX];
     uint64_t reported_ms[SERVERS_MAX];
+    uint64_t started_ms;
     uint64_t quorum_ms;
     uint64_t overruled_since_ms;
     bool abstains;
@@ -370,6 +383,7 @@ unsigned server_place(const struct server *s);
 bool server_leads(const struct server *s); /* and may serve */
 raft_index server_applied(const struct server *s);
 struct server *leader_now(void); /* of the highest term; NULL */
+void servers_show(void);         /* in the trace */
 void io_init(struct server *s);
 /* Forget the library's memory of @s. */
 void memory_init(void);
@@ -402,10 +416,12 @@ void reads_packet(struct server *s, unsigned from, enum packet_kind kind, const 
 void member_tick(struct server *s);
 void member_status(struct server *s, unsigned from, const char *p, size_t n);
 void member_transfer(struct server *s);
+void member_transfer_to(struct server *s, raft_id id); /* 0: libraft chooses */
 const struct raft_server *member_of(const struct server *s, raft_id id); /* NULL */
 
 void faults_start(uint64_t until);
 void faults_heal(void);
+void faults_isolate(const struct server *s, uint64_t duration);
 
 /* admission.c */
 const struct kv *newest_state(const struct disk *d);
@@ -415,6 +431,8 @@ const struct peer_report *admit_publish(struct server *s);
 bool admit_packet(struct server *s, unsigned from, const struct peer_report *report);
 /* Stores the lineage of @source up to the given entry. */
 void admit_set_base(struct server *s, const struct server *source, uint64_t index, uint64_t term);
+/* Returns true if libraft may receive @m. */
+bool admit_message(struct server *s, struct raft_message *m);
 void admit_check_leader(struct server *s); /* after each event */
 void admit_tick(struct server *s);
 
@@ -425,6 +443,40 @@ void disasters_check_successor(const struct kv *old, const struct kv *new);
 /* Follows the manual until there is a leader that admits all servers. */
 void disasters_repair(void);
 bool disasters_have_converged(const struct server *leader);
+void disasters_on_transfer(struct server *s); /* before it installs a snapshot */
+void disasters_recover_alone(struct server *s);
+
+/* reverts.c, partial.c: each finish() replaces the healing at the end of the ordinary faults. */
+void reverts_start(void);
+/* Returns false if the servers wait for the operator to restore a snapshot into a new cluster. */
+bool reverts_finish(void);
+void partial_finish(void);
+
+/* rare_states.c, which describes each state */
+enum rare_state {
+    RARE_REUSED_TERM,
+    RARE_COMMITTED_CONFLICT,
+    RARE_LEADER_CONFLICT,
+    RARE_RECOVERY_REFUSED,
+    RARE_RECOVERY_IGNORED,
+    RARE_RECOVERY_AWAITED,
+    RARE_EXIT_MORE_RECOVERIES,
+    RARE_EXIT_EQUAL_RECOVERIES,
+    RARE_EXIT_FEWER_RECOVERIES,
+    RARE_VOTE_DURING_TRANSFER,
+    RARE_LEADER_DURING_TRANSFER,
+    RARE_LACKS_COMMITTED,
+    RARE_USED_TERM,
+    RARE_SHORTER_LOG,
+    RARE_UNHEARD_VOTER,
+    RARE_EMPTY_MAJORITY,
+    RARE_NEWEST_IN_TRANSFER,
+    RARE_STATES
+};
+void rare_states_init(void); /* before the first fork() */
+void rare_state_reached(enum rare_state state);
+/* Prints the counts of the states of @mode, and returns the number that no run has reached. */
+unsigned rare_states_report(enum mode mode);
 
 /* sessions.c */
 void sessions_start(void);
@@ -445,11 +497,14 @@ uint64_t check_append(struct server *s,
 /* The hash of the log up to @index, which somebody has had; its term there is @term. */
 uint64_t check_chain(raft_index index, raft_term term);
 void check_state(const struct kv *kv, const char *what);
+/* Checks that a log that ends at @last lacks a committed entry. */
+void check_lacks_committed(struct log_position last);
 void check_acked(const struct server *s, raft_index index, uint64_t id);
 void check_read(const struct server *s, uint64_t floor);
 uint64_t check_floor(void); /* what a read that begins now must see */
 raft_index check_last_acked(void);
 void check_server(struct server *s); /* after each event */
+void check_commits(const struct server *s); /* also after an event that ends the server */
 void check_end(const struct server *leader);
 
 #endif

@@ -152,6 +152,9 @@ void low_started(struct server *s)
 void low_tick(struct server *s)
 {
     struct bent b = bend(&s->guard);
+    if (without(RULE_L11)) { /* as if the disk had just finished a write */
+        s->guard.stalled.progress_ms = server_ms(s);
+    }
     s->tick(&s->io);
     straighten(&s->guard, b);
 }

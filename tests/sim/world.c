@@ -100,6 +100,12 @@ bool world_step(uint64_t until)
     return true;
 }
 
+void world_run(uint64_t duration)
+{
+    for (const uint64_t until = w.now + duration; world_step(until);) {
+    }
+}
+
 void world_init(uint64_t seed, bool tracing, unsigned without_rules)
 {
     memset(&w, 0, sizeof w);
