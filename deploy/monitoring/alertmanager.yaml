@@ -1,11 +1,11 @@
 # An example Alertmanager configuration for the alerts of alerts.yaml. Replace the receivers with your own.
 route:
   receiver: operations
-  group_by: [job, alertname]
+  group_by: [job, namespace, alertname]
   routes:
     # All alerts of one service form one group, which its owner receives.
     - matchers: ['service_name != ""']
-      group_by: [job, service_name]
+      group_by: [job, namespace, service_name]
       routes:
         - matchers: ['owner = "payments"']
           receiver: payments
@@ -14,7 +14,7 @@ inhibit_rules:
   # The deregistration of failed instances continues an outage that was already reported.
   - source_matchers: ['alertname =~ "RollcallServiceDown|RollcallRouteWithoutBackend"']
     target_matchers: ['alertname = "RollcallServiceGone"']
-    equal: [job, service_name]
+    equal: [job, namespace, service_name]
 
 receivers:
   - name: operations

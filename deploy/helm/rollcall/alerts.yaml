@@ -1,85 +1,102 @@
 # Prometheus alerting rules for Rollcall. Add this file to rule_files.
-# The rules group servers by `job`, so give each cluster its own job, with any name. See scrape.yaml for examples.
+# The rules identify a cluster by the labels `job` and `namespace`. Give each cluster its own job, with any name, unless it has
+# its own Kubernetes namespace. See scrape.yaml for examples.
 groups:
   - name: rollcall
     rules:
+      # 1 for a server and 0 for a client agent. A target keeps its last value for as long as it is down.
+      - record: rollcall:is_server
+        expr: |
+          0 * group by (job, namespace, instance) (rollcall_client_disconnected_seconds)
+          or group by (job, namespace, instance) (rollcall_http_connections)
+          or last_over_time(rollcall:is_server[1d]) and on (job, namespace, instance) up == 0
+      # Present while a server of the cluster is a target, whether it is up or down.
+      - record: rollcall:cluster
+        expr: group by (job, namespace) (rollcall:is_server == 1)
+
       # The conditions after `unless` have an alert of their own, which also works with earlier releases. Where that alert
       # misses some cases, this one fires in its place.
       - alert: RollcallProblem
         expr: >-
-          max by (job, condition, severity) (rollcall_condition{severity!="notice"} unless on (job, instance) rollcall_client_disconnected_seconds) > 0
-          unless on (job, condition) (
-            rollcall_condition{condition=~"diverged|disk_full|disk_filling|cannot_reconnect|certificate_expired|crl_expired|clock_offset|backup_failed|agent_disconnected|agent_failed|datacenter_unreachable|acl_replication|migration|sync_outdated|sync_errors|task_failing|audit_failing"}
+          max by (job, namespace, condition, severity) (rollcall_condition{severity!="notice"} unless on (job, namespace, instance) rollcall_client_disconnected_seconds) > 0
+          unless on (job, namespace, condition) (
+            rollcall_condition{condition=~"diverged|disk_full|disk_filling|certificate_expired|crl_expired|clock_offset|agent_disconnected|agent_failed|datacenter_unreachable|acl_replication|migration|sync_outdated|sync_errors|task_failing|audit_failing"}
             or rollcall_condition{condition=~"no_leader|voter_unhealthy|too_few_voters|server_failed"}
-              and on (job) ALERTS{alertname=~"Rollcall(ServerDown|ServerMissing|NoLeader|NoFaultTolerance)"}
-            or rollcall_condition{condition=~"gateway_outdated"} and on (job) ALERTS{alertname="RollcallGatewayBehind"}
-            or rollcall_condition{condition=~"certificate_expiring"} and on (job) ALERTS{alertname="RollcallCertificateExpires"})
+              and on (job, namespace) ALERTS{alertname=~"Rollcall(ServerDown|ServerMissing|NoLeader|NoFaultTolerance)"}
+            or rollcall_condition{condition=~"backup_failed"} and on (job, namespace) ALERTS{alertname="RollcallSnapshotFails"}
+            or rollcall_condition{condition=~"gateway_outdated"} and on (job, namespace) ALERTS{alertname="RollcallGatewayBehind"}
+            or rollcall_condition{condition=~"certificate_expiring|cannot_reconnect"} and on (job, namespace) ALERTS{alertname="RollcallCertificateExpires"})
         for: 5m
         annotations:
           summary: The Rollcall cluster has the problem {{ $labels.condition }}
           description: Run "rollcall status" for the cause and the next step.
       - alert: RollcallAgentProblem
-        expr: sum by (job, condition, severity) (rollcall_agents_condition) > 0
+        expr: sum by (job, namespace, condition, severity) (rollcall_agents_condition) > 0
         for: 5m
         annotations:
           summary: Rollcall client agents have the problem {{ $labels.condition }}
           description: Run "rollcall status" for the agents, the cause and the next step.
       - alert: RollcallServerDown
-        expr: up == 0 and on (job, instance) max_over_time(rollcall_http_connections[1d]) >= 0 unless on (job, instance) max_over_time(rollcall_client_disconnected_seconds[1d])
+        expr: up == 0 and on (job, namespace, instance) rollcall:is_server == 1
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: Rollcall server {{ $labels.instance }} is down
           description: Prometheus cannot scrape this server. Restart or replace it before another server fails.
       - alert: RollcallServerMissing
-        expr: max by (job) (consul_members_servers) and max by (job) (consul_members_servers) % 2 == 0
+        expr: max by (job, namespace) (consul_members_servers) and max by (job, namespace) (consul_members_servers) % 2 == 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The Rollcall cluster has {{ $value }} live servers
           description: An even number usually means that a server has failed or was never added. It tolerates no more failures than one server fewer. Run 1, 3 or 5 servers.
+      # Targets also disappear when a cluster is retired, so the alert ends a day after the last target.
       - alert: RollcallAllDown
-        expr: count by (job) (max_over_time(rollcall_http_connections[1h]) unless on (job, instance) max_over_time(rollcall_client_disconnected_seconds[1h])) unless on (job) count by (job) (rollcall_http_connections unless on (job, instance) rollcall_client_disconnected_seconds)
+        expr: |
+          last_over_time(rollcall:cluster[1d])
+            unless on (job, namespace) (rollcall_http_connections unless on (job, namespace, instance) rollcall_client_disconnected_seconds)
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: All Rollcall servers are down
           description: Prometheus cannot scrape any server, so registration and service discovery are probably unavailable. Check that the servers are running and that Prometheus can reach them.
       - alert: RollcallNoLeader
-        expr: max by (job) (consul_server_isLeader) == 0
+        expr: max by (job, namespace) (consul_server_isLeader) == 0
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: The Rollcall cluster has no leader
           description: Writes fail, and only stale reads work. Check that a quorum of the servers is running and that they can reach each other on port 8300.
       - alert: RollcallTwoClusters
-        expr: sum by (job) (consul_server_isLeader) > 1
+        expr: sum by (job, namespace) (consul_server_isLeader) > 1
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The Rollcall servers form {{ $value }} separate clusters
           description: Clients of one cluster cannot see registrations in another. A server has bootstrapped a new cluster, for example after it lost its data. Stop that server, empty its data directory and let it rejoin.
       - alert: RollcallServerDiverged
-        expr: sum by (job) (increase(rollcall_raft_divergences_total[1h])) > 0
+        expr: |
+          sum by (job, namespace) (increase(rollcall_raft_divergences_total[1h])) > 0
+          or max by (job, namespace) (rollcall_condition{condition="diverged"}) > 0
         labels: {severity: warning}
         annotations:
           summary: A Rollcall server has different data than the others
           description: This follows a forced recovery, a restored disk or a damaged state. The logs of the servers name the affected one. Back up its data directory, empty it and let the server rejoin.
       - alert: RollcallNoFaultTolerance
-        expr: max by (job) (consul_autopilot_failure_tolerance) == 0 and on (job) max by (job) (consul_members_servers) > 1 and on (job) max by (job) (consul_server_isLeader) == 1
+        expr: max by (job, namespace) (consul_autopilot_failure_tolerance) == 0 and on (job, namespace) max by (job, namespace) (consul_members_servers) > 1 and on (job, namespace) max by (job, namespace) (consul_server_isLeader) == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: The Rollcall cluster cannot tolerate another server failure
           description: One more failure will break quorum and stop all writes. Run "rollcall operator autopilot state" to find unhealthy servers and non-voters.
       - alert: RollcallLeaderChanges
-        expr: sum by (job) (increase(consul_raft_state_leader[15m])) > 4
+        expr: sum by (job, namespace) (increase(consul_raft_state_leader[15m])) > 4
         labels: {severity: warning}
         annotations:
           summary: The Rollcall leader changes frequently
           description: A disk or the network between the servers may be stalling for longer than the election timeout. Fix the cause or raise performance.raft_multiplier.
       - alert: RollcallServerBehind
-        expr: (max by (job) (consul_raft_applied_index) - on (job) group_right () consul_raft_applied_index) > 20000
+        expr: (max by (job, namespace) (consul_raft_applied_index) - on (job, namespace) group_right () consul_raft_applied_index) > 20000
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -100,7 +117,7 @@ groups:
           summary: Rollcall server {{ $labels.instance }} needs {{ $value | humanize }} ms to sync a write to disk
           description: Every write waits for the disks of a quorum of the servers. Move the data directory to a dedicated or faster disk.
       - alert: RollcallCertificateExpires
-        expr: (rollcall_tls_chain_expiry or consul_agent_tls_cert_expiry) < 7 * 86400 and on (job, instance) rollcall_http_connections
+        expr: (rollcall_tls_chain_expiry or consul_agent_tls_cert_expiry) < 7 * 86400 and on (job, namespace, instance) rollcall_http_connections
         labels: {severity: critical}
         annotations:
           summary: A certificate or CA of Rollcall server {{ $labels.instance }} expires in {{ $value | humanizeDuration }}
@@ -112,35 +129,35 @@ groups:
           summary: A CRL of Rollcall server {{ $labels.instance }} has expired
           description: The CRL still applies, but may lack recent revocations. Install a new CRL in ca_file.
       - alert: RollcallChecksFlap
-        expr: sum by (job) (increase(rollcall_check_status_changes[15m])) > 60
+        expr: sum by (job, namespace) (increase(rollcall_check_status_changes[15m])) > 60
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: Health checks are flapping ({{ $value | humanize }} status changes in 15 minutes)
           description: Instances repeatedly enter and leave query results. Search the server logs for "Check status changed", then fix those services or raise the timeout or failures_before_critical of their checks.
       - alert: RollcallGatewayBehind
-        expr: max by (job) (rollcall_gateways_refused + rollcall_gateways_silent + (rollcall_gateways_outdated or 0 * rollcall_gateways_silent)) > 0
+        expr: max by (job, namespace) (rollcall_gateways_refused + rollcall_gateways_silent + (rollcall_gateways_outdated or 0 * rollcall_gateways_silent)) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} gateways are not running the latest routes"
           description: These gateways have rejected or missed a route change, or stopped reporting. Run "rollcall routes gateways" for their names and the reasons.
       - alert: RollcallKubernetesSyncOutdated
-        expr: max by (job, kubernetes_cluster) (rollcall_kubernetes_sync_outdated) > 0
+        expr: max by (job, namespace, kubernetes_cluster) (rollcall_kubernetes_sync_outdated) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: The sync of Kubernetes cluster {{ $labels.kubernetes_cluster }} is outdated
           description: New pods are not registered, and deleted pods may still be returned. Run "rollcall explain" for the reason, and read the log of the sync.
       - alert: RollcallKubernetesSyncErrors
-        expr: max by (job, kubernetes_cluster) (rollcall_kubernetes_sync_errors) > 0
+        expr: max by (job, namespace, kubernetes_cluster) (rollcall_kubernetes_sync_errors) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: The sync of Kubernetes cluster {{ $labels.kubernetes_cluster }} reports errors for {{ $value }} Services
           description: Instances, ports or routes of these Services may be missing. Run "rollcall kubernetes status" for their names and the errors.
       - alert: RollcallMigration
-        expr: max by (job) (rollcall_migration_failing) > 0 or max by (job) (rollcall_migration_lag_seconds) > 10
+        expr: max by (job, namespace) (rollcall_migration_failing) > 0 or max by (job, namespace) (rollcall_migration_lag_seconds) > 10
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -154,7 +171,7 @@ groups:
           summary: Rollcall server {{ $labels.instance }} cannot reach another datacenter
           description: Requests for that datacenter fail, and local requests are not affected. Run "rollcall members -wan", and check the server port between the datacenters.
       - alert: RollcallAclReplication
-        expr: max by (job) (rollcall_acl_replication_failing) > 0 or max by (job) (rollcall_acl_replication_lag_seconds) > 60
+        expr: max by (job, namespace) (rollcall_acl_replication_failing) > 0 or max by (job, namespace) (rollcall_acl_replication_lag_seconds) > 60
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -182,12 +199,12 @@ groups:
           summary: The background task {{ $labels.task }} is failing on {{ $labels.instance }}
           description: The other tasks continue. The log has the error.
       - alert: RollcallSnapshotFails
-        expr: increase(rollcall_snapshot_failures[1h]) > 0
+        expr: max without (task) (rollcall_task_failing{task="snapshot"}) == 1
         labels: {severity: warning}
         annotations:
           summary: Rollcall server {{ $labels.instance }} failed to save a scheduled snapshot
           description: The latest backup is older than planned. The server's log has the error.
-      # This rule needs kube-state-metrics. Change the pattern if the name of the chart's release lacks "rollcall".
+      # This rule needs kube-state-metrics. The chart replaces the pattern with the name of its CronJob.
       - alert: RollcallBackupJobFails
         expr: >-
           max by (namespace, cronjob) (kube_cronjob_status_last_schedule_time{cronjob=~".*rollcall.*-backup"})
@@ -206,14 +223,14 @@ groups:
           description: The server buffers up to 4 MiB of audit log lines in memory and drops further lines. The server's log has the error.
       - alert: RollcallFileDescriptors
         # The server reserves 4352 descriptors, or half of a small limit, for the Raft log, the state and probes.
-        expr: process_open_fds / (process_max_fds - clamp_max(process_max_fds / 2, 4352)) > 0.8 and on (job, instance) rollcall_http_connections
+        expr: process_open_fds / (process_max_fds - clamp_max(process_max_fds / 2, 4352)) > 0.8 and on (job, namespace, instance) rollcall_http_connections
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: Rollcall server {{ $labels.instance }} is running out of file descriptors
           description: Each connection and each running probe uses one descriptor. New clients get 429 when the limit is reached. Raise LimitNOFILE.
       - alert: RollcallClientsFailed
-        expr: max by (job) (rollcall_members_failed_clients) > 0
+        expr: max by (job, namespace) (rollcall_members_failed_clients) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -227,7 +244,7 @@ groups:
           summary: Rollcall client agent {{ $labels.instance }} is not connected to a cluster with a leader
           description: It serves cached results, which may be out of date. Its log has the reason.
       - alert: RollcallClientUnsynced
-        expr: rollcall_client_unsynced > 0 and on (job, instance) rollcall_client_disconnected_seconds == 0
+        expr: rollcall_client_unsynced > 0 and on (job, namespace, instance) rollcall_client_disconnected_seconds == 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -237,23 +254,28 @@ groups:
   # The health of the registered services. It needs the `-services` job of scrape.yaml.
   #
   # Each service alert has two parts. The first keeps a firing alert, with its labels, until a scrape shows that the problem
-  # has ended. An election or a new owner therefore does not resolve it. The second part starts an alert, unless another
-  # alert describes the outage better. The rules depend on their order.
+  # has ended. An election, an outage of the servers or a new owner therefore does not resolve it. The second part starts an
+  # alert, unless another alert describes the outage better. The rules depend on their order.
   - name: rollcall-services
     rules:
+      # No server can be scraped, so nothing is known about the services.
+      - record: rollcall:service_scrape_failing
+        expr: |
+          max by (job, namespace) (up{rollcall_scrape="services"}) == 0
+          or label_replace(max by (job, namespace) (ALERTS{alertname="RollcallAllDown"}), "job", "$1-services", "job", "(.+)")
       - record: rollcall:service_instances
-        expr: max by (job, datacenter, service_name, state) (rollcall_service_instances)
+        expr: max by (job, namespace, datacenter, service_name, state) (rollcall_service_instances)
       - record: rollcall:service_instances:all
         expr: sum without (state) (rollcall:service_instances)
       - record: rollcall:service_instances:failing
         expr: sum without (state) (rollcall:service_instances{state=~"critical|away"})
       - record: rollcall:service_routes
-        expr: max by (job, datacenter, service_name) (rollcall_service_routes)
+        expr: max by (job, namespace, datacenter, service_name) (rollcall_service_routes)
       # The most recent owner that is not empty. It outlives the instances of a service by an hour.
       - record: rollcall:service_owner:seen
-        expr: max by (job, datacenter, service_name, owner) (timestamp(rollcall_service_info{owner!=""}) or rollcall_service_info)
+        expr: max by (job, namespace, datacenter, service_name, owner) (timestamp(rollcall_service_info{owner!=""}) or rollcall_service_info)
       - record: rollcall:service_owner
-        expr: topk by (job, service_name) (1, last_over_time(rollcall:service_owner:seen[1h]))
+        expr: topk by (job, namespace, service_name) (1, last_over_time(rollcall:service_owner:seen[1h]))
       # These three are 0 or 1 while the service has instances, and are absent otherwise.
       - record: rollcall:service_down
         expr: |
@@ -269,7 +291,7 @@ groups:
       - record: rollcall:service_expected
         expr: |
           rollcall:service_routes > 0
-          or rollcall:service_down == 1 and on (job, service_name) ALERTS{alertname="RollcallServiceDown", alertstate="firing"}
+          or rollcall:service_down == 1 and on (job, namespace, service_name) ALERTS{alertname="RollcallServiceDown", alertstate="firing"}
       # No instance is known. This is also true while no server can be scraped.
       - record: rollcall:service_missing
         expr: |
@@ -277,16 +299,18 @@ groups:
             unless rollcall:service_instances:all > 0
       # A server has been scraped without a failure, so an absent service has been deregistered.
       - record: rollcall:service_scrape_stable
-        expr: max by (job) (min_over_time(up{rollcall_scrape="services"}[2m]) and up == 1) == 1
+        expr: max by (job, namespace) (min_over_time(up{rollcall_scrape="services"}[2m]) and up == 1) == 1
 
       # This alert comes first, so that it resolves before the alert that inhibits it.
       - alert: RollcallServiceGone
         expr: |
-          max by (job, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceGone", alertstate="firing"})
-            and on (job, service_name) (rollcall:service_down == 1 or rollcall:service_missing)
-          or on (job, service_name) rollcall:service_owner
-            and on (job, service_name) rollcall:service_missing
-            and on (job) up{rollcall_scrape="services"} == 1
+          max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceGone", alertstate="firing"})
+            and on (job, namespace, service_name) (rollcall:service_down == 1 or rollcall:service_missing)
+          or max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceGone", alertstate="firing"})
+            and on (job, namespace) rollcall:service_scrape_failing
+          or on (job, namespace, service_name) rollcall:service_owner
+            and on (job, namespace, service_name) rollcall:service_missing
+            and on (job, namespace) up{rollcall_scrape="services"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -294,11 +318,13 @@ groups:
           description: The service was down or had routes, and its last instance was deregistered. Run "rollcall explain {{ $labels.service_name }}" for the cause.
       - alert: RollcallServiceDown
         expr: |
-          max by (job, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceDown", alertstate="firing"})
-            and on (job, service_name) (rollcall:service_down == 1 or rollcall:service_missing)
-          or on (job, service_name) rollcall:service_owner
-            and on (job, service_name) rollcall:service_down == 1
-            unless on (job, service_name) ALERTS{alertname="RollcallServiceGone", alertstate="firing"}
+          max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceDown", alertstate="firing"})
+            and on (job, namespace, service_name) (rollcall:service_down == 1 or rollcall:service_missing)
+          or max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceDown", alertstate="firing"})
+            and on (job, namespace) rollcall:service_scrape_failing
+          or on (job, namespace, service_name) rollcall:service_owner
+            and on (job, namespace, service_name) rollcall:service_down == 1
+            unless on (job, namespace, service_name) ALERTS{alertname="RollcallServiceGone", alertstate="firing"}
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -306,11 +332,13 @@ groups:
           description: Lookups of healthy instances return nothing. Run "rollcall explain {{ $labels.service_name }}" for the cause.
       - alert: RollcallRouteWithoutBackend
         expr: |
-          max by (job, datacenter, service_name, owner) (ALERTS{alertname="RollcallRouteWithoutBackend", alertstate="firing"})
-            and on (job, service_name) (rollcall:service_without_backend == 1 or rollcall:service_missing
-              or last_over_time(rollcall:service_without_backend[1h]) == 1 unless on (job) rollcall:service_scrape_stable)
-          or on (job, service_name) rollcall:service_owner
-            and on (job, service_name) (rollcall:service_without_backend == 1 unless rollcall:service_down == 1)
+          max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallRouteWithoutBackend", alertstate="firing"})
+            and on (job, namespace, service_name) (rollcall:service_without_backend == 1 or rollcall:service_missing
+              or last_over_time(rollcall:service_without_backend[1h]) == 1 unless on (job, namespace) rollcall:service_scrape_stable)
+          or max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallRouteWithoutBackend", alertstate="firing"})
+            and on (job, namespace) rollcall:service_scrape_failing
+          or on (job, namespace, service_name) rollcall:service_owner
+            and on (job, namespace, service_name) (rollcall:service_without_backend == 1 unless rollcall:service_down == 1)
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -318,11 +346,13 @@ groups:
           description: Gateways use only passing instances, and omit those with a warning or in maintenance. Run "rollcall explain {{ $labels.service_name }}" for the cause.
       - alert: RollcallServiceDegraded
         expr: |
-          max by (job, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceDegraded", alertstate="firing"})
-            and on (job, service_name) (rollcall:service_degraded == 1 or rollcall:service_missing
-              or last_over_time(rollcall:service_degraded[1h]) == 1 unless on (job) rollcall:service_scrape_stable)
-          or on (job, service_name) rollcall:service_owner
-            and on (job, service_name) (rollcall:service_degraded == 1
+          max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceDegraded", alertstate="firing"})
+            and on (job, namespace, service_name) (rollcall:service_degraded == 1 or rollcall:service_missing
+              or last_over_time(rollcall:service_degraded[1h]) == 1 unless on (job, namespace) rollcall:service_scrape_stable)
+          or max by (job, namespace, datacenter, service_name, owner) (ALERTS{alertname="RollcallServiceDegraded", alertstate="firing"})
+            and on (job, namespace) rollcall:service_scrape_failing
+          or on (job, namespace, service_name) rollcall:service_owner
+            and on (job, namespace, service_name) (rollcall:service_degraded == 1
               unless rollcall:service_down == 1 unless rollcall:service_without_backend == 1)
         for: 5m
         labels: {severity: warning}
@@ -331,8 +361,8 @@ groups:
           description: The remaining instances receive all requests. Run "rollcall explain {{ $labels.service_name }}" for the cause.
       - alert: RollcallServiceScrapeFails
         expr: |
-          max by (job) (up{rollcall_scrape="services"}) == 0
-            unless on (job) label_replace(ALERTS{alertname=~"RollcallAllDown|RollcallNoLeader", alertstate="firing"}, "job", "$1-services", "job", "(.+)")
+          max by (job, namespace) (up{rollcall_scrape="services"}) == 0
+            unless on (job, namespace) label_replace(ALERTS{alertname=~"RollcallAllDown|RollcallNoLeader", alertstate="firing"}, "job", "$1-services", "job", "(.+)")
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -279,7 +279,7 @@ def test_disk_of_audit_log_and_snapshots_is_full(metrics, server, tmp_path):
 
     def both_fail():
         write_for(node, 1)
-        return metrics.total(node, "audit_failed") and metrics.total(node, "snapshot_failures")
+        return metrics.total(node, "audit_failed") and metrics.total(node, 'task="snapshot"')
 
     until("the audit log and a snapshot to fail", both_fail)
     metrics.check_alerts()

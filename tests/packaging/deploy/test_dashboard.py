@@ -20,7 +20,8 @@ from tests.support.programs import conda_program
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
-STATIC_JOB, POD_JOB = "registry", "registry-pods"
+STATIC_JOB, POD_JOB = "registry", "registry-pods-blue"
+NAMESPACES = {STATIC_JOB: "", POD_JOB: "default"}
 
 
 def pod(name, app, address):
@@ -29,7 +30,8 @@ def pod(name, app, address):
         {"name": port, "containerPort": DEFAULT_PORTS[port], "protocol": "TCP"}
         for port in ("http", "server")
     ]
-    labels, ready = {"app.kubernetes.io/name": app}, {"type": "Ready", "status": "True"}
+    labels = {"app.kubernetes.io/name": app, "app.kubernetes.io/instance": "blue"}
+    ready = {"type": "Ready", "status": "True"}
     return {
         "metadata": {"name": name, "namespace": "default", "uid": name, "labels": labels},
         "spec": {"containers": [{"name": "main", "image": "main", "ports": ports}]},
@@ -112,7 +114,7 @@ def prometheus(program, servers, kubernetes_api, tmp_path_factory):
         if "kubernetes_sd_configs not found" in created.log():  # Debian's build
             created.stop()
             created.jobs.remove(POD_JOB)
-            created.start(config.partition(f"  - job_name: {POD_JOB}")[0])
+            created.start(config.partition("  - job_name: registry-pods")[0])
         yield created
     finally:
         created.stop()
@@ -155,5 +157,6 @@ def test_each_dashboard_panel_has_data(prometheus, job):
     assert len(queries) >= 20
     for title, template in queries:
         expression = template.replace("$job", job).replace("$__rate_interval", "10s")
+        expression = expression.replace("$namespace", NAMESPACES[job])
         assert "$" not in expression
         until(f"data in {title}: {expression}", lambda e=expression: prometheus.has_data(e))

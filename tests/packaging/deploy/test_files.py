@@ -265,8 +265,7 @@ def test_chart_renders_valid_manifests_with_all_values(binary, tmp_path):
     check_schemas([*documents, *render_chart({"serviceMonitor": {"enabled": True}})])
     rendered = by_kind(documents)
     assert "ServiceMonitor" in rendered
-    alerts = load_yaml((DEPLOY / "monitoring/alerts.yaml").read_text())
-    assert [rendered["PrometheusRule"]["spec"]] == alerts
+    assert "PrometheusRule" in rendered  # test_cluster_rules.py evaluates its rules
     assert "t-1" not in json.dumps([rendered["ConfigMap"], rendered["StatefulSet"]])
 
     secret = rendered["Secret"]["stringData"]["values.json"]

@@ -138,6 +138,14 @@ SCENARIOS = {
         Phase(2, FAILS, [NO_BACKEND]),
         ROUTED,
     ],
+    "a long failure of the scrapes keeps the alert": [
+        ROUTED,
+        *OUTAGE,
+        Phase(5, FAILS, [DOWN]),
+        Phase(65, FAILS, [DOWN, SCRAPE]),
+        Phase(1, web(1, critical=3), [DOWN]),
+        ROUTED,
+    ],
     "the token is always denied": [Phase(5, FAILS), Phase(2, FAILS, [SCRAPE]), HEALTHY],
     "a lost quorum keeps the alert and raises only its own": [
         ROUTED,

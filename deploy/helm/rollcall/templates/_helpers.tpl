@@ -13,6 +13,11 @@ Templates that the workloads share. Each takes the chart's context, unless its c
 {{- $name }}
 {{- end }}
 
+{{- /* The name of the backup CronJob, which may have at most 52 characters. */}}
+{{- define "rollcall.backupName" }}
+{{- include "rollcall.fullname" . | trunc 45 | trimSuffix "-" }}-backup
+{{- end }}
+
 {{- /* The servers' datacenter. Their settings take precedence over the chart's value. */}}
 {{- define "rollcall.datacenter" }}
 {{- (.Values.config | default dict).datacenter | default .Values.datacenter }}

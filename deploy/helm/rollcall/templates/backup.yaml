@@ -17,8 +17,7 @@
 apiVersion: batch/v1
 kind: CronJob
 metadata:
-  # A CronJob's name has at most 52 characters.
-  name: {{ include "rollcall.fullname" . | trunc 45 | trimSuffix "-" }}-backup
+  name: {{ include "rollcall.backupName" . }}
   labels: {{- toYaml $labels | nindent 4 }}
 spec:
   schedule: {{ $backup.schedule | default "0 * * * *" | quote }}

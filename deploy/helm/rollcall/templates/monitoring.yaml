@@ -52,5 +52,5 @@ kind: PrometheusRule
 metadata:
   name: {{ quote $name }}
   labels: {{- toYaml (merge (dict) $labels (.Values.alerts.labels | default dict)) | nindent 4 }}
-spec: {{- .Files.Get "alerts.yaml" | fromYaml | toYaml | nindent 2 }}
+spec: {{- include "rollcall.alerts" . | nindent 2 }}
 {{- end }}
