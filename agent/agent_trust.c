@@ -21,6 +21,7 @@ struct agent_trust {
     struct cluster_trust cluster;
     /* Of a server: */
     struct tls_identity *listener;
+    bool listener_refuses_files; /* it keeps earlier ones */
     struct cluster_trust wan;
     struct server_key server_key;
     char marker[PATH_MAX];
@@ -302,6 +303,7 @@ int agent_trust_reload(struct agent_trust *trust, const struct config *fresh, st
         rc = tls_identity_set(trust->wan.tls, &wan_settings, e);
     }
     if (rc == 0) {
+        trust->listener_refuses_files = false;
         trust_set_wan_name_check(trust, fresh);
     }
     return rc;
@@ -313,9 +315,11 @@ void agent_trust_refresh(struct agent_trust *trust)
     struct errmsg e;
     if (trust->listener != NULL) {
         /* identities_refresh() reads the same files, and logs the outcome. */
-        (void)tls_identity_refresh(trust->listener, &changed, &e);
+        const int rc = tls_identity_refresh(trust->listener, &changed, &e);
+        trust->listener_refuses_files = changed ? rc != 0 : trust->listener_refuses_files;
     }
-    if (trust->wan.tls != NULL) {
+    /* The WAN identity requires no name, so it would load a certificate without the server name. */
+    if (trust->wan.tls != NULL && !trust->listener_refuses_files) {
         (void)tls_identity_refresh(trust->wan.tls, &changed, &e);
     }
 }

@@ -2,6 +2,7 @@
  * answers is answered on the port beside it, too. */
 #include "agent/identities.h"
 
+#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 
@@ -12,6 +13,7 @@
 #include "base/log/problems.h"
 #include "base/tls/check_verify.h"
 #include "base/tls/tls_expiry.h"
+#include "base/tls/tls_self_check.h"
 
 enum {
     DAY_S = 86400,
@@ -96,15 +98,6 @@ int identities_open(struct identities *all, const struct config *c, struct errms
     return rc;
 }
 
-static int try_settings(struct tls_identity *unused, const struct tls_settings *s, struct errmsg *e)
-{
-    struct tls_identity *trial = NULL;
-    (void)unused;
-    int rc = tls_identity_new(&trial, s, e);
-    tls_identity_free(trial);
-    return rc;
-}
-
 /* Calls @apply for each open identity with its settings in @c. Returns the first error. */
 static int for_each_identity(struct identities *all,
                              const struct config *c,
@@ -138,7 +131,23 @@ static int for_each_identity(struct identities *all,
 
 int identities_check(struct identities *all, const struct config *c, struct errmsg *e)
 {
-    return for_each_identity(all, c, try_settings, e);
+    return for_each_identity(all, c, tls_identity_check, e);
+}
+
+/* The subject of CONDITION_CANNOT_RECONNECT for files of internal_rpc that were not loaded. */
+#define REFUSED_FILES SLICE_LIT("changed_files")
+
+static void identities_clear_refusal(const char *port)
+{
+    if (strcmp(port, "internal_rpc") == 0) {
+        problem_clear(CONDITION_CANNOT_RECONNECT, REFUSED_FILES);
+    }
+}
+
+static void identities_clear_problems(const char *port)
+{
+    problem_clear(CONDITION_CERTIFICATE_UNREADABLE, slice_str(port));
+    identities_clear_refusal(port);
 }
 
 int identities_set(struct identities *all, const struct config *c, struct errmsg *e)
@@ -146,7 +155,7 @@ int identities_set(struct identities *all, const struct config *c, struct errmsg
     static const char *const ports[] = {"internal_rpc", "checks", "https", "dns_tls"};
     const int rc = for_each_identity(all, c, tls_identity_set, e);
     for (size_t i = 0; rc == 0 && i < sizeof ports / sizeof *ports; i++) {
-        problem_clear(CONDITION_CERTIFICATE_UNREADABLE, slice_str(ports[i]));
+        identities_clear_problems(ports[i]);
     }
     return rc;
 }
@@ -156,13 +165,20 @@ static void refresh_one(struct tls_identity *i, const char *name)
     struct errmsg e = {""};
     bool changed = false;
     int rc = i == NULL ? 0 : tls_identity_refresh(i, &changed, &e);
-    if (rc != 0) {
+    if (rc == E_UNSUPPORTED && strcmp(name, "internal_rpc") == 0) {
+        problem_clear(CONDITION_CERTIFICATE_UNREADABLE, slice_str(name));
+        problem_report(FROM_COMPONENT, CONDITION_CANNOT_RECONNECT, REFUSED_FILES,
+                       "A restart would load changed certificates with which this agent cannot "
+                       "connect; keeping the previous ones for %s: %s",
+                       name, e.text);
+    } else if (rc != 0) {
+        identities_clear_refusal(name);
         problem_report(
             FROM_COMPONENT, CONDITION_CERTIFICATE_UNREADABLE, slice_str(name),
             "Failed to reload changed certificates, keeping the previous ones for %s: %s", name,
             e.text);
     } else if (changed) {
-        problem_clear(CONDITION_CERTIFICATE_UNREADABLE, slice_str(name));
+        identities_clear_problems(name);
         log_info("agent.tls", "Reloaded certificates: port=%s", name);
     }
 }

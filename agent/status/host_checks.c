@@ -56,6 +56,19 @@ static void status_check_certificate(const struct config *config,
     }
 }
 
+/* A start loads any certificate, and a CRL can revoke the one in use. Replication reports an
+ * expiry. */
+static void status_check_server_certificate(struct tls_identity *identity)
+{
+    const char *reason = tls_identity_rejection(identity);
+    if (reason != NULL && tls_chain_expiry(identity).left_s >= 0) {
+        problem_report(FROM_HOST, CONDITION_CANNOT_RECONNECT, SLICE_LIT("cert_file"),
+                       "Servers with this server's CAs, settings and clock reject the certificate "
+                       "that it uses for internal_rpc: %s",
+                       reason);
+    }
+}
+
 static bool status_view_has_own_disk(const struct reg_cluster_view *view)
 {
     for (const struct reg_server *s = view->servers; s < view->servers + view->n; s++) {
@@ -95,6 +108,7 @@ void status_check_host(const struct status_options *options, const struct reg_cl
     const struct config *config = options->stats->config;
     /* The other identities use the same files. */
     status_check_certificate(config, options->identities->rpc, "internal_rpc", &config->rpc);
+    status_check_server_certificate(options->identities->rpc);
     if (!config->https.automatic && options->identities->https != NULL) {
         status_check_certificate(config, options->identities->https, "https", &config->https);
     }

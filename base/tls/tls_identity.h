@@ -50,8 +50,8 @@ void tls_identity_free(struct tls_identity *i); /* NULL is fine; sessions live o
 int tls_identity_set(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e);
 /* Reads the files again if one has changed. After a failure it also retries unchanged files, at
  * most once a second. *@changed is true if the files were replaced, or a new problem was found.
- * It returns the errors above, but only once while the problem stays the same. E_DENIED also means
- * that `alike` servers would reject the new certificate, and accept the old one. */
+ * It returns the errors above, but only once while the problem stays the same. Here and in
+ * tls_identity_set(), E_UNSUPPORTED means valid files that would break working connections. */
 int tls_identity_refresh(struct tls_identity *i, bool *changed, struct errmsg *e);
 
 /* By what rules do connections begin? */

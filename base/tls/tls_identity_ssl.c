@@ -29,8 +29,8 @@ struct tls_identity {
     uint64_t seen;         /* the files at the last try to read them */
     uint64_t retry_ms;     /* when to read unchanged files again after a failure; 0: never */
     _Atomic uint64_t version; /* counts the replacements of ctx */
-    bool had_cas;          /* its store had CAs at first; a hashed directory adds them later */
-    struct errmsg failure; /* the problem that was reported; empty after a success */
+    bool had_cas;             /* its store had CAs at first; a hashed directory adds them later */
+    struct errmsg failure;    /* the problem that was reported; empty after a success */
 };
 
 static bool given(const char *text)
@@ -511,12 +511,64 @@ static int context_new(SSL_CTX **out, const struct tls_settings *s, struct errms
 
 /* ---- the identity ---- */
 
+/* Returns true if peers accept the certificate in use. A CRL in @fresh that revokes it must take
+ * effect, so it counts already. */
+static bool identity_is_accepted(const struct tls_identity *i, SSL_CTX *fresh)
+{
+    return tls_self_check(i->ctx, i->ctx, &i->s) == X509_V_OK &&
+           tls_self_check(i->ctx, fresh, &i->s) != X509_V_ERR_CERT_REVOKED;
+}
+
+/* Reads the files of @s into a new context, unless it would break connections that work now. Every
+ * replacement uses this rule. The caller holds `replacing`, and owns *@out after a success. */
+static int identity_load_files(const struct tls_identity *i,
+                               const struct tls_settings *s,
+                               SSL_CTX **out,
+                               struct errmsg *e)
+{
+    int rc = context_new(out, s, e);
+    if (rc != 0 || i->version == 0) { /* a start has nothing to keep */
+        return rc;
+    }
+    const int error = s->alike ? tls_self_check(*out, *out, s) : X509_V_OK;
+    if (uses_system_cas(s) && uses_system_cas(&i->s) && ca_store_is_empty(*out) && i->had_cas) {
+        rc = err_set(e, E_UNSUPPORTED, "the CA bundle of the system is missing or invalid");
+    } else if (error != X509_V_OK && identity_is_accepted(i, *out)) {
+        rc = err_set(e, E_UNSUPPORTED, "other servers would reject the new certificate: %s",
+                     X509_verify_cert_error_string(error));
+    }
+    if (rc != 0) {
+        SSL_CTX_free(*out);
+    }
+    return rc;
+}
+
+int tls_identity_check(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e)
+{
+    SSL_CTX *ctx;
+    pthread_mutex_lock(&i->replacing);
+    const int rc = identity_load_files(i, s, &ctx, e);
+    pthread_mutex_unlock(&i->replacing);
+    if (rc == 0) {
+        SSL_CTX_free(ctx);
+    }
+    return rc;
+}
+
+const char *tls_identity_rejection(struct tls_identity *i)
+{
+    pthread_mutex_lock(&i->replacing);
+    const int error = i->s.alike ? tls_self_check(i->ctx, i->ctx, &i->s) : X509_V_OK;
+    pthread_mutex_unlock(&i->replacing);
+    return error == X509_V_OK ? NULL : X509_verify_cert_error_string(error);
+}
+
 static int identity_replace(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e)
 {
     SSL_CTX *ctx;
     struct tls_settings copy;
     uint64_t seen = look(s); /* before they are read: a change meanwhile is found later */
-    int rc = context_new(&ctx, s, e);
+    int rc = identity_load_files(i, s, &ctx, e);
     if (rc == 0 && settings_copy(&copy, s) != 0) {
         SSL_CTX_free(ctx);
         rc = err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
@@ -580,22 +632,11 @@ void tls_identity_free(struct tls_identity *i)
 static int identity_reread(struct tls_identity *i, struct errmsg *e)
 {
     SSL_CTX *ctx;
-    int rc = context_new(&ctx, &i->s, e);
+    const int rc = identity_load_files(i, &i->s, &ctx, e);
     if (rc != 0) {
         return rc;
     }
-    if (uses_system_cas(&i->s) && ca_store_is_empty(ctx) && i->had_cas) {
-        SSL_CTX_free(ctx);
-        return err_set(e, E_INVAL, "the CA bundle of the system is missing or invalid");
-    }
-    const bool has_cas = ctx != NULL && !ca_store_is_empty(ctx);
-    const char *rejection = i->s.alike ? tls_self_check_context(ctx) : NULL;
-    if (rejection != NULL && tls_self_check_context(i->ctx) == NULL) {
-        SSL_CTX_free(ctx);
-        return err_set(e, E_DENIED, "other servers would reject the new certificate: %s",
-                       rejection);
-    }
-    i->had_cas = has_cas;
+    i->had_cas = ctx != NULL && !ca_store_is_empty(ctx);
     pthread_mutex_lock(&i->lock);
     SSL_CTX *was = i->ctx;
     i->ctx = ctx;

@@ -2,13 +2,24 @@
 #ifndef BASE_TLS_SELF_CHECK_H_
 #define BASE_TLS_SELF_CHECK_H_
 
+struct errmsg;
 struct ssl_ctx_st;
 struct tls_identity;
+struct tls_settings;
 
-/* Returns the reason why such a peer would reject the certificate, as a static string. Returns NULL
- * if it would accept it, or if there is no certificate. */
-const char *tls_self_check(struct tls_identity *identity);
-/* Does the same for a context of OpenSSL, which may be NULL. Only for base/tls/. */
-const char *tls_self_check_context(struct ssl_ctx_st *ctx);
+/* tls_identity_ssl.c implements these two. */
+
+/* Returns the error that tls_identity_set() would return. Changes nothing. */
+int tls_identity_check(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e);
+/* Returns the reason why `alike` peers reject the certificate in use, as a static string. Returns
+ * NULL if they accept it, or if there is no certificate. */
+const char *tls_identity_rejection(struct tls_identity *i);
+
+/* Verifies the certificate of @own with the CAs and CRLs of @trust, and the rules of @settings.
+ * Returns OpenSSL's X509_V_ERR_*, or X509_V_OK if such a peer would accept the certificate. It
+ * also returns X509_V_OK if @own is NULL or has no certificate. Only for base/tls/. */
+int tls_self_check(struct ssl_ctx_st *own,
+                   struct ssl_ctx_st *trust,
+                   const struct tls_settings *settings);
 
 #endif

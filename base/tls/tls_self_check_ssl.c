@@ -1,33 +1,47 @@
-/* OpenSSL verifies the certificate with the context's own CAs and parameters, which include the
- * required name. */
+/* OpenSSL verifies the certificate once for each direction in which a peer would verify it. */
 #include "base/tls/tls_self_check.h"
 
+#include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <openssl/x509v3.h>
 
 #include "base/tls/tls_identity.h"
 
-const char *tls_self_check_context(SSL_CTX *ctx)
+/* @name is the required host name, or NULL. */
+static int self_check_verify(SSL_CTX *own, SSL_CTX *trust, int purpose, const char *name)
 {
-    X509 *own = ctx == NULL ? NULL : SSL_CTX_get0_certificate(ctx);
-    X509_STORE_CTX *verifier = own == NULL ? NULL : X509_STORE_CTX_new();
+    X509_STORE_CTX *verifier = X509_STORE_CTX_new();
     STACK_OF(X509) *chain = NULL;
-    if (verifier == NULL) {
-        return own == NULL ? NULL : err_text(E_NOMEM);
+    int error = X509_V_ERR_OUT_OF_MEM;
+    (void)SSL_CTX_get0_chain_certs(own, &chain); /* always succeeds */
+    if (verifier != NULL &&
+        X509_STORE_CTX_init(verifier, SSL_CTX_get_cert_store(trust), SSL_CTX_get0_certificate(own),
+                            chain) == 1 &&
+        X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(verifier), SSL_CTX_get0_param(trust)) ==
+            1 &&
+        X509_VERIFY_PARAM_set1_host(X509_STORE_CTX_get0_param(verifier), name, 0) == 1 &&
+        X509_VERIFY_PARAM_set_purpose(X509_STORE_CTX_get0_param(verifier), purpose) == 1) {
+        error = X509_verify_cert(verifier) == 1 ? X509_V_OK : X509_STORE_CTX_get_error(verifier);
     }
-    (void)SSL_CTX_get0_chain_certs(ctx, &chain); /* always succeeds */
-    const bool is_valid =
-        X509_STORE_CTX_init(verifier, SSL_CTX_get_cert_store(ctx), own, chain) == 1 &&
-        X509_VERIFY_PARAM_set1(X509_STORE_CTX_get0_param(verifier), SSL_CTX_get0_param(ctx)) == 1 &&
-        X509_verify_cert(verifier) == 1;
-    const int error = X509_STORE_CTX_get_error(verifier);
     X509_STORE_CTX_free(verifier);
-    return is_valid ? NULL : X509_verify_cert_error_string(error);
+    ERR_clear_error();
+    return error;
 }
 
-const char *tls_self_check(struct tls_identity *identity)
+int tls_self_check(SSL_CTX *own, SSL_CTX *trust, const struct tls_settings *settings)
 {
-    SSL *ssl = tls_identity_begin(identity, TLS_SERVER);
-    const char *reason = ssl == NULL ? NULL : tls_self_check_context(SSL_get_SSL_CTX(ssl));
-    SSL_free(ssl);
-    return reason;
+    if (own == NULL || trust == NULL || SSL_CTX_get0_certificate(own) == NULL ||
+        (!settings->verify_incoming && !settings->verify_outgoing)) {
+        return X509_V_OK;
+    }
+    /* With a name, a peer requires a server's certificate in both directions. */
+    if (settings->peer_name != NULL && settings->peer_name[0] != '\0') {
+        return self_check_verify(own, trust, X509_PURPOSE_SSL_SERVER, settings->peer_name);
+    }
+    const int error = settings->verify_outgoing
+                          ? self_check_verify(own, trust, X509_PURPOSE_SSL_SERVER, NULL)
+                          : X509_V_OK;
+    return error == X509_V_OK && settings->verify_incoming
+               ? self_check_verify(own, trust, X509_PURPOSE_SSL_CLIENT, NULL)
+               : error;
 }

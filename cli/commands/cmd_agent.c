@@ -246,7 +246,7 @@ static int validate_arguments(struct cli_call *call, struct errmsg *e)
 /* The server would start, but it could not join its cluster. */
 static void validate_warn_of_rejection(const struct identities *files, const struct config *c)
 {
-    const char *reason = c->server && c->rpc.peer_name != NULL ? tls_self_check(files->rpc) : NULL;
+    const char *reason = c->rpc.peer_name != NULL ? tls_identity_rejection(files->rpc) : NULL;
     if (reason != NULL) {
         (void)cli_error(
             "Warning: other servers would reject the certificate %s: %s. With "

@@ -19,6 +19,7 @@
 #include "agent/daemon/state.h"
 #include "agent/reconciler/definitions_sync.h"
 #include "agent/settings/setting.h"
+#include "base/tls/tls_self_check.h"
 #include "registry/storage/selftest.h"
 
 #define REAL(function) extern __typeof__(function) real_##function __asm__("__real_" #function)
@@ -253,8 +254,7 @@ static void record_tls(const struct tls_identity *identity, const struct tls_set
                    s->verify_outgoing);
 }
 
-/* The configured files do not exist, so every identity gets empty settings. The identities that the
- * prepare phase creates on trial are not recorded. */
+/* The configured files do not exist, so every identity gets empty settings. */
 static bool is_starting;
 static const struct tls_settings empty_tls;
 
@@ -267,6 +267,14 @@ int wrap_tls_identity_new(struct tls_identity **out, const struct tls_settings *
         record_tls(*out, s);
     }
     return rc;
+}
+
+WRAP(tls_identity_check);
+int wrap_tls_identity_check(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e)
+{
+    (void)s;
+    const int rc = inject_failure(e);
+    return rc != 0 ? rc : real_tls_identity_check(i, &empty_tls, e);
 }
 
 WRAP(tls_identity_set);

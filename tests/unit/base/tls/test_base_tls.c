@@ -12,6 +12,7 @@
 
 #include "base/tls/tls.h"
 #include "base/tls/tls_identity.h"
+#include "base/tls/tls_self_check.h"
 #include "tests/support/pki.h"
 
 enum { PATH_SIZE = 128, PLAIN_MAX = 256 * 1024 };
@@ -329,26 +330,32 @@ static void a_new_certificate_that_others_would_not_take_stays_unused(void **sta
     struct errmsg e = {""};
     pki_make("strange-ca", NULL, NULL, 10);
     pki_make("shared", "ca", "DNS:server.dc1.consul", 10);
-    const struct tls_settings s = {.ca_file = pki_path("ca.pem"),
-                                   .cert_file = pki_path("shared.pem"),
-                                   .key_file = pki_path("shared-key.pem"),
-                                   .peer_name = "server.dc1.consul",
-                                   .verify_incoming = true,
-                                   .verify_outgoing = true,
-                                   .alike = true};
+    struct tls_settings s = {.ca_file = pki_path("ca.pem"),
+                             .cert_file = pki_path("shared.pem"),
+                             .key_file = pki_path("shared-key.pem"),
+                             .peer_name = "server.dc1.consul",
+                             .verify_incoming = true,
+                             .verify_outgoing = true,
+                             .alike = true};
     struct tls_identity *who = NULL;
     assert_int_equal(tls_identity_new(&who, &s, &e), 0);
     struct {
         const char *ca, *names;
         int rc;
-    } rows[] = {{"strange-ca", "DNS:server.dc1.consul", E_DENIED},
-                {"ca", "DNS:server.dc2.consul", E_DENIED},
+    } rows[] = {{"strange-ca", "DNS:server.dc1.consul", E_UNSUPPORTED},
+                {"ca", "DNS:server.dc2.consul", E_UNSUPPORTED},
                 {"ca", "DNS:server.dc1.consul,DNS:more.example", 0}};
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         pki_make("shared", rows[i].ca, rows[i].names, 10);
         assert_int_equal(tls_identity_refresh(who, &changed, &e), rows[i].rc);
         assert_int_equal(tls_identity_refresh(who, &changed, &e), 0); /* told once */
         assert_false(changed);
+        s.ca_file = pki_path("ca.pem"); /* pki_make() has reused the buffers of the paths */
+        s.cert_file = pki_path("shared.pem");
+        s.key_file = pki_path("shared-key.pem");
+        assert_int_equal(tls_identity_check(who, &s, &e), rows[i].rc);
+        assert_int_equal(tls_identity_set(who, &s, &e), rows[i].rc);
+        assert_null(tls_identity_rejection(who));
     }
     tls_identity_free(who);
 }

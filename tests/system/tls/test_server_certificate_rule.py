@@ -1,0 +1,75 @@
+"""A reload and the periodic check apply one rule to the certificate of the server port."""
+
+import shutil
+
+import pytest
+
+from tests.support.harness import until
+from tests.support.pki import ExtendedPki
+from tests.system.status.problems import is_settled, problems, wait_problem, wait_resolved
+
+pytestmark = pytest.mark.ci
+
+STRICT = {"verify_incoming": True, "verify_outgoing": True, "verify_server_hostname": True}
+
+
+def install(settings, pair):
+    shutil.copy(pair[1], settings["key_file"])
+    shutil.copy(pair[0], settings["cert_file"])
+
+
+def own_files(pki, folder):
+    """Return a value of tls.internal_rpc whose files a test may replace."""
+    ca_file = str(shutil.copy(pki.trusted, folder / "ca.pem"))
+    settings = pki.stanza(pki.pair(folder / "own"), ca_file=ca_file, **STRICT)
+    install(settings, pki.server)
+    return settings
+
+
+def test_files_that_peers_would_reject_are_refused_and_reported(server, extended_pki, tmp_path):
+    pki, settings = extended_pki, own_files(extended_pki, tmp_path)
+    node = server(config={"tls": {"internal_rpc": settings}})
+    for name in ("expired", "revoked", "of_other_ca", "client_auth_only", "other_datacenter"):
+        install(settings, getattr(pki, name))
+        response = node.request("PUT", "/v1/agent/reload")
+        assert response.status == 500, name
+        assert "would reject the new certificate" in response.text, name
+        assert "No changes were applied" in response.text
+
+    wait_problem(node, "cannot_reconnect", Subject="changed_files")
+    wait_resolved(node, "certificate_unreadable")  # the agent could start
+    assert node.request("PUT", "/v1/agent/reload").status == 500
+    subjects = [p["Subject"] for p in problems(node) if p["Condition"] == "cannot_reconnect"]
+    assert subjects == ["changed_files"]
+
+    node.restart()
+    assert "hostname mismatch" in wait_problem(node, "cannot_reconnect")["Cause"]
+    node.put("/v1/agent/reload")  # it has no working certificate to keep
+    wait_problem(node, "cannot_reconnect", Subject="cert_file")
+
+    install(settings, pki.server)
+    node.put("/v1/agent/reload")
+    wait_resolved(node, "cannot_reconnect")
+
+
+def test_any_certificate_is_loaded_if_peers_verify_none(server, extended_pki, tmp_path):
+    settings = own_files(extended_pki, tmp_path) | dict.fromkeys(STRICT, False)
+    node = server(config={"tls": {"internal_rpc": settings}})
+    install(settings, extended_pki.of_other_ca)
+    node.put("/v1/agent/reload")
+
+
+def test_crl_that_revokes_the_servers_certificate_is_applied(cluster, release_binary, tmp_path):
+    pki = ExtendedPki(release_binary, tmp_path / "pki")
+    settings = own_files(pki, tmp_path)
+    nodes = cluster(config={"tls": {"internal_rpc": settings}})
+    until("a settled cluster", lambda: is_settled(nodes[0]))
+
+    pki.revoke(pki.server[0])
+    shutil.copy(pki.trusted, settings["ca_file"])
+    problem = wait_problem(nodes[0], "cannot_reconnect", Subject="cert_file", Node=nodes[1].name)
+    assert "certificate revoked" in problem["Cause"]
+    assert not is_settled(nodes[0])
+
+    install(settings, pki.issue("-server"))
+    until("a settled cluster", lambda: is_settled(nodes[0]))
