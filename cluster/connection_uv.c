@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/tls/callers.h"
 #include "base/tls/tls_expiry.h"
 #include "cluster/connection_parts.h"
 
@@ -144,6 +145,20 @@ static void cluster_conn_on_partial(struct link *link)
     }
 }
 
+/* Records the certificate of another datacenter's server. A client agent reports the expiry of its
+ * own certificate, and its rejection is CONDITION_AGENT_REJECTED. */
+static void cluster_conn_observe_caller(const struct cluster_conn *conn)
+{
+    struct tls_caller caller;
+    if (conn->accepted && cluster_purpose_is_wan(conn->purpose) &&
+        (conn->flags & HANDSHAKE_TLS_REQUIRED) != 0 && conn->link.stream.tls != NULL &&
+        tls_caller_describe(conn->link.stream.tls, &caller)) {
+        const uint64_t now_ms = clock_mono_ms();
+        /* Servers keep their connections after a renewal, so an open one is no evidence. */
+        callers_release(callers_observe(&caller, conn->peer, now_ms), now_ms);
+    }
+}
+
 static void cluster_conn_on_frame(struct link *link, uint8_t type, struct slice payload)
 {
     struct cluster_conn *conn = container_of(link, struct cluster_conn, link);
@@ -153,6 +168,9 @@ static void cluster_conn_on_frame(struct link *link, uint8_t type, struct slice 
         (void)conn->events->progress(conn->owner); /* this frame gets no response */
     } else if (conn->state <= CLUSTER_CONN_OPEN) {
         struct errmsg why = {""};
+        if (conn->state < CLUSTER_CONN_OPEN) {
+            cluster_conn_observe_caller(conn);
+        }
         cluster_conn_check(conn, conn->role->frame(conn, type, payload, &why), &why);
     }
 }

@@ -1,4 +1,5 @@
-/* The problems that only this agent can find: those of its certificates, its disk and its backups.
+/* The problems that only this agent can find: those of its own and its callers' certificates, its
+ * disk and its backups.
  *
  * A client agent sends its problems after each change, so the causes contain only rounded numbers.
  */
@@ -8,7 +9,10 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "base/clock.h"
+#include "base/tls/callers.h"
 #include "base/tls/tls_expiry.h"
+#include "base/tls/tls_self_check.h"
 #include "registry/core/capacity.h"
 
 enum {
@@ -69,6 +73,33 @@ static void status_check_server_certificate(struct tls_identity *identity)
     }
 }
 
+static void status_report_caller(void *arg, const struct tls_caller *caller, const char *address)
+{
+    (void)arg;
+    char subject[PROBLEM_NAME_SIZE];
+    (void)snprintf(subject, sizeof subject, "%s@%s", caller->name, address); /* it fits */
+    if (caller->rejection != NULL) {
+        problem_report(FROM_HOST, CONDITION_CALLER_CERTIFICATE_REJECTED, slice_str(subject),
+                       "The client certificate %s from %s was rejected: %s", caller->name, address,
+                       caller->rejection);
+    } else if (caller->left_s < 0) {
+        problem_report(FROM_HOST, CONDITION_CALLER_CERTIFICATE_EXPIRING, slice_str(subject),
+                       "The client certificate %s from %s has expired since its last handshake",
+                       caller->name, address);
+    } else {
+        problem_report(FROM_HOST, CONDITION_CALLER_CERTIFICATE_EXPIRING, slice_str(subject),
+                       "The client certificate %s from %s expires in %s", caller->name, address,
+                       status_duration((uint64_t)caller->left_s).text);
+    }
+}
+
+static void status_check_callers(const struct config_certificates *limits)
+{
+    const int64_t days = limits->enabled ? MAX(limits->warning_days, limits->critical_days) : 0;
+    callers_set_warning(days * DAY_S);
+    callers_each(status_report_caller, NULL, clock_mono_ms());
+}
+
 static bool status_view_has_own_disk(const struct reg_cluster_view *view)
 {
     for (const struct reg_server *s = view->servers; s < view->servers + view->n; s++) {
@@ -112,6 +143,7 @@ void status_check_host(const struct status_options *options, const struct reg_cl
     if (!config->https.automatic && options->identities->https != NULL) {
         status_check_certificate(config, options->identities->https, "https", &config->https);
     }
+    status_check_callers(&config->certificates);
     status_check_disk(options, view);
     if (options->backups != NULL) {
         status_check_backups(options);

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/tls/pem_hint.h"
+#include "base/tls/tls_caller.h"
 #include "base/tls/tls_self_check.h"
 
 enum { CA_FILES_MAX = 1024, CIPHERS_SIZE = 2048, RETRY_MS = 1000 };
@@ -395,11 +396,21 @@ static int choose_alpn(SSL *ssl,
     return SSL_TLSEXT_ERR_NOACK;
 }
 
+/* Verifies as OpenSSL does, which would discard a rejected certificate. */
+static int verify_and_keep(X509_STORE_CTX *x, void *arg)
+{
+    (void)arg;
+    const bool is_valid = X509_verify_cert(x) == 1;
+    if (!is_valid) {
+        tls_keep_rejected(x);
+    }
+    return is_valid;
+}
+
 /* Lets the handshake continue, and leaves the result for SSL_get_verify_result(). */
 static int record_verification(X509_STORE_CTX *x, void *arg)
 {
-    (void)arg;
-    if (X509_verify_cert(x) != 1 && X509_STORE_CTX_get_error(x) == X509_V_OK) {
+    if (verify_and_keep(x, arg) != 1 && X509_STORE_CTX_get_error(x) == X509_V_OK) {
         X509_STORE_CTX_set_error(x, X509_V_ERR_UNSPECIFIED);
     }
     return 1;
@@ -422,6 +433,8 @@ static void set_rules(SSL_CTX *ctx, const struct tls_settings *s)
         SSL_CTX_set_cert_verify_callback(ctx, s->verify, NULL);
     } else if (s->request_incoming) {
         SSL_CTX_set_cert_verify_callback(ctx, record_verification, NULL);
+    } else if (s->verify_incoming) {
+        SSL_CTX_set_cert_verify_callback(ctx, verify_and_keep, NULL);
     }
     (void)SSL_CTX_set_session_id_context(ctx, id, sizeof id - 1);
     if (given(s->alpn)) {

@@ -15,12 +15,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/tls/tls_caller.h"
 #include "base/tls/tls_identity.h"
 
 struct tls {
     SSL *ssl;
     struct slice in; /* both only during a call */
     struct buf *out;
+    X509 *rejected;             /* a caller's invalid certificate from a configured CA, or NULL */
+    bool is_ca_rejected;        /* the fault is in the chain above it */
     uint8_t secret[TLS_SECRET]; /* of tls_new_shared() */
 };
 
@@ -215,6 +218,7 @@ void tls_conn_free(struct tls *t)
 {
     if (t != NULL) {
         SSL_free(t->ssl);
+        X509_free(t->rejected);
         OPENSSL_cleanse(t->secret, sizeof t->secret);
         free(t);
     }
@@ -304,6 +308,51 @@ int tls_peer_verify(const struct tls *t, struct errmsg *e)
     }
     const long why = SSL_get_verify_result(t->ssl);
     return why == X509_V_OK ? 0 : certificate_error(t->ssl, why, e);
+}
+
+/* Verifies only the signatures of the chain that @failed has rejected: no dates, CRLs or names. */
+static bool chain_is_issued(X509_STORE_CTX *failed)
+{
+    X509_STORE_CTX *verifier = X509_STORE_CTX_new();
+    bool is_issued =
+        verifier != NULL && X509_STORE_CTX_init(verifier, X509_STORE_CTX_get0_store(failed),
+                                                X509_STORE_CTX_get0_cert(failed),
+                                                X509_STORE_CTX_get0_untrusted(failed)) == 1;
+    if (is_issued) {
+        X509_STORE_CTX_set_flags(verifier, X509_V_FLAG_PARTIAL_CHAIN | X509_V_FLAG_NO_CHECK_TIME);
+        (void)X509_VERIFY_PARAM_clear_flags(/* always succeeds */
+                                            X509_STORE_CTX_get0_param(verifier),
+                                            X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
+        is_issued = X509_verify_cert(verifier) == 1;
+    }
+    X509_STORE_CTX_free(verifier);
+    return is_issued;
+}
+
+void tls_keep_rejected(X509_STORE_CTX *verifier)
+{
+    const SSL *ssl = X509_STORE_CTX_get_ex_data(verifier, SSL_get_ex_data_X509_STORE_CTX_idx());
+    struct tls *t = BIO_get_data(SSL_get_rbio(ssl));
+    X509 *certificate = X509_STORE_CTX_get0_cert(verifier);
+    (void)ERR_set_mark(); /* session_error() must find only the errors of the handshake */
+    if (SSL_is_server(ssl) == 1 && t->rejected == NULL && chain_is_issued(verifier) &&
+        X509_up_ref(certificate) == 1) {
+        t->rejected = certificate;
+        t->is_ca_rejected = X509_STORE_CTX_get_error_depth(verifier) > 0;
+    }
+    (void)ERR_pop_to_mark(); /* without a mark, the queue was empty */
+}
+
+X509 *tls_peer_issued(const struct tls *t, const char **rejection)
+{
+    const long why = SSL_get_verify_result(t->ssl);
+    *rejection = NULL;
+    if (why == X509_V_OK) {
+        return tls_ready(t) ? tls_peer_certificate(t) : NULL;
+    }
+    *rejection = t->is_ca_rejected ? "a CA certificate in its chain is not valid now"
+                                   : X509_verify_cert_error_string(why);
+    return t->rejected;
 }
 
 bool tls_peer_has_name(const struct tls *t, const char *name)

@@ -19,6 +19,7 @@
 #include "base/log/metrics.h"
 #include "base/net/ip.h"
 #include "base/net/keepalive.h"
+#include "base/tls/callers.h"
 
 enum {
     OUT_MAX = 256 * 1024,    /* answers to pipelined requests gathered before they are sent */
@@ -113,6 +114,9 @@ static void on_closed(uv_handle_t *handle)
         clients_leave(a->server->clients, c->counted);
     }
     tls_conn_free(c->tls);
+    if (c->caller != 0) {
+        callers_release(c->caller, clock_mono_ms());
+    }
     free(c->x.agent_node);
     free(c);
 }
@@ -657,6 +661,18 @@ static void end_sealed(struct conn *c)
     }
 }
 
+/* Records the client certificate of a handshake that has just completed or failed. */
+static void conn_observe_caller(struct conn *c)
+{
+    struct tls_caller caller;
+    unsigned char address[ACCESS_ADDRESS];
+    if (tls_caller_describe(c->tls, &caller) && find_client(c, address)) {
+        char text[ACCESS_TEXT];
+        access_text(address, text);
+        c->caller = callers_observe(&caller, text, clock_mono_ms());
+    }
+}
+
 static void receive_sealed(struct conn *c, struct slice in)
 {
     struct slice plain;
@@ -667,6 +683,9 @@ static void receive_sealed(struct conn *c, struct slice in)
         c->tls = NULL; /* so it can read this, in Go's words */
         refuse(c, 400, "Client sent an HTTP request to an HTTPS server.\n");
         return;
+    }
+    if (fresh && c->caller == 0 && (rc != 0 || tls_ready(c->tls))) {
+        conn_observe_caller(c);
     }
     if (c->n_writes > UNREAD_MAX && c->loop->sealed.len > 0) {
         /* It asks for new keys again and again, and reads none of the answers. */

@@ -52,6 +52,7 @@ struct conn {
     uint16_t n_paused;    /* exchanges whose body must wait: conn_pause_body() */
     uint8_t state;        /* enum conn_state */
     uint8_t minor;        /* of the current request, as the next */
+    uint8_t caller;       /* the handle of callers_observe() */
     bool keep_alive : 1;  /* bits, as there are many connections */
     bool served : 1;      /* it has brought a request */
     bool guest : 1;       /* beyond what its address may have: only for what /v1/status/ tells */
