@@ -75,6 +75,7 @@ struct gated {
     uint64_t sent_version; /* of the migration's state */
     uint64_t sent_generation;
     bool is_exported_session;
+    bool changes_mirror;
     struct slice accessor; /* of the token that it awaits */
     struct forward_external external;
     struct consul_call call;
@@ -351,7 +352,7 @@ static void on_gated_response(struct forward_external *external, struct forward_
         forward_cancel(r);
         gated_enter(g, GATED_DECIDING); /* gated_hold() may serve it locally instead */
         gated_hold(g);
-    } else if (response->http.status == 200 && consul_route_changes_mirror(r)) {
+    } else if (response->http.status == 200 && g->changes_mirror) {
         struct buf *text = api_buf(&r->pub);
         if (consul_route_creates_token(r) &&
             rj_member(buf_slice(&response->http.body), "AccessorID", &accessor)) {
@@ -379,11 +380,12 @@ static enum consul_slot gated_slot(const struct gated *g)
 static void gated_forward(struct gated *g)
 {
     struct request *r = g->request;
-    g->external = (struct forward_external){
-        .path = r->raw_path,
-        .body = r->pub.body,
-        .collects = consul_session_is_listed(r) || consul_route_changes_mirror(r),
-        .on_response = on_gated_response};
+    g->changes_mirror = consul_route_changes_mirror(r);
+    g->external =
+        (struct forward_external){.path = r->raw_path,
+                                  .body = r->pub.body,
+                                  .collects = consul_session_is_listed(r) || g->changes_mirror,
+                                  .on_response = on_gated_response};
     g->is_exported_session =
         consul_session_translate_request(r, &g->external.path, &g->external.body);
     if (r->pub.is_from_wan) { /* a secondary's write to the primary still has its own ?dc= */

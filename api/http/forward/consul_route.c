@@ -108,12 +108,45 @@ enum consul_route consul_route_of(struct request *r)
     return lists_consuls_data || writes_consuls_data ? CONSUL_ROUTE_UNAVAILABLE : CONSUL_ROUTE_NONE;
 }
 
+static bool route_txn_op_changes_mirror(const json_t *op)
+{
+    static const char *const kinds[] = {"Node", "Service", "Check", "KV"};
+    for (size_t i = 0; i < sizeof kinds / sizeof kinds[0]; i++) {
+        const json_t *fields = json_member(op, kinds[i]);
+        const char *verb = json_string_value(json_member(fields, "Verb"));
+        const char *key = json_string_value(json_member(fields, "Key"));
+        const bool is_write = verb != NULL && !slice_starts(slice_str(verb), SLICE_LIT("get")) &&
+                              !slice_starts(slice_str(verb), SLICE_LIT("check-"));
+        if (is_write && (key == NULL || slice_starts(slice_str(key), SLICE_LIT("routes/")))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool route_txn_changes_mirror(const struct request *r)
+{
+    json_t *operations = route_parse_body(r);
+    bool changes = false;
+    for (size_t i = 0; !changes && i < json_array_size(operations) && i < REG_TXN_OPS_MAX; i++) {
+        changes = route_txn_op_changes_mirror(json_array_get(operations, i));
+    }
+    json_decref(operations);
+    return changes;
+}
+
 bool consul_route_changes_mirror(const struct request *r)
 {
-    return r->pub.method != API_GET &&
-           (route_is_below(r, "/v1/acl/token") || route_is_below(r, "/v1/acl/policy") ||
-            route_is_below(r, "/v1/acl/role") || route_is_below(r, "/v1/acl/log") ||
-            route_is_below(r, "/v1/query"));
+    if (r->pub.method == API_GET) {
+        return false;
+    }
+    if (slice_is(r->pub.path, "/v1/txn")) {
+        return route_txn_changes_mirror(r);
+    }
+    return route_is_below(r, "/v1/acl/token") || route_is_below(r, "/v1/acl/policy") ||
+           route_is_below(r, "/v1/acl/role") || route_is_below(r, "/v1/acl/log") ||
+           route_is_below(r, "/v1/query") || route_is_below(r, "/v1/catalog/") ||
+           route_is_below(r, "/v1/kv/routes/");
 }
 
 bool consul_route_creates_token(const struct request *r)

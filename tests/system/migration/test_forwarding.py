@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.support.harness import until
 from tests.support.pki import Pki
 from tests.system.migration.consul_snapshots import CONSUL_TOKEN, secrets_by_description
 from tests.system.migration.following import (
@@ -12,6 +11,7 @@ from tests.system.migration.following import (
     blocking_query,
     follow,
     nodes_with,
+    register,
     take_over,
     value_of,
     wait_status,
@@ -80,8 +80,17 @@ def test_a_catalog_write_goes_to_the_owner_of_its_node(node, consul):
     node.put(
         "/v1/catalog/register", {"Node": node.name, "SkipNodeUpdate": True, "Service": service}
     )
-    assert node.name in nodes_with(node, "db")
-    until("both", lambda: nodes_with(node, "db") == sorted(["ext", node.name]))
+    assert nodes_with(node, "db") == sorted(["ext", node.name])
+
+
+def test_a_forwarded_write_is_visible_as_soon_as_it_is_confirmed(node):
+    register(node, "ext", "db")
+    assert nodes_with(node, "db") == ["ext"]
+    service = {"Verb": "set", "Node": "ext", "Service": {"ID": "cache", "Service": "cache"}}
+    node.put("/v1/txn", [{"Service": service}])
+    assert nodes_with(node, "cache", "?consistent") == ["ext"]
+    node.put("/v1/catalog/deregister", {"Node": "ext"})
+    assert nodes_with(node, "db") == []
 
 
 def test_requests_that_need_both_clusters_are_refused(node):
