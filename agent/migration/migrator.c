@@ -9,6 +9,7 @@
 #include "base/log/log.h"
 #include "registry/acl/acl_mode.h"
 #include "registry/acl/acl_replica.h"
+#include "registry/operator/migration_timing.h"
 #include "registry/query/members.h"
 
 enum {
@@ -17,9 +18,10 @@ enum {
     FENCE_TEST_MS = 5000,
     REPORT_MS = 900, /* while a step fails; each complete comparison is reported */
     DRAIN_MS = 100,
-    INDEX_RAISE_MS = 100,     /* of each pass */
-    THROTTLED_MS = 10000,     /* after a rejected write, the index is not raised for this time */
-    COMMAND_MARGIN_MS = 5000, /* the command line ends its command before the leader decides */
+    INDEX_RAISE_MS = 100,      /* of each pass */
+    THROTTLED_MS = 10000,      /* after a rejected write, the index is not raised for this time */
+    COMMAND_MARGIN_MS = 5000,  /* the command line ends its command before the leader decides */
+    CLOCK_SHIFT_MIN_MS = 2000, /* a smaller difference is the delay of a report */
     IDLE_MS = 1000 /* without a migration, the reader still has to discard its announcements */
 };
 
@@ -91,8 +93,7 @@ void migrator_enter(struct migrator *m, enum migration_phase phase, const char *
 bool migrator_command_is_over(const struct migrator *m)
 {
     const int64_t limit_ms = (int64_t)m->state.command_timeout_s * 1000 + COMMAND_MARGIN_MS;
-    return m->state.command_timeout_s == 0 ||
-           clock_wall_ns() / 1000000 >= m->state.since_ms + limit_ms;
+    return m->state.command_timeout_s == 0 || migration_phase_age_ms(&m->state) >= limit_ms;
 }
 
 bool migrator_is_replica(const struct migrator *m)
@@ -125,6 +126,7 @@ static void migrator_report(struct migrator *m, const char *error, bool is_due)
     if (is_due || clock_mono_ms() - m->reported_ms >= REPORT_MS) {
         (void)migrator_confirm_leadership(m, NULL); /* the next report replaces it */
         m->report.lag_ms = 0;
+        migration_timing_observe(m->reader);
     }
 }
 
@@ -156,6 +158,18 @@ static void migrator_raise_consul_index(struct migrator *m)
     m->report.consul_index_ahead = m->consul_index >= index;
 }
 
+/* Dates the report. If this clock differs from that of the previous report, because the leader has
+ * changed or the clock was set, the deadlines of the moving hosts must shift with it. */
+static void migrator_date_report(struct migrator *m)
+{
+    const int64_t now_ms = clock_wall_ns() / 1000000;
+    const int64_t shift_ms = now_ms - migration_leader_time_ms(&m->report);
+    if (llabs(shift_ms) >= CLOCK_SHIFT_MIN_MS) {
+        m->moves_shift_ms += shift_ms;
+    }
+    m->report.synced_ms = now_ms;
+}
+
 /* Ends the move of each host that an agent has claimed, or whose time is over. */
 static void migrator_end_moves(struct migrator *m)
 {
@@ -166,10 +180,11 @@ static void migrator_end_moves(struct migrator *m)
         reg_read_begin(m->reader);
         const bool is_claimed = migration_is_member(m->reader, host.node);
         reg_read_end(m->reader);
+        host.until_ms += m->moves_shift_ms;
         if (is_claimed) {
             log_info(MIGRATION_LOG, "A host has moved to Rollcall: node=%.*s",
                      SLICE_ARGS(host.node));
-        } else if (host.until_ms <= clock_wall_ns() / 1000000) {
+        } else if (host.until_ms <= m->report.synced_ms) {
             log_warn(MIGRATION_LOG,
                      "No Rollcall agent has claimed a host in time, so it is mirrored "
                      "again: node=%.*s",
@@ -179,8 +194,9 @@ static void migrator_end_moves(struct migrator *m)
         }
     }
     next.moving = buf_slice(&moving);
-    if (buf_ok(&moving) && moving.len != m->state.moving.len) {
-        (void)migrator_store(m, &next); /* otherwise the next pass tries again */
+    if (buf_ok(&moving) &&
+        (slice_eq(next.moving, m->state.moving) || migrator_store(m, &next) == 0)) {
+        m->moves_shift_ms = 0; /* otherwise the next pass tries again */
     }
     buf_fini(&moving);
 }
@@ -210,7 +226,7 @@ static void migrator_follow(struct migrator *m)
     if (pass.differences == 0 || m->last_pass_ms == 0) {
         m->last_pass_ms = began_ms;
     }
-    m->report.synced_ms = clock_wall_ns() / 1000000;
+    migrator_date_report(m);
     m->report.synced_version = m->state.version;
     m->report.lag_ms = (uint32_t)MIN(MAX(m->report.lag_ms, lag_ms), UINT32_MAX);
     m->report.differences = pass.differences;
@@ -307,6 +323,7 @@ static void migrator_take_office(struct migrator *m, uint64_t term)
 {
     consul_api_disconnect(m);
     m->term = term;
+    m->moves_shift_ms = 0;
     m->last_pass_ms = 0;
     reg_read_begin(m->reader);
     reg_migration_get_report(m->reader, &m->report);
@@ -326,6 +343,7 @@ static uint64_t migrator_step(struct migrator *m)
     if (reg_migration_copy(m->reader, &m->storage, &m->state) != 0) {
         return POLL_MS;
     }
+    migration_timing_observe(m->reader);
     consul_monitor_update(m);
     const struct reg_proposer_status status = reg_proposer_status(m->options.proposer);
     if (m->state.phase == MIGRATION_OFF || !status.leads) {

@@ -54,11 +54,12 @@ struct migrator {
     bool has_base;
 
     struct reg_migration_report report;
-    struct errmsg error;   /* the text of report.error */
-    struct errmsg omitted; /* report.omitted */
-    struct buf topology;   /* report.topology */
-    uint64_t topology_ms;  /* when it was read; 0: it is outdated */
-    uint64_t reported_ms;  /* steady time */
+    struct errmsg error;    /* the text of report.error */
+    struct errmsg omitted;  /* report.omitted */
+    struct buf topology;    /* report.topology */
+    uint64_t topology_ms;   /* when it was read; 0: it is outdated */
+    uint64_t reported_ms;   /* steady time */
+    int64_t moves_shift_ms; /* to be added to the stored deadlines of the moving hosts */
     uint64_t
         last_pass_ms; /* when the last comparison without a difference began; 0: there was none */
 

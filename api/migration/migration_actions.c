@@ -3,10 +3,9 @@
 #include "api/endpoints/common.h"
 #include "api/migration/consul_hosts.h"
 #include "api/migration/handlers.h"
-#include "base/clock.h"
 #include "base/log/log.h"
 #include "base/text/json_emit.h"
-#include "registry/operator/migration.h"
+#include "registry/operator/migration_timing.h"
 
 #define SECOND_NS INT64_C(1000000000)
 
@@ -130,8 +129,10 @@ static int action_move_host(struct action *a, struct reg_migration *state)
     if (count >= MIGRATION_MOVING_MAX) {
         return err_set(&a->e, E_BUSY, "%u hosts are being moved; finish those first", count);
     }
-    host = (struct migration_host){
-        node, clock_wall_ns() / 1000000 + 1000 * (int64_t)action_timeout_s(a, MOVE_TIMEOUT_S)};
+    struct reg_migration_report report;
+    reg_migration_get_report(a->r->reader, &report);
+    const int64_t timeout_ms = 1000 * (int64_t)action_timeout_s(a, MOVE_TIMEOUT_S);
+    host = (struct migration_host){node, migration_leader_time_ms(&report) + timeout_ms};
     migration_moving_add(moving, &host);
     state->moving = buf_slice(moving);
     return buf_ok(moving) ? 0 : err_set(&a->e, E_BUSY, "%s", err_text(E_NOMEM));

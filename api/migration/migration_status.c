@@ -7,7 +7,7 @@
 #include "base/text/json_emit.h"
 #include "base/vector.h"
 #include "registry/acl/acl_mode.h"
-#include "registry/operator/migration.h"
+#include "registry/operator/migration_timing.h"
 
 static void status_render_hosts(struct api_req *r,
                                 const struct reg_migration *state,
@@ -69,7 +69,7 @@ static void status_render_error(const struct reg_migration *state,
     const int64_t now_ms = clock_wall_ns() / 1000000;
     const uint64_t lag_ms = migration_has_mirror(state, report)
                                 ? migration_lag_ms(report, now_ms)
-                                : (uint64_t)MAX(now_ms - state->since_ms, 0);
+                                : (uint64_t)migration_phase_age_ms(state);
     struct errmsg late = {""};
     if (migration_rules_of(state->phase)->reads_from_consul && lag_ms > MIGRATION_LAG_MAX_MS) {
         (void)err_set(&late, 0,

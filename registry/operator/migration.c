@@ -2,9 +2,11 @@
  * encoding. */
 #include "registry/operator/migration.h"
 
+#include "base/clock.h"
 #include "base/net/http_client.h"
 #include "registry/codec.h"
 #include "registry/core/reader_state.h"
+#include "registry/operator/migration_timing.h"
 #include "registry/query/members.h"
 
 enum { MIGRATION_FORMAT = 1, REPORT_OVERDUE_MS = 2000 };
@@ -41,7 +43,7 @@ bool migration_has_mirror(const struct reg_migration *state,
 
 uint64_t migration_lag_ms(const struct reg_migration_report *report, int64_t now_ms)
 {
-    const int64_t age_ms = now_ms - report->synced_ms;
+    const int64_t age_ms = now_ms - report->local_synced_ms;
     return age_ms > REPORT_OVERDUE_MS && age_ms > report->lag_ms ? (uint64_t)age_ms
                                                                  : report->lag_ms;
 }
@@ -231,6 +233,7 @@ void reg_migration_get_report(struct reg_reader *reader, struct reg_migration_re
     *out = (struct reg_migration_report){.synced_ms = 0};
     if (tx_get(reader->tx, T_META, REPORT_KEY, &row)) {
         stored_must(reg_migration_report_unpack_row(row, out), "report of the migration");
+        out->local_synced_ms = clock_wall_ns() / 1000000 - migration_report_age_ms(out);
     }
 }
 

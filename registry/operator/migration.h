@@ -97,6 +97,8 @@ struct reg_migration_report {
     /* These two are empty before FEATURE_CONSUL_TOPOLOGY. */
     struct slice topology; /* see migration_topology_of() */
     struct slice omitted;  /* names the settings that the last hand-back has left out */
+    /* Not stored: synced_ms by this server's wall clock. reg_migration_get_report() sets it. */
+    int64_t local_synced_ms;
 };
 
 /* The servers and datacenters of the followed Consul. */
@@ -115,7 +117,7 @@ enum { MIGRATION_LAG_MAX_MS = 10000 };
 /* Returns true if the mirror is running, and has completed a comparison. */
 bool migration_has_mirror(const struct reg_migration *state,
                           const struct reg_migration_report *report);
-/* Returns how far the mirror may be behind at the Unix time @now_ms. */
+/* Returns how far the mirror may be behind at @now_ms, the present Unix time of this server. */
 uint64_t migration_lag_ms(const struct reg_migration_report *report, int64_t now_ms);
 
 /* These functions need a read transaction, and their results point into the store. Without a
@@ -132,7 +134,7 @@ int reg_migration_copy(struct reg_reader *reader, struct buf *storage, struct re
 /* A host that is being moved is exported like a member, and the mirror does not remove it. */
 struct migration_host {
     struct slice node;
-    int64_t until_ms; /* Unix time */
+    int64_t until_ms; /* see migration_leader_time_ms() */
 };
 void migration_moving_add(struct buf *moving, const struct migration_host *host);
 bool migration_moving_next(struct rd *moving, struct migration_host *out);

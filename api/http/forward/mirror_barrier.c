@@ -1,8 +1,7 @@
 #include "api/http/forward/mirror_barrier.h"
 
 #include "api/http/forward/forward.h"
-#include "base/clock.h"
-#include "registry/operator/migration.h"
+#include "registry/operator/migration_timing.h"
 #include "registry/prepared/prepared_run.h"
 
 /* A server without a migration, or of an older version, ignores the parameter. */
@@ -23,7 +22,7 @@ static int64_t mirror_synced_ms(struct api_loop *a)
     reg_migration_get_report(a->reader, &report);
     reg_read_end(a->reader);
     const bool is_running = migration_has_mirror(&state, &report) &&
-                            clock_wall_ns() / 1000000 - report.synced_ms <= MIGRATION_LAG_MAX_MS;
+                            migration_report_age_ms(&report) <= MIGRATION_LAG_MAX_MS;
     return is_running ? report.synced_ms : 0;
 }
 
