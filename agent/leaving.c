@@ -16,7 +16,7 @@ static struct {
 static struct timespec in_seconds(int s)
 {
     struct timespec until;
-    (void)clock_gettime(CLOCK_REALTIME, &until); /* what the condition variable goes by */
+    (void)clock_gettime(CLOCK_MONOTONIC, &until); /* cannot fail for this clock */
     until.tv_sec += s;
     return until;
 }
@@ -29,7 +29,7 @@ void leaving_ask(void)
         (void)kill(getpid(), SIGTERM); /* our own process: cannot fail */
     }
     for (int rc = 0; !leaving.ended && rc == 0;) {
-        rc = pthread_cond_timedwait(&leaving.changed, &leaving.lock, &until);
+        rc = pthread_cond_clockwait(&leaving.changed, &leaving.lock, CLOCK_MONOTONIC, &until);
     }
     (void)pthread_mutex_unlock(&leaving.lock);
 }
@@ -57,7 +57,7 @@ void leaving_end(void)
     leaving.ended = true;
     (void)pthread_cond_broadcast(&leaving.changed);
     for (int rc = 0; leaving.answered < leaving.asked && rc == 0;) {
-        rc = pthread_cond_timedwait(&leaving.changed, &leaving.lock, &until);
+        rc = pthread_cond_clockwait(&leaving.changed, &leaving.lock, CLOCK_MONOTONIC, &until);
     }
     (void)pthread_mutex_unlock(&leaving.lock);
 }

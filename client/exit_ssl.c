@@ -10,17 +10,22 @@
 
 #include "client/fork_guard.h"
 
+enum { EXIT_WAIT_MS = 1000, EXIT_POLL_MS = 5 };
+
 static pthread_rwlock_t held = PTHREAD_RWLOCK_INITIALIZER;
 static atomic_bool over;
 
 static void wait_for_all(void)
 {
-    struct timespec until;
     atomic_store(&over, true);
-    (void)clock_gettime(CLOCK_REALTIME, &until); /* this clock is always there */
-    until.tv_sec++;
-    if (pthread_rwlock_timedwrlock(&held, &until) == 0) {
-        (void)pthread_rwlock_unlock(&held);
+    /* It polls, because the deadline of pthread_rwlock_timedwrlock() is on the wall clock. */
+    for (int waited_ms = 0; waited_ms < EXIT_WAIT_MS; waited_ms += EXIT_POLL_MS) {
+        if (pthread_rwlock_trywrlock(&held) == 0) {
+            (void)pthread_rwlock_unlock(&held);
+            return;
+        }
+        const struct timespec pause = {.tv_nsec = EXIT_POLL_MS * 1000000L};
+        (void)nanosleep(&pause, NULL); /* a signal only shortens the wait */
     }
 }
 

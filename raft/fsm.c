@@ -19,7 +19,7 @@
 #include "registry/snapshot/snapshot.h"
 
 /* What restores have left goes by the way: so little at once that no write waits long for it. */
-enum { TIDY_NS = 2000000, TIDY_EACH_NS = 5000000 };
+enum { TIDY_NS = 2000000, TIDY_EACH_MS = 5 };
 
 struct fsm_entry {
     struct list link;
@@ -39,12 +39,7 @@ static struct fsm_entry *fsm_entry_of(struct list *link)
 /* While there is something to tidy up, only that long. */
 static void fsm_rest(struct fsm *fsm)
 {
-    struct timespec until;
-    (void)clock_gettime(CLOCK_REALTIME, &until); /* never fails */
-    until.tv_nsec += TIDY_EACH_NS;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
-    (void)pthread_cond_timedwait(&fsm->more, &fsm->lock, &until);
+    (void)thread_wait(&fsm->more, &fsm->lock, clock_mono_ms() + TIDY_EACH_MS);
 }
 
 /* Wait for entries and move to @out what goes into one transaction; none: there is only to tidy up,
@@ -259,9 +254,9 @@ int fsm_start(struct fsm *fsm,
         free(fsm->results);
         return E_NOMEM;
     }
-    /* These fail only for attributes, and none are given. */
+    /* With glibc, these cannot fail. */
     (void)pthread_mutex_init(&fsm->lock, NULL);
-    (void)pthread_cond_init(&fsm->more, NULL);
+    (void)thread_cond_init(&fsm->more);
     (void)pthread_cond_init(&fsm->changed, NULL);
     if (!thread_start(&fsm->thread, "raft-fsm", fsm_thread, fsm)) {
         compactor_stop(&fsm->compactor);

@@ -13,7 +13,6 @@
 #include <inttypes.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -34,7 +33,7 @@ void stream_senders_init(struct stream_senders *s, struct reg *store)
     memset(s, 0, sizeof *s);
     s->store = store;
     pthread_mutex_init(&s->lock, NULL); /* these fail only for attributes */
-    pthread_cond_init(&s->another, NULL);
+    (void)thread_cond_init(&s->another); /* glibc never fails here */
 }
 
 /* One small frame fits into the buffer of a socket that has sent only a WELCOME; if not, the asker
@@ -199,12 +198,7 @@ static bool await_return(struct stream_sender *me, struct outgoing *o)
     const uint64_t until_ms = clock_mono_ms() + STREAM_RETURN_S * 1000;
     pthread_mutex_lock(&all->lock);
     while (me->next.fd < 0 && !atomic_load(&all->stopping) && clock_mono_ms() < until_ms) {
-        struct timespec look;
-        (void)clock_gettime(CLOCK_REALTIME, &look); /* never fails */
-        look.tv_nsec += LOOK_MS * 1000000L;
-        look.tv_sec += look.tv_nsec / 1000000000;
-        look.tv_nsec %= 1000000000;
-        (void)pthread_cond_timedwait(&all->another, &all->lock, &look);
+        (void)thread_wait(&all->another, &all->lock, clock_mono_ms() + LOOK_MS);
     }
     bool back = me->next.fd >= 0;
     if (back) {
