@@ -18,6 +18,7 @@ enum {
     REPLICATION_WAIT_MS = 2000,
     OUTAGE_DETECTION_MS = 5000, /* replication may report success for less than this in an outage */
     CHANGE_CONFIRMATION_MS = 1000,
+    REPORT_INTERVAL_MS = 1000, /* a follower learns of a success this much later */
     UPDATE_WAIT_MS = 10000,
     NS_PER_MS = 1000000
 };
@@ -137,24 +138,21 @@ static struct reg_acl_replication primary_write_replication(const struct primary
     return federation->acl_replication(federation);
 }
 
-/* Returns the time with which a later success of the leader is compared. If this server's clock is
- * behind, it would let a success from before an outage confirm the update. Returns 0 if this server
- * knows of no success yet. */
+/* Returns the latest time that the leader's clock can show now, or 0 if this server knows of no
+ * success yet. A later success is compared with it, so this server's wall clock has no part. */
 static int64_t primary_write_leader_time(const struct primary_write *write)
 {
     const struct reg_acl_replication replication = primary_write_replication(write);
-    if (replication.last_success_ns == 0) {
-        return 0;
-    }
-    const int64_t local_ns = clock_wall_ns(), lag_ns = (int64_t)replication.lag_ms * NS_PER_MS;
-    const bool is_behind = replication.last_success_ns > local_ns - lag_ns &&
-                           replication.last_success_ns <= INT64_MAX - lag_ns;
-    return is_behind ? replication.last_success_ns + lag_ns : local_ns;
+    const int64_t since_ns = ((int64_t)replication.lag_ms + REPORT_INTERVAL_MS) * NS_PER_MS;
+    return replication.last_success_ns == 0
+               ? 0
+               : MIN(replication.last_success_ns, INT64_MAX - since_ns) + since_ns;
 }
 
 /* The hash never matches if a later write has replaced the update, or if the primary has passed
  * the request to Consul. Replication then confirms the update by still working some time later.
- * That time is shorter if the copy has changed. */
+ * That time is shorter if the copy has changed. It must also have passed here, because a new leader
+ * has another clock. */
 static bool primary_write_is_updated(const struct primary_write *write)
 {
     const struct local_copy copy = primary_write_read_copy(write);
@@ -162,7 +160,8 @@ static bool primary_write_is_updated(const struct primary_write *write)
     const struct reg_acl_replication replication = primary_write_replication(write);
     return copy.has_hash || (!copy.is_replica && !copy.exists) ||
            (write->responded_ns != 0 && replication.last_error_ns <= replication.last_success_ns &&
-            replication.last_success_ns - write->responded_ns >= delay_ms * NS_PER_MS);
+            replication.last_success_ns - write->responded_ns >= delay_ms * NS_PER_MS &&
+            clock_mono_ms() - write->responded_ms >= replication.lag_ms + (uint64_t)delay_ms);
 }
 
 static bool primary_write_update_is_decided(struct forward_external *external)
