@@ -22,9 +22,14 @@ uint64_t clock_mono_ms(void)
     return clock_mono_ns() / 1000000;
 }
 
+uint64_t clock_boot_ns(void)
+{
+    return (uint64_t)read_ns(CLOCK_BOOTTIME);
+}
+
 uint64_t clock_boot_ms(void)
 {
-    return (uint64_t)read_ns(CLOCK_BOOTTIME) / 1000000;
+    return clock_boot_ns() / 1000000;
 }
 
 int64_t clock_wall_ns(void)

@@ -114,7 +114,10 @@ function maintenance({ service, ids, node, held = false }) {
       return;
     }
     const until = !held && me.minutes ? Date.now() + +me.minutes * MINUTE : 0;
-    const a = await request('PUT', 'x/maintenance', { ...body, Reason: me.reason, Until: until ? iso(until) : '' });
+    const put = (/** @type {object} */ end) => request('PUT', 'x/maintenance', { ...body, Reason: me.reason, ...end });
+    const first = await put(until ? { Duration: `${me.minutes}m` } : {});
+    // A server before 0.4.0 rejects the field Duration.
+    const a = first.error?.Message.includes('unknown field "Duration"') ? await put({ Until: iso(until) }) : first;
     const said = `Maintenance ${held ? 'period ended' : 'started'} for ${what}${until ? `, until ${minute(until)}` : ''}.`;
     const undo = async () => {
       const reverse = { ...body, Enable: held, Reason: me.reason, Undo: true, Since: a.undoIndex, Period: a.body?.Period ?? body.Period };

@@ -17,6 +17,9 @@ struct passing {
 
 /* Another server leads, and the last entry here is @index. */
 void passing_listen(struct passing *passing, uint64_t index, uint64_t now_ns);
+/* Starts to count the time of @term, which this server's entry @first began. Further calls in the
+ * same term have no effect. */
+void passing_lead(struct passing *passing, uint64_t term, uint64_t first, uint64_t now_ns);
 /* This server leads in @term, which its own entry @first began: what the next entry tells, in steps
  * of REG_STEP_NS. What is left over goes into the one after it. */
 uint16_t passing_tell(struct passing *passing, uint64_t term, uint64_t first, uint64_t now_ns);

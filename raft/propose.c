@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/clock_boot.h"
 #include "base/log/log.h"
 #include "base/log/metrics.h"
 #include "raft/core.h"
@@ -181,7 +182,7 @@ static bool propose_next_entry(struct repl *repl)
     }
     reg_batch_set_elapsed(flight->batch.entry,
                           passing_tell(&propose->passing, repl->raft.current_term,
-                                       repl->guard.barrier.index, clock_mono_ns()));
+                                       repl->guard.barrier.index, clock_boot_ns()));
     const struct raft_buffer buf = {flight->batch.entry, flight->batch.len};
     flight->busy = true;
     flight->began_ns = clock_mono_ns();
@@ -252,7 +253,7 @@ static void on_sweep_proposed(struct reg_reply *reply)
 
 /* A large deletion leaves rows, of which each entry takes some out. When no other entry comes the
  * leader makes one, and the next when that is applied. While an instance is warming up it makes one
- * each second. It also makes one when an upgrade is finalized. */
+ * each second, and otherwise each minute. It also makes one when an upgrade is finalized. */
 static void propose_sweep(struct repl *repl)
 {
     struct propose *propose = &repl->propose;
@@ -260,6 +261,7 @@ static void propose_sweep(struct repl *repl)
     if (propose->sweep_busy || propose->waiting.count > 0 ||
         (!reg_gc_due(repl->options.store, &cmd) && !reg_history_due(repl->options.store, &cmd) &&
          !reg_upgrade_due(repl->options.store, upgrade_entry_version(repl), &cmd) &&
+         !reg_clock_tick_due(repl->options.store, &cmd) &&
          !reg_warmup_due(repl->options.store, clock_mono_ns() - propose->flight.began_ns, &cmd))) {
         return;
     }
@@ -326,6 +328,8 @@ static void propose_as_leader(struct repl *repl)
         fsm_notify(&repl->machine.fsm, repl->guard.barrier.index);
         return;
     }
+    passing_lead(&propose->passing, repl->raft.current_term, repl->guard.barrier.index,
+                 clock_boot_ns());
     propose_hash(repl);
     propose_sweep(repl);
     if (propose->waiting.count > 0) {
@@ -708,7 +712,7 @@ void propose_step(struct repl *repl)
         return;
     }
     if (repl->running) {
-        passing_listen(&propose->passing, raft_last_index(&repl->raft), clock_mono_ns());
+        passing_listen(&propose->passing, raft_last_index(&repl->raft), clock_boot_ns());
     }
     if (core_retired(repl)) {
         propose_refuse(repl, E_NOTLEADER);

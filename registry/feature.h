@@ -119,6 +119,7 @@ enum {
     FEATURE_STABLE_OWNER = 15, /* a registration at another server moves no running check */
     FEATURE_SAVED_TTLS = 15,   /* a silent TTL check continues after a restart or move */
     FEATURE_ALIAS_TOKENS = 15, /* an alias check stores the hash of its token's secret */
+    FEATURE_LOG_AGES = 15,     /* the log clock measures ages and maintenance (core/age.h) */
 
     FEATURE_VERSION = 15 /* of this program: the highest value above */
 };

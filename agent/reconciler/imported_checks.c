@@ -7,32 +7,40 @@
 #include "base/log/log.h"
 #include "base/vector.h"
 #include "registry/catalog/imported_check.h"
+#include "registry/core/age.h"
 #include "registry/query/members.h"
 #include "registry/snapshot/snapshot.h"
 
 enum { COMMANDS_MAX = 256 }; /* for each call, so that the leader's other work is not delayed */
 
 /* Appends the commands for the expired checks to @commands, each as buf_put_bytes() writes it.
- * Returns the time at which the checks must be read again. */
-static int64_t imported_find_expired(struct reg_reader *reader,
-                                     int64_t now_ms,
-                                     struct buf *commands)
+ * Records in @state when the checks must be read again. @age_ms is the age of the restore. */
+static void imported_find_expired(struct imported_checks *state,
+                                  struct reg_reader *reader,
+                                  int64_t now_ms,
+                                  int64_t age_ms,
+                                  struct buf *commands)
 {
-    int64_t next_ms = INT64_MAX;
+    state->next_until_ms = INT64_MAX;
+    state->next_age_ms = INT64_MAX;
     unsigned count = 0;
     struct buf command = BUF_INIT;
     struct reg_iter checks;
     struct reg_check check;
     reg_all_checks(reader, &checks);
     while (count < COMMANDS_MAX && reg_checks_next(&checks, &check)) {
-        const int64_t until_ms = reg_check_imported_until_ms(&check);
-        if (until_ms == 0 || reg_status_of(check.status) == REG_CRITICAL ||
+        const struct reg_import_grace grace = reg_check_import_grace(&check);
+        if (grace.until_ms == 0 || reg_status_of(check.status) == REG_CRITICAL ||
             !(slice_is(check.check_id, REG_SERF_HEALTH) ||
               reg_node_is_server(reader, check.node))) {
             continue;
         }
-        if (until_ms > now_ms) {
-            next_ms = MIN(next_ms, until_ms);
+        if (grace.duration_ms > age_ms) {
+            state->next_age_ms = MIN(state->next_age_ms, grace.duration_ms);
+            continue;
+        }
+        if (grace.duration_ms == 0 && grace.until_ms > now_ms) {
+            state->next_until_ms = MIN(state->next_until_ms, grace.until_ms);
             continue;
         }
         buf_reset(&command);
@@ -49,7 +57,7 @@ static int64_t imported_find_expired(struct reg_reader *reader,
     }
     reg_iter_end(&checks);
     buf_fini(&command);
-    return count > 0 ? now_ms : next_ms;
+    state->next_age_ms = count > 0 ? 0 : state->next_age_ms;
 }
 
 static int imported_propose_all(struct reg_proposer *proposer,
@@ -81,15 +89,18 @@ static int imported_propose_all(struct reg_proposer *proposer,
 int imported_checks_expire(struct imported_checks *state,
                            struct reg_reader *reader,
                            struct reg_proposer *proposer,
-                           int64_t now_ms,
+                           int64_t wall_ns,
                            struct errmsg *e)
 {
     struct buf commands = BUF_INIT;
     reg_read_begin(reader);
     const uint64_t restored_index = reg_restored_index(reader);
-    if (restored_index != state->restored_index || imported_checks_due(state, now_ms)) {
+    const int64_t now_ms = wall_ns / 1000000;
+    const int64_t age_ms = reg_age(reader, restored_index, wall_ns, wall_ns).min_ms;
+    if (restored_index != state->restored_index ||
+        (restored_index != 0 && (now_ms >= state->next_until_ms || age_ms >= state->next_age_ms))) {
         state->restored_index = restored_index;
-        state->next_ms = imported_find_expired(reader, now_ms, &commands);
+        imported_find_expired(state, reader, now_ms, age_ms, &commands);
     }
     reg_read_end(reader);
     const int rc = buf_ok(&commands) ? imported_propose_all(proposer, buf_slice(&commands), e)

@@ -9,21 +9,23 @@
 /* Zeroed at first. */
 struct imported_checks {
     uint64_t restored_index; /* of the restore whose checks were read */
-    int64_t next_ms;         /* when the next grace period ends */
+    int64_t next_until_ms;   /* the earliest date of the checks without a duration, or INT64_MAX */
+    int64_t next_age_ms;     /* the shortest duration of the other checks, or INT64_MAX */
 };
 
-/* Returns true if a known grace period has ended by the Unix time @now_ms. */
-static inline bool imported_checks_due(const struct imported_checks *state, int64_t now_ms)
+/* Returns true if a known grace period is running. */
+static inline bool imported_checks_pending(const struct imported_checks *state)
 {
-    return state->restored_index != 0 && now_ms >= state->next_ms;
+    return state->restored_index != 0 &&
+           (state->next_until_ms != INT64_MAX || state->next_age_ms != INT64_MAX);
 }
 
-/* Sets the checks whose grace period has ended by the Unix time @now_ms to critical. It reads the
- * checks only after a restore and when a period ends. Returns 0 or the error of a proposal. */
+/* Sets the checks whose grace period has ended to critical. It reads the checks only after a
+ * restore and when a period ends. Returns 0 or the error of a proposal. */
 int imported_checks_expire(struct imported_checks *state,
                            struct reg_reader *reader,
                            struct reg_proposer *proposer,
-                           int64_t now_ms,
+                           int64_t wall_ns,
                            struct errmsg *e);
 
 #endif

@@ -11,6 +11,7 @@
 
 enum {
     FAILED_SERVER_INTERVAL_MS = 1000, /* a server that is cut off may still accept registrations */
+    DEADLINE_INTERVAL_MS = 500,       /* while a task waits for a deadline */
     POSTPONE_MS = 10000,              /* after no server could accept a failed server's instances */
     STEPS_MAX = 64,                   /* of reconcile_plan() in one run */
     COMMANDS_MAX = 1024               /* of one loop; the rest waits for the next run */
@@ -129,8 +130,7 @@ int task_maintenance(struct task_context *c, struct errmsg *e)
 
 uint64_t task_maintenance_interval_ms(const struct task_context *c)
 {
-    const int64_t next_ns = c->maintenance.next_ns;
-    return next_ns != 0 && next_ns <= c->wall_ns ? 0 : TASK_INTERVAL_MS;
+    return c->maintenance.next_ns != 0 ? DEADLINE_INTERVAL_MS : TASK_INTERVAL_MS;
 }
 
 /* Moves the cluster-owned instances of a failed server to the other servers. */
@@ -236,11 +236,10 @@ uint64_t task_servers_interval_ms(const struct task_context *c)
 
 int task_imported_checks(struct task_context *c, struct errmsg *e)
 {
-    return imported_checks_expire(&c->imported, c->reader, &c->leader.proposer,
-                                  c->wall_ns / 1000000, e);
+    return imported_checks_expire(&c->imported, c->reader, &c->leader.proposer, c->wall_ns, e);
 }
 
 uint64_t task_imported_checks_interval_ms(const struct task_context *c)
 {
-    return imported_checks_due(&c->imported, c->wall_ns / 1000000) ? 0 : TASK_INTERVAL_MS;
+    return imported_checks_pending(&c->imported) ? DEADLINE_INTERVAL_MS : TASK_INTERVAL_MS;
 }

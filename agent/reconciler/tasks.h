@@ -24,7 +24,7 @@ struct task_context {
     struct reg_cluster_view view;
     struct leader_proposer leader; /* for the decisions of the leader of view.term */
     uint64_t leader_since_ms;      /* 0 on a follower */
-    int64_t wall_ns;               /* without unconfirmed jumps of the clock */
+    int64_t wall_ns;               /* without unconfirmed jumps; see registry/core/age.h */
     struct acl_agreed acl_mode;    /* keeps the default policy if a restored state has none */
 
     /* Each of the following belongs to one task. */
@@ -78,7 +78,7 @@ int task_servers(struct task_context *c, struct errmsg *e);
 /* Fails the checks from a Consul snapshot that no agent has taken over in time. */
 int task_imported_checks(struct task_context *c, struct errmsg *e);
 
-/* These return the current interval of their task, which is 0 once a deadline has passed. */
+/* These return the current interval of their task, which is shorter while it waits. */
 uint64_t task_maintenance_interval_ms(const struct task_context *c);
 uint64_t task_servers_interval_ms(const struct task_context *c);
 uint64_t task_imported_checks_interval_ms(const struct task_context *c);

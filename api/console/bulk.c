@@ -20,6 +20,7 @@ static const struct decode_field request_fields[] = {
     DECODE_FIELD("Enable", BOOL, struct bulk_request, enable),
     DECODE_FIELD("Reason", TEXT, struct bulk_request, reason),
     DECODE_FIELD("Until", STR, struct bulk_request, until),
+    DECODE_FIELD("Duration", STR, struct bulk_request, duration),
     DECODE_FIELD("Period", STR, struct bulk_request, period),
     DECODE_FIELD("Undo", BOOL, struct bulk_request, undo),
     DECODE_FIELD("Since", STR, struct bulk_request, since),

@@ -5,6 +5,7 @@
 
 #include "api/steps/stepped_write.h"
 #include "base/text/json_array.h"
+#include "registry/core/age.h"
 
 enum { BULK_MAX = 10000 }; /* instances in one action; restoring instances has no such limit */
 
@@ -14,7 +15,7 @@ struct bulk_request {
     struct reg_list ids; /* absent: all instances */
     struct slice node;   /* empty: all nodes. An ID is unique only within a node */
     bool enable;
-    struct slice reason, until;
+    struct slice reason, until, duration;
     struct slice period; /* limits the end of maintenance, or an undo, to this period */
     bool undo;
     struct slice since; /* with @undo: reverts only the changes after this time or index */
@@ -30,9 +31,11 @@ struct bulk {
     const struct api_server *server;
     struct slice *ids; /* of the request, sorted */
     unsigned n_ids;
-    char caller[9];     /* a hash of the token's accessor ID and the client's address */
-    char selection[11]; /* "-", a hash of IDs and Node, and "-"; part of the ID of a period */
-    int64_t until_ns;
+    char caller[9];        /* a hash of the token's accessor ID and the client's address */
+    char selection[11];    /* "-", a hash of IDs and Node, and "-"; part of the ID of a period */
+    int64_t until_ns;      /* by the wall clock of @now; 0: no end */
+    struct slice deadline; /* the same moment on the log clock */
+    struct reg_now now;    /* when the planning began */
     uint64_t since_index;
     bool dry_run;
 

@@ -19,12 +19,14 @@
 #include "api/console/handlers.h"
 #include "api/endpoints/common.h"
 #include "base/clock.h"
+#include "base/duration.h"
 #include "base/hash.h"
 #include "base/rand.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/condition.h"
 #include "registry/catalog/service_names.h"
 #include "registry/history/changelog.h"
+#include "registry/history/history.h"
 #include "registry/query/members.h"
 #include "registry/query/visibility.h"
 
@@ -55,6 +57,15 @@ static bool since_is_index(const struct bulk *bulk)
     return slice_to_u64(bulk->in.since, UINT64_MAX, &index);
 }
 
+static bool period_ends_before(const struct api_req *r,
+                               const struct reg_check *a,
+                               const struct reg_check *b)
+{
+    const struct reg_now now = bulk_of(r)->now;
+    return reg_maintenance_ends_before(reg_maintenance_end_ns(a, now),
+                                       reg_maintenance_end_ns(b, now));
+}
+
 static void plan_check(struct api_req *r, const struct reg_check *check, bool counted)
 {
     struct bulk *bulk = bulk_of(r);
@@ -77,9 +88,7 @@ static void require_slot(struct api_req *r, const struct reg_check *added)
     reg_instance_checks(r->reader, &it, added->node, added->service_id);
     while (reg_checks_next(&it, &old)) {
         kept += reg_maintenance_period(&old).len > 0 &&
-                (!slice_eq(old.notes, added->notes) ||
-                 reg_maintenance_ends_before(reg_maintenance_until(added),
-                                             reg_maintenance_until(&old)));
+                (!slice_eq(old.notes, added->notes) || period_ends_before(r, added, &old));
     }
     reg_iter_end(&it);
     if (kept >= REG_MAINTENANCE_PERIODS_MAX) {
@@ -101,7 +110,7 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
             r, "%" PRIu64 "%s%s-%08" PRIx32, bulk->index, bulk->selection, bulk->caller, random));
     }
     struct buf *definition = api_buf(r);
-    reg_maintenance_define(definition, bulk->until_ns, bulk->started_period);
+    reg_maintenance_define(definition, bulk->until_ns, bulk->deadline, bulk->started_period);
     const struct slice id = reg_maintenance_id(api_buf(r), s->id, 0);
     struct reg_check old;
     /* Until an upgrade is finalized an instance has one check, which keeps the later end. */
@@ -109,7 +118,7 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
         bulk->started_period.len == 0 && reg_check_find(r->reader, s->node, id, &old);
     if (replaces && slice_eq(old.service_id, s->id) && slice_is(old.status, "critical") &&
         reg_maintenance_period(&old).len == 0 &&
-        !reg_maintenance_ends_before(reg_maintenance_until(&old), bulk->until_ns)) {
+        !reg_maintenance_ends_before(reg_maintenance_end_ns(&old, bulk->now), bulk->until_ns)) {
         return true;
     }
     const bool by_agent = reg_node_is_client_agent(r->reader, s->node)
@@ -152,9 +161,11 @@ static struct reg_changelog *open_history(struct api_req *r,
     return reg_changelog_of(r->reader, REG_KIND_CHECK, s->node, buf_slice(id));
 }
 
-static bool maintenance_has_expired(const struct reg_check *check, int64_t now_ns)
+/* Returns true if @change is the leader's removal of a period that was over. */
+static bool change_is_expiry(const struct bulk *bulk, const struct reg_change *change)
 {
-    return reg_maintenance_ends_before(reg_maintenance_until(check), now_ns + 1);
+    return change->by.address.len + change->by.accessor.len == 0 &&
+           reg_maintenance_has_expired(&change->before.check, bulk->now);
 }
 
 /* Returns the index of the change in @log that the undo refers to, or 0. With an index in Since,
@@ -168,7 +179,7 @@ static uint64_t find_undone_change(const struct bulk *bulk, struct reg_changelog
         const struct reg_check *check = change.exists ? &change.after.check : &change.before.check;
         if (matches_period(bulk, check) &&
             (!since_is_index(bulk) || (!change.exists && check->create_index <= bulk->since_index &&
-                                       !maintenance_has_expired(check, change.ms * 1000000)))) {
+                                       !change_is_expiry(bulk, &change)))) {
             return change.index;
         }
     }
@@ -181,16 +192,15 @@ static bool resume_check(struct api_req *r,
                          struct reg_check check,
                          bool counted)
 {
-    if (!slice_eq(check.service_id, s->id) || maintenance_has_expired(&check, clock_wall_ns())) {
+    if (!slice_eq(check.service_id, s->id) ||
+        reg_maintenance_has_expired(&check, bulk_of(r)->now)) {
         return false;
     }
     struct reg_check current;
     const bool is_period = reg_maintenance_period(&check).len > 0;
-    const bool is_active = !is_period &&
-                           reg_check_find(r->reader, s->node, check.check_id, &current) &&
-                           reg_maintenance_period(&current).len == 0 &&
-                           !reg_maintenance_ends_before(reg_maintenance_until(&current),
-                                                        reg_maintenance_until(&check));
+    const bool is_active =
+        !is_period && reg_check_find(r->reader, s->node, check.check_id, &current) &&
+        reg_maintenance_period(&current).len == 0 && !period_ends_before(r, &current, &check);
     if (is_active || bulk_of(r)->dry_run) {
         return true;
     }
@@ -529,9 +539,44 @@ static void hash_caller(struct bulk *bulk, struct reg_author author)
     (void)snprintf(bulk->caller, sizeof bulk->caller, "%08" PRIx32, (uint32_t)hash);
 }
 
+static void read_clocks(struct api_req *r)
+{
+    reg_read_begin(r->reader);
+    bulk_of(r)->now = reg_now(r->reader, clock_wall_ns());
+    reg_read_end(r->reader);
+}
+
+/* Converts Duration to an end time. Responds and returns false if it is invalid. */
+static bool parse_duration(struct api_req *r)
+{
+    struct bulk *bulk = bulk_of(r);
+    int64_t duration_ns;
+    if (bulk->in.duration.len == 0) {
+        return true;
+    }
+    if (bulk->in.until.len > 0) {
+        api_reply_error(r, 400, "Invalid Duration: specify either Duration or Until");
+        return false;
+    }
+    if (duration_parse(bulk->in.duration, &duration_ns) != 0 || duration_ns <= 0 ||
+        __builtin_add_overflow(bulk->now.wall_ns, duration_ns, &bulk->until_ns)) {
+        api_reply_error(r, 400, "Invalid Duration: must be a positive duration such as 30m");
+        return false;
+    }
+    return true;
+}
+
 static void change_maintenance(struct api_req *r)
 {
-    const struct bulk_request *in = &bulk_of(r)->in;
+    struct bulk *bulk = bulk_of(r);
+    const struct bulk_request *in = &bulk->in;
+    struct buf *deadline = api_buf(r);
+    /* The wall clock may have jumped since the request arrived, so only the log clock is read. */
+    reg_read_begin(r->reader);
+    bulk->now = reg_now(r->reader, bulk->now.wall_ns);
+    reg_read_end(r->reader);
+    reg_maintenance_deadline(deadline, bulk->until_ns, bulk->now);
+    bulk->deadline = buf_slice(deadline);
     bulk_parse_since(r);
     if (in->enable) {
         bulk_plan_each(r, in->undo ? plan_resume : plan_enable);
@@ -542,10 +587,31 @@ static void change_maintenance(struct api_req *r)
     }
 }
 
+static void on_clock_advanced(struct api_req *r, int status, const struct reg_result *result)
+{
+    if (status != 0) {
+        api_reply_proposal_error(r, status, result);
+    } else {
+        api_await_fresh(r, false, change_maintenance);
+    }
+}
+
+/* A server that has just started knows the log clock only after the next entry. */
+static void start_timed_period(struct api_req *r)
+{
+    struct buf *noop = api_buf(r);
+    reg_command_history(noop, &(struct reg_history_op){.verb = REG_HISTORY_NOOP});
+    api_propose(r, noop, on_clock_advanced);
+}
+
 void maintenance_put(struct api_req *r)
 {
     struct bulk *bulk = bulk_begin(r, true);
     if (bulk == NULL) {
+        return;
+    }
+    read_clocks(r);
+    if (!parse_duration(r)) {
         return;
     }
     hash_selection(bulk);
@@ -555,7 +621,8 @@ void maintenance_put(struct api_req *r)
     if (starts_named && !slice_is(bulk->in.period, "agent")) {
         api_reply_error(r, 400, "Invalid Period: omit it, because the server names a new period");
     } else if (starts_named && bulk->until_ns != 0) {
-        api_reply_error(r, 400, "Invalid Until: the period \"agent\" has no end time");
+        api_reply_error(r, 400, "Invalid %s: the period \"agent\" has no end time",
+                        bulk->in.until.len > 0 ? "Until" : "Duration");
     } else if (is_for_node && (bulk->dry_run || bulk->in.undo || !reg_list_absent(bulk->in.ids))) {
         api_reply_error(r, 400, "Missing Service: IDs, Undo and dry-run require it");
     } else if (is_for_node) {
@@ -564,10 +631,13 @@ void maintenance_put(struct api_req *r)
         bulk->extend_preview = write_periods;
         bulk_parse_since(r);
         bulk_preview(r, maintenance_effect);
-    } else if (bulk->in.enable && bulk->until_ns != 0 && bulk->until_ns <= clock_wall_ns()) {
+    } else if (bulk->in.enable && bulk->until_ns != 0 && bulk->until_ns <= bulk->now.wall_ns) {
         api_reply_error(r, 400, "Invalid Until: the time is in the past");
     } else if (bulk->until_ns != 0 && reg_feature_version(r->server->store) < FEATURE_HISTORY) {
         api_reply_error(r, 503, "Until is unavailable until all servers are upgraded");
+    } else if (bulk->in.enable && bulk->until_ns != 0 &&
+               reg_feature_version(r->server->store) >= FEATURE_LOG_AGES) {
+        start_timed_period(r);
     } else {
         api_await_fresh(r, false, change_maintenance);
     }

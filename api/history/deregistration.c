@@ -7,6 +7,7 @@
 #include "registry/catalog/handover.h"
 #include "registry/catalog/owned.h"
 #include "registry/catalog/superseded.h"
+#include "registry/core/age.h"
 #include "registry/query/members.h"
 #include "registry/query/visibility.h"
 
@@ -78,7 +79,8 @@ bool deregistration_is_final(struct reg *store,
            reg_member_read(rd, &node, &agent) &&
            (reg_feature_version(store) < FEATURE_AGENT_REMOVALS ||
             agent.settings.feature_version < FEATURE_AGENT_REMOVALS ||
-            clock_wall_ns() / 1000000 - change->ms >= REG_AGENT_UNDO_MS);
+            reg_age(rd, change->index, change->ms * 1000000, clock_wall_ns()).max_ms >=
+                REG_AGENT_UNDO_MS);
 }
 
 enum deregistration_cause deregistration_cause(struct reg_reader *rd,

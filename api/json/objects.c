@@ -186,7 +186,8 @@ const struct schema_field definition_schema[] = {
     FIELD("AliasService", TEXT, alias_service, OMIT_EMPTY),
     FIELD("SessionName", TEXT, session_name, OMIT_EMPTY, .since = CONSUL_VERSION(1, 21)),
     FIELD("TTL", I64, ttl_ns, OMIT_EMPTY),
-    SCHEMA_INTERNAL(until), /* reg_maintenance_define() writes these two, which Consul lacks */
+    SCHEMA_INTERNAL(until), /* reg_maintenance_define() writes these three, which Consul lacks */
+    SCHEMA_INTERNAL(deadline),
     SCHEMA_INTERNAL(period),
     SCHEMA_END,
 };

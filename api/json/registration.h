@@ -71,7 +71,7 @@ struct define_catalog_probe {
     int64_t interval_ns, timeout_ns, deregister_after_ns, ttl_ns;
     struct slice http, tls_server_name, method, body, tcp, udp, h2ping, os_service, docker_id,
         shell, grpc, alias_node, alias_service, session_name;
-    struct slice until, period; /* of a maintenance check */
+    struct slice until, deadline, period; /* of a maintenance check */
     struct reg_list header, args;
     int32_t output_max;
     int8_t h2ping_use_tls, grpc_use_tls;

@@ -204,6 +204,7 @@ static const struct decode_field probe_fields[] = {
     DECODE_FIELD("AliasService", STR, struct define_catalog_probe, alias_service),
     DECODE_FIELD("SessionName", STR, struct define_catalog_probe, session_name),
     DECODE_FIELD("Until", STR, struct define_catalog_probe, until),
+    DECODE_FIELD("Deadline", STR, struct define_catalog_probe, deadline),
     DECODE_FIELD("Period", STR, struct define_catalog_probe, period),
 };
 static const struct decode_object catalog_probe = {

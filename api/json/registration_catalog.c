@@ -164,8 +164,12 @@ static int define_period(const struct decode_memory *m,
         return define_refuse(e, 400,
                              "Invalid Definition.Period: use the value of the stored check");
     }
+    if (d->deadline.len > PERIOD_MAX || slice_trim(d->deadline, "0123456789-").len > 0) {
+        return define_refuse(e, 400,
+                             "Invalid Definition.Deadline: use the value of the stored check");
+    }
     struct buf b = BUF_INIT;
-    reg_maintenance_define(&b, until_ns, d->period);
+    reg_maintenance_define(&b, until_ns, d->deadline, d->period);
     c->definition = define_keep(m, &b);
     return 0;
 }
@@ -212,7 +216,8 @@ int define_catalog_check(const struct decode_memory *m,
         .origin = REG_ORIGIN_CATALOG,
     };
     if (d->definition != NULL) {
-        if (reg_is_maintenance(c) && d->definition->until.len + d->definition->period.len > 0) {
+        const struct define_catalog_probe *p = d->definition;
+        if (reg_is_maintenance(c) && p->until.len + p->deadline.len + p->period.len > 0) {
             return define_period(m, d->definition, c, e);
         }
         define_check_definition(m, d->definition, c);

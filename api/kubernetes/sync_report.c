@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/text/json_emit.h"
-#include "registry/core/history_read.h"
+#include "registry/core/age.h"
 #include "registry/kv/reserved_keys.h"
 #include "registry/query/query.h"
 
@@ -28,7 +28,7 @@ struct sync_view sync_view_of_reader(struct reg_reader *reader, struct reg_propo
         .reader = reader,
         .now_ms = clock_mono_ms(),
         .interrupted_ms = MAX(status.contact.interrupted_ms, status.stalls.ended_ms),
-        .timeout_index = reg_index_at(reader, clock_wall_ns() / 1000000 - TIMEOUT_MS),
+        .timeout_index = reg_index_before(reader, TIMEOUT_MS, clock_wall_ns()),
     };
 }
 

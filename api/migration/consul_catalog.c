@@ -114,9 +114,12 @@ static void catalog_mark_agent_check(struct consul_import *import, struct reg_ch
     } else {
         return;
     }
-    const int64_t until_ms = import->options.now_ns / 1000000 + import->options.grace_ns / 1000000;
+    const int64_t grace_ms = import->options.grace_ns / 1000000;
+    const struct reg_import_grace grace = {
+        .until_ms = import->options.now_ns / 1000000 + grace_ms,
+        .duration_ms = import->options.stores_duration ? MAX(grace_ms, 1) : 0};
     struct buf storage = BUF_INIT;
-    reg_check_set_imported(check, until_ms, &storage);
+    reg_check_set_imported(check, grace, &storage);
     check->probe.header.raw = fields_keep(&import->fields, &storage);
 }
 

@@ -26,6 +26,7 @@ struct consul_import_options {
     bool skip_unknown;            /* drop records of unknown types instead of failing */
     int64_t now_ns;               /* Unix time */
     int64_t grace_ns;             /* how long the status of an agent's check is trusted */
+    bool stores_duration;         /* of the grace period; it needs FEATURE_LOG_AGES */
     const char *datacenter;       /* another datacenter in the snapshot causes a warning */
     const struct acl_config *acl; /* seals the secrets of tokens */
     const char *salt;             /* REG_ACL_SALT bytes for their hashes; NULL: a new one */

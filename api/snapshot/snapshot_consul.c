@@ -22,6 +22,7 @@ bool snapshot_consul_options(struct api_req *r,
                                               .datacenter = r->server->datacenter,
                                               .acl = r->server->acl,
                                               .salt = salts->count > 0 ? salts->salt[0] : NULL};
+    options->stores_duration = reg_feature_version(r->server->store) >= FEATURE_LOG_AGES;
     struct slice grace;
     if (api_param(r, "health-grace", &grace) &&
         (duration_parse(grace, &options->grace_ns) != 0 || options->grace_ns < 0 ||

@@ -9,6 +9,7 @@
 #include "base/log/log.h"
 #include "cluster/server/health_reconciler.h"
 #include "cluster/server/membership_catalog.h"
+#include "registry/core/age.h"
 #include "registry/snapshot/snapshot.h"
 
 enum { VIEW_AGE_MAX_MS = 50, LOAD_RETRY_MS = 1000 };
@@ -64,11 +65,22 @@ static uint8_t leader_check_claim(void *arg, const struct member_claim *claim, s
     return reason;
 }
 
+/* Returns how long @member has been failed, or 0. */
+static uint64_t leader_failed_for_ms(struct reg_reader *rd, const struct reg_member *member)
+{
+    struct reg_check health;
+    if (member->status != REG_SERVER_FAILED || member->since_ms == 0 ||
+        !reg_check_find(rd, member->name, SLICE_LIT(REG_SERF_HEALTH), &health)) {
+        return 0;
+    }
+    const uint64_t index = reg_since_of(&health).index;
+    return (uint64_t)reg_age(rd, index, member->since_ms * 1000000, clock_wall_ns()).min_ms;
+}
+
 /* Adds the client agents of the catalog to the tracker. Returns 0, E_FULL or E_NOMEM. */
 static int leader_read_agents(struct membership_leader *leader, uint64_t now_ms)
 {
     struct reg_reader *rd = leader->options->reader;
-    const int64_t wall_ms = clock_wall_ns() / 1000000;
     struct reg_iter nodes;
     struct reg_node node;
     struct reg_member member;
@@ -78,8 +90,8 @@ static int leader_read_agents(struct membership_leader *leader, uint64_t now_ms)
     reg_nodes(rd, &nodes);
     while (rc == 0 && reg_nodes_next(&nodes, &node)) {
         if (reg_member_read(rd, &node, &member)) {
-            const int64_t age_ms = member.since_ms == 0 ? 0 : MAX(wall_ms - member.since_ms, 0);
-            rc = tracker_add_member(leader->tracker, &member, (uint64_t)age_ms, now_ms);
+            rc = tracker_add_member(leader->tracker, &member, leader_failed_for_ms(rd, &member),
+                                    now_ms);
         }
     }
     reg_iter_end(&nodes);

@@ -4,11 +4,16 @@
 
 #define UNTIL_KEY "imported"
 
-void reg_check_set_imported(struct reg_check *check, int64_t until_ms, struct buf *storage)
+void reg_check_set_imported(struct reg_check *check,
+                            struct reg_import_grace grace,
+                            struct buf *storage)
 {
     struct buf value = BUF_INIT;
     struct reg_list_builder map;
-    buf_put_u64(&value, (uint64_t)until_ms);
+    buf_put_u64(&value, (uint64_t)grace.until_ms);
+    if (grace.duration_ms != 0) {
+        buf_put_u64(&value, (uint64_t)grace.duration_ms);
+    }
     reg_list_begin(&map, storage);
     reg_list_add(&map, SLICE_LIT(UNTIL_KEY));
     reg_list_add(&map, buf_slice(&value));
@@ -17,11 +22,12 @@ void reg_check_set_imported(struct reg_check *check, int64_t until_ms, struct bu
     check->probe = (struct reg_probe){.kind = REG_PROBE_NONE, .header = reg_list_end(&map)};
 }
 
-int64_t reg_check_imported_until_ms(const struct reg_check *check)
+struct reg_import_grace reg_check_import_grace(const struct reg_check *check)
 {
     if (check->probe.kind != REG_PROBE_NONE) {
-        return 0;
+        return (struct reg_import_grace){0, 0};
     }
     struct rd value = rd_of(reg_map_value(check->probe.header, UNTIL_KEY));
-    return (int64_t)rd_u64(&value);
+    const int64_t until_ms = (int64_t)rd_u64(&value);
+    return (struct reg_import_grace){until_ms, (int64_t)rd_u64(&value)};
 }

@@ -17,11 +17,18 @@
 #define REG_IMPORTED_EXPIRED_OUTPUT \
     "Imported from a Consul snapshot, and no Rollcall agent has taken over this check"
 
-/* Marks @check as one from a snapshot, trusted until the Unix time @until_ms. The check then points
- * into @storage, which must be empty. */
-void reg_check_set_imported(struct reg_check *check, int64_t until_ms, struct buf *storage);
-/* Returns the time until which the status of @check is trusted, or 0 if it has no such mark. */
-int64_t reg_check_imported_until_ms(const struct reg_check *check);
+/* How long the status of a check from a snapshot is trusted. */
+struct reg_import_grace {
+    int64_t until_ms;    /* Unix time; 0: the check is not from a snapshot */
+    int64_t duration_ms; /* from the restore on; 0 before FEATURE_LOG_AGES */
+};
+
+/* Marks @check as one from a snapshot. The check then points into @storage, which must be empty. */
+void reg_check_set_imported(struct reg_check *check,
+                            struct reg_import_grace grace,
+                            struct buf *storage);
+/* Returns the grace period of @check, or zeros if it has no such mark. */
+struct reg_import_grace reg_check_import_grace(const struct reg_check *check);
 
 /* Returns true if @check, on the agent's own node, has a type but nothing to run. A Consul snapshot
  * has such checks, because it lacks their definitions. */

@@ -1,7 +1,9 @@
 /* The ends are looked for among the critical checks, and only when one of these has changed. */
 #include "registry/catalog/maintenance.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/date.h"
 #include "base/text/json_emit.h"
@@ -14,6 +16,8 @@
 
 #define SERVICE_PREFIX "_service_maintenance:"
 #define SLOT_SUFFIX "#period-"
+#define NS_PER_MS INT64_C(1000000)
+#define TIME_MAX_MS (INT64_MAX / NS_PER_MS)
 
 bool reg_is_maintenance(const struct reg_check *c)
 {
@@ -37,7 +41,18 @@ bool reg_check_is_local(struct reg_reader *rd, const struct reg_check *check)
     return local;
 }
 
-void reg_maintenance_define(struct buf *b, int64_t until_ns, struct slice period)
+void reg_maintenance_deadline(struct buf *b, int64_t until_ns, struct reg_now now)
+{
+    if (until_ns != 0 && now.epoch != 0) {
+        const int64_t left_ms = MAX(until_ns / NS_PER_MS - now.wall_ns / NS_PER_MS, 0);
+        buf_printf(b, "%" PRIu64 "-%" PRId64, now.epoch, now.clock_ms + left_ms);
+    }
+}
+
+void reg_maintenance_define(struct buf *b,
+                            int64_t until_ns,
+                            struct slice deadline,
+                            struct slice period)
 {
     if (until_ns == 0 && period.len == 0) {
         return;
@@ -46,6 +61,9 @@ void reg_maintenance_define(struct buf *b, int64_t until_ns, struct slice period
     json_obj(&j);
     if (until_ns != 0) {
         json_emit(&j, "Until:?", J_DATE(until_ns));
+    }
+    if (until_ns != 0 && deadline.len > 0) {
+        json_emit(&j, "Deadline:?", J(deadline));
     }
     if (period.len > 0) {
         json_emit(&j, "Period:?", J(period));
@@ -75,6 +93,29 @@ int64_t reg_maintenance_until(const struct reg_check *c)
     int64_t ns;
     const struct slice text = maintenance_field(c, "Until");
     return text.len > 0 && date_parse(text, &ns) == 0 ? ns : 0;
+}
+
+int64_t reg_maintenance_end_ns(const struct reg_check *check, struct reg_now now)
+{
+    const int64_t until_ns = reg_maintenance_until(check);
+    if (until_ns == 0 || now.epoch == 0) {
+        return until_ns;
+    }
+    const struct slice deadline = maintenance_field(check, "Deadline");
+    const struct slice epoch = slice_digits(deadline);
+    uint64_t deadline_ms;
+    if (epoch.len == deadline.len || slice_to_u64_or(epoch, UINT64_MAX, 0) != now.epoch ||
+        !slice_to_u64(slice_from(deadline, epoch.len + 1), UINT64_C(1) << 62, &deadline_ms)) {
+        return until_ns;
+    }
+    const int64_t end_ms = now.wall_ns / NS_PER_MS + (int64_t)deadline_ms - now.clock_ms;
+    return MAX(MIN(end_ms, TIME_MAX_MS), 1) * NS_PER_MS;
+}
+
+bool reg_maintenance_has_expired(const struct reg_check *check, struct reg_now now)
+{
+    const int64_t end_ns = reg_maintenance_end_ns(check, now);
+    return end_ns != 0 && end_ns <= now.wall_ns;
 }
 
 struct slice reg_maintenance_period(const struct reg_check *c)
@@ -150,13 +191,14 @@ bool maintenance_assign_slot(struct reg *r, struct reg_check *check, unsigned fi
     enum slot_fit fits[REG_MAINTENANCE_SLOTS];
     int64_t ends_ns[REG_MAINTENANCE_SLOTS] = {0};
     unsigned n_periods = 0;
+    const struct reg_now now = age_entry_time(r);
     for (unsigned slot = first; slot < REG_MAINTENANCE_SLOTS; slot++) {
         struct reg_check stored;
         const struct slice slot_id = reg_maintenance_id(id, check->service_id, slot);
         fits[slot] = slice_eq(slot_id, check->check_id) ? FIT_REQUESTED : FIT_FREE;
         if (rows_find_check(r, check->node, slot_id, &stored)) {
             fits[slot] = maintenance_fit(check, &stored);
-            ends_ns[slot] = reg_maintenance_until(&stored);
+            ends_ns[slot] = reg_maintenance_end_ns(&stored, now);
             n_periods += fits[slot] != FIT_NONE;
         }
     }
@@ -218,18 +260,19 @@ bool maintenance_apply_end(struct reg *r, const struct reg_txn_op *op)
 }
 
 /* Is it time to look at them? */
-static bool maintenance_is_due(struct reg_reader *rd, struct reg_maintenance *m, int64_t now_ns)
+static bool maintenance_is_due(struct reg_reader *rd, struct reg_maintenance *m, struct reg_now now)
 {
     const uint64_t index = reg_index(rd, REG_W_STATE_CHECKS, SLICE_LIT("critical"));
     const bool changed = index != m->index;
     m->index = index;
-    return changed || (m->next_ns != 0 && m->next_ns <= now_ns);
+    return changed ||
+           (m->next_ns != 0 && (m->next_ns <= now.wall_ns || m->next_ms <= now.clock_ms));
 }
 
 /* What is over, in the reader's bracket: up to REG_TXN_OPS_MAX checks that nobody looks after, or
  * one that an agent does (owner.h); returns how many. *@next_ns: when the next one is. */
 static unsigned maintenance_find(struct reg_reader *rd,
-                                 int64_t now_ns,
+                                 struct reg_now now,
                                  struct reg_txn_op *ops,
                                  int64_t *next_ns)
 {
@@ -240,12 +283,12 @@ static unsigned maintenance_find(struct reg_reader *rd,
     *next_ns = 0;
     reg_state_checks(rd, &it, SLICE_LIT("critical"));
     while (!full && reg_checks_next(&it, &c)) {
-        const int64_t until_ns = reg_maintenance_until(&c);
+        const int64_t until_ns = reg_maintenance_end_ns(&c, now);
         const bool owned = c.origin != REG_ORIGIN_CATALOG;
         if (until_ns != 0 && (*next_ns == 0 || until_ns < *next_ns)) {
             *next_ns = until_ns;
         }
-        if (until_ns != 0 && until_ns <= now_ns && (n == 0 || !owned)) {
+        if (until_ns != 0 && until_ns <= now.wall_ns && (n == 0 || !owned)) {
             ops[n++] =
                 (struct reg_txn_op){.kind = REG_TXN_CHECK, .verb = REG_TXN_DELETE, .check = c};
             full = owned || n == REG_TXN_OPS_MAX;
@@ -261,9 +304,14 @@ bool reg_maintenance_over(struct reg_reader *rd,
                           struct buf *cmd)
 {
     reg_read_begin(rd);
+    const struct reg_now now = reg_now(rd, now_ns);
     struct reg_txn_op *ops =
-        maintenance_is_due(rd, m, now_ns) ? calloc(REG_TXN_OPS_MAX, sizeof *ops) : NULL;
-    const unsigned n = ops == NULL ? 0 : maintenance_find(rd, now_ns, ops, &m->next_ns);
+        maintenance_is_due(rd, m, now) ? calloc(REG_TXN_OPS_MAX, sizeof *ops) : NULL;
+    unsigned n = 0;
+    if (ops != NULL) {
+        n = maintenance_find(rd, now, ops, &m->next_ns);
+        m->next_ms = now.clock_ms + m->next_ns / NS_PER_MS - now.wall_ns / NS_PER_MS;
+    }
     const bool has_periods = reg_reader_feature_version(rd) >= FEATURE_MAINTENANCE_PERIODS;
     for (unsigned i = 0; has_periods && i < n; i++) {
         ops[i] = reg_maintenance_end_op(&ops[i].check);

@@ -1,9 +1,11 @@
 /* Maintenance periods and their expiry.
  *
  * Each period is a critical check without a probe (docs/internals/consul.md 3.5), so an instance
- * returns when its last period ends. The check's definition can have two fields. "Until" is the
- * time at which the leader removes the check. "Period" identifies the x/maintenance request that
- * started it. The agent API has one period for each instance, with neither field.
+ * returns when its last period ends. The check's definition can have three fields. "Until" is the
+ * date on which the period ends. "Deadline" is the same moment on the log clock, as EPOCH-MS
+ * (core/age.h). The leader removes the check at the deadline, or on the date if the check has no
+ * deadline of this cluster. "Period" identifies the x/maintenance request that started it. The
+ * agent API has one period for each instance, with none of these fields.
  *
  * An instance has a fixed number of slots, each with its own check ID. Slot 0 has Consul's ID,
  * which is the only one that the agent API writes and deletes. From FEATURE_MAINTENANCE_PERIODS on,
@@ -12,6 +14,7 @@
 #define REGISTRY_MAINTENANCE_H_
 
 #include "registry/command.h"
+#include "registry/core/age.h"
 #include "registry/query/query.h"
 
 /* Is @c the maintenance of a node, or of an instance? */
@@ -20,14 +23,24 @@ bool reg_is_maintenance(const struct reg_check *c);
  * own checks, and the maintenance of a client agent or its instance that the catalog owns.
  * Call it inside a read transaction. */
 bool reg_check_is_local(struct reg_reader *rd, const struct reg_check *check);
-/* When it ends, in Unix ns; 0: when somebody ends it. */
+/* Returns the "Until" of @c in Unix ns, or 0. Decisions use reg_maintenance_end_ns(). */
 int64_t reg_maintenance_until(const struct reg_check *c);
+/* Returns the time at which @check ends by the wall clock of @now, or 0 if it has no end. */
+int64_t reg_maintenance_end_ns(const struct reg_check *check, struct reg_now now);
+/* Returns true if @check has an end that is not after @now. */
+bool reg_maintenance_has_expired(const struct reg_check *check, struct reg_now now);
 /* Returns the "Period" of @c, which may be empty. It points into the definition. */
 struct slice reg_maintenance_period(const struct reg_check *c);
 /* Returns the value of Period with which a request to x/maintenance selects @check. */
 struct slice reg_maintenance_selector(const struct reg_check *check);
 /* Appends a definition. Appends nothing if @until_ns is 0 and @period is empty. */
-void reg_maintenance_define(struct buf *b, int64_t until_ns, struct slice period);
+void reg_maintenance_define(struct buf *b,
+                            int64_t until_ns,
+                            struct slice deadline,
+                            struct slice period);
+/* Appends the "Deadline" for @until_ns by the wall clock of @now. Appends nothing if @until_ns is
+ * 0, or before FEATURE_LOG_AGES. */
+void reg_maintenance_deadline(struct buf *b, int64_t until_ns, struct reg_now now);
 /* Returns true if a period that ends at @a_ns ends before one that ends at @b_ns. 0 means never. */
 bool reg_maintenance_ends_before(int64_t a_ns, int64_t b_ns);
 
@@ -46,9 +59,11 @@ struct reg_txn_op reg_maintenance_end_op(const struct reg_check *c);
 /* For the leader: what it knows of ends, zeroed at first. */
 struct reg_maintenance {
     uint64_t index;  /* of the checks that it looked at last */
-    int64_t next_ns; /* the next end; 0: there is none */
+    int64_t next_ns; /* the next end by the wall clock; 0: there is none */
+    int64_t next_ms; /* the same moment by the log clock */
 };
-/* Outside of a bracket: append to @cmd a command that takes away some that are over at @now_ns.
+/* Outside of a bracket: append to @cmd a command that takes away some that are over. @now_ns
+ * is the wall clock, for the periods without a deadline.
  * False: none is. Call it again, until then. It costs nothing while no check has changed. */
 bool reg_maintenance_over(struct reg_reader *rd,
                           struct reg_maintenance *m,

@@ -166,9 +166,8 @@ static void rejoin_restore_check(struct reg *r,
         stored_must(reg_check_decode(buf_slice(&record), &check), "check");
         const bool gets_own_slot = r->feature_version >= FEATURE_MAINTENANCE_PERIODS &&
                                    reg_maintenance_period(&check).len > 0;
-        const int64_t until_ns = reg_maintenance_until(&check);
         if ((!exists || gets_own_slot) && slice_eq(check.service_id, service_id) &&
-            (until_ns == 0 || until_ns > r->wall_ns)) {
+            !reg_maintenance_has_expired(&check, age_entry_time(r))) {
             struct reg_result unused = {.ok = true};
             apply_register(
                 r, &(struct reg_register){.node.name = node, .checks = &check, .n_checks = 1},

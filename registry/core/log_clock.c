@@ -17,7 +17,9 @@
  *     "clock-jump" -> i64 trusted offset, i64 pending offset, i64 pending since */
 #include "registry/core/log_clock.h"
 
+#include "base/clock_boot.h"
 #include "base/jump_filter.h"
+#include "registry/core/age.h"
 #include "registry/core/state.h"
 
 static const struct slice clock_key = {"clock", 5};
@@ -35,6 +37,15 @@ static bool clock_read(struct reg *r, uint64_t raft_index, int64_t *ns)
     *ns = (int64_t)rd_u64(&it);
     stored_must(rd_done(&it) ? 0 : E_CORRUPT, "clock");
     return at == raft_index;
+}
+
+int64_t clock_stored_ns(struct tx *tx)
+{
+    struct slice row = {NULL, 0};
+    (void)tx_get(tx, T_META, clock_key, &row); /* a missing row reads as zeros */
+    struct rd in = rd_of(row);
+    (void)rd_u64(&in); /* the Raft index */
+    return (int64_t)rd_u64(&in);
 }
 
 static struct jump_filter jump_filter_read(struct reg *r)
@@ -93,6 +104,8 @@ void clock_step(struct reg *r, const struct reg_batch *batch, uint64_t raft_inde
     if (batch->feature_version >= FEATURE_CLOCK_FILTER) {
         jump_filter_step(r, batch->wall_ns, !continues);
     }
+    atomic_store(&r->last_entry_ms, clock_boot_ms());
+    age_record_entry(r, continues ? before : r->clock_ns);
 }
 
 bool clock_is_before(const struct reg *r, int64_t until_ns, int64_t lasts_ns)

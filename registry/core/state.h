@@ -123,6 +123,10 @@ struct reg {
     pthread_mutex_t readers_lock;            /* protects the next two fields */
     struct list readers;
     struct list check_listeners; /* registered.h */
+
+    /* For measuring the time since the last entry (age.h). */
+    atomic_uint_fast64_t last_entry_ms;  /* clock_boot_ms() at that entry, or at the start */
+    atomic_int_fast64_t clock_offset_ms; /* the log clock minus clock_boot_ms(); 0: unknown */
 };
 
 /* ---- store.c: transactions ---- */

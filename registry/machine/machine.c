@@ -5,10 +5,12 @@
 
 #include <stdlib.h>
 
+#include "base/clock_boot.h"
 #include "base/log/log.h"
 #include "registry/acl/acl_rows.h"
 #include "registry/catalog/commands.h"
 #include "registry/catalog/warmup.h"
+#include "registry/core/age.h"
 #include "registry/core/log_clock.h"
 #include "registry/gc/budget.h"
 #include "registry/history/history_writer.h"
@@ -121,6 +123,16 @@ void reg_apply(struct reg *r,
     entry_end(r);
     r->state.raft_index = raft_index;
     r->state.raft_term = raft_term;
+}
+
+bool reg_clock_tick_due(struct reg *r, struct buf *cmd)
+{
+    const bool due = reg_feature_version(r) >= FEATURE_LOG_AGES &&
+                     clock_boot_ms() >= atomic_load(&r->last_entry_ms) + REG_CLOCK_TICK_MS;
+    if (due) {
+        gc_command_noop(cmd);
+    }
+    return due;
 }
 
 bool reg_gc_due(struct reg *r, struct buf *cmd)

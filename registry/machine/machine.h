@@ -28,5 +28,7 @@ void reg_apply(struct reg *r,
 /* If garbage collection needs more entries, appends a command without effect and returns true. Any
  * thread of the leader may call it, and calls it again when that command is applied. */
 bool reg_gc_due(struct reg *r, struct buf *cmd);
+/* Works likewise if no entry has advanced the log clock for REG_CLOCK_TICK_MS (core/age.h). */
+bool reg_clock_tick_due(struct reg *r, struct buf *cmd);
 
 #endif

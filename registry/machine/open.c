@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock_boot.h"
 #include "base/log/log.h"
 #include "registry/catalog/catalog_state.h"
 #include "registry/catalog/commands.h"
@@ -141,6 +142,7 @@ int reg_open(struct reg **out, const struct reg_options *o, struct errmsg *e)
         store_free(r);
         return rc;
     }
+    atomic_store(&r->last_entry_ms, clock_boot_ms());
     atomic_store(&r->published_acls, r->state.index);
     store_publish(r);
     atomic_store(&r->published, r->state.index);

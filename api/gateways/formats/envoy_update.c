@@ -16,6 +16,7 @@
 #include "base/hash.h"
 #include "base/hash_map.h"
 #include "base/vector.h"
+#include "registry/core/age.h"
 #include "registry/core/history_read.h"
 
 enum {
@@ -154,9 +155,9 @@ void envoy_render_cluster_update(struct rendering *ctx,
     struct api_req *r = ctx->r;
     struct cluster_list list = {.json = json_to(out)};
     /* A lost permission can stop the route updates, so the retention does not end meanwhile. */
-    const int64_t now_ms =
-        lost != NULL ? reg_time_of(r->reader, running) : clock_wall_ns() / 1000000;
-    const uint64_t recent = reg_index_at(r->reader, now_ms - RETENTION_MS);
+    const uint64_t recent =
+        lost != NULL ? reg_index_at(r->reader, reg_time_of(r->reader, running) - RETENTION_MS)
+                     : reg_index_before(r->reader, RETENTION_MS, clock_wall_ns());
     const uint64_t since = running < recent ? running : recent;
     cluster_list_add_lost(&list, ctx, route_table(r), lost);
     cluster_list_add(&list, ctx, true);
@@ -179,9 +180,8 @@ void envoy_render_cluster_update(struct rendering *ctx,
 /* Returns true if Envoy lacks a route change that is older than a normal update takes. */
 static bool routes_are_late(struct api_req *r, uint64_t running)
 {
-    const int64_t ahead_ns = (int64_t)(GATEWAY_OUTDATED_S - UPDATE_S) * 1000000000;
     const struct acl *caller = reg_read_as(r->reader, NULL);
-    const bool is_late = running < gateway_due_index(r->reader, clock_wall_ns() + ahead_ns);
+    const bool is_late = running < gateway_due_index(r->reader, UPDATE_S, clock_wall_ns());
     (void)reg_read_as(r->reader, caller);
     return is_late;
 }
@@ -197,7 +197,7 @@ enum envoy_route_step envoy_next_route_step(struct api_req *r,
     if (running == 0 || route_access_check(r, route_table(r), true).denial != NULL) {
         return ENVOY_UPDATE; /* without the permission, a missing cluster cannot arrive */
     }
-    const uint64_t now_s = (uint64_t)clock_wall_ns() / 1000000000;
+    const uint64_t now_s = (uint64_t)reg_now(r->reader, clock_wall_ns()).clock_ms / 1000;
     const char *waiting = handler_printf(r, "%" PRIu64 "-waiting-", running);
     if (slice_starts(current, slice_str(waiting))) {
         const uint64_t start_s =

@@ -4,11 +4,12 @@
 #include <sys/param.h>
 
 #include "base/date.h"
+#include "registry/core/age.h"
 #include "registry/history/history.h"
 #include "registry/routes/due_instances.h"
 #include "registry/routes/route_split.h"
 
-static const int64_t s_ns = 1000000000;
+static const int64_t s_ms = 1000;
 
 const char *const report_members[REPORT_MEMBERS] = {"Format",  "Index",   "Since",   "Seen",
                                                     "Refused", "Waiting", "Released"};
@@ -27,6 +28,13 @@ bool gateway_record_date(struct slice raw, int64_t *ns)
     return raw.len > 2 && date_parse(slice_of(raw.p + 1, raw.len - 2), ns) == 0;
 }
 
+static uint64_t gateway_record_stored_index(const struct reg_kv *e, const char *name)
+{
+    struct rj_value v;
+    return rj_member(e->value, name, &v) ? slice_to_u64_or(v.raw, e->modify_index, e->modify_index)
+                                         : e->modify_index;
+}
+
 bool gateway_record_read(const struct reg_kv *e, struct gateway_record *out)
 {
     const size_t prefix = sizeof GATEWAY_PREFIX - 1;
@@ -34,6 +42,8 @@ bool gateway_record_read(const struct reg_kv *e, struct gateway_record *out)
     for (int i = 0; i < REPORT_MEMBERS; i++) {
         out->raw[i] = gateway_record_member(e->value, (enum report_member)i);
     }
+    out->seen_index = gateway_record_stored_index(e, REPORT_SEEN_INDEX);
+    out->waiting_index = gateway_record_stored_index(e, REPORT_WAITING_INDEX);
     struct rj_value flag;
     out->reports_each_index = rj_member(e->value, REPORT_EACH_INDEX, &flag);
     out->lists_instances = rj_member(e->value, REPORT_INSTANCES, &flag);
@@ -42,9 +52,25 @@ bool gateway_record_read(const struct reg_kv *e, struct gateway_record *out)
            gateway_record_date(out->raw[REPORT_SEEN], &out->seen_ns);
 }
 
-bool gateway_record_forgotten(const struct gateway_record *p, int64_t now_ns)
+void gateway_record_measure(struct reg_reader *rd, struct gateway_record *p, int64_t now_ns)
 {
-    return now_ns - p->seen_ns > GATEWAY_FORGOTTEN_S * s_ns;
+    p->age_ms = reg_age(rd, p->seen_index, p->seen_ns, now_ns).min_ms;
+}
+
+int64_t gateway_record_waiting_ms(struct reg_reader *rd,
+                                  const struct gateway_record *p,
+                                  int64_t now_ns)
+{
+    int64_t since_ns;
+    return gateway_record_date(gateway_record_member(p->raw[REPORT_WAITING], REPORT_SINCE),
+                               &since_ns)
+               ? reg_age(rd, p->waiting_index, since_ns, now_ns).min_ms
+               : 0;
+}
+
+bool gateway_record_forgotten(const struct gateway_record *p)
+{
+    return p->age_ms > GATEWAY_FORGOTTEN_S * s_ms;
 }
 
 uint64_t gateway_record_index(const struct gateway_record *p)
@@ -83,12 +109,12 @@ static void last_route_change_find(void *arg)
     route_splits_each(last->reader, last_route_change_note_split, last);
 }
 
-uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns)
+uint64_t gateway_due_index(struct reg_reader *rd, int age_s, int64_t now_ns)
 {
     struct reg_history history;
     reg_history(rd, &history);
     const uint64_t newest = reg_index(rd, REG_W_ROUTES, slice_of(NULL, 0)); /* 1 without routes */
-    const uint64_t then = reg_index_at(rd, (now_ns - GATEWAY_OUTDATED_S * s_ns) / 1000000);
+    const uint64_t then = reg_index_before(rd, age_s * s_ms, now_ns);
     /* If history starts after that time, as after a restore, only changes before its start are due. */
     struct last_route_change last = {rd, .limit = then != 0 ? then : history.from_index - 1};
     if (history.from_index == 0 || newest <= last.limit) {
@@ -100,26 +126,28 @@ uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns)
 
 struct gateway_due gateway_due_of(struct reg_reader *rd, int64_t now_ns)
 {
-    return (struct gateway_due){gateway_due_index(rd, now_ns), due_instances_index()};
+    return (struct gateway_due){gateway_due_index(rd, GATEWAY_OUTDATED_S, now_ns),
+                                due_instances_index()};
 }
 
 /* Other programs report an index without an effect on them only with their periodic report. */
-static bool is_outdated(const struct gateway_record *p, struct gateway_due due, int64_t now_ns)
+static bool is_outdated(const struct gateway_record *p, struct gateway_due due)
 {
     const uint64_t due_index = MAX(due.routes, p->lists_instances ? due.instances : 0);
     const int64_t allowed_s = GATEWAY_OUTDATED_S + (p->reports_each_index ? 0 : GATEWAY_PERIOD_S);
-    return gateway_record_index(p) < due_index && now_ns - p->seen_ns > allowed_s * s_ns;
+    return gateway_record_index(p) < due_index && p->age_ms > allowed_s * s_ms;
 }
 
 enum gateway_state gateway_record_state(const struct gateway_record *p,
                                         struct gateway_due due,
                                         int64_t now_ns)
 {
-    return now_ns - p->seen_ns > GATEWAY_SILENT_S * s_ns ? GATEWAY_SILENT
-           : p->raw[REPORT_REFUSED].len > 0              ? GATEWAY_REFUSED
-           : p->raw[REPORT_WAITING].len > 0              ? GATEWAY_WAITING
-           : is_outdated(p, due, now_ns)                 ? GATEWAY_OUTDATED
-                                                         : GATEWAY_CURRENT;
+    (void)now_ns; /* gateway_record_measure() has set the age */
+    return p->age_ms > GATEWAY_SILENT_S * s_ms ? GATEWAY_SILENT
+           : p->raw[REPORT_REFUSED].len > 0    ? GATEWAY_REFUSED
+           : p->raw[REPORT_WAITING].len > 0    ? GATEWAY_WAITING
+           : is_outdated(p, due)               ? GATEWAY_OUTDATED
+                                               : GATEWAY_CURRENT;
 }
 
 void gateway_record_explain(struct buf *out,
@@ -150,7 +178,11 @@ bool gateway_record_next(struct reg_iter *it,
     struct reg_kv e;
     while (*seen < 2 * GATEWAYS_MAX && reg_kvs_next(it, &e)) {
         ++*seen;
-        if (gateway_record_read(&e, out) && !gateway_record_forgotten(out, now_ns)) {
+        if (!gateway_record_read(&e, out)) {
+            continue;
+        }
+        gateway_record_measure(it->rd, out, now_ns);
+        if (!gateway_record_forgotten(out)) {
             return true;
         }
     }

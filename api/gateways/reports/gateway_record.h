@@ -23,12 +23,17 @@ enum report_member {
 extern const char *const report_members[REPORT_MEMBERS];
 #define REPORT_EACH_INDEX "EachIndex" /* stores X-Rollcall-Each-Index, and is not shown */
 #define REPORT_INSTANCES "Instances"  /* likewise X-Rollcall-Instances */
+/* These are not shown either. Without them, the key's ModifyIndex applies. */
+#define REPORT_SEEN_INDEX "SeenIndex"       /* of the gateway's last report */
+#define REPORT_WAITING_INDEX "WaitingIndex" /* of its first report of the change that waits */
 
 /* Views of the key and its value. */
 struct gateway_record {
     struct slice name;
     struct slice raw[REPORT_MEMBERS]; /* as JSON; empty: null, or absent */
     int64_t seen_ns;
+    uint64_t seen_index, waiting_index;
+    int64_t age_ms; /* of the report; see gateway_record_measure() */
     bool reports_each_index;
     bool lists_instances; /* its index includes those of the services that have routes */
 };
@@ -41,18 +46,24 @@ struct gateway_due {
 
 /* False: the key holds no report. */
 bool gateway_record_read(const struct reg_kv *e, struct gateway_record *out);
+/* Sets the age of the report (registry/core/age.h). @now_ns is the wall clock. */
+void gateway_record_measure(struct reg_reader *rd, struct gateway_record *p, int64_t now_ns);
+/* Returns how long the gateway has delayed a change, or 0. */
+int64_t gateway_record_waiting_ms(struct reg_reader *rd,
+                                  const struct gateway_record *p,
+                                  int64_t now_ns);
 /* The next one that counts at @now_ns. @it: of the keys with the prefix; *@seen begins with 0, and
  * bounds how many are looked at. */
 bool gateway_record_next(struct reg_iter *it,
                          unsigned *seen,
                          int64_t now_ns,
                          struct gateway_record *out);
-bool gateway_record_forgotten(const struct gateway_record *p, int64_t now_ns);
+bool gateway_record_forgotten(const struct gateway_record *p);
 /* Returns the index of the routes that the gateway runs, or 0. */
 uint64_t gateway_record_index(const struct gateway_record *p);
-/* Returns the index of the last route change that every gateway should have reported by now. */
-uint64_t gateway_due_index(struct reg_reader *rd, int64_t now_ns);
-/* Likewise, also for the changes of instances. */
+/* Returns the index of the last route change that is at least @age_s old. */
+uint64_t gateway_due_index(struct reg_reader *rd, int age_s, int64_t now_ns);
+/* Returns the changes of routes and instances that every gateway should have reported by now. */
 struct gateway_due gateway_due_of(struct reg_reader *rd, int64_t now_ns);
 enum gateway_state gateway_record_state(const struct gateway_record *p,
                                         struct gateway_due due,

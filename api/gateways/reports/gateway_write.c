@@ -52,9 +52,11 @@ static const struct decode_object report_object = {
     false,           false};
 
 /* The report that a key with this value is. */
-static bool report_of(struct slice value, struct gateway_record *out)
+static bool report_of(const struct reg_kv *stored, struct gateway_record *out)
 {
-    const struct reg_kv e = {.key = SLICE_LIT(GATEWAY_PREFIX "x"), .value = value};
+    const struct reg_kv e = {.key = SLICE_LIT(GATEWAY_PREFIX "x"),
+                             .value = stored->value,
+                             .modify_index = stored->modify_index};
     return gateway_record_read(&e, out);
 }
 
@@ -95,12 +97,16 @@ static void put_newer(struct json *j,
                          in->error.len < GATEWAY_ERROR_MAX ? in->error.len : GATEWAY_ERROR_MAX)));
 }
 
-/* @before: the value that the key has now; may be empty. */
-static void encode_report(struct buf *out, const struct report_in *in, struct slice before)
+/* @stored: the key as it is now; its value may be empty. */
+static void encode_report(struct buf *out,
+                          const struct report_in *in,
+                          const struct reg_kv *stored,
+                          bool has_indexes)
 {
+    const struct slice before = stored->value;
     const int64_t now_ns = clock_wall_ns();
     struct gateway_record was;
-    (void)report_of(before, &was); /* what is missing stays empty */
+    (void)report_of(stored, &was); /* what is missing stays empty */
     struct json j = json_to(out);
     json_emit(&j, "{Format:?,Index:?,Since:?,Seen:?", J(in->format), J(in->index),
               J_DATE(since_of(in->since, since_at(before, in->index), now_ns)), J_DATE(now_ns));
@@ -112,6 +118,10 @@ static void encode_report(struct buf *out, const struct report_in *in, struct sl
     }
     put_newer(&j, REPORT_REFUSED, in->refused, was.raw[REPORT_REFUSED], now_ns);
     put_newer(&j, REPORT_WAITING, in->waiting, was.raw[REPORT_WAITING], now_ns);
+    if (has_indexes && in->waiting != NULL &&
+        since_at(was.raw[REPORT_WAITING], in->waiting->index).len > 0) {
+        json_emit(&j, "?:?", J(REPORT_WAITING_INDEX), J(was.waiting_index));
+    }
     if (in->waiting != NULL && was.raw[REPORT_RELEASED].len > 0) {
         json_key(&j, report_members[REPORT_RELEASED]); /* it has not heard of that yet */
         json_raw(&j, was.raw[REPORT_RELEASED]);
@@ -120,7 +130,7 @@ static void encode_report(struct buf *out, const struct report_in *in, struct sl
 }
 
 /* The report @before, whose gateway may take what waits. False: nothing does. */
-static bool encode_release(struct buf *out, struct slice before)
+static bool encode_release(struct buf *out, const struct reg_kv *before, bool has_indexes)
 {
     struct gateway_record p;
     struct json j = json_to(out);
@@ -130,6 +140,10 @@ static bool encode_release(struct buf *out, struct slice before)
     p.raw[REPORT_RELEASED] = gateway_record_member(p.raw[REPORT_WAITING], REPORT_INDEX);
     json_obj(&j);
     gateway_record_members(&j, &p);
+    if (has_indexes) {
+        json_emit(&j, "?:?,?:?", J(REPORT_SEEN_INDEX), J(p.seen_index), J(REPORT_WAITING_INDEX),
+                  J(p.waiting_index));
+    }
     json_obj_end(&j);
     return true;
 }
@@ -148,7 +162,9 @@ static unsigned clear_forgotten(struct api_req *r,
     unsigned living = 0;
     reg_kvs(r->reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     for (unsigned seen = 0; seen < 2 * GATEWAYS_MAX && reg_kvs_next(&it, &e); seen++) {
-        if (!gateway_record_read(&e, &p) || !gateway_record_forgotten(&p, now_ns)) {
+        const bool is_report = gateway_record_read(&e, &p);
+        gateway_record_measure(r->reader, &p, now_ns);
+        if (!is_report || !gateway_record_forgotten(&p)) {
             living++;
         } else if (*n_ops < REG_TXN_OPS_MAX && !slice_eq(e.key, key)) {
             ops[(*n_ops)++] = (struct reg_txn_op){
@@ -187,10 +203,11 @@ static struct refusal report_command(struct api_req *r,
     reg_read_begin(r->reader);
     const struct acl *as = reg_read_as(r->reader, NULL);
     const bool known = reg_kv_find(r->reader, buf_slice(key), &before);
+    const bool has_indexes = reg_reader_feature_version(r->reader) >= FEATURE_LOG_AGES;
     if (in != NULL) {
-        encode_report(value, in, before.value);
+        encode_report(value, in, &before, has_indexes);
     } else {
-        good = encode_release(value, before.value);
+        good = encode_release(value, &before, has_indexes);
     }
     const unsigned living = clear_forgotten(r, buf_slice(key), ops, &n_ops);
     (void)reg_read_as(r->reader, as);
@@ -266,9 +283,8 @@ enum { POLL_GAP_S = 10 };
 /* Is there news of a gateway that runs the routes of @index, of which @was is known? */
 static bool poll_is_news(const struct gateway_record *was, uint64_t index)
 {
-    const int64_t s_ns = 1000000000;
     const bool changed = report_index(was->raw[REPORT_INDEX]) != index;
-    return clock_wall_ns() - was->seen_ns > (changed ? POLL_GAP_S : GATEWAY_PERIOD_S) * s_ns;
+    return was->age_ms > (changed ? POLL_GAP_S : GATEWAY_PERIOD_S) * INT64_C(1000);
 }
 
 struct poll_continuation {
@@ -287,7 +303,7 @@ static void on_noted(struct api_req *r, int status, const struct reg_result *res
 
 void gateway_poll_note(struct api_req *r, const struct gateway_poll *p, api_call_fn then)
 {
-    struct gateway_record was = {.seen_ns = 0};
+    struct gateway_record was;
     struct reg_kv e;
     const struct report_in in = {.format = p->format, .index = p->runs, .each_index = true};
     struct errmsg ignored;
@@ -302,10 +318,11 @@ void gateway_poll_note(struct api_req *r, const struct gateway_poll *p, api_call
     }
     reg_read_begin(r->reader);
     const struct acl *as = reg_read_as(r->reader, NULL);
-    if (reg_kv_find(r->reader, buf_slice(key), &e)) {
-        (void)gateway_record_read(&e, &was); /* else it is as none */
+    bool due = !reg_kv_find(r->reader, buf_slice(key), &e) || !gateway_record_read(&e, &was);
+    if (!due) {
+        gateway_record_measure(r->reader, &was, clock_wall_ns());
+        due = poll_is_news(&was, p->runs);
     }
-    const bool due = poll_is_news(&was, p->runs);
     (void)reg_read_as(r->reader, as);
     reg_read_end(r->reader);
     if (!due || report_command(r, p->name, &in, cmd).status != 0 || !api_has_capacity(r, cmd)) {

@@ -128,7 +128,9 @@ def test_table_has_every_path_that_is_read_and_written():
             assert any(each.startswith(path.split("{")[0]) for each in written), path
 
 
-@pytest.mark.parametrize("definition", [{"Until": "soon"}, {"Period": "all"}, {"Period": "1" * 65}])
+@pytest.mark.parametrize(
+    "definition", [{"Until": "soon"}, {"Deadline": '"'}, {"Period": "all"}, {"Period": "1" * 65}]
+)
 def test_invalid_maintenance_definition_is_rejected(state, definition):
     check = {"CheckID": "_service_maintenance:web-1", "Definition": definition}
     assert state[0].request("PUT", CATALOG, {**NODE, "Check": check}).status == 400

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from tests.support.clock_shim import Clocks
+from tests.support.clock_shim import Clocks, pass_time
 from tests.support.harness import until
 from tests.system.client_agents.registrations import REGISTER, wait_synced
 from tests.system.console.helpers import add_instance
@@ -73,8 +73,8 @@ class Model:
             return
         ids = self.rng.choice([None, self.rng.sample(sorted(self.active), 2)])
         end = self.rng.choice([0, self.hour + 1, self.hour + 2])
-        reason, time = f"r{len(self.started)}", in_hours(end - 0.5) if end else ""
-        response = send(self.leader, IDs=ids, Enable=True, Reason=reason, Until=time)
+        reason, time = f"r{len(self.started)}", f"{end - self.hour - 0.5}h" if end else ""
+        response = send(self.leader, IDs=ids, Enable=True, Reason=reason, Duration=time)
         self.started[reason] = {"ids": ids and sorted(ids), "end": end, "response": response}
         for name in ids or self.active:
             self.active[name].add(reason)
@@ -121,7 +121,7 @@ class Model:
 
     def advance_clock(self):
         self.hour += 1
-        self.clocks.shift(self.hour * 3600, self.hour * 3600)  # a lone wall clock jump is ignored
+        pass_time(self.leader, {self.leader: self.clocks}, 3600)
         self.remove(self.active, self.expired())
 
     def restart_agent(self):

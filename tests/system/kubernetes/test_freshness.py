@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.support.clock_shim import Clocks
+from tests.support.clock_shim import Clocks, pass_time
 from tests.support.gauges import blocked_queries
 from tests.support.harness import until
 from tests.system.kubernetes.heartbeats import PREFIX, FakeSync, running_sync, state
@@ -272,7 +272,7 @@ def test_free_lock_stays_outdated_through_a_restart(server, tmp_path):
     running_sync(node, "dead").release()
     running_sync(node, "once", Once=True).release()
     running_sync(node, "previous", Heartbeat=None).release()
-    clocks.shift(wall_s=60)
+    pass_time(node, {node: clocks}, 60)
     node.restart()
     expected = {"dead": NO_PROCESS, "held": "", "once": "", "previous": NO_PROCESS}
     assert reasons(node) == expected

@@ -1,11 +1,10 @@
 """The state of a gateway compares the index in its report with that of the routes."""
 
-import json
 import time
-from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from tests.support.clock_shim import Clocks, pass_time
 from tests.support.harness import until
 from tests.system.console.helpers import NO_HISTORY
 from tests.system.routes.watcher import publish, wait_state, watcher_factory
@@ -18,27 +17,30 @@ def states(node, path="/v1/routes/gateways"):
     return {each["Name"]: each["State"] for each in node.get(path)}
 
 
-def store_report(node, name, index, age_s, each_index=True):
-    seen = (datetime.now(UTC) - timedelta(seconds=age_s)).strftime("%Y-%m-%dT%H:%M:%SZ")
-    report = {"Format": "nginx", "Index": index, "Since": seen, "Seen": seen}
-    report |= {"EachIndex": True} if each_index else {}
-    node.put(f"/v1/kv/rollcall/gateways/{name}", json.dumps(report))
+def report(node, name, index, each_index=True):
+    headers = {"X-Rollcall-Each-Index": "true"} if each_index else {}
+    node.put(f"/v1/routes/gateways/{name}", {"Format": "nginx", "Index": index}, headers=headers)
 
 
-def test_states_without_history(server):
-    node = server(config=NO_HISTORY)
-    store_report(node, "before-any-route", 0, 240)
+def test_states_without_history(server, tmp_path):
+    clocks = Clocks(tmp_path)
+    node = server(config=NO_HISTORY, env=clocks.env)
+    report(node, "before-any-route", 0)
+    pass_time(node, {node: clocks}, 240)
     assert states(node) == {"before-any-route": "current"}
     publish(node, "/new")
     index = int(node.request("GET", "/v1/routes/render/nginx").headers["X-Consul-Index"])
-    store_report(node, "idle", index, 240)
-    store_report(node, "behind", 2, 240)
-    store_report(node, "gone", index, 1000)
+    report(node, "gone", index)
+    pass_time(node, {node: clocks}, 600)
+    # The previous release does not report an index that leaves its configuration unchanged.
+    report(node, "previous-stopped", 2, each_index=False)
+    pass_time(node, {node: clocks}, 160)
+    report(node, "previous-idle", 2, each_index=False)
+    for name, runs in {"before-any-route": 0, "idle": index, "behind": 2}.items():
+        report(node, name, runs)
+    pass_time(node, {node: clocks}, 240)
     expected = {"idle": "current", "behind": "outdated", "gone": "silent"}
     expected["before-any-route"] = "outdated"
-    # The previous release does not report an index that leaves its configuration unchanged.
-    store_report(node, "previous-idle", 2, 240, each_index=False)
-    store_report(node, "previous-stopped", 2, 400, each_index=False)
     expected |= {"previous-idle": "current", "previous-stopped": "outdated"}
     assert states(node) == states(node, "/v1/x/gateways") == expected
     explained = node.cli("explain", "-as=gateway", "-gateway=behind", "kept").stdout.decode()
