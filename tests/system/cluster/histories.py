@@ -3,6 +3,7 @@
 import json
 import shutil
 
+from tests.packaging.debian.mixed_cluster import HASH_INTERVAL
 from tests.support.harness import until
 
 CONFIG = {"autopilot": {"server_stabilization_time": "0s"}}
@@ -25,6 +26,14 @@ def wait_same_state(nodes):
             return len(states) == 1 and responses[0].status == 200
 
         until(f"the same response to {path}", agree)
+
+
+def compare_state_hashes(servers):
+    """Write until the servers have compared their hashes. A server whose state differs exits."""
+    leader = servers.leader()
+    for number in range(HASH_INTERVAL + 1):
+        leader.put("/v1/kv/counter", str(number))
+    wait_same_state(servers)
 
 
 def wait_members(nodes):
