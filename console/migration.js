@@ -42,6 +42,10 @@ function statusRows({ Phase, Since, Consul, Writer, Failure, Mirror, Hosts }) {
     ['Hosts moved', of(Hosts.Moved, Hosts.Moved + Hosts.Remaining)],
     ['Being moved', names(Hosts.Moving)],
     ['Still on Consul', names(Hosts.RemainingNames.slice(0, NAMES_SHOWN_MAX), Hosts.Remaining)],
+    [
+      'Consul agents without services',
+      names((Hosts.WithoutServicesNames ?? []).slice(0, NAMES_SHOWN_MAX), Hosts.WithoutServices),
+    ],
     ['Last failure', Failure],
   ];
 }

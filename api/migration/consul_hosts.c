@@ -36,13 +36,19 @@ void consul_hosts_count(struct reg_reader *reader, struct consul_hosts *out)
     while (reg_nodes_next(&all, &node)) {
         if (reg_node_is_client_agent(reader, node.name)) {
             out->moved++;
-        } else if (consul_hosts_has_agent(reader, node.name) &&
-                   hosts_has_services(reader, node.name)) {
+        } else if (!consul_hosts_has_agent(reader, node.name)) {
+            continue;
+        } else if (hosts_has_services(reader, node.name)) {
             if (out->remaining < CONSUL_HOSTS_LISTED) {
                 out->examples[out->remaining] = node.name;
             }
             out->remaining++;
             out->server = consul_hosts_is_server(reader, node.name) ? node.name : out->server;
+        } else if (!consul_hosts_is_server(reader, node.name)) {
+            if (out->without_services < CONSUL_HOSTS_LISTED) {
+                out->examples_without_services[out->without_services] = node.name;
+            }
+            out->without_services++;
         }
     }
     reg_iter_end(&all);

@@ -11,6 +11,9 @@ struct consul_hosts {
     unsigned remaining;                         /* running Consul agents that have services */
     struct slice examples[CONSUL_HOSTS_LISTED]; /* the first of those; they point into the store */
     struct slice server;                        /* one of those that is a Consul server, or empty */
+    /* Running Consul client agents without services. Programs may still use them for lookups. */
+    unsigned without_services;
+    struct slice examples_without_services[CONSUL_HOSTS_LISTED];
 };
 
 /* The advice for a Consul server that has services. */

@@ -20,6 +20,9 @@ static void status_render_hosts(struct api_req *r,
     }
     json_emit(j, "Hosts:{Moved:?,Remaining:?", J(hosts.moved), J(hosts.remaining));
     json_put_strs(j, "RemainingNames", hosts.examples, MIN(hosts.remaining, CONSUL_HOSTS_LISTED));
+    json_put_u64(j, "WithoutServices", hosts.without_services);
+    json_put_strs(j, "WithoutServicesNames", hosts.examples_without_services,
+                  MIN(hosts.without_services, CONSUL_HOSTS_LISTED));
     json_emit(j, "RemainingServer:?,Moving:[", J(hosts.server));
     for (struct rd all = rd_of(state->moving); migration_moving_next(&all, &moving);) {
         json_str(j, moving.node);

@@ -49,6 +49,9 @@ static void status_add_progress(struct cli_call *call, struct table *table, cons
                     "Being moved:", status_names(call, moving, (long long)json_array_size(moving)));
     status_add_text(table, "Still on Consul:",
                     status_names(call, json_object_get(hosts, "RemainingNames"), remaining));
+    status_add_text(table, "Consul agents without services:",
+                    status_names(call, json_object_get(hosts, "WithoutServicesNames"),
+                                 object_int(hosts, "WithoutServices")));
 }
 
 static const char *status_writer(const json_t *status)
@@ -81,8 +84,12 @@ static const char *status_next_step(struct cli_call *call,
     if (object_int(hosts, "Remaining") > 0) {
         return "rollcall follow move-host NODE";
     }
-    return follow_check_step(call, status, FOLLOW_TAKE_OVER, other) != 0
-               ? other->text
+    if (follow_check_step(call, status, FOLLOW_TAKE_OVER, other) != 0) {
+        return other->text;
+    }
+    return object_int(hosts, "WithoutServices") > 0
+               ? "replace or stop the Consul agents without services, whose lookups would return "
+                 "outdated data; then rollcall follow take-over -exec=COMMAND"
                : "rollcall follow take-over -exec=COMMAND";
 }
 

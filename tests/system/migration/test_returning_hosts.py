@@ -105,3 +105,19 @@ def test_two_running_agents_prevent_the_take_over(node, consul, agent):
     consul.start_agent("host-a")
     assert "running agent on the host host-a" in take_over(node, consul, status=1)
     assert nodes_with(node, "newer", "?passing") == ["host-a"] and agent.running
+
+
+@pytest.mark.ci
+@pytest.mark.consuls(STAND_IN)
+def test_status_names_a_consul_agent_without_services(node, consul):
+    consul.stop_agent("host-a")
+    alive = {"CheckID": "serfHealth", "Name": "Serf Health Status", "Status": "passing"}
+    consul.put("/v1/catalog/register", {"Node": "edge", "Address": "192.0.2.7", "Check": alive})
+    register(consul, "external", "db")
+    until("the mirror", lambda: hosts(node) == (0, []) and nodes_with(node, "db"))
+    assert node.get(STATUS)["Hosts"]["WithoutServicesNames"] == ["edge"]
+    output = node.output("follow", "status")
+    assert "edge" in output and "outdated data" in output
+
+    consul.put("/v1/catalog/deregister", {"Node": "edge"})
+    until("the next step", lambda: "outdated data" not in node.output("follow", "status"))
