@@ -15,7 +15,8 @@ enum {
     WARNING_MIN_S = 3600 /* nobody could act on a shorter warning */
 };
 
-enum caller_kind { CALLER_REJECTED, CALLER_EXPIRING, CALLER_KINDS, CALLER_VALID = CALLER_KINDS };
+enum caller_kind { CALLER_REJECTED, CALLER_EXPIRING, CALLER_VALID };
+enum { CALLER_KINDS = CALLER_VALID }; /* the kinds that have a table */
 
 struct caller_entry {
     struct tls_caller caller;
@@ -115,7 +116,7 @@ uint8_t callers_observe(const struct tls_caller *caller, const char *address, ui
     const enum caller_kind kind = caller_kind_of(caller);
     uint8_t handle = 0;
     pthread_mutex_lock(&lock);
-    for (enum caller_kind other = 0; other < CALLER_KINDS; other++) {
+    for (enum caller_kind other = 0; other < CALLER_VALID; other++) {
         struct caller_entry *entry =
             other == kind ? NULL : callers_find(other, caller->name, address, now_ms);
         if (entry != NULL && !entry->is_shared) {
@@ -150,7 +151,7 @@ void callers_each(void (*each)(void *arg, const struct tls_caller *caller, const
                   uint64_t now_ms)
 {
     pthread_mutex_lock(&lock);
-    for (enum caller_kind kind = 0; kind < CALLER_KINDS; kind++) {
+    for (enum caller_kind kind = 0; kind < CALLER_VALID; kind++) {
         for (unsigned i = 0; i < used[kind]; i++) {
             const struct caller_entry *entry = &entries[kind][i];
             if (caller_entry_is_live(entry, now_ms) && !entry->is_replaced) {
