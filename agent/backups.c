@@ -1,9 +1,15 @@
 /* One thread, which looks once a second whether this server leads and a snapshot is due. */
 #include "agent/backups.h"
 
+#include <errno.h>
 #include <inttypes.h>
+#include <libgen.h>
 #include <pthread.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/log/log.h"
@@ -19,7 +25,7 @@
 #define TASK "snapshot"
 #define DIRECTORY_TASK "snapshot_directory" /* fails while it belongs to another cluster */
 
-enum { POLL_MS = 1000, RETRY_MAX_MS = 5 * 60 * 1000, MS_NS = 1000000 };
+enum { POLL_MS = 1000, CHECK_MS = 5000, RETRY_MAX_MS = 5 * 60 * 1000, MS_NS = 1000000 };
 
 struct backups {
     struct backups_options options;
@@ -31,6 +37,9 @@ struct backups {
     /* The thread's. */
     bool leads;
     uint64_t next_ms; /* monotonic: when the next one is due */
+    uint64_t check_ms; /* monotonic: when the directory is checked next */
+    bool is_unwritable; /* at the last check */
+    bool has_failed;    /* the last snapshot of this leader */
     unsigned metric_saved;
     unsigned metric_failures;
 };
@@ -115,6 +124,8 @@ static uint64_t backups_run(struct backups *b)
         return UINT64_MAX;
     }
     task_set_failing(TASK, rc != 0);
+    b->has_failed = rc != 0;
+    b->check_ms = 0;
     if (rc != 0) {
         metrics_count(b->metric_failures, 1);
         log_error("agent", "Failed to save a scheduled snapshot: error=\"%s\"", e.text);
@@ -135,6 +146,40 @@ static uint64_t backups_first_due(const struct backups *b)
            (rests ? (uint64_t)((b->options.settings.interval_ns - age_ns) / MS_NS) : 0);
 }
 
+/* Returns 0 if this process may create files in the directory @dir, or may create it. */
+static int backups_check_access(const char *dir, struct errmsg *e)
+{
+    char parent[PATH_MAX];
+    struct stat status;
+    (void)snprintf(parent, sizeof parent, "%s", dir); /* a longer path fails in stat() */
+    const char *path = stat(dir, &status) != 0 && errno == ENOENT ? dirname(parent) : dir;
+    if (stat(path, &status) != 0 || (S_ISDIR(status.st_mode) && access(path, W_OK | X_OK) != 0)) {
+        return err_set(e, E_IO, "%s: %s", path, strerror(errno));
+    }
+    return S_ISDIR(status.st_mode) ? 0 : err_set(e, E_IO, "%s: %s", path, strerror(ENOTDIR));
+}
+
+/* A follower checks the directory too, because it can become the leader at any time. A leader
+ * repeats a failed snapshot as soon as the directory is repaired. */
+static void backups_check_directory(struct backups *b)
+{
+    struct errmsg e = {""};
+    const bool was_unwritable = b->is_unwritable;
+    b->is_unwritable = backups_check_access(b->options.settings.dir, &e) != 0;
+    b->check_ms = clock_mono_ms() + CHECK_MS;
+    if (b->has_failed) {
+        b->next_ms = was_unwritable && !b->is_unwritable ? 0 : b->next_ms;
+    } else if (b->is_unwritable) {
+        problem_report(FROM_COMPONENT, CONDITION_BACKUP_FAILED, SLICE_LIT(""),
+                       "This server could not save a scheduled snapshot as the leader: %s", e.text);
+    } else {
+        problem_clear(CONDITION_BACKUP_FAILED, SLICE_LIT(""));
+    }
+    if (b->is_unwritable && !was_unwritable && !b->has_failed) {
+        log_warn("agent", "The snapshot directory is not writable: error=\"%s\"", e.text);
+    }
+}
+
 static uint64_t backups_step(struct worker *worker)
 {
     struct backups *b = container_of(worker, struct backups, worker);
@@ -145,10 +190,14 @@ static uint64_t backups_step(struct worker *worker)
         b->next_ms = b->leads ? backups_first_due(b) : 0;
         task_set_failing(TASK, false);
         task_set_error(DIRECTORY_TASK, NULL);
-        problem_clear(CONDITION_BACKUP_FAILED, SLICE_LIT(""));
+        b->has_failed = false;
+        b->check_ms = 0;
         b->due_ms = b->next_ms;
     } else if (b->leads && clock_mono_ms() >= b->next_ms) {
         b->next_ms = backups_run(b);
+    }
+    if (clock_mono_ms() >= b->check_ms) {
+        backups_check_directory(b);
     }
     return clock_mono_ms() + POLL_MS;
 }
