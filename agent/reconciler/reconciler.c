@@ -12,6 +12,7 @@
 #include "base/hash.h"
 #include "base/jump_filter.h"
 #include "base/log/log.h"
+#include "base/log/problems.h"
 #include "base/log/task_metric.h"
 #include "base/worker.h"
 
@@ -174,6 +175,10 @@ static uint64_t run_due_tasks(struct worker *worker)
     for (size_t i = 0; i < TASKS && !worker_is_stopping(worker); i++) {
         if (r->context.view.leader_id != 0 && reconciler_is_due(r, &tasks[i], &r->status[i])) {
             (void)reconciler_run_task(r, &tasks[i], &r->status[i]); /* it reports its error */
+        }
+        /* The task cannot run without a leader, which is the problem to report. */
+        if (r->context.view.leader_id == 0 && r->status[i].failures > 0) {
+            problem_clear(CONDITION_TASK_FAILING, slice_str(tasks[i].name));
         }
     }
     pthread_mutex_unlock(&r->lock);
