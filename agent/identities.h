@@ -30,7 +30,7 @@ int identities_set(struct identities *all, const struct config *c, struct errmsg
 /* Look whether files have changed, and read them again; the outcome goes to the log, and once a day
  * which certificates end within info_days. Sets the metrics of how long they last. */
 void identities_refresh(struct identities *all);
-/* Reads the files of a new automatic certificate. Any thread may call it. */
+/* Reads the certificate files that have changed. Any thread may call it. */
 void identities_reread(struct identities *all);
 void identities_close(struct identities *all);
 

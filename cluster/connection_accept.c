@@ -71,6 +71,7 @@ static int accept_on_preamble(struct cluster_conn *conn, struct slice bytes, str
     if (is_wan) {
         conn->trust = conn->trust->wan;
     }
+    conn->keyring_corrections = keyring_corrections(conn->trust->keys);
     const unsigned own_flags = accept_own_flags(conn->trust);
     const int rc = accept_reply(conn, HANDSHAKE_GO, own_flags);
     if (rc != 0) {
@@ -175,6 +176,9 @@ static int accept_on_hello(struct cluster_conn *conn, struct slice payload, stru
 {
     struct certificate_request request;
     struct buf grant = BUF_INIT;
+    if (cluster_conn_key_is_outdated(conn)) {
+        return err_set(e, E_CONN, "this server's keyring was corrected");
+    }
     if (payload.len > 0 && certificate_request_decode(payload, &request) != 0) {
         return err_set(e, E_PROTO, "malformed certificate request");
     }
@@ -227,6 +231,11 @@ static int accept_on_frame(struct cluster_conn *conn,
     return err_set(e, E_PROTO, "unexpected frame of type %u in the handshake", type);
 }
 
+bool cluster_conn_key_is_outdated(const struct cluster_conn *conn)
+{
+    return conn->keyring_corrections != keyring_corrections(conn->trust->keys);
+}
+
 void cluster_conn_send_keys(struct cluster_conn *conn)
 {
     struct buf list = BUF_INIT;
@@ -235,6 +244,10 @@ void cluster_conn_send_keys(struct cluster_conn *conn)
         return;
     }
     keyring_export(conn->trust->keys, &list);
+    if (cluster_conn_key_is_outdated(conn)) { /* the acceptor is about to close it */
+        buf_fini(&list);
+        return;
+    }
     (void)cluster_conn_send_buf(conn, HANDSHAKE_KEYS, &list); /* a new connection repeats it */
 }
 

@@ -262,8 +262,17 @@ static void acceptor_distribute_keys(uv_async_t *handle)
 {
     struct cluster_acceptor *acceptor =
         container_of(handle, struct cluster_acceptor, keys_changed.handle);
-    for (struct list *l = acceptor->open.next; l != &acceptor->open; l = l->next) {
-        cluster_conn_send_keys(container_of(l, struct cluster_conn, node));
+    struct list pending; /* the owner of a failed connection may close other ones */
+    list_init(&pending);
+    list_splice(&pending, &acceptor->open);
+    for (struct list *l; (l = list_pop(&pending)) != NULL;) {
+        struct cluster_conn *conn = container_of(l, struct cluster_conn, node);
+        list_push(&acceptor->open, l);
+        if (conn->state == CLUSTER_CONN_OPEN && cluster_conn_key_is_outdated(conn)) {
+            cluster_conn_link_failed(conn, E_CONN);
+        } else {
+            cluster_conn_send_keys(conn);
+        }
     }
 }
 

@@ -76,6 +76,7 @@ struct cluster_conn {
     struct list node;                  /* in a list of the acceptor */
     uint64_t started_ms;               /* of the handshake */
     uint64_t renew_after_ms;
+    unsigned keyring_corrections; /* keyring_corrections() at the start of the handshake */
     char certified_node[CERTIFICATE_NODE_SIZE];
 };
 
@@ -90,6 +91,9 @@ struct cluster_conn *cluster_conn_new(uv_loop_t *loop,
 void cluster_conn_set_deadline(struct cluster_conn *conn, unsigned ms);
 /* Fails the connection with the error @status of its link. */
 void cluster_conn_link_failed(struct cluster_conn *conn, int status);
+/* Returns true if the peer of the accepted @conn may have proven a key that the cluster had already
+ * removed. It must not receive the current keys. */
+bool cluster_conn_key_is_outdated(const struct cluster_conn *conn);
 /* Ends the handshake. The caller informs the owner. */
 void cluster_conn_set_open(struct cluster_conn *conn);
 /* Returns the HANDSHAKE_KEY flags of @trust for connections in one direction. */

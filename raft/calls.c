@@ -46,6 +46,8 @@ static const struct call_type {
     [CALL_CLOCK] = {clock_offset_serve, CORE_ASK_MS, 0, 0},
     [CALL_PROBLEMS] = {problem_exchange_serve, CORE_ASK_MS, RELAYS_MAX, 0},
     [CALL_MEMBERSHIP] = {leader_calls_serve, 3000, 0, 0},
+    [CALL_KEYRING] = {keyring_sync_serve, CORE_ASK_MS, RELAYS_MAX, 0},
+    [CALL_VERIFY] = {link_checks_serve, LINK_CHECKS_TIMEOUT_MS + CORE_ASK_MS, 0, 0},
 };
 
 static const struct queue_type {
@@ -71,6 +73,7 @@ void calls_init(struct repl *repl)
     lookup_merge_init(repl);
     clock_offset_init(repl);
     leader_calls_init(repl);
+    link_checks_init(repl);
 }
 
 int calls_submit(struct repl *repl, enum call_queue queue, struct reg_reply *reply)
@@ -91,6 +94,7 @@ void calls_step(struct repl *repl)
     renew_step(repl);
     remote_probe_step(repl);
     lookup_merge_step(repl);
+    link_checks_step(repl);
 }
 
 void calls_reply(struct reg_reply *reply)

@@ -17,23 +17,25 @@ struct repl;
 enum call_kind {
     /* u32 n, n x bytes command, optional u64 ACL index => u64 raft index, n x result */
     CALL_PROPOSE = 1,
-    CALL_READ = 2,       /* u8 consistent => u64 raft index: wait for it, then read */
-    CALL_TERM = 3,       /* => u64 term: does the caller still lead? (readindex.h) */
-    CALL_RENEW = 4,      /* session id => i32 code */
-    CALL_FORM = 5,       /* cluster id, configuration: bootstrap with it */
-    CALL_ADMIN = 6,      /* u8 op, u8 prune, target => error text */
-    CALL_FORGET = 7,     /* u64 raft id, u8 prune: this server has left */
-    CALL_TTL = 8,        /* CALL_REPORT without its author, for older servers */
-    CALL_KEYS = 9,       /* sealed: u8 op, key => sealed: keys; or an error text */
-    CALL_OWN_KEYS = 10,  /* keys => the leader's keys (own_keys.c) */
-    CALL_REPORT = 11,    /* struct report of renew.c => i32 code */
-    CALL_PROBE = 16,     /* query => result, both as in healthcheck/remote.h */
-    CALL_RELAY = 20,     /* u64 raft id, u8 kind, u32 timeout in ms, body => its response */
-    CALL_PEER = 21,      /* u64 raft id => u32 ms since it was heard, bytes hello, status */
-    CALL_LOOKUPS = 24,   /* => report, as in registry/lookups/lookup_report.h */
-    CALL_CLOCK = 26,     /* => u64 Unix time in ns */
-    CALL_PROBLEMS = 27,  /* => u8 it has a snapshot schedule, problems as in base/log/problems.h */
-    CALL_MEMBERSHIP = 28 /* request => response, as in cluster/server/membership_protocol.h */
+    CALL_READ = 2,        /* u8 consistent => u64 raft index: wait for it, then read */
+    CALL_TERM = 3,        /* => u64 term: does the caller still lead? (readindex.h) */
+    CALL_RENEW = 4,       /* session id => i32 code */
+    CALL_FORM = 5,        /* cluster id, configuration: bootstrap with it */
+    CALL_ADMIN = 6,       /* u8 op, u8 prune, target => error text */
+    CALL_FORGET = 7,      /* u64 raft id, u8 prune: this server has left */
+    CALL_TTL = 8,         /* CALL_REPORT without its author, for older servers */
+    CALL_KEYS = 9,        /* sealed: u8 op, key => sealed: keys; or an error text */
+    CALL_OWN_KEYS = 10,   /* keys => the leader's keys (own_keys.c) */
+    CALL_REPORT = 11,     /* struct report of renew.c => i32 code */
+    CALL_PROBE = 16,      /* query => result, both as in healthcheck/remote.h */
+    CALL_RELAY = 20,      /* u64 raft id, u8 kind, u32 timeout in ms, body => its response */
+    CALL_PEER = 21,       /* u64 raft id => u32 ms since it was heard, bytes hello, status */
+    CALL_LOOKUPS = 24,    /* => report, as in registry/lookups/lookup_report.h */
+    CALL_CLOCK = 26,      /* => u64 Unix time in ns */
+    CALL_PROBLEMS = 27,   /* => u8 it has a snapshot schedule, problems as in base/log/problems.h */
+    CALL_MEMBERSHIP = 28, /* request => response, as in cluster/server/membership_protocol.h */
+    CALL_KEYRING = 40, /* u64 digest => struct keyring_summary, sealed keys if the digests differ */
+    CALL_VERIFY = 41   /* => success if the server could reconnect now (link_checks.h) */
 };
 
 enum call_queue { QUEUE_RENEWALS, QUEUE_PROBES, QUEUE_LEADER_CALLS, QUEUE_ADMIN, N_CALL_QUEUES };

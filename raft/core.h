@@ -40,10 +40,12 @@
 #include "raft/election_watch.h"
 #include "raft/erasure.h"
 #include "raft/guard/guard.h"
+#include "raft/link_checks.h"
 #include "raft/log/io_uv.h"
 #include "raft/machine.h"
 #include "raft/membership/admission.h"
 #include "raft/membership/forming.h"
+#include "raft/membership/keyring_sync.h"
 #include "raft/membership/saved_addresses.h"
 #include "raft/membership/upgrade.h"
 #include "raft/net/peers_uv.h"
@@ -334,6 +336,8 @@ struct repl {
     struct certificates certificates;
     struct clock_offset clock_offset;
     struct problem_exchange problem_exchange;
+    struct link_checks link_checks;
+    struct keyring_sync keyring_sync;
     struct reads reads;
     struct calls calls;
     struct list renewals; /* renew.c: heartbeats that wait for their next call */
@@ -582,6 +586,11 @@ void members_dismiss(struct repl *repl, uint64_t id);
 int members_transfer(struct repl *repl, uint64_t id);
 int members_code(int raft_error); /* one of ours for one of the library's */
 
+/* Returns the Raft ID of the server that the catalog lists as @name, or 0. */
+uint64_t members_stored_id(struct repl *repl, struct slice name);
+/* Copies the name that the catalog has for the server @id to @name, if there is one. */
+void members_stored_name(struct repl *repl, uint64_t id, char name[WIRE_NAME]);
+
 /* ---- retire.c ---- */
 
 /* While this server stops: look whether the others can go on without it. */
@@ -635,5 +644,10 @@ void view_rebuild(struct repl *repl); /* the cluster view: with every beat and c
 void view_step(struct repl *repl);
 /* With every beat: while there is no leader, log now and then what this server waits for. */
 void view_tell_waiting(struct repl *repl);
+/* Returns the server of @view that @peer is, or NULL. A join address that has not completed a
+ * handshake stands for the configured server at that address. */
+const struct reg_server *view_server_of(const struct repl *repl,
+                                        const struct reg_cluster_view *view,
+                                        const struct peer *peer);
 
 #endif

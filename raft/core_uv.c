@@ -185,6 +185,7 @@ void core_step(struct repl *repl)
         ping_step(repl);
         clock_offset_step(repl);
         problem_exchange_step(repl);
+        keyring_sync_step(repl);
         relay_step(repl);
         leader_calls_publish(repl);
         calls_step(repl);

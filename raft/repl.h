@@ -40,6 +40,11 @@ struct repl_options {
      * newer yet. An error ends the start. May be NULL. */
     int (*on_replayed)(void *arg, struct errmsg *e);
     void *on_replayed_arg;
+    /* Loads changed certificate files into `trust`, on a thread of libuv's pool. May be NULL. */
+    void (*reread_certificates)(void *arg);
+    void *reread_certificates_arg;
+    /* Returns the Raft ID for a node ID in the catalog. May be NULL. */
+    uint64_t (*raft_id_of)(struct slice node_id);
     /* The cluster. A new directory becomes a cluster of one when `expect` is 1; a cluster of
      * `expect` servers together with as many that expect the same; with 0 it waits to be taken into
      * one that exists. With 1 and addresses to join it asks there first, at all of them, unless it

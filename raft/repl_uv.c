@@ -51,7 +51,7 @@ static void repl_on_agent(void *arg, int fd)
 {
     struct repl *repl = arg;
     pthread_mutex_lock(&repl->lock);
-    if (repl->adopt_agent != NULL) {
+    if (repl->adopt_agent != NULL && keyring_sync_admits_agents(repl)) {
         repl->adopt_agent(repl->adopt_agent_arg, fd);
     } else {
         close(fd);

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "base/log/log.h"
+#include "base/log/problems.h"
 #include "raft/core.h"
 #include "registry/machine/commands.h"
 
@@ -36,6 +37,11 @@ void vetting_refuse(struct repl *repl, uint64_t from, const char *why)
         "Rejected an invalid message from a server: name=%s address=%s refused=%u error=\"%s\"",
         peer == NULL ? "" : peer->hello.name, peer == NULL ? "" : peer->address, vetting->refused,
         why);
+    if (peer != NULL) {
+        problem_report(FROM_EVENT, CONDITION_SERVER_REJECTED, slice_str(peer->hello.name),
+                       "This server rejects messages from %s (%s): %s", peer->hello.name,
+                       peer->address, why);
+    }
     vetting->refused = 0;
     vetting->log_ms = now + LOG_MS;
 }

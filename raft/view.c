@@ -193,6 +193,9 @@ static void view_fill_server(struct repl *repl,
     } else {
         server->status = REG_SERVER_FAILED; /* configured, and never seen since we started */
     }
+    if (server->name[0] == '\0') {
+        members_stored_name(repl, member->id, server->stored_name);
+    }
 }
 
 /* Since when health is what it is; kept by id between rebuilds. */
@@ -285,6 +288,8 @@ void view_rebuild(struct repl *repl)
     view_judge_address(repl, view);
     upgrade_judge(view);
     problem_exchange_judge(repl, view);
+    keyring_sync_judge(repl, view);
+    link_checks_explain(repl, view);
     view_explain_no_leader(repl, view);
     pthread_mutex_lock(&repl->lock);
     repl->view = *view;
@@ -317,21 +322,43 @@ void view_step(struct repl *repl)
 
 /* ---- having no leader ---- */
 
-static unsigned view_list_waiting(const struct repl *repl, struct waiting_server out[PEERS_MAX])
+const struct reg_server *view_server_of(const struct repl *repl,
+                                        const struct reg_cluster_view *view,
+                                        const struct peer *peer)
+{
+    for (const struct reg_server *s = view->servers; s < view->servers + view->n; s++) {
+        const bool is_unmet = !s->self && peers_find(repl->peers, s->raft_id) == NULL;
+        if (s->raft_id == peer->raft_id ||
+            (peer->raft_id == 0 && is_unmet && strcmp(s->address, peer->address) == 0)) {
+            return s;
+        }
+    }
+    return NULL;
+}
+
+static unsigned view_list_waiting(const struct repl *repl,
+                                  const struct reg_cluster_view *view,
+                                  struct waiting_server out[PEERS_MAX])
 {
     unsigned n = 0;
     const struct peer *peer;
-    while (n < PEERS_MAX && (peer = peers_at(repl->peers, n)) != NULL) {
+    for (unsigned i = 0; i < PEERS_MAX && (peer = peers_at(repl->peers, i)) != NULL; i++) {
+        if (peer->address[0] == '\0') {
+            continue; /* peers_add_left() */
+        }
         const bool is_excluded =
             peer->state == PEER_ALIVE && admission_excludes(repl, peer->raft_id);
+        const struct reg_server *server = view_server_of(repl, view, peer);
         out[n++] = (struct waiting_server){
-            .name = peer->hello.name,
+            .name = !peer->has_hello && server != NULL ? server->stored_name : peer->hello.name,
             .address = peer->address,
             .why = is_excluded ? "it has a different history" : peer->why,
             .alive = peer->state == PEER_ALIVE && !is_excluded,
+            .is_rejected = peer->state != PEER_ALIVE && peer->is_rejected,
+            .has_diverged = is_excluded,
             .no_inbound = peer->one_way,
             .no_outbound = !peer->connected,
-            .voter = view_is_voter(repl, peer->raft_id),
+            .voter = view_is_voter(repl, server != NULL ? server->raft_id : peer->raft_id),
             .member = peer->has_hello && !identity_is_none(peer->hello.cluster),
             .expect = peer->hello.expect,
             .empty = peer->state == PEER_ALIVE && peer->has_status && peer->status.pristine,
@@ -340,38 +367,57 @@ static unsigned view_list_waiting(const struct repl *repl, struct waiting_server
     return n;
 }
 
-static void view_describe_waiting(struct repl *repl, struct buf *text)
+static void view_describe_waiting(struct repl *repl,
+                                  const struct reg_cluster_view *view,
+                                  struct buf *text)
 {
     struct waiting_server servers[PEERS_MAX];
     uint64_t voters[FOLLOWERS_MAX];
     const struct refusal *refusal = peers_refusal(repl->peers);
+    char newer_data[REG_WHY];
+    const bool lacks_data = admission_describe_wait(repl, newer_data, sizeof newer_data);
     const struct waiting waiting = {.has_log = repl->running,
                                     .refused_by = refusal != NULL ? refusal->address : NULL,
                                     .refusal = refusal != NULL ? refusal->cause : NULL,
                                     .voter = view_is_voter(repl, repl->options.id),
                                     .n_voters = core_voters(repl, voters),
                                     .name = repl->self.name,
+                                    .address = repl->address,
                                     .expect = repl->options.expect,
+                                    .newer_data = lacks_data ? newer_data : NULL,
                                     .servers = servers,
-                                    .n = view_list_waiting(repl, servers)};
+                                    .n = view_list_waiting(repl, view, servers)};
     waiting_tell(text, &waiting);
 }
 
-/* Copies to the view what the log says this server is waiting for. */
+/* Returns the value of @key in the log line @text, or an empty slice. */
+static struct slice view_find_value(const char *text, const char *key)
+{
+    const char *found = strstr(text, key);
+    const char *value = found != NULL ? found + strlen(key) : "";
+    return slice_of(value, strcspn(value, "\""));
+}
+
+/* Copies to the view what the log says this server is waiting for, and the log's hint. */
 static void view_explain_no_leader(struct repl *repl, struct reg_cluster_view *view)
 {
-    static const char key[] = " waiting_for=\"";
-    if (view->leader_id != 0 || repl->peers == NULL) {
+    struct reg_view_problem *problem = view->problems;
+    const struct reg_view_problem *end = view->problems + view->n_problems;
+    while (problem < end && problem->condition != CONDITION_NO_LEADER) {
+        problem++;
+    }
+    if (problem == end || repl->peers == NULL) {
         return;
     }
     struct buf text = BUF_INIT;
-    view_describe_waiting(repl, &text);
+    view_describe_waiting(repl, view, &text);
     buf_add_char(&text, '\0');
-    const char *goal = buf_ok(&text) ? strstr(text.p, key) : NULL;
-    if (goal != NULL) {
-        goal += strlen(key);
-        (void)snprintf(view->waiting_for, sizeof view->waiting_for, "%.*s",
-                       (int)strcspn(goal, "\""), goal); /* it may be truncated */
+    if (buf_ok(&text)) { /* both texts may be truncated */
+        const struct slice goal = view_find_value(text.p, " waiting_for=\"");
+        const struct slice hint = view_find_value(text.p, " hint=\"");
+        (void)snprintf(problem->detail, sizeof problem->detail, "This server is waiting for %.*s",
+                       SLICE_ARGS(goal));
+        (void)snprintf(view->no_leader_hint, sizeof view->no_leader_hint, "%.*s", SLICE_ARGS(hint));
     }
     buf_fini(&text);
 }
@@ -389,7 +435,7 @@ void view_tell_waiting(struct repl *repl)
     }
     repl->waiting_ms = now + WAITING_MS;
     struct buf text = BUF_INIT;
-    view_describe_waiting(repl, &text);
+    view_describe_waiting(repl, &repl->view, &text);
     if (buf_ok(&text)) {
         log_warn("raft", "No cluster leader, writes are unavailable: %.*s", (int)text.len, text.p);
     }

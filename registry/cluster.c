@@ -58,6 +58,13 @@ bool reg_server_is_expected(const struct reg_cluster_view *view, const struct re
            (server->status != REG_SERVER_LEFT && !reg_server_replaced(view, server));
 }
 
+const char *reg_server_label(const struct reg_server *server)
+{
+    return server->name[0] != '\0'          ? server->name
+           : server->stored_name[0] != '\0' ? server->stored_name
+                                            : "unknown";
+}
+
 void reg_view_add_problem(struct reg_cluster_view *view,
                           enum condition condition,
                           const struct reg_server *server,
@@ -66,8 +73,10 @@ void reg_view_add_problem(struct reg_cluster_view *view,
 {
     struct reg_view_problem added = {.condition = condition};
     if (server != NULL) {
-        memcpy(added.subject, server->name[0] != '\0' ? server->name : server->address,
-               sizeof added.subject);
+        const bool has_name = server->name[0] != '\0' || server->stored_name[0] != '\0';
+        (void)snprintf(added.subject, sizeof added.subject, "%s",
+                       has_name ? reg_server_label(server) : server->address); /* it fits */
+        added.raft_id = server->raft_id;
     }
     unsigned at = 0;
     for (; at < view->n_problems && view->problems[at].condition <= condition; at++) {

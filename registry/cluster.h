@@ -28,6 +28,7 @@ struct reg_server {
     uint64_t raft_id;
     char node_id[40];
     char name[128];
+    char stored_name[128]; /* from the catalog, if it has not sent its name since our start */
     char host[64];      /* advertised IP address */
     char address[128];  /* "host:port" of its port 8300 */
     uint16_t port;      /* 8300 */
@@ -72,7 +73,9 @@ struct reg_server {
 struct reg_view_problem {
     enum condition condition;
     char subject[128]; /* the name or address of a server, or "" */
-    char cause[REG_WHY + 128];
+    uint64_t raft_id;  /* of that server, or 0 */
+    char cause[REG_WHY + 128]; /* callers without a token may read it */
+    char detail[REG_WHY * 2];  /* follows the cause in `rollcall status`; may be "" */
 };
 enum { REG_VIEW_PROBLEMS_MAX = 12 };
 
@@ -86,7 +89,10 @@ struct reg_cluster_view {
     unsigned n;
     struct reg_server servers[REG_SERVERS_MAX]; /* sorted by name; ourselves among them */
     char not_ready[REG_WHY]; /* why no clients may be sent here (raft/membership/ready.h), or "" */
-    char waiting_for[REG_WHY]; /* without a leader, what an election needs; may be "" */
+    char no_leader_hint[REG_WHY]; /* without a leader, the next step; may be "" */
+    /* Why this server and another one reject each other, or NULL. It is a literal without names or
+     * addresses, so callers without a token may read it. */
+    const char *rejection;
     unsigned n_problems;
     struct reg_view_problem problems[REG_VIEW_PROBLEMS_MAX]; /* in the order of their conditions */
     bool leader_elsewhere;  /* a server that this one reaches is ready and has a leader */
@@ -97,6 +103,9 @@ struct reg_cluster_view {
     uint32_t finalize_wait_s; /* the longest of all servers */
     uint8_t feature_version;  /* the highest of all servers */
 };
+
+/* Returns the name of @server for a message, or "unknown". */
+const char *reg_server_label(const struct reg_server *server);
 
 /* Adds a problem of @server, which may be NULL, unless it has one of @condition. A full list drops
  * the problem with the last condition. */
@@ -127,7 +136,8 @@ enum reg_cluster_op {
     REG_CLUSTER_TRANSFER,       /* @target: a node id, or "" for any: it is to lead */
     REG_CLUSTER_AWAIT_ERASURE,  /* @index: a purge; wait until no server is still erasing it */
     REG_CLUSTER_KEYRING,        /* @keyring: what the join secrets of all servers are to be */
-    REG_CLUSTER_FINALIZE        /* finalize the upgrade; E_INVAL: a server prevents it */
+    REG_CLUSTER_FINALIZE,       /* finalize the upgrade; E_INVAL: a server prevents it */
+    REG_CLUSTER_VERIFY /* all servers load changed certificates, and repeat their handshakes */
 };
 
 /* The keys by which servers know each other. */

@@ -23,6 +23,8 @@ enum {
 
 /* The first bytes of a client agent's connection. No frame and no TLS record begins with them. */
 #define FRAME_AGENT_MAGIC "RLCA"
+/* The first bytes of each frame, and so of a server's connection without TLS. */
+#define FRAME_SERVER_MAGIC "RLCF"
 
 enum frame_type {
     FRAME_HELLO = 1, /* who calls and what for; the first frame of each connection */

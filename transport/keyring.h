@@ -56,6 +56,12 @@ int keyring_assign(struct keyring *k, struct slice list, struct errmsg *e);
 /* Repeats a failed write of keyring_assign(), on the same thread. Returns true if the file is
  * current. @k may be NULL. */
 bool keyring_retry_save(struct keyring *k);
+/* Returns a number that changes whenever keyring_assign() drops a key, or fills an empty ring.
+ * Peers that were accepted before may lack a valid key. @k may be NULL. */
+unsigned keyring_corrections(const struct keyring *k);
+/* Returns a hash of the keys and of the choice of the primary key, which does not reveal them.
+ * Returns 0 for an empty ring. @k may be NULL. */
+uint64_t keyring_digest(struct keyring *k);
 /* Calls @changed after each change, on the thread that made it. It must not use @k. A ring has one
  * such function, and NULL removes it. */
 void keyring_watch(struct keyring *k, void (*changed)(void *arg), void *arg);

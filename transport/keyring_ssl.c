@@ -27,6 +27,7 @@ struct keyring {
     bool verify_incoming;
     bool verify_outgoing;
     atomic_uint version;
+    atomic_uint corrections;
     void (*changed)(void *arg);
     void *changed_arg;
 };
@@ -201,10 +202,11 @@ static int change(struct keyring_keys *all,
     return 0;
 }
 
-static void keyring_publish(struct keyring *k, const struct keyring_keys *keys)
+static void keyring_publish(struct keyring *k, const struct keyring_keys *keys, bool is_correction)
 {
     pthread_mutex_lock(&k->lock);
     k->keys = *keys;
+    atomic_fetch_add(&k->corrections, is_correction);
     atomic_fetch_add(&k->version, 1); /* behind the keys: who sees it finds them */
     if (k->changed != NULL) {
         k->changed(k->changed_arg);
@@ -217,7 +219,7 @@ static int replace(struct keyring *k, const struct keyring_keys *keys, struct er
 {
     int rc = k->path != NULL ? keyring_file_write(k->path, keys, e) : 0;
     if (rc == 0) {
-        keyring_publish(k, keys);
+        keyring_publish(k, keys, false);
     }
     return rc;
 }
@@ -356,7 +358,11 @@ int keyring_assign(struct keyring *k, struct slice list, struct errmsg *e)
                memcmp(theirs.key, ours.key, ours.n * sizeof ours.key[0]) != 0) {
         rc = k->path != NULL ? keyring_file_update(k->path, &theirs, e) : 0;
         k->is_unsaved = rc != 0;
-        keyring_publish(k, &theirs);
+        bool drops_key = ours.n == 0;
+        for (unsigned i = 0; i < ours.n; i++) {
+            drops_key = drops_key || keys_find(&theirs, &ours.key[i]) < 0;
+        }
+        keyring_publish(k, &theirs, drops_key);
     }
     OPENSSL_cleanse(&ours, sizeof ours);
     OPENSSL_cleanse(&theirs, sizeof theirs);
@@ -556,6 +562,25 @@ bool keyring_unseal(struct keyring *k, struct slice sealed, struct buf *out)
 unsigned keyring_version(const struct keyring *k)
 {
     return k == NULL ? 0 : atomic_load(&k->version);
+}
+
+unsigned keyring_corrections(const struct keyring *k)
+{
+    return k == NULL ? 0 : atomic_load(&k->corrections);
+}
+
+/* The sum does not depend on the order of the other keys. */
+uint64_t keyring_digest(struct keyring *k)
+{
+    uint8_t derived[KEYRING_MAX][SEAL_KEY];
+    const unsigned n = keyring_derive(k, "keyring digest", derived);
+    uint64_t digest = 0;
+    for (unsigned i = 0; i < n; i++) {
+        struct rd in = rd_of(slice_of((const char *)derived[i], SEAL_KEY));
+        digest += rd_u64(&in) * (i == 0 ? 3 : 1);
+    }
+    OPENSSL_cleanse(derived, sizeof derived);
+    return n == 0 ? 0 : digest | 1;
 }
 
 unsigned keyring_derive(struct keyring *k, const char *purpose, uint8_t (*out)[SEAL_KEY])

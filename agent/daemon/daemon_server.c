@@ -91,6 +91,11 @@ void daemon_stop_registrations(struct daemon *d)
     registrations_free(d->registrations);
 }
 
+static void daemon_reread_certificates(void *identities)
+{
+    identities_reread(identities);
+}
+
 int daemon_start_replication(struct daemon *d, struct errmsg *e)
 {
     struct repl_options o = daemon_repl_options(d);
@@ -98,6 +103,9 @@ int daemon_start_replication(struct daemon *d, struct errmsg *e)
     o.on_leader_arg = d;
     o.on_replayed = on_replayed;
     o.on_replayed_arg = d;
+    o.reread_certificates = daemon_reread_certificates;
+    o.reread_certificates_arg = &d->identities;
+    o.raft_id_of = raft_id_of;
     const int rc = repl_start(&d->repl, &o, e);
     if (rc != 0) {
         return rc;

@@ -12,7 +12,9 @@ void status_check_servers(const struct status_options *options,
 void status_check_connection(const struct status_options *options);
 
 /* FROM_STORE, on a server. @reader has no open transaction. */
-void status_check_store(const struct status_options *options, struct reg_reader *reader);
+void status_check_store(const struct status_options *options,
+                        const struct reg_cluster_view *view,
+                        struct reg_reader *reader);
 
 /* FROM_HOST. @view is NULL on a client agent. */
 void status_check_host(const struct status_options *options, const struct reg_cluster_view *view);

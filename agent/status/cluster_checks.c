@@ -2,6 +2,9 @@
  * of them when it builds the view, because readiness depends on them. */
 #include "agent/status/checks.h"
 
+#include <ctype.h>
+#include <stdio.h>
+
 #include "registry/feature.h"
 
 enum { DISCONNECTED_MS = 3000 }; /* longer than an election, or a move to another server */
@@ -46,15 +49,27 @@ static void status_report_finalization(const struct reg_cluster_view *view)
     }
 }
 
+static void status_report_view_problem(const struct reg_cluster_view *view,
+                                       const struct reg_view_problem *found)
+{
+    struct problem problem = {.condition = found->condition, .source = FROM_CLUSTER_VIEW};
+    const char *hint = view->no_leader_hint;
+    char cause[sizeof found->cause + sizeof found->detail + 2];
+    (void)snprintf(cause, sizeof cause, "%s%s%s", found->cause,
+                   found->detail[0] != '\0' ? ". " : "", found->detail); /* it fits */
+    problem_copy_text(problem.subject, sizeof problem.subject, slice_str(found->subject));
+    problem_copy_text(problem.cause, sizeof problem.cause, slice_str(cause));
+    if (found->condition == CONDITION_NO_LEADER && hint[0] != '\0') {
+        (void)snprintf(problem.next_step, sizeof problem.next_step, "%c%.250s.", toupper(hint[0]),
+                       hint + 1); /* it fits */
+    }
+    problem_add(&problem);
+}
+
 void status_check_servers(const struct status_options *options, const struct reg_cluster_view *view)
 {
     for (unsigned i = 0; i < view->n_problems; i++) {
-        const struct reg_view_problem *problem = &view->problems[i];
-        const bool is_waiting =
-            problem->condition == CONDITION_NO_LEADER && view->waiting_for[0] != '\0';
-        problem_report(FROM_CLUSTER_VIEW, problem->condition, slice_str(problem->subject), "%s%s%s",
-                       problem->cause, is_waiting ? ". This server is waiting for " : "",
-                       is_waiting ? view->waiting_for : "");
+        status_report_view_problem(view, &view->problems[i]);
     }
     /* A stalled server does not update its view. */
     const struct reg_contact contact = reg_proposer_status(options->proposer).contact;

@@ -26,10 +26,11 @@ struct status_text status_duration(uint64_t seconds)
     static const struct {
         uint64_t seconds;
         const char *name;
-    } units[] = {{86400, "days"}, {3600, "hours"}, {60, "minutes"}};
+        uint64_t least; /* smaller numbers would drop too much of the duration */
+    } units[] = {{86400, "days", 4}, {3600, "hours", 2}, {60, "minutes", 2}};
     struct status_text result = {"under 2 minutes"};
     for (size_t i = 0; i < sizeof units / sizeof *units; i++) {
-        if (seconds >= 2 * units[i].seconds) {
+        if (seconds >= units[i].least * units[i].seconds) {
             (void)snprintf(result.text, sizeof result.text, "%" PRIu64 " %s",
                            seconds / units[i].seconds, units[i].name); /* it fits */
             break;
@@ -47,7 +48,7 @@ static void status_monitor_check_store(struct status_monitor *monitor)
         return;
     }
     reg_reader_sync(monitor->reader);
-    status_check_store(&monitor->options, monitor->reader);
+    status_check_store(&monitor->options, &monitor->view, monitor->reader);
     problems_end_round(FROM_STORE);
     const uint64_t pause_ms = (clock_mono_ms() - began_ms) * STORE_IDLE_FACTOR;
     monitor->store_due_ms = began_ms + MIN(MAX(pause_ms, ROUND_MS), STORE_ROUND_MAX_MS);

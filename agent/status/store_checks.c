@@ -8,6 +8,7 @@
 #include "api/gateways/split_state.h"
 #include "api/kubernetes/sync_report.h"
 #include "base/clock.h"
+#include "registry/catalog/restore_pending.h"
 #include "registry/core/capacity.h"
 #include "registry/operator/migration.h"
 #include "registry/routes/due_instances.h"
@@ -33,6 +34,37 @@ static void status_check_limit(const char *setting, uint64_t used, uint64_t limi
                        "The state has reached %.0f%% of %s = %" PRIu64,
                        (double)used * 100 / (double)limit, setting, limit);
     }
+}
+
+/* ---- servers ---- */
+
+static bool status_view_has_name(const struct reg_cluster_view *view, struct slice name)
+{
+    for (unsigned i = 0; i < view->n; i++) {
+        if (slice_ieq(name, slice_str(reg_server_label(&view->servers[i])))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A restart forgets the failed servers that are no voters, but their nodes stay in the catalog. */
+static void status_check_forgotten_servers(const struct reg_cluster_view *view,
+                                           struct reg_reader *reader)
+{
+    struct reg_iter it;
+    struct reg_service service;
+    struct reg_check health;
+    reg_instances(reader, &it, SLICE_LIT("consul"));
+    for (unsigned i = 0; i <= PROBLEMS_PER_CONDITION && reg_instances_next(&it, &service); i++) {
+        if (service.origin == REG_ORIGIN_SYSTEM && !status_view_has_name(view, service.node) &&
+            reg_check_find(reader, service.node, SLICE_LIT(REG_SERF_HEALTH), &health) &&
+            slice_is(health.status, "critical") && !reg_check_is_pending(&health)) {
+            problem_report(FROM_STORE, CONDITION_SERVER_FAILED, service.node,
+                           "A server has failed: %.*s", SLICE_ARGS(service.node));
+        }
+    }
+    reg_iter_end(&it);
 }
 
 /* ---- client agents ---- */
@@ -207,7 +239,9 @@ static void status_check_federation(struct reg_federation *federation)
     }
 }
 
-void status_check_store(const struct status_options *options, struct reg_reader *reader)
+void status_check_store(const struct status_options *options,
+                        const struct reg_cluster_view *view,
+                        struct reg_reader *reader)
 {
     const bool imports = options->stats->config->api.route_imports;
     struct reg_capacity capacity;
@@ -216,6 +250,7 @@ void status_check_store(const struct status_options *options, struct reg_reader 
     status_check_limit("limits.state_max_live", capacity.live, options->limits->live_max);
 
     reg_read_begin(reader);
+    status_check_forgotten_servers(view, reader);
     status_check_agents(options->members, reader);
     status_check_gateways(reader, imports);
     status_check_routes(reader, imports);

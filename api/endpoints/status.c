@@ -118,27 +118,65 @@ void status_ready(struct api_req *r)
 static void status_find_unsafe_host(void *arg, const struct problem *problem)
 {
     const char **reason = arg;
-    if (problem->source != FROM_CLUSTER_VIEW && problem_is_unsafe(problem)) {
-        *reason = problem->is_of_agent
-                      ? "A client agent could not reconnect after a restart, because of its "
-                        "certificate or CA; run rollcall status"
-                      : "A server may not start with its present configuration or certificates; "
-                        "run rollcall status";
+    if (problem->source == FROM_CLUSTER_VIEW || !problem_is_unsafe(problem)) {
+        return;
+    }
+    if (problem->is_of_agent) {
+        *reason =
+            "A client agent could not reconnect after a restart, because of its certificate or CA; "
+            "run rollcall status";
+    } else if (problem->condition == CONDITION_CANNOT_RECONNECT ||
+               problem->condition == CONDITION_LINK_FAILED) {
+        *reason = "New connections between two servers fail; run rollcall status";
+    } else {
+        *reason =
+            "A server may not start with its present configuration or certificates; run rollcall "
+            "status";
     }
 }
 
-void status_settled(struct api_req *r)
+/* Returns why the known problems make a restart unsafe, or "". */
+static const char *status_unsafe_reason(struct api_req *r, const struct reg_cluster_view *view)
 {
     /* A stalled server does not update its view. */
     const struct reg_contact contact = reg_proposer_status(r->server->proposer).contact;
     const bool stalled = contact.state != REG_CONTACT_OK && contact.cause == REG_CAUSE_STALLED;
-    const char *reason =
-        stalled ? reg_contact_text(contact.cause) : reg_view_unsafe_cause(handler_cluster(r));
+    const char *reason = stalled ? reg_contact_text(contact.cause) : reg_view_unsafe_cause(view);
     if (reason[0] == '\0') {
         bool is_cut[CONDITION_COUNT];
         problems_each(status_find_unsafe_host, &reason, is_cut);
     }
+    return reason;
+}
+
+static void status_on_verified(struct api_req *r, const struct reg_cluster_req *q)
+{
+    const char *reason = status_unsafe_reason(r, handler_cluster(r));
+    if (reason[0] == '\0' && q->code != 0) {
+        reason =
+            "A server has failed the check of its certificates, keys and new connections; if that "
+            "persists, run rollcall status";
+    }
     status_reply(r, "Settled", reason, READINESS_NEVER);
+}
+
+void status_settled(struct api_req *r)
+{
+    const struct reg_cluster_view *view = handler_cluster(r);
+    const char *reason = status_unsafe_reason(r, view);
+    if (reason[0] == '\0' && api_flag(r, "verify") && r->server->cluster != NULL) {
+        api_cluster(r, &(struct reg_cluster_req){.op = REG_CLUSTER_VERIFY}, status_on_verified);
+        return;
+    }
+    /* A server without a leader may be unable to check a token for /v1/x/status. */
+    struct buf *explained = api_buf(r);
+    if (view->leader_id == 0 && view->rejection != NULL) {
+        buf_printf(explained, "%s. The handshake with another server fails: %s", reason,
+                   view->rejection);
+        buf_add_char(explained, '\0');
+    }
+    status_reply(r, "Settled", explained->len > 0 && buf_ok(explained) ? explained->p : reason,
+                 READINESS_NEVER);
 }
 
 void mesh_disabled(struct api_req *r)

@@ -51,7 +51,7 @@ static void status_put_problem(struct api_req *r, struct json *j, const struct p
                                                        : r->server->node;
     json_emit(j, "{Condition:?,Severity:?,Node:?,Subject:?,Cause:?", J(row->name),
               J(severity_names[row->severity]), J(node), J(problem->subject), J(problem->cause));
-    json_emit(j, "NextStep:?,Since:?,UnsafeToRestart:?}", J(row->next_step),
+    json_emit(j, "NextStep:?,Since:?,UnsafeToRestart:?}", J(problem_next_step(problem)),
               J_TIME_MS(problem->since_ms), J_BOOL(problem_is_unsafe(problem)));
 }
 

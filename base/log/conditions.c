@@ -12,8 +12,9 @@ const struct condition_row conditions[CONDITION_COUNT] = {
     ROW(ADDRESS_LOST, "address_lost", CRITICAL, OPERATOR, UNSAFE_RESTART | SOURCE_LOGS, 0,
         "Restore the address, or correct bind_addr and advertise_addr and restart the server."),
     ROW(DIVERGED, "diverged", CRITICAL, OPERATOR, UNSAFE_RESTART, 10,
-        "Read the logs of the servers to find the wrong one. Back up its data directory, empty "
-        "it and let the server rejoin."),
+        "Keep a copy of the data directory of every server, because each side can have writes "
+        "that the other lacks. Choose the side with the newer data. Then stop the servers of the "
+        "other side, empty their data directories and let them rejoin."),
     ROW(SERVER_STOPPING, "server_stopping", NOTICE, OPERATOR, UNSAFE_RESTART, 60,
         "Wait until the server is back before you stop another one."),
     ROW(NO_LEADER, "no_leader", CRITICAL, OPERATOR, UNSAFE_RESTART | SOURCE_LOGS, 0,
@@ -23,18 +24,30 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Wait for the server to catch up. If it does not, read its log and the leader's."),
     ROW(DUPLICATE_NAME, "duplicate_name", CRITICAL, OPERATOR, UNSAFE_RESTART, 10,
         "Give each server its own node_name, and restart it."),
+    ROW(SERVER_REJECTED, "server_rejected", WARNING, OPERATOR, SOURCE_LOGS, 0,
+        "Correct the certificate, clock, key, release or setting that the cause names. Keep a "
+        "copy of any data directory that you empty."),
     ROW(VOTER_UNHEALTHY, "voter_unhealthy", WARNING, OPERATOR, UNSAFE_RESTART, 30,
-        "Start the server, or check its disk, CPU and network. `rollcall operator autopilot "
-        "state` has the details."),
+        "Correct the error in the cause, start the server, or check its log, disk, CPU and "
+        "network. If you replace it, keep a copy of its data directory, which can have newer "
+        "data."),
     ROW(TOO_FEW_VOTERS, "too_few_voters", WARNING, OPERATOR, UNSAFE_RESTART, 60,
-        "Start or replace the missing server. To shrink the cluster instead, run `rollcall "
-        "force-leave NAME`, and lower bootstrap_expect and autopilot.min_quorum."),
+        "Start the missing server, or keep a copy of its data directory and replace it. To shrink "
+        "the cluster instead, run `rollcall force-leave NAME`, and lower bootstrap_expect and "
+        "autopilot.min_quorum."),
     ROW(DISK_FULL, "disk_full", CRITICAL, OPERATOR, UNSAFE_RESTART, 0,
         "Free some space or enlarge the disk. The server exits when the disk is full."),
     ROW(CANNOT_RECONNECT, "cannot_reconnect", CRITICAL, OPERATOR, UNSAFE_RESTART | ON_AGENTS, 0,
-        "Replace the certificate or CA files on that host before you restart any server."),
+        "Correct the certificate, CA file or key that the cause names before you restart any "
+        "server."),
+    ROW(LINK_FAILED, "link_failed", WARNING, OPERATOR, UNSAFE_RESTART, 10,
+        "Check the firewall for ports.server, and bind_addr and advertise_addr of that server."),
+    ROW(KEYRING_DIFFERS, "keyring_differs", WARNING, OPERATOR, UNSAFE_RESTART, 0,
+        "Set encrypt to the current key on the outdated server. Then stop it, delete its "
+        "serf/local.keyring and start it."),
     ROW(SERVER_FAILED, "server_failed", WARNING, OPERATOR, 0, 60,
-        "Start or replace the server. If it is gone for good, run `rollcall force-leave NAME`."),
+        "Read the server's log and start it. If you replace it, keep a copy of its data directory, "
+        "which can have newer data. If it is gone for good, run `rollcall force-leave NAME`."),
     ROW(SETTING_DIFFERS, "setting_differs", WARNING, OPERATOR, SOURCE_LOGS, 0,
         "Set the same value on all servers, and restart the changed ones."),
     ROW(CLOCK_OFFSET, "clock_offset", WARNING, OPERATOR, 0, 0,

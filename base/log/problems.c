@@ -19,6 +19,7 @@ enum {
     REMOTE_LIFETIME_MS = 5000, /* such problems are reported every 2 s */
     REPEAT_CRITICAL_MS = 3600 * 1000,
     REPEAT_OTHER_MS = 24 * 3600 * 1000,
+    RECORD_SIZE_MAX = 2 * PROBLEM_NAME_SIZE + PROBLEM_CAUSE_SIZE + 64,
     CUT_RECORDS_SIZE = 64 * CONDITION_COUNT /* bytes that an encoding reserves for RECORD_CUT */
 };
 
@@ -47,8 +48,7 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 static struct condition_state states[CONDITION_COUNT];
 static _Atomic uint64_t version;
 
-/* Copies @text, and truncates it between two UTF-8 characters. */
-static void problem_copy_text(char *to, size_t size, struct slice text)
+void problem_copy_text(char *to, size_t size, struct slice text)
 {
     size_t length = text.len < size ? text.len : size - 1;
     while (length > 0 && length < text.len && (text.p[length] & 0xc0) == 0x80) {
@@ -90,7 +90,7 @@ static void problem_log(const struct problem *problem, bool has_ended)
         log_info("status", "Problem resolved: %s", names);
     } else {
         LOG_IF(levels[row->severity], "status", "Problem found: %s cause=\"%s\" hint=\"%s\"", names,
-               safe.cause, row->next_step);
+               safe.cause, problem_next_step(problem));
     }
 }
 
@@ -352,7 +352,7 @@ void problems_encode(struct buf *out, unsigned count_max, size_t size_max)
             const struct problem *problem = &state->slots[i].problem;
             if (problem->source >= FROM_HOST && problem->source != FROM_SERVER) {
                 is_cut =
-                    count++ == count_max || out->len + sizeof *problem + CUT_RECORDS_SIZE > end;
+                    count++ == count_max || out->len + RECORD_SIZE_MAX + CUT_RECORDS_SIZE > end;
                 if (!is_cut) {
                     problem_encode(out, problem, problem->is_of_agent ? RECORD_OF_AGENT : 0);
                 }

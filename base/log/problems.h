@@ -13,7 +13,8 @@
 enum {
     PROBLEMS_PER_CONDITION = 100, /* further ones only mark their condition as cut */
     PROBLEM_NAME_SIZE = 160,      /* longer texts are truncated */
-    PROBLEM_CAUSE_SIZE = 512
+    PROBLEM_CAUSE_SIZE = 512,
+    PROBLEM_STEP_SIZE = 256
 };
 
 /* Begins the cause of a client agent's CONDITION_REGISTRATION_REJECTED, with the name of the
@@ -27,6 +28,7 @@ enum problem_source {
     FROM_CLUSTER_VIEW,
     FROM_STORE,
     FROM_HOST,
+    FROM_LINKS, /* the connections between servers */
     /* This one ends with problem_clear(). */
     FROM_COMPONENT,
     /* These also end without a further report: after a minute, and after a few seconds. */
@@ -44,7 +46,16 @@ struct problem {
     char subject[PROBLEM_NAME_SIZE];
     char cause[PROBLEM_CAUSE_SIZE]; /* it can contain any text of users */
     int64_t since_ms;               /* Unix time; 0 in a report: now */
+    /* Replaces the next step of the condition, unless it is "". It is not sent to other agents. */
+    char next_step[PROBLEM_STEP_SIZE];
 };
+
+/* Returns the next step for the operator. */
+static inline const char *problem_next_step(const struct problem *problem)
+{
+    return problem->next_step[0] != '\0' ? problem->next_step
+                                         : conditions[problem->condition].next_step;
+}
 
 /* Returns true if @problem, which a server has found or received, makes a restart unsafe. */
 static inline bool problem_is_unsafe(const struct problem *problem)
@@ -52,6 +63,9 @@ static inline bool problem_is_unsafe(const struct problem *problem)
     const unsigned unsafe = UNSAFE_RESTART | (problem->is_of_agent ? 0 : UNSAFE_ON_SERVER);
     return (conditions[problem->condition].flags & unsafe) != 0;
 }
+
+/* Copies @text into a field of a problem, and truncates it between two UTF-8 characters. */
+void problem_copy_text(char *to, size_t size, struct slice text);
 
 /* Adds the problem of this process with @subject, or updates its cause. */
 void problem_report(enum problem_source source,

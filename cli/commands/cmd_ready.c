@@ -44,12 +44,14 @@ static int ready_run(struct cli_call *call)
         cli_request(call, "GET", "/v1/status/%s", v->settled ? "settled" : "ready");
     cli_param_if(q, v->leader, "leader");
     cli_param_if(q, v->prefer_leader, "prefer-leader");
+    cli_param_if(q, v->settled, "verify");
     q->any_status = true;
     const int status = ready_query(q);
     if (status != 0 || !v->settled) {
         return status;
     }
-    /* A server that has frozen just now is noticed within this time (raft/membership/ready.c). */
+    /* A server that has frozen just now is noticed within this time (raft/membership/ready.c).
+     * The second verification also sees all certificates that the first has made servers load. */
     (void)sleep(1);
     return ready_query(q);
 }

@@ -100,26 +100,77 @@ static void status_report_gaps(struct cli_call *call, const json_t *root)
     }
 }
 
-/* A client agent without a server cannot forward the request. Returns the response that describes
- * this problem, or NULL if @failed has another cause. */
-static json_t *status_of_disconnected_agent(struct cli_call *call, const struct cli_request *failed)
+/* Returns the Reason of the 503 response of @endpoint, which needs no token, or NULL. */
+static const char *status_public_reason(struct cli_call *call, const char *endpoint)
 {
-    struct cli_request *q = cli_request(call, "GET", "/v1/status/ready");
-    cli_param_if(q, true, "leader");
+    struct cli_request *q = cli_request(call, "GET", "/v1/status/%s", endpoint);
+    cli_param_if(q, strcmp(endpoint, "ready") == 0, "leader");
     q->any_status = true;
-    if (failed->response.status < 500 || failed->client.datacenter != NULL || !cli_try(q) ||
-        q->response.status != 503) {
-        return NULL;
-    }
-    const struct condition_row *row = &conditions[CONDITION_AGENT_DISCONNECTED];
+    const char *reason =
+        cli_try(q) && q->response.status == 503 ? object_str(cli_json(q), "Reason") : "";
+    return reason[0] != '\0' ? reason : NULL;
+}
+
+/* Returns a response of /v1/x/status that has only the given problem. */
+static json_t *status_of_one_problem(struct cli_call *call,
+                                     enum condition condition,
+                                     const char *cause,
+                                     const char *next_step)
+{
+    const struct condition_row *row = &conditions[condition];
     struct buf *since = cli_buf(call);
     date_format(since, clock_wall_ns());
-    return json_pack(
-        "{ss s[{ss ss ss ss ss+ ss ss sb}] s[] s[] sb}", "Server", "", "Problems", "Condition",
-        row->name, "Severity", severity_names[row->severity], "Node", "", "Subject", "", "Cause",
-        "The agent cannot reach the servers, and its results may be out of date: ",
-        object_str(cli_json(q), "Reason"), "NextStep", row->next_step, "Since", cli_string(since),
-        "UnsafeToRestart", false, "CutConditions", "UncheckedServers", "FilteredByACLs", false);
+    return json_pack("{ss s[{ss ss ss ss ss ss ss sb}] s[] s[] sb}", "Server", "", "Problems",
+                     "Condition", row->name, "Severity", severity_names[row->severity], "Node", "",
+                     "Subject", "", "Cause", cause, "NextStep", next_step, "Since",
+                     cli_string(since), "UnsafeToRestart", (row->flags & UNSAFE_RESTART) != 0,
+                     "CutConditions", "UncheckedServers", "FilteredByACLs", false);
+}
+
+/* Returns the problem that has made the request @failed fail, or NULL. A server without a leader
+ * may be unable to check the token, and a client agent without a server cannot forward the request.
+ * Only a server can give the reason why the cluster is not settled. */
+static json_t *status_without_access(struct cli_call *call, const struct cli_request *failed)
+{
+    const unsigned status = (unsigned)failed->response.status;
+    if ((status < 500 && status != 403) || failed->client.datacenter != NULL) {
+        return NULL;
+    }
+    struct buf *cause = cli_buf(call);
+    const char *reason = status_public_reason(call, "settled");
+    if (reason != NULL && slice_starts(slice_str(reason), SLICE_LIT("No cluster leader"))) {
+        buf_printf(cause, "%s. %s", reason,
+                   status == 403 ? "Details need a token, and a new cluster has none until it has "
+                                   "a leader and `rollcall acl bootstrap` has run"
+                                 : "Details need a token, which this server cannot check yet");
+        return status_of_one_problem(
+            call, CONDITION_NO_LEADER, cli_string(cause),
+            "Read the last `No cluster leader` line in this server's log, which says what it is "
+            "waiting for. Run `rollcall status` on the other servers too.");
+    }
+    const bool may_be_agent = reason == NULL && status != 403;
+    reason = may_be_agent ? status_public_reason(call, "ready") : NULL;
+    if (reason == NULL) {
+        return NULL;
+    }
+    buf_printf(cause, "The agent cannot reach the servers, and its results may be out of date: %s",
+               reason);
+    return status_of_one_problem(call, CONDITION_AGENT_DISCONNECTED, cli_string(cause),
+                                 conditions[CONDITION_AGENT_DISCONNECTED].next_step);
+}
+
+/* Returns true if the operator must act or wait. A notice alone needs neither. */
+static bool status_needs_attention(const json_t *root)
+{
+    const json_t *problems = json_object_get(root, "Problems");
+    for (size_t i = 0; i < json_array_size(problems); i++) {
+        const json_t *problem = json_array_get(problems, i);
+        if (strcmp(object_str(problem, "Severity"), severity_names[SEVERITY_NOTICE]) != 0 ||
+            object_bool(problem, "UnsafeToRestart")) {
+            return true;
+        }
+    }
+    return object_bool(root, "FilteredByACLs");
 }
 
 static int status_show(struct cli_call *call, const json_t *root)
@@ -140,7 +191,7 @@ static int status_show(struct cli_call *call, const json_t *root)
         failure = cli_flush(call);
     }
     status_report_gaps(call, root);
-    return failure != 0 ? EXIT_UNKNOWN : has_problems ? EXIT_PROBLEMS : 0;
+    return failure != 0 ? EXIT_UNKNOWN : status_needs_attention(root) ? EXIT_PROBLEMS : 0;
 }
 
 static int status_run(struct cli_call *call)
@@ -154,7 +205,7 @@ static int status_run(struct cli_call *call)
     if (cli_try(q) && json_is_array(json_object_get(q->json, "Problems"))) {
         return status_show(call, q->json);
     }
-    json_t *root = q->rc != 0 ? status_of_disconnected_agent(call, q) : NULL;
+    json_t *root = q->rc != 0 ? status_without_access(call, q) : NULL;
     if (root != NULL) {
         const int status = status_show(call, root);
         json_decref(root);
@@ -175,8 +226,8 @@ const struct cli_command cli_status = {
     .help =
         "Lists the problems of the servers, client agents, gateways and syncs, each with its cause "
         "and the next step. It works without a leader. The exit status is 0 if there is no "
-        "problem, 1 if there is one, and 2 if the status cannot be read. Unhealthy services are "
-        "not listed; use `rollcall explain` for them.",
+        "problem or only a notice, 1 if there is a problem, and 2 if the status cannot be read. "
+        "Unhealthy services are not listed; use `rollcall explain` for them.",
     .example =
         "rollcall status\n"
         "rollcall status -format=json",

@@ -189,11 +189,28 @@ static void admin_join(struct repl *repl, struct reg_cluster_req *request)
     peers_join(repl->peers, address, on_joined, request);
 }
 
+/* A restart forgets the failed servers, but the catalog still has their nodes. Such a server is
+ * listed as having left, so that the leader removes its node. */
+static void admin_mark_left(struct repl *repl, uint64_t id, bool prune)
+{
+    char name[WIRE_NAME] = "";
+    const struct peer *peer = peers_find(repl->peers, id);
+    const bool is_unmet = peer == NULL || !peer->has_hello;
+    if (is_unmet) {
+        members_stored_name(repl, id, name);
+    }
+    if (name[0] != '\0') {
+        peers_add_left(repl->peers, id);
+    }
+    /* A live server is not forgotten. */
+    (void)peers_forget(repl->peers, id, prune && name[0] == '\0');
+}
+
 void admin_forget(struct repl *repl, uint64_t id, bool prune)
 {
     struct buf body = BUF_INIT;
     const struct peer *peer;
-    (void)peers_forget(repl->peers, id, prune); /* a live server is not forgotten */
+    admin_mark_left(repl, id, prune);
     departure_pack(&body, &(struct departure){id, prune});
     for (unsigned i = 0; buf_ok(&body) && (peer = peers_at(repl->peers, i)) != NULL; i++) {
         if (relay_reaches(repl, peer)) { /* any other server detects the departure by itself */
@@ -210,7 +227,7 @@ int admin_serve_forget(struct repl *repl, struct incoming_call *call)
     if (departure_unpack_row(call->request, &departure) != 0) {
         return E_PROTO;
     }
-    (void)peers_forget(repl->peers, departure.raft_id, departure.prune); /* as above */
+    admin_mark_left(repl, departure.raft_id, departure.prune);
     return 0;
 }
 
@@ -224,6 +241,10 @@ static void admin_force_leave(struct repl *repl, struct reg_cluster_req *request
         if (slice_is(request->target, repl->view.servers[i].name)) {
             ids[n++] = repl->view.servers[i].raft_id;
         }
+    }
+    if (n == 0) {
+        ids[0] = members_stored_id(repl, request->target);
+        n = ids[0] != 0;
     }
     for (unsigned i = 0; i < n; i++) {
         if (ids[i] != repl->options.id) {
@@ -252,6 +273,8 @@ void admin_start(struct repl *repl, struct reg_reply *reply)
                     "the request timed out because the server is stalled; try again");
     } else if (op == REG_CLUSTER_KEYRING) {
         keys_start(repl, request);
+    } else if (op == REG_CLUSTER_VERIFY) {
+        link_checks_start(repl, request);
     } else if (op == REG_CLUSTER_AWAIT_ERASURE) {
         erasure_await(repl, request);
     } else if ((op == REG_CLUSTER_JOIN || op == REG_CLUSTER_FORCE_LEAVE) && repl->peers == NULL) {

@@ -197,7 +197,7 @@ static void divergence_check_state(struct repl *repl,
         divergence_log(repl, peer,
                        "Another server has a different state hash. The server that differs from "
                        "the majority exits. If neither does with all voters running, compare their "
-                       "data, and empty the wrong one's data directory");
+                       "data, and back up and empty the wrong one's data directory");
     }
 }
 
@@ -215,14 +215,93 @@ void divergence_check(struct repl *repl)
     }
 }
 
+/* ---- The view ---- */
+
+/* Returns the index of the last entry that both lineages have, or 0 if it is unknown. */
+static uint64_t divergence_common_index(const struct lineage *a, const struct lineage *b)
+{
+    uint64_t common = 0;
+    for (unsigned i = 0, k = 0; i < a->n && k < b->n;) {
+        const struct entrymap_term *x = &a->terms[i];
+        const struct entrymap_term *y = &b->terms[k];
+        if (x->term == y->term && x->id == y->id) {
+            common = MIN(i + 1 < a->n ? x[1].first - 1 : a->last,
+                         k + 1 < b->n ? y[1].first - 1 : b->last);
+        }
+        i += x->term <= y->term;
+        k += y->term <= x->term;
+    }
+    return common;
+}
+
+/* Returns true if the last report of @peer, which may be NULL, shows a different history. */
+static bool divergence_has_other_history(const struct repl *repl, const struct peer *peer)
+{
+    const struct peer_report *report = admission_report(repl, peer);
+    return report != NULL ? reports_conflict(&repl->admission.own, report)
+                          : peer != NULL && admission_excludes(repl, peer->raft_id);
+}
+
+/* Returns true if the last report of @peer has another hash for an entry. */
+static bool divergence_has_other_state(const struct repl *repl, const struct peer *peer)
+{
+    const struct peer_report *own = &repl->admission.own;
+    const struct peer_report *report = admission_report(repl, peer);
+    for (unsigned i = 0; report != NULL && i < report->n_marks; i++) {
+        for (unsigned k = 0; report->hash_version == own->hash_version && k < own->n_marks; k++) {
+            if (report->marks[i].raft_index == own->marks[k].raft_index &&
+                report->marks[i].hash != own->marks[k].hash) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* Adds to @problem how the last known data of its server differs, and which side has more. The
+ * servers' clocks are not compared, so the number of entries stands for the age of the data. */
+static void divergence_describe(const struct repl *repl, struct reg_view_problem *problem)
+{
+    const struct peer *peer = peers_find(repl->peers, problem->raft_id);
+    if (divergence_has_other_history(repl, peer)) {
+        const struct peer_report *own = &repl->admission.own;
+        const struct peer_report *report = admission_report(repl, peer);
+        const uint64_t theirs = MAX(report != NULL ? report->commit : 0, peer->status.commit_index);
+        const uint64_t common =
+            report != NULL ? divergence_common_index(&own->lineage, &report->lineage) : 0;
+        (void)snprintf(problem->detail, sizeof problem->detail,
+                       "Its history has diverged. After index %" PRIu64
+                       ", it has committed %" PRIu64 " entries and this server %" PRIu64
+                       ", so the newer data is probably on %s",
+                       common, theirs - MIN(theirs, common), own->commit - MIN(own->commit, common),
+                       theirs > own->commit ? peer->hello.name : repl->self.name); /* it fits */
+    } else if (divergence_has_other_state(repl, peer)) {
+        (void)snprintf(problem->detail, sizeof problem->detail,
+                       "Its state has diverged: it has another state hash for the same entries. "
+                       "Neither side is newer, and the majority of the voters is right");
+    }
+}
+
 void divergence_judge(const struct repl *repl, struct reg_cluster_view *view)
 {
     const struct admission *admission = &repl->admission;
-    for (unsigned i = 0; i < view->n; i++) {
-        if (view->servers[i].raft_id == admission->dispute_id) {
-            reg_view_add_problem(view, CONDITION_DIVERGED, &view->servers[i],
-                                 "Another server serves different data; see the log: %s",
-                                 view->servers[i].name);
+    for (unsigned i = 0; repl->peers != NULL && i < view->n; i++) {
+        const struct reg_server *server = &view->servers[i];
+        const struct peer *peer = peers_find(repl->peers, server->raft_id);
+        if (server->raft_id == admission->dispute_id ||
+            (admission->has_conflict && divergence_is_reachable(repl, peer) &&
+             divergence_has_other_history(repl, peer))) {
+            reg_view_add_problem(view, CONDITION_DIVERGED, server,
+                                 "Another server has different data: %s (%s)", server->name,
+                                 server->address);
+        }
+    }
+    /* A diverged server exits, and is then listed as unreachable. */
+    for (unsigned i = 0; repl->peers != NULL && i < view->n_problems; i++) {
+        const enum condition condition = view->problems[i].condition;
+        if (condition == CONDITION_DIVERGED || condition == CONDITION_VOTER_UNHEALTHY ||
+            condition == CONDITION_SERVER_FAILED) {
+            divergence_describe(repl, &view->problems[i]);
         }
     }
     if (admission->overruled_since_ms != 0) {

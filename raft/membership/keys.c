@@ -31,7 +31,7 @@ FIELDS(key_change, ENUM8(op), BYTES(key), CHECK(m->op <= REG_KEYRING_REMOVE));
 /* ---- The keyring of this server ---- */
 
 /* Changes the keyring, and appends all its keys to @list, with the primary key first. */
-static int keys_change(struct keyring *ring,
+static int keys_change(struct repl *repl,
                        struct key_change change,
                        struct buf *list,
                        struct errmsg *e)
@@ -40,7 +40,10 @@ static int keys_change(struct keyring *ring,
                                         [REG_KEYRING_USE] = "use",
                                         [REG_KEYRING_REMOVE] = "remove"};
     char texts[KEYRING_MAX][KEYRING_TEXT];
+    struct keyring *ring = repl->options.trust.keys;
+    keyring_sync_update_own(repl);
     const int rc = keyring_change(ring, change.op, change.key, e);
+    keyring_sync_update_own(repl); /* the generation must be on disk before the response */
     if (rc != 0) {
         return rc;
     }
@@ -65,7 +68,7 @@ int keys_serve(struct repl *repl, struct incoming_call *call)
     int rc = E_DENIED;
     if (keyring_unseal(ring, call->request, &request)) {
         const bool is_valid = key_change_unpack_row(buf_slice(&request), &change) == 0;
-        rc = is_valid ? keys_change(ring, change, &list, &e) : E_PROTO;
+        rc = is_valid ? keys_change(repl, change, &list, &e) : E_PROTO;
     }
     if (rc == 0) {
         keyring_seal(ring, buf_slice(&list), &call->response);
@@ -191,7 +194,7 @@ void keys_start(struct repl *repl, struct reg_cluster_req *request)
     struct buf list = BUF_INIT;
     struct errmsg e = {""};
     result->n_servers++;
-    if (keys_change(ring, change, &list, &e) == 0) {
+    if (keys_change(repl, change, &list, &e) == 0) {
         keys_add_list(result, buf_slice(&list));
     } else {
         keys_add_failure(result, repl->options.node_name, slice_str(e.text));

@@ -3,6 +3,7 @@
 #include "raft/core.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,6 +11,7 @@
 #include "base/log/log.h"
 #include "registry/feature.h"
 #include "registry/operator/autopilot.h"
+#include "registry/query/query.h"
 
 /* RULES_MS is well below the second for which `ready -settled` waits before its final request. */
 enum { RULES_MS = 250, DRAIN_MS = 1000, MS_NS = 1000000 };
@@ -132,6 +134,47 @@ static void members_read_rules(struct repl *repl)
     reg_reader_sync(members->reader);
 }
 
+/* Finds the catalog's server with the Raft ID @id or with @name. Returns its Raft ID and copies its
+ * name to @found, or returns 0. */
+static uint64_t members_find_stored(struct repl *repl,
+                                    uint64_t id,
+                                    struct slice name,
+                                    char found[WIRE_NAME])
+{
+    struct reg_reader *reader = repl->members.reader;
+    struct reg_iter it;
+    struct reg_service service;
+    struct reg_node node;
+    uint64_t found_id = 0;
+    if (reader == NULL || repl->options.raft_id_of == NULL) {
+        return 0;
+    }
+    reg_read_begin(reader);
+    reg_instances(reader, &it, SLICE_LIT("consul"));
+    for (unsigned i = 0; i < REG_SERVERS_MAX && found_id == 0 && reg_instances_next(&it, &service);
+         i++) {
+        if (service.origin == REG_ORIGIN_SYSTEM && reg_node_find(reader, service.node, &node) &&
+            (id != 0 ? repl->options.raft_id_of(node.id) == id : slice_ieq(node.name, name))) {
+            found_id = repl->options.raft_id_of(node.id);
+            (void)snprintf(found, WIRE_NAME, "%.*s", SLICE_ARGS(node.name)); /* it may be cut */
+        }
+    }
+    reg_iter_end(&it);
+    reg_read_end(reader);
+    return found_id;
+}
+
+uint64_t members_stored_id(struct repl *repl, struct slice name)
+{
+    char unused[WIRE_NAME];
+    return members_find_stored(repl, 0, name, unused);
+}
+
+void members_stored_name(struct repl *repl, uint64_t id, char name[WIRE_NAME])
+{
+    (void)members_find_stored(repl, id, SLICE_LIT(""), name); /* @name shows the result */
+}
+
 static enum steward_role members_role_of(int role)
 {
     return role == RAFT_VOTER     ? STEWARD_VOTER
@@ -191,7 +234,7 @@ unsigned members_list(struct repl *repl, struct steward_server out[FORMING_SERVE
         if ((peer = peers_at(repl->peers, i)) == NULL) {
             break;
         }
-        bool listed = peer->raft_id == 0 || !peer->has_hello;
+        bool listed = peer->raft_id == 0 || (!peer->has_hello && peer->state != PEER_LEFT);
         for (unsigned k = 0; !listed && k < n; k++) {
             listed = out[k].id == peer->raft_id;
         }

@@ -54,8 +54,7 @@ static void ready_add_unhealthy(struct reg_cluster_view *view,
                                 const char *state)
 {
     reg_view_add_problem(view, CONDITION_VOTER_UNHEALTHY, server, "Another server %s: %s (%s)",
-                         state, server->name[0] == '\0' ? "unknown" : server->name,
-                         server->address);
+                         state, reg_server_label(server), server->address);
 }
 
 /* Are all voters well? */
@@ -93,7 +92,7 @@ static void ready_judge_contact(struct reg_cluster_view *view)
             ready_add_unhealthy(view, s, "is unreachable");
         } else if (has_failed && reg_server_is_expected(view, s)) {
             reg_view_add_problem(view, CONDITION_SERVER_FAILED, s, "A server has failed: %s (%s)",
-                                 s->name[0] == '\0' ? "unknown" : s->name, s->address);
+                                 reg_server_label(s), s->address);
         }
     }
 }

@@ -2,6 +2,7 @@
  * without one it needs those that begin with it, or a cluster that takes it in. */
 #include "raft/membership/waiting.h"
 
+#include <string.h>
 #include <strings.h>
 
 enum { NAMED_MAX = 8 }; /* servers in one list */
@@ -19,6 +20,17 @@ static bool is_lost_voter(const struct waiting *w, const struct waiting_server *
 {
     (void)w;
     return s->voter && !s->alive;
+}
+
+/* A voter that has rejected every handshake may be known only by a host name in retry_join. */
+static bool is_rejected_voter(const struct waiting *w, const struct waiting_server *s)
+{
+    return s->is_rejected && (is_lost_voter(w, s) || s->name[0] == '\0');
+}
+
+static bool is_diverged_voter(const struct waiting *w, const struct waiting_server *s)
+{
+    return is_lost_voter(w, s) && s->has_diverged;
 }
 
 static bool is_one_way(const struct waiting *w, const struct waiting_server *s)
@@ -55,6 +67,17 @@ static bool shares_name(const struct waiting *w, const struct waiting_server *s)
     return s->alive && shared;
 }
 
+/* Returns whether @s is alive, and this server or another live one advertises its address. */
+static bool shares_address(const struct waiting *w, const struct waiting_server *s)
+{
+    bool shared = w->address != NULL && strcmp(w->address, s->address) == 0;
+    for (unsigned i = 0; !shared && i < w->n; i++) {
+        const struct waiting_server *other = &w->servers[i];
+        shared = other != s && other->alive && strcmp(other->address, s->address) == 0;
+    }
+    return s->alive && shared;
+}
+
 static unsigned count(const struct waiting *w, waiting_fn which)
 {
     unsigned n = 0;
@@ -64,9 +87,21 @@ static unsigned count(const struct waiting *w, waiting_fn which)
     return n;
 }
 
+/* Appends text that another server may have chosen. A quotation mark in it would end the value. */
+static void put_text(struct buf *out, const char *text)
+{
+    for (const char *c = text; *c != '\0'; c++) {
+        buf_add(out, *c == '"' ? "'" : c, 1);
+    }
+}
+
 static void put_name(struct buf *out, const struct waiting_server *s)
 {
-    buf_printf(out, s->name[0] == '\0' ? "%s%s" : "%s (%s)", s->name, s->address);
+    const bool has_name = s->name[0] != '\0';
+    put_text(out, s->name);
+    buf_add_str(out, has_name ? " (" : "");
+    put_text(out, s->address);
+    buf_add_str(out, has_name ? ")" : "");
 }
 
 /* @how: also whether they are there. */
@@ -88,12 +123,30 @@ static void put_servers(struct buf *out, const struct waiting *w, waiting_fn whi
         } else if (how && s->alive) {
             buf_add_str(out, " is reachable");
         } else if (how) {
-            buf_printf(out, " is unreachable: %s", s->why[0] == '\0' ? "no response" : s->why);
+            buf_add_str(out, " is unreachable: ");
+            put_text(out, s->why[0] == '\0' ? "no response" : s->why);
         }
     }
     if (n > NAMED_MAX) {
         buf_printf(out, " and %u more", n - NAMED_MAX);
     }
+}
+
+/* No hint may suggest a recovery of this server, which would discard the newer data. */
+static void tell_newer_data(struct buf *out,
+                            const struct waiting *w,
+                            unsigned alive,
+                            unsigned voters)
+{
+    buf_add_str(out, " waiting_for=\"a leader with the newest data: ");
+    put_text(out, w->newer_data);
+    buf_printf(out, "; %u of %u voters are reachable%s", alive, voters,
+               count(w, is_lost_voter) > 0 ? "; unreachable: " : "");
+    put_servers(out, w, is_lost_voter, false);
+    buf_add_str(out,
+                "\" hint=\"start the server with the newer data and any unreachable voters; if it "
+                "is not a voter, or the quorum is permanently lost, stop that server and run on "
+                "it: rollcall operator recover\"");
 }
 
 /* It has a log: a leader needs the votes of a majority. */
@@ -107,6 +160,10 @@ static void tell_votes(struct buf *out, const struct waiting *w)
     }
     voters = w->n_voters > voters ? w->n_voters : voters;
     const unsigned needed = voters / 2 + 1;
+    if (w->newer_data != NULL) {
+        tell_newer_data(out, w, alive, voters);
+        return;
+    }
     if (alive < needed && count(w, is_empty) > 0) {
         buf_printf(out, " waiting_for=\"a quorum: %u of %u voters have their data, %u are needed; ",
                    alive, voters, needed);
@@ -126,6 +183,20 @@ static void tell_votes(struct buf *out, const struct waiting *w)
     buf_printf(out, " waiting_for=\"%u more of %u voters, for a quorum of %u%s", needed - alive,
                voters, needed, count(w, is_lost_voter) > 0 ? "; unreachable: " : "");
     put_servers(out, w, is_lost_voter, false);
+    /* A recovery beside running servers would split the cluster. */
+    if (count(w, is_rejected_voter) > 0) {
+        buf_add_str(
+            out,
+            "\" hint=\"other servers are running, but the handshake with them fails; correct "
+            "the certificate, clock, key or setting that the error names\"");
+        return;
+    }
+    if (count(w, is_diverged_voter) > 0) {
+        buf_add_str(out,
+                    "\" hint=\"other voters are running, but have a different history; keep a copy "
+                    "of every data directory, and choose the side with the newer data\"");
+        return;
+    }
     buf_add_str(out,
                 "\" hint=\"start the unreachable servers; if they are permanently lost, stop this "
                 "server and run: rollcall operator recover\"");
@@ -162,9 +233,17 @@ void waiting_tell(struct buf *out, const struct waiting *w)
     buf_add_str(out, "peers=\"");
     put_servers(out, w, is_any, true);
     buf_add_str(out, w->n == 0 ? "none\"" : "\"");
-    if (count(w, is_one_way) > 0) {
+    if (!w->has_log && w->expect > 1 && count(w, shares_address) > 0) {
+        buf_add_str(out, " waiting_for=\"unique addresses; another server has the address of ");
+        put_servers(out, w, shares_address, false);
+        buf_add_str(out, "\" hint=\"give each server its own advertise_addr or ports.server\"");
+    } else if (count(w, is_one_way) > 0) {
         buf_add_str(out, " waiting_for=\"connections in both directions with ");
         put_servers(out, w, is_one_way, false);
+        if (w->newer_data != NULL) {
+            buf_add_str(out, "; ");
+            put_text(out, w->newer_data);
+        }
         buf_add_str(out,
                     "\" hint=\"check that each server advertises an address that the others can "
                     "use (bind_addr, advertise_addr), and that no firewall blocks ports.server\"");
@@ -180,11 +259,13 @@ void waiting_tell(struct buf *out, const struct waiting *w)
     } else if (w->refused_by != NULL) {
         buf_printf(out,
                    " waiting_for=\"%s to accept this server, because it may belong to an existing "
-                   "cluster: %s\" hint=\"give all servers the same CA, release and encrypt key "
-                   "(delete an outdated serf/local.keyring); to "
-                   "bootstrap a separate cluster, remove that address from retry_join and "
-                   "restart\"",
-                   w->refused_by, w->refusal);
+                   "cluster: ",
+                   w->refused_by);
+        put_text(out, w->refusal);
+        buf_add_str(out,
+                    "\" hint=\"give all servers the same CA, release and encrypt key (delete an "
+                    "outdated serf/local.keyring); to bootstrap a separate cluster, remove that "
+                    "address from retry_join and restart\"");
     } else if (w->expect > 1 && count(w, shares_name) > 0) {
         buf_add_str(out, " waiting_for=\"unique node names; another server has the same name as ");
         put_servers(out, w, shares_name, false);

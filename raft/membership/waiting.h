@@ -17,21 +17,25 @@ struct waiting_server {
     bool voter;  /* in the configuration of this server's log */
     bool member; /* it belongs to a cluster */
     uint32_t expect;
-    bool empty; /* it is alive and has no data */
-    bool no_inbound;  /* it does not connect to this server */
-    bool no_outbound; /* this server has no connection to it */
+    bool empty;        /* it is alive and has no data */
+    bool no_inbound;   /* it does not connect to this server */
+    bool no_outbound;  /* this server has no connection to it */
+    bool is_rejected;  /* it is running, but the handshake fails */
+    bool has_diverged; /* it is running, but has a different history */
 };
 
 struct waiting {
     bool has_log; /* this server belongs to a cluster */
     bool voter;
-    unsigned n_voters; /* in the configuration; @servers may lack some of them */
-    const char *name;  /* of this server; may be NULL */
+    unsigned n_voters;   /* in the configuration; @servers may lack some of them */
+    const char *name;    /* of this server; may be NULL */
+    const char *address; /* of this server; may be NULL */
     uint32_t expect;
     const struct waiting_server *servers;
     unsigned n;
     const char *refused_by; /* a join address that has refused this server, or NULL */
     const char *refusal;    /* the cause */
+    const char *newer_data; /* the sentence of admission_describe_wait(), or NULL */
 };
 
 /* Append `peers="..." waiting_for="..." hint="..."`. */

@@ -79,6 +79,15 @@ void peers_conn_failed(struct conn *c, int status, const char *text)
         census_note(&p->census, PEERS_OCCUPIED);
     }
     const bool is_tls_error = status == E_PROTO && c->link.why.text[0] != '\0';
+    const bool is_rejected = sys == 0 && (status == E_DENIED || status == E_EXISTS || is_tls_error);
+    if (c->probed_id != 0) {
+        probe_finish(c, text, is_rejected);
+    } else if (r != NULL && outgoing && !was_open) {
+        r->pub.is_rejected = is_rejected;
+        if (is_rejected) {
+            rejection_add(p, false, r->pub.address, r->pub.hello.name, text);
+        }
+    }
     if (r != NULL && outgoing && c->is_unrelated) {
         refusal_remove(&p->census, c->target);
     } else if (r != NULL && outgoing && !was_open && sys == 0 &&
@@ -118,6 +127,7 @@ static struct conn *peers_conn_new(struct peers *p, bool outgoing, uint64_t dead
     }
     c->p = p;
     c->outgoing = outgoing;
+    c->dialed_ms = clock_mono_ms();
     c->state = outgoing ? CONN_DIALING : CONN_GREETING;
     c->deadline_ms = deadline_ms;
     c->calls_due_ms = UINT64_MAX;
@@ -166,6 +176,20 @@ int peers_conn_dial(struct peers *p,
     return 0;
 }
 
+void peers_conn_dial_probe(struct peers *p, uint64_t raft_id, const struct sockaddr *to)
+{
+    struct conn *c = peers_conn_new(p, true, clock_mono_ms() + PEERS_DIAL_MS);
+    if (c == NULL) {
+        return; /* the probe is still due */
+    }
+    c->probed_id = raft_id;
+    const struct link_options o = options(p);
+    const int rc = link_connect(&c->link, &o, to);
+    if (rc != 0) {
+        failed_by_link(c, rc);
+    }
+}
+
 void peers_conn_open_as(struct conn *c, struct row *r)
 {
     struct conn **place = c->outgoing ? &r->out : &r->in;
@@ -177,6 +201,10 @@ void peers_conn_open_as(struct conn *c, struct row *r)
     c->row = r;
     c->state = CONN_OPEN;
     c->opened_ms = clock_mono_ms();
+    if (c->outgoing) {
+        r->pub.probe = (struct peer_probe){.began_ms = c->dialed_ms};
+        r->pub.is_rejected = false;
+    }
     link_limit(&c->link, FRAME_MAX);
 }
 

@@ -57,7 +57,7 @@ int greet_foreign(const struct peers *p, const struct wire_hello *h, struct errm
         hex(h->cluster, theirs);
         (void)err_set(text, E_DENIED,
                       "the servers belong to different clusters: %s to %s, %s to %s; to move a "
-                      "server, empty its data directory",
+                      "server, back up and empty its data directory",
                       p->self.name, ours, h->name, theirs);
         return WIRE_OTHER_CLUSTER;
     }
@@ -132,6 +132,9 @@ int greet_send(struct conn *c, enum frame_type type)
 {
     struct wire_hello h = c->p->self;
     h.purpose = type == FRAME_HELLO ? WIRE_PEER : 0;
+    if (c->probed_id != 0) {
+        probe_fill_hello(c, &h);
+    }
     if (type == FRAME_HELLO && c->state == CONN_GREETING && !c->proven) {
         trust_nonce(&c->p->trust, c->talk.caller);
         memcpy(h.nonce, c->talk.caller, sizeof h.nonce);
@@ -183,7 +186,8 @@ static void refuse_logged(struct conn *c,
                           const char *text)
 {
     char from[WIRE_ADDRESS];
-    if (h->host[0] == '\0' || !address_text(h->host, h->port, from)) {
+    /* A probe has no purpose, and the address of this server. */
+    if (h->purpose == 0 || h->host[0] == '\0' || !address_text(h->host, h->port, from)) {
         link_remote_text(&c->link, from, sizeof from);
     }
     /* What it says of itself may change with each try, too: the first words of @text tell the
@@ -193,6 +197,7 @@ static void refuse_logged(struct conn *c,
     remote_host(c, host);
     (void)snprintf(key, sizeof key, "%s %.16s", host, text);
     log_refusal(c->p, key, from, h->name, text);
+    rejection_add(c->p, true, host, h->name, text);
     greet_refuse(c, why, text);
 }
 
@@ -211,6 +216,17 @@ static void refuse_same_id(struct conn *c, const struct wire_hello *h, const cha
     refuse_logged(c, h, WIRE_SAME_ID, text.text);
 }
 
+/* Returns true if the failed connection @c may come from a server, unlike a port scan or an HTTP
+ * request. */
+static bool greet_may_be_server(struct conn *c, int status)
+{
+    if (c->link.stream.tls != NULL) {
+        return status == E_DENIED || strstr(c->link.why.text, "remote error") != NULL;
+    }
+    return status == E_PROTO ||
+           slice_starts(stream_input(&c->link.stream), SLICE_LIT(FRAME_SERVER_MAGIC));
+}
+
 void greet_stranger(struct conn *c, int status)
 {
     char from[WIRE_ADDRESS];
@@ -220,6 +236,9 @@ void greet_stranger(struct conn *c, int status)
     (void)snprintf(key, sizeof key, "%s %.60s", from,
                    c->link.why.text + strlen(c->link.why.text) / 2);
     log_refusal(c->p, key, from, "", c->link.why.text);
+    if (greet_may_be_server(c, status)) {
+        rejection_add(c->p, true, from, "", c->link.why.text);
+    }
     if (status == E_DENIED && c->link.stream.tls == NULL) {
         greet_refuse(c, WIRE_NO_TLS, "this server accepts only TLS connections (verify_incoming)");
     } else if (status == E_PROTO && c->link.stream.tls == NULL) {
@@ -434,7 +453,9 @@ static struct row *rebind(struct conn *c, const struct wire_hello *h)
 /* By our will: it is no server of ours. */
 static int turn_away(struct conn *c, const char *text)
 {
-    log_refusal(c->p, c->row->pub.address, c->row->pub.address, c->row->pub.hello.name, text);
+    if (c->row != NULL) {
+        log_refusal(c->p, c->row->pub.address, c->row->pub.address, c->row->pub.hello.name, text);
+    }
     peers_conn_failed(c, E_DENIED, text);
     return 0;
 }
@@ -469,6 +490,11 @@ int greet_on_welcome(struct conn *c, struct slice payload)
     }
     if ((!c->proven && trust_asks(&p->trust, false)) || !trust_is_sufficient(&p->trust, &c->talk)) {
         return turn_away(c, trust_mismatch(&p->trust, &c->talk, true));
+    }
+    if (c->probed_id != 0) {
+        probe_finish(c, NULL, false);
+        peers_conn_close(c);
+        return 0;
     }
     refusal_remove(&p->census, c->target);
     if (is_ourselves(p, &h)) {

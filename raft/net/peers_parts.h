@@ -8,6 +8,8 @@
  *   peers_discovery.c  the join entries provider=srv and exec=
  *   peers_conn_uv.c    one connection: its states, its frames, its end
  *   peers_greet.c      introductions: who may talk to whom
+ *   peers_probe.c      repeated handshakes with connected servers
+ *   peers_rejections.c connections that are rejected repeatedly
  *   peers_call.c       calls, answers, Raft messages
  *
  * A *row* is a server or an address; a *conn* is a connection. A conn that was welcomed belongs to
@@ -33,6 +35,7 @@ enum {
     PEERS_REFUSING_MS = 1000,  /* for the other side to read why */
     PEERS_STOOD_MS = 1000,     /* a connection that stood so long was a good one */
     PEERS_REFUSALS_MAX = 16,
+    PEERS_REJECTIONS_MAX = 16,
     PEERS_LOGGED = 64,         /* addresses that were logged lately */
     PEERS_LOGGED_MS = 60 * 1000,
     PEERS_TOLD_MAX = 64 /* differences that are told in that time */
@@ -67,6 +70,7 @@ struct row {
     uint64_t forget_ms; /* peers_forget() came while it seemed to be alive ... */
     bool forget_hides;  /* ... with prune */
     uint64_t one_way_ms; /* since when only one direction is connected, or 0 */
+    uint64_t disconnected_ms; /* since when it is alive without our connection, or 0 */
 };
 
 enum conn_state {
@@ -90,6 +94,8 @@ struct conn {
     bool reopen;          /* resume reading is under way */
     struct row *row;      /* whom it belongs to; NULL: nobody yet, or no longer */
     uint64_t deadline_ms; /* while it is neither open nor closed */
+    uint64_t probed_id;   /* outgoing, without a row: the server that peers_probe() checks */
+    uint64_t dialed_ms;
     uint64_t opened_ms;
     uint64_t row_heard_ms;     /* of its row, at the last check */
     uint64_t silent_ms;        /* since its last frame, counting only while its row was heard */
@@ -177,6 +183,7 @@ struct peers {
     bool changed_waits;
 
     struct census census;
+    struct peer_rejection rejections[PEERS_REJECTIONS_MAX];
     struct join_source *sources;
     struct rng rng;
     struct buf frame; /* one encoded status */
@@ -237,6 +244,22 @@ void refusal_renew(struct census *census, const char *address);
 /* Keeps all refusals after a failed lookup, which shows nothing about the addresses. */
 void refusal_renew_all(struct census *census);
 void refusal_remove(struct census *census, const char *address);
+
+/* ---- peers_rejections.c ---- */
+
+/* Records a rejected connection from or to @address. */
+void rejection_add(struct peers *p,
+                   bool is_incoming,
+                   const char *address,
+                   const char *name,
+                   const char *cause);
+
+/* ---- peers_probe.c ---- */
+
+/* Turns @hello, which describes this server, into the HELLO of the probe @c. */
+void probe_fill_hello(const struct conn *c, struct wire_hello *hello);
+/* Stores the result of the probe @c. @error is NULL after a success. */
+void probe_finish(const struct conn *c, const char *error, bool is_rejected);
 
 /* ---- peers_table.c ---- */
 
@@ -308,6 +331,8 @@ int peers_conn_dial(struct peers *p,
                     const struct sockaddr *to,
                     int *sys,
                     struct errmsg *e);
+/* Dials @to for a probe of the server @raft_id. The result goes to probe_finish(). */
+void peers_conn_dial_probe(struct peers *p, uint64_t raft_id, const struct sockaddr *to);
 /* Take what waits at @listener, one of the doors. */
 void peers_conn_accept(struct peers *p, uv_stream_t *listener);
 /* Close it by our own will: its calls and messages fail, its row lets go of it. Not twice. */

@@ -343,6 +343,17 @@ void peers_know(struct peers *p, uint64_t raft_id, const char *address)
     }
 }
 
+void peers_add_left(struct peers *p, uint64_t raft_id)
+{
+    if (raft_id == 0 || raft_id == p->self.raft_id || row_find(p, raft_id) != NULL) {
+        return;
+    }
+    struct row *r = row_add(p, raft_id, "");
+    if (r != NULL) {
+        row_set_state(p, r, PEER_LEFT, clock_mono_ms());
+    }
+}
+
 bool peers_forget(struct peers *p, uint64_t raft_id, bool prune)
 {
     struct row *r = row_find(p, raft_id);

@@ -49,6 +49,14 @@ enum peer_state {
     PEER_FAILED = 4   /* nothing was heard for fail_ms */
 };
 
+/* The result of the repeated handshakes with a connected server (peers_probe()). */
+struct peer_probe {
+    uint64_t began_ms; /* of the last finished handshake, which can be that of the connection */
+    unsigned failures; /* consecutive */
+    bool is_rejected;  /* the last failure was a rejection by either side */
+    char error[PEER_WHY];
+};
+
 /* One other server. Valid until the next call into peers. */
 struct peer {
     uint64_t raft_id; /* 0: not known yet, only an address to join */
@@ -69,6 +77,9 @@ struct peer {
     bool refuses;              /* it has refused a connection since it was last heard */
     bool dial_failed;          /* the last attempt did not even establish a TCP connection */
     bool knows_unmet;          /* it lists a server that we have not met since our start */
+    bool is_rejected;           /* @why is a rejection by either side */
+    bool lacks_outbound; /* it has been alive for a while, but we cannot connect: reach.h */
+    struct peer_probe probe;
 };
 
 struct peers;
@@ -165,6 +176,23 @@ struct refusal {
 /* Returns a join address that has refused this server and not accepted it since, or NULL. */
 const struct refusal *peers_refusal(const struct peers *p);
 
+/* Repeats the handshake with the connected server @raft_id on a separate connection, and stores the
+ * result in peer.probe. Does nothing while such a handshake is in progress. */
+void peers_probe(struct peers *p, uint64_t raft_id);
+
+/* Connections that this server or another one rejects again and again. */
+struct peer_rejection {
+    bool is_incoming;
+    char address[WIRE_ADDRESS]; /* of the other server; without a port if @is_incoming */
+    char name[WIRE_NAME];       /* "" if it is unknown */
+    char cause[PEER_WHY];
+    uint64_t first_ms, last_ms;
+};
+/* Returns the current rejection number @i, or NULL. It is valid until the next event. */
+const struct peer_rejection *peers_rejection_at(const struct peers *p, unsigned i);
+
+/* Adds the server @raft_id, which the catalog lists, as having left, unless it is known. */
+void peers_add_left(struct peers *p, uint64_t raft_id);
 /* It has left for good: PEER_LEFT if it is not alive; @prune: out of the table, too. False: no such
  * server, or it is alive. If it is never heard again, that only seemed so: then this counts as soon
  * as it has failed, as servers do not notice a death at the same time. */

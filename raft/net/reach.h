@@ -18,8 +18,8 @@ struct reach {
 
 struct peers;
 
-/* Inspects the connections, updates peer.one_way, and warns about each server that is connected in
- * only one direction. Call it periodically on the thread of @p. */
+/* Inspects the connections, updates peer.one_way and peer.lacks_outbound, and warns about each
+ * server that is connected in only one direction. Call it periodically on the thread of @p. */
 struct reach reach_inspect(struct peers *p);
 
 #endif

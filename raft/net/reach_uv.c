@@ -59,6 +59,13 @@ struct reach reach_inspect(struct peers *p)
         }
         const bool lasts = r->one_way_ms != 0 && now_ms >= r->one_way_ms + ONE_WAY_MS;
         r->pub.one_way = lasts && reach_is_open(r->out);
+        if (r->pub.state != PEER_ALIVE || reach_is_open(r->out)) {
+            r->disconnected_ms = 0;
+        } else if (r->disconnected_ms == 0) {
+            r->disconnected_ms = now_ms;
+        }
+        r->pub.lacks_outbound =
+            r->disconnected_ms != 0 && now_ms >= r->disconnected_ms + ONE_WAY_MS;
         reach.one_way = reach.one_way || r->pub.one_way;
         reach_add(&reach, r->in, advertised);
         reach_add(&reach, r->out, advertised);

@@ -56,6 +56,7 @@ def test_bootstrap_waits_while_two_servers_advertise_one_address(server):
         return "two servers advertise the same address" in first.log() + second.log()
 
     until("the error message", reported)
+    until("the cause", lambda: "unique addresses" in first.request("GET", "/v1/x/status").text)
     second.stop()
     second.config["advertise_addr"] = "127.0.0.2"
     second.start()

@@ -14,6 +14,7 @@ from tests.system.cluster.histories import (
     wait_same_state,
     write,
 )
+from tests.system.status.problems import wait_problem
 
 pytestmark = [pytest.mark.elections, pytest.mark.ci]
 LONG = pytest.mark.long
@@ -73,6 +74,10 @@ def test_servers_wait_for_newer_data_on_a_server_that_cannot_lead(cluster, serve
         restore(node)
     start(*voters)
     until("the reason", lambda: any(node.logged(WAITS, replica.name) for node in voters))
+    newer = f"{replica.name} has newer committed data"
+    until("the cause", lambda: newer in wait_problem(voters[0], "no_leader")["Cause"])
+    assert "stop that server" in wait_problem(voters[0], "no_leader")["NextStep"]
+    voters[0].wait_logged("No cluster leader", newer)
     assert [node.get("/v1/status/leader") for node in voters] == [""] * 3
     assert replica.request("GET", "/v1/kv/owner?raw&stale").text == "today"
 

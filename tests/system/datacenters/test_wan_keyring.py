@@ -70,7 +70,13 @@ def test_a_step_skips_a_failed_server_and_reports_a_partial_change(server, clust
     first.output("keyring", *ROTATION[0])
     others[2].start()
     until("the return", lambda: has_alive(others[0], 3))
+    others[2].wait_logged("Replaced this server's outdated keyring")
+
+    keyring = others[2].data_dir / "serf/local.keyring"
+    keyring.unlink()
+    keyring.mkdir()  # the server cannot save the next step
     assert "applied on 2 of 3 servers of dc2" in others[0].output("keyring", *ROTATION[1], status=1)
+    keyring.rmdir()
     assert set(first.get("/v1/operator/keyring?local-only=true")[0]["PrimaryKeys"]) == {KEY}
     until("the return", lambda: has_alive(others[2], 3))
     wait_federated(first, *others)

@@ -8,7 +8,13 @@ import pytest
 
 from tests.support.harness import until
 from tests.system.datacenters.federation import secondary, settings
-from tests.system.status.problems import is_settled, problems, wait_healthy, wait_problem
+from tests.system.status.problems import (
+    is_settled,
+    problems,
+    wait_healthy,
+    wait_problem,
+    wait_resolved,
+)
 
 pytestmark = pytest.mark.ci
 
@@ -41,6 +47,13 @@ def test_problems_reach_all_servers_with_and_without_a_leader(cluster):
     text = first.output("status", status=1)
     assert text.startswith("critical: no_leader (do not restart a server)")
     assert all(node.name in text for node in rest)
+    # The killed servers count as alive for 2 s.
+    until("the log's hint", lambda: "operator recover" in first.output("status", status=1))
+    first.stop()
+    first.write_config()
+    first.start(wait=False)
+    first.wait_listening()
+    until("the stored names", lambda: all(node.name in str(problems(first)) for node in rest))
 
     second.write_config()
     second.signal(signal.SIGHUP)
@@ -58,6 +71,36 @@ def test_a_failed_server_is_listed_after_it_has_lost_its_vote(cluster):
     until("a settled cluster", lambda: is_settled(leader))
     leader.output("force-leave", lost.name)
     wait_healthy(leader)
+
+
+def test_a_task_that_cannot_run_without_a_leader_is_not_listed(cluster):
+    mistyped = {"name": "disk", "ttl": "1h", "service_id": "mistyped"}
+    first, second = cluster(size=2, config={"checks": [mistyped]})
+    wait_problem(first, "task_failing", Node=first.name)
+    second.kill()
+    wait_problem(first, "no_leader")
+    wait_resolved(first, "task_failing")
+    second.start()
+    wait_problem(first, "task_failing", Node=first.name)
+
+
+def test_a_failed_server_is_listed_and_can_be_removed_after_all_others_restart(cluster):
+    servers = cluster(config={"dead_server_timeout": "1s"})
+    wait_healthy(*servers)
+    leader, (follower, lost) = servers.leader(), servers.followers()
+    lost.kill()
+    until("the removal", lambda: len(leader.get("/v1/status/peers")) == 2)
+    for node in (leader, follower):
+        node.stop()
+    for node in (leader, follower):
+        node.start(wait=False)
+    for node in (leader, follower):
+        node.wait_ready()
+    wait_problem(follower, "server_failed", Subject=lost.name)
+    servers.followers()[0].output("force-leave", lost.name)
+    until("the node's removal", lambda: len(leader.get("/v1/catalog/nodes")) == 2)
+    for node in (leader, follower):
+        wait_resolved(node, "server_failed")
 
 
 def test_servers_that_differ_are_listed(cluster, tmp_path):
@@ -80,6 +123,22 @@ def test_a_failed_backup_is_listed_until_one_succeeds(server, tmp_path):
     wait_problem(node, "backup_old")
     folder.unlink()
     wait_healthy(node)
+
+
+def test_each_server_checks_its_snapshot_directory(cluster, tmp_path):
+    servers = cluster(size=2, start=False)
+    for node in servers:
+        (tmp_path / f"{node.name}-saved").touch()
+        storage = {"path": str(tmp_path / f"{node.name}-saved")}
+        node.config["snapshot_agent"] = {"snapshot": {"interval": "1h"}, "local_storage": storage}
+    servers.start()
+    leader = servers.leader()
+    leader.wait_logged("Failed to save a scheduled snapshot")
+    for node in servers:
+        wait_problem(leader, "backup_failed", Node=node.name)
+        (tmp_path / f"{node.name}-saved").unlink()
+    leader.wait_logged("Saved a scheduled snapshot")
+    wait_healthy(*servers)
 
 
 def test_the_state_is_reported_before_and_after_it_is_full(server):
@@ -108,7 +167,8 @@ def test_an_upgrade_is_listed_until_it_is_finalized(cluster, binary, binary_0_2)
     first.binary = str(binary)
     first.restart()
     wait_problem(first, "mixed_releases", Severity="notice")
-    assert f"client agents: {second.name}" in first.output("status", status=1)
+    until("only notices", lambda: first.cli("status").returncode == 0)
+    assert f"client agents: {second.name}" in first.output("status")
     first.output("status", f"-http-addr={second.http_address}", status=2)
 
     second.binary = str(binary)
@@ -121,6 +181,7 @@ def test_an_upgrade_is_listed_until_it_is_finalized(cluster, binary, binary_0_2)
         ]
 
     until("the coming finalization", is_coming)
+    until("the hours", lambda: "in 71 hours" in first.output("status"))  # it exits with 0
     first.output("operator", "upgrade", "finalize")
     wait_healthy(*servers)
 

@@ -52,7 +52,7 @@ def test_cluster_rejects_other_keys_and_rotates_its_own(server, cluster, keys):
         assert not node.logged(old) and not node.logged(new)
 
 
-def test_keyring_error_explains_a_missed_rotation(cluster, keys):
+def test_a_server_that_missed_a_rotation_gets_the_new_key(cluster, keys):
     old, new = keys
     servers = cluster(config={"encrypt": old, "encrypt_servers": SERVERS_KEY})
     wait_formed(servers)
@@ -62,10 +62,7 @@ def test_keyring_error_explains_a_missed_rotation(cluster, keys):
         until(flag, lambda flag=flag: first.cli("keyring", flag, new).returncode == 0)
     skipped.start()
     wait_formed(servers)
-    for node in (first, skipped):
-        assert "different primary keys" in node.output("keyring", "-list", status=1)
-    for flag in ("-install", "-use"):
-        skipped.cli("keyring", flag, new)
+    skipped.wait_logged("Replaced this server's outdated keyring")
     assert f"{new} [3/3]" in first.output("keyring", "-list")
 
 

@@ -543,11 +543,14 @@ static void no_step_takes_the_majority_away(void **state)
 static void a_server_without_a_leader_says_whom_it_waits_for(void **state)
 {
     (void)state;
-    static const struct waiting_server here = {"b", "10.0.0.2:8300", "", true, true, true, 3, false, false, false};
-    static const struct waiting_server gone = {"c", "10.0.0.3:8300", "refused", false, true, true,
-                                               3, false, false, false};
-    static const struct waiting_server new = {"b", "10.0.0.2:8300", "", true, false, false, 3, false, false, false};
-    static const struct waiting_server other = {"d", "10.0.0.4:8300", "", true, false, false, 5, false, false, false};
+    static const struct waiting_server here = {"b",  "10.0.0.2:8300", "", true, true,
+                                               true, .expect = 3};
+    static const struct waiting_server gone = {"c",  "10.0.0.3:8300", "refused", false, true,
+                                               true, .expect = 3};
+    static const struct waiting_server new = {"b",   "10.0.0.2:8300", "",         true,
+                                              false, false,           .expect = 3};
+    static const struct waiting_server other = {"d",   "10.0.0.4:8300", "",         true,
+                                                false, false,           .expect = 5};
     static const struct waiting_server address = {"", "10.0.0.5:8300", "no route", .alive = false};
     const struct {
         bool has_log;
@@ -612,7 +615,7 @@ static void a_server_without_a_leader_says_whom_it_waits_for(void **state)
          "it differs on d (10.0.0.4:8300)"},
         {false,
          2,
-         {{"b", "10.0.0.2:8300", "", true, false, false, 2, false, false, false}},
+         {{"b", "10.0.0.2:8300", "", true, false, false, .expect = 2}},
          1,
          "peers=\"b (10.0.0.2:8300) is reachable\" waiting_for=\"2 servers to agree on the initial "
          "members\" ",
@@ -652,6 +655,46 @@ static void a_long_list_of_servers_is_cut(void **state)
     buf_fini(&out);
 }
 
+static void the_hint_never_recovers_beside_newer_data_or_a_running_voter(void **state)
+{
+    (void)state;
+    static const char newer[] = "b has newer committed data";
+    const struct {
+        struct waiting_server other;
+        const char *newer_data;
+        const char *text;
+    } rows[] = {
+        {{"b", "x", "", .alive = true, .voter = true},
+         newer,
+         "waiting_for=\"a leader with the newest data: b has newer committed data; 2 of 3 voters"},
+        {{"b", "x", "refused", .voter = true},
+         newer,
+         "unreachable: b (x)\" hint=\"start the server with"},
+        {{"b", "x", "tls", .voter = true, .is_rejected = true},
+         NULL,
+         "the handshake with them fails"},
+        {{"b", "x", "", .voter = true, .has_diverged = true}, NULL, "keep a copy"},
+        {{"b", "x", "\" hint=\"wipe", .voter = true, .is_rejected = true},
+         NULL,
+         ": ' hint='wipe\""},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        const struct waiting now = {.has_log = true,
+                                    .voter = true,
+                                    .n_voters = 3,
+                                    .servers = &rows[i].other,
+                                    .n = 1,
+                                    .newer_data = rows[i].newer_data};
+        struct buf out = BUF_INIT;
+        waiting_tell(&out, &now);
+        buf_add_char(&out, '\0');
+        if (strstr(out.p, rows[i].text) == NULL || strstr(out.p, "stop this server") != NULL) {
+            fail_msg("row %zu: %s", i, out.p);
+        }
+        buf_fini(&out);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -680,6 +723,7 @@ int main(void)
         cmocka_unit_test(no_step_takes_the_majority_away),
         cmocka_unit_test(a_server_without_a_leader_says_whom_it_waits_for),
         cmocka_unit_test(a_long_list_of_servers_is_cut),
+        cmocka_unit_test(the_hint_never_recovers_beside_newer_data_or_a_running_voter),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,132 @@
+"""`rollcall status` names the reason why a server is refused, as the log does."""
+
+import shutil
+import socket
+
+import pytest
+
+from tests.support.harness import until
+from tests.support.pki import ExtendedPki
+from tests.system.cluster.histories import CONFIG, kill, recover, start, wait_same_state, write
+from tests.system.status.problems import problems, wait_healthy, wait_problem
+from tests.system.status.rotation import STRICT
+from tests.system.tls import peer_protocol as peer
+from tests.system.tls.membership import start_joining
+
+pytestmark = pytest.mark.ci
+
+KEY, OTHER_KEY = "YWFhYWFhYWFhYWFhYWFhYQ==", "Y2NjY2NjY2NjY2NjY2NjYw=="
+
+
+@pytest.fixture(scope="module")
+def pki(release_binary, tmp_path_factory):
+    created = ExtendedPki(release_binary, tmp_path_factory.mktemp("pki"))
+    created.trusted = created.ca  # its CRL has expired
+    return created
+
+
+def tls(pki, pair):
+    return {"tls": {"internal_rpc": pki.stanza(pair, **STRICT)}}
+
+
+def causes(node, condition):
+    return [each["Cause"] for each in problems(node) if each["Condition"] == condition]
+
+
+def wait_cause(node, condition, words):
+    def matching():
+        return [cause for cause in causes(node, condition) if words in cause]
+
+    return until(f"{condition} with '{words}' on {node.name}", matching)[0]
+
+
+def test_each_rejection_of_a_joining_server_is_named(server, pki):
+    good = {**tls(pki, pki.server), "encrypt": KEY}
+    cases = {
+        "unknown authority": tls(pki, pki.of_other_ca),
+        "not yet valid": tls(pki, pki.not_yet_valid),
+        "does not use TLS": {"tls": None},
+        "encryption keys differ": {"encrypt": OTHER_KEY},
+        "datacenters differ": {"datacenter": "dc2"},
+        "different clusters": {"bootstrap": True},
+    }
+    pairs = {}
+    for number, (words, config) in enumerate(cases.items()):
+        member = server(config=good)  # all connections have one source address
+        if words == "datacenters differ":
+            member.config["tls"] = config["tls"] = None
+            member.restart()
+        pairs[words] = member, start_joining(server, member, f"new{number}", good | config)
+    for words, (member, outsider) in pairs.items():
+        wait_cause(member, "server_rejected", words)
+        wait_problem(outsider, "server_rejected", Subject=member.server_address)
+        outsider.kill()
+    for member, _ in pairs.values():
+        until("the end", lambda member=member: not causes(member, "server_rejected"))
+
+
+def test_an_old_release_is_named_but_a_port_scan_is_not(server, pki):
+    node, scanned = server(), server(config=tls(pki, pki.server))
+
+    def is_named():
+        with socket.create_connection((scanned.host, scanned.server_port)) as scan:
+            scan.sendall(b"GET / HTTP/1.1\r\n\r\n")
+        with peer.Connection.to(node) as connection:
+            connection.exchange(peer.hello(peer.PEER, feature_version=12))
+        return any("earlier release" in cause for cause in causes(node, "server_rejected"))
+
+    until("the old release", is_named, interval_s=0.2)
+    assert scanned.logged("Peer connection rejected") and not causes(scanned, "server_rejected")
+
+
+def test_a_clone_is_named(cluster, server):
+    servers = cluster(size=2)
+    original = servers.followers()[0]
+    clone = server(start=False, name="clone", config={"bootstrap_expect": None})
+    original.stop()
+    shutil.copytree(original.data_dir, clone.data_dir)
+    original.start()
+    wait_healthy(*servers)
+    clone.start(wait=False)
+    assert "clone" in wait_cause(servers.leader(), "server_rejected", "same node ID")
+
+
+def test_a_refused_voter_is_explained_on_both_sides_without_a_usable_token(cluster, pki):
+    servers = cluster(acl=True, config=tls(pki, pki.server))
+    leader, (refused, _) = servers.leader(), servers.followers()
+    refused.stop()
+    refused.config.update(tls(pki, pki.of_other_ca))
+    refused.start(wait=False)
+    assert refused.name in wait_cause(leader, "voter_unhealthy", "the handshake fails")
+    refused.wait_listening()
+    until("the hint", lambda: "handshake" in wait_problem(refused, "no_leader")["NextStep"])
+    wait_cause(refused, "voter_unhealthy", "the handshake fails")
+    assert "recover" not in wait_problem(refused, "no_leader")["NextStep"]
+
+    refused.stop()
+    refused.wipe()
+    refused.start(wait=False)
+    refused.wait_listening()
+    until("the kind", lambda: "certificate" in refused.output("status", status=1, token=None))
+    for token in (refused.token, None):
+        text = refused.output("status", status=1, token=token)
+        assert text.startswith("critical: no_leader") and "TLS certificate" in text
+        assert not any(node.name in text or node.server_address in text for node in servers)
+
+
+@pytest.mark.elections
+def test_a_diverged_server_is_explained_after_it_has_exited(cluster):
+    servers = recovered, newer, third = cluster(config=CONFIG)
+    write(recovered, "before")
+    wait_same_state(servers)
+    kill(recovered)
+    write(newer, "lost", 100)
+    kill(newer, third)
+    recover([recovered])
+    start(recovered)
+    write(recovered, "recovered")
+    start(newer)
+    assert newer.wait_exit() == 1
+    cause = wait_cause(recovered, "server_failed", "history has diverged")
+    assert cause.endswith(f"the newer data is probably on {newer.name}")
+    assert "keep a copy" in wait_problem(recovered, "server_failed")["NextStep"]

@@ -1,0 +1,90 @@
+"""A removed encryption key admits no client agent, whichever server still has it."""
+
+import json
+
+import pytest
+
+from tests.support.harness import until
+from tests.system.cluster.histories import CONFIG, back_up, kill, restore, start
+from tests.system.status.problems import is_settled, wait_healthy, wait_problem
+
+pytestmark = pytest.mark.ci
+
+OLD, NEW = "YWFhYWFhYWFhYWFhYWFhYQ==", "Y2NjY2NjY2NjY2NjY2NjYw=="
+SERVERS = {"encrypt_servers": "YmJiYmJiYmJiYmJiYmJiYg=="}
+BASE = {**CONFIG, "encrypt": OLD, "accept_client_agents": True}
+ROTATION = [("-install", NEW), ("-use", NEW), ("-remove", OLD)]
+
+
+def change_keys(node, steps):
+    """A step fails until a stopped server is listed as failed."""
+    for step in steps:
+        until(step[0], lambda step=step: node.cli("keyring", *step).returncode == 0)
+
+
+def saved_keys(node):
+    return json.loads((node.data_dir / "serf/local.keyring").read_text())
+
+
+def start_agent(client_agent, node, name, key):
+    agent = client_agent(node, name=name, start=False, config={"encrypt": key})
+    agent.start(wait=False)
+    return agent
+
+
+@pytest.mark.parametrize("fault", ["replaced", "missed-removal"])
+def test_an_outdated_keyring_is_corrected_before_it_admits_an_agent(cluster, client_agent, fault):
+    servers = cluster(config=BASE | (SERVERS if fault == "replaced" else {}))
+    leader, (outdated, _) = servers.leader(), servers.followers()
+    wait_healthy(*servers)
+    change_keys(leader, ROTATION[:2])
+    outdated.stop()
+    change_keys(leader, ROTATION[2:])
+    if fault == "replaced":
+        outdated.wipe()
+        del outdated.config["bootstrap_expect"]
+    stolen = start_agent(client_agent, outdated, "stolen", OLD)  # it tries from the first moment
+    outdated.start()
+    outdated.wait_logged("Replaced this server's outdated keyring")
+    outdated.wait_logged("Client agent connection rejected", "keys differ")
+    assert saved_keys(outdated) == [NEW] and saved_keys(stolen) == [OLD]
+    assert not stolen.logged("Connected to a server")
+
+    start_agent(client_agent, outdated, "current", NEW).wait_logged("Connected to a server")
+    assert not any(node.logged(OLD) or node.logged(NEW) for node in servers)
+
+
+def test_a_majority_of_restored_keyrings_does_not_reinstate_a_removed_key(cluster, client_agent):
+    servers = current, *restored = cluster(config=BASE | SERVERS)
+    wait_healthy(*servers)
+    kill(*restored)
+    for node in restored:
+        back_up(node)
+    change_keys(current, ROTATION)
+    kill(current)
+    for node in restored:
+        restore(node)
+    start(*restored)
+    stolen = start_agent(client_agent, restored[0], "stolen", OLD)
+    stolen.wait_logged("Connected to a server")  # these servers cannot know better
+
+    current.start()
+    until("the current keys", lambda: all(saved_keys(node) == [NEW] for node in servers))
+    restored[0].wait_logged("Client agent connection rejected", "keys differ")
+    assert saved_keys(stolen) == [OLD]
+
+
+def test_keyrings_without_a_majority_are_reported(cluster):
+    servers = first, second = cluster(size=2, start=False, config=BASE | SERVERS)
+    second.config["encrypt"] = NEW
+    servers.start()
+    wait_problem(first, "keyring_differs", Subject=second.name, UnsafeToRestart=True)
+    assert not is_settled(first)
+    for node in servers:
+        assert "different primary keys" in node.output("keyring", "-list", status=1)
+
+    second.stop()
+    second.config["encrypt"] = OLD
+    (second.data_dir / "serf/local.keyring").unlink()
+    second.start()
+    wait_healthy(*servers)
