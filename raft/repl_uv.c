@@ -302,7 +302,7 @@ static struct repl *repl_new(const struct repl_options *options)
     install_init(repl);
     atomic_init(&repl->stopping, false);
     (void)pthread_mutex_init(&repl->lock, NULL); /* fail only for attributes */
-    (void)pthread_cond_init(&repl->changed, NULL);
+    (void)thread_cond_init(&repl->changed);
     return repl;
 }
 
@@ -486,14 +486,9 @@ err_after_new:
 /* Sleep until @done says so; false after @ms. Called with the lock held. */
 static bool repl_wait_until(struct repl *repl, unsigned ms, bool (*done)(const struct repl *repl))
 {
-    struct timespec until;
-    (void)clock_gettime(CLOCK_REALTIME, &until); /* what pthread_cond_timedwait() counts by */
-    until.tv_sec += ms / 1000;
-    until.tv_nsec += (long)(ms % 1000) * 1000000;
-    until.tv_sec += until.tv_nsec / 1000000000;
-    until.tv_nsec %= 1000000000;
+    const uint64_t until_ms = clock_mono_ms() + ms;
     while (!done(repl)) {
-        if (pthread_cond_timedwait(&repl->changed, &repl->lock, &until) == ETIMEDOUT) {
+        if (!thread_wait(&repl->changed, &repl->lock, until_ms)) {
             return done(repl);
         }
     }

@@ -97,14 +97,6 @@ static void status_check_agents(struct reg_members *members, struct reg_reader *
 
 /* ---- gateways and routes ---- */
 
-static bool status_gateway_waits_too_long(const struct gateway_record *gateway, int64_t now_ns)
-{
-    int64_t since_ns;
-    return gateway_record_date(gateway_record_member(gateway->raw[REPORT_WAITING], REPORT_SINCE),
-                               &since_ns) &&
-           now_ns / 1000000000 - since_ns / 1000000000 > GATEWAY_WAITING_MAX_S;
-}
-
 static void status_check_gateways(struct reg_reader *reader, bool imports)
 {
     const int64_t now_ns = clock_wall_ns();
@@ -123,9 +115,10 @@ static void status_check_gateways(struct reg_reader *reader, bool imports)
     seen = 0;
     reg_kvs(reader, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, now_ns, &gateway)) {
-        const enum gateway_state state = gateway_record_state(&gateway, due, now_ns);
-        if (state == GATEWAY_WAITING ? status_gateway_waits_too_long(&gateway, now_ns)
-                                     : state != GATEWAY_CURRENT) {
+        const enum gateway_state state = gateway_record_state(&gateway, due);
+        if (state == GATEWAY_WAITING
+                ? gateway_record_waiting_ms(reader, &gateway, now_ns) / 1000 > GATEWAY_WAITING_MAX_S
+                : state != GATEWAY_CURRENT) {
             buf_reset(&text);
             gateway_record_explain(&text, &gateway, state);
             problem_report(FROM_STORE, CONDITION_GATEWAY_OUTDATED, gateway.name,

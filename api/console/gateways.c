@@ -82,7 +82,7 @@ void gateways_render(struct api_req *r, struct buf *out)
     struct json j = json_to(out);
     json_arr(&j);
     for (unsigned i = 0; i < n; i++) {
-        const enum gateway_state state = gateway_record_state(&gateways[i], due, clock_wall_ns());
+        const enum gateway_state state = gateway_record_state(&gateways[i], due);
         json_emit(&j, "{Name:?,Kind:?,State:?", J(gateways[i].name),
                   J_RAW(gateways[i].raw[REPORT_FORMAT]), J(gateway_state_names[state]));
         json_emit(&j, "Synced:?,Routes:?,Error:?}", J_TIME_MS(synced_ns(&gateways[i]) / 1000000),

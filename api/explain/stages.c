@@ -44,7 +44,7 @@ void explain_load_gateways(struct explain *x)
         x->due = gateway_due_of(x->r->reader, clock_wall_ns());
     }
     for (unsigned i = 0; i < n; i++) {
-        if (gateway_record_state(&all[i], x->due, clock_wall_ns()) != GATEWAY_CURRENT &&
+        if (gateway_record_state(&all[i], x->due) != GATEWAY_CURRENT &&
             (x->gateway.len == 0 || slice_eq(x->gateway, all[i].name))) {
             all[x->n_gateways++] = all[i];
         }
@@ -264,7 +264,7 @@ static void describe_route(const struct explain *x, struct explain_result *out)
 static void describe_gateway(const struct explain *x, struct explain_result *out)
 {
     const struct gateway_record *gateway = out->gateway;
-    const enum gateway_state state = gateway_record_state(gateway, x->due, clock_wall_ns());
+    const enum gateway_state state = gateway_record_state(gateway, x->due);
     describe_stage(out,
                    handler_printf(x->r, "%.*s %s", SLICE_ARGS(gateway->name),
                                   gateways_problem(x->r, gateway, state)),

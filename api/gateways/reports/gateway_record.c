@@ -138,11 +138,8 @@ static bool is_outdated(const struct gateway_record *p, struct gateway_due due)
     return gateway_record_index(p) < due_index && p->age_ms > allowed_s * s_ms;
 }
 
-enum gateway_state gateway_record_state(const struct gateway_record *p,
-                                        struct gateway_due due,
-                                        int64_t now_ns)
+enum gateway_state gateway_record_state(const struct gateway_record *p, struct gateway_due due)
 {
-    (void)now_ns; /* gateway_record_measure() has set the age */
     return p->age_ms > GATEWAY_SILENT_S * s_ms ? GATEWAY_SILENT
            : p->raw[REPORT_REFUSED].len > 0    ? GATEWAY_REFUSED
            : p->raw[REPORT_WAITING].len > 0    ? GATEWAY_WAITING

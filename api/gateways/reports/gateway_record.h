@@ -65,9 +65,7 @@ uint64_t gateway_record_index(const struct gateway_record *p);
 uint64_t gateway_due_index(struct reg_reader *rd, int age_s, int64_t now_ns);
 /* Returns the changes of routes and instances that every gateway should have reported by now. */
 struct gateway_due gateway_due_of(struct reg_reader *rd, int64_t now_ns);
-enum gateway_state gateway_record_state(const struct gateway_record *p,
-                                        struct gateway_due due,
-                                        int64_t now_ns);
+enum gateway_state gateway_record_state(const struct gateway_record *p, struct gateway_due due);
 /* Appends why a gateway in @state lacks the newest routes. The text follows its name. */
 void gateway_record_explain(struct buf *out,
                             const struct gateway_record *p,

@@ -19,7 +19,7 @@ void gateway_reports_count(struct reg_reader *rd, int64_t now_ns, unsigned n[GAT
     memset(n, 0, GATEWAY_STATES * sizeof *n);
     reg_kvs(rd, &it, SLICE_LIT(GATEWAY_PREFIX), slice_of(NULL, 0));
     while (gateway_record_next(&it, &seen, now_ns, &p)) {
-        n[gateway_record_state(&p, due, now_ns)]++;
+        n[gateway_record_state(&p, due)]++;
     }
     reg_iter_end(&it);
 }
@@ -46,7 +46,7 @@ void routes_gateways_render(struct api_req *r, struct buf *out)
     while (gateway_record_next(&it, &seen, now_ns, &p)) {
         if (acl_may(r->acl, ACL_SERVICE, p.name, ACL_READ)) {
             json_emit(&j, "{Name:?,State:?", J(p.name),
-                      J(gateway_state_names[gateway_record_state(&p, due, now_ns)]));
+                      J(gateway_state_names[gateway_record_state(&p, due)]));
             gateway_record_members(&j, &p);
             json_obj_end(&j);
         } else {

@@ -10,6 +10,7 @@ from tests.system.client_agents.registrations import register, services, wait_sy
 from tests.system.kubernetes.heartbeats import running_sync, state
 from tests.system.migration.consul_snapshots import snapshot_of
 from tests.system.routes.watcher import publish
+from tests.system.status.problems import problems, wait_problem
 
 MINUTE_S, HOUR_S, DAY_S = 60, 3600, 86400
 MAINTENANCE = "/v1/x/maintenance"
@@ -188,3 +189,21 @@ def test_returning_agent_gets_back_only_periods_with_time_left(node, clocks, cli
     wait_synced(agent)
     wait_for_the_leader_to_end_periods(node)
     assert (is_passing(node, "short"), is_passing(node, "long")) == (True, False)
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("step_s", STEPS_S)
+def test_status_reports_a_gateway_that_has_waited_for_an_hour(node, clocks, step_s):
+    def report(*names):
+        for name in names:
+            body = {"Format": "nginx", "Index": 1, "Waiting": {"Index": 2}}
+            node.put(f"/v1/routes/gateways/{name}", body)
+
+    report("long")
+    for _ in range(7):  # they report often enough not to become silent
+        pass_time(node, {node: clocks}, 10 * MINUTE_S)
+        report("long")
+    report("brief")
+    clocks.set_wall(step_s)
+    wait_problem(node, "gateway_outdated", Subject="long")
+    assert "brief" not in [each["Subject"] for each in problems(node)]
