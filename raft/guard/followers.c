@@ -34,6 +34,20 @@ void followers_heard(struct followers *f,
     }
 }
 
+bool follower_has_lost_entries(struct follower *follower,
+                               uint64_t last,
+                               bool is_rejection,
+                               uint64_t now_ms,
+                               uint64_t limit_ms)
+{
+    if (last >= follower->match) {
+        follower->short_ms = 0;
+    } else if (is_rejection && follower->short_ms == 0) {
+        follower->short_ms = now_ms;
+    }
+    return follower->short_ms != 0 && now_ms - follower->short_ms >= limit_ms;
+}
+
 static uint64_t heard(const struct followers *f, uint64_t term, uint64_t id)
 {
     for (unsigned i = 0; f->term == term && i < f->n; i++) {

@@ -17,6 +17,7 @@ struct follower {
     uint64_t match;    /* its log equals ours up to here */
     uint64_t heard_ms; /* when it answered last */
     uint64_t told;     /* the commit index it was told last */
+    uint64_t short_ms; /* since when its log has ended before @match, or 0 */
 };
 
 struct followers {
@@ -32,6 +33,14 @@ void followers_heard(struct followers *f,
                      uint64_t id,
                      uint64_t match,
                      uint64_t now_ms);
+/* Records that the log of @follower ends at @last, according to an acknowledgment or a rejection.
+ * Returns true if it has lacked acknowledged entries for @limit_ms, as after a restore of its disk.
+ * A single response proves nothing, because it can be an old one. */
+bool follower_has_lost_entries(struct follower *follower,
+                               uint64_t last,
+                               bool is_rejection,
+                               uint64_t now_ms,
+                               uint64_t limit_ms);
 /* What is known of @id in @term; NULL when it has not answered. */
 struct follower *followers_find(struct followers *f, uint64_t term, uint64_t id);
 /* The moment at which a majority of @voters, @self (which answers itself at @now_ms) included if it

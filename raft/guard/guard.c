@@ -121,9 +121,18 @@ void guard_step(struct guard *g)
 
 /* ---- S10: a sole voter leads in a term of its own ---- */
 
+/* Makes this server a follower in the next term, with a vote request that has no sender or log. */
+static void guard_enter_next_term(struct guard *g)
+{
+    struct raft_message m = {
+        .type = RAFT_IO_REQUEST_VOTE,
+        .server_address = "",
+        .request_vote = {.term = g->raft->current_term + 1, .disrupt_leader = true}};
+    g->recv(&g->io, &m);
+}
+
 /* The library would elect itself in the term that it is in, which somebody else may lead, or which
- * it led before it lost entries that others have. A request of the next term for a vote, from
- * nobody and with no log, moves it there; the vote is its own. */
+ * it led before it lost entries that others have. In the next term, the vote is its own. */
 static void guard_elect_alone(struct guard *g)
 {
     struct raft *r = g->raft;
@@ -132,10 +141,7 @@ static void guard_elect_alone(struct guard *g)
             r->follower_state.randomized_election_timeout) {
         return;
     }
-    struct raft_message m = {.type = RAFT_IO_REQUEST_VOTE,
-                             .server_address = "",
-                             .request_vote = {.term = r->current_term + 1, .disrupt_leader = true}};
-    g->recv(&g->io, &m);
+    guard_enter_next_term(g);
     guard_check_write(g, "vote", g->low->set_vote(g->low, r->id));
     r->voted_for = r->id;
 }
@@ -239,6 +245,23 @@ static void guard_receive_entries(struct guard *g, struct raft_message *m)
     }
 }
 
+/* L12: libraft 0.22 never resends an entry that a follower has acknowledged in this term, and has
+ * no call that resets a follower's progress. Only a new term does that. */
+static void guard_check_follower(struct guard *g, const struct raft_message *m)
+{
+    const struct raft_append_entries_result *result = &m->append_entries_result;
+    struct follower *follower = followers_find(&g->followers, result->term, m->server_id);
+    if (RAFT_LATER && follower != NULL &&
+        follower_has_lost_entries(follower, result->last_log_index, result->rejected != 0,
+                                  g->low->time(g->low), g->raft->election_timeout)) {
+        log_warn("raft",
+                 "Starting a new term, because a follower has lost log entries that it had "
+                 "acknowledged: id=%llu last_index=%llu",
+                 m->server_id, result->last_log_index);
+        guard_enter_next_term(g);
+    }
+}
+
 /* A follower that refuses has answered, too. */
 static void guard_note_result(struct guard *g, const struct raft_message *m)
 {
@@ -247,6 +270,7 @@ static void guard_note_result(struct guard *g, const struct raft_message *m)
         result->term == g->raft->current_term) {
         uint64_t match = result->rejected == 0 ? result->last_log_index : 0;
         followers_heard(&g->followers, result->term, m->server_id, match, g->low->time(g->low));
+        guard_check_follower(g, m);
     }
 }
 

@@ -65,6 +65,23 @@ def test_majority_from_backups_elects_the_server_with_newer_data(cluster, size):
     wait_members(servers)
 
 
+@pytest.mark.parametrize("is_idle", [False, True], ids=["busy", "idle"])
+def test_a_follower_from_a_backup_catches_up_under_the_same_leader(cluster, is_idle):
+    servers = cluster(config=CONFIG)
+    leader, (follower, _) = servers.leader(), servers.followers()
+    kill(follower)
+    back_up(follower)
+    start(follower)
+    write(leader, "today", 20)
+    wait_same_state(servers)
+    kill(follower)
+    restore(follower)
+    start(follower)
+    if not is_idle:
+        write(leader, "today", 20)
+    wait_same_state(servers)
+
+
 def test_servers_wait_for_newer_data_on_a_server_that_cannot_lead(cluster, server):
     voters = cluster(config=CONFIG)
     join = {"bootstrap_expect": None, "retry_join": [node.server_address for node in voters]}
