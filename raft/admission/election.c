@@ -78,6 +78,10 @@ struct election_verdict election_judge(const struct election_view *view,
     if (newest != NULL) {
         return (struct election_verdict){ELECTION_LACKS_COMMITTED, newest};
     }
+    /* libraft compares only the logs, but a state transfer can put the store ahead of the log. */
+    if (position_is_after(election_last_committed(view->own), candidate.last)) {
+        return (struct election_verdict){ELECTION_LACKS_COMMITTED, view->own};
+    }
     if (election_term_is_used(view, candidate.term)) {
         return (struct election_verdict){ELECTION_USED_TERM, NULL};
     }

@@ -25,7 +25,7 @@ struct election_candidate {
 
 enum election_obstacle {
     ELECTION_ALLOWED,
-    ELECTION_LACKS_COMMITTED, /* another server has committed entries that the candidate lacks */
+    ELECTION_LACKS_COMMITTED, /* a server has committed entries that the candidate lacks */
     ELECTION_USED_TERM,       /* another server has an entry of that term, or of a later one */
     ELECTION_SHORTER_LOG,     /* another server has a longer log, which may be committed */
     ELECTION_UNHEARD_VOTER

@@ -52,8 +52,12 @@ static void on_copied(struct event *e, bool alive)
         install_forget(s);
         return;
     }
-    if (done.state.applied < s->held_token) {
-        violated("the snapshot of s%llu is newer than its state", done.from->id);
+    if (done.state.applied < s->held_token) { /* as raft/net/stream_fetch_posix.c */
+        if (!w.forked) {
+            violated("the snapshot of s%llu is newer than its state", done.from->id);
+        }
+        install_forget(s); /* the sender has returned from an old disk */
+        return;
     }
     trace(s, "fetched the state of %llu", (raft_index)done.state.applied);
     if (done.state.applied > s->disk.fetched.applied) {

@@ -59,6 +59,18 @@ static void a_candidate_needs_the_newest_data(void **state)
     }
 }
 
+/* The candidate may run a release without these rules. */
+static void a_candidate_needs_the_transferred_state_of_the_voter(void **state)
+{
+    (void)state;
+    describe(4, 9, 4);
+    own = other;
+    own.commit = 9;
+    assert_int_equal(judge((struct election_candidate){{8, 4}, 0}, false),
+                     ELECTION_LACKS_COMMITTED);
+    assert_int_equal(judge((struct election_candidate){{9, 4}, 0}, false), ELECTION_ALLOWED);
+}
+
 static void a_server_that_is_not_admitted_blocks_no_election(void **state)
 {
     (void)state;
@@ -90,6 +102,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_candidate_needs_the_newest_data),
+        cmocka_unit_test(a_candidate_needs_the_transferred_state_of_the_voter),
         cmocka_unit_test(a_server_that_is_not_admitted_blocks_no_election),
         cmocka_unit_test(an_unfinished_recovery_blocks_no_term),
         cmocka_unit_test(an_unheard_voter_is_awaited_only_at_a_start),
