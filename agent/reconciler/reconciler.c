@@ -20,6 +20,7 @@ enum {
     POLL_MS = 250,
     RETRY_MS = 1000,
     FAST_RETRIES = 10,         /* later retries wait for a change or for TASK_INTERVAL_MS */
+    TOLERATED_FAILURES = 5,    /* before a problem; a replaced server fails for a moment */
     FAILURES_PER_WARNING = 60, /* while the error stays the same */
     ATTEMPTS_MAX = 3           /* of a start or a reload */
 };
@@ -157,7 +158,9 @@ static int reconciler_run_task(struct reconciler *r,
     } else if (rc == 0 && applies && status->failures > 0) {
         log_info("agent", "A background task has recovered: task=%s", task->name);
     }
-    if (rc != 0 || status->failures > 0) {
+    if (rc != 0 && status->failures < TOLERATED_FAILURES) {
+        task_set_failing(task->name, true);
+    } else if (status->failures > 0) {
         task_set_error(task->name, rc != 0 ? error.text : NULL);
     }
     status->failures = rc == 0 ? 0 : status->failures + 1;

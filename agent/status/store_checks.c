@@ -216,7 +216,8 @@ static void status_check_federation(struct reg_federation *federation)
     struct reg_datacenter others[REG_DATACENTERS_MAX];
     const unsigned count = federation->datacenters(federation, others);
     for (const struct reg_datacenter *other = others; other < others + count; other++) {
-        if (other->n_reachable == 0) {
+        /* A server that has just started has a generation while it dials the datacenter. */
+        if (other->n_reachable == 0 && other->generation == 0) {
             problem_report(FROM_STORE, CONDITION_DATACENTER_UNREACHABLE, slice_str(other->name),
                            "The datacenter %s is unreachable: %s", other->name, other->why);
         }
