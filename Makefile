@@ -332,7 +332,7 @@ bench: all $(B)/bench-load $(B)/light-agents
 	@tests/bench/run $(B)/rollcall $(ARGS)
 
 ## make soak            run two datacenters under load and faults for HOURS=1 or SECONDS=; SEED= repeats the faults
-##                      SUITE=lifecycle, random_faults or partial_faults runs that test instead
+##                      SUITE=lifecycle, planned_work, random_faults or partial_faults runs that test instead
 SUITE   ?= site
 HOURS   ?= 1
 SECONDS ?= $(shell expr $(HOURS) '*' 3600)
