@@ -359,8 +359,8 @@ static bool guard_yields(struct guard *g)
     if (g->yielded_term != g->raft->current_term) {
         g->yielded_term = g->raft->current_term;
         log_warn("raft",
-                 "Stopping heartbeats because the disk has stalled, so that another server "
-                 "becomes leader");
+                 "Stopping heartbeats because a stalled disk prevents commits, so that another "
+                 "server can become leader");
     }
     return true;
 }
@@ -407,8 +407,6 @@ static void on_append(struct raft_io_append *req, int status)
     guard_check_write(g, "append", status);
     if (a->follower) {
         g->follower_appends--;
-    } else {
-        stalled_leader_write_ended(&g->stalled, g->low->time(g->low));
     }
     raft_free(a);
     upper->cb(upper, status);
@@ -459,8 +457,6 @@ static int guard_append(struct raft_io *io,
     }
     if (follower) {
         g->follower_appends++;
-    } else {
-        stalled_leader_write_started(&g->stalled, g->low->time(g->low));
     }
     return 0;
 }

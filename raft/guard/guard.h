@@ -26,7 +26,7 @@
  *       the log after a crash, and a leader whose disk stands still would go on.
  *   L2  Entries that overlap the log, and other snapshots, are dropped while a snapshot is stored.
  *   L3  No election, and no vote request, while a snapshot is installed.
- *   L11 A leader whose disk stalls stops its heartbeats (stalled_leader.h).
+ *   L11 A leader that cannot commit stops its heartbeats (stalled_leader.h).
  *   L12 A leader steps down for a follower that has lost acknowledged entries.
  *   D2, L5  At most GUARD_SEND_ENTRIES entries and GUARD_SEND_BYTES bytes a message.
  *

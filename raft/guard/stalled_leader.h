@@ -1,8 +1,11 @@
-/* Decides when a leader with a stalled disk stops its heartbeats (L11). Pure.
+/* Decides when a leader that cannot commit stops its heartbeats (L11). Pure.
  *
- * Such a leader commits nothing, but its heartbeats keep the others from electing a new one. It
- * normally transfers its leadership. libraft refuses that during a change of the configuration, and
- * the transfer does not start before the barrier of the term is committed. */
+ * The heartbeats of such a leader keep the others from electing a new one. There are two causes:
+ *
+ * - Its disk has stalled. It normally transfers its leadership, but libraft refuses that during a
+ *   change of the configuration, or before the barrier of the term is committed.
+ * - It reaches a quorum only with a follower whose disk has stalled. That follower still responds,
+ *   so libraft does not make the leader step down. */
 #ifndef RAFT_GUARD_STALLED_LEADER_H_
 #define RAFT_GUARD_STALLED_LEADER_H_
 
@@ -12,21 +15,17 @@
 /* In election timeouts. The transfer starts after two. */
 enum { STALLED_LEADER_TIMEOUTS = 6 };
 
-/* The writes that a server has started as leader. */
 struct stalled_leader {
-    unsigned n_writes;
-    uint64_t progress_ms; /* when the oldest write started, or the previous one ended */
+    uint64_t term;
+    uint64_t commit;
+    uint64_t progress_ms; /* when the commit index last changed, or covered the whole log */
 };
 
-void stalled_leader_write_started(struct stalled_leader *stalled, uint64_t now_ms);
-void stalled_leader_write_ended(struct stalled_leader *stalled, uint64_t now_ms);
-
 /* Returns true if the leader @raft must let the others elect a new one. That needs two other
- * voters, one of which has stored what the leader cannot. If all disks stall, the leader keeps
- * serving reads.
- */
-bool stalled_leader_yields(const struct stalled_leader *stalled,
-                           const struct raft *raft,
+ * voters, one of which has stored an uncommitted entry. If all disks stall, the leader keeps
+ * serving reads. Call it for each heartbeat. */
+bool stalled_leader_yields(struct stalled_leader *stalled,
+                           struct raft *raft,
                            struct followers *followers,
                            uint64_t now_ms);
 

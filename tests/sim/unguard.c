@@ -152,7 +152,7 @@ void low_started(struct server *s)
 void low_tick(struct server *s)
 {
     struct bent b = bend(&s->guard);
-    if (without(RULE_L11)) { /* as if the disk had just finished a write */
+    if (without(RULE_L11)) { /* as if an entry had just been committed */
         s->guard.stalled.progress_ms = server_ms(s);
     }
     s->tick(&s->io);
