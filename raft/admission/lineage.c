@@ -106,6 +106,10 @@ bool lineage_reuses_term(const struct lineage *a, const struct lineage *b)
         if (x->id != y->id || (x->first != y->first && x->id != TERM_ID_CONFIGURATION)) {
             return true;
         }
+        /* Raft would take two such entries at one index as proof that the logs before are equal. */
+        if (x->first == y->first && i > 0 && k > 0 && x[-1].term != y[-1].term) {
+            return true;
+        }
     }
     return false;
 }
