@@ -1,9 +1,10 @@
 /* Decides which server has the cluster's encryption keys when the keyrings differ. Pure.
  *
  * Each change by an operator raises the generation of a keyring, and a keyring from the setting
- * `encrypt` has generation 0. The highest generation among the voters wins, so a majority of
- * restored servers cannot reinstate a removed key. Within a generation, a majority of the voters
- * wins. The keys of a non-voter never win, because they may come from anywhere. */
+ * `encrypt` has generation 0 until all voters have it. The highest generation among the voters
+ * wins, so a majority of restored servers cannot reinstate a removed key. Within a generation, a
+ * majority of the voters wins. The keys of a non-voter never win, because they may come from
+ * anywhere. */
 #ifndef RAFT_MEMBERSHIP_KEYRING_CHOICE_H_
 #define RAFT_MEMBERSHIP_KEYRING_CHOICE_H_
 

@@ -23,6 +23,7 @@ enum {
     ROTATION_MS = 3000, /* a step of a rotation reaches all servers within this time */
     REPORT_AFTER_MS = 6000,
     START_MS = 5000, /* a server that reaches no quorum relies on its own keys after this time */
+    LOG_INTERVAL_MS = 60000,
     FILE_SIZE = 16
 };
 
@@ -125,6 +126,7 @@ static uint64_t keyring_sync_compare(struct repl *repl)
     struct keyring_votes votes = {
         .own = sync->own, .n_voters = core_voters(repl, voters), .others = others};
     unsigned n_equal = 0;
+    unsigned n_identical = 0; /* the other voters that are known to have the same keys */
     for (unsigned i = 0; i < votes.n_voters; i++) {
         const struct keyring_peer *state = keyring_sync_find(repl, voters[i]);
         const struct peer *peer = peers_find(repl->peers, voters[i]);
@@ -135,6 +137,7 @@ static uint64_t keyring_sync_compare(struct repl *repl)
             ids[votes.n_others] = voters[i];
             others[votes.n_others++] = state->summary;
             n_equal += !keyring_summaries_differ(&sync->own, &state->summary);
+            n_identical += state->summary.digest == sync->own.digest;
             if (state->summary.digest == sync->own.digest &&
                 state->summary.generation > sync->own.generation) {
                 keyring_sync_set_generation(sync, state->summary.generation);
@@ -142,6 +145,12 @@ static uint64_t keyring_sync_compare(struct repl *repl)
         } else if (peer != NULL && peer->has_hello && peer->hello.rules < FEATURE_SERVER_CHECKS) {
             n_equal++; /* an earlier release cannot be compared */
         }
+    }
+    /* Keys from a rotation under an earlier release must outrank those of an old disk or setting.
+     */
+    if (sync->own.generation == 0 && sync->own.digest != 0 && votes.is_voter && n_identical > 0 &&
+        n_identical + 1 == votes.n_voters) {
+        keyring_sync_set_generation(sync, 1);
     }
     votes.own = sync->own;
     const int chosen = keyring_choose(&votes);
@@ -181,7 +190,7 @@ static void keyring_sync_copy(struct repl *repl,
         repl->keyring_sync.outdated_ms = 0;
         log_warn("raft",
                  "Replaced this server's outdated keyring with the cluster's. Set encrypt to the "
-                 "current key: other_server=%s",
+                 "current key, and change keys only with `rollcall keyring`: other_server=%s",
                  peer != NULL ? peer->hello.name : "unknown");
         if (e.text[0] != '\0') {
             log_warn("raft", "Cannot save the keyring, so a restart copies it again: error=\"%s\"",
@@ -283,7 +292,18 @@ void keyring_sync_step(struct repl *repl)
 
 /* ---- The results ---- */
 
-bool keyring_sync_admits_agents(const struct repl *repl)
+bool keyring_sync_is_rejected(const struct repl *repl)
+{
+    const struct peer *peer;
+    for (unsigned i = 0; repl->peers != NULL && (peer = peers_at(repl->peers, i)) != NULL; i++) {
+        if (!peer->connected && peer->is_rejected) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool keyring_sync_trusts_keys(const struct repl *repl)
 {
     const struct keyring_sync *sync = &repl->keyring_sync;
     if (sync->was_confirmed) {
@@ -293,7 +313,23 @@ bool keyring_sync_admits_agents(const struct repl *repl)
     const bool has_keys = trust->server_key != NULL || !keyring_is_empty(trust->keys);
     const bool is_starting =
         sync->started_ms == 0 || core_now_ms(repl) < sync->started_ms + START_MS;
-    return !sync->has_difference && !(has_keys && is_starting);
+    return !sync->has_difference && !(has_keys && (is_starting || keyring_sync_is_rejected(repl)));
+}
+
+bool keyring_sync_admits_agents(struct repl *repl)
+{
+    struct keyring_sync *sync = &repl->keyring_sync;
+    const uint64_t now_ms = core_now_ms(repl);
+    if (keyring_sync_trusts_keys(repl)) {
+        return true;
+    }
+    if (sync->started_ms != 0 && now_ms >= MAX(sync->started_ms + START_MS, sync->log_ms)) {
+        sync->log_ms = now_ms + LOG_INTERVAL_MS;
+        log_warn("raft",
+                 "Refusing client agents, because the other servers have not confirmed this "
+                 "server's encryption keys. Run `rollcall status` for the cause");
+    }
+    return false;
 }
 
 void keyring_sync_judge(const struct repl *repl, struct reg_cluster_view *view)

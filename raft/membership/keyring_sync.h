@@ -17,6 +17,7 @@ struct repl;
 
 struct keyring_sync {
     uint64_t started_ms; /* 0: before the first step */
+    uint64_t log_ms;     /* the earliest time of the next warning about refused agents */
     uint64_t step_ms;    /* the time of the next step */
     unsigned version;    /* keyring_version() of @own */
     struct keyring_summary own;
@@ -38,7 +39,10 @@ void keyring_sync_step(struct repl *repl);
 void keyring_sync_update_own(struct repl *repl);
 int keyring_sync_serve(struct repl *repl, struct incoming_call *call);
 /* Returns false while this server may have keys that the cluster has removed. */
-bool keyring_sync_admits_agents(const struct repl *repl);
+bool keyring_sync_admits_agents(struct repl *repl);
+/* Returns true if a handshake that this server has started fails, as it does without a common key.
+ */
+bool keyring_sync_is_rejected(const struct repl *repl);
 /* Adds a problem to @view for each server whose keys have differed for some seconds. */
 void keyring_sync_judge(const struct repl *repl, struct reg_cluster_view *view);
 

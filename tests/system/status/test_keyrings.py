@@ -5,7 +5,7 @@ import json
 import pytest
 
 from tests.support.harness import until
-from tests.system.cluster.histories import CONFIG, back_up, kill, restore, start
+from tests.system.cluster.histories import CONFIG, kill, start
 from tests.system.status.problems import is_settled, wait_healthy, wait_problem
 
 pytestmark = pytest.mark.ci
@@ -13,6 +13,7 @@ pytestmark = pytest.mark.ci
 OLD, NEW = "YWFhYWFhYWFhYWFhYWFhYQ==", "Y2NjY2NjY2NjY2NjY2NjYw=="
 SERVERS = {"encrypt_servers": "YmJiYmJiYmJiYmJiYmJiYg=="}
 BASE = {**CONFIG, "encrypt": OLD, "accept_client_agents": True}
+KEYS, GENERATION = "serf/local.keyring", "raft/keyring-generation"
 ROTATION = [("-install", NEW), ("-use", NEW), ("-remove", OLD)]
 
 
@@ -23,7 +24,7 @@ def change_keys(node, steps):
 
 
 def saved_keys(node):
-    return json.loads((node.data_dir / "serf/local.keyring").read_text())
+    return json.loads((node.data_dir / KEYS).read_text())
 
 
 def start_agent(client_agent, node, name, key):
@@ -57,13 +58,13 @@ def test_an_outdated_keyring_is_corrected_before_it_admits_an_agent(cluster, cli
 def test_a_majority_of_restored_keyrings_does_not_reinstate_a_removed_key(cluster, client_agent):
     servers = current, *restored = cluster(config=BASE | SERVERS)
     wait_healthy(*servers)
-    kill(*restored)
-    for node in restored:
-        back_up(node)
+    files = [node.data_dir / name for node in restored for name in (KEYS, GENERATION)]
+    until("the generations", lambda: all(path.exists() for path in files))
+    backup = {path: path.read_bytes() for path in files}  # an old log would make `current` exit
     change_keys(current, ROTATION)
-    kill(current)
-    for node in restored:
-        restore(node)
+    kill(*servers)
+    for path, content in backup.items():
+        path.write_bytes(content)
     start(*restored)
     stolen = start_agent(client_agent, restored[0], "stolen", OLD)
     stolen.wait_logged("Connected to a server")  # these servers cannot know better
@@ -72,6 +73,41 @@ def test_a_majority_of_restored_keyrings_does_not_reinstate_a_removed_key(cluste
     until("the current keys", lambda: all(saved_keys(node) == [NEW] for node in servers))
     restored[0].wait_logged("Client agent connection rejected", "keys differ")
     assert saved_keys(stolen) == [OLD]
+
+
+def test_a_server_without_a_common_key_admits_no_agent(cluster, client_agent):
+    servers = cluster(config=BASE)
+    leader, (outdated, _) = servers.leader(), servers.followers()
+    wait_healthy(*servers)
+    outdated.stop()
+    change_keys(leader, ROTATION)
+    stolen = start_agent(client_agent, outdated, "stolen", OLD)
+    outdated.start(wait=False)
+    outdated.wait_logged("Refusing client agents")
+    assert not stolen.logged("Connected to a server")
+
+
+def test_a_minority_cannot_change_the_keys(cluster):
+    servers = isolated, *others = cluster(config=BASE | SERVERS)
+    wait_healthy(*servers)
+    kill(*others)
+    until("the failures", lambda: isolated.output("members").count("failed") == 2)
+    assert "majority of the voters" in isolated.output("keyring", "-install", NEW, status=1)
+    assert NEW not in isolated.output("keyring", "-list")
+
+
+def test_configured_keys_outrank_a_majority_with_an_old_configuration(cluster):
+    """The keys of a rotation under an earlier release have no generation either."""
+    servers = current, *others = cluster(config=BASE | SERVERS | {"encrypt": NEW})
+    until("a generation", (current.data_dir / GENERATION).exists)
+    kill(*others)
+    for node in others:
+        (node.data_dir / KEYS).unlink()
+        node.config["encrypt"] = OLD
+    start(*others)
+    for node in others:
+        node.wait_logged("Replaced this server's outdated keyring")
+    assert [saved_keys(node) for node in servers] == [[NEW]] * 3
 
 
 def test_keyrings_without_a_majority_are_reported(cluster):
@@ -85,6 +121,6 @@ def test_keyrings_without_a_majority_are_reported(cluster):
 
     second.stop()
     second.config["encrypt"] = OLD
-    (second.data_dir / "serf/local.keyring").unlink()
+    (second.data_dir / KEYS).unlink()
     second.start()
     wait_healthy(*servers)

@@ -9,10 +9,11 @@ import pytest
 from tests.support.mounts import enter_mount_namespace
 from tests.support.releases import FINALIZE
 from tests.system.chaos import settings
+from tests.system.chaos.partial_workload import wait_for
 from tests.system.chaos.soak.lifecycle.credentials import Authority
 from tests.system.chaos.soak.lifecycle.events.returns import empty
 from tests.system.chaos.soak.lifecycle.production import ProductionSite, new_key
-from tests.system.chaos.soak.lifecycle.steps import start_node
+from tests.system.chaos.soak.lifecycle.steps import FILES_S, start_node
 from tests.system.chaos.soak.topology import attempt, log, succeed
 
 pytestmark = [pytest.mark.long, pytest.mark.release]
@@ -32,12 +33,18 @@ def site(run_directory, mounts, network, binary, previous_binary):
     authority = Authority(programs["current"], run_directory / "credentials")
     site = ProductionSite(network, run_directory, mounts, programs, authority)
     site.start()
+    for dc in site.datacenters:  # an agent's first registration can precede its token's replication
+        wait_for("no problems", lambda dc=dc: site.command(dc.servers, "status").returncode == 0)
     yield site
     site.stop()
 
 
 def read_status(site, node, reported):
+    """The previous release is ignored, because it lists datacenter_unreachable at its start."""
+    programs = {node.binary}
     response = attempt(node, "GET", "/v1/x/status")
+    if programs | {node.binary} != {str(site.programs["current"])}:
+        return
     if response is None or response.status != 200:
         return
     site.count("statuses")
@@ -50,9 +57,10 @@ def read_status(site, node, reported):
             site.report(f"{node.name} lists {problem}")
 
 
-def restart(site, node):
+def restart(site, node, release="current"):
     site.wait_safe_to_restart(node)
     node.stop()
+    site.install(node, site.programs[release])
     start_node(node)
     succeed([node], "GET", "/v1/catalog/services?consistent")
     site.wait_safe_to_restart(node)
@@ -62,8 +70,7 @@ def install(site, release):
     for dc in site.datacenters:
         leader = dc.servers.leader()
         for node in [*sorted(dc.servers, key=lambda server: server is leader), *dc.agents]:
-            site.install(node, site.programs[release])
-            restart(site, node)
+            restart(site, node, release)
 
 
 def rolling_restart(site, dc, choose):
@@ -92,6 +99,7 @@ def ca_rotation(site, dc, choose):
     def finish_step():
         for server in site.servers:
             server.tls = site.operator.context()
+        time.sleep(FILES_S)  # as the manual says
         for each in site.datacenters:
             site.wait_safe_to_restart(each.servers[0])
 
