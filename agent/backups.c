@@ -171,7 +171,7 @@ static void backups_check_directory(struct backups *b)
         b->next_ms = was_unwritable && !b->is_unwritable ? 0 : b->next_ms;
     } else if (b->is_unwritable) {
         problem_report(FROM_COMPONENT, CONDITION_BACKUP_FAILED, SLICE_LIT(""),
-                       "This server could not save a scheduled snapshot as the leader: %s", e.text);
+                       "The snapshot directory is not writable, so snapshots fail while this server leads: %s", e.text);
     } else {
         problem_clear(CONDITION_BACKUP_FAILED, SLICE_LIT(""));
     }

@@ -152,7 +152,9 @@ static const char *status_unsafe_reason(struct api_req *r, const struct reg_clus
 static void status_on_verified(struct api_req *r, const struct reg_cluster_req *q)
 {
     const char *reason = status_unsafe_reason(r, handler_cluster(r));
-    if (reason[0] == '\0' && q->code != 0) {
+    if (reason[0] == '\0' && q->code == E_FULL) {
+        reason = "Too many verifications are running; try again";
+    } else if (reason[0] == '\0' && q->code != 0) {
         reason =
             "A server has failed the check of its certificates, keys and new connections; if that "
             "persists, run rollcall status";

@@ -140,8 +140,8 @@ static json_t *status_without_access(struct cli_call *call, const struct cli_req
     const char *reason = status_public_reason(call, "settled");
     if (reason != NULL && slice_starts(slice_str(reason), SLICE_LIT("No cluster leader"))) {
         buf_printf(cause, "%s. %s", reason,
-                   status == 403 ? "Details need a token, and a new cluster has none until it has "
-                                   "a leader and `rollcall acl bootstrap` has run"
+                   status == 403 ? "Details need a token with operator:read. A new cluster has "
+                                   "none until it has a leader and `rollcall acl bootstrap` has run"
                                  : "Details need a token, which this server cannot check yet");
         return status_of_one_problem(
             call, CONDITION_NO_LEADER, cli_string(cause),

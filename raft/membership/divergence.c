@@ -258,8 +258,8 @@ static bool divergence_has_other_state(const struct repl *repl, const struct pee
     return false;
 }
 
-/* Adds to @problem how the last known data of its server differs, and which side has more. The
- * servers' clocks are not compared, so the number of entries stands for the age of the data. */
+/* Adds to @problem how the last known data of its server differs. The counts do not show which data
+ * is newer, because a running cluster keeps committing entries. */
 static void divergence_describe(const struct repl *repl, struct reg_view_problem *problem)
 {
     const struct peer *peer = peers_find(repl->peers, problem->raft_id);
@@ -270,11 +270,9 @@ static void divergence_describe(const struct repl *repl, struct reg_view_problem
         const uint64_t common =
             report != NULL ? divergence_common_index(&own->lineage, &report->lineage) : 0;
         (void)snprintf(problem->detail, sizeof problem->detail,
-                       "Its history has diverged. After index %" PRIu64
-                       ", it has committed %" PRIu64 " entries and this server %" PRIu64
-                       ", so the newer data is probably on %s",
-                       common, theirs - MIN(theirs, common), own->commit - MIN(own->commit, common),
-                       theirs > own->commit ? peer->hello.name : repl->self.name); /* it fits */
+                       "Its history has diverged, so it may have newer data. It has committed "
+                       "%s%" PRIu64 " entries that this server lacks",
+                       common == 0 ? "up to " : "", theirs - MIN(theirs, common)); /* it fits */
     } else if (divergence_has_other_state(repl, peer)) {
         (void)snprintf(problem->detail, sizeof problem->detail,
                        "Its state has diverged: it has another state hash for the same entries. "

@@ -146,7 +146,8 @@ static void tell_newer_data(struct buf *out,
     buf_add_str(out,
                 "\" hint=\"start the server with the newer data and any unreachable voters; if it "
                 "is not a voter, or the quorum is permanently lost, stop that server and run on "
-                "it: rollcall operator recover\"");
+                "it: rollcall operator recover; if that server is permanently lost, restart the "
+                "others\"");
 }
 
 /* It has a log: a leader needs the votes of a majority. */

@@ -1,5 +1,6 @@
 """`rollcall status` names the reason why a server is refused, as the log does."""
 
+import re
 import shutil
 import socket
 
@@ -128,5 +129,5 @@ def test_a_diverged_server_is_explained_after_it_has_exited(cluster):
     start(newer)
     assert newer.wait_exit() == 1
     cause = wait_cause(recovered, "server_failed", "history has diverged")
-    assert cause.endswith(f"the newer data is probably on {newer.name}")
+    assert int(re.search(r"may have newer data. It has committed (\d+) entries", cause)[1]) >= 100
     assert "keep a copy" in wait_problem(recovered, "server_failed")["NextStep"]
