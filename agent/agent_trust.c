@@ -41,11 +41,14 @@ static struct tls_settings trust_listener_settings(const struct config *c)
     return settings;
 }
 
-/* The name in a certificate is verified after the server has named its datacenter. */
+/* The name in a certificate is verified after the server has named its datacenter. The listener
+ * alone decides whether changed files are loaded, so that all identities use the same ones. */
 static struct tls_settings trust_wan_settings(const struct config *c)
 {
     struct tls_settings settings = trust_listener_settings(c);
+    settings.peer_is_server = settings.peer_name != NULL;
     settings.peer_name = NULL;
+    settings.alike = false;
     return settings;
 }
 
@@ -318,7 +321,7 @@ void agent_trust_refresh(struct agent_trust *trust)
         const int rc = tls_identity_refresh(trust->listener, &changed, &e);
         trust->listener_refuses_files = changed ? rc != 0 : trust->listener_refuses_files;
     }
-    /* The WAN identity requires no name, so it would load a certificate without the server name. */
+    /* The WAN identity would load any certificate. It retries after a failure to read the files. */
     if (trust->wan.tls != NULL && !trust->listener_refuses_files) {
         (void)tls_identity_refresh(trust->wan.tls, &changed, &e);
     }

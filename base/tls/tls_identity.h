@@ -36,6 +36,8 @@ struct tls_settings {
     /* Ask callers for a client certificate with any name, and leave the decision to
      * tls_peer_verify(). */
     bool request_incoming;
+    /* With request_incoming: callers need a server's certificate instead of a client's. */
+    bool peer_is_server;
     bool automatic; /* this process writes cert_file and key_file, which may not exist yet */
     /* Replaces OpenSSL's verification of the peer's chain, unless it is NULL (check_verify.h). */
     int (*verify)(struct x509_store_ctx_st *context, void *unused);

@@ -714,12 +714,13 @@ SSL *tls_identity_begin(struct tls_identity *i, enum tls_side side)
     SSL *ssl = i->ctx == NULL ? NULL : SSL_new(i->ctx);
     bool verify = side == TLS_SERVER ? i->s.verify_incoming : i->s.verify_outgoing;
     const bool requests = side == TLS_SERVER && i->s.request_incoming;
+    const int purpose = i->s.peer_is_server ? X509_PURPOSE_SSL_SERVER : X509_PURPOSE_SSL_CLIENT;
     pthread_mutex_unlock(&i->lock);
     if (ssl != NULL && requests) {
         SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
         /* Neither call allocates, and without them verification would only be stricter. */
         (void)X509_VERIFY_PARAM_set1_host(SSL_get0_param(ssl), NULL, 0);
-        (void)SSL_set_purpose(ssl, X509_PURPOSE_SSL_CLIENT);
+        (void)SSL_set_purpose(ssl, purpose);
     } else if (ssl != NULL) {
         SSL_set_verify(ssl,
                        verify ? SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT : SSL_VERIFY_NONE,

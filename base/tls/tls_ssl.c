@@ -343,6 +343,29 @@ void tls_keep_rejected(X509_STORE_CTX *verifier)
     (void)ERR_pop_to_mark(); /* without a mark, the queue was empty */
 }
 
+#define CA_REJECTED "a CA certificate in its chain is not valid now"
+#define KEY_UNVERIFIED " (the caller's private key was not verified)"
+
+/* Describes a rejection that has ended the handshake before the caller's signature. */
+static const char *unverified_rejection(const struct tls *t, long why)
+{
+    if (t->is_ca_rejected) {
+        return CA_REJECTED KEY_UNVERIFIED;
+    }
+    switch (why) {
+        case X509_V_ERR_CERT_HAS_EXPIRED:
+            return "certificate has expired" KEY_UNVERIFIED;
+        case X509_V_ERR_CERT_NOT_YET_VALID:
+            return "certificate is not yet valid" KEY_UNVERIFIED;
+        case X509_V_ERR_CERT_REVOKED:
+            return "certificate revoked" KEY_UNVERIFIED;
+        case X509_V_ERR_INVALID_PURPOSE:
+            return "unsuitable certificate purpose" KEY_UNVERIFIED;
+        default:
+            return "certificate is not valid" KEY_UNVERIFIED;
+    }
+}
+
 X509 *tls_peer_issued(const struct tls *t, const char **rejection)
 {
     const long why = SSL_get_verify_result(t->ssl);
@@ -350,8 +373,11 @@ X509 *tls_peer_issued(const struct tls *t, const char **rejection)
     if (why == X509_V_OK) {
         return tls_ready(t) ? tls_peer_certificate(t) : NULL;
     }
-    *rejection = t->is_ca_rejected ? "a CA certificate in its chain is not valid now"
-                                   : X509_verify_cert_error_string(why);
+    if (tls_ready(t)) {
+        *rejection = t->is_ca_rejected ? CA_REJECTED : X509_verify_cert_error_string(why);
+    } else {
+        *rejection = unverified_rejection(t, why);
+    }
     return t->rejected;
 }
 

@@ -72,6 +72,7 @@ def test_only_faulty_certificates_of_the_clusters_ca_are_reported(server, ca, tm
     causes = callers(node, REJECTED).values()
     assert len(causes) == len(reasons)
     assert all(any(reason in cause for cause in causes) for reason in reasons.values())
+    assert all(cause.endswith("(the caller's private key was not verified)") for cause in causes)
 
 
 @pytest.mark.parametrize("role", ["server", "client agent"])

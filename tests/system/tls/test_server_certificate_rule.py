@@ -6,6 +6,8 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.pki import ExtendedPki
+from tests.system.datacenters.federation import settings as datacenter
+from tests.system.datacenters.federation import wait_federated
 from tests.system.status.problems import is_settled, problems, wait_problem, wait_resolved
 
 pytestmark = pytest.mark.ci
@@ -50,6 +52,24 @@ def test_files_that_peers_would_reject_are_refused_and_reported(server, extended
     install(settings, pki.server)
     node.put("/v1/agent/reload")
     wait_resolved(node, "cannot_reconnect")
+
+
+@pytest.mark.parametrize("is_reloaded", [True, False])
+def test_server_auth_only_renewal_reaches_the_wan(server, release_binary, tmp_path, is_reloaded):
+    pki = ExtendedPki(release_binary, tmp_path / "pki")
+    settings = own_files(pki, tmp_path)
+    first = server(config=datacenter("dc1", tls={"internal_rpc": settings}))
+    old_certificate = shutil.copy(settings["cert_file"], tmp_path / "old.pem")
+    install(settings, pki.server_auth_only)
+    if is_reloaded:
+        first.put("/v1/agent/reload")
+    else:
+        until("the check", lambda: "Reloaded certificates: port=internal_rpc" in first.log())
+
+    pki.revoke(old_certificate)  # only the second datacenter has this CRL
+    pair = pki.sign("dc2", "DNS:server.dc2.consul", extensions="extendedKeyUsage=serverAuth")
+    tls = {"internal_rpc": pki.stanza(pair, ca_file=pki.trusted, **STRICT)}
+    wait_federated(first, server(config=datacenter("dc2", first, tls=tls)))
 
 
 def test_any_certificate_is_loaded_if_peers_verify_none(server, extended_pki, tmp_path):
