@@ -159,11 +159,14 @@ static void migrator_raise_consul_index(struct migrator *m)
 }
 
 /* Dates the report. If this clock differs from that of the previous report, because the leader has
- * changed or the clock was set, the deadlines of the moving hosts must shift with it. */
+ * changed, the clock was set or the mirror has failed, the deadlines of the moving hosts must shift
+ * with it. */
 static void migrator_date_report(struct migrator *m)
 {
     const int64_t now_ms = clock_wall_ns() / 1000000;
-    const int64_t shift_ms = now_ms - migration_leader_time_ms(&m->report);
+    struct reg_migration_report previous = m->report;
+    previous.error = slice_str(m->error.text);
+    const int64_t shift_ms = now_ms - migration_leader_time_ms(&previous);
     if (llabs(shift_ms) >= CLOCK_SHIFT_MIN_MS) {
         m->moves_shift_ms += shift_ms;
     }

@@ -61,6 +61,8 @@ int64_t migration_report_age_ms(const struct reg_migration_report *report)
 
 int64_t migration_leader_time_ms(const struct reg_migration_report *report)
 {
-    return report->synced_ms != 0 ? report->synced_ms + migration_report_age_ms(report)
-                                  : clock_wall_ns() / 1000000;
+    if (report->synced_ms == 0) {
+        return clock_wall_ns() / 1000000;
+    }
+    return report->synced_ms + (report->error.len > 0 ? 0 : migration_report_age_ms(report));
 }

@@ -18,7 +18,9 @@ int64_t migration_phase_age_ms(const struct reg_migration *state);
 int64_t migration_report_age_ms(const struct reg_migration_report *report);
 
 /* Returns the present Unix time by the clock of the leader that wrote @report, in which the
- * deadlines of moving hosts are expressed. Without a comparison, it returns the local time. */
+ * deadlines of moving hosts are expressed. Without a comparison, it returns the local time.
+ * While @report has an error, the time stands still, because a restarted server does not know the
+ * length of the failure. The leader adds that length to the deadlines at its next comparison. */
 int64_t migration_leader_time_ms(const struct reg_migration_report *report);
 
 #endif
