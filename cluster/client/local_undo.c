@@ -7,6 +7,24 @@
 
 enum { RETAINED_SIZE_MAX = 4 * 1024 * 1024 }; /* beyond it, the oldest records are discarded */
 
+/* Returns the clock of the retention, which stops while the catalog is unusable. The servers
+ * measure the undo period on the log clock, which stops during their outage. */
+static uint64_t undo_now_ms(const struct local_node *node)
+{
+    return (node->offline_since_ms != 0 ? node->offline_since_ms : node->now_ms) - node->offline_ms;
+}
+
+static void undo_update_clock(struct local_node *node)
+{
+    const bool is_online = local_catalog_is_usable(node);
+    if (!is_online && node->offline_since_ms == 0) {
+        node->offline_since_ms = node->now_ms;
+    } else if (is_online && node->offline_since_ms != 0) {
+        node->offline_ms += node->now_ms - node->offline_since_ms;
+        node->offline_since_ms = 0;
+    }
+}
+
 void local_undo_retain(struct local_node *node, struct local_entry *entry)
 {
     const uint8_t version =
@@ -26,7 +44,7 @@ void local_undo_retain(struct local_node *node, struct local_entry *entry)
     buf_put_bytes(&retained, local_buf_content(&record));
     buf_put_bytes(&retained, local_slice(entry->token));
     local_entry_set_retained(&node->table, entry, local_buf_content(&retained));
-    entry->retained_until_ms = node->now_ms + REG_AGENT_UNDO_MS;
+    entry->retained_until_ms = undo_now_ms(node) + REG_AGENT_UNDO_MS;
     buf_fini(&retained);
     buf_fini(&record);
 }
@@ -104,16 +122,18 @@ void local_undo_restore(struct local_node *node)
 uint64_t local_undo_expire(struct local_node *node)
 {
     struct local_table *table = &node->table;
+    undo_update_clock(node);
+    const bool expires = node->ready && node->offline_since_ms == 0;
     while (!list_empty(&table->retained)) {
         struct local_entry *oldest =
             container_of(table->retained.next, struct local_entry, in_retained);
         /* The records of the last process expire together. A disconnected agent may have missed an
          * undo, so it keeps them all. */
         const uint64_t until_ms =
-            node->ready ? MAX(oldest->retained_until_ms, node->started_ms + REG_AGENT_UNDO_MS)
-                        : UINT64_MAX;
-        if (node->now_ms < until_ms && table->retained_size <= RETAINED_SIZE_MAX) {
-            return until_ms;
+            expires ? MAX(oldest->retained_until_ms, node->started_ms + REG_AGENT_UNDO_MS)
+                    : UINT64_MAX;
+        if (undo_now_ms(node) < until_ms && table->retained_size <= RETAINED_SIZE_MAX) {
+            return expires ? until_ms + node->offline_ms : UINT64_MAX;
         }
         local_entry_set_retained(table, oldest, slice_of(NULL, 0));
         local_mark_unsaved(node, oldest);

@@ -354,6 +354,27 @@ static void a_deregistered_definition_is_kept_for_a_day(void **state)
     assert_null(memmem(host.file.p, host.file.len, "secret", strlen("secret")));
 }
 
+static void an_outage_does_not_shorten_the_undo_period(void **state)
+{
+    (void)state;
+    register_service("a", 1);
+    for (unsigned expired = 0; expired < 2; expired++) {
+        struct buf undo = BUF_INIT;
+        catalog_encode_undo(&host, "a", &undo);
+        catalog_deregister(&host, "a", false);
+        host_run(&host);
+        local_node_set_leader(host.node, false);
+        host_run(&host);
+        pass_time(2 * REG_AGENT_UNDO_MS);
+        local_node_set_leader(host.node, true);
+        host_run(&host);
+        pass_time(REG_AGENT_UNDO_MS - 1 + expired);
+        assert_true(catalog_apply(&catalog, &undo).ok);
+        host_run(&host);
+        assert_int_equal(host_port(&host, &catalog.store, "a"), !expired);
+    }
+}
+
 static void retained_definitions_have_a_limit(void **state)
 {
     (void)state;
@@ -424,6 +445,7 @@ int main(void)
         TEST(the_catalog_api_is_not_final_for_a_failed_node_that_is_still_connected),
         TEST(a_full_disk_separates_a_deregistration_from_a_registration),
         TEST(a_deregistered_definition_is_kept_for_a_day),
+        TEST(an_outage_does_not_shorten_the_undo_period),
         TEST(retained_definitions_have_a_limit),
         TEST(a_change_costs_the_same_with_many_entries),
         TEST(damage_is_detected_and_an_interrupted_write_is_ignored)};
