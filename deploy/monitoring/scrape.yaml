@@ -19,7 +19,8 @@ scrape_configs:
     # authorization: {credentials_file: /etc/prometheus/rollcall-token}
 
   # The pods of the Helm chart. With the Prometheus Operator, enable the chart's serviceMonitor instead.
-  # Each release gets its own labels `namespace` and `job`, such as registry-pods-rollcall.
+  # The label `namespace` separates the releases. For several releases in one namespace, copy the pair with
+  # other names, and keep one value of __meta_kubernetes_pod_label_app_kubernetes_io_instance in each pair.
   - job_name: registry-pods
     metrics_path: /v1/agent/metrics
     params: {format: [prometheus]}
@@ -29,7 +30,6 @@ scrape_configs:
       - {source_labels: [__meta_kubernetes_pod_container_port_name], regex: http, action: keep} # with TLS: https
       - {source_labels: [__meta_kubernetes_pod_name], target_label: instance}
       - {source_labels: [__meta_kubernetes_namespace], target_label: namespace}
-      - {source_labels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance], target_label: job, replacement: registry-pods-$1}
   - job_name: registry-pods-services
     metrics_path: /v1/x/metrics/services
     kubernetes_sd_configs: [{role: pod}]
@@ -38,5 +38,4 @@ scrape_configs:
       - {source_labels: [__meta_kubernetes_pod_container_port_name], regex: http, action: keep} # with TLS: https
       - {source_labels: [__meta_kubernetes_pod_name], target_label: instance}
       - {source_labels: [__meta_kubernetes_namespace], target_label: namespace}
-      - {source_labels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance], target_label: job, replacement: registry-pods-$1-services}
       - {target_label: rollcall_scrape, replacement: services}

@@ -186,3 +186,17 @@ def test_dashboard_shows_the_present_state_of_one_cluster():
             assert all('namespace="$namespace"' in each for each in selectors), panel["title"]
             # A range query would show the last value from before an outage.
             assert panel["type"] != "stat" or target["instant"], panel["title"]
+
+
+@pytest.mark.long
+def test_alerts_of_agents_without_a_namespace_get_that_of_the_release():
+    groups = release_rules("rollcall", "production")["groups"]
+    labels = {rule.get("alert"): rule.get("labels") for group in groups for rule in group["rules"]}
+    for name in ("RollcallClientDisconnected", "RollcallClientUnsynced"):
+        assert labels[name] == {"severity": "warning", "namespace": "production"}
+
+
+def test_scrape_jobs_keep_their_names():
+    """Users' queries and routes select the label job."""
+    for job in load_yaml((DEPLOY / "monitoring/scrape.yaml").read_text())[0]["scrape_configs"]:
+        assert "job" not in [rule.get("target_label") for rule in job.get("relabel_configs", [])]

@@ -20,7 +20,7 @@ from tests.support.programs import conda_program
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
-STATIC_JOB, POD_JOB = "registry", "registry-pods-blue"
+STATIC_JOB, POD_JOB = "registry", "registry-pods"
 NAMESPACES = {STATIC_JOB: "", POD_JOB: "default"}
 
 

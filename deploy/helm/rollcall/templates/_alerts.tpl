@@ -23,6 +23,7 @@ The labels of the servers are known only if the chart's ServiceMonitor scrapes t
 {{- else if and $scraped (has $name (list "RollcallClientDisconnected" "RollcallClientUnsynced")) }}
 {{- /* Another job scrapes the client agents, which can also run outside Kubernetes. */}}
 {{- $matchers = printf `namespace=~"%s|"` $.Release.Namespace }}
+{{- $_ := set $rule.labels "namespace" $.Release.Namespace }}
 {{- else if $scraped }}
 {{- $matchers = printf `%s,job=~"%s(-services)?"` $namespace (include "rollcall.fullname" $) }}
 {{- if eq $name "rollcall:cluster" }}
