@@ -14,15 +14,14 @@
 enum { COMMANDS_MAX = 256 }; /* for each call, so that the leader's other work is not delayed */
 
 /* Appends the commands for the expired checks to @commands, each as buf_put_bytes() writes it.
- * Records in @state when the checks must be read again. @age_ms is the age of the restore. */
+ * Records in @state when the checks must be read again. */
 static void imported_find_expired(struct imported_checks *state,
                                   struct reg_reader *reader,
-                                  int64_t now_ms,
-                                  int64_t age_ms,
+                                  struct reg_now now,
                                   struct buf *commands)
 {
     state->next_until_ms = INT64_MAX;
-    state->next_age_ms = INT64_MAX;
+    state->next_clock_ms = INT64_MAX;
     unsigned count = 0;
     struct buf command = BUF_INIT;
     struct reg_iter checks;
@@ -35,11 +34,12 @@ static void imported_find_expired(struct imported_checks *state,
               reg_node_is_server(reader, check.node))) {
             continue;
         }
-        if (grace.duration_ms > age_ms) {
-            state->next_age_ms = MIN(state->next_age_ms, grace.duration_ms);
+        const bool has_deadline = reg_deadline_applies(grace.deadline, now);
+        if (has_deadline && grace.deadline.end_ms > now.clock_ms) {
+            state->next_clock_ms = MIN(state->next_clock_ms, grace.deadline.end_ms);
             continue;
         }
-        if (grace.duration_ms == 0 && grace.until_ms > now_ms) {
+        if (!has_deadline && grace.until_ms > now.wall_ns / 1000000) {
             state->next_until_ms = MIN(state->next_until_ms, grace.until_ms);
             continue;
         }
@@ -57,7 +57,7 @@ static void imported_find_expired(struct imported_checks *state,
     }
     reg_iter_end(&checks);
     buf_fini(&command);
-    state->next_age_ms = count > 0 ? 0 : state->next_age_ms;
+    state->next_clock_ms = count > 0 ? 0 : state->next_clock_ms;
 }
 
 static int imported_propose_all(struct reg_proposer *proposer,
@@ -96,11 +96,12 @@ int imported_checks_expire(struct imported_checks *state,
     reg_read_begin(reader);
     const uint64_t restored_index = reg_restored_index(reader);
     const int64_t now_ms = wall_ns / 1000000;
-    const int64_t age_ms = reg_age(reader, restored_index, wall_ns, wall_ns).min_ms;
+    const struct reg_now now = reg_now(reader, wall_ns);
     if (restored_index != state->restored_index ||
-        (restored_index != 0 && (now_ms >= state->next_until_ms || age_ms >= state->next_age_ms))) {
+        (restored_index != 0 &&
+         (now_ms >= state->next_until_ms || now.clock_ms >= state->next_clock_ms))) {
         state->restored_index = restored_index;
-        imported_find_expired(state, reader, now_ms, age_ms, &commands);
+        imported_find_expired(state, reader, now, &commands);
     }
     reg_read_end(reader);
     const int rc = buf_ok(&commands) ? imported_propose_all(proposer, buf_slice(&commands), e)

@@ -9,15 +9,15 @@
 /* Zeroed at first. */
 struct imported_checks {
     uint64_t restored_index; /* of the restore whose checks were read */
-    int64_t next_until_ms;   /* the earliest date of the checks without a duration, or INT64_MAX */
-    int64_t next_age_ms;     /* the shortest duration of the other checks, or INT64_MAX */
+    int64_t next_until_ms;   /* the earliest date of the checks without a deadline, or INT64_MAX */
+    int64_t next_clock_ms;   /* the earliest deadline of the other checks, or INT64_MAX */
 };
 
 /* Returns true if a known grace period is running. */
 static inline bool imported_checks_pending(const struct imported_checks *state)
 {
     return state->restored_index != 0 &&
-           (state->next_until_ms != INT64_MAX || state->next_age_ms != INT64_MAX);
+           (state->next_until_ms != INT64_MAX || state->next_clock_ms != INT64_MAX);
 }
 
 /* Sets the checks whose grace period has ended to critical. It reads the checks only after a

@@ -117,7 +117,7 @@ static void catalog_mark_agent_check(struct consul_import *import, struct reg_ch
     const int64_t grace_ms = import->options.grace_ns / 1000000;
     const struct reg_import_grace grace = {
         .until_ms = import->options.now_ns / 1000000 + grace_ms,
-        .duration_ms = import->options.stores_duration ? MAX(grace_ms, 1) : 0};
+        .deadline = reg_deadline_after(import->options.log_now, grace_ms)};
     struct buf storage = BUF_INIT;
     reg_check_set_imported(check, grace, &storage);
     check->probe.header.raw = fields_keep(&import->fields, &storage);

@@ -12,6 +12,7 @@
 #include "api/migration/consul_record_type.h"
 #include "api/migration/consul_report.h"
 #include "registry/acl/acl_config.h"
+#include "registry/core/age.h"
 #include "registry/snapshot/archive.h"
 
 /* One record of the snapshot. The slice is valid during the call. */
@@ -26,7 +27,7 @@ struct consul_import_options {
     bool skip_unknown;            /* drop records of unknown types instead of failing */
     int64_t now_ns;               /* Unix time */
     int64_t grace_ns;             /* how long the status of an agent's check is trusted */
-    bool stores_duration;         /* of the grace period; it needs FEATURE_LOG_AGES */
+    struct reg_now log_now;       /* the start of that time; zeros: only its date is stored */
     const char *datacenter;       /* another datacenter in the snapshot causes a warning */
     const struct acl_config *acl; /* seals the secrets of tokens */
     const char *salt;             /* REG_ACL_SALT bytes for their hashes; NULL: a new one */

@@ -15,14 +15,15 @@ bool snapshot_consul_options(struct api_req *r,
 {
     reg_read_begin(r->reader);
     acl_salts_read(r->reader, salts);
+    const struct reg_now now = reg_now(r->reader, clock_wall_ns());
     reg_read_end(r->reader);
     *options = (struct consul_import_options){.skip_unknown = api_flag(r, "skip-unknown"),
-                                              .now_ns = clock_wall_ns(),
+                                              .now_ns = now.wall_ns,
+                                              .log_now = now,
                                               .grace_ns = GRACE_DEFAULT_NS,
                                               .datacenter = r->server->datacenter,
                                               .acl = r->server->acl,
                                               .salt = salts->count > 0 ? salts->salt[0] : NULL};
-    options->stores_duration = reg_feature_version(r->server->store) >= FEATURE_LOG_AGES;
     struct slice grace;
     if (api_param(r, "health-grace", &grace) &&
         (duration_parse(grace, &options->grace_ns) != 0 || options->grace_ns < 0 ||

@@ -11,8 +11,10 @@ void reg_check_set_imported(struct reg_check *check,
     struct buf value = BUF_INIT;
     struct reg_list_builder map;
     buf_put_u64(&value, (uint64_t)grace.until_ms);
-    if (grace.duration_ms != 0) {
-        buf_put_u64(&value, (uint64_t)grace.duration_ms);
+    if (grace.deadline.epoch != 0) {
+        buf_put_u64(&value, grace.deadline.epoch);
+        buf_put_u64(&value, (uint64_t)grace.deadline.start_ms);
+        buf_put_u64(&value, (uint64_t)grace.deadline.end_ms);
     }
     reg_list_begin(&map, storage);
     reg_list_add(&map, SLICE_LIT(UNTIL_KEY));
@@ -25,9 +27,12 @@ void reg_check_set_imported(struct reg_check *check,
 struct reg_import_grace reg_check_import_grace(const struct reg_check *check)
 {
     if (check->probe.kind != REG_PROBE_NONE) {
-        return (struct reg_import_grace){0, 0};
+        return (struct reg_import_grace){.until_ms = 0};
     }
     struct rd value = rd_of(reg_map_value(check->probe.header, UNTIL_KEY));
-    const int64_t until_ms = (int64_t)rd_u64(&value);
-    return (struct reg_import_grace){until_ms, (int64_t)rd_u64(&value)};
+    struct reg_import_grace grace = {.until_ms = (int64_t)rd_u64(&value)};
+    grace.deadline.epoch = rd_u64(&value); /* missing fields read as zeros */
+    grace.deadline.start_ms = (int64_t)rd_u64(&value);
+    grace.deadline.end_ms = (int64_t)rd_u64(&value);
+    return grace;
 }

@@ -19,8 +19,8 @@
 
 /* How long the status of a check from a snapshot is trusted. */
 struct reg_import_grace {
-    int64_t until_ms;    /* Unix time; 0: the check is not from a snapshot */
-    int64_t duration_ms; /* from the restore on; 0 before FEATURE_LOG_AGES */
+    int64_t until_ms;             /* Unix time; 0: the check is not from a snapshot */
+    struct reg_deadline deadline; /* if it applies, it takes precedence */
 };
 
 /* Marks @check as one from a snapshot. The check then points into @storage, which must be empty. */

@@ -45,7 +45,9 @@ void reg_maintenance_deadline(struct buf *b, int64_t until_ns, struct reg_now no
 {
     if (until_ns != 0 && now.epoch != 0) {
         const int64_t left_ms = MAX(until_ns / NS_PER_MS - now.wall_ns / NS_PER_MS, 0);
-        buf_printf(b, "%" PRIu64 "-%" PRId64, now.epoch, now.clock_ms + left_ms);
+        const struct reg_deadline deadline = reg_deadline_after(now, left_ms);
+        buf_printf(b, "%" PRIu64 "-%" PRId64 "-%" PRId64 "-%" PRId64, deadline.epoch,
+                   deadline.start_ms, deadline.end_ms, until_ns / NS_PER_MS);
     }
 }
 
@@ -95,20 +97,37 @@ int64_t reg_maintenance_until(const struct reg_check *c)
     return text.len > 0 && date_parse(text, &ns) == 0 ? ns : 0;
 }
 
+/* Returns the "Deadline" of @check, or zeros if it is invalid or belongs to another "Until". */
+static struct reg_deadline maintenance_read_deadline(const struct reg_check *check,
+                                                     int64_t until_ns)
+{
+    enum { EPOCH, START, END, UNTIL, PARTS };
+    uint64_t parts[PARTS];
+    struct slice rest = maintenance_field(check, "Deadline");
+    for (unsigned i = 0; i < PARTS; i++) {
+        const struct slice digits = slice_digits(rest);
+        if (digits.len == 0 || !slice_to_u64(digits, UINT64_C(1) << 62, &parts[i])) {
+            return (struct reg_deadline){.epoch = 0};
+        }
+        rest = slice_from(rest, MIN(digits.len + 1, rest.len));
+    }
+    if ((int64_t)parts[UNTIL] != until_ns / NS_PER_MS) {
+        return (struct reg_deadline){.epoch = 0};
+    }
+    return (struct reg_deadline){parts[EPOCH], (int64_t)parts[START], (int64_t)parts[END]};
+}
+
 int64_t reg_maintenance_end_ns(const struct reg_check *check, struct reg_now now)
 {
     const int64_t until_ns = reg_maintenance_until(check);
     if (until_ns == 0 || now.epoch == 0) {
         return until_ns;
     }
-    const struct slice deadline = maintenance_field(check, "Deadline");
-    const struct slice epoch = slice_digits(deadline);
-    uint64_t deadline_ms;
-    if (epoch.len == deadline.len || slice_to_u64_or(epoch, UINT64_MAX, 0) != now.epoch ||
-        !slice_to_u64(slice_from(deadline, epoch.len + 1), UINT64_C(1) << 62, &deadline_ms)) {
+    const struct reg_deadline deadline = maintenance_read_deadline(check, until_ns);
+    if (!reg_deadline_applies(deadline, now)) {
         return until_ns;
     }
-    const int64_t end_ms = now.wall_ns / NS_PER_MS + (int64_t)deadline_ms - now.clock_ms;
+    const int64_t end_ms = now.wall_ns / NS_PER_MS + deadline.end_ms - now.clock_ms;
     return MAX(MIN(end_ms, TIME_MAX_MS), 1) * NS_PER_MS;
 }
 

@@ -2,10 +2,11 @@
  *
  * Each period is a critical check without a probe (docs/internals/consul.md 3.5), so an instance
  * returns when its last period ends. The check's definition can have three fields. "Until" is the
- * date on which the period ends. "Deadline" is the same moment on the log clock, as EPOCH-MS
- * (core/age.h). The leader removes the check at the deadline, or on the date if the check has no
- * deadline of this cluster. "Period" identifies the x/maintenance request that started it. The
- * agent API has one period for each instance, with none of these fields.
+ * date on which the period ends. "Deadline" is the same moment on the log clock, as
+ * EPOCH-START-END-UNTIL in ms (core/age.h). The leader removes the check at the deadline, or on the
+ * date if the deadline does not apply or a client has changed "Until". "Period" identifies the
+ * x/maintenance request that started it. The agent API has one period for each instance, with none
+ * of these fields.
  *
  * An instance has a fixed number of slots, each with its own check ID. Slot 0 has Consul's ID,
  * which is the only one that the agent API writes and deletes. From FEATURE_MAINTENANCE_PERIODS on,

@@ -43,12 +43,13 @@ static uint64_t age_epoch(struct tx *tx)
 struct reg_now age_entry_time(struct reg *r)
 {
     const uint64_t epoch = r->feature_version >= FEATURE_LOG_AGES ? age_epoch(r->tx) : 0;
-    return (struct reg_now){r->wall_ns, (epoch != 0 ? r->clock_ns : r->wall_ns) / NS_PER_MS, epoch};
+    const int64_t clock_ms = (epoch != 0 ? r->clock_ns : r->wall_ns) / NS_PER_MS;
+    return (struct reg_now){r->wall_ns, clock_ms, epoch, clock_ms};
 }
 
 struct reg_now reg_now(struct reg_reader *reader, int64_t wall_ns)
 {
-    struct reg_now now = {wall_ns, wall_ns / NS_PER_MS, age_epoch(reader->tx)};
+    struct reg_now now = {wall_ns, wall_ns / NS_PER_MS, age_epoch(reader->tx), 0};
     if (now.epoch != 0) {
         const int64_t stored_ms = clock_stored_ns(reader->tx) / NS_PER_MS;
         int64_t offset_ms = atomic_load(&reader->reg->clock_offset_ms);
@@ -56,6 +57,7 @@ struct reg_now reg_now(struct reg_reader *reader, int64_t wall_ns)
             offset_ms = stored_ms - (int64_t)atomic_load(&reader->reg->last_entry_ms);
         }
         now.clock_ms = MAX(stored_ms, (int64_t)clock_boot_ms() + offset_ms);
+        now.entry_ms = stored_ms;
     }
     return now;
 }

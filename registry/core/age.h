@@ -19,7 +19,28 @@ struct reg_now {
     int64_t wall_ns;
     int64_t clock_ms; /* the log clock; before FEATURE_LOG_AGES, the wall clock */
     uint64_t epoch;   /* identifies this cluster's log clock; 0 before FEATURE_LOG_AGES */
+    int64_t entry_ms; /* the log clock of the last entry; no later entry has a lower one */
 };
+
+/* The end of a period on the log clock. A record that has one also has a date, for the cases in
+ * which the deadline does not apply. */
+struct reg_deadline {
+    uint64_t epoch; /* 0: there is no deadline */
+    int64_t start_ms, end_ms;
+};
+
+/* Returns the deadline of a period that begins at @now. */
+static inline struct reg_deadline reg_deadline_after(struct reg_now now, int64_t duration_ms)
+{
+    return (struct reg_deadline){now.epoch, now.entry_ms, now.clock_ms + duration_ms};
+}
+
+/* Returns false if @deadline is from another cluster, or if its period has not begun. That happens
+ * when servers return from old disks, and restore a newer snapshot. */
+static inline bool reg_deadline_applies(struct reg_deadline deadline, struct reg_now now)
+{
+    return now.epoch != 0 && deadline.epoch == now.epoch && deadline.start_ms <= now.clock_ms;
+}
 
 /* Returns the log clock of the last entry plus the time since this server applied it. After a
  * start, the result can be behind by up to REG_CLOCK_TICK_MS until the next entry. */

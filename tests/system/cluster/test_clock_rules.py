@@ -1,5 +1,6 @@
 """Durations follow the log clock. A step of the wall clock neither shortens nor extends them."""
 
+import shutil
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -14,6 +15,7 @@ from tests.system.status.problems import problems, wait_problem
 
 MINUTE_S, HOUR_S, DAY_S = 60, 3600, 86400
 MAINTENANCE = "/v1/x/maintenance"
+EXTERNAL = {"Node": "external", "Address": "192.0.2.1"}
 STEPS_S = [2 * DAY_S, -2 * DAY_S]
 
 
@@ -81,6 +83,46 @@ def test_deadline_of_another_cluster_is_ignored(node, clocks, server):
     node.output("snapshot", "restore", "-", stdin=other.request("GET", "/v1/snapshot").body)
     wait_for_the_leader_to_end_periods(node)
     assert [check["Status"] for check in node.get("/v1/health/checks/web")] == ["critical"]
+
+
+def register_with_definition(node, name, **fields):
+    """Write the maintenance check of name back, with changed fields."""
+    (check,) = node.get(f"/v1/health/checks/{name}")
+    check["Definition"] |= fields
+    node.put("/v1/catalog/register", {**EXTERNAL, "Check": check})
+
+
+def test_changed_until_takes_precedence_over_the_deadline(node, clocks):
+    for name, hours in (("shortened", -1), ("extended", 2)):
+        node.put("/v1/catalog/register", {**EXTERNAL, "Service": {"Service": name}})
+        node.put(MAINTENANCE, {"Service": name, "Enable": True, "Duration": "10m"})
+        end = (datetime.now(UTC) + timedelta(hours=hours)).isoformat()
+        register_with_definition(node, name, Until=end)
+    until("the earlier end", lambda: is_passing(node, "shortened"))
+    pass_time(node, {node: clocks}, 15 * MINUTE_S)
+    wait_for_the_leader_to_end_periods(node)
+    assert not is_passing(node, "extended")
+
+
+def test_deadline_from_the_future_of_an_old_disk_is_ignored(node, clocks, tmp_path):
+    wait_for_the_leader_to_end_periods(node)
+    node.stop()
+    shutil.copytree(node.data_dir, tmp_path / "old-disk")
+    node.start()
+    pass_time(node, {node: clocks}, 5 * HOUR_S)
+    node.put("/v1/catalog/register", {**EXTERNAL, "Service": {"Service": "web"}})
+    node.put(MAINTENANCE, {"Service": "web", "Enable": True, "Duration": "30m"})
+    snapshot = node.request("GET", "/v1/snapshot").body
+    node.stop()
+    shutil.rmtree(node.data_dir)
+    shutil.move(tmp_path / "old-disk", node.data_dir)
+    node.start()
+    node.output("snapshot", "restore", "-trust-health", "-", stdin=snapshot)
+    wait_for_the_leader_to_end_periods(node)
+    assert not is_passing(node, "web")
+    clocks.set_wall(31 * MINUTE_S)
+    node.restart()  # a running leader distrusts a step of its clock
+    until("the end", lambda: is_passing(node, "web"))
 
 
 @pytest.mark.parametrize(
@@ -152,6 +194,8 @@ def test_grace_period_of_imported_checks(node, clocks, step_s):
     pass_time(node, {node: clocks}, 10 * MINUTE_S)
     node.restart()  # the start runs the leader's tasks
     assert node_status() == "passing"
+    snapshot = node.request("GET", "/v1/snapshot").body
+    node.output("snapshot", "restore", "-kv-only", "-", stdin=snapshot)  # the period continues
     pass_time(node, {node: clocks}, 7 * MINUTE_S)
     until("the end of the grace period", lambda: node_status() == "critical")
 
