@@ -78,12 +78,12 @@ static int member_order(const void *a, const void *b)
     return order != 0 ? order : strcmp(left->name, right->name);
 }
 
-/* Makes @member newer than its known removal, even if the clocks of the servers differ. */
+/* Records that @member has returned after its known removal. The local clock has no part. */
 static void directory_renew(struct directory *directory, struct wan_member *member)
 {
     const uint64_t removed_ms =
         wan_removals_take(&directory->removals, wan_server_key(&member->server));
-    member->since_ms = MAX(member->since_ms, MAX(directory->now_ms, removed_ms));
+    member->since_ms = MAX(member->since_ms, removed_ms);
 }
 
 /* Returns the member with the name of @server, which is added if necessary, or NULL at a limit. */

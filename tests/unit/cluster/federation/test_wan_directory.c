@@ -291,6 +291,15 @@ static void test_a_removal_does_not_apply_to_a_server_that_has_returned(void **s
     assert_int_equal(directory.removals.count, 0);
 }
 
+static void test_a_fast_clock_does_not_hide_a_removal(void **state)
+{
+    (void)state;
+    directory.now_ms = 900;
+    connect_to("dc2", "a", 1)->alive = false;
+    hear_removal("a", 200);
+    assert_null(directory_find(&directory, "dc2", "a"));
+}
+
 static void test_a_full_list_of_removals_keeps_the_latest(void **state)
 {
     (void)state;
@@ -344,6 +353,7 @@ int main(void)
         TEST(test_a_report_does_not_pass_a_name_to_another_cluster),
         TEST(test_a_claim_waits_for_reports_and_the_own_cluster_takes_precedence),
         TEST(test_a_removal_does_not_apply_to_a_server_that_has_returned),
+        TEST(test_a_fast_clock_does_not_hide_a_removal),
         TEST(test_a_full_list_of_removals_keeps_the_latest),
         TEST(test_datacenters_and_servers_have_limits),
     };
