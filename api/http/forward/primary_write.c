@@ -40,6 +40,7 @@ struct primary_write {
     struct slice hash;     /* of the updated object, in base64 */
     uint64_t responded_ms; /* on the monotonic clock */
     int64_t responded_ns;  /* on the leader's wall clock, or later; 0 until a success is known */
+    int64_t success_ns;    /* the last success that this request has seen */
 };
 
 static bool primary_write_is(const struct request *r, const char *pattern)
@@ -167,10 +168,12 @@ static bool primary_write_is_updated(const struct primary_write *write)
 static bool primary_write_update_is_decided(struct forward_external *external)
 {
     struct primary_write *write = container_of(external, struct primary_write, external);
-    if (write->responded_ns == 0) {
+    const struct reg_acl_replication replication = primary_write_replication(write);
+    /* An earlier time comes from a new leader's clock, or from one that was set back. */
+    if (write->responded_ns == 0 || replication.last_success_ns < write->success_ns) {
         write->responded_ns = primary_write_leader_time(write);
     }
-    const struct reg_acl_replication replication = primary_write_replication(write);
+    write->success_ns = replication.last_success_ns;
     const bool is_failing = replication.last_error_ns > replication.last_success_ns;
     return primary_write_is_updated(write) ||
            ((is_failing || write->request->loop->stopping) &&
@@ -308,6 +311,7 @@ static void primary_write_on_response(struct forward_external *external,
     } else if (write->updates) {
         write->responded_ms = clock_mono_ms();
         write->responded_ns = primary_write_leader_time(write);
+        write->success_ns = primary_write_replication(write).last_success_ns;
         external->on_waited = primary_write_finish_update;
         forward_finish_when(r, primary_write_update_is_decided, UPDATE_WAIT_MS);
     } else {

@@ -1,6 +1,7 @@
 """The reported state of ACL replication does not depend on the servers' clocks."""
 
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -47,6 +48,24 @@ def test_follower_with_a_slow_clock_does_not_confirm_an_unreplicated_update(serv
     break_replication(primary, servers)
     response = follower.request("PUT", f"/v1/acl/policy/{policy['ID']}", policy | {"Rules": ""})
     assert response.status == 500 and "dc2 has not confirmed its replication" in response.text
+
+
+def test_replaced_updates_are_confirmed_although_the_leaders_clock_goes_back(server, cluster):
+    """Only a later success can confirm an update that another one has replaced."""
+    primary = server(acl=True, config=settings("dc1"))
+    policy = primary.put("/v1/acl/policy", {"Name": "reader", "Rules": 'operator = "read"'})
+    servers = cluster(start=False, **secondary("dc2", primary))
+    follower, clocks = start_with_clocks(servers)
+    leader, path = servers.leader(), f"/v1/acl/policy/{policy['ID']}"
+
+    def update(number):
+        return follower.request("PUT", path, policy | {"Description": str(number)}).status
+
+    with ThreadPoolExecutor(16) as pool:
+        statuses = pool.map(update, range(32))
+        until("an update", lambda: primary.get(path)["Description"])
+        clocks[leader].shift(wall_s=-SHIFT_S)
+        assert set(statuses) == {200}
 
 
 def test_restarted_follower_reports_the_whole_outage(server, cluster):
