@@ -83,6 +83,12 @@ static void link_checks_report_rejections(const struct repl *repl)
                                               : "The handshake fails for connections to",
                        rejection->name, has_name ? " (" : "", rejection->address,
                        has_name ? ")" : "", rejection->cause);
+        if (rejection->is_clone) {
+            problem_report(FROM_LINKS, CONDITION_DUPLICATE_NODE_ID, slice_str(rejection->address),
+                           "The rejected server %s (%s) has the node ID of a running server, and "
+                           "would replace it during its restart",
+                           rejection->name, rejection->address);
+        }
     }
 }
 

@@ -127,10 +127,12 @@ static void status_find_unsafe_host(void *arg, const struct problem *problem)
             "run rollcall status";
     } else if (problem->condition == CONDITION_CANNOT_RECONNECT ||
                problem->condition == CONDITION_LINK_FAILED) {
-        *reason = "New connections between two servers fail; run rollcall status";
+        *reason = "New connections between two servers fail, or would fail after a restart; run rollcall status";
+    } else if (problem->condition == CONDITION_DUPLICATE_NODE_ID) {
+        *reason = "Two running servers have the same node ID; run rollcall status";
     } else {
         *reason =
-            "A server may not start with its present configuration or certificates; run rollcall "
+            "A server may not start or rejoin with its present configuration or certificates; run rollcall "
             "status";
     }
 }

@@ -42,6 +42,9 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "server."),
     ROW(LINK_FAILED, "link_failed", WARNING, OPERATOR, UNSAFE_RESTART, 10,
         "Check the firewall for ports.server, and bind_addr and advertise_addr of that server."),
+    ROW(DUPLICATE_NODE_ID, "duplicate_node_id", WARNING, OPERATOR, UNSAFE_RESTART, 0,
+        "Stop the rejected server. Before it starts again, give it its own node_id, and move a "
+        "copied data directory aside."),
     ROW(KEYRING_DIFFERS, "keyring_differs", WARNING, OPERATOR, UNSAFE_RESTART, 0,
         "Set encrypt to the current key on the outdated server. Then stop it, delete its "
         "serf/local.keyring and start it."),

@@ -197,7 +197,11 @@ static void refuse_logged(struct conn *c,
     remote_host(c, host);
     (void)snprintf(key, sizeof key, "%s %.16s", host, text);
     log_refusal(c->p, key, from, h->name, text);
-    rejection_add(c->p, true, host, h->name, text);
+    if (why == WIRE_SAME_ID && h->purpose == WIRE_PEER) { /* its credentials were accepted */
+        rejection_add_clone(c->p, host, h->name, text);
+    } else {
+        rejection_add(c->p, true, host, h->name, text);
+    }
     greet_refuse(c, why, text);
 }
 

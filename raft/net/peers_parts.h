@@ -253,6 +253,8 @@ void rejection_add(struct peers *p,
                    const char *address,
                    const char *name,
                    const char *cause);
+/* Records that a server at @address has authenticated, but has the ID of a running server. */
+void rejection_add_clone(struct peers *p, const char *address, const char *name, const char *cause);
 
 /* ---- peers_probe.c ---- */
 

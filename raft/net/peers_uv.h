@@ -183,6 +183,7 @@ void peers_probe(struct peers *p, uint64_t raft_id);
 /* Connections that this server or another one rejects again and again. */
 struct peer_rejection {
     bool is_incoming;
+    bool is_clone; /* it has valid credentials, and the node ID of a running server */
     char address[WIRE_ADDRESS]; /* of the other server; without a port if @is_incoming */
     char name[WIRE_NAME];       /* "" if it is unknown */
     char cause[PEER_WHY];

@@ -10,7 +10,7 @@ from tests.support.harness import until
 from tests.support.pki import ExtendedPki
 from tests.system.cluster.histories import CONFIG, kill, recover, start, wait_same_state, write
 from tests.system.status.problems import problems, wait_healthy, wait_problem
-from tests.system.status.rotation import STRICT
+from tests.system.status.rotation import STRICT, wait_verified
 from tests.system.tls import peer_protocol as peer
 from tests.system.tls.membership import start_joining
 
@@ -90,6 +90,20 @@ def test_a_clone_is_named(cluster, server):
     wait_healthy(*servers)
     clone.start(wait=False)
     assert "clone" in wait_cause(servers.leader(), "server_rejected", "same node ID")
+    for node in servers:
+        problem = wait_problem(node, "duplicate_node_id", UnsafeToRestart=True)
+        assert "clone" in problem["Cause"]
+        assert "same node ID" in node.output("ready", "-settled", status=1)
+    clone.kill()
+    wait_verified(original)
+
+
+def test_a_stranger_with_the_id_of_a_member_does_not_prevent_a_restart(server):
+    config = {"encrypt": KEY, "node_id": "11111111-2222-3333-4444-555555555555"}
+    member = server(config=config)
+    start_joining(server, member, "stranger", config | {"encrypt": OTHER_KEY})
+    wait_cause(member, "server_rejected", "encryption keys differ")
+    member.output("ready", "-settled")
 
 
 def test_a_refused_voter_is_explained_on_both_sides_without_a_usable_token(cluster, pki):
