@@ -1,6 +1,6 @@
 /* A verification has three steps on each member:
  *
- *     load changed certificate files ─► repeat all handshakes ─► respond
+ *     check changed files ─► repeat all handshakes ─► respond
  *
  * Concurrent verifications share the first two steps, which run at most every REPEAT_MIN_MS. A
  * caller without a token can therefore cause only little work. */
@@ -190,8 +190,8 @@ int link_checks_serve(struct repl *repl, struct incoming_call *call)
 static void link_checks_reread(uv_work_t *work)
 {
     const struct repl *repl = container_of(work, struct repl, link_checks.reread);
-    if (repl->options.reread_certificates != NULL) {
-        repl->options.reread_certificates(repl->options.reread_certificates_arg);
+    if (repl->options.reread_files != NULL) {
+        repl->options.reread_files(repl->options.reread_files_arg);
     }
 }
 

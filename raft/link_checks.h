@@ -34,8 +34,8 @@ void link_checks_init(struct repl *repl);
  * server is stopping. */
 void link_checks_step(struct repl *repl);
 
-/* Carries out REG_CLUSTER_VERIFY. Each member loads its changed certificates, and then repeats its
- * handshakes. The reply is 0 if all succeeded, E_CONN if not, or E_FULL. */
+/* Carries out REG_CLUSTER_VERIFY. Each member checks its changed certificates and configuration,
+ * and then repeats its handshakes. The reply is 0 if all succeeded, E_CONN if not, or E_FULL. */
 void link_checks_start(struct repl *repl, struct reg_cluster_req *request);
 int link_checks_serve(struct repl *repl, struct incoming_call *call);
 

@@ -40,9 +40,10 @@ struct repl_options {
      * newer yet. An error ends the start. May be NULL. */
     int (*on_replayed)(void *arg, struct errmsg *e);
     void *on_replayed_arg;
-    /* Loads changed certificate files into `trust`, on a thread of libuv's pool. May be NULL. */
-    void (*reread_certificates)(void *arg);
-    void *reread_certificates_arg;
+    /* Loads changed certificate files into `trust`, and checks changed configuration files. It
+     * runs on a thread of libuv's pool. May be NULL. */
+    void (*reread_files)(void *arg);
+    void *reread_files_arg;
     /* Returns the Raft ID for a node ID in the catalog. May be NULL. */
     uint64_t (*raft_id_of)(struct slice node_id);
     /* The cluster. A new directory becomes a cluster of one when `expect` is 1; a cluster of

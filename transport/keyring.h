@@ -67,6 +67,8 @@ uint64_t keyring_digest(struct keyring *k);
 void keyring_watch(struct keyring *k, void (*changed)(void *arg), void *arg);
 /* @k may be NULL. */
 bool keyring_is_empty(struct keyring *k);
+/* Returns true if @k contains the primary key of @other, and thus accepts its proofs. */
+bool keyring_has_primary_of(struct keyring *k, struct keyring *other);
 
 /* Creates a ring without a file from @list, keys in base64 with commas between them. The first is
  * the primary. Returns 0, E_INVAL, E_FULL or E_NOMEM. */

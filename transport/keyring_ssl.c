@@ -258,6 +258,16 @@ void keyring_watch(struct keyring *k, void (*changed)(void *arg), void *arg)
     pthread_mutex_unlock(&k->lock);
 }
 
+bool keyring_has_primary_of(struct keyring *k, struct keyring *other)
+{
+    struct keyring_keys ours = take(k);
+    struct keyring_keys theirs = take(other);
+    const bool has_key = theirs.n > 0 && keys_find(&ours, &theirs.key[0]) >= 0;
+    OPENSSL_cleanse(&ours, sizeof ours);
+    OPENSSL_cleanse(&theirs, sizeof theirs);
+    return has_key;
+}
+
 bool keyring_is_empty(struct keyring *k)
 {
     if (k == NULL) {

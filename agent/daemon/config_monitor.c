@@ -1,4 +1,5 @@
-/* A check runs the steps of `rollcall validate` on a configuration that it then discards.
+/* A check runs the steps of `rollcall validate` on a configuration that it then discards. A
+ * server also compares that configuration with the running one (restart_checks.h).
  *
  * The errors of those steps can quote a value, and a problem is sent to other hosts. The cause is
  * therefore built only from the parts of an error that name a file, a line or a key. */
@@ -7,9 +8,11 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "agent/config/config_addresses.h"
+#include "agent/daemon/restart_checks.h"
 #include "agent/identities.h"
 #include "agent/settings/setting.h"
 #include "base/hash.h"
@@ -50,8 +53,9 @@ static uint64_t monitor_hash_directory(uint64_t hash, const char *path)
 
 /* Also changes when the host gets a second private address, which fails a start without bind_addr.
  */
-static uint64_t monitor_fingerprint(const struct config_sources *from)
+static uint64_t monitor_fingerprint(const struct config_monitor *monitor)
 {
+    const struct config_sources *from = &monitor->sources;
     char address[ADDRESS_SIZE];
     uint64_t hash = hash64_step(HASH64_INIT, address_private(address, NULL) == E_EXISTS);
     for (size_t i = 0; i < from->files.n; i++) {
@@ -64,6 +68,16 @@ static uint64_t monitor_fingerprint(const struct config_sources *from)
         }
     }
     return hash;
+}
+
+static uint64_t monitor_keyring_fingerprint(const struct config_monitor *monitor)
+{
+    char path[PATH_MAX];
+    if (monitor->server == NULL) {
+        return 0;
+    }
+    restart_keyring_path(monitor->server, path);
+    return monitor_hash_file(HASH64_INIT, path);
 }
 
 /* Returns true if a source is a pipe or a terminal, whose content only a start can read. */
@@ -142,8 +156,8 @@ static void monitor_describe(const struct config_sources *from,
 /* ---- checks ---- */
 
 /* Checks the addresses and certificates of @c. A start is retried if an address is missing, so a
- * substitute is used to check the other addresses. */
-static int monitor_check_host(struct config *c, struct errmsg *e)
+ * substitute is used to check the other addresses. The caller closes @files after a success. */
+static int monitor_check_host(struct config *c, struct identities *files, struct errmsg *e)
 {
     struct config_addresses addresses;
     int rc = config_find_addresses(&addresses, c, e);
@@ -151,15 +165,7 @@ static int monitor_check_host(struct config *c, struct errmsg *e)
         c->bind_addr = "127.0.0.1";
         rc = config_find_addresses(&addresses, c, e);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    struct identities identities;
-    rc = identities_open(&identities, c, e);
-    if (rc == 0) {
-        identities_close(&identities);
-    }
-    return rc;
+    return rc == 0 ? identities_open(files, c, e) : rc;
 }
 
 /* Returns true if a check has failed with @rc, @error and errno because this process lacks memory
@@ -176,105 +182,149 @@ static bool monitor_lacks_resources(int rc, const char *error)
     return rc == E_NOMEM;
 }
 
-/* Finds out whether a start would fail. Sets *@may_be_external if the reason can lie outside the
- * files, as with a missing certificate or the permissions of a parent directory. VERDICT_UNKNOWN
- * changes neither that nor @cause. */
+/* Finds out whether a start would fail. The reason can lie outside the files, as with a missing
+ * certificate or the permissions of a parent directory. VERDICT_UNKNOWN does not change @finding.
+ */
 static enum verdict monitor_load(const struct config_monitor *monitor,
-                                 struct errmsg *cause,
-                                 bool *may_be_external)
+                                 struct config_finding *finding)
 {
     if (!monitor->is_enabled || monitor_has_stream(&monitor->sources)) {
-        *may_be_external = false;
+        finding->may_be_external = false;
         return VERDICT_VALID;
     }
     struct config c;
+    struct identities files = {0};
+    struct config_finding found = {0};
     struct errmsg e = {""};
     errno = 0;
     const int load_rc = config_sources_reload(&c, &monitor->sources, &e);
-    const int rc = load_rc == 0 ? monitor_check_host(&c, &e) : load_rc;
-    enum verdict verdict = VERDICT_UNKNOWN;
-    if (rc == 0) {
-        verdict = VERDICT_VALID;
-        *may_be_external = false;
-    } else if (!monitor_lacks_resources(rc, e.text)) {
-        verdict = VERDICT_INVALID;
-        monitor_describe(&monitor->sources, &c, e.text, cause);
-        *may_be_external = load_rc != E_INVAL && load_rc != E_TOOBIG;
+    int rc = load_rc == 0 ? monitor_check_host(&c, &files, &e) : load_rc;
+    if (rc == 0 && monitor->server != NULL) {
+        found.is_of_restart = true;
+        rc = restart_check(monitor->server, &c, &files, &found.may_be_external, &found.cause);
     }
+    enum verdict verdict = VERDICT_UNKNOWN;
+    if (rc == 0 || !monitor_lacks_resources(rc, e.text)) {
+        verdict = rc == 0 ? VERDICT_VALID : VERDICT_INVALID;
+        if (rc != 0 && !found.is_of_restart) {
+            monitor_describe(&monitor->sources, &c, e.text, &found.cause);
+            found.may_be_external = load_rc != E_INVAL && load_rc != E_TOOBIG;
+        }
+        *finding = found;
+    }
+    identities_close(&files);
     config_fini(&c);
     return verdict;
 }
 
 void config_monitor_init(struct config_monitor *monitor, const struct config_sources *from)
 {
-    *monitor = (struct config_monitor){.sources = *from,
-                                       .is_enabled = !monitor_has_stream(from),
-                                       .fingerprint = monitor_fingerprint(from)};
+    *monitor = (struct config_monitor){.sources = *from, .is_enabled = !monitor_has_stream(from)};
+    (void)pthread_mutex_init(&monitor->lock, NULL); /* fails only for attributes */
     monitor->sources.skip_lookups = true;
+    monitor->fingerprint = monitor_fingerprint(monitor);
 }
 
-void config_monitor_check(struct config_monitor *monitor)
+void config_monitor_set_server(struct config_monitor *monitor, const struct daemon *server)
 {
-    const uint64_t fingerprint = monitor_fingerprint(&monitor->sources);
+    pthread_mutex_lock(&monitor->lock);
+    monitor->server = server;
+    monitor->keyring_fingerprint = monitor_keyring_fingerprint(monitor);
+    pthread_mutex_unlock(&monitor->lock);
+}
+
+/* An error counts as @weight findings. The caller holds the lock. */
+static void monitor_check(struct config_monitor *monitor, unsigned weight)
+{
+    const uint64_t fingerprint = monitor_fingerprint(monitor);
+    const uint64_t keyring_fingerprint = monitor_keyring_fingerprint(monitor);
     const bool has_changed = fingerprint != monitor->fingerprint;
     if (!has_changed && monitor->is_reload_failure) {
         return;
     }
     enum verdict verdict = monitor->findings > 0 ? VERDICT_INVALID : VERDICT_VALID;
-    if (has_changed || monitor->may_be_external) {
-        verdict = monitor_load(monitor, &monitor->cause, &monitor->may_be_external);
+    if (has_changed || keyring_fingerprint != monitor->keyring_fingerprint ||
+        monitor->last.may_be_external) {
+        verdict = monitor_load(monitor, &monitor->last);
     }
     if (verdict == VERDICT_UNKNOWN) {
         return; /* the state stays, so the next check tries again */
     }
     monitor->fingerprint = fingerprint;
+    monitor->keyring_fingerprint = keyring_fingerprint;
     monitor->is_reload_failure = false;
     if (verdict == VERDICT_VALID) {
         monitor->findings = 0;
         problem_clear(CONDITION_CONFIG_INVALID, SLICE_LIT(""));
         return;
     }
-    if (monitor->findings < FINDINGS_NEEDED) {
-        monitor->findings++;
-    }
+    monitor->findings = MIN(monitor->findings + weight, (unsigned)FINDINGS_NEEDED);
     if (monitor->findings == FINDINGS_NEEDED) {
-        problem_report(FROM_COMPONENT, CONDITION_CONFIG_INVALID, SLICE_LIT(""),
-                       "A start would reject the configuration: %s", monitor->cause.text);
+        problem_report(FROM_COMPONENT, CONDITION_CONFIG_INVALID, SLICE_LIT(""), "%s: %s",
+                       monitor->last.is_of_restart
+                           ? "This server would not resume its place in the cluster after a restart"
+                           : "A start would reject the configuration",
+                       monitor->last.cause.text);
     }
+}
+
+void config_monitor_check(struct config_monitor *monitor)
+{
+    pthread_mutex_lock(&monitor->lock);
+    monitor_check(monitor, 1);
+    pthread_mutex_unlock(&monitor->lock);
+}
+
+void config_monitor_verify(struct config_monitor *monitor)
+{
+    pthread_mutex_lock(&monitor->lock);
+    if (monitor->server != NULL) {
+        monitor_check(monitor, FINDINGS_NEEDED);
+    }
+    pthread_mutex_unlock(&monitor->lock);
+}
+
+static void monitor_on_rejected_reload(struct config_monitor *monitor)
+{
+    monitor->fingerprint = monitor_fingerprint(monitor);
+    /* A start can accept files that a reload rejects, so they need their own check. */
+    const enum verdict verdict = monitor_load(monitor, &monitor->last);
+    const bool is_invalid =
+        verdict == VERDICT_UNKNOWN ? monitor->findings > 0 : verdict == VERDICT_INVALID;
+    const bool has_cause = is_invalid && !monitor->last.is_of_restart;
+    /* The reload's own error can quote the configuration, so it stays on this host. */
+    problem_report(FROM_COMPONENT, CONDITION_RELOAD_FAILED, SLICE_LIT(""),
+                   "The last reload has rejected the configuration%s%s", has_cause ? ": " : ". ",
+                   has_cause ? monitor->last.cause.text : "The log of this agent has the error");
+    monitor->last.may_be_external = true; /* a later reload may accept the same files */
+    if (is_invalid && (monitor->findings == FINDINGS_NEEDED || !has_cause)) {
+        monitor->is_reload_failure = false; /* config_invalid is or will be reported */
+        return;
+    }
+    monitor->findings = is_invalid ? 1 : 0; /* reload_failed is the reported problem */
+    problem_clear(CONDITION_CONFIG_INVALID, SLICE_LIT(""));
 }
 
 void config_monitor_on_reload(struct config_monitor *monitor, bool is_rejected)
 {
+    pthread_mutex_lock(&monitor->lock);
     monitor->is_reload_failure = is_rejected;
     if (is_rejected) {
-        monitor->fingerprint = monitor_fingerprint(&monitor->sources);
-        /* A start can accept files that a reload rejects, so they need their own check. */
-        const enum verdict verdict =
-            monitor_load(monitor, &monitor->cause, &monitor->may_be_external);
-        const bool is_invalid =
-            verdict == VERDICT_UNKNOWN ? monitor->findings > 0 : verdict == VERDICT_INVALID;
-        /* The reload's own error can quote the configuration, so it stays on this host. */
-        problem_report(FROM_COMPONENT, CONDITION_RELOAD_FAILED, SLICE_LIT(""),
-                       "The last reload has rejected the configuration%s%s",
-                       is_invalid ? ": " : ". ",
-                       is_invalid ? monitor->cause.text : "The log of this agent has the error");
-        monitor->may_be_external = true; /* a later reload may accept the same files */
-        if (is_invalid && monitor->findings == FINDINGS_NEEDED) {
-            monitor->is_reload_failure =
-                false; /* config_invalid is reported, and is not resolved */
-            return;
-        }
-        monitor->findings = is_invalid ? 1 : 0; /* reload_failed is the reported problem */
-        problem_clear(CONDITION_CONFIG_INVALID, SLICE_LIT(""));
+        monitor_on_rejected_reload(monitor);
     } else if (monitor->findings > 0) {
-        config_monitor_check(monitor); /* a reload ignores some settings that a start rejects */
+        monitor_check(monitor, 1); /* a reload ignores some settings that a start rejects */
     }
+    pthread_mutex_unlock(&monitor->lock);
 }
 
-bool config_monitor_start_would_fail(const struct config_monitor *monitor, struct errmsg *cause)
+bool config_monitor_start_would_fail(struct config_monitor *monitor, struct errmsg *cause)
 {
-    bool may_be_external;
-    *cause = monitor->cause;
-    const enum verdict verdict = monitor_load(monitor, cause, &may_be_external);
-    return verdict == VERDICT_UNKNOWN ? monitor->findings > 0 : verdict == VERDICT_INVALID;
+    pthread_mutex_lock(&monitor->lock);
+    struct config_finding finding = monitor->last;
+    const enum verdict verdict = monitor_load(monitor, &finding);
+    const bool would_fail =
+        verdict == VERDICT_UNKNOWN ? monitor->findings > 0 : verdict == VERDICT_INVALID;
+    pthread_mutex_unlock(&monitor->lock);
+    *cause = finding.cause;
+    return would_fail;
 }

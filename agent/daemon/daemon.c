@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "agent/daemon/daemon_parts.h"
+#include "agent/daemon/restart_checks.h"
 #include "agent/gauges.h"
 #include "base/clock.h"
 #include "base/files.h"
@@ -105,8 +106,8 @@ static void stop_audit(struct daemon *d)
 static int start_keyring(struct daemon *d, struct errmsg *e)
 {
     const struct config *c = d->config;
-    char path[PATH_MAX + 32];
-    (void)snprintf(path, sizeof path, "%s/serf/local.keyring", d->dir->path); /* it fits */
+    char path[PATH_MAX];
+    restart_keyring_path(d, path);
     const struct keyring_options o = {.key = c->encrypt,
                                       .path = c->disable_keyring_file || c->dev ? NULL : path,
                                       .verify_incoming = c->encrypt_verify_incoming,

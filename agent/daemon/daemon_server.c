@@ -91,9 +91,13 @@ void daemon_stop_registrations(struct daemon *d)
     registrations_free(d->registrations);
 }
 
-static void daemon_reread_certificates(void *identities)
+static void daemon_reread_files(void *arg)
 {
-    identities_reread(identities);
+    struct daemon *d = arg;
+    identities_reread(&d->identities);
+    if (d->hooks.check_files != NULL) {
+        d->hooks.check_files();
+    }
 }
 
 int daemon_start_replication(struct daemon *d, struct errmsg *e)
@@ -103,8 +107,8 @@ int daemon_start_replication(struct daemon *d, struct errmsg *e)
     o.on_leader_arg = d;
     o.on_replayed = on_replayed;
     o.on_replayed_arg = d;
-    o.reread_certificates = daemon_reread_certificates;
-    o.reread_certificates_arg = &d->identities;
+    o.reread_files = daemon_reread_files;
+    o.reread_files_arg = d;
     o.raft_id_of = raft_id_of;
     const int rc = repl_start(&d->repl, &o, e);
     if (rc != 0) {

@@ -185,9 +185,9 @@ static enum reload_result process_reload(const struct config_sources *from, stru
         config_monitor_on_reload(&config_monitor, true);
     } else {
         problem_clear(CONDITION_RELOAD_FAILED, SLICE_LIT("")); /* a task reports a later error */
-        config_monitor_on_reload(&config_monitor, false);
         size_t n = c.definitions.n;
         rc = daemon_commit_reload(d, &c, &e);
+        config_monitor_on_reload(&config_monitor, false);
         if (rc == 0) {
             log_info("agent", "Configuration reloaded: definitions=%zu", n);
         }
@@ -258,6 +258,27 @@ struct running {
     unsigned address_findings; /* consecutive checks that have found a better address */
 };
 
+static void process_check_files(void)
+{
+    config_monitor_verify(&config_monitor);
+}
+
+static int process_start_daemon(struct running *run, struct errmsg *e)
+{
+    const int rc = daemon_start(&run->daemon, run->config, run->dir, &run->id, &run->hooks, e);
+    if (rc == 0 && run->config->server) {
+        config_monitor_set_server(&config_monitor, run->daemon);
+    }
+    return rc;
+}
+
+static void process_stop_daemon(struct running *run)
+{
+    config_monitor_set_server(&config_monitor, NULL);
+    daemon_stop(run->daemon);
+    run->daemon = NULL;
+}
+
 /* All parts read the node ID without a lock, so they restart to get a new one. */
 static int process_replace_node_id(struct running *run, struct errmsg *e)
 {
@@ -269,12 +290,10 @@ static int process_replace_node_id(struct running *run, struct errmsg *e)
              "name with `rollcall force-leave`. Continuing with a new ID: old=%s new=%s",
              run->id.node_id, id);
     daemon_current_address(run->daemon, run->id.address);
-    daemon_stop(run->daemon);
-    run->daemon = NULL;
+    process_stop_daemon(run);
     atomic_store(&new_id_asked, false);
     const int rc = datadir_node_id(run->dir, id, run->id.node_id, e);
-    return rc == 0 ? daemon_start(&run->daemon, run->config, run->dir, &run->id, &run->hooks, e)
-                   : rc;
+    return rc == 0 ? process_start_daemon(run, e) : rc;
 }
 
 /* Restarts all parts with the advertised @address, which they too read without a lock. */
@@ -284,8 +303,7 @@ static int process_replace_address(struct running *run, const char *address, str
              "The address that was detected at the start is outdated or unreachable for the other "
              "servers. Restarting with a new one; set bind_addr to avoid this: old=%s new=%s",
              run->id.address, address);
-    daemon_stop(run->daemon);
-    run->daemon = NULL;
+    process_stop_daemon(run);
     const char *configured = run->config->advertise_addr;
     const char *configured_bind = run->config->bind_addr;
     if (strcmp(run->id.bind, run->id.address) == 0 && (configured == NULL || *configured == '\0')) {
@@ -295,8 +313,7 @@ static int process_replace_address(struct running *run, const char *address, str
     const int rc = daemon_identify(&run->id, run->config, run->dir, e);
     run->config->advertise_addr = configured;
     run->config->bind_addr = configured_bind;
-    return rc == 0 ? daemon_start(&run->daemon, run->config, run->dir, &run->id, &run->hooks, e)
-                   : rc;
+    return rc == 0 ? process_start_daemon(run, e) : rc;
 }
 
 /* One finding is not enough, because connections may be in the middle of a reconnect. */
@@ -433,8 +450,9 @@ static int process_serve(const struct config_sources *from,
                                       .left = leaving_answered,
                                       .on_twin = own_name ? process_end_twin : NULL,
                                       .on_clone = c->node_id == NULL ? process_on_clone : NULL,
+                                      .check_files = process_check_files,
                                       .import = import};
-    rc = daemon_start(&run.daemon, c, dir, &run.id, &run.hooks, e);
+    rc = process_start_daemon(&run, e);
     notify_start_end();
     if (rc != 0) {
         return rc;
@@ -445,7 +463,7 @@ static int process_serve(const struct config_sources *from,
     } else {
         arm_second_signal(c, &set);
     }
-    daemon_stop(run.daemon);
+    process_stop_daemon(&run);
     if (rc == 0 && c->pid_file != NULL && c->pid_file[0] != '\0') {
         (void)unlink(c->pid_file); /* a file left behind does no harm */
     }

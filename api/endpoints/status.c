@@ -158,8 +158,8 @@ static void status_on_verified(struct api_req *r, const struct reg_cluster_req *
         reason = "Too many verifications are running; try again";
     } else if (reason[0] == '\0' && q->code != 0) {
         reason =
-            "A server has failed the check of its certificates, keys and new connections; if that "
-            "persists, run rollcall status";
+            "A server has failed the check of its configuration, certificates, keys and new "
+            "connections; if that persists, run rollcall status";
     }
     status_reply(r, "Settled", reason, READINESS_NEVER);
 }

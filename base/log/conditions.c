@@ -125,8 +125,8 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Correct the files, check them with `rollcall validate`, and reload. The agent may not "
         "start with them."),
     ROW(CONFIG_INVALID, "config_invalid", WARNING, OPERATOR, UNSAFE_ON_SERVER | ON_AGENTS, 0,
-        "Correct the files before you restart that agent. `rollcall validate` on its host prints "
-        "the full error."),
+        "Correct the files before you restart that agent. If a start would reject them, "
+        "`rollcall validate` on its host prints the full error."),
     ROW(TASK_FAILING, "task_failing", WARNING, OPERATOR, ON_AGENTS | SOURCE_LOGS, 0,
         "Read the log of that agent. The other tasks continue."),
     ROW(AUDIT_FAILING, "audit_failing", WARNING, OPERATOR, ON_AGENTS | SOURCE_LOGS, 0,

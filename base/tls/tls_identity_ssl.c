@@ -576,6 +576,53 @@ const char *tls_identity_rejection(struct tls_identity *i)
     return error == X509_V_OK ? NULL : X509_verify_cert_error_string(error);
 }
 
+bool tls_identity_has_same_settings(struct tls_identity *i, const struct tls_identity *next)
+{
+    const struct tls_settings *a = &i->s;
+    const struct tls_settings *b = &next->s;
+    pthread_mutex_lock(&i->lock);
+    const bool is_same =
+        strcmp(a->ca_file, b->ca_file) == 0 && strcmp(a->ca_path, b->ca_path) == 0 &&
+        strcmp(a->cert_file, b->cert_file) == 0 && strcmp(a->key_file, b->key_file) == 0 &&
+        strcmp(a->peer_name, b->peer_name) == 0 && a->verify_incoming == b->verify_incoming &&
+        a->verify_outgoing == b->verify_outgoing;
+    pthread_mutex_unlock(&i->lock);
+    return is_same;
+}
+
+/* The caller holds `replacing` of @i. */
+static const char *identity_find_conflict(const struct tls_identity *i,
+                                          const struct tls_identity *next)
+{
+    if (tls_self_check(i->ctx, i->ctx, &i->s) != X509_V_OK) {
+        return NULL;
+    }
+    if (i->s.verify_outgoing && !given(next->s.cert_file)) {
+        return "the other servers require a certificate";
+    }
+    if (i->s.verify_outgoing && i->s.verify_incoming && !next->s.verify_outgoing) {
+        return "the other servers require verify_outgoing";
+    }
+    int error = tls_self_check(next->ctx, next->ctx, &next->s);
+    error = error == X509_V_OK ? tls_self_check(next->ctx, i->ctx, &i->s) : error;
+    if (error == X509_V_OK) {
+        error = tls_self_check(i->ctx, next->ctx, &next->s);
+        /* The certificate in use may be the very one that is being replaced. */
+        const bool is_own_fault =
+            error == X509_V_ERR_CERT_REVOKED || error == X509_V_ERR_HOSTNAME_MISMATCH;
+        error = is_own_fault ? X509_V_OK : error;
+    }
+    return error == X509_V_OK ? NULL : X509_verify_cert_error_string(error);
+}
+
+const char *tls_identity_conflict(struct tls_identity *i, const struct tls_identity *next)
+{
+    pthread_mutex_lock(&i->replacing);
+    const char *conflict = identity_find_conflict(i, next);
+    pthread_mutex_unlock(&i->replacing);
+    return conflict;
+}
+
 static int identity_replace(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e)
 {
     SSL_CTX *ctx;

@@ -2,18 +2,27 @@
 #ifndef BASE_TLS_SELF_CHECK_H_
 #define BASE_TLS_SELF_CHECK_H_
 
+#include <stdbool.h>
+
 struct errmsg;
 struct ssl_ctx_st;
 struct tls_identity;
 struct tls_settings;
 
-/* tls_identity_ssl.c implements these two. */
+/* tls_identity_ssl.c implements these four. */
 
 /* Returns the error that tls_identity_set() would return. Changes nothing. */
 int tls_identity_check(struct tls_identity *i, const struct tls_settings *s, struct errmsg *e);
 /* Returns the reason why `alike` peers reject the certificate in use, as a static string. Returns
  * NULL if they accept it, or if there is no certificate. */
 const char *tls_identity_rejection(struct tls_identity *i);
+/* Returns true if @i and @next have the same paths and the same rules of verification. No other
+ * thread may use @next. */
+bool tls_identity_has_same_settings(struct tls_identity *i, const struct tls_identity *next);
+/* Returns the reason why a handshake would fail between @next and a peer like @i or like @next, as
+ * a static string. Returns NULL if none would, or if peers already reject @i. No other thread may
+ * use @next. */
+const char *tls_identity_conflict(struct tls_identity *i, const struct tls_identity *next);
 
 /* Verifies the certificate of @own with the CAs and CRLs of @trust, and the rules of @settings.
  * Returns OpenSSL's X509_V_ERR_*, or X509_V_OK if such a peer would accept the certificate. It
