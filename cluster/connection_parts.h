@@ -18,8 +18,9 @@
 
 enum { CLUSTER_HANDSHAKE_MS = 5000 };
 
-#define CLUSTER_KEYS_DIFFER \
-    "cluster encryption keys differ; set encrypt on the client agent to the servers' key"
+#define CLUSTER_KEYS_DIFFER                                                                     \
+    "cluster encryption keys differ; the server may be the outdated side, as after a restore; " \
+    "if it is not, set encrypt on the client agent to the servers' key"
 
 #define CLUSTER_WAN_KEYS_DIFFER \
     "cluster encryption keys differ; set the same encrypt and encrypt_servers in all datacenters"

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/clock.h"
 #include "base/log/log.h"
@@ -129,6 +130,63 @@ static const char *configured_address(const struct repl *repl, uint64_t id)
     return "";
 }
 
+/* Returns true if @peer has responded while a live server had the same name. A server and its
+ * replacement do not run at the same time. */
+static bool view_has_twin(const struct repl *repl, const struct peer *peer)
+{
+    if (peer->answered_ms == 0) {
+        return false;
+    }
+    bool has_twin = strcasecmp(repl->self.name, peer->hello.name) == 0;
+    const struct peer *other;
+    for (unsigned i = 0; !has_twin && (other = peers_at(repl->peers, i)) != NULL; i++) {
+        has_twin = other != peer && other->state == PEER_ALIVE &&
+                   other->since_ms < peer->answered_ms &&
+                   (peer->state != PEER_ALIVE || peer->since_ms < other->answered_ms) &&
+                   strcasecmp(other->hello.name, peer->hello.name) == 0;
+    }
+    return has_twin;
+}
+
+/* Returns the live server that answers at @address in place of the server @id, or NULL. */
+static const struct peer *view_find_occupant(const struct repl *repl,
+                                             uint64_t id,
+                                             const char *address)
+{
+    const struct peer *peer = peers_find(repl->peers, id);
+    if (id == 0 || id == repl->options.id || (peer != NULL && peer->connected)) {
+        return NULL;
+    }
+    for (unsigned i = 0; (peer = peers_at(repl->peers, i)) != NULL; i++) {
+        if (peer->raft_id != id && peer->connected && strcmp(peer->address, address) == 0) {
+            return peer;
+        }
+    }
+    return NULL;
+}
+
+/* Explains the unreachable servers whose address another server has taken. Their last connection
+ * error is outdated, because that address is no longer dialed for them. */
+static void view_explain_occupants(const struct repl *repl, struct reg_cluster_view *view)
+{
+    for (unsigned i = 0; repl->peers != NULL && i < view->n; i++) {
+        const struct reg_server *server = &view->servers[i];
+        const struct peer *occupant = view_find_occupant(repl, server->raft_id, server->address);
+        for (unsigned k = 0; occupant != NULL && k < view->n_problems; k++) {
+            struct reg_view_problem *problem = &view->problems[k];
+            if (problem->raft_id == server->raft_id && problem->detail[0] == '\0' &&
+                (problem->condition == CONDITION_VOTER_UNHEALTHY ||
+                 problem->condition == CONDITION_SERVER_FAILED)) {
+                const bool is_empty = occupant->has_status && occupant->status.pristine;
+                (void)snprintf(problem->detail, sizeof problem->detail,
+                               "A server with another node ID%s answers at that address: %s (%s)",
+                               is_empty ? " and without data" : "", occupant->hello.name,
+                               occupant->hello.node_id); /* it fits */
+            }
+        }
+    }
+}
+
 static void view_fill_server(struct repl *repl,
                              struct reg_server *server,
                              const struct steward_server *member)
@@ -187,6 +245,8 @@ static void view_fill_server(struct repl *repl,
         server->refuses = peer->refuses;
         server->dial_failed = peer->dial_failed;
         server->knows_unmet = peer->knows_unmet;
+        server->is_rejected = !peer->connected && peer->is_rejected && peer->why[0] != '\0';
+        server->has_twin = view_has_twin(repl, peer);
         server->erasure = peer->has_status
                               ? peer->status.erasure
                               : (struct reg_erasure_status){.state = REG_ERASURE_RUNNING};
@@ -289,6 +349,7 @@ void view_rebuild(struct repl *repl)
     upgrade_judge(view);
     problem_exchange_judge(repl, view);
     keyring_sync_judge(repl, view);
+    view_explain_occupants(repl, view);
     link_checks_explain(repl, view);
     view_explain_no_leader(repl, view);
     pthread_mutex_lock(&repl->lock);
@@ -336,6 +397,19 @@ const struct reg_server *view_server_of(const struct repl *repl,
     return NULL;
 }
 
+/* Returns true if @peer is not a voter, but answers at the address of one. */
+static bool view_displaces_voter(const struct repl *repl,
+                                 const struct reg_cluster_view *view,
+                                 const struct peer *peer)
+{
+    for (const struct reg_server *s = view->servers; s < view->servers + view->n; s++) {
+        if (s->voter && view_find_occupant(repl, s->raft_id, s->address) == peer) {
+            return !view_is_voter(repl, peer->raft_id);
+        }
+    }
+    return false;
+}
+
 static unsigned view_list_waiting(const struct repl *repl,
                                   const struct reg_cluster_view *view,
                                   struct waiting_server out[PEERS_MAX])
@@ -349,12 +423,16 @@ static unsigned view_list_waiting(const struct repl *repl,
         const bool is_excluded =
             peer->state == PEER_ALIVE && admission_excludes(repl, peer->raft_id);
         const struct reg_server *server = view_server_of(repl, view, peer);
+        const bool is_displaced = view_find_occupant(repl, peer->raft_id, peer->address) != NULL;
         out[n++] = (struct waiting_server){
             .name = !peer->has_hello && server != NULL ? server->stored_name : peer->hello.name,
             .address = peer->address,
-            .why = is_excluded ? "it has a different history" : peer->why,
+            .why = is_excluded    ? "it has a different history"
+                   : is_displaced ? "a server with another node ID answers there"
+                                  : peer->why,
             .alive = peer->state == PEER_ALIVE && !is_excluded,
-            .is_rejected = peer->state != PEER_ALIVE && peer->is_rejected,
+            .is_rejected = peer->state != PEER_ALIVE && peer->is_rejected && !is_displaced,
+            .displaces = view_displaces_voter(repl, view, peer),
             .has_diverged = is_excluded,
             .no_inbound = peer->one_way,
             .no_outbound = !peer->connected,
@@ -375,7 +453,7 @@ static void view_describe_waiting(struct repl *repl,
     uint64_t voters[FOLLOWERS_MAX];
     const struct refusal *refusal = peers_refusal(repl->peers);
     char newer_data[REG_WHY];
-    const bool lacks_data = admission_describe_wait(repl, newer_data, sizeof newer_data);
+    const struct peer *newer = admission_describe_wait(repl, newer_data, sizeof newer_data);
     const struct waiting waiting = {.has_log = repl->running,
                                     .refused_by = refusal != NULL ? refusal->address : NULL,
                                     .refusal = refusal != NULL ? refusal->cause : NULL,
@@ -384,7 +462,8 @@ static void view_describe_waiting(struct repl *repl,
                                     .name = repl->self.name,
                                     .address = repl->address,
                                     .expect = repl->options.expect,
-                                    .newer_data = lacks_data ? newer_data : NULL,
+                                    .newer_data = newer != NULL ? newer_data : NULL,
+                                    .newer_is_running = newer != NULL && newer->state == PEER_ALIVE,
                                     .servers = servers,
                                     .n = view_list_waiting(repl, view, servers)};
     waiting_tell(text, &waiting);

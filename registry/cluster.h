@@ -59,6 +59,8 @@ struct reg_server {
     bool refuses;     /* it has refused a connection since it was last heard: it is not running */
     bool dial_failed; /* the last TCP connect failed; a frozen server still accepts connections */
     bool knows_unmet; /* it lists a server that this server has not met since its start */
+    bool is_rejected; /* its process is running, but the handshake with it fails */
+    bool has_twin;    /* it has run beside a server with the same name, which is still alive */
     struct reg_erasure_status erasure;
     char release[32];        /* its version of Rollcall */
     uint8_t feature_version; /* the highest that it supports; 0: unknown */

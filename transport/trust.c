@@ -94,5 +94,6 @@ const char *trust_mismatch(const struct trust *trust, const struct keyring_talk 
     }
     return missing ? "the connecting server has no cluster encryption key; set encrypt to the same "
                      "key on all servers"
-                   : "cluster encryption keys differ; set encrypt to the same key on all servers";
+                   : "cluster encryption keys differ; set encrypt to the current key on the "
+                     "outdated server, and delete its serf/local.keyring";
 }

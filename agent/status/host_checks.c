@@ -68,8 +68,12 @@ static void status_check_server_certificate(struct tls_identity *identity)
     if (reason != NULL && tls_chain_expiry(identity).left_s >= 0) {
         problem_report(FROM_HOST, CONDITION_CANNOT_RECONNECT, SLICE_LIT("cert_file"),
                        "Servers with this server's CAs, settings and clock reject the certificate "
-                       "that it uses for internal_rpc: %s",
-                       reason);
+                       "that it uses for internal_rpc: %s%s",
+                       reason,
+                       strcmp(reason, "hostname mismatch") == 0
+                           ? ". It must name server.DATACENTER.DOMAIN, so check the settings "
+                             "datacenter and domain too"
+                           : "");
     }
 }
 

@@ -12,9 +12,11 @@ const struct condition_row conditions[CONDITION_COUNT] = {
     ROW(ADDRESS_LOST, "address_lost", CRITICAL, OPERATOR, UNSAFE_RESTART | SOURCE_LOGS, 0,
         "Restore the address, or correct bind_addr and advertise_addr and restart the server."),
     ROW(DIVERGED, "diverged", CRITICAL, OPERATOR, UNSAFE_RESTART, 10,
-        "Keep a copy of the data directory of every server, because each side can have writes "
-        "that the other lacks. Choose the side with the newer data. Then stop the servers of the "
-        "other side, empty their data directories and let them rejoin."),
+        "Keep a copy of the data directory of every server, because either side may have the newer "
+        "data. To keep the data of the running cluster, empty the diverged server's data directory "
+        "and let it rejoin, or run `rollcall force-leave NAME`. To keep the diverged server's data "
+        "instead, stop all servers, run `rollcall operator recover` on it, empty the other data "
+        "directories and let those servers rejoin."),
     ROW(SERVER_STOPPING, "server_stopping", NOTICE, OPERATOR, UNSAFE_RESTART, 60,
         "Wait until the server is back before you stop another one."),
     ROW(NO_LEADER, "no_leader", CRITICAL, OPERATOR, UNSAFE_RESTART | SOURCE_LOGS, 0,
@@ -23,14 +25,16 @@ const struct condition_row conditions[CONDITION_COUNT] = {
     ROW(SERVER_JOINING, "server_joining", WARNING, OPERATOR, UNSAFE_RESTART, 120,
         "Wait for the server to catch up. If it does not, read its log and the leader's."),
     ROW(DUPLICATE_NAME, "duplicate_name", CRITICAL, OPERATOR, UNSAFE_RESTART, 10,
-        "Give each server its own node_name, and restart it."),
+        "Give the server that came last its own node_name, and start it again. To discard it "
+        "instead, stop it and run `rollcall operator raft remove-peer -address=ADDRESS`."),
     ROW(SERVER_REJECTED, "server_rejected", WARNING, OPERATOR, SOURCE_LOGS, 0,
-        "Correct the certificate, clock, key, release or setting that the cause names. Keep a "
-        "copy of any data directory that you empty."),
+        "Correct the certificate, clock, key, release or setting that the cause names. For a "
+        "`remote error`, such as for another datacenter or CA, `rollcall status` on the other "
+        "server has the reason. Keep a copy of any data directory that you empty."),
     ROW(VOTER_UNHEALTHY, "voter_unhealthy", WARNING, OPERATOR, UNSAFE_RESTART, 30,
-        "Correct the error in the cause, start the server, or check its log, disk, CPU and "
-        "network. If you replace it, keep a copy of its data directory, which can have newer "
-        "data."),
+        "Correct the error in the cause. Start the server if it is stopped, or else check its log, "
+        "disk, CPU and network. If you replace it, keep a copy of its data directory, which can "
+        "have newer data."),
     ROW(TOO_FEW_VOTERS, "too_few_voters", WARNING, OPERATOR, UNSAFE_RESTART, 60,
         "Start the missing server, or keep a copy of its data directory and replace it. To shrink "
         "the cluster instead, run `rollcall force-leave NAME`, and lower bootstrap_expect and "
@@ -46,8 +50,10 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "Stop the rejected server. Before it starts again, give it its own node_id, and move a "
         "copied data directory aside."),
     ROW(KEYRING_DIFFERS, "keyring_differs", WARNING, OPERATOR, UNSAFE_RESTART, 0,
-        "Set encrypt to the current key on the outdated server. Then stop it, delete its "
-        "serf/local.keyring and start it."),
+        "Compare serf/local.keyring in the data directories. A server is outdated if the first key "
+        "there is not that of the last rotation, which client agents have in the same file. The "
+        "majority can be outdated. Stop each outdated server, set encrypt to the current key, "
+        "delete that file and start it."),
     ROW(SERVER_FAILED, "server_failed", WARNING, OPERATOR, 0, 60,
         "Read the server's log and start it. If you replace it, keep a copy of its data directory, "
         "which can have newer data. If it is gone for good, run `rollcall force-leave NAME`."),

@@ -14,6 +14,7 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/tls/tls_caller.h"
 #include "base/tls/tls_identity.h"
@@ -259,10 +260,62 @@ bool tls_is_idle(const struct tls *t)
 
 /* ---- what went wrong, in Go's words ---- */
 
+enum { DATACENTER_SIZE = 64 };
+
+/* Returns the other side's certificate, also after a failed verification, or NULL. */
+static X509 *presented_certificate(const SSL *ssl)
+{
+    const struct tls *t = BIO_get_data(SSL_get_rbio(ssl));
+    if (SSL_is_server(ssl) == 1) {
+        return t->rejected != NULL ? t->rejected : SSL_get0_peer_certificate(ssl);
+    }
+    return sk_X509_value(SSL_get_peer_cert_chain(ssl), 0); /* NULL without a chain */
+}
+
+/* Splits the name server.DATACENTER.DOMAIN. Returns the domain with its leading dot, or NULL. */
+static const char *split_server_name(const char *name, char datacenter[DATACENTER_SIZE])
+{
+    int end = 0;
+    const bool matches = sscanf(name, "server.%63[A-Za-z0-9_-]%n", datacenter, &end) == 1;
+    return matches && name[end] == '.' ? name + end : NULL;
+}
+
+/* Returns true if @certificate has a server name that differs from @expected only in its
+ * datacenter, which @datacenter then receives. */
+static bool find_other_datacenter(const X509 *certificate,
+                                  const char *expected,
+                                  char datacenter[DATACENTER_SIZE])
+{
+    const char *domain = split_server_name(expected, datacenter);
+    GENERAL_NAMES *names = certificate != NULL && domain != NULL
+                               ? X509_get_ext_d2i(certificate, NID_subject_alt_name, NULL, NULL)
+                               : NULL;
+    bool is_found = false;
+    for (int i = 0; !is_found && i < sk_GENERAL_NAME_num(names); i++) {
+        const GENERAL_NAME *entry = sk_GENERAL_NAME_value(names, i);
+        char name[256] = "";
+        if (entry->type == GEN_DNS) { /* a truncated name does not match */
+            (void)snprintf(name, sizeof name, "%.*s", ASN1_STRING_length(entry->d.dNSName),
+                           (const char *)ASN1_STRING_get0_data(entry->d.dNSName));
+        }
+        const char *other_domain = split_server_name(name, datacenter);
+        is_found = other_domain != NULL && strcmp(other_domain, domain) == 0;
+    }
+    GENERAL_NAMES_free(names);
+    return is_found;
+}
+
 static int name_error(SSL *ssl, const char *intro, struct errmsg *e)
 {
     X509_VERIFY_PARAM *param = SSL_get0_param(ssl);
     const char *name = X509_VERIFY_PARAM_get0_host(param, 0);
+    char datacenter[DATACENTER_SIZE];
+    if (name != NULL && find_other_datacenter(presented_certificate(ssl), name, datacenter)) {
+        return err_set(e, E_DENIED,
+                       "%s certificate is not valid for %s; the datacenters differ: it is for %s, "
+                       "so correct the setting datacenter or the certificate",
+                       intro, name, datacenter);
+    }
     char *address = name == NULL ? X509_VERIFY_PARAM_get1_ip_asc(param) : NULL;
     name = address != NULL ? address : name;
     int rc = err_set(e, E_DENIED, "%s certificate is not valid for %s", intro,

@@ -216,6 +216,11 @@ static int status_run(struct cli_call *call)
             "No status is available. The agent or its server may be Consul or an earlier release.");
     } else if (cli_send(q, "Error reading the status")) { /* it adds hints to the error */
         return status_show(call, q->json);
+    } else if (strstr(q->error.text, "ACL system must be bootstrapped") != NULL) {
+        (void)cli_error(
+            "This server's cluster has no tokens. If the cluster is new, run `rollcall acl "
+            "bootstrap`. Otherwise the server has the data directory of another cluster: read its "
+            "log, and run `rollcall status` on the other servers.");
     }
     return EXIT_UNKNOWN;
 }

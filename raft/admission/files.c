@@ -76,9 +76,10 @@ int diverged_file_check(const char *dir, struct errmsg *e)
     }
     return err_set(
         e, E_CORRUPT,
-        "this server's data has diverged from the cluster. To rejoin, back up the data "
-        "directory, empty it and start again. To keep this data instead, stop and empty the "
-        "other servers, and run `rollcall operator recover`. The cause is in %s",
+        "this server's data has diverged from the cluster, and may be the newer data. To rejoin, "
+        "back up the data directory, empty it and start again. To keep this data instead, stop, "
+        "back up and empty the other servers, and run `rollcall operator recover`. The cause is in "
+        "%s",
         path);
 }
 

@@ -135,6 +135,7 @@ void admission_init(struct repl *repl)
     struct log_position applied;
     reg_applied(repl->options.store, &applied.index, &applied.term);
     lineage_file_load(repl->dir, &admission->base);
+    diverged_servers_load(&admission->diverged, repl->dir);
     admission->saved = lineage_last_term(&admission->base);
     lineage_resume(&admission->base, &repl->io.entries, snapshot, applied);
     admission->own.commit = applied.index;

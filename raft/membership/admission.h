@@ -6,6 +6,7 @@
 #define RAFT_MEMBERSHIP_ADMISSION_H_
 
 #include "raft/admission/report.h"
+#include "raft/membership/diverged_servers.h"
 #include "raft/net/peers_uv.h"
 #include "registry/cluster.h"
 
@@ -24,6 +25,7 @@ struct admission {
     struct entrymap_term saved; /* the last term in the file */
     bool is_outdated;           /* the other servers have not been sent @own */
     struct admission_peer peers[PEERS_MAX];
+    struct diverged_servers diverged;
     uint64_t step_ms;            /* the time of the next comparison */
     uint64_t resend_ms;          /* the next report for a server with a different history */
     uint64_t serving_at_ms;      /* the time that own.serving_ms refers to */
@@ -67,9 +69,9 @@ void admission_on_transfer(struct repl *repl, uint64_t from, uint64_t index, uin
 /* Withholds a vote for a candidate that lacks newer data. Returns true if libraft may receive
  * @message. */
 bool voting_accepts(struct repl *repl, struct raft_message *message);
-/* Returns true if this server cannot become leader, because another server has committed entries
- * that it lacks. @text then receives a sentence that names that server. */
-bool admission_describe_wait(const struct repl *repl, char *text, size_t size);
+/* Returns the server whose committed entries keep this one from becoming leader, or NULL. With a
+ * server, @text receives a sentence that names it. */
+const struct peer *admission_describe_wait(const struct repl *repl, char *text, size_t size);
 
 /* ---- divergence.c ---- */
 
@@ -77,7 +79,9 @@ bool admission_describe_wait(const struct repl *repl, char *text, size_t size);
 _Noreturn void divergence_exit(struct repl *repl, const char *cause, const char *other_server);
 /* Compares this server with the reachable ones. Exits the process if this server has diverged. */
 void divergence_check(struct repl *repl);
+/* Returns true if the last report of @peer, which may be NULL, shows another history or state. */
+bool divergence_is_known(const struct repl *repl, const struct peer *peer);
 /* Adds the problems of divergence to @view, and sets `not_ready`. Call it after ready_judge(). */
-void divergence_judge(const struct repl *repl, struct reg_cluster_view *view);
+void divergence_judge(struct repl *repl, struct reg_cluster_view *view);
 
 #endif

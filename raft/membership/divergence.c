@@ -29,9 +29,10 @@ void divergence_exit(struct repl *repl, const char *cause, const char *other_ser
     (void)err_set(&details, 0, "cause=\"%s\" other_server=%s applied_index=%" PRIu64, cause,
                   other_server, fsm_committed(&repl->machine.fsm));
     log_error("raft",
-              "This server's data has diverged from the cluster, exiting. It may contain writes "
-              "that the cluster lacks. To rejoin, back up the data directory, empty it and start "
-              "again: %s",
+              "This server's data has diverged from the cluster, exiting. It may have newer data "
+              "than the cluster, so back up the data directory. To rejoin, empty it and start "
+              "again. To keep this data instead, stop, back up and empty the other servers, and "
+              "run `rollcall operator recover` here: %s",
               details.text);
     if (repl->upgrade.recorded >= FEATURE_ADMISSION) {
         diverged_file_store(repl->dir, details.text);
@@ -71,10 +72,14 @@ static void divergence_note_conflict(struct repl *repl, const struct peer *peer)
     }
     divergence_log(
         repl, peer,
-        prevails ? "Another server has a different history and is not admitted. Stop it, "
-                   "back up its data directory, empty it and start it again"
-                 : "Another server has a different history. Choose the servers whose data "
-                   "you keep. Stop the others, then back up and empty their data directories");
+        prevails ? "Another server has a different history and is not admitted. It may have the "
+                   "newer data, so back up its data directory. To rejoin it, empty that directory. "
+                   "To keep its data instead, stop, back up and empty the other servers, and run "
+                   "`rollcall operator recover` on it"
+                 : "Another server has a different history. Choose the servers whose data you "
+                   "keep; either side may have the newer data. Stop the others, then back up and "
+                   "empty their data directories. If the chosen servers have exited or lack a "
+                   "quorum, run `rollcall operator recover` on one of them");
 }
 
 static void divergence_check_histories(struct repl *repl)
@@ -213,6 +218,7 @@ void divergence_check(struct repl *repl)
     for (unsigned i = 0; (peer = peers_at(repl->peers, i)) != NULL; i++) {
         divergence_check_state(repl, &store, peer);
     }
+    diverged_servers_update(repl);
 }
 
 /* ---- The view ---- */
@@ -258,6 +264,11 @@ static bool divergence_has_other_state(const struct repl *repl, const struct pee
     return false;
 }
 
+bool divergence_is_known(const struct repl *repl, const struct peer *peer)
+{
+    return divergence_has_other_history(repl, peer) || divergence_has_other_state(repl, peer);
+}
+
 /* Adds to @problem how the last known data of its server differs. The counts do not show which data
  * is newer, because a running cluster keeps committing entries. */
 static void divergence_describe(const struct repl *repl, struct reg_view_problem *problem)
@@ -277,10 +288,13 @@ static void divergence_describe(const struct repl *repl, struct reg_view_problem
         (void)snprintf(problem->detail, sizeof problem->detail,
                        "Its state has diverged: it has another state hash for the same entries. "
                        "Neither side is newer, and the majority of the voters is right");
+    } else if (diverged_servers_has(&repl->admission.diverged, problem->raft_id)) {
+        (void)snprintf(problem->detail, sizeof problem->detail,
+                       "It had diverged when it was last running, so it may have newer data");
     }
 }
 
-void divergence_judge(const struct repl *repl, struct reg_cluster_view *view)
+void divergence_judge(struct repl *repl, struct reg_cluster_view *view)
 {
     const struct admission *admission = &repl->admission;
     for (unsigned i = 0; repl->peers != NULL && i < view->n; i++) {
@@ -292,9 +306,15 @@ void divergence_judge(const struct repl *repl, struct reg_cluster_view *view)
             reg_view_add_problem(view, CONDITION_DIVERGED, server,
                                  "Another server has different data: %s (%s)", server->name,
                                  server->address);
+        } else if (server->status == REG_SERVER_FAILED && divergence_is_known(repl, peer) &&
+                   !divergence_is_reachable(repl, peer) && !reg_server_replaced(view, server)) {
+            reg_view_add_problem(view, CONDITION_DIVERGED, server,
+                                 "A stopped or unreachable server has different data: %s (%s)",
+                                 server->name, server->address);
         }
     }
-    /* A diverged server exits, and is then listed as unreachable. */
+    diverged_servers_judge(repl, view);
+    /* A diverged server exits, and is then also listed as unreachable. */
     for (unsigned i = 0; repl->peers != NULL && i < view->n_problems; i++) {
         const enum condition condition = view->problems[i].condition;
         if (condition == CONDITION_DIVERGED || condition == CONDITION_VOTER_UNHEALTHY ||

@@ -71,7 +71,7 @@ static bool ready_all_well(struct reg_cluster_view *view)
         if (s->voter && !s->self && (s->stopping || !s->healthy || s->unavailable || s->indirect)) {
             all_well = false;
             ready_add_unhealthy(view, s,
-                                s->status != REG_SERVER_ALIVE ? "is unreachable"
+                                s->status != REG_SERVER_ALIVE || s->is_rejected ? "is unreachable"
                                 : s->stopping                 ? "is shutting down"
                                 : s->indirect ? "is reachable only through the leader"
                                               : "is lagging behind the leader");
@@ -90,6 +90,10 @@ static void ready_judge_contact(struct reg_cluster_view *view)
         const bool has_failed = s->status == REG_SERVER_FAILED;
         if (s->voter && (has_failed || s->refuses || s->last_contact_ms > SILENT_MS)) {
             ready_add_unhealthy(view, s, "is unreachable");
+        } else if (s->has_twin && !s->voter && reg_server_is_expected(view, s)) {
+            reg_view_add_problem(view, CONDITION_DUPLICATE_NAME, s,
+                                 "A server has the same node name as another one%s: %s (%s)",
+                                 has_failed ? ", and has exited" : "", s->name, s->address);
         } else if (has_failed && reg_server_is_expected(view, s)) {
             reg_view_add_problem(view, CONDITION_SERVER_FAILED, s, "A server has failed: %s (%s)",
                                  reg_server_label(s), s->address);

@@ -88,17 +88,17 @@ bool voting_accepts(struct repl *repl, struct raft_message *message)
            voting_judge(repl, candidate, &newest) == ELECTION_ALLOWED || election_withhold(message);
 }
 
-bool admission_describe_wait(const struct repl *repl, char *text, size_t size)
+const struct peer *admission_describe_wait(const struct repl *repl, char *text, size_t size)
 {
     const struct peer *newest =
         repl->peers != NULL && repl->running ? voting_find_newer(repl) : NULL;
     if (newest == NULL) {
-        return false;
+        return NULL;
     }
     (void)snprintf(text, size,
                    "%s has newer committed data (index %" PRIu64
                    ") than this server (index %" PRIu64 "); keep its data directory",
                    newest->hello.name, admission_report(repl, newest)->commit,
                    repl->admission.own.lineage.last);
-    return true;
+    return newest;
 }

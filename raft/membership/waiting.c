@@ -33,6 +33,12 @@ static bool is_diverged_voter(const struct waiting *w, const struct waiting_serv
     return is_lost_voter(w, s) && s->has_diverged;
 }
 
+static bool is_displacing(const struct waiting *w, const struct waiting_server *s)
+{
+    (void)w;
+    return s->displaces;
+}
+
 static bool is_one_way(const struct waiting *w, const struct waiting_server *s)
 {
     (void)w;
@@ -143,6 +149,14 @@ static void tell_newer_data(struct buf *out,
     buf_printf(out, "; %u of %u voters are reachable%s", alive, voters,
                count(w, is_lost_voter) > 0 ? "; unreachable: " : "");
     put_servers(out, w, is_lost_voter, false);
+    if (w->newer_is_running) {
+        buf_printf(out,
+                   "\" hint=\"%sthe server with the newer data is running, so run rollcall status "
+                   "there; if it is not a voter, or its quorum is permanently lost, stop that "
+                   "server and run on it: rollcall operator recover\"",
+                   alive < voters ? "start the stopped voters; " : "");
+        return;
+    }
     buf_add_str(out,
                 "\" hint=\"start the server with the newer data and any unreachable voters; if it "
                 "is not a voter, or the quorum is permanently lost, stop that server and run on "
@@ -179,6 +193,18 @@ static void tell_votes(struct buf *out, const struct waiting *w)
                    " waiting_for=\"an election: %u of %u voters are reachable\" hint=\"check that "
                    "all servers can reach each other on ports.server, and read their logs\"",
                    alive, voters);
+        return;
+    }
+    if (count(w, is_displacing) + needed > voters) { /* no start can restore the quorum */
+        buf_printf(out,
+                   " waiting_for=\"a quorum: %u of %u voters are reachable, %u are needed; servers "
+                   "with other node IDs answer at the addresses of voters: ",
+                   alive, voters, needed);
+        put_servers(out, w, is_displacing, false);
+        buf_add_str(out,
+                    "\" hint=\"restore the voters' latest data directories; if they are lost, keep "
+                    "a copy of every data directory, stop all servers, and run on the one with the "
+                    "newest data: rollcall operator recover\"");
         return;
     }
     buf_printf(out, " waiting_for=\"%u more of %u voters, for a quorum of %u%s", needed - alive,

@@ -22,6 +22,7 @@ struct waiting_server {
     bool no_outbound;  /* this server has no connection to it */
     bool is_rejected;  /* it is running, but the handshake fails */
     bool has_diverged; /* it is running, but has a different history */
+    bool displaces;    /* it is alive at the address of a voter that has another node ID */
 };
 
 struct waiting {
@@ -36,6 +37,7 @@ struct waiting {
     const char *refused_by; /* a join address that has refused this server, or NULL */
     const char *refusal;    /* the cause */
     const char *newer_data; /* the sentence of admission_describe_wait(), or NULL */
+    bool newer_is_running;  /* the server in @newer_data is alive */
 };
 
 /* Append `peers="..." waiting_for="..." hint="..."`. */

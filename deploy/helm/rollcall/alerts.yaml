@@ -81,7 +81,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A Rollcall server has different data than the others
-          description: This follows a forced recovery, a restored disk or a damaged state. The logs of the servers name the affected one. Back up its data directory, empty it and let the server rejoin.
+          description: This follows a forced recovery, a restored disk or a damaged state. rollcall status names the server, which may have the newer data. Back up its data directory. Then empty it and let the server rejoin, or keep its data with rollcall operator recover.
       - alert: RollcallNoFaultTolerance
         expr: max by (job, namespace) (consul_autopilot_failure_tolerance) == 0 and on (job, namespace) max by (job, namespace) (consul_members_servers) > 1 and on (job, namespace) max by (job, namespace) (consul_server_isLeader) == 1
         for: 5m

@@ -9,7 +9,7 @@ import pytest
 from tests.support.harness import until
 from tests.support.pki import ExtendedPki
 from tests.system.cluster.histories import CONFIG, kill, recover, start, wait_same_state, write
-from tests.system.status.problems import problems, wait_healthy, wait_problem
+from tests.system.status.problems import problems, wait_healthy, wait_problem, wait_resolved
 from tests.system.status.rotation import STRICT, wait_verified
 from tests.system.tls import peer_protocol as peer
 from tests.system.tls.membership import start_joining
@@ -130,7 +130,8 @@ def test_a_refused_voter_is_explained_on_both_sides_without_a_usable_token(clust
 
 
 @pytest.mark.elections
-def test_a_diverged_server_is_explained_after_it_has_exited(cluster):
+@pytest.mark.parametrize("remedy", ["force-leave", "rejoin"])
+def test_a_diverged_server_is_reported_after_it_has_exited(cluster, remedy):
     servers = recovered, newer, third = cluster(config=CONFIG)
     write(recovered, "before")
     wait_same_state(servers)
@@ -142,6 +143,68 @@ def test_a_diverged_server_is_explained_after_it_has_exited(cluster):
     write(recovered, "recovered")
     start(newer)
     assert newer.wait_exit() == 1
-    cause = wait_cause(recovered, "server_failed", "history has diverged")
+    for node in (recovered, newer):
+        assert node.logged("newer data", "empty", "rollcall operator recover")
+    cause = wait_cause(recovered, "diverged", "A stopped or unreachable server")
     assert int(re.search(r"may have newer data. It has committed (\d+) entries", cause)[1]) >= 100
-    assert "keep a copy" in wait_problem(recovered, "server_failed")["NextStep"]
+    problem = wait_problem(recovered, "diverged", Subject=newer.name, Severity="critical")
+    assert all(words in problem["NextStep"] for words in ("newer", "rejoin", "operator recover"))
+
+    until("the saved list", (recovered.data_dir / "raft/diverged-servers").exists)
+    recovered.restart()
+    assert newer.name in wait_cause(recovered, "diverged", "may have newer data")
+    if remedy == "rejoin":
+        newer.wipe()
+        newer.start()
+    else:
+        recovered.output("force-leave", newer.name)
+    wait_resolved(recovered, "diverged")
+    saved = recovered.data_dir / "raft/diverged-servers"
+    until("an empty list", lambda: saved.stat().st_size == 0)
+
+
+def test_another_datacenter_is_named_behind_a_tls_error(server, pki):
+    member = server(config=tls(pki, pki.server))
+    outsider = start_joining(server, member, "new", tls(pki, pki.server) | {"datacenter": "dc2"})
+    outsider.wait_listening()
+    wait_cause(outsider, "server_rejected", "the datacenters differ: it is for dc1")
+    wait_cause(outsider, "cannot_reconnect", "settings datacenter and domain")
+    assert "datacenter" in wait_problem(member, "server_rejected")["NextStep"]
+
+
+def test_servers_with_other_node_ids_at_the_addresses_of_voters_are_named(cluster):
+    survivor, *others = cluster(config=CONFIG)
+    kill(*others)
+    wait_cause(survivor, "voter_unhealthy", "connection refused")
+    for number, node in enumerate(others):
+        node.wipe()
+        node.config["node_id"] = f"00000000-0000-4000-8000-00000000000{number + 1}"
+    start(*others)
+    for node in others:
+        words = f"another node ID and without data answers at that address: {node.name}"
+        wait_cause(survivor, "voter_unhealthy", words)
+    assert "connection refused" not in survivor.output("status", status=1)
+
+
+@pytest.mark.long
+def test_a_duplicate_name_is_named_on_all_servers_after_the_newcomer_has_exited(cluster, server):
+    servers = cluster(config={"autopilot": {"cleanup_dead_servers": False}})
+    name, leader = servers.followers()[0].name, servers.leader()
+    join = {"node_name": name, "bootstrap_expect": 0, "retry_join": [leader.server_address]}
+    newcomer = server(start=False, config=join)
+    newcomer.start(wait=False)
+    assert newcomer.wait_exit() == 1
+    for node in servers:
+        assert newcomer.server_address in wait_cause(node, "duplicate_name", "has exited")
+        assert not causes(node, "server_failed")
+    leader.output("operator", "raft", "remove-peer", f"-address={newcomer.server_address}")
+    wait_healthy(*servers)
+
+
+def test_a_cluster_without_tokens_is_explained(server):
+    node = server(start=False, config={"acl": {"enabled": True, "default_policy": "deny"}})
+    node.start(wait=False)
+    node.wait_logged("Rollcall is running")
+    until("a leader", lambda: node.get("/v1/status/leader"))
+    text = node.output("status", status=2, token="00000000-0000-4000-8000-000000000001")
+    assert "acl bootstrap" in text and "data directory of another cluster" in text

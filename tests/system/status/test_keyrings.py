@@ -73,6 +73,7 @@ def test_a_majority_of_restored_keyrings_does_not_reinstate_a_removed_key(cluste
     until("the current keys", lambda: all(saved_keys(node) == [NEW] for node in servers))
     restored[0].wait_logged("Client agent connection rejected", "keys differ")
     assert saved_keys(stolen) == [OLD]
+    stolen.wait_logged("the server may be the outdated side", "serf/local.keyring")
 
 
 def test_a_server_without_a_common_key_admits_no_agent(cluster, client_agent):
@@ -84,6 +85,7 @@ def test_a_server_without_a_common_key_admits_no_agent(cluster, client_agent):
     stolen = start_agent(client_agent, outdated, "stolen", OLD)
     outdated.start(wait=False)
     outdated.wait_logged("Refusing client agents")
+    leader.wait_logged("keys differ", "delete its serf/local.keyring")
     assert not stolen.logged("Connected to a server")
 
 
@@ -114,7 +116,8 @@ def test_keyrings_without_a_majority_are_reported(cluster):
     servers = first, second = cluster(size=2, start=False, config=BASE | SERVERS)
     second.config["encrypt"] = NEW
     servers.start()
-    wait_problem(first, "keyring_differs", Subject=second.name, UnsafeToRestart=True)
+    problem = wait_problem(first, "keyring_differs", Subject=second.name, UnsafeToRestart=True)
+    assert "A server is outdated if" in problem["NextStep"]
     assert not is_settled(first)
     for node in servers:
         assert "different primary keys" in node.output("keyring", "-list", status=1)

@@ -695,9 +695,40 @@ static void the_hint_never_recovers_beside_newer_data_or_a_running_voter(void **
     }
 }
 
+static void running_servers_are_not_to_be_started(void **state)
+{
+    (void)state;
+    const struct waiting_server others[] = {{"b", "x", "", .alive = true, .displaces = true},
+                                            {"c", "y", "", .alive = true, .displaces = true}};
+    const struct {
+        unsigned n;
+        const char *newer_data;
+        const char *text;
+    } rows[] = {
+        {2, NULL, "other node IDs answer at the addresses of voters: b (x), c (y)\" hint=\"restore"},
+        {1, NULL, "start the unreachable servers"}, /* the third voter would give a quorum */
+        {2, "b has newer committed data", "the server with the newer data is running"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct buf out = BUF_INIT;
+        waiting_tell(&out, &(struct waiting){.has_log = true,
+                                             .voter = true,
+                                             .n_voters = 3,
+                                             .servers = others,
+                                             .n = rows[i].n,
+                                             .newer_data = rows[i].newer_data,
+                                             .newer_is_running = true});
+        buf_add_char(&out, '\0');
+        assert_non_null(strstr(out.p, rows[i].text));
+        assert_null(strstr(out.p, "start the server with"));
+        buf_fini(&out);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(running_servers_are_not_to_be_started),
         cmocka_unit_test(three_begin_together_in_whatever_order_they_meet),
         cmocka_unit_test(one_that_expects_one_begins_alone),
         cmocka_unit_test(those_that_expect_one_begin_together_when_they_have_met),

@@ -162,6 +162,9 @@ static void one_that_stops_is_neither(void **state)
     v.servers[0].stopping = false;
     v.servers[1].stopping = true;
     judge(v, &served, "", "Another server is shutting down: b");
+    v.servers[1].is_rejected = true; /* its next process is already running */
+    judge(v, &served, "", "Another server is unreachable: b");
+    v.servers[1].is_rejected = false;
 }
 
 static struct reg_cluster_view judged(struct reg_cluster_view v)
