@@ -18,7 +18,8 @@ enum { STALLED_LEADER_TIMEOUTS = 6 };
 struct stalled_leader {
     uint64_t term;
     uint64_t commit;
-    uint64_t progress_ms; /* when the commit index last changed, or covered the whole log */
+    uint64_t matches;     /* the sum of the other voters' match indexes */
+    uint64_t progress_ms; /* when one of these last changed, or the whole log was committed */
 };
 
 /* Returns true if the leader @raft must let the others elect a new one. That needs two other
