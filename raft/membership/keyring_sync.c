@@ -79,6 +79,18 @@ static void keyring_sync_set_generation(struct keyring_sync *sync, uint64_t gene
     sync->is_unsaved = true;
 }
 
+bool keyring_sync_reaches_majority(const struct repl *repl)
+{
+    uint64_t voters[FOLLOWERS_MAX];
+    const unsigned n_voters = repl->peers != NULL && repl->running ? core_voters(repl, voters) : 0;
+    unsigned n_alive = 0;
+    for (unsigned i = 0; i < n_voters; i++) {
+        const struct peer *peer = peers_find(repl->peers, voters[i]);
+        n_alive += voters[i] == repl->options.id || (peer != NULL && peer->state == PEER_ALIVE);
+    }
+    return n_voters == 0 || 2 * n_alive > n_voters;
+}
+
 void keyring_sync_update_own(struct repl *repl)
 {
     struct keyring_sync *sync = &repl->keyring_sync;
@@ -91,7 +103,10 @@ void keyring_sync_update_own(struct repl *repl)
     } else if (version != keyring_version(repl->options.trust.keys)) {
         keyring_sync_read_own(repl);
         if (sync->own.digest != digest) {
-            keyring_sync_set_generation(sync, sync->own.generation + (sync->version - version));
+            /* The change of an isolated server must not outrank the keys of the others. */
+            const unsigned n_changes =
+                keyring_sync_reaches_majority(repl) ? sync->version - version : 0;
+            keyring_sync_set_generation(sync, sync->own.generation + n_changes);
         }
     }
     keyring_sync_save(repl);

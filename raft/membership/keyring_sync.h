@@ -40,6 +40,8 @@ void keyring_sync_update_own(struct repl *repl);
 int keyring_sync_serve(struct repl *repl, struct incoming_call *call);
 /* Returns false while this server may have keys that the cluster has removed. */
 bool keyring_sync_admits_agents(struct repl *repl);
+/* Returns true if a majority of the voters is alive, or if there is no cluster yet. */
+bool keyring_sync_reaches_majority(const struct repl *repl);
 /* Returns true if a handshake that this server has started fails, as it does without a common key.
  */
 bool keyring_sync_is_rejected(const struct repl *repl);

@@ -176,20 +176,6 @@ static void keys_send_to_all(struct repl *repl, struct keys_round *round, struct
     buf_fini(&sealed);
 }
 
-/* The other servers copy a changed keyring (keyring_sync.h), so a minority must not change it. A
- * server that they reject may, because that is how it returns after a missed rotation. */
-static bool keys_may_change(const struct repl *repl)
-{
-    uint64_t voters[FOLLOWERS_MAX];
-    const unsigned n_voters = repl->peers != NULL && repl->running ? core_voters(repl, voters) : 0;
-    unsigned n_alive = 0;
-    for (unsigned i = 0; i < n_voters; i++) {
-        const struct peer *peer = peers_find(repl->peers, voters[i]);
-        n_alive += voters[i] == repl->options.id || (peer != NULL && peer->state == PEER_ALIVE);
-    }
-    return n_voters == 0 || 2 * n_alive > n_voters || keyring_sync_is_rejected(repl);
-}
-
 void keys_start(struct repl *repl, struct reg_cluster_req *request)
 {
     struct reg_keyring *result = request->keyring;
@@ -201,7 +187,10 @@ void keys_start(struct repl *repl, struct reg_cluster_req *request)
         return;
     }
     round->request = request;
-    if (change.op != REG_KEYRING_LIST && !keys_may_change(repl)) {
+    /* A rejected server may change its keys, because that is how it returns after a missed
+     * rotation. */
+    if (change.op != REG_KEYRING_LIST && !keyring_sync_reaches_majority(repl) &&
+        !keyring_sync_is_rejected(repl)) {
         result->n_servers++;
         keys_add_failure(result, repl->options.node_name,
                          slice_str("this server does not reach a majority of the voters, so it "

@@ -89,6 +89,20 @@ def test_a_server_without_a_common_key_admits_no_agent(cluster, client_agent):
     assert not stolen.logged("Connected to a server")
 
 
+def test_the_repair_of_a_rejected_server_does_not_spread_its_old_key(cluster):
+    servers = outdated, *_ = cluster(config=BASE | {"encrypt": NEW})
+    until("a generation", (outdated.data_dir / GENERATION).exists)
+    outdated.stop()
+    (outdated.data_dir / KEYS).unlink()
+    outdated.config["encrypt"] = OLD
+    outdated.start(wait=False)
+    outdated.wait_listening()
+    wait_problem(outdated, "server_rejected")
+    change_keys(outdated, ROTATION[:2])
+    until("the correction", lambda: saved_keys(outdated) == [NEW])
+    assert [saved_keys(node) for node in servers] == [[NEW]] * 3
+
+
 def test_a_minority_cannot_change_the_keys(cluster):
     servers = isolated, *others = cluster(config=BASE | SERVERS)
     wait_healthy(*servers)
