@@ -61,10 +61,27 @@ static bool diverged_servers_is_met(const struct peer *peer)
     return peer != NULL && peer->state != PEER_UNKNOWN;
 }
 
+/* Returns true if the failed server @peer has rejoined with its name and a new ID. */
+static bool diverged_servers_has_rejoined(const struct repl *repl, const struct peer *peer)
+{
+    const struct peer *other;
+    for (unsigned i = 0; (other = peers_at(repl->peers, i)) != NULL; i++) {
+        if (other->state == PEER_ALIVE && strcmp(other->hello.name, peer->hello.name) == 0 &&
+            admission_report(repl, other) != NULL && !divergence_is_known(repl, other)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Returns true if the server @raft_id stays in the list. */
 static bool diverged_servers_keeps(struct repl *repl, uint64_t raft_id)
 {
     const struct peer *peer = peers_find(repl->peers, raft_id);
+    if (peer != NULL && peer->state == PEER_FAILED && diverged_servers_has_rejoined(repl, peer)) {
+        (void)peers_forget(repl->peers, raft_id, false); /* it is known, and not alive */
+        return false;
+    }
     if (diverged_servers_is_met(peer)) {
         return peer->state != PEER_LEFT && divergence_is_known(repl, peer);
     }

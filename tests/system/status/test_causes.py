@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.pki import ExtendedPki
-from tests.system.cluster.histories import CONFIG, kill, recover, start, wait_same_state, write
+from tests.system.cluster.histories import CONFIG, kill, recover, start, wait_members, wait_same_state, write
 from tests.system.status.problems import problems, wait_healthy, wait_problem, wait_resolved
 from tests.system.status.rotation import STRICT, wait_verified
 from tests.system.tls import peer_protocol as peer
@@ -161,6 +161,28 @@ def test_a_diverged_server_is_reported_after_it_has_exited(cluster, remedy):
     wait_resolved(recovered, "diverged")
     saved = recovered.data_dir / "raft/diverged-servers"
     until("an empty list", lambda: saved.stat().st_size == 0)
+
+
+def test_a_diverged_server_that_has_rejoined_can_leave(cluster):
+    servers = recovered, newer, third = cluster(config=CONFIG)
+    write(recovered, "before")
+    wait_same_state(servers)
+    kill(recovered)
+    write(newer, "lost")
+    kill(newer, third)
+    recover([recovered])
+    start(recovered)
+    write(recovered, "recovered")
+    start(newer)
+    assert newer.wait_exit() == 1
+    wait_cause(recovered, "diverged", "A stopped or unreachable server")
+    newer.wipe()
+    newer.start()
+    wait_members([recovered, newer])
+    newer.output("leave")
+    newer.wait_exit()
+    until("the departure", lambda: "left" in recovered.output("members"))
+    wait_resolved(recovered, "diverged")
 
 
 def test_another_datacenter_is_named_behind_a_tls_error(server, pki):
