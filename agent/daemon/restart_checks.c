@@ -76,15 +76,6 @@ static int restart_check_server_key(const struct daemon *d, const char *list, st
                                    "with the values OLD,NEW, then NEW,OLD, then NEW");
 }
 
-/* Returns true if the other servers accept the running settings of @d. If they do not, the changed
- * files may be the correction. */
-static bool restart_has_leader(const struct daemon *d)
-{
-    struct repl_info info;
-    repl_info(d->repl, &info);
-    return info.leader_id != 0;
-}
-
 int restart_check(const struct daemon *d,
                   const struct config *next,
                   const struct identities *files,
@@ -104,7 +95,10 @@ int restart_check(const struct daemon *d,
                       slice_str(d->config->encrypt_servers).len > 0; /* it may become required */
         return 0;
     }
-    const char *conflict = rc == 0 ? tls_identity_conflict(d->identities.rpc, files->rpc) : NULL;
+    struct repl_info info;
+    repl_info(d->repl, &info);
+    const char *conflict =
+        rc == 0 ? tls_identity_conflict(d->identities.rpc, files->rpc, info.peers > 1) : NULL;
     if (conflict != NULL) {
         rc = err_set(e, E_INVAL,
                      "handshakes would fail with the changed tls.internal_rpc: %s. Correct "
@@ -112,5 +106,7 @@ int restart_check(const struct daemon *d,
                      "first add the new one to the CA file of all servers",
                      conflict);
     }
-    return rc != 0 && restart_has_leader(d) ? rc : 0;
+    /* Without a leader, the others may reject the running settings, and the files may correct them.
+     */
+    return info.leader_id != 0 ? rc : 0;
 }

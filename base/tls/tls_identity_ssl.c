@@ -592,10 +592,16 @@ bool tls_identity_has_same_settings(struct tls_identity *i, const struct tls_ide
 
 /* The caller holds `replacing` of @i. */
 static const char *identity_find_conflict(const struct tls_identity *i,
-                                          const struct tls_identity *next)
+                                          const struct tls_identity *next, bool has_peers)
 {
     if (tls_self_check(i->ctx, i->ctx, &i->s) != X509_V_OK) {
         return NULL;
+    }
+    if (has_peers && next->s.verify_outgoing && !given(i->s.cert_file)) {
+        return "verify_outgoing needs certificates on all servers first";
+    }
+    if (has_peers && next->s.verify_incoming && !i->s.verify_incoming && !i->s.verify_outgoing) {
+        return "verify_incoming needs verify_outgoing on all servers first";
     }
     if (i->s.verify_outgoing && !given(next->s.cert_file)) {
         return "the other servers require a certificate";
@@ -615,10 +621,10 @@ static const char *identity_find_conflict(const struct tls_identity *i,
     return error == X509_V_OK ? NULL : X509_verify_cert_error_string(error);
 }
 
-const char *tls_identity_conflict(struct tls_identity *i, const struct tls_identity *next)
+const char *tls_identity_conflict(struct tls_identity *i, const struct tls_identity *next, bool has_peers)
 {
     pthread_mutex_lock(&i->replacing);
-    const char *conflict = identity_find_conflict(i, next);
+    const char *conflict = identity_find_conflict(i, next, has_peers);
     pthread_mutex_unlock(&i->replacing);
     return conflict;
 }

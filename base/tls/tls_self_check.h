@@ -21,8 +21,10 @@ const char *tls_identity_rejection(struct tls_identity *i);
 bool tls_identity_has_same_settings(struct tls_identity *i, const struct tls_identity *next);
 /* Returns the reason why a handshake would fail between @next and a peer like @i or like @next, as
  * a static string. Returns NULL if none would, or if peers already reject @i. No other thread may
- * use @next. */
-const char *tls_identity_conflict(struct tls_identity *i, const struct tls_identity *next);
+ * use @next. Without @has_peers, the steps that enable TLS may be skipped. */
+const char *tls_identity_conflict(struct tls_identity *i,
+                                  const struct tls_identity *next,
+                                  bool has_peers);
 
 /* Verifies the certificate of @own with the CAs and CRLs of @trust, and the rules of @settings.
  * Returns OpenSSL's X509_V_ERR_*, or X509_V_OK if such a peer would accept the certificate. It

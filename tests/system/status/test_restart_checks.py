@@ -126,12 +126,23 @@ def test_a_ca_rotation_with_new_paths_stays_settled(server, pki, other_pki):
         node.reload()
 
 
-def test_the_steps_that_enable_tls_stay_settled(server, pki):
+def test_the_steps_that_enable_tls_stay_settled_unless_one_is_skipped(cluster, pki):
+    servers = cluster(size=2)
+    for settings, missing in [({}, "certificates"), ({"verify_outgoing": True}, "verify_outgoing")]:
+        wait_verified(servers[0])
+        edit(servers[0], tls(pki))
+        assert_reported(servers[0], f"needs {missing} on all servers first")
+        for node in servers:
+            edit(node, {"tls": {"internal_rpc": pki.stanza(pki.server, **settings)}})
+            node.reload()
+    edit(servers[0], tls(pki))
+    wait_verified(servers[0])
+
+
+def test_a_single_server_can_enable_tls_in_one_step(server, pki):
     node = server()
-    for settings in ({}, {"verify_outgoing": True}, STRICT):
-        edit(node, {"tls": {"internal_rpc": pki.stanza(pki.server, **settings)}})
-        assert verify(node)
-        node.reload()
+    edit(node, tls(pki))
+    assert verify(node)
 
 
 def test_a_later_change_of_a_file_at_a_new_path_is_noticed(server, pki, other_pki):
