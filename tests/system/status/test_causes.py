@@ -8,7 +8,15 @@ import pytest
 
 from tests.support.harness import until
 from tests.support.pki import ExtendedPki
-from tests.system.cluster.histories import CONFIG, kill, recover, start, wait_members, wait_same_state, write
+from tests.system.cluster.histories import (
+    CONFIG,
+    kill,
+    recover,
+    start,
+    wait_members,
+    wait_same_state,
+    write,
+)
 from tests.system.status.problems import problems, wait_healthy, wait_problem, wait_resolved
 from tests.system.status.rotation import STRICT, wait_verified
 from tests.system.tls import peer_protocol as peer
