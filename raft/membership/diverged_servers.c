@@ -61,12 +61,13 @@ static bool diverged_servers_is_met(const struct peer *peer)
     return peer != NULL && peer->state != PEER_UNKNOWN;
 }
 
-/* Returns true if the failed server @peer has rejoined with its name and a new ID. */
+/* Returns true if the server @peer has rejoined with its name and a new ID. */
 static bool diverged_servers_has_rejoined(const struct repl *repl, const struct peer *peer)
 {
     const struct peer *other;
     for (unsigned i = 0; (other = peers_at(repl->peers, i)) != NULL; i++) {
-        if (other->state == PEER_ALIVE && strcmp(other->hello.name, peer->hello.name) == 0 &&
+        if (other != peer && other->state == PEER_ALIVE &&
+            strcmp(other->hello.name, peer->hello.name) == 0 &&
             admission_report(repl, other) != NULL && !divergence_is_known(repl, other)) {
             return true;
         }
@@ -78,10 +79,6 @@ static bool diverged_servers_has_rejoined(const struct repl *repl, const struct 
 static bool diverged_servers_keeps(struct repl *repl, uint64_t raft_id)
 {
     const struct peer *peer = peers_find(repl->peers, raft_id);
-    if (peer != NULL && peer->state == PEER_FAILED && diverged_servers_has_rejoined(repl, peer)) {
-        (void)peers_forget(repl->peers, raft_id, false); /* it is known, and not alive */
-        return false;
-    }
     if (diverged_servers_is_met(peer)) {
         return peer->state != PEER_LEFT && divergence_is_known(repl, peer);
     }
@@ -94,13 +91,20 @@ void diverged_servers_update(struct repl *repl)
 {
     struct diverged_servers *list = &repl->admission.diverged;
     bool has_changed = false;
+    const struct peer *peer;
+    /* A server can rejoin before its previous process counts as failed. */
+    for (unsigned i = 0; (peer = peers_at(repl->peers, i)) != NULL; i++) {
+        if (peer->state != PEER_LEFT && diverged_servers_has_rejoined(repl, peer) &&
+            divergence_is_known(repl, peer)) {
+            (void)peers_forget(repl->peers, peer->raft_id, false); /* at the latest when it fails */
+        }
+    }
     for (unsigned i = list->n; i-- > 0;) {
         if (!diverged_servers_keeps(repl, list->ids[i])) {
             list->ids[i] = list->ids[--list->n];
             has_changed = true;
         }
     }
-    const struct peer *peer;
     for (unsigned i = 0; list->n < PEERS_MAX && (peer = peers_at(repl->peers, i)) != NULL; i++) {
         if (peer->state == PEER_FAILED && !diverged_servers_has(list, peer->raft_id) &&
             divergence_is_known(repl, peer)) {
