@@ -143,7 +143,7 @@ def test_quorum_is_lost(metrics, servers):
     metrics.check_alerts()
 
 
-@fires("TwoClusters", "ServerMissing", "NoFaultTolerance")
+@fires("TwoClusters", "ServerMissing", "NoFaultTolerance", "Problem")
 def test_server_bootstraps_a_second_cluster(metrics, servers):
     node = servers[2]
     node.kill()
@@ -168,7 +168,7 @@ def test_server_has_another_history(metrics, servers):
     metrics.check_alerts()
 
 
-@fires("ServerBehind", "ServerMissing", "NoFaultTolerance")
+@fires("ServerBehind", "ServerMissing", "NoFaultTolerance", "Problem")
 def test_server_is_rejected_by_its_peers(metrics, servers):
     node = servers[2]
     node.stop()
