@@ -1,8 +1,8 @@
-/* librollcall: how a service takes part in Rollcall, or in Consul, whose HTTP API it speaks.
+/* librollcall: the C client for Rollcall and Consul. It registers services, discovers the
+ * instances of other services, reads and writes keys, and holds locks.
  *
- * A client handle owns one background thread that does all that waits: it registers services and
- * keeps them alive, follows the instances of others and keys, and renews locks. When a registry
- * server dies, hangs or has lost the others, it asks the next one; callers notice nothing but time.
+ * Each client has a background thread that does all network I/O. If a server crashes, hangs or
+ * loses contact with its cluster, the thread switches to the next server.
  *
  *     struct rollcall *c;
  *     struct rollcall_registration *r;
@@ -19,22 +19,31 @@
  *     ... serve ...
  *     rollcall_free(c);
  *
- * Rules for the whole header:
- * - Functions that can fail return 0 or a negative enum rollcall_code, and write a sentence for a
- *   person into @e, which may be NULL. Any of them may return ROLLCALL_EINVAL, ROLLCALL_ENOMEM,
- *   ROLLCALL_ELIMIT and ROLLCALL_EPLACE; the comments name the others.
- * - Arguments are borrowed for the call. A call that fails keeps nothing and writes no results.
- * - Any thread may call, at any time, but for what ends a handle: that must be its last use.
- * - Callbacks run in the background thread, one at a time. They should be quick, as heartbeats wait
- *   behind them. In them, functions that wait return ROLLCALL_EPLACE; these are marked "waits".
- *   Ending a handle waits for its callback, so hold no lock then that the callback takes.
- * - After fork() a handle belongs to the parent. In the child, calls return ROLLCALL_EPLACE, and
- *   what ends a handle does nothing; make a new one there. exec() closes all descriptors.
- *   fork() waits until the library's threads hold no lock, and up to a second for a name lookup.
- * - The only global state is that of the fork handler and of OpenSSL, which only HTTPS needs. No
- *   signal is raised, caught or delivered to the background thread.
- * - Structs with a `size` may grow in later versions: set it to the sizeof, and leave what you do
- *   not use zero. */
+ * These rules apply to all functions.
+ *
+ * Errors. A function that can fail returns 0 or a negative enum rollcall_code. After a failure, @e
+ * contains a message, unless @e is NULL. Any such function can return ROLLCALL_EINVAL,
+ * ROLLCALL_ENOMEM, ROLLCALL_ELIMIT and ROLLCALL_EPLACE. Its comment lists the other codes.
+ *
+ * Ownership. A function borrows its arguments until it returns. A failed call keeps no reference
+ * and writes no result.
+ *
+ * Threads. All functions are thread-safe, but the call that frees a handle must be its last use.
+ *
+ * Callbacks. They run on the background thread, one at a time. Keep them short, because they delay
+ * heartbeats. A blocking function returns ROLLCALL_EPLACE in a callback, unless its comment says
+ * otherwise. Freeing a handle waits for a running callback, so do not hold a mutex that a callback
+ * needs.
+ *
+ * Forks. A child process must create its own client. With an inherited handle, functions return
+ * ROLLCALL_EPLACE, and freeing the handle does nothing. exec() closes all descriptors. fork() waits
+ * until the library's threads hold no lock, and up to a second for a pending name lookup.
+ *
+ * Global state. The library installs a fork handler, and uses OpenSSL for HTTPS. It neither raises
+ * nor handles signals, and its threads receive none.
+ *
+ * Compatibility. A struct with a `size` field can grow in later versions. Set that field to the
+ * sizeof the struct, and leave unused fields zero. */
 #ifndef ROLLCALL_H_
 #define ROLLCALL_H_
 
@@ -53,161 +62,204 @@ extern "C" {
 #endif
 
 enum rollcall_code {
-    ROLLCALL_EINVAL = -1, /* an argument is wrong; the text names it */
-    ROLLCALL_ENOMEM = -2, /* no memory, thread or descriptor left */
-    ROLLCALL_ELIMIT = -3, /* more than 1,024 handles and calls at once, or an answer above 16 MiB */
-    ROLLCALL_EPLACE = -4, /* called in a callback, or in a child process */
-    ROLLCALL_ETIMEOUT = -5, /* no server did it in time; the text is the last one's trouble */
-    ROLLCALL_EREFUSED =
-        -6, /* a server refused it (a missing permission, say); the text is its own */
-    ROLLCALL_ENOTFOUND = -7, /* there is none */
-    ROLLCALL_ECONFLICT = -8, /* somebody else was first */
-    ROLLCALL_EUNKNOWN = -9,  /* the server was lost on the way: it may be done, or not */
+    /* An argument is invalid. The message names it. */
+    ROLLCALL_EINVAL = -1,
+    /* Memory, a thread or a file descriptor could not be allocated. */
+    ROLLCALL_ENOMEM = -2,
+    /* The client has 1,024 handles and pending calls, or a response is larger than 16 MiB. */
+    ROLLCALL_ELIMIT = -3,
+    /* The function is not allowed in a callback, or the handle belongs to the parent process. */
+    ROLLCALL_EPLACE = -4,
+    /* No server completed the request in time. The message contains the last error. */
+    ROLLCALL_ETIMEOUT = -5,
+    /* A server refused the request, for example for a missing permission. The message contains
+     * its response. */
+    ROLLCALL_EREFUSED = -6,
+    /* The key does not exist, or the service has no healthy instance. */
+    ROLLCALL_ENOTFOUND = -7,
+    /* Another client has changed the key or holds the lock. */
+    ROLLCALL_ECONFLICT = -8,
+    /* A server failed during a write. The write may have been applied, or may still be. */
+    ROLLCALL_EUNKNOWN = -9,
 };
 
 struct rollcall_error {
-    char text[512]; /* one sentence, always ended by a NUL */
+    char text[512]; /* a NUL-terminated message of one line */
 };
 
-/* ---- the client ---- */
+/* ---- client ---- */
 
 struct rollcall;
 
 struct rollcall_options {
     size_t size;
-    /* Servers as "host:port" or "https://host:port", separated by commas; IPv6 stands in brackets.
-     * "http://gateway/path" is for servers behind one; then the port is 80 or 443 unless given.
-     * "user:password@" before the host, or CONSUL_HTTP_AUTH, adds basic authentication.
-     * "unix:///path" is a socket of this machine.
-     * A name that has several addresses stands for several servers. Up to 16. NULL:
-     * CONSUL_HTTP_ADDR of the environment, else 127.0.0.1:8500. */
+    /* Up to 16 server addresses, separated by commas. The default is CONSUL_HTTP_ADDR from the
+     * environment, or 127.0.0.1:8500. An address has one of these forms:
+     *   "host:port" or "https://host:port". Write an IPv6 address in brackets.
+     *   "http://gateway/path", for servers behind a gateway. The default port is 80 or 443.
+     *   "unix:///path", for a Unix socket.
+     * If a host name resolves to several addresses, each of them is a server. "user:password@"
+     * before the host, or CONSUL_HTTP_AUTH, adds basic authentication. */
     const char *addresses;
-    /* NULL: CONSUL_HTTP_TOKEN, else CONSUL_HTTP_TOKEN_FILE, else none. That file is read again
-     * before each request. */
+    /* The ACL token. The default is CONSUL_HTTP_TOKEN, or the content of the file that
+     * CONSUL_HTTP_TOKEN_FILE names. The library reads that file again before each request. */
     const char *token;
-    const char *datacenter; /* NULL: that of the servers */
-    uint32_t timeout_ms;    /* the longest that a call waits, all tries together; 0: 10,000 */
-    /* What a person should know: a server that is lost, a registration that is refused. One line
-     * without its end; never a token. Runs as a callback. NULL: silent. */
+    /* The datacenter for discovery, keys and locks. The default is that of the servers. */
+    const char *datacenter;
+    /* The time limit of a call, including all retries. The default is 10,000. */
+    uint32_t timeout_ms;
+    /* An optional callback for failovers, refused requests and warnings. @line has no newline, and
+     * never contains a token. */
     void (*log)(void *arg, const char *line);
     void *log_arg;
-    /* For HTTPS. What is false or NULL is taken from the environment, by the name that stands
-     * there. Files are PEM; those that have changed are read again before the next connection. */
-    bool https;      /* all servers speak it, whatever stands before them; CONSUL_HTTP_SSL=true */
-    bool unverified; /* believe whoever answers, token and all; CONSUL_HTTP_SSL_VERIFY=false */
-    const char *ca_file;     /* authorities that sign for servers; CONSUL_CACERT */
-    const char *ca_path;     /* ... as a directory; CONSUL_CAPATH. Neither: those of the system */
-    const char *cert_file;   /* shown to servers that ask who calls; CONSUL_CLIENT_CERT */
-    const char *key_file;    /* its key; CONSUL_CLIENT_KEY */
-    const char *server_name; /* whose certificate it must be, if not the address's;
-                                CONSUL_TLS_SERVER_NAME */
+
+    /* The following fields configure HTTPS. If a field is false or NULL, the environment variable
+     * in its comment applies. Files are in PEM format. The library reads a changed file again
+     * before the next connection. */
+
+    /* Use HTTPS for all servers, regardless of their scheme (CONSUL_HTTP_SSL=true). */
+    bool https;
+    /* Do not verify server certificates (CONSUL_HTTP_SSL_VERIFY=false). This is insecure: the token
+     * is sent to any host that accepts the connection. */
+    bool unverified;
+    /* A file (CONSUL_CACERT) and a directory (CONSUL_CAPATH) with the trusted CA certificates.
+     * Without either, the library trusts the system's CAs. */
+    const char *ca_file;
+    const char *ca_path;
+    /* The client certificate (CONSUL_CLIENT_CERT) and its key (CONSUL_CLIENT_KEY), for mTLS. */
+    const char *cert_file;
+    const char *key_file;
+    /* The name to expect in server certificates (CONSUL_TLS_SERVER_NAME). The default is the host
+     * of each address. */
+    const char *server_name;
 };
 
-/* Start a client with @o, or with defaults when that is NULL. Does not wait for a server: none
- * needs to be there. The caller ends *@c with rollcall_free(). ROLLCALL_EINVAL also for
- * certificates or a token file that cannot be read. */
+/* Creates a client with the options @o, or with the defaults if @o is NULL. Does not block, and
+ * succeeds even if no server is running. Free *@c with rollcall_free().
+ *
+ * ROLLCALL_EINVAL: an option is invalid, or a certificate or token file cannot be read. */
 ROLLCALL_API int rollcall_new(const struct rollcall_options *o,
                               struct rollcall **c,
                               struct rollcall_error *e);
 
-/* Deregister what is registered, release what is locked, end all that came of @c and @c itself (may
- * be NULL). Waits timeout_ms at most, even if a server or a name lookup hangs, and for a callback
- * that is running. No other call of @c may be under way; in a callback it does nothing. What calls
- * it at exit() may come after OpenSSL's end: then no server is told by HTTPS. */
+/* Deregisters the client's services, releases its locks, and frees all its handles and @c itself.
+ * @c may be NULL. No other thread may be in a call that uses @c.
+ *
+ * Blocks for up to timeout_ms, even if a server or a name lookup hangs, and also waits for a
+ * running callback. In a callback, it does nothing. In an exit handler, OpenSSL may already have
+ * shut down, and the library then cannot contact HTTPS servers. */
 ROLLCALL_API void rollcall_free(struct rollcall *c);
 
-/* ---- registering ---- */
+/* ---- registration ---- */
 
 enum rollcall_status { ROLLCALL_PASSING, ROLLCALL_WARNING, ROLLCALL_CRITICAL };
 
+/* The definition of a service instance. Each list is optional, and ends with NULL. */
 struct rollcall_service {
     size_t size;
-    const char *name; /* what others look for */
-    /* Which instance of it. The same one after a restart, so that it replaces what the last run
-     * left. NULL: "<name>-<host name>-<port>". */
+    /* The service name, by which callers discover the instance. Required. */
+    const char *name;
+    /* The instance ID. Keep it across restarts, so that a new process replaces the previous
+     * registration. The default is "<name>-<host name>-<port>". */
     const char *id;
-    /* Where others reach it. NULL: the address by which this host reaches the registry; when that
-     * is on this host, the address of the registry's node. */
+    /* The address to advertise. The default is the local address of the connection to the
+     * registry. If the registry runs on this host, the default is the address of its node. */
     const char *address;
     uint16_t port;
-    uint16_t weight;           /* its share among the instances; 0: 1 */
-    const char *const *tags;   /* ended by NULL, as the next two; NULL: none */
-    const char *const *meta;   /* "key=value"; keys of letters, digits, '-' and '_' */
+    /* The instance's share of requests, relative to the other instances. The default is 1. */
+    uint16_t weight;
+    const char *const *tags;
+    /* Entries "key=value". A key consists of letters, digits, '-' and '_'. */
+    const char *const *meta;
     /* Routes for gateways: "[<id>] [METHOD[,METHOD...]] /path [key=value...]". The word before the
      * path is an ID unless it is a method in upper case, or a list of methods. */
     const char *const *routes;
-    /* Checks by the registry, every interval_ms. What begins with '/' is asked of the service
-     * itself. */
-    const char *http;     /* "/health", or a whole URL: a status of 2xx passes */
-    const char *grpc;     /* "/" or "/<service>", or "host:port/<service>": grpc.health.v1 */
-    uint32_t interval_ms; /* 0: 10,000 */
-    /* How long the registry waits for a sign of life before the instance is critical. The library
-     * sends three in that time. 0: 15,000 if there is no other check, else none. At least 1,000. */
+    /* An HTTP check, which passes with a 2xx status: a path on this instance, such as "/health", or
+     * a URL. */
+    const char *http;
+    /* A gRPC check (grpc.health.v1): "/" or "/<service>" on this instance, or
+     * "host:port/<service>". */
+    const char *grpc;
+    /* The interval at which the registry runs these checks: at least 1,000, by default 10,000. */
+    uint32_t interval_ms;
+    /* A TTL check: the instance becomes critical after this time without a heartbeat. The library
+     * sends three heartbeats per TTL. The minimum is 1,000. The default is 15,000 if the instance
+     * has no other check, and otherwise no TTL check. */
     uint32_t ttl_ms;
-    /* How long it may stay critical before the registry forgets it. 0: 600,000; at least 60,000. */
+    /* The registry deregisters the instance after it has been critical for this time: at least
+     * 60,000, by default 600,000. */
     uint32_t forget_ms;
-    /* "name=port", ended by NULL: more ports than one. `port` stays the one of clients that ask for
-     * none; the one with its number names it, else it is called "default". */
+    /* Named ports, as entries "name=port". `port` remains the default port. If no entry has its
+     * number, it gets the name "default". */
     const char *const *ports;
 };
 
 struct rollcall_registration;
 
-/* Register @s and keep it so: beat its TTL, register again when the registry has lost it. Returns
- * as soon as @s is checked and copied; the rest happens in the background, whenever a server
- * is there. *@r (may be NULL) ends with rollcall_deregister(), or with the client.
- * If several processes register one id, the latest owns the instance. The others neither update nor
- * deregister it, and register it again when it disappears or its TTL expires.
- * ROLLCALL_EINVAL also for a route that gateways could not read. */
+/* Validates and copies @s, and registers it in the background as soon as a server responds. Does
+ * not block. The library then sends the heartbeats, and registers the instance again if the
+ * registry loses it. @r may be NULL. rollcall_deregister() or rollcall_free() frees *@r.
+ *
+ * If several processes register one ID, the latest owns the instance. The others neither update nor
+ * deregister it. They register it again if it disappears or its TTL expires.
+ *
+ * ROLLCALL_EINVAL: a field or a route is invalid. */
 ROLLCALL_API int rollcall_register(struct rollcall *c,
                                    const struct rollcall_service *s,
                                    struct rollcall_registration **r,
                                    struct rollcall_error *e);
 
-/* Wait until @r is registered. Waits @wait_ms at most; 0 only looks, also in callbacks.
- * ROLLCALL_ETIMEOUT: not yet. ROLLCALL_EREFUSED: the registry does not take it; it is still tried.
- */
+/* Returns 0 once the instance is registered. Blocks for up to @wait_ms. With a @wait_ms of 0, it
+ * does not block and is allowed in a callback.
+ *
+ * ROLLCALL_ETIMEOUT: the instance is not registered yet.
+ * ROLLCALL_EREFUSED: a server refused the registration. The library keeps retrying. */
 ROLLCALL_API int rollcall_registered(struct rollcall_registration *r,
                                      uint32_t wait_ms,
                                      struct rollcall_error *e);
 
-/* Say how the service is, from now on, at once and with each sign of life. @note (may be NULL) is
- * for operators; beyond 255 bytes it is cut. Of no effect without a TTL. */
+/* Sets the status of the TTL check. The library sends it at once and with each later heartbeat.
+ * Does not block, and has no effect without a TTL check. @note is the check's output for
+ * operators. It may be NULL, and is truncated to 255 bytes. */
 ROLLCALL_API void rollcall_report(struct rollcall_registration *r,
                                   enum rollcall_status status,
                                   const char *note);
 
-/* Take the service out of the registry and end @r (may be NULL). Waits timeout_ms at most; in a
- * callback it does not wait. When no server answers, the registry forgets it after forget_ms. */
+/* Deregisters the instance and frees @r, which may be NULL. Blocks for up to timeout_ms, except in
+ * a callback. If no server responds, the instance remains until it has been critical for
+ * forget_ms. */
 ROLLCALL_API void rollcall_deregister(struct rollcall_registration *r);
 
-/* ---- finding others ---- */
+/* ---- discovery ---- */
 
+/* An instance of a service. It is immutable, and each list ends with NULL. */
 struct rollcall_instance {
     const char *id;
     const char *address;
     uint16_t port;
     uint16_t weight;
-    const char *const *tags;  /* ended by NULL, as the next */
-    const char *const *meta;  /* "key=value" */
-    const char *const *ports; /* "name=port"; empty: it has no port but the one above */
+    const char *const *tags;
+    const char *const *meta;  /* entries "key=value" */
+    const char *const *ports; /* entries "name=port"; empty if the instance has no named ports */
 };
 
-/* The port of @i that is called @name; 0: it has none. */
+/* Returns the port of @i that has the name @name, or 0 if there is none. Does not block. */
 ROLLCALL_API uint16_t rollcall_port(const struct rollcall_instance *i, const char *name);
 
-/* All healthy instances at one moment. Never changes. */
+/* An immutable snapshot of the healthy instances of a service. */
 struct rollcall_instances {
     size_t count;
-    const struct rollcall_instance *const *all; /* in the order of the registry */
+    const struct rollcall_instance *const *all; /* in the order of the server's response */
 };
 
 struct rollcall_discovery;
 
-/* Follow the healthy instances of service @name, with @tag only unless that is NULL. A change
- * arrives within milliseconds; while no server answers, the last known instances stay.
- * @changed (may be NULL) is called with the first answer and with each change; it borrows its
- * argument. *@d ends with rollcall_forget(), or with the client. */
+/* Starts to track the healthy instances of the service @name. If @tag is not NULL, only instances
+ * with that tag are included. Does not block. Changes arrive within milliseconds. While no server
+ * responds, the last known instances remain in use.
+ *
+ * @changed may be NULL. It is called after the first response and after each change, and borrows
+ * @now until it returns. rollcall_forget() or rollcall_free() frees *@d. */
 ROLLCALL_API int rollcall_discover(struct rollcall *c,
                                    const char *name,
                                    const char *tag,
@@ -216,57 +268,76 @@ ROLLCALL_API int rollcall_discover(struct rollcall *c,
                                    struct rollcall_discovery **d,
                                    struct rollcall_error *e);
 
-/* The next instance of @d: each in turn, in proportion to the weights. Waits, once, until there was
- * a first answer; from then on it never waits, and works in callbacks. Give *@i back with
- * rollcall_release(); until then it stays as it is, also when it is gone from the registry.
- * ROLLCALL_ENOTFOUND: no healthy instance. ROLLCALL_ETIMEOUT: no server has answered yet. */
+/* Selects an instance of @d by weighted round robin. *@i stays valid until rollcall_release(), even
+ * if the instance is deregistered.
+ *
+ * Blocks for up to timeout_ms until the first response has arrived, and never afterwards. In a
+ * callback, it is allowed and does not block.
+ *
+ * ROLLCALL_ENOTFOUND: the service has no healthy instance.
+ * ROLLCALL_ETIMEOUT: no server has responded yet. */
 ROLLCALL_API int rollcall_pick(struct rollcall_discovery *d,
                                const struct rollcall_instance **i,
                                struct rollcall_error *e);
+
+/* Releases the result of rollcall_pick(). @i may be NULL. Does not block. */
 ROLLCALL_API void rollcall_release(const struct rollcall_instance *i);
 
-/* All instances of @d; otherwise as rollcall_pick(), but an empty set is no error. Give *@all back
- * with rollcall_release_all(). */
+/* Returns all instances of @d in *@all, which stays valid until rollcall_release_all(). Blocks and
+ * fails like rollcall_pick(), except that an empty list is not an error. */
 ROLLCALL_API int rollcall_list(struct rollcall_discovery *d,
                                const struct rollcall_instances **all,
                                struct rollcall_error *e);
+
+/* Releases the result of rollcall_list(). @all may be NULL. Does not block. */
 ROLLCALL_API void rollcall_release_all(const struct rollcall_instances *all);
 
-/* Milliseconds since a server last confirmed what @d knows; UINT64_MAX before the first answer.
- * Below 35,000 while all is well, as servers answer at least that often. */
+/* Returns the milliseconds since a server last confirmed the instances of @d, or UINT64_MAX before
+ * the first response. The result stays below 35,000 while a server responds. Does not block. */
 ROLLCALL_API uint64_t rollcall_age_ms(struct rollcall_discovery *d);
 
-/* End @d (may be NULL). Its callback does not run any more when this returns, unless this is it. */
+/* Stops and frees @d, which may be NULL. Its callback is not called again after this function has
+ * returned. Waits for a running callback, but not for a server. It is allowed in a callback. */
 ROLLCALL_API void rollcall_forget(struct rollcall_discovery *d);
 
-/* ---- keys and values ---- */
+/* ---- KV store ---- */
 
 struct rollcall_value {
     const char *key;
-    const char *data; /* @size bytes, and a NUL behind them that does not count */
+    const char *data; /* @size bytes, followed by a NUL */
     size_t size;
-    uint64_t index; /* grows with each change of the key; for rollcall_cas() */
+    uint64_t index; /* increases with each change of the key; for rollcall_cas() */
 };
 
-/* Read @key. Waits. The caller frees *@v with rollcall_value_free(). ROLLCALL_ENOTFOUND: there is
- * no such key. ROLLCALL_ETIMEOUT, ROLLCALL_EREFUSED, as for all below. */
+/* Reads @key. Blocks for up to timeout_ms. Free *@v with rollcall_value_free().
+ *
+ * ROLLCALL_ENOTFOUND: the key does not exist.
+ * ROLLCALL_ETIMEOUT, ROLLCALL_EREFUSED: no server responded, or a server refused the request. */
 ROLLCALL_API int rollcall_get(struct rollcall *c,
                               const char *key,
                               struct rollcall_value **v,
                               struct rollcall_error *e);
-ROLLCALL_API void rollcall_value_free(struct rollcall_value *v); /* @v may be NULL */
 
-/* Write @size bytes to @key, at most 512 KiB. Waits. When a server dies meanwhile they may be
- * written twice; where others write the same key, rollcall_cas() is for that. */
+/* Frees @v, which may be NULL. Does not block. */
+ROLLCALL_API void rollcall_value_free(struct rollcall_value *v);
+
+/* Writes @size bytes, at most 512 KiB, to @key. Blocks for up to timeout_ms. A failover can repeat
+ * the write, so use rollcall_cas() if other clients write the same key.
+ *
+ * ROLLCALL_ETIMEOUT, ROLLCALL_EREFUSED: as for rollcall_get(). */
 ROLLCALL_API int rollcall_put(struct rollcall *c,
                               const char *key,
                               const void *data,
                               size_t size,
                               struct rollcall_error *e);
 
-/* Write only if the key's index is still @index; 0: only if there is no such key. Waits.
- * ROLLCALL_ECONFLICT: it is not. After ROLLCALL_EUNKNOWN, the write can still be applied: repeat
- * the call with the same @index, and after a conflict read the key to learn the outcome. */
+/* Writes like rollcall_put(), but only if the key still has the index @index. With an @index of 0,
+ * the key must not exist. Blocks for up to timeout_ms. The write is never sent twice.
+ *
+ * ROLLCALL_ECONFLICT: the key has another index.
+ * ROLLCALL_EUNKNOWN: a server failed, and the write can still be applied. Repeat the call with the
+ * same @index. If that returns ROLLCALL_ECONFLICT, read the key to learn the outcome.
+ * ROLLCALL_ETIMEOUT, ROLLCALL_EREFUSED: as for rollcall_get(). */
 ROLLCALL_API int rollcall_cas(struct rollcall *c,
                               const char *key,
                               const void *data,
@@ -274,17 +345,20 @@ ROLLCALL_API int rollcall_cas(struct rollcall *c,
                               uint64_t index,
                               struct rollcall_error *e);
 
-/* Delete @key; one that is not there is no error. Waits. */
+/* Deletes @key. A missing key is not an error. Blocks for up to timeout_ms.
+ *
+ * ROLLCALL_ETIMEOUT, ROLLCALL_EREFUSED: as for rollcall_get(). */
 ROLLCALL_API int rollcall_delete(struct rollcall *c, const char *key, struct rollcall_error *e);
 
 struct rollcall_watch;
 /* In C++, the function rollcall_watch() hides the name of the struct. */
 typedef struct rollcall_watch rollcall_watch_handle;
 
-/* Follow @key, or all keys below it when it ends with '/'. @changed is called with what is there
- * first, and again after each change (those that follow each other quickly may come as one), with
- * @count values that it borrows; 0: there is no such key. *@w ends with rollcall_unwatch(), or with
- * the client. */
+/* Starts to watch @key, or all keys with that prefix if it ends with '/'. Does not block.
+ *
+ * @changed is called with the current values, and again after each change. Changes in quick
+ * succession can be coalesced. The callback borrows the @count values until it returns. A @count of
+ * 0 means that no key exists. rollcall_unwatch() or rollcall_free() frees *@w. */
 ROLLCALL_API int rollcall_watch(struct rollcall *c,
                                 const char *key,
                                 void (*changed)(void *arg,
@@ -294,7 +368,8 @@ ROLLCALL_API int rollcall_watch(struct rollcall *c,
                                 struct rollcall_watch **w,
                                 struct rollcall_error *e);
 
-/* End @w (may be NULL). Its callback does not run any more when this returns, unless this is it. */
+/* Stops and frees @w, which may be NULL. Its callback is not called again after this function has
+ * returned. Waits for a running callback, but not for a server. It is allowed in a callback. */
 ROLLCALL_API void rollcall_unwatch(struct rollcall_watch *w);
 
 /* ---- locks ---- */
@@ -303,14 +378,18 @@ struct rollcall_lock;
 /* In C++, the function rollcall_lock() hides the name of the struct. */
 typedef struct rollcall_lock rollcall_lock_handle;
 
-/* Hold @key alone among all clients, with @value (may be NULL) as its content, and keep it: the
- * lock is renewed in the background. Waits for it @wait_ms at most (0: one try).
- * @lost (may be NULL) is called once if the lock is gone without rollcall_unlock(): an operator
- * took it away, or the last successful renewal was sent 14 s ago. Unless an operator deletes or
- * releases the key, another client acquires it 15 s after that renewal at the earliest, and 45 s
- * after it if the session expires by its TTL.
- * *@l ends with rollcall_unlock(), or with the client.
- * ROLLCALL_ECONFLICT: somebody else has it. ROLLCALL_ETIMEOUT, ROLLCALL_EREFUSED. */
+/* Acquires an exclusive lock on @key, and renews it in the background. @value becomes the key's
+ * value, and may be NULL. Blocks for up to @wait_ms while another client holds the lock. With a
+ * @wait_ms of 0, it tries once. Each request can take timeout_ms in addition. rollcall_unlock() or
+ * rollcall_free() releases and frees *@l.
+ *
+ * @lost may be NULL. It is called once if the lock is lost: either an operator has removed it, or
+ * the last successful renewal was sent 14 s ago. Unless an operator deletes or releases the key,
+ * another client acquires the lock 15 s after that renewal at the earliest. If the session expires
+ * by its TTL, that time is 45 s.
+ *
+ * ROLLCALL_ECONFLICT: another client holds the lock.
+ * ROLLCALL_ETIMEOUT, ROLLCALL_EREFUSED: as for rollcall_get(). */
 ROLLCALL_API int rollcall_lock(struct rollcall *c,
                                const char *key,
                                const char *value,
@@ -320,13 +399,13 @@ ROLLCALL_API int rollcall_lock(struct rollcall *c,
                                struct rollcall_lock **l,
                                struct rollcall_error *e);
 
-/* Returns true until the lock is lost. It reads a clock that includes suspension, so the result is
- * correct even if @lost has not run yet. Call it before each step of the protected work. In a
- * forked child it returns false. */
+/* Returns true until the lock is lost. Call it before each step of the protected work. It reads a
+ * clock that includes suspension, so the result is correct even if @lost has not run yet. In a
+ * forked child, it returns false. Does not block. */
 ROLLCALL_API bool rollcall_locked(struct rollcall_lock *l);
 
-/* Release @l (may be NULL) and end it. Waits twice timeout_ms at most. In a callback it does not
- * wait, and the lock remains until its session expires. */
+/* Releases the lock and frees @l, which may be NULL. Blocks for up to twice timeout_ms. In a
+ * callback, it does not block, and the lock remains until its session expires. */
 ROLLCALL_API void rollcall_unlock(struct rollcall_lock *l);
 
 #ifdef __cplusplus
