@@ -66,7 +66,8 @@ void liveness_read(struct liveness *out,
         if (!critical && (ttl || own_port != 0 || check.probe.kind == REG_PROBE_SCRIPT)) {
             responds = true;
         }
-        if (reg_is_maintenance(&check) || (ttl && critical && awaits_expiry(&check, has_outputs))) {
+        if (reg_is_operator_maintenance(&check) ||
+            (ttl && critical && awaits_expiry(&check, has_outputs))) {
             out->exempt = true;
         }
         has_ttl = has_ttl || ttl;

@@ -29,7 +29,8 @@ enum liveness_state {
 
 struct liveness {
     enum liveness_state state;
-    bool exempt; /* it is in maintenance, or has a critical TTL check that has not expired */
+    /* It is in an operator's maintenance, or has a critical TTL check that has not expired. */
+    bool exempt;
     /* Private. */
     char target[URL_HOST_MAX + sizeof "[]:65535"];
     struct reg_remote_probe probe;

@@ -41,6 +41,7 @@ static const struct maintenance_kind service_kind = {
 struct maintenance {
     const struct maintenance_kind *kind;
     bool enable;
+    bool is_drain; /* the request begins or ends a drain */
     bool has_warned;
     bool has_proposed;
     struct rd remaining; /* the length-prefixed IDs of the host's further instances */
@@ -48,7 +49,7 @@ struct maintenance {
 
 static void maintenance_act_on_host(struct api_req *r, struct target_call *call);
 
-/* Reads ?enable. Returns false after responding with 400. */
+/* Reads ?enable and ?reason. Returns false after responding with 400. */
 static bool maintenance_parse_enable(struct api_req *r, struct maintenance *maintenance)
 {
     struct slice value;
@@ -62,6 +63,7 @@ static bool maintenance_parse_enable(struct api_req *r, struct maintenance *main
                         value.len == 0 ? "" : value.p);
         return false;
     }
+    maintenance->is_drain = slice_is(api_value(r, "reason"), DRAIN_REASON);
     return true;
 }
 
@@ -121,12 +123,27 @@ static void maintenance_enable(struct api_req *r,
 /* Returns true if enabling maintenance must replace @check, which has its ID. A restored Consul
  * snapshot has such checks without an owner, and `services import` first registers a TTL check.
  * A period of x/maintenance can end earlier, and the state machine moves it to another ID.
- * The drain of `rollcall run` ends with its program, so it yields to any other @reason. */
-static bool maintenance_is_placeholder(const struct reg_check *check, struct slice reason)
+ * A drain ends with its program. */
+static bool maintenance_is_placeholder(const struct reg_check *check)
 {
     return check->probe.kind == REG_PROBE_TTL || check->origin == REG_ORIGIN_CATALOG ||
-           (slice_is(check->notes, DRAIN_REASON) && !slice_is(reason, DRAIN_REASON)) ||
-           reg_maintenance_until(check) != 0 || reg_maintenance_period(check).len > 0;
+           reg_is_drain(check) || reg_maintenance_until(check) != 0 ||
+           reg_maintenance_period(check).len > 0;
+}
+
+/* Returns true if the request must replace or delete @stored, which has its check ID. A drain never
+ * changes an operator's maintenance. It may use the ID of a period, which then gets another one. */
+static bool maintenance_changes(const struct maintenance *maintenance,
+                                const struct reg_check *stored)
+{
+    if (!maintenance->is_drain) {
+        return !maintenance->enable || maintenance_is_placeholder(stored);
+    }
+    if (reg_is_drain(stored)) {
+        return !maintenance->enable || stored->origin == REG_ORIGIN_CATALOG;
+    }
+    return maintenance->enable &&
+           (!reg_is_operator_maintenance(stored) || reg_maintenance_period(stored).len > 0);
 }
 
 /* Returns a warning if @target stays in maintenance without the check @check_id, or else if that
@@ -185,7 +202,7 @@ static void maintenance_warn(struct api_req *r,
 /* Responds to a request that has no further change to propose. */
 static void maintenance_finish(struct api_req *r, struct maintenance *maintenance)
 {
-    if (!maintenance->enable && !maintenance->has_proposed) {
+    if (!maintenance->enable && !maintenance->is_drain && !maintenance->has_proposed) {
         maintenance_warn(r, maintenance, "maintenance mode was not enabled");
     }
     api_reply_empty(r);
@@ -201,13 +218,13 @@ static bool maintenance_propose(struct api_req *r,
     buf_add_str(text, maintenance->kind->check_prefix);
     buf_add_slice(text, target->id);
     const struct slice check_id = buf_slice(text);
-    const struct slice reason = api_value(r, "reason");
 
     struct reg_check stored;
     reg_read_begin(r->reader);
-    const bool is_enabled = reg_check_find(r->reader, target->node, check_id, &stored) &&
-                            !(maintenance->enable && maintenance_is_placeholder(&stored, reason));
-    const char *warning = maintenance->enable || maintenance->has_warned
+    const bool changes = reg_check_find(r->reader, target->node, check_id, &stored)
+                             ? maintenance_changes(maintenance, &stored)
+                             : maintenance->enable;
+    const char *warning = maintenance->enable || maintenance->is_drain || maintenance->has_warned
                               ? NULL
                               : maintenance_period_warning(r->reader, target, check_id);
     reg_read_end(r->reader);
@@ -218,7 +235,7 @@ static bool maintenance_propose(struct api_req *r,
     }
     maintenance_warn(r, maintenance, warning);
 
-    if (is_enabled == maintenance->enable) {
+    if (!changes) {
         return false;
     }
     maintenance->has_proposed = true;

@@ -116,7 +116,7 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
     /* Until an upgrade is finalized an instance has one check, which keeps the later end. */
     const bool replaces =
         bulk->started_period.len == 0 && reg_check_find(r->reader, s->node, id, &old);
-    if (replaces && slice_eq(old.service_id, s->id) && slice_is(old.status, "critical") &&
+    if (replaces && slice_eq(old.service_id, s->id) && reg_is_operator_maintenance(&old) &&
         reg_maintenance_period(&old).len == 0 &&
         !reg_maintenance_ends_before(reg_maintenance_end_ns(&old, bulk->now), bulk->until_ns)) {
         return true;
@@ -198,9 +198,10 @@ static bool resume_check(struct api_req *r,
     }
     struct reg_check current;
     const bool is_period = reg_maintenance_period(&check).len > 0;
-    const bool is_active =
-        !is_period && reg_check_find(r->reader, s->node, check.check_id, &current) &&
-        reg_maintenance_period(&current).len == 0 && !period_ends_before(r, &current, &check);
+    const bool is_active = !is_period &&
+                           reg_check_find(r->reader, s->node, check.check_id, &current) &&
+                           !reg_is_drain(&current) && reg_maintenance_period(&current).len == 0 &&
+                           !period_ends_before(r, &current, &check);
     if (is_active || bulk_of(r)->dry_run) {
         return true;
     }

@@ -105,6 +105,17 @@ static void checks_register(struct reg *r,
     buf_fini(&record);
 }
 
+/* Returns true if @check is a drain that would replace an operator's maintenance. Its sender has
+ * not seen that maintenance: the requests were concurrent, or a client agent was disconnected. */
+static bool checks_drain_yields(struct reg *r, struct slice node, const struct reg_check *check)
+{
+    struct reg_check stored;
+    return r->feature_version >= FEATURE_DRAIN_YIELDS && r->cache == NULL && reg_is_drain(check) &&
+           rows_find_check(r, node, check->check_id, &stored) &&
+           slice_eq(stored.service_id, check->service_id) && reg_is_operator_maintenance(&stored) &&
+           reg_maintenance_period(&stored).len == 0;
+}
+
 /* Registers a maintenance check without replacing another period (maintenance.h). */
 static void checks_register_maintenance(struct reg *r,
                                         const struct reg_register *c,
@@ -130,10 +141,10 @@ static void checks_register_maintenance(struct reg *r,
 void catalog_register_checks(struct reg *r, const struct reg_register *c)
 {
     for (unsigned i = 0; i < c->n_checks; i++) {
-        if (reg_is_maintenance(&c->checks[i])) {
-            checks_register_maintenance(r, c, &c->checks[i]);
-        } else {
+        if (!reg_is_maintenance(&c->checks[i])) {
             checks_register(r, c, &c->checks[i]);
+        } else if (!checks_drain_yields(r, c->node.name, &c->checks[i])) {
+            checks_register_maintenance(r, c, &c->checks[i]);
         }
     }
 }

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "base/date.h"
+#include "base/net/drain_reason.h"
 #include "base/text/json_emit.h"
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/commands.h"
@@ -24,6 +25,17 @@ bool reg_is_maintenance(const struct reg_check *c)
     return slice_is(c->check_id, "_node_maintenance") ||
            slice_starts(c->check_id, SLICE_LIT("_node_maintenance:")) ||
            slice_starts(c->check_id, SLICE_LIT(SERVICE_PREFIX));
+}
+
+bool reg_is_drain(const struct reg_check *check)
+{
+    return reg_is_maintenance(check) && slice_is(check->notes, DRAIN_REASON);
+}
+
+bool reg_is_operator_maintenance(const struct reg_check *check)
+{
+    return reg_is_maintenance(check) && !slice_is(check->notes, DRAIN_REASON) &&
+           reg_status_of(check->status) == REG_CRITICAL;
 }
 
 bool reg_check_is_local(struct reg_reader *rd, const struct reg_check *check)

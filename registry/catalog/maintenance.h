@@ -20,6 +20,10 @@
 
 /* Is @c the maintenance of a node, or of an instance? */
 bool reg_is_maintenance(const struct reg_check *c);
+/* Returns true if @check is the maintenance with which a program drains itself before it stops. */
+bool reg_is_drain(const struct reg_check *check);
+/* Returns true if @check is active maintenance other than a drain. */
+bool reg_is_operator_maintenance(const struct reg_check *check);
 /* Returns true if the agent endpoints and local aliases include @check. They include the agent's
  * own checks, and the maintenance of a client agent or its instance that the catalog owns.
  * Call it inside a read transaction. */
