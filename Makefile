@@ -143,6 +143,7 @@ endef
 %/test_agent_reload: WRAP = $(addprefix -Wl$(comma)--wrap=,\
 	$(shell sed -n 's/^WRAP(\(.*\));/\1/p' tests/unit/agent/daemon/test_agent_reload.c))
 %/test_api_evicted_lookup: WRAP := -Wl,--wrap=reg_cache_contains,--wrap=forward_start
+%/test_api_heartbeat_reads: WRAP := -Wl,--wrap=mdb_get,--wrap=mdb_cursor_get
 %/test_api_id_race: WRAP := -Wl,--wrap=reg_read_end
 %/test_client_memory: WRAP := -Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc,--wrap=strdup
 $(eval $(call variant,obj,$(CC),-O2 -D_FORTIFY_SOURCE=2))

@@ -136,7 +136,7 @@ static bool alias_belongs_to_other_host(struct reg_reader *reader,
         return false;
     }
     return reg_owned_departed(reader, own->address, target->id) &&
-           reg_owned_find_of(reader, target->address, reg_owned_said(own->id, own->address), NULL,
+           reg_owned_find_at(reader, target->address, shared_id_plain(own->id, own->address), NULL,
                              &counterpart);
 }
 
@@ -153,11 +153,11 @@ static bool alias_find(struct hc_check *check,
     struct reg_service own;
     bool has =
         check->service_id.len > 0 && reg_service_find(reader, check->node, check->service_id, &own);
-    if (has && reg_owned_find_of(reader, own.address, id, NULL, found)) {
+    if (has && reg_owned_find_at(reader, own.address, id, NULL, found)) {
         *node = found->node; /* a sidecar means the service on its own host */
         return true;
     }
-    if (!reg_owned_find_beside(reader, *node, id, has ? own.address : slice_of("", 0), found) ||
+    if (!reg_owned_find_nearest(reader, *node, id, has ? own.address : slice_of("", 0), found) ||
         (has && alias_belongs_to_other_host(reader, &own, found))) {
         return false;
     }

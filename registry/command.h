@@ -114,7 +114,7 @@ enum {
      * @authorized_index. Servers before FEATURE_AUTHORIZED_INDEX cannot decode such a command. */
     REG_REG_REPLACE_AUTHORIZED = 1 << 24,
     /* Reject with E_BUSY the ID of a cluster-owned instance at another address, or of one of its
-     * checks. The sender then chooses another ID (owned.h). */
+     * checks. The sender then chooses another ID (shared_id.h). */
     REG_REG_OWN_IDS = 1024,
     /* The sender is the instance's own host, not a registrar (departed.h). REG_REG_OWN_IDS implies
      * this. Older servers ignore the flag. */

@@ -14,7 +14,7 @@ enum { SILENT_INTERVAL_MS = 2000, INTERVAL_MS = 5000, ESTABLISHED_INTERVAL_MS = 
 static uint64_t shared_group_of(const struct reg_service *s)
 {
     const uint64_t name = reg_watch_key(REG_W_SERVICE, s->name); /* ignores the case */
-    return hash64(hash64_mix(name), reg_owned_said(s->id, s->address));
+    return hash64(hash64_mix(name), shared_id_plain(s->id, s->address));
 }
 
 static int compare_numbers(uint64_t a, uint64_t b)

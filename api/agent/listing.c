@@ -94,5 +94,5 @@ void listing_end(struct listing *listing)
 
 struct slice listing_id(const struct listing *listing, struct slice id)
 {
-    return listing->host.len > 0 ? reg_owned_said(id, listing->host) : id;
+    return listing->host.len > 0 ? shared_id_plain(id, listing->host) : id;
 }

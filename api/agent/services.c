@@ -115,7 +115,7 @@ static void registration_avoid_failed_node(struct api_req *r, struct reg_registe
     struct reg_service stored;
     if (reg_check_find(r->reader, command->node.name, SLICE_LIT("serfHealth"), &liveness) &&
         reg_status_of(liveness.status) == REG_CRITICAL &&
-        (reg_owned_find_of(r->reader, service->address, service->id, NULL, &stored) ||
+        (reg_owned_find_at(r->reader, service->address, service->id, NULL, &stored) ||
          (reg_owned_find(r->reader, service->id, NULL, &stored) &&
           reg_owned_same(&stored, service)))) {
         command->node.name = api_copy(r, stored.node);

@@ -19,15 +19,14 @@ static bool shared_ids_is_readable(const struct api_req *r, const struct reg_ser
 
 static bool shared_ids_has_suffix(struct slice id, struct slice client)
 {
-    return id.len > client.len && id.p[id.len - client.len - 1] == '@' &&
-           slice_eq(slice_from(id, id.len - client.len), client);
+    return slice_eq(shared_id_parse(id).address, client);
 }
 
 /* Returns @id unchanged if the result would be too long. */
 static struct slice shared_ids_add_suffix(struct api_req *r, struct slice id, struct slice client)
 {
-    struct reg_apart storage;
-    const struct slice suffixed = reg_owned_apart(&storage, id, client);
+    struct shared_id_text storage;
+    const struct slice suffixed = shared_id_format((struct shared_id){id, client}, &storage);
     return suffixed.len > 0 ? api_copy(r, suffixed) : id;
 }
 
@@ -54,7 +53,7 @@ static bool shared_ids_is_foreign_check(struct reg_reader *reader,
         return false;
     }
     const bool is_replaced =
-        owner->is_unique && slice_eq(reg_owned_said(other.id, other.address), owner->service_id);
+        owner->is_unique && slice_eq(shared_id_plain(other.id, other.address), owner->service_id);
     return other.origin == REG_ORIGIN_CLUSTER && !reg_same_ip(other.address, owner->client) &&
            !is_replaced;
 }
@@ -67,7 +66,7 @@ static struct slice shared_ids_select_check_id(struct api_req *r,
         return id;
     }
     struct reg_check stored;
-    if (reg_owned_find_check_of(r->reader, owner->client, id, NULL, &stored) &&
+    if (reg_owned_find_check_at(r->reader, owner->client, id, NULL, &stored) &&
         slice_eq(stored.service_id, owner->service_id)) {
         return api_copy(r, stored.check_id);
     }
@@ -118,6 +117,23 @@ struct slice shared_ids_added_check_id(struct api_req *r,
 
 /* ---- Instances ---- */
 
+/* Finds a cluster-owned instance that is stored under @id, and has another address than @address.
+ */
+static bool shared_ids_find_elsewhere(struct reg_reader *reader,
+                                      struct slice address,
+                                      struct slice id,
+                                      struct reg_service *out)
+{
+    struct shared_id_iter it;
+    bool found = false;
+    shared_id_search(reader, &it, id, SHARED_ID_EXACT);
+    while (!found && shared_id_next(&it, out)) {
+        found = !reg_same_ip(out->address, address);
+    }
+    shared_id_end(&it);
+    return found;
+}
+
 /* Keeps the stored ID of a registered instance, and selects a free ID for a new one. */
 static void shared_ids_assign_service(struct api_req *r,
                                       struct reg_register *command,
@@ -127,9 +143,9 @@ static void shared_ids_assign_service(struct api_req *r,
     const struct slice id = command->service.id;
     struct reg_service own;
     struct reg_service other;
-    const bool is_registered = reg_owned_find_of(r->reader, client, id, r->acl, &own);
+    const bool is_registered = reg_owned_find_at(r->reader, client, id, r->acl, &own);
     const bool is_shared = (command->flags & REG_REG_UNIQUE_ID) == 0 &&
-                           reg_owned_find_other(r->reader, client, id, &other);
+                           shared_ids_find_elsewhere(r->reader, client, id, &other);
     if (is_registered && is_shared && slice_eq(own.id, id)) {
         /* Both are stored under the plain ID, on different servers, so this one must not move. */
         command->node.name = api_copy(r, own.node);
@@ -162,7 +178,7 @@ static void shared_ids_warn(struct api_req *r,
         if (!slice_eq(other.address, service->address)) {
             advise_shared_id(advice, service->id, other.address, slice_of(NULL, 0));
         }
-    } else if (reg_owned_find_other(r->reader, service->address, service->id, &other) &&
+    } else if (shared_ids_find_elsewhere(r->reader, service->address, service->id, &other) &&
                shared_ids_is_readable(r, &other)) {
         advise_doubtful_id(advice, service->id, other.address);
     }

@@ -208,7 +208,7 @@ static bool is_registered(struct restore *p, const struct reg_service *s)
     }
     return deregistration_is_move(p->now, s, &other) ||
            (s->origin == REG_ORIGIN_CLUSTER &&
-            reg_owned_find_of(p->now, s->address, s->id, NULL, &other));
+            reg_owned_find_at(p->now, s->address, s->id, NULL, &other));
 }
 
 /* Returns whether the client agent that @s has in the view of the history reader was replaced. */

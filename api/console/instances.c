@@ -97,7 +97,7 @@ static void instances_each(struct api_req *r, struct listing *l)
     }
     while (reg_instances_next(&it, &s)) {
         if ((service.len == 0 || node.len == 0 || slice_ieq(s.node, node)) &&
-            (id.len == 0 || slice_eq(s.id, id) || slice_eq(reg_owned_said(s.id, s.address), id))) {
+            (id.len == 0 || slice_eq(s.id, id) || slice_eq(shared_id_plain(s.id, s.address), id))) {
             add_instance_row(r, l, &s, transitions, address);
         }
     }

@@ -246,8 +246,14 @@ static const char *authorize_alias(struct api_req *r, struct slice host, const s
     }
     struct buf *names = api_buf(r);
     struct slice name = service_name(r, node.len == 0 ? host : node, c->probe.target);
+    struct shared_id_iter targets;
+    struct reg_service target;
     reg_read_begin(r->reader);
-    reg_owned_names(r->reader, c->probe.target, names);
+    shared_id_search(r->reader, &targets, c->probe.target, SHARED_ID_ALL);
+    while (shared_id_next(&targets, &target)) {
+        buf_put_bytes(names, target.name);
+    }
+    shared_id_end(&targets);
     reg_read_end(r->reader);
     if (name.len > 0 || names->len == 0) {
         denial = api_denial_stored(r, ACL_SERVICE, name, ACL_READ);
@@ -296,7 +302,7 @@ const char *authorize_agent_register(struct api_req *r, const struct reg_registe
     struct buf *names = api_buf(r);
     if (r->server->cluster_owned) {
         reg_read_begin(r->reader);
-        reg_owned_rivals(r->reader, &c->service, names);
+        reg_owned_displaced_names(r->reader, &c->service, names);
         reg_read_end(r->reader);
     }
     struct rd it = rd_of(buf_slice(names));

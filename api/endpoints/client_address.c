@@ -201,7 +201,7 @@ static bool id_names_host(const struct reg_service *s, struct slice host)
     char text[16];
     (void)snprintf(text, sizeof text, "%d", (int)s->port);
     const struct slice port = slice_str(text);
-    const struct slice id = reg_owned_said(s->id, s->address);
+    const struct slice id = shared_id_plain(s->id, s->address);
     if (slice_ieq(id, s->name) || is_plain_word(host)) {
         return false;
     }

@@ -68,7 +68,7 @@ void ownership_locate_service(struct api_req *r,
     }
     struct reg_service service;
     reg_read_begin(r->reader);
-    if (reg_owned_find_beside(r->reader, *node, id, address, &service) &&
+    if (reg_owned_find_nearest(r->reader, *node, id, address, &service) &&
         !slice_ieq(service.node, *node) &&
         (address.len == 0 || slice_eq(address, service.address))) {
         *node = api_copy(r, service.node);

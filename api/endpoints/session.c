@@ -160,7 +160,7 @@ static struct reg_list listed(struct api_req *r, struct reg_list list, bool pair
         return list;
     }
     const struct resolver_caller caller = ownership_caller(r);
-    struct reg_apart storage;
+    struct shared_id_text storage;
     reg_list_begin(&out, api_buf(r));
     reg_read_begin(r->reader);
     while (reg_list_next(&it, &id)) {

@@ -70,10 +70,10 @@ bool report_is_deregistered(struct restore_report *report, struct slice row)
     if (reg_service_decode(row, &saved) != 0 || saved.origin != REG_ORIGIN_CLUSTER) {
         return false;
     }
-    const struct slice id = reg_owned_said(saved.id, saved.address);
+    const struct slice id = shared_id_plain(saved.id, saved.address);
     reg_read_begin(report->reader);
     const bool deregistered = reg_owned_departed(report->reader, saved.address, id) &&
-                              !reg_owned_find_of(report->reader, saved.address, id, NULL, &current);
+                              !reg_owned_find_at(report->reader, saved.address, id, NULL, &current);
     reg_read_end(report->reader);
     report->deregistered += deregistered;
     return deregistered;

@@ -124,7 +124,7 @@ void departed_note(struct reg *r, const struct reg_service *s)
     if (s->origin != REG_ORIGIN_CLUSTER) {
         return;
     }
-    const struct slice id = reg_owned_said(s->id, s->address);
+    const struct slice id = shared_id_plain(s->id, s->address);
     if (tombstone_key(&tombstone, id, s->address) &&
         !expiring_find(r->tx, mark_key(&mark, id), &unused)) {
         departed_put(r, key_slice(&tombstone));
@@ -146,7 +146,7 @@ void departed_note_registrar(struct reg *r, struct slice id)
 void departed_note_replaced(struct reg *r, const struct reg_service *s, bool by_registrar)
 {
     struct key k;
-    const struct slice id = reg_owned_said(s->id, s->address);
+    const struct slice id = shared_id_plain(s->id, s->address);
     if (by_registrar) { /* first, so that this registration does not override the tombstone */
         departed_put(r, mark_key(&k, id));
     }

@@ -42,11 +42,11 @@ bool handover_is_client_node(struct reg *r, struct slice node)
 /* Returns the ID of the registered check that corresponds to @old, or an empty slice. */
 static struct slice handover_defined_id(const struct handover *h, const struct reg_check *old)
 {
-    const struct slice wanted = reg_owned_said(old->check_id, h->address);
+    const struct slice wanted = shared_id_plain(old->check_id, h->address);
     for (unsigned i = 0; i < h->command->n_checks; i++) {
         const struct reg_check *check = &h->command->checks[i];
         if (slice_eq(check->service_id, h->command->service.id) &&
-            slice_eq(reg_owned_said(check->check_id, h->address), wanted)) {
+            slice_eq(shared_id_plain(check->check_id, h->address), wanted)) {
             return check->check_id;
         }
     }
@@ -222,7 +222,7 @@ static void handover_to_client(struct reg *r, const struct reg_register *c)
     struct buf storage = BUF_INIT;
     struct buf servers = BUF_INIT;
     struct reg_node node;
-    struct reg_apart with_suffix;
+    struct shared_id_text with_suffix;
     struct handover h = {.r = r,
                          .command = c,
                          .address = c->service.address,
@@ -235,7 +235,8 @@ static void handover_to_client(struct reg *r, const struct reg_register *c)
     for (struct rd it = rd_of(buf_slice(&servers)); rd_left(&it) > 0;) {
         const struct slice server = rd_bytes(&it);
         handover_try(&h, server, h.id);
-        handover_try(&h, server, reg_owned_apart(&with_suffix, h.id, h.address));
+        handover_try(&h, server,
+                     shared_id_format((struct shared_id){h.id, h.address}, &with_suffix));
     }
     buf_fini(&servers);
     buf_fini(&storage);
@@ -247,7 +248,7 @@ static void handover_to_server(struct reg *r, const struct reg_register *c)
     const struct handover h = {.r = r,
                                .command = c,
                                .address = c->service.address,
-                               .id = reg_owned_said(c->service.id, c->service.address)};
+                               .id = shared_id_plain(c->service.id, c->service.address)};
     addresses_nodes_using(r->tx, h.address, NODES_AT_ADDRESS_MAX, &nodes);
     stored_must(buf_ok(&nodes) ? 0 : E_NOMEM, "list of nodes");
     const bool ambiguous = handover_is_ambiguous(&h, buf_slice(&nodes));
@@ -280,7 +281,7 @@ bool reg_handover_find(struct reg_reader *rd, const struct reg_service *s, struc
     if (s->origin != REG_ORIGIN_CLUSTER) {
         return reg_origin_is_agent(s->origin) && reg_node_is_client_agent(rd, s->node) &&
                reg_node_find(rd, s->node, &node) &&
-               reg_owned_find_of(rd, node.address, s->id, NULL, out) &&
+               reg_owned_find_at(rd, node.address, s->id, NULL, out) &&
                out->create_index == s->create_index;
     }
     uint8_t ip[IP_MAX];
@@ -293,7 +294,7 @@ bool reg_handover_find(struct reg_reader *rd, const struct reg_service *s, struc
     reg_nodes_at(rd, &it, ip, size);
     for (unsigned n = 0; !found && n < NODES_AT_ADDRESS_MAX && reg_nodes_next(&it, &node); n++) {
         found = reg_node_is_client_agent(rd, node.name) &&
-                reg_service_find(rd, node.name, reg_owned_said(s->id, s->address), out) &&
+                reg_service_find(rd, node.name, shared_id_plain(s->id, s->address), out) &&
                 out->create_index == s->create_index;
     }
     reg_iter_end(&it);

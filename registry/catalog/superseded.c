@@ -19,7 +19,7 @@ COMMAND_CODEC(reg_supersede,
 
 static struct slice plain_id(const struct reg_service *s)
 {
-    return reg_owned_said(s->id, s->address);
+    return shared_id_plain(s->id, s->address);
 }
 
 bool reg_is_replaced_by(const struct reg_service *other, const struct reg_service *s)
@@ -36,32 +36,15 @@ void reg_each_replaced(struct reg_reader *rd,
                        void (*visit)(void *arg, const struct reg_service *old),
                        void *arg)
 {
-    struct reg_iter servers;
-    struct reg_iter entries;
-    struct reg_service server;
+    struct shared_id_iter it;
     struct reg_service old;
-    struct buf prefix = BUF_INIT;
-    buf_add_slice(&prefix, plain_id(s));
-    buf_add_char(&prefix, '@');
-    stored_must(buf_ok(&prefix) ? 0 : E_NOMEM, "service ID");
-    reg_instances(rd, &servers, SLICE_LIT("consul"));
-    while (reg_instances_next(&servers, &server)) {
-        if (server.origin != REG_ORIGIN_SYSTEM) {
-            continue;
-        }
-        if (reg_service_find(rd, server.node, plain_id(s), &old) && reg_is_replaced_by(&old, s)) {
+    shared_id_search(rd, &it, plain_id(s), SHARED_ID_ALL);
+    while (shared_id_next(&it, &old)) {
+        if (reg_is_replaced_by(&old, s)) {
             visit(arg, &old);
         }
-        reg_node_services_like(rd, &entries, server.node, buf_slice(&prefix));
-        while (reg_node_services_next(&entries, &old)) {
-            if (reg_is_replaced_by(&old, s)) {
-                visit(arg, &old);
-            }
-        }
-        reg_iter_end(&entries);
     }
-    reg_iter_end(&servers);
-    buf_fini(&prefix);
+    shared_id_end(&it);
 }
 
 struct siblings {
@@ -95,7 +78,8 @@ static bool siblings_visit(void *arg, const struct reg_service *s)
     return found->count < found->count_max;
 }
 
-/* Finds up to @count_max other entries with the ID of @s. The caller frees @found->entries. */
+/* Finds up to @count_max other entries with the ID of @s. The caller frees @found->entries.
+ * shared_id_search() needs a reader, which would not see the writes of the current command. */
 static void siblings_find(struct reg *r,
                           const struct reg_service *s,
                           unsigned count_max,
@@ -104,8 +88,7 @@ static void siblings_find(struct reg *r,
     struct buf nodes = BUF_INIT;
     struct buf prefix = BUF_INIT;
     struct reg_service other;
-    buf_add_slice(&prefix, plain_id(s));
-    buf_add_char(&prefix, '@');
+    shared_id_append(&prefix, (struct shared_id){.plain = plain_id(s)});
     stored_must(buf_ok(&prefix) ? 0 : E_NOMEM, "service ID");
     *found = (struct siblings){
         .of = s, .prefix = buf_slice(&prefix), .entries = BUF_INIT, .count_max = count_max};

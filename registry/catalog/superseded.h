@@ -1,7 +1,7 @@
 /* Superseded instances: cluster-owned entries whose ID has been registered again at another
  * address.
  *
- * Entries share an ID if they are equal without the address suffix (reg_owned_said()). An older
+ * Entries share an ID if they are equal without the address suffix (shared_id_plain()). An older
  * entry is removed in one of two ways, both from FEATURE_SUPERSEDED_INSTANCES on:
  *
  * - REG_CMD_SUPERSEDE removes it after the leader has found that it no longer responds

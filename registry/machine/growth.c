@@ -214,7 +214,7 @@ void estimate_registration(struct estimate *e, const struct reg_decoded *d)
     if ((c->flags & REG_REG_SERVICE) != 0) {
         const bool unique = (c->flags & REG_REG_UNIQUE_ID) != 0; /* replaces any address */
         if ((unique || (c->flags & REG_REG_MOVE) != 0) &&
-            reg_owned_find_beside(e->rd, node, c->service.id, c->service.address, &moved) &&
+            reg_owned_find_nearest(e->rd, node, c->service.id, c->service.address, &moved) &&
             (unique || reg_owned_same(&moved, &c->service))) {
             node = moved.node;
         }

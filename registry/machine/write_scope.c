@@ -135,7 +135,7 @@ static void scope_other_servers(struct scope_walk *walk, const struct reg_regist
         return;
     }
     struct buf names = BUF_INIT;
-    reg_owned_rivals(walk->reader, &c->service, &names);
+    reg_owned_displaced_names(walk->reader, &c->service, &names);
     stored_must(buf_ok(&names) ? 0 : E_NOMEM, "list of services");
     for (struct rd in = rd_of(buf_slice(&names)); rd_left(&in) > 0;) {
         scope_require(walk, ACL_SERVICE, rd_bytes(&in));

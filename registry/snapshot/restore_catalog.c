@@ -202,14 +202,15 @@ static bool inherits(const struct merge *m, struct slice node, uint8_t origin)
 static bool has_successor_on(struct reg *r, struct slice server, const struct reg_service *s)
 {
     struct reg_service live;
-    struct reg_apart room;
+    struct shared_id_text room;
     if (rows_find_service(r, server, s->id, &live) &&
         (live.origin == REG_ORIGIN_CLUSTER || s->origin == REG_ORIGIN_CLUSTER)) {
         return true;
     }
-    const struct slice plain = reg_owned_said(s->id, s->address);
+    const struct slice plain = shared_id_plain(s->id, s->address);
     const struct slice other_id =
-        plain.len < s->id.len ? plain : reg_owned_apart(&room, s->id, s->address);
+        plain.len < s->id.len ? plain
+                              : shared_id_format((struct shared_id){s->id, s->address}, &room);
     return other_id.len > 0 && rows_find_service(r, server, other_id, &live) &&
            reg_same_ip(live.address, s->address);
 }
@@ -224,7 +225,7 @@ static bool has_successor_on_agent(const struct merge *m,
     struct reg *r = m->r;
     struct buf nodes = BUF_INIT;
     struct reg_node node;
-    struct reg_service moved = {.id = reg_owned_said(s->id, s->address),
+    struct reg_service moved = {.id = shared_id_plain(s->id, s->address),
                                 .origin = REG_ORIGIN_AGENT};
     struct reg_service live;
     bool found = false;

@@ -15,8 +15,6 @@
  * to other IDs, because a check without a suffix has no other ID. */
 #include "api/agent/resolver/resolver.h"
 
-#include <string.h>
-
 #include "registry/acl.h"
 #include "registry/catalog/maintenance.h"
 
@@ -68,37 +66,21 @@ static bool resolver_service_by_suffix(struct reg_reader *reader,
                                        struct slice id,
                                        struct reg_service *out)
 {
-    const char *at = id.len == 0 ? NULL : memrchr(id.p, '@', id.len);
-    if (at == NULL) {
-        return false;
-    }
-    const size_t length = (size_t)(at - id.p);
-    return reg_owned_find_of(reader, slice_from(id, length + 1), slice_of(id.p, length),
-                             caller->acl, out);
+    const struct shared_id parts = shared_id_parse(id);
+    return reg_owned_find_at(reader, parts.address, parts.plain, caller->acl, out);
 }
 
-/* Appends those of the length-prefixed @ids that the caller may read. */
-static void resolver_list_readable(struct reg_reader *reader,
-                                   const struct resolver_caller *caller,
-                                   struct slice ids,
-                                   struct buf *out)
+/* Applies rule 5. */
+static bool resolver_sole_service(struct reg_reader *reader,
+                                  struct slice id,
+                                  struct reg_service *out)
 {
-    struct rd it = rd_of(ids);
-    unsigned count = 0;
-    while (rd_left(&it) > 0) {
-        const struct slice id = rd_bytes(&it);
-        struct reg_service service;
-        if (!reg_owned_find(reader, id, NULL, &service) ||
-            !acl_may(caller->acl, ACL_SERVICE, service.name, ACL_READ)) {
-            continue;
-        }
-        if (count++ == CANDIDATES_MAX) {
-            buf_add_str(out, " ...");
-            return;
-        }
-        buf_add_str(out, ", ");
-        buf_add_slice(out, id);
-    }
+    struct shared_id_iter it;
+    struct reg_service second;
+    shared_id_search(reader, &it, id, SHARED_ID_SUFFIXED);
+    const bool is_sole = shared_id_next(&it, out) && !shared_id_next(&it, &second);
+    shared_id_end(&it);
+    return is_sole;
 }
 
 /* Returns true, and appends the candidates, if @found is one of several instances with @id. */
@@ -112,16 +94,28 @@ static bool resolver_is_ambiguous(struct reg_reader *reader,
         reg_same_ip(found->address, caller->address)) {
         return false;
     }
-    struct buf others = BUF_INIT;
-    reg_owned_ids_apart(reader, id, &others);
-    const bool is_ambiguous = others.len > 0;
+    struct shared_id_iter it;
+    struct reg_service other;
+    shared_id_search(reader, &it, id, SHARED_ID_SUFFIXED);
+    const bool is_ambiguous = shared_id_next(&it, &other);
     if (is_ambiguous) {
-        buf_add_slice(candidates, id);
-        buf_add_char(candidates, '@');
-        buf_add_slice(candidates, found->address);
-        resolver_list_readable(reader, caller, buf_slice(&others), candidates);
+        shared_id_append(candidates, (struct shared_id){id, found->address});
     }
-    buf_fini(&others);
+    unsigned count = 0;
+    for (bool more = is_ambiguous; more; more = shared_id_next(&it, &other)) {
+        /* The caller must be allowed to read the instance that the listed ID selects. */
+        if (!reg_owned_find(reader, other.id, NULL, &other) ||
+            !acl_may(caller->acl, ACL_SERVICE, other.name, ACL_READ)) {
+            continue;
+        }
+        if (count++ == CANDIDATES_MAX) {
+            buf_add_str(candidates, " ...");
+            break;
+        }
+        buf_add_str(candidates, ", ");
+        buf_add_slice(candidates, other.id);
+    }
+    shared_id_end(&it);
     return is_ambiguous;
 }
 
@@ -132,7 +126,7 @@ enum target_match resolver_find_service(struct reg_reader *reader,
                                         struct buf *candidates)
 {
     if (caller->cluster_owned &&
-        reg_owned_find_of(reader, caller->address, id, resolver_writer(caller), out)) {
+        reg_owned_find_at(reader, caller->address, id, resolver_writer(caller), out)) {
         return TARGET_OWN;
     }
     if (resolver_was_deregistered(reader, caller, id)) {
@@ -144,7 +138,7 @@ enum target_match resolver_find_service(struct reg_reader *reader,
         return is_ambiguous ? TARGET_AMBIGUOUS : TARGET_OTHER_HOST;
     }
     if (caller->cluster_owned && (resolver_service_by_suffix(reader, caller, id, out) ||
-                                  reg_owned_find_sole(reader, id, out))) {
+                                  resolver_sole_service(reader, id, out))) {
         return TARGET_OTHER_HOST;
     }
     return TARGET_MISSING;
@@ -189,7 +183,7 @@ static bool resolver_has_own(struct reg_reader *reader,
     reg_owned_at(reader, &it, caller->address);
     const bool has_any = reg_instances_next(&it, &own);
     reg_iter_end(&it);
-    return has_any && reg_owned_find_of(reader, caller->address, service_id, caller->acl, &own);
+    return has_any && reg_owned_find_at(reader, caller->address, service_id, caller->acl, &own);
 }
 
 /* Returns true if @id is "service:" and @service_id, with or without a further ":". */
@@ -210,13 +204,25 @@ static bool resolver_sole_check(struct reg_reader *reader,
                                 struct reg_check *out,
                                 struct slice *service_id)
 {
-    struct reg_service service;
-    if (!caller->cluster_owned || !reg_owned_find_sole_check(reader, id, out) ||
-        !reg_service_find(reader, out->node, out->service_id, &service)) {
+    if (!caller->cluster_owned) {
         return false;
     }
-    *service_id = reg_owned_said(service.id, service.address);
-    return !caller->removes_check || !resolver_has_own(reader, caller, *service_id);
+    struct shared_id_iter it;
+    struct reg_check check;
+    struct reg_service service;
+    unsigned count = 0;
+    shared_id_search(reader, &it, id, SHARED_ID_SUFFIXED);
+    while (count < 2 && shared_id_next_check(&it, &check, &service)) {
+        /* The suffix of a check also separates different instances that use one check ID. */
+        const struct slice plain = shared_id_plain(service.id, service.address);
+        if (plain.len < service.id.len) {
+            *out = check;
+            *service_id = plain;
+            count++;
+        }
+    }
+    shared_id_end(&it);
+    return count == 1 && (!caller->removes_check || !resolver_has_own(reader, caller, *service_id));
 }
 
 /* The store records deregistered service IDs, so rule 2 needs the instance of a matching check. */
@@ -226,7 +232,7 @@ enum target_match resolver_find_check(struct reg_reader *reader,
                                       struct reg_check *out)
 {
     if (caller->cluster_owned &&
-        reg_owned_find_check_of(reader, caller->address, id, resolver_writer(caller), out)) {
+        reg_owned_find_check_at(reader, caller->address, id, resolver_writer(caller), out)) {
         return TARGET_OWN;
     }
     struct slice service_id;
@@ -244,7 +250,7 @@ enum target_match resolver_find_check(struct reg_reader *reader,
 struct slice resolver_check_id(struct reg_reader *reader,
                                const struct resolver_caller *caller,
                                struct slice id,
-                               struct reg_apart *storage)
+                               struct shared_id_text *storage)
 {
     struct reg_check check;
     if (resolver_find_check(reader, caller, id, &check) != TARGET_MISSING) {
@@ -253,6 +259,7 @@ struct slice resolver_check_id(struct reg_reader *reader,
     if (!resolver_exact_check(reader, caller, id, &check)) {
         return id;
     }
-    const struct slice suffixed = reg_owned_apart(storage, id, caller->address);
+    const struct slice suffixed =
+        shared_id_format((struct shared_id){id, caller->address}, storage);
     return suffixed.len > 0 ? suffixed : id;
 }

@@ -49,6 +49,6 @@ enum target_match resolver_find_check(struct reg_reader *reader,
 struct slice resolver_check_id(struct reg_reader *reader,
                                const struct resolver_caller *caller,
                                struct slice id,
-                               struct reg_apart *storage);
+                               struct shared_id_text *storage);
 
 #endif

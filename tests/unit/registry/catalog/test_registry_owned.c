@@ -624,7 +624,7 @@ static void test_of_several_with_an_id_the_one_beside_is_meant(void **state)
     (void)test_node(&S, "plain", "10.0.0.7");
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         reg_read_begin(S.rd);
-        bool found = reg_owned_find_beside(S.rd, slice_str(rows[i].node), SLICE_LIT("w1"),
+        bool found = reg_owned_find_nearest(S.rd, slice_str(rows[i].node), SLICE_LIT("w1"),
                                            slice_str(rows[i].address), &s);
         if (!(found ? slice_is(s.address, rows[i].want) : rows[i].want[0] == '\0')) {
             fail_msg("row %zu: found=%d", i, found);
@@ -673,28 +673,78 @@ static void test_a_host_finds_its_own_by_the_id_that_it_says(void **state)
     reg_read_begin(S.rd);
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         struct slice client = slice_str(rows[i].client);
-        bool found = reg_owned_find_of(S.rd, client, slice_str(rows[i].id), NULL, &s);
+        bool found = reg_owned_find_at(S.rd, client, slice_str(rows[i].id), NULL, &s);
         if (!(found ? slice_is(s.id, rows[i].want) : rows[i].want[0] == '\0')) {
             fail_msg("%s says %s: found=%d", rows[i].client, rows[i].id, found);
         }
     }
-    assert_true(reg_owned_find_check_of(S.rd, SLICE_LIT("10.1.0.2"), SLICE_LIT("alive"), NULL, &c));
+    assert_true(reg_owned_find_check_at(S.rd, SLICE_LIT("10.1.0.2"), SLICE_LIT("alive"), NULL, &c));
     assert_true(slice_is(c.check_id, "alive@10.1.0.2"));
     assert_false(
-        reg_owned_find_check_of(S.rd, SLICE_LIT("10.1.0.3"), SLICE_LIT("alive"), NULL, &c));
-    reg_owned_ids_apart(S.rd, SLICE_LIT("w"), &ids);
-    struct rd it = rd_of(buf_slice(&ids));
-    assert_true(slice_is(rd_bytes(&it), "w@10.1.0.2"));
-    assert_true(slice_is(rd_bytes(&it), "w@fd00::8"));
-    assert_int_equal(rd_left(&it), 0);
-    buf_reset(&ids);
+        reg_owned_find_check_at(S.rd, SLICE_LIT("10.1.0.3"), SLICE_LIT("alive"), NULL, &c));
+    struct shared_id_iter suffixed;
+    shared_id_search(S.rd, &suffixed, SLICE_LIT("w"), SHARED_ID_SUFFIXED);
+    assert_true(shared_id_next(&suffixed, &s) && slice_is(s.id, "w@10.1.0.2"));
+    assert_true(shared_id_next(&suffixed, &s) && slice_is(s.id, "w@fd00::8"));
+    assert_false(shared_id_next(&suffixed, &s));
+    shared_id_end(&suffixed);
     assert_false(reg_owned_ids_at(S.rd, SLICE_LIT("fd00::0:8"), 1, &ids));
-    it = rd_of(buf_slice(&ids));
+    struct rd it = rd_of(buf_slice(&ids));
     assert_true(slice_is(rd_bytes(&it), "w@fd00::8"));
     assert_true(reg_owned_ids_at(S.rd, SLICE_LIT("fd00::8"), 0, &ids));
     assert_int_equal(rd_left(&it), 0);
     reg_read_end(S.rd);
     buf_fini(&ids);
+}
+
+static void expect_search(struct shared_id_iter *it, bool of_checks, const char *expected)
+{
+    struct buf found = BUF_INIT;
+    struct reg_service s;
+    struct reg_check c;
+    while (of_checks ? shared_id_next_check(it, &c, &s) : shared_id_next(it, &s)) {
+        buf_add_slice(&found, of_checks ? c.check_id : s.id);
+        buf_add_char(&found, ' ');
+    }
+    shared_id_end(it);
+    buf_add_char(&found, '\0');
+    assert_string_equal(found.p, expected);
+    buf_fini(&found);
+}
+
+static void test_a_search_orders_the_records_of_an_id_by_server(void **state)
+{
+    (void)state;
+    static const struct {
+        enum shared_id_match match;
+        const char *found;
+    } rows[] = {
+        {SHARED_ID_EXACT, "w "},
+        {SHARED_ID_SUFFIXED, "w@10.1.0.3 w@10.1.0.2 w@10.1.0.4 "},
+        {SHARED_ID_ALL, "w@10.1.0.3 w w@10.1.0.2 w@10.1.0.4 "},
+    };
+    assert_int_equal(put_own("b", "w", "10.1.0.1", "w"), 0);
+    assert_int_equal(put_own("b", "w@10.1.0.2", "10.1.0.2", "w@10.1.0.2"), 0);
+    assert_int_equal(put_own("a", "w@10.1.0.3", "10.1.0.3", "w@10.1.0.3"), 0);
+    assert_int_equal(put_own("c", "w@10.1.0.4", "10.1.0.4", "w@10.1.0.4"), 0);
+    /* These have another ID, the suffix of another host, or another origin. */
+    assert_int_equal(put_own("b", "w@x@10.1.0.5", "10.1.0.5", "w@x@10.1.0.5"), 0);
+    assert_int_equal(put_own("b", "w@10.1.0.6", "10.1.0.7", "w@10.1.0.6"), 0);
+    assert_int_equal(put(&(struct wish){"c", "w", "10.1.0.8", 1, REG_ORIGIN_AGENT, "w"}).status, 0);
+    reg_reader_sync(S.rd);
+    reg_read_begin(S.rd);
+    struct shared_id_iter it;
+    for (int of_checks = 0; of_checks < 2; of_checks++) {
+        for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+            shared_id_search(S.rd, &it, SLICE_LIT("w"), rows[i].match);
+            expect_search(&it, of_checks, rows[i].found);
+        }
+        shared_id_search_host(S.rd, &it, shared_id_parse(SLICE_LIT("w@10.1.0.4")));
+        expect_search(&it, of_checks, "w@10.1.0.4 ");
+        shared_id_search_host(S.rd, &it, shared_id_parse(SLICE_LIT("w")));
+        expect_search(&it, of_checks, "");
+    }
+    reg_read_end(S.rd);
 }
 
 /* What a host called its own is remembered without what tells it apart, until a registrar uses the
@@ -761,12 +811,14 @@ static void test_an_id_that_would_be_too_long_is_not_told_apart(void **state)
 {
     (void)state;
     static char longest[REG_NAME_MAX];
-    struct reg_apart a;
+    struct shared_id_text a;
     memset(longest, 'x', sizeof longest);
     const struct slice address = SLICE_LIT("10.1.0.1");
     size_t fits = sizeof longest - 1 - address.len;
-    assert_int_equal(reg_owned_apart(&a, slice_of(longest, fits), address).len, sizeof longest);
-    assert_int_equal(reg_owned_apart(&a, slice_of(longest, fits + 1), address).len, 0);
+    struct shared_id id = {slice_of(longest, fits), address};
+    assert_int_equal(shared_id_format(id, &a).len, sizeof longest);
+    id.plain.len++;
+    assert_int_equal(shared_id_format(id, &a).len, 0);
 }
 
 /* What the checks of its node say to @id on "a": how many count. */
@@ -850,6 +902,7 @@ int main(void)
         T(test_of_several_with_an_id_the_one_beside_is_meant),
         T(test_no_host_takes_an_id_of_another),
         T(test_a_host_finds_its_own_by_the_id_that_it_says),
+        T(test_a_search_orders_the_records_of_an_id_by_server),
         T(test_who_had_an_id_is_remembered),
         T(test_many_ids_are_remembered),
         T(test_an_id_that_would_be_too_long_is_not_told_apart),

@@ -264,7 +264,7 @@ static void a_missing_check_keeps_an_id_that_selects_no_other_host(void **state)
     };
     for (size_t i = 0; i < COUNT(rows); i++) {
         const struct resolver_caller caller = caller_of(rows[i][0], 0);
-        struct reg_apart storage;
+        struct shared_id_text storage;
         const struct slice id =
             resolver_check_id(store.rd, &caller, slice_str(rows[i][1]), &storage);
         if (!slice_is(id, rows[i][2])) {
