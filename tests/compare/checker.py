@@ -6,14 +6,13 @@ heartbeats, foreign writes, moves, restarts, stalls and failures of the log. tra
 what is compared. A scenario covers about four minutes.
 """
 
-import itertools
 import os
 import subprocess
 import sys
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from state_machine import ROOT, WORK, link, tree_and_archive
+from traces import compare_traces
 
 SEEDS = 300
 
@@ -35,25 +34,10 @@ def trace(tracer, seed):
 
 def main():
     old, new = (Path(argument).resolve() for argument in sys.argv[1:3])
-    seeds = range(1, 1 + (int(sys.argv[3]) if sys.argv[3:] else SEEDS))
     os.chdir(ROOT)
     WORK.mkdir(parents=True, exist_ok=True)
     tracers = [build_tracer("trace-old", old), build_tracer("trace-new", new)]
-
-    def compare(seed):
-        before, after = (trace(tracer, seed) for tracer in tracers)
-        if before != after:
-            first = next(
-                pair for pair in itertools.zip_longest(before, after) if pair[0] != pair[1]
-            )
-            print(f"seed {seed}", *first, sep="\n    ", flush=True)
-        return len(before), before != after
-
-    with ThreadPoolExecutor(os.cpu_count()) as pool:
-        counts = list(pool.map(compare, seeds))
-    compared, differ = (sum(column) for column in zip(*counts, strict=True))
-    print(f"{compared} lines compared, {differ} of {len(seeds)} scenarios differ")
-    return differ > 0 or compared == 0
+    return compare_traces(trace, tracers, int(sys.argv[3]) if sys.argv[3:] else SEEDS)
 
 
 if __name__ == "__main__":
