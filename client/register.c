@@ -118,6 +118,7 @@ void registration_begin_request(struct rollcall_registration *r, uint64_t now_ms
                      (r->state != ABSENT || r->was_registered || r->reads_first);
     r->may_write = false;
     r->renews_token = r->renews_token && r->state == PRESENT && !r->reads_owner;
+    r->registers = r->state == ABSENT && !r->reads_owner;
     r->sent_token_version = credentials_token_version(r->task.loop->credentials);
 }
 
@@ -348,7 +349,14 @@ bool registration_answered(struct task *t, const struct answer *a, uint64_t now_
     if (answer_is_trouble(a) && !unknown && owner == OWNERSHIP_UNKNOWN && !writes_anyway) {
         return false;
     }
-    if (r->asked != r->state) { /* it is leaving since */
+    if (r->asked != r->state) { /* it is draining or leaving since */
+        if (r->registers && a->http.status == 200) {
+            const enum state state = r->state;
+            r->state = ABSENT;
+            on_accepted_write(r, a, now_ms);
+            r->state = state == LEAVING ? LEAVING : r->state;
+            r->may_write = false;
+        }
         t->due_ms = now_ms;
     } else if (r->reads_owner) {
         on_owner(r, a, owner, now_ms);

@@ -12,7 +12,7 @@ enum { LOOK_MS = 10000, RETRY_MAX_MS = 1000, REFUSED_MS = 10000, NOTE_SIZE = 256
 
 enum { OWNER_POLL_MS = 1000, OWNER_READS_MAX = 3 };
 
-enum state { ABSENT, PRESENT, STANDBY, LEAVING };
+enum state { ABSENT, PRESENT, STANDBY, LEAVING, OUTDATED /* only in `asked` */ };
 
 struct rollcall_registration {
     struct task task;
@@ -29,6 +29,7 @@ struct rollcall_registration {
     struct rollcall_error trouble; /* the last one, until it is registered */
     char stamp[OWNERSHIP_STAMP_SIZE];
     bool was_registered;
+    bool registers;           /* the request under way is a registration */
     bool reads_first;         /* the first registration also follows a read */
     bool reads_owner;         /* the request under way reads the owner */
     bool may_write;           /* the next request need not read the owner */

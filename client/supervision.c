@@ -268,7 +268,7 @@ static bool supervision_ask(struct task *t,
     }
     /* A stop cannot wait long for a server that hangs. If all have failed, they may only be slow.
      */
-    if ((r->reads_owner || r->state != ABSENT) && t->failures <= servers_count(&t->loop->servers)) {
+    if ((s->step != NO_STEP || !r->registers) && t->failures <= servers_count(&t->loop->servers)) {
         out->limit_ms = FAILOVER_MS;
     }
     return true;
@@ -443,12 +443,10 @@ static bool supervision_on_checks(struct supervision *s,
 {
     struct rollcall_registration *r = &s->registration;
     const struct listing listing = supervision_read_listing(s, response);
-    if ((s->is_draining || r->state == LEAVING) && r->was_registered &&
-        ownership_of(response, OLDEST_STAMP, false, "") == OWNERSHIP_OWN) {
-        (void)strcpy(r->stamp,
-                     OLDEST_STAMP); /* it was handed back, and stops without a new stamp */
-    }
-    const enum ownership owner = ownership_of(response, r->stamp, false, "");
+    const bool was_handed_back = (s->is_draining || r->state == LEAVING) && r->was_registered &&
+                                 ownership_of(response, OLDEST_STAMP, false, "") == OWNERSHIP_OWN;
+    const enum ownership owner =
+        was_handed_back ? OWNERSHIP_OWN : ownership_of(response, r->stamp, false, "");
     struct answer a = *response;
     a.http.status = listing.exists ? 200 : a.http.status; /* 429 and 503 report the health */
     if (answer_is_trouble(&a) && !registration_is_unknown(&a)) {
@@ -467,6 +465,9 @@ static bool supervision_on_checks(struct supervision *s,
         loop_log(r->task.loop,
                  "%s stays registered, so that its maintenance mode survives a restart",
                  r->service.id);
+    } else if (r->state == LEAVING && was_handed_back) {
+        r->may_write = true;
+        supervision_take_step(s, NO_STEP, now_ms);
     } else if (r->state != LEAVING && s->is_draining) {
         supervision_on_read_while_draining(s, &a, &listing, owner, now_ms);
     } else if (r->state == ABSENT && !r->was_registered) {
@@ -474,7 +475,7 @@ static bool supervision_on_checks(struct supervision *s,
     } else {
         const bool was_refused = r->refused;
         (void)registration_answered(&r->task, &a, now_ms); /* it accepts this status */
-        if (r->state == PRESENT && owner == OWNERSHIP_OWN) {
+        if (r->state == PRESENT && owner == OWNERSHIP_OWN && !r->renews_token) {
             r->refused = was_refused && listing.has_drain; /* END_DRAIN logs a refusal once */
             supervision_on_own_checks(s, &listing, now_ms);
         }
@@ -489,7 +490,7 @@ static bool supervision_answered(struct task *t, const struct answer *a, uint64_
     if (s->step != NO_STEP) {
         return supervision_on_step(s, a, now_ms);
     }
-    const bool registers = !r->reads_owner && r->asked == ABSENT;
+    const bool registers = r->registers;
     if (registers && a->http.status == 200) {
         s->may_have_been_listed = s->may_have_been_listed || r->was_registered;
         s->registered_ms = now_ms;
@@ -586,6 +587,7 @@ enum supervision_drain supervision_drain(struct supervision *s)
         s->next_step = NO_STEP;
         r->task.next_server = 0;
         r->may_write = false;
+        r->asked = OUTDATED;
         task_poke(&r->task);
     }
     const enum supervision_drain drain = s->drain;
