@@ -40,7 +40,8 @@ LIBS := -luv -lhttp_parser -ljansson -lraft -llmdb -lssl -lcrypto -lnghttp2 -lz 
         -lyaml -pthread
 
 # The client library: its own folder, and what it uses of base/.
-CLIENT_SRCS := $(sort $(wildcard client/*.c)) \
+CLIENT_OWN  := $(wildcard client/*.c client/registration/*.c)
+CLIENT_SRCS := $(sort $(CLIENT_OWN)) \
                $(addprefix base/,buf.c clock.c encoding.c err.c hash.c rand.c text.c thread.c utf8.c \
                                  net/credentials.c net/http_address.c net/http_environment.c \
                                  net/http_response.c net/ip.c net/keepalive_posix.c \
@@ -53,7 +54,7 @@ CLIENT_LIBS := -lhttp_parser -ljansson -lssl -lcrypto -pthread
 FAST_LINK   := $(if $(shell command -v ld.lld),-fuse-ld=lld -Wl$(comma)--threads=1)
 
 # `rollcall lock` and `rollcall run` use the code of the client library.
-SRCS    := $(sort $(shell find $(SRC_DIRS) -name '*.c') $(wildcard client/*.c))
+SRCS    := $(sort $(shell find $(SRC_DIRS) -name '*.c') $(CLIENT_OWN))
 MAIN    := cli/main/main.c
 TESTS   := $(sort $(shell find tests/unit -name 'test_*.c'))
 SUPPORT := $(filter-out %_shim.c,$(sort $(wildcard tests/support/*.c)))
@@ -188,7 +189,7 @@ $(B)/fuzz/tests/fuzz/fuzz_%: $(B)/fuzz/tests/fuzz/fuzz_%.o \
 # library all else is hidden, in the static one it is made local to its single object.
 CLIENT_SO   := librollcall.so.0
 VERSION     := $(shell sed -n 's/^.define ROLLCALL_VERSION "\(.*\)"/\1/p' base/version.h)
-CLIENT_OBJS := $(patsubst %.c,$(B)/client/%.o,$(filter-out client/placement.c client/supervision.c,$(CLIENT_SRCS)))
+CLIENT_OBJS := $(patsubst %.c,$(B)/client/%.o,$(filter-out client/registration/supervision.c,$(CLIENT_SRCS)))
 $(B)/client/%.o: %.c | client-deps
 	@mkdir -p $(@D)
 	$(Q)$(CC) $(BASE_CFLAGS) -O2 -D_FORTIFY_SOURCE=2 -fPIC -fvisibility=hidden -c $< -o $@

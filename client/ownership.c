@@ -1,9 +1,6 @@
-/* The status code is ignored, because agent/health/service/id responds with 429 or 503 for an
- * unhealthy instance. */
 #include "client/ownership.h"
 
 #include <inttypes.h>
-#include <jansson.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -18,46 +15,16 @@ void ownership_new_stamp(char stamp[OWNERSHIP_STAMP_SIZE])
                    random); /* it fits */
 }
 
-static struct slice ownership_member(const json_t *object, const char *name)
+enum ownership ownership_of(const json_t *instance, const char *stamp)
 {
-    const json_t *member = json_object_get(object, name);
-    return slice_of(json_string_value(member), json_string_length(member));
-}
-
-static bool ownership_has_expired(const json_t *checks, const char *ttl_check)
-{
-    for (size_t i = 0; i < json_array_size(checks); i++) {
-        const json_t *check = json_array_get(checks, i);
-        /* A server appends the host's address to an ID that several hosts use. */
-        if (slice_starts(ownership_member(check, "CheckID"), slice_str(ttl_check)) &&
-            slice_is(ownership_member(check, "Status"), "critical") &&
-            slice_starts(ownership_member(check, "Output"), SLICE_LIT("TTL expired"))) {
-            return true;
-        }
-    }
-    return false;
-}
-
-enum ownership ownership_of(const struct answer *response,
-                            const char *stamp,
-                            bool unstamped_is_later,
-                            const char *ttl_check)
-{
-    json_t *root = json_loadb(response->http.body.p, response->http.body.len, 0, NULL);
-    const json_t *nested = json_object_get(root, "Service");
-    const json_t *instance = json_is_object(nested) ? nested : root;
     const json_t *meta = json_object_get(instance, "Meta");
     const char *listed = json_string_value(json_object_get(meta, OWNERSHIP_META_KEY));
-    enum ownership result = OWNERSHIP_LATER;
-    if (listed == NULL && !(unstamped_is_later && json_object_get(instance, "ID") != NULL)) {
-        result = OWNERSHIP_UNKNOWN;
-    } else if (listed != NULL && strcmp(listed, stamp) == 0) {
-        result = OWNERSHIP_OWN;
-    } else if (listed != NULL && strcmp(listed, stamp) < 0) {
-        result = OWNERSHIP_EARLIER;
-    } else if (ownership_has_expired(json_object_get(root, "Checks"), ttl_check)) {
-        result = OWNERSHIP_EXPIRED;
+    if (listed == NULL) {
+        return json_object_get(instance, "ID") != NULL ? OWNERSHIP_UNSTAMPED : OWNERSHIP_UNKNOWN;
     }
-    json_decref(root);
-    return result;
+    if (strcmp(listed, OWNERSHIP_OLDEST_STAMP) == 0) {
+        return OWNERSHIP_HANDED_BACK;
+    }
+    const int order = strcmp(listed, stamp);
+    return order == 0 ? OWNERSHIP_OWN : order < 0 ? OWNERSHIP_EARLIER : OWNERSHIP_LATER;
 }

@@ -5,28 +5,27 @@
 #ifndef CLIENT_OWNERSHIP_H_
 #define CLIENT_OWNERSHIP_H_
 
-#include "client/answer.h"
+#include <jansson.h>
 
 #define OWNERSHIP_META_KEY "librollcall-registration"
+/* Hands an instance back: the predecessor finds an older stamp, and registers again. */
+#define OWNERSHIP_OLDEST_STAMP "0"
 
 enum { OWNERSHIP_STAMP_SIZE = 32 };
 
 enum ownership {
-    OWNERSHIP_UNKNOWN, /* the response has no instance, or the instance has no stamp */
+    OWNERSHIP_UNKNOWN,   /* the response has no instance */
+    OWNERSHIP_UNSTAMPED, /* another kind of client has registered the instance */
     OWNERSHIP_OWN,
-    OWNERSHIP_EARLIER, /* an earlier registration has overwritten this one */
-    OWNERSHIP_LATER,
-    OWNERSHIP_EXPIRED /* a later registration has stopped sending heartbeats */
+    OWNERSHIP_HANDED_BACK, /* it has OWNERSHIP_OLDEST_STAMP */
+    OWNERSHIP_EARLIER,     /* an earlier registration has overwritten this one */
+    OWNERSHIP_LATER
 };
 
 /* Writes a new stamp: the current time and a random number. Stamps sort by time as strings. */
 void ownership_new_stamp(char stamp[OWNERSHIP_STAMP_SIZE]);
 
-/* Compares @stamp with the instance in a @response of agent/service/ID or agent/health/service/id.
- * Only the latter can show that the check @ttl_check has expired. */
-enum ownership ownership_of(const struct answer *response,
-                            const char *stamp,
-                            bool unstamped_is_later,
-                            const char *ttl_check);
+/* Compares @stamp with that of @instance, which is from a response and may be NULL. */
+enum ownership ownership_of(const json_t *instance, const char *stamp);
 
 #endif

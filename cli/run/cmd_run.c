@@ -17,7 +17,7 @@
 #include "cli/run/run_definition.h"
 #include "cli/run/run_program.h"
 #include "client/client.h"
-#include "client/supervision.h"
+#include "client/registration/supervision.h"
 
 enum {
     DRAIN_MAX_S = 3600,

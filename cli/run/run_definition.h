@@ -25,7 +25,7 @@ int run_definition_init(struct run_definition *definition,
                         const char *path,
                         struct errmsg *e);
 
-/* Implements `define` of client/supervision.h for a struct run_definition. */
+/* Implements `define` of client/registration/supervision.h for a struct run_definition. */
 json_t *run_definition_complete(void *definition,
                                 const char *own_address,
                                 const char *node_address);

@@ -6,6 +6,7 @@ connections, new tokens and addresses, other processes with the same ID, drains 
 trace_registration.c lists what is compared.
 """
 
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -14,13 +15,13 @@ from state_machine import ROOT, WORK, link, tree_and_archive
 from traces import compare_traces
 
 SEEDS = 20000
-REPLACED = """bind clock_mono_ms clock_wall_ns connect credentials_token_version getsockname
-    loop_log loop_usable rand_bytes socket task_poke task_start""".split()
+SOURCE = ROOT / "tests/compare/trace_registration.c"
 
 
 def build_tracer(name, program):
     tree, archive = tree_and_archive(program)
-    return link(WORK / name, tree, [ROOT / "tests/compare/trace_registration.c", archive], REPLACED)
+    replaced = re.findall(r"__wrap_(\w+)", SOURCE.read_text())
+    return link(WORK / name, tree, [SOURCE, archive], replaced)
 
 
 def trace(tracer, seed):

@@ -52,7 +52,7 @@ static unsigned pick(size_t count)
 __attribute__((format(printf, 1, 0))) static void trace_list(const char *format, va_list arguments)
 {
     printf("%llu ", (unsigned long long)world.now_ms);
-    vprintf(format, arguments);
+    (void)vprintf(format, arguments);
     putchar('\n');
 }
 
@@ -66,7 +66,7 @@ __attribute__((format(printf, 1, 2))) static void trace(const char *format, ...)
 
 /* ---- the replaced functions ---- */
 
-/* NOLINTBEGIN(bugprone-reserved-identifier, cert-dcl37-c, cert-dcl51-cpp) */
+/* NOLINTBEGIN(*-reserved-identifier, cert-dcl*) */
 #pragma GCC diagnostic ignored "-Wmissing-prototypes"
 
 uint64_t __wrap_clock_mono_ms(void)
@@ -161,7 +161,7 @@ int __wrap_bind(int fd, const void *address, socklen_t size)
     return ipv4_of(address) >> 24 == 127 || ipv4_of(address) == 0x0a000000 + world.host ? 0 : -1;
 }
 
-/* NOLINTEND(bugprone-reserved-identifier, cert-dcl37-c, cert-dcl51-cpp) */
+/* NOLINTEND(*-reserved-identifier, cert-dcl*) */
 
 /* ---- the registry ---- */
 

@@ -22,6 +22,7 @@ LAYERS = [
     ["base/process"],
     ["base/net"],
     ["client"],
+    ["client/registration"],
     ["registry"],
     *([f"registry/{name}"] for name in REGISTRY.split()),
     ["transport"],

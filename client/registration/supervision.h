@@ -1,10 +1,10 @@
 /* The registration of a program that another process supervises, for `rollcall run`.
  *
- * It extends the task of rollcall_register() with a complete JSON definition, a drain, and the
- * cleanup after a predecessor with the same ID. This interface is internal: the library does not
- * export it. No function waits for the registry, except supervision_wait_registered(). */
-#ifndef CLIENT_SUPERVISION_H_
-#define CLIENT_SUPERVISION_H_
+ * It uses the task of rollcall_register(), with a complete JSON definition. This interface is
+ * internal: the library does not export it. No function waits for the registry, except
+ * supervision_wait_registered(). */
+#ifndef CLIENT_REGISTRATION_SUPERVISION_H_
+#define CLIENT_REGISTRATION_SUPERVISION_H_
 
 #include <jansson.h>
 

@@ -1,0 +1,51 @@
+/* Detects the address of an instance, and selects the server that registers it. It runs on the
+ * library's thread.
+ *
+ * A server binds an instance with its own address to its node, and other servers can neither see
+ * nor remove that entry. The servers on the instance's host are therefore avoided. */
+#ifndef CLIENT_REGISTRATION_PLACEMENT_H_
+#define CLIENT_REGISTRATION_PLACEMENT_H_
+
+#include "client/answer.h"
+#include "client/servers.h"
+
+/* Zeroed at first, except for the servers. */
+struct placement {
+    struct servers *servers;
+    /* For an instance without an address: the address of the local agent's node, or "". */
+    char node_address[IP_TEXT_SIZE];
+    /* private */
+    char own_address[IP_TEXT_SIZE];
+    unsigned n_queries;
+    bool has_chosen_server;
+};
+
+/* Returns the address from which this host reaches the registry, or "" for a loopback address. It
+ * is detected once, from the route to @to. */
+const char *placement_own_address(struct placement *p, const struct server *to);
+
+/* Works like placement_own_address(), but returns 127.0.0.1 for a cluster on loopback addresses. */
+const char *placement_default_address(struct placement *p, const struct server *to);
+
+/* Returns 0, or a server on another host if @to would bind the instance to its node. @address is
+ * NULL if the instance has the detected one. The client's other tasks can still use @to. */
+uint64_t placement_skip_host(struct placement *p, const struct server *to, const char *address);
+
+/* Makes the whole client avoid the servers at @address. Returns false if another server than @to
+ * should register the instance @id, and selects that server. */
+bool placement_accepts(struct placement *p, uint64_t to, const char *address, const char *id);
+
+/* Returns true if the listed servers are a cluster, and @server has the instance's @address. */
+bool placement_binds(const struct placement *p, uint64_t server, const char *address);
+
+/* Returns the path of a request that can reveal the node's address, or NULL if none is left. */
+const char *placement_node_query(const struct placement *p);
+
+/* Processes the response to that request, whatever its status. */
+void placement_on_node(struct placement *p, const struct answer *response);
+
+/* Returns true if the instance's @address was detected, and this host has lost it. It then writes
+ * that address to @lost, and forgets it. */
+bool placement_forget_lost_address(struct placement *p, const char *address, struct ip *lost);
+
+#endif

@@ -1,0 +1,122 @@
+/* The functions of rollcall.h that register a service. Each passes an event to the task, or reads
+ * its state. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "base/thread.h"
+#include "base/utf8.h"
+#include "client/fail.h"
+#include "client/registration/task.h"
+
+enum { LIBRARY_READ_INTERVAL_MS = 10000 };
+
+int rollcall_register(struct rollcall *c,
+                      const struct rollcall_service *s,
+                      struct rollcall_registration **out,
+                      struct rollcall_error *e)
+{
+    int rc = loop_usable(&c->loop, false, e);
+    if (rc != 0) {
+        return rc;
+    }
+    struct rollcall_registration *r = calloc(1, sizeof *r);
+    if (r == NULL) {
+        return fail(e, ROLLCALL_ENOMEM, "out of memory");
+    }
+    struct service *service = &r->instance.service;
+    ownership_new_stamp(r->instance.stamp);
+    rc = service_init(service, s, e);
+    rc = rc == 0 ? service_add_stamp(service, r->instance.stamp, e) : rc;
+    if (rc != 0) {
+        service_fini(service);
+        free(r);
+        return rc;
+    }
+    r->client = c;
+    r->instance.ttl_status = "passing";
+    r->policy = (struct registration_policy){.ttl_ms = service->ttl_ms,
+                                             .read_interval_ms = LIBRARY_READ_INTERVAL_MS,
+                                             .has_stamp = service->has_stamp};
+    rc = registration_start(r, e);
+    if (rc == 0 && out != NULL) {
+        *out = r;
+    }
+    return rc;
+}
+
+static bool register_is_absent(const struct registration_state *state)
+{
+    return state->phase == REGISTRATION_PLACING || state->phase == REGISTRATION_CLAIMING;
+}
+
+int rollcall_registered(struct rollcall_registration *r, uint32_t wait_ms, struct rollcall_error *e)
+{
+    struct loop *l = r->task.loop;
+    const struct registration_state *state = &r->state;
+    int rc = loop_usable(l, wait_ms > 0, e);
+    if (rc != 0) {
+        return rc;
+    }
+    const uint64_t until_ms = clock_mono_ms() + wait_ms;
+    (void)pthread_mutex_lock(&l->lock);
+    while (register_is_absent(state) && !state->is_refused &&
+           thread_wait(&l->changed, &l->lock, until_ms)) {
+    }
+    if (register_is_absent(state) || state->is_refused) {
+        rc =
+            fail(e, state->is_refused ? ROLLCALL_EREFUSED : ROLLCALL_ETIMEOUT, "%s", r->error.text);
+    }
+    (void)pthread_mutex_unlock(&l->lock);
+    return rc;
+}
+
+/* Truncates between characters and replaces invalid bytes, because JSON must be valid UTF-8. */
+static void register_copy_note(char out[INSTANCE_TEXT_SIZE], const char *note)
+{
+    const size_t len = strnlen(note, INSTANCE_TEXT_SIZE + 3); /* with the whole last character */
+    size_t at = 0;
+    while (at < len) {
+        const size_t n = utf8_len((const unsigned char *)note + at, len - at);
+        if (at + MAX(n, 1) >= INSTANCE_TEXT_SIZE) {
+            break;
+        }
+        memcpy(out + at, n > 0 ? note + at : "?", MAX(n, 1));
+        at += MAX(n, 1);
+    }
+    out[at] = '\0';
+}
+
+void rollcall_report(struct rollcall_registration *r, enum rollcall_status status, const char *note)
+{
+    struct loop *l = r->task.loop;
+    if (loop_usable(l, false, NULL) != 0) {
+        return;
+    }
+    (void)pthread_mutex_lock(&l->lock);
+    r->instance.ttl_status = status == ROLLCALL_PASSING   ? "passing"
+                             : status == ROLLCALL_WARNING ? "warning"
+                                                          : "critical";
+    register_copy_note(r->instance.ttl_output, note != NULL ? note : "");
+    registration_notify(r, (struct registration_event){.type = EVENT_REPORT});
+    (void)pthread_mutex_unlock(&l->lock);
+}
+
+void rollcall_deregister(struct rollcall_registration *r)
+{
+    if (r == NULL || loop_usable(r->task.loop, false, NULL) != 0) {
+        return;
+    }
+    struct loop *l = r->task.loop;
+    const bool waits = loop_usable(l, true, NULL) == 0;
+    bool gone = false;
+    (void)pthread_mutex_lock(&l->lock);
+    r->task.gone = waits ? &gone : NULL;
+    registration_notify(r, (struct registration_event){.type = EVENT_LEAVE,
+                                                       .deadline_ms = client_until(r->client)});
+    while (waits && !gone) {
+        (void)pthread_cond_wait(&l->changed, &l->lock);
+    }
+    (void)pthread_mutex_unlock(&l->lock);
+}

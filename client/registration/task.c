@@ -1,0 +1,274 @@
+/* Each hook builds an event, steps the machine and performs the action. It logs last, because the
+ * log callback runs without the lock, and another thread can then step the machine. */
+#include "client/registration/task.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "client/call.h"
+#include "client/fail.h"
+
+enum { DEFINE_RETRY_MS = 1000 };
+
+/* ---- the log ---- */
+
+static void registration_log_accepted(const struct rollcall_registration *r, const struct answer *a)
+{
+    const struct service *s = &r->instance.service;
+    loop_log(r->task.loop, "registered %s", s->id);
+    for (size_t at = 0; at < s->warnings.len; at += strlen(s->warnings.p + at) + 1) {
+        loop_log(r->task.loop, "%s: %s", s->id, s->warnings.p + at);
+    }
+    if (a->warnings[0] != '\0') {
+        loop_log(r->task.loop, "%s: %s", s->id, a->warnings);
+    }
+    if (a->route_errors[0] != '\0') {
+        loop_log(r->task.loop, "%s: these routes are invalid: %s", s->id, a->route_errors);
+    }
+}
+
+static void registration_log_refusal(const struct rollcall_registration *r, const struct answer *a)
+{
+    const struct service *s = &r->instance.service;
+    struct rollcall_error hint = {""};
+    if (a->http.status == 403 && r->policy.is_supervised) {
+        (void)fail(&hint, 0, "; use a token with the rule service \"%s\" { policy = \"write\" }",
+                   json_string_value(json_object_get(s->body, "Name")));
+    }
+    loop_log(r->task.loop, "the agent rejected the registration of %s: %s%s", s->id, r->error.text,
+             hint.text);
+}
+
+/* Logs the @notice that the response @a has caused. */
+static void registration_log(struct rollcall_registration *r,
+                             enum registration_notice notice,
+                             const struct answer *a,
+                             const struct registration_listing *listing)
+{
+    /* The text before and after the instance's ID. */
+    static const char *const texts[][2] = {
+        [NOTICE_MISSING] = {"", " is missing from the registry, registering it again"},
+        [NOTICE_OVERWRITTEN] = {"", " was overwritten by an older process, registering it again"},
+        [NOTICE_TAKEN_OVER] = {"a newer process has registered ", ", pausing its updates here"},
+        [NOTICE_TAKEN_OVER_IN_DRAIN] = {"a newer command has taken over ",
+                                        ", which stays in lookups"},
+        [NOTICE_SUCCESSOR_GONE] = {"",
+                                   " is no longer registered by the newer process, registering it "
+                                   "again"},
+        [NOTICE_SUCCESSOR_SILENT] = {"",
+                                     " gets no heartbeats from the newer process, registering it "
+                                     "again"},
+        [NOTICE_TOKEN_RENEWED] = {"registered ", " with the new token"},
+        [NOTICE_TOKEN_REFUSED] = {"cannot register ", " with the new token, will retry: "},
+        [NOTICE_PASSING] = {"", " passes its checks"},
+        [NOTICE_NOT_PASSING_YET] = {"", " is not in lookups yet, because a check fails: "},
+        [NOTICE_NO_LONGER_PASSING] = {"", " is no longer in lookups, because a check fails: "},
+        [NOTICE_KEPT_FOR_OTHER] = {"", " stays registered for another process"},
+        [NOTICE_KEPT_FOR_MAINTENANCE] = {"",
+                                         " stays registered, so that its maintenance mode survives "
+                                         "a restart"},
+        [NOTICE_HANDED_BACK] = {"", " stays registered for the process that still uses its port"}};
+    struct rollcall_error reason;
+    const char *detail = "";
+    if (notice == NOTICE_REFUSED || notice == NOTICE_REFUSED_AGAIN) {
+        (void)refused(a, &r->error);
+    } else if (notice == NOTICE_TOKEN_REFUSED) {
+        (void)refused(a, &reason);
+        detail = reason.text;
+    } else if (notice == NOTICE_NOT_PASSING_YET || notice == NOTICE_NO_LONGER_PASSING) {
+        detail = r->instance.check_output;
+    } else if (notice == NOTICE_PASSING && listing->has_maintenance) {
+        detail = ", but is in maintenance mode";
+    }
+    if (notice == NOTICE_REGISTERED) {
+        registration_log_accepted(r, a);
+    } else if (notice == NOTICE_REFUSED) {
+        registration_log_refusal(r, a);
+    } else if (texts[notice][0] != NULL) {
+        loop_log(r->task.loop, "%s%s%s%s", texts[notice][0], r->instance.service.id,
+                 texts[notice][1], detail);
+    }
+}
+
+/* ---- the hooks ---- */
+
+static struct rollcall_registration *registration_of(struct task *t)
+{
+    return container_of(t, struct rollcall_registration, task);
+}
+
+/* Returns an event with the facts that the loop knows. */
+static struct registration_event registration_event_of(struct task *t,
+                                                       enum registration_event_type type,
+                                                       uint64_t server)
+{
+    return (struct registration_event){
+        .type = type,
+        .server = server,
+        .failures = t->failures,
+        .token_version = credentials_token_version(t->loop->credentials),
+        .n_servers = servers_count(&t->loop->servers),
+        .is_repetition = t->fresh};
+}
+
+/* Completes the definition of `rollcall run` with the addresses that are known now. */
+static bool registration_define(struct rollcall_registration *r, const struct server *to)
+{
+    const char *own_address = placement_default_address(&r->placement, to);
+    return requests_set_definition(
+        &r->instance, r->define(r->define_arg, own_address, r->placement.node_address));
+}
+
+/* Selects the address and the server. Returns false if no request can go to @to now. */
+static bool registration_place(struct rollcall_registration *r,
+                               const struct server *to,
+                               uint64_t now_ms)
+{
+    struct task *t = &r->task;
+    if (!r->policy.is_supervised) {
+        t->next_server = placement_skip_host(&r->placement, to, r->instance.service.address);
+        t->due_ms = t->next_server != 0 ? now_ms : t->due_ms;
+        return t->next_server == 0;
+    }
+    struct ip lost;
+    if (r->state.phase == REGISTRATION_PRESENT &&
+        placement_forget_lost_address(&r->placement, requests_address(&r->instance), &lost)) {
+        char text[IP_TEXT_SIZE];
+        const struct registration_event event = {.type = EVENT_ADDRESS_LOST};
+        (void)registration_step(&r->state, &r->policy, &event, now_ms);
+        loop_log(t->loop, "this host has lost the address %s, registering again",
+                 ip_format(lost, text));
+    }
+    if (r->state.was_registered) {
+        return true;
+    }
+    if (!registration_define(r, to)) {
+        t->due_ms = now_ms + DEFINE_RETRY_MS;
+        return false;
+    }
+    if (!placement_accepts(&r->placement, to->id, requests_address(&r->instance),
+                           r->instance.service.id)) {
+        t->due_ms = now_ms;
+        return false;
+    }
+    return true;
+}
+
+static bool registration_ask(struct task *t,
+                             const struct server *to,
+                             struct request *out,
+                             uint64_t now_ms)
+{
+    struct rollcall_registration *r = registration_of(t);
+    if (!registration_place(r, to, now_ms)) {
+        return false;
+    }
+    const char *node_query = placement_node_query(&r->placement);
+    struct registration_event event = registration_event_of(t, EVENT_DUE, to->id);
+    event.needs_node = r->policy.is_supervised && !r->state.was_registered && node_query != NULL &&
+                       requests_address(&r->instance)[0] == '\0';
+    const struct registration_action action =
+        registration_step(&r->state, &r->policy, &event, now_ms);
+    const bool registers = action.request == SEND_REGISTER || action.request == SEND_RENEW_TOKEN;
+    const struct request_context context = {
+        .own_address =
+            registers && !r->policy.is_supervised ? placement_own_address(&r->placement, to) : "",
+        .node_query = node_query,
+        .keeps_maintenance = r->state.had_maintenance};
+    requests_encode(&r->instance, action.request, &context, out);
+    out->limit_ms = action.limit_ms;
+    return true;
+}
+
+/* Steps the machine in a hook that ends a request. */
+static struct registration_action registration_complete(struct rollcall_registration *r,
+                                                        const struct registration_event *event,
+                                                        uint64_t now_ms)
+{
+    struct task *t = &r->task;
+    const struct registration_action action =
+        registration_step(&r->state, &r->policy, event, now_ms);
+    t->due_ms = action.due_ms;
+    t->next_server = action.server;
+    t->is_preparing = action.keeps_backoff;
+    t->failures = action.resets_backoff ? 0 : t->failures;
+    t->closing = r->state.phase == REGISTRATION_DONE;
+    if (action.notice == NOTICE_REGISTERED) {
+        t->follows_server = r->state.bound_server != 0;
+    }
+    return action;
+}
+
+static bool registration_answered(struct task *t, const struct answer *a, uint64_t now_ms)
+{
+    struct rollcall_registration *r = registration_of(t);
+    const enum registration_request request = r->state.sent.request;
+    struct registration_event event = registration_event_of(t, EVENT_RESPONSE, t->x.server);
+    requests_decode(&r->instance, request, a, &event);
+    if (request == SEND_FIND_NODE) {
+        placement_on_node(&r->placement, a);
+    }
+    event.binds = request == SEND_REGISTER && r->policy.is_supervised &&
+                  placement_binds(&r->placement, event.server, requests_address(&r->instance));
+    const struct registration_action action = registration_complete(r, &event, now_ms);
+    registration_log(r, action.notice, a, &event.listing);
+    (void)pthread_cond_broadcast(&t->loop->changed);
+    return !action.is_server_failure;
+}
+
+static void registration_failed(struct task *t, int code, const char *why, uint64_t now_ms)
+{
+    struct rollcall_registration *r = registration_of(t);
+    const struct registration_event event = {.type = EVENT_FAILURE, .deadline_ms = t->due_ms};
+    (void)fail(&r->error, code, "%s", why);
+    if (registration_complete(r, &event, now_ms).notice == NOTICE_NOT_DEREGISTERED) {
+        loop_log(t->loop, "%s could not be deregistered: %s", r->instance.service.id, why);
+    }
+    (void)pthread_cond_broadcast(&t->loop->changed);
+}
+
+/* It does not wait, so that all services of a client share the time of rollcall_free(). */
+static void registration_end(struct task *t)
+{
+    struct rollcall_registration *r = registration_of(t);
+    struct loop *l = t->loop;
+    (void)pthread_mutex_lock(&l->lock);
+    registration_notify(r, (struct registration_event){.type = EVENT_LEAVE,
+                                                       .deadline_ms = client_until(r->client)});
+    (void)pthread_mutex_unlock(&l->lock);
+}
+
+static void registration_free(struct task *t)
+{
+    struct rollcall_registration *r = registration_of(t);
+    service_fini(&r->instance.service);
+    free(r);
+}
+
+/* ---- the interface ---- */
+
+int registration_start(struct rollcall_registration *r, struct rollcall_error *e)
+{
+    static const struct task_kind kind = {registration_ask, registration_answered,
+                                          registration_failed, registration_end, registration_free};
+    r->task.kind = &kind;
+    r->placement.servers = &r->client->loop.servers;
+    (void)fail(&r->error, 0, "no server has responded yet");
+    const int rc = task_start(&r->client->loop, &r->task, e);
+    if (rc != 0) {
+        registration_free(&r->task);
+    }
+    return rc;
+}
+
+void registration_notify(struct rollcall_registration *r, struct registration_event event)
+{
+    const struct registration_action action =
+        registration_step(&r->state, &r->policy, &event, clock_mono_ms());
+    if (action.due_ms != REGISTRATION_NEVER) {
+        r->task.next_server = action.server;
+        r->task.close_by_ms = r->state.leave_by_ms;
+        task_poke(&r->task);
+    }
+}
