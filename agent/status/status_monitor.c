@@ -1,5 +1,6 @@
 /* The view of the cluster is checked twice a second. The checks of the host and the store run every
- * 2 s. Those of a large store run less often, so that they use at most 1% of a core. */
+ * 2 s. Those of a large store run less often, so that they use at most 1% of a core. The scan of
+ * all instances has the same rule but its own schedule, so that it does not delay the others. */
 #include "agent/status/status_monitor.h"
 
 #include <inttypes.h>
@@ -7,6 +8,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "agent/status/address_conflicts.h"
 #include "agent/status/checks.h"
 #include "base/clock.h"
 #include "base/worker.h"
@@ -18,7 +20,8 @@ struct status_monitor {
     struct status_options options;
     struct reg_reader *reader; /* NULL on a client agent */
     struct reg_cluster_view view;
-    uint64_t host_due_ms, store_due_ms;
+    struct address_conflicts conflicts;
+    uint64_t host_due_ms, store_due_ms, catalog_due_ms;
 };
 
 struct status_text status_duration(uint64_t seconds)
@@ -39,19 +42,37 @@ struct status_text status_duration(uint64_t seconds)
     return result;
 }
 
-static void status_monitor_check_store(struct status_monitor *monitor)
+/* Returns the time of the next round, after a round that began at @began_ms has ended. */
+static uint64_t status_monitor_next_round(uint64_t began_ms)
+{
+    const uint64_t pause_ms = (clock_mono_ms() - began_ms) * STORE_IDLE_FACTOR;
+    return began_ms + MIN(MAX(pause_ms, ROUND_MS), STORE_ROUND_MAX_MS);
+}
+
+/* A store that has not caught up would show problems that have ended. */
+static bool status_monitor_is_due(const struct status_monitor *monitor, uint64_t due_ms)
 {
     struct reg_read_barrier *barrier = monitor->options.read_barrier;
+    return clock_mono_ms() >= due_ms && barrier->filled(barrier);
+}
+
+static void status_monitor_check_store(struct status_monitor *monitor)
+{
     const uint64_t began_ms = clock_mono_ms();
-    /* A store that has not caught up would show problems that have ended. */
-    if (began_ms < monitor->store_due_ms || !barrier->filled(barrier)) {
-        return;
-    }
     reg_reader_sync(monitor->reader);
     status_check_store(&monitor->options, &monitor->view, monitor->reader);
     problems_end_round(FROM_STORE);
-    const uint64_t pause_ms = (clock_mono_ms() - began_ms) * STORE_IDLE_FACTOR;
-    monitor->store_due_ms = began_ms + MIN(MAX(pause_ms, ROUND_MS), STORE_ROUND_MAX_MS);
+    monitor->store_due_ms = status_monitor_next_round(began_ms);
+}
+
+static void status_monitor_check_catalog(struct status_monitor *monitor)
+{
+    const uint64_t began_ms = clock_mono_ms();
+    reg_read_begin(monitor->reader);
+    address_conflicts_check(&monitor->conflicts, monitor->reader);
+    reg_read_end(monitor->reader);
+    problems_end_round(FROM_CATALOG);
+    monitor->catalog_due_ms = status_monitor_next_round(began_ms);
 }
 
 static uint64_t status_monitor_step(struct worker *worker)
@@ -71,8 +92,11 @@ static uint64_t status_monitor_step(struct worker *worker)
         status_check_host(options, is_server ? &monitor->view : NULL);
         problems_end_round(FROM_HOST);
     }
-    if (is_server) {
+    if (is_server && status_monitor_is_due(monitor, monitor->store_due_ms)) {
         status_monitor_check_store(monitor);
+    }
+    if (is_server && status_monitor_is_due(monitor, monitor->catalog_due_ms)) {
+        status_monitor_check_catalog(monitor);
     }
     problems_update(is_server);
     return clock_mono_ms() + STEP_MS;
@@ -87,6 +111,7 @@ int status_monitor_start(struct status_monitor **out,
         return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
     }
     monitor->options = *options;
+    monitor->catalog_due_ms = clock_mono_ms() + ROUND_MS; /* the start does not wait for it */
     worker_init(&monitor->worker, status_monitor_step);
     int rc = options->stats->client == NULL
                  ? reg_reader_open(options->stats->store, NULL, NULL, &monitor->reader)

@@ -32,7 +32,8 @@ struct status_options {
     const struct backups *backups; /* NULL without a schedule */
 };
 
-/* Runs all checks once, and starts the thread. Returns 0, or an error that @e explains. */
+/* Runs the checks once, except the scan of all instances, and starts the thread. Returns 0, or an
+ * error that @e explains. */
 int status_monitor_start(struct status_monitor **out,
                          const struct status_options *options,
                          struct errmsg *e);

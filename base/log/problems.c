@@ -143,7 +143,8 @@ static void slot_remove(struct slot *slot)
 static void condition_mark_cut(enum condition condition, enum problem_source source)
 {
     struct condition_state *state = &states[condition];
-    const bool is_slow = source == FROM_EVENT || source == FROM_STORE; /* to report again */
+    /* These sources can take long to report again. */
+    const bool is_slow = source == FROM_EVENT || source == FROM_STORE || source == FROM_CATALOG;
     const uint64_t until_ms = clock_mono_ms() + (is_slow ? EVENT_LIFETIME_MS : REMOTE_LIFETIME_MS);
     uint64_t *cut_ms = source == FROM_SERVER ? &state->remote_cut_until_ms : &state->cut_until_ms;
     *cut_ms = until_ms > *cut_ms ? until_ms : *cut_ms;
