@@ -7,11 +7,15 @@
 #include "healthcheck/lifecycle/ttl.h"
 #include "registry/cache/ttl_port.h"
 #include "registry/catalog/connection_watch.h"
+#include "registry/catalog/process_owner.h"
 
 #define MS_NS ((uint64_t)1000000)
 #define DISABLED_OUTPUT                                                                   \
     "Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or " \
     "'enable_local_script_checks' to true"
+#define UNCONFIRMED_OUTPUT                                                                    \
+    "The probe succeeds, but the process that registered this instance has not confirmed it " \
+    "recently. If that process has exited, another program uses its address and port."
 
 void hc_definition_encode(struct buf *out, const struct reg_check *row)
 {
@@ -80,6 +84,9 @@ static void check_publish(struct hc_check *check, enum check_publication kind, s
             break;
         case CHECK_PUBLISH_DISABLED:
             output = SLICE_LIT(DISABLED_OUTPUT);
+            break;
+        case CHECK_PUBLISH_UNCONFIRMED:
+            output = SLICE_LIT(UNCONFIRMED_OUTPUT);
             break;
     }
     hc_publisher_take_result(check, check->state.status, output);
@@ -254,9 +261,48 @@ void hc_check_take_row(struct hc_check *check,
     check_send(check, event, slice_of(NULL, 0));
 }
 
-void hc_check_registered(struct hc_check *check)
+/* Returns the stamp of the process that must confirm @check, or an empty slice. An older server
+ * would not forward its confirmations. Call it in a read transaction. */
+static struct slice check_read_owner(const struct hc_check *check)
 {
+    struct hc *hc = check->hc;
+    struct reg_service service;
+    const bool receives_confirmations =
+        hc_is_client_agent(hc) ||
+        reg_feature_version(hc->options.store) >= FEATURE_OWNER_CONFIRMATION;
+    return receives_confirmations && !check->external && check->service_id.len > 0 &&
+                   reg_service_find(hc->reader, check->node, check->service_id, &service)
+               ? reg_confirming_owner(&service)
+               : slice_of(NULL, 0);
+}
+
+/* Sends a result. Only that of a critical probed check depends on the owner. */
+static void check_send_result(struct hc_check *check, struct check_event event, struct slice output)
+{
+    if (check->state.status == REG_CRITICAL && check->state.definition.type == CHECK_TYPE_PROBE) {
+        reg_read_begin(check->hc->reader);
+        event.needs_owner = check_read_owner(check).len > 0;
+        reg_read_end(check->hc->reader);
+    }
+    check_send(check, event, output);
+}
+
+void hc_check_registered(struct hc_check *check, bool is_certain)
+{
+    if (is_certain) {
+        check_send(check, (struct check_event){.kind = CHECK_OWNER_SEEN}, slice_of(NULL, 0));
+    }
     check_send(check, (struct check_event){.kind = CHECK_REGISTERED}, slice_of(NULL, 0));
+}
+
+void hc_check_confirm_owner(struct hc_check *check, struct slice stamp)
+{
+    reg_read_begin(check->hc->reader);
+    const bool is_owner = stamp.len > 0 && slice_eq(stamp, check_read_owner(check));
+    reg_read_end(check->hc->reader);
+    if (is_owner) {
+        check_send(check, (struct check_event){.kind = CHECK_OWNER_SEEN}, slice_of(NULL, 0));
+    }
 }
 
 void hc_check_interrupted(struct hc_check *check, uint64_t saved_ttl_ns)
@@ -298,12 +344,12 @@ void hc_check_host_lost(struct hc_check *check, struct slice output)
 
 void hc_check_result(struct hc_check *check, enum reg_status status, struct slice output)
 {
-    check_send(check, (struct check_event){.kind = CHECK_RESULT, .status = status}, output);
+    check_send_result(check, (struct check_event){.kind = CHECK_RESULT, .status = status}, output);
 }
 
 void hc_check_reached(struct hc_check *check, enum reg_status status, struct slice output)
 {
-    check_send(check, (struct check_event){.kind = CHECK_REACHED, .status = status}, output);
+    check_send_result(check, (struct check_event){.kind = CHECK_REACHED, .status = status}, output);
 }
 
 int hc_check_heartbeat(struct hc_check *check, enum reg_status status, struct slice note)

@@ -85,8 +85,11 @@ void hc_check_take_row(struct hc_check *check,
                        const struct reg_check *stored,
                        enum check_row_change change,
                        enum check_probe_fate fate);
-/* Reports that the check was registered again. */
-void hc_check_registered(struct hc_check *check);
+/* Reports that the check was registered again, or may have been. */
+void hc_check_registered(struct hc_check *check, bool is_certain);
+/* Reports that the process with @stamp runs. It has no effect unless that process owns the check's
+ * instance. */
+void hc_check_confirm_owner(struct hc_check *check, struct slice stamp);
 /* Reports that heartbeats can arrive again after a restart or move. @saved_ttl_ns may be 0. */
 void hc_check_interrupted(struct hc_check *check, uint64_t saved_ttl_ns);
 /* Reports the end of a probe. Returns false if its result does not apply. */

@@ -109,8 +109,9 @@ bool hc_deregistration_review(struct hc *hc)
     hc_sync_registrations(hc);
     struct hash_cursor cursor = {0};
     for (struct hc_check *check; (check = hc_checks_next(&hc->checks, &cursor)) != NULL;) {
+        /* Other servers cannot confirm the absence of an owner, because their probes succeed. */
         if (deregistration_is_due(check) && deregistration_is_still_critical(check) &&
-            !hc_confirm_reap(check)) {
+            (check->state.owner.is_awaited || !hc_confirm_reap(check))) {
             deregistration_propose(check, status.term);
         }
     }

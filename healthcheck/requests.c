@@ -14,7 +14,7 @@ enum { LENT_MAX = 64 * 1024 * 1024 };
 static void request_answer(struct reg_probe_req *req, int code)
 {
     req->code = code;
-    (void)queue_push_reply(req->reply.to, &req->reply.link); /* closed: the asker is gone */
+    reg_reply_send(&req->reply);
 }
 
 /* Returns false if the check's ID has passed to another service since @req was authorized. */
@@ -50,6 +50,16 @@ static void on_ttl(struct hc *hc, struct reg_probe_req *req)
     } else {
         request_answer(req, rc);
     }
+}
+
+static int on_owner(struct hc *hc, const struct reg_probe_req *req)
+{
+    struct hc_check *check;
+    const int rc = hc_sync_check(hc, req->check_id, &check);
+    if (rc == 0) {
+        hc_check_confirm_owner(check, req->output);
+    }
+    return rc;
 }
 
 /* Where a copy belongs: so its end is noticed. */
@@ -147,6 +157,8 @@ void hc_requests_run(struct hc *hc)
             request_answer(req, E_CANCELED);
         } else if (req->op == REG_PROBE_REQ_TTL) {
             on_ttl(hc, req);
+        } else if (req->op == REG_PROBE_REQ_OWNER) {
+            request_answer(req, on_owner(hc, req));
         } else if (req->op == REG_PROBE_REQ_RENEW) {
             request_answer(req, hc_sessions_renew(&hc->sessions, req->session));
         } else {

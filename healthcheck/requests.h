@@ -1,4 +1,5 @@
-/* The requests of the HTTP API: heartbeats, session renewals and queries of the newest outputs. */
+/* The requests of the HTTP API: heartbeats, confirmations of owners, session renewals and queries
+ * of the newest outputs. */
 #ifndef HEALTHCHECK_REQUESTS_H_
 #define HEALTHCHECK_REQUESTS_H_
 

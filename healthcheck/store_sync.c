@@ -95,7 +95,7 @@ void hc_sync_registrations(struct hc *hc)
     if (!reg_check_listener_take(hc->options.store, &hc->registrations, &names)) {
         struct hash_cursor cursor = {0}; /* the list is incomplete, so any check may be missing */
         for (struct hc_check *check; (check = hc_checks_next(&hc->checks, &cursor)) != NULL;) {
-            hc_check_registered(check);
+            hc_check_registered(check, false);
         }
         buf_reset(&names);
     }
@@ -103,7 +103,7 @@ void hc_sync_registrations(struct hc *hc)
         const struct slice node = rd_bytes(&in);
         struct hc_check *check = hc_checks_find(hc, node, rd_bytes(&in));
         if (check != NULL) { /* otherwise it starts when its row is read */
-            hc_check_registered(check);
+            hc_check_registered(check, true);
         }
     }
     buf_fini(&names);

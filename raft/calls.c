@@ -99,11 +99,7 @@ void calls_step(struct repl *repl)
 
 void calls_reply(struct reg_reply *reply)
 {
-    if (reply->to == NULL) {
-        reply->done(reply);
-    } else {
-        (void)queue_push_reply(reply->to, &reply->link); /* open while a reply is outstanding */
-    }
+    reg_reply_send(reply);
 }
 
 void calls_close(struct repl *repl)

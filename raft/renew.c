@@ -1,6 +1,8 @@
 /* Forwards heartbeats to the server that has their timer: a session renewal to the leader, and the
  * report of a TTL check to the server that runs the check (registry/catalog/owned.h).
  *
+ * The confirmation of an instance's process is sent as a report without a status.
+ *
  * Repeating a heartbeat is harmless, so it is sent until it gets a result or its time is over. A
  * server without a lease (contact.h) refuses reports, because the leader may have moved the check.
  */
@@ -46,7 +48,8 @@ FIELDS(report,
 int renew_submit(struct reg_prober *self, struct reg_probe_req *req)
 {
     struct repl *repl = container_of(self, struct repl, prober);
-    const bool is_remote_check = req->op == REG_PROBE_REQ_TTL && req->node.len > 0 &&
+    const bool is_remote_check = (req->op == REG_PROBE_REQ_TTL || req->op == REG_PROBE_REQ_OWNER) &&
+                                 req->node.len > 0 &&
                                  !slice_ieq(req->node, slice_str(repl->options.node_name));
     if (repl->peers == NULL || (!is_remote_check && req->op != REG_PROBE_REQ_RENEW)) {
         return repl->local_prober->submit(repl->local_prober, req);
@@ -66,7 +69,7 @@ void renew_start(struct repl *repl, struct reg_reply *reply)
     }
     const uint64_t now_ms = core_now_ms(repl);
     *renewal = (struct renewal){.req = req,
-                                .kind = req->op == REG_PROBE_REQ_TTL ? CALL_REPORT : CALL_RENEW,
+                                .kind = req->op == REG_PROBE_REQ_RENEW ? CALL_RENEW : CALL_REPORT,
                                 .started_ms = now_ms,
                                 .retry_ms = req->delayed ? now_ms + CORE_BEAT_MS : 0};
     list_push(&repl->renewals, &renewal->link);
@@ -194,6 +197,8 @@ int renew_serve(struct repl *repl, struct incoming_call *call)
         req->session = call->request;
     } else if (report_unpack_row(call->request, &report) != 0) {
         return E_PROTO;
+    } else if (req->status.len == 0) {
+        req->op = REG_PROBE_REQ_OWNER;
     }
     const int rc = repl->local_prober->submit(repl->local_prober, req);
     return rc == 0 ? CALL_DEFERRED : rc;

@@ -122,6 +122,8 @@ enum {
     FEATURE_LOG_AGES = 15,      /* the log clock measures ages and maintenance (core/age.h) */
     FEATURE_SERVER_CHECKS = 15, /* servers compare keyrings, and repeat handshakes on request */
     FEATURE_DRAIN_YIELDS = 15,  /* a drain does not replace an operator's maintenance */
+    FEATURE_OWNER_CONFIRMATION =
+        15, /* servers forward the confirmations of an instance's process */
 
     FEATURE_VERSION = 15 /* of this program: the highest value above */
 };

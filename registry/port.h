@@ -27,6 +27,16 @@ struct reg_reply {
     void (*done)(struct reg_reply *reply);
 };
 
+/* Sends @reply to its queue. Without a queue, it calls done() on this thread. */
+static inline void reg_reply_send(struct reg_reply *reply)
+{
+    if (reply->to == NULL) {
+        reply->done(reply);
+    } else {
+        (void)queue_push_reply(reply->to, &reply->link); /* closed: the asker is gone */
+    }
+}
+
 /* Drain @q: calls done() of each reply. Returns how many. */
 size_t reg_replies_run(struct queue *q);
 
@@ -169,9 +179,10 @@ struct reg_live_check {
 
 struct reg_probe_req {
     struct reg_reply reply;
-    enum { REG_PROBE_REQ_TTL, REG_PROBE_REQ_LIVE, REG_PROBE_REQ_RENEW } op;
+    enum { REG_PROBE_REQ_TTL, REG_PROBE_REQ_LIVE, REG_PROBE_REQ_RENEW, REG_PROBE_REQ_OWNER } op;
     /* TTL: set this check of this node (empty: of the server that is asked; another one is asked in
-     * turn). Borrowed from the asker until the reply. */
+     * turn). Borrowed from the asker until the reply. OWNER: the process with the stamp in @output
+     * confirms the check's instance. It has no @status, and its reply needs no queue. */
     struct slice node;
     struct slice check_id;
     struct slice status; /* "passing", "warning", "critical" */

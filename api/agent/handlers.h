@@ -16,4 +16,7 @@ void agent_checks_get(struct api_req *r);
 void agent_health_by_id(struct api_req *r);
 void agent_health_by_name(struct api_req *r);
 
+/* Passes the confirmation in ?owner= to the instance's checks. It neither waits nor responds. */
+void agent_confirm_owner(struct api_req *r);
+
 #endif

@@ -682,7 +682,8 @@ struct api_endpoint {
     enum demand_kind demand; /* the kind under which the lookup statistics count a read */
     api_find_fn find;        /* GET as a read, with @render */
     api_render_fn render;
-    api_call_fn get;                          /* GET as a call */
+    api_call_fn get;        /* GET as a call */
+    api_call_fn before_get; /* optional: sees each GET, also a cached one; it never responds */
     const struct target_operation *operation; /* for target_serve() of api/agent/target.h */
     api_call_fn put, post, del;
     /* The query parameters of these three, such as "dry-run to=" (write_params.h). NULL: unknown

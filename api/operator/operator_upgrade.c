@@ -46,6 +46,7 @@ static const struct {
     {FEATURE_MIRROR_PROBE, "New tokens of a followed Consul that work at once on agents"},
     {FEATURE_STABLE_OWNER, "Checks that continue after a registration through another server"},
     {FEATURE_SAVED_TTLS, "TTL checks that expire despite repeated restarts and moves"},
+    {FEATURE_OWNER_CONFIRMATION, "Failed checks that pass again only while their own program runs"},
     {FEATURE_ALIAS_TOKENS, "Alias checks on servers that show the outputs their token may read"},
     {FEATURE_SERVER_CHECKS, "Correction of outdated keyrings, even on a majority of the servers"},
     {FEATURE_LOG_AGES, "Timed maintenance and ages that do not depend on the servers' clocks"},

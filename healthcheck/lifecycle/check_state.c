@@ -16,6 +16,8 @@
  * wake-up of the thread, and find the CPU's caches filled. */
 #define PROBE_GRID_NS (20 * MS_NS)
 #define PROBE_GRID_INTERVAL_MIN_NS (50 * PROBE_GRID_NS)
+/* A confirmation of the owner is valid for this time. Clients send one at least every 10 s. */
+#define OWNER_SEEN_NS (12000 * MS_NS)
 
 /* One call of check_step(). */
 struct step {
@@ -80,10 +82,20 @@ bool check_deregistration_is_due(const struct check_state *state,
            check_inherited_countdown_expired(state, downtime);
 }
 
+/* A confirmation of the owner applies only to the failure during which it has arrived. */
+static void step_set_status(struct check_state *state, enum reg_status status)
+{
+    if (status != REG_CRITICAL || state->status != REG_CRITICAL) {
+        state->owner.seen_until_ns = 0;
+        state->owner.is_awaited = false;
+    }
+    state->status = status;
+}
+
 /* Sets a status that this node has determined. */
 static void step_publish(struct step *step, enum reg_status status, enum check_publication output)
 {
-    step->state->status = status;
+    step_set_status(step->state, status);
     step->actions.publish = output;
     if (status == REG_CRITICAL) {
         countdown_start(step);
@@ -304,15 +316,45 @@ static void probes_connection_closed(struct step *step)
     probes_follow_extra(step);
 }
 
+/* Returns true if the result of @step may come from another program on the target's port. */
+static bool probes_lack_owner(const struct step *step)
+{
+    return step->event->needs_owner && step->state->status == REG_CRITICAL &&
+           step->context->now_ns >= step->state->owner.seen_until_ns;
+}
+
+/* A success that has waited for the owner is repeated at once. */
+static void probes_see_owner(struct step *step)
+{
+    struct check_state *state = step->state;
+    state->owner.seen_until_ns = step->context->now_ns + OWNER_SEEN_NS;
+    if (state->owner.is_awaited) {
+        state->owner.is_awaited = false;
+        countdown_stop(state);
+        if (state->phase == CHECK_WAITING) {
+            probes_wait_until(step, step->context->now_ns);
+        }
+    }
+}
+
 static void probes_count_result(struct step *step)
 {
     struct check_state *state = step->state;
     const bool was_critical = state->status == REG_CRITICAL;
+    const bool lacks_owner = probes_lack_owner(step);
     enum reg_status status;
     state->probe.was_dropped = false;
     if (!hc_threshold_step(&state->probe.threshold, step->event->status, &status)) {
         return;
     }
+    const bool awaits_owner = lacks_owner && step->event->status != REG_CRITICAL;
+    step->actions.expedite_output = lacks_owner && awaits_owner != state->owner.is_awaited;
+    state->owner.is_awaited = awaits_owner;
+    if (awaits_owner) {
+        step_publish(step, REG_CRITICAL, CHECK_PUBLISH_UNCONFIRMED);
+        return;
+    }
+    status = lacks_owner ? REG_CRITICAL : status; /* the thresholds can make a failure a warning */
     step_publish(step, status, CHECK_PUBLISH_OUTPUT);
     if (state->probe.extra.is_provisional) { /* a short restart must not deregister the instance */
         countdown_stop(state);
@@ -360,7 +402,9 @@ static void step_probed(struct step *step)
             }
             break;
         case CHECK_REACHED:
-            countdown_stop(state); /* also if the thresholds keep the check critical */
+            if (!probes_lack_owner(step)) {
+                countdown_stop(state); /* also if the thresholds keep the check critical */
+            }
             probes_count_result(step);
             break;
         case CHECK_RESULT:
@@ -369,6 +413,9 @@ static void step_probed(struct step *step)
         case CHECK_REGISTERED:
             countdown_stop(state); /* as in Consul, the next critical result starts it */
             probes_register(step);
+            break;
+        case CHECK_OWNER_SEEN:
+            probes_see_owner(step);
             break;
         default:
             break;
@@ -535,7 +582,11 @@ static void step_start(struct step *step)
         event->kind == CHECK_REDEFINED && state->definition.type == CHECK_TYPE_PROBE;
     const bool continues = event->kind == CHECK_MOVED || event->kind == CHECK_RESUMED;
 
-    state->status = event->status;
+    step_set_status(state, event->status);
+    state->owner.is_awaited = state->owner.is_awaited && definition->type == CHECK_TYPE_PROBE;
+    if (event->kind == CHECK_CREATED && event->start.basis == CHECK_BASIS_INITIAL) {
+        state->owner.seen_until_ns = step->context->now_ns + OWNER_SEEN_NS;
+    }
     state->definition = *definition;
     state->probe.threshold = event->start.threshold;
     state->probe.is_urgent =
@@ -565,7 +616,7 @@ static void step_start(struct step *step)
 
 static void step_overwrite(struct step *step)
 {
-    step->state->status = step->event->status;
+    step_set_status(step->state, step->event->status);
     if (step->event->status != REG_CRITICAL) {
         countdown_stop(step->state);
     }
@@ -610,6 +661,7 @@ struct check_actions check_step(struct check_state *state,
             break;
         case CHECK_REGISTERED:
         case CHECK_INTERRUPTED:
+        case CHECK_OWNER_SEEN:
         case CHECK_DEADLINE:
         case CHECK_PROBE_ENDED:
         case CHECK_PROBE_STALLED:
@@ -627,5 +679,5 @@ struct check_actions check_step(struct check_state *state,
 bool check_step_needs_stalls(const struct check_state *state, const struct check_event *event)
 {
     return !probes_are_scheduled(state) || event->kind == CHECK_REDEFINED ||
-           event->status == REG_CRITICAL;
+           event->status == REG_CRITICAL || event->needs_owner;
 }

@@ -71,6 +71,7 @@ enum check_event_kind {
     CHECK_REGISTERED,  /* it was registered again, with or without a change */
     CHECK_OVERWRITTEN, /* the status in the store applies, because this node has no newer result */
     CHECK_INTERRUPTED, /* a server accepts heartbeats after a restart or move; see saved_ttl_ns */
+    CHECK_OWNER_SEEN,  /* the process that owns the instance has confirmed or registered it */
     CHECK_DEADLINE,
     CHECK_PROBE_ENDED,
     CHECK_PROBE_STALLED,     /* a probe has ended, and this thread was stalled while it ran */
@@ -85,7 +86,8 @@ struct check_event {
     enum check_event_kind kind;
     enum reg_status status; /* of the check at its start, or of a row, probe, result or heartbeat */
     uint64_t duration_ns;   /* of a probe */
-    bool was_silent; /* a connection has ended by the host timeout, but the host is not lost */
+    bool was_silent;  /* a connection has ended by the host timeout, but the host is not lost */
+    bool needs_owner; /* this result ends a critical status only after CHECK_OWNER_SEEN */
     struct hc_probe_outcome outcome;
     struct check_start start;
 };
@@ -106,7 +108,8 @@ enum check_publication {
     CHECK_PUBLISH_OUTPUT,           /* the output of the event */
     CHECK_PUBLISH_EXPIRY,           /* "TTL expired" */
     CHECK_PUBLISH_EXPIRY_WITH_NOTE, /* the same, and the output of the last heartbeat */
-    CHECK_PUBLISH_DISABLED          /* "Scripts are disabled" */
+    CHECK_PUBLISH_DISABLED,         /* "Scripts are disabled" */
+    CHECK_PUBLISH_UNCONFIRMED       /* "The probe succeeds, but" */
 };
 
 struct check_actions {
@@ -139,6 +142,10 @@ struct check_state {
         /* When the TTL continued after a restart or move. 0: it has started anew since then. */
         uint64_t resumed_ns;
     } ttl;
+    struct {
+        uint64_t seen_until_ns; /* a result before this time may end the critical status */
+        bool is_awaited;        /* the last result was a success, which could not do that */
+    } owner;
     /* The countdown of DeregisterCriticalServiceAfter. */
     struct {
         bool is_running;

@@ -101,6 +101,9 @@ static void dispatch_to_handler(struct request *r)
     if (r->exchange != NULL) {
         r->exchange->metric = measure_request(r->loop->measure, r->pub.endpoint, r->pub.method);
     }
+    if (r->pub.method == API_GET && r->pub.endpoint->before_get != NULL) {
+        r->pub.endpoint->before_get(&r->pub);
+    }
     if (r->pub.method == API_GET && r->pub.endpoint->find != NULL) {
         read_run(r);
         return;

@@ -79,7 +79,7 @@ static void describe(struct check_actions actions, char text[32])
 {
     static const char *const phases[PHASES] = {"new",     "wait",    "probe", "started",
                                                "renewed", "expired", "alias", "disabled"};
-    static const char *const publications[] = {"", "o", "x", "n", "d"};
+    static const char *const publications[] = {"", "o", "x", "n", "d", "u"};
     (void)snprintf(text, 32, "%s %s%s%s%s%s%s%s", phases[check.phase], actions.set_timer ? "T" : "",
                    actions.start_probe ? "P" : "", actions.use_result ? "U" : "",
                    actions.ttl_restarted ? "R" : "", actions.countdown_started ? "C" : "",
@@ -390,6 +390,79 @@ static void a_restart_or_move_inherits_the_countdown(void **unused)
     }
 }
 
+static struct check_actions send_owned(enum check_event_kind kind, enum reg_status status)
+{
+    const struct check_event event = {.kind = kind, .status = status, .needs_owner = true};
+    return check_step(&check, &event, &context);
+}
+
+static void a_failure_ends_only_after_a_recent_confirmation_of_the_owner(void **unused)
+{
+    (void)unused;
+    static const enum check_event_kind successes[] = {CHECK_RESULT, CHECK_REACHED};
+    for (size_t i = 0; i < sizeof successes / sizeof *successes; i++) {
+        enter(CHECK_WAITING);
+        send(CHECK_OWNER_SEEN, REG_PASSING); /* it precedes the failure */
+        send_owned(CHECK_RESULT, REG_CRITICAL);
+        const uint64_t failed_ns = context.now_ns;
+        context.now_ns += SECOND;
+        const struct check_actions first = send_owned(successes[i], REG_PASSING);
+        assert_int_equal(first.publish, CHECK_PUBLISH_UNCONFIRMED);
+        assert_true(first.expedite_output);
+        assert_false(send_owned(successes[i], REG_WARNING).expedite_output);
+        assert_int_equal(check.status, REG_CRITICAL);
+        assert_true(check.countdown.is_running);
+        assert_int_equal(check.countdown.started_ns, failed_ns);
+
+        assert_true(send(CHECK_OWNER_SEEN, REG_PASSING).set_timer);
+        assert_int_equal(check_timer_ns(&check), context.now_ns);
+        assert_false(send(CHECK_OWNER_SEEN, REG_PASSING).set_timer);
+        context.now_ns += 12 * SECOND;
+        send_owned(successes[i], REG_PASSING);
+        assert_int_equal(check.status, REG_CRITICAL);
+
+        send(CHECK_OWNER_SEEN, REG_PASSING);
+        send_owned(CHECK_RESULT, REG_CRITICAL); /* the same failure continues */
+        context.now_ns += 11 * SECOND;
+        send_owned(successes[i], REG_PASSING);
+        assert_int_equal(check.status, REG_PASSING);
+        assert_false(check.countdown.is_running);
+    }
+}
+
+static void only_the_start_after_a_registration_confirms_the_owner(void **unused)
+{
+    (void)unused;
+    static const struct {
+        enum check_event_kind kind;
+        enum check_basis basis;
+        enum reg_status expected;
+    } rows[] = {{CHECK_CREATED, CHECK_BASIS_INITIAL, REG_PASSING},
+                {CHECK_CREATED, CHECK_BASIS_PLACEHOLDER, REG_CRITICAL},
+                {CHECK_CREATED, CHECK_BASIS_RESULT, REG_CRITICAL},
+                {CHECK_MOVED, CHECK_BASIS_INITIAL, REG_CRITICAL},
+                {CHECK_RESUMED, CHECK_BASIS_INITIAL, REG_CRITICAL}};
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct check_event event = start_event(rows[i].kind, CHECK_TYPE_PROBE, REG_CRITICAL);
+        event.start.basis = rows[i].basis;
+        start(event);
+        send_owned(CHECK_RESULT, REG_PASSING);
+        assert_int_equal(check.status, rows[i].expected);
+    }
+}
+
+static void thresholds_cause_no_warning_without_the_owner(void **unused)
+{
+    (void)unused;
+    struct check_event event = start_event(CHECK_RESUMED, CHECK_TYPE_PROBE, REG_CRITICAL);
+    const struct reg_probe probe = {.failures_before_warning = 1, .failures_before_critical = 3};
+    hc_threshold_init(&event.start.threshold, &probe);
+    start(event);
+    send_owned(CHECK_RESULT, REG_PASSING);
+    assert_int_equal(send_owned(CHECK_RESULT, REG_CRITICAL).publish, CHECK_PUBLISH_OUTPUT);
+    assert_int_equal(check.status, REG_CRITICAL);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -404,6 +477,9 @@ int main(void)
         cmocka_unit_test(the_result_of_a_kept_probe_applies),
         cmocka_unit_test(stalls_and_refused_heartbeats_extend_a_ttl),
         cmocka_unit_test(a_saved_ttl_continues),
+        cmocka_unit_test(a_failure_ends_only_after_a_recent_confirmation_of_the_owner),
+        cmocka_unit_test(only_the_start_after_a_registration_confirms_the_owner),
+        cmocka_unit_test(thresholds_cause_no_warning_without_the_owner),
         cmocka_unit_test(an_interruption_continues_a_saved_ttl),
         cmocka_unit_test(a_countdown_excludes_stalls_and_ends_with_a_registration),
         cmocka_unit_test(a_restart_or_move_inherits_the_countdown),

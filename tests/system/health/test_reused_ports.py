@@ -1,0 +1,150 @@
+"""A failed check passes again only after the process that owns its instance has confirmed it."""
+
+import pytest
+
+from tests.support.harness import until
+from tests.system.client_agents.registrations import REGISTER, pretend_reboot, wait_connected
+from tests.system.health.probe_helpers import targets
+
+pytestmark = pytest.mark.ci
+
+KEY, STAMP = "librollcall-registration", "1-2-3"
+UNCONFIRMED = "has not confirmed it"
+READS = ["/v1/agent/service/", "/v1/agent/health/service/id/"]
+CONFIG = {"check_deregister_interval_min": "1s"}
+ADDRESS = "127.0.0.77"  # an instance with it belongs to the cluster
+
+
+class Instance:
+    """An instance whose HTTP target responds with self.status."""
+
+    def __init__(self, start_target, agent, observer, name, address="", stamp=STAMP, **check):
+        self.agent, self.observer, self.name, self.status = agent, observer, name, 200
+        self.target = start_target(self.respond, host=ADDRESS)
+        check = {"HTTP": f"http://{self.target.address}/", "Interval": "1s", **check}
+        self.body = {"Name": name, "Address": address, "Meta": {KEY: stamp}, "Check": check}
+        self.register()
+        self.wait("passing")
+
+    def respond(self, connection, target):
+        if connection.recv(65536):
+            connection.sendall(f"HTTP/1.1 {self.status} X\r\nContent-Length: 0\r\n\r\n".encode())
+            target.requests.append(self.status)
+
+    def register(self):
+        self.agent.put(REGISTER, self.body)
+
+    def check(self):
+        checks = self.observer.get(f"/v1/health/checks/{self.name}")
+        return checks[0] if checks else {"Status": "missing", "Output": ""}
+
+    def wait(self, status):
+        until(f"{self.name} to be {status}", lambda: self.check()["Status"] == status)
+
+    def fail_once(self):
+        self.status = 500
+        until(f"{self.name} to fail", lambda: self.check()["Status"] != "passing")
+        self.status = 200
+
+    def assert_unconfirmed(self):
+        """Assert that the check stays critical after further successful probes."""
+        until("the explanation", lambda: UNCONFIRMED in self.check()["Output"])
+        count = len(self.target.requests)
+        until("two more probes", lambda: len(self.target.requests) >= count + 2)
+        assert self.check()["Status"] == "critical"
+
+    def read(self, agent, path=READS[0], stamp=STAMP, **options):
+        response = agent.request("GET", f"{path}{self.name}?owner={stamp}", **options)
+        assert response.status in (200, 503), response.text
+
+    def confirm(self, agent, path=READS[0]):
+        def passes():
+            self.read(agent, path)
+            return self.check()["Status"] == "passing"
+
+        until(f"{self.name} to pass", passes)
+
+
+@pytest.fixture
+def instance():
+    with targets() as start_target:
+        yield lambda *args, **options: Instance(start_target, *args, **options)
+
+
+@pytest.mark.parametrize("home", ["owning server", "other server", "node-bound", "client agent"])
+def test_recovery_needs_a_confirmation(cluster, client_agent, instance, home):
+    servers = cluster(config=CONFIG)
+    agent = client_agent(servers, config=CONFIG) if home == "client agent" else servers[0]
+    reader = servers[1] if home == "other server" else agent
+    address = ADDRESS if home.endswith("server") else ""
+    web = instance(agent, servers[2], "web", address)
+    killed = instance(agent, servers[2], "killed", address, DeregisterCriticalServiceAfter="2s")
+    killed.fail_once()
+    for path in READS:
+        web.read(reader, path)  # it precedes the failure
+        web.fail_once()
+        web.read(reader, path, stamp="1-2-4")
+        web.assert_unconfirmed()
+        web.confirm(reader, path)
+    web.fail_once()
+    until("the explanation", lambda: UNCONFIRMED in web.check()["Output"])
+    web.register()
+    web.wait("passing")
+    killed.wait("missing")
+
+
+def test_confirmation_needs_write_access(server, instance):
+    node = server(acl=True)
+    web = instance(node, node, "web")
+    web.fail_once()
+    for path in READS:
+        web.read(node, path, token=node.create_token('service "web" { policy = "read" }'))
+    web.assert_unconfirmed()
+    web.read(node, token=node.create_token('service "web" { policy = "write" }'))
+    web.wait("passing")
+
+
+def test_stamps_of_other_programs_need_no_confirmation(server, instance):
+    node = server()
+    for number, stamp in enumerate(["", "0", "1-2", "1-2-" + "3" * 60]):
+        web = instance(node, node, f"web-{number}", stamp=stamp)
+        web.fail_once()
+        web.wait("passing")
+
+
+def test_restart_and_move_keep_the_requirement(cluster, instance):
+    servers = cluster()
+    web = instance(servers[0], servers[2], "web", ADDRESS)
+    bound = instance(servers[0], servers[2], "bound")
+    for each in (web, bound):
+        each.fail_once()
+    servers[0].kill()
+    servers.leader()
+    until("the move", lambda: web.check()["Node"] != servers[0].name)
+    web.assert_unconfirmed()
+    web.confirm(servers[1])
+    servers[0].start()
+    bound.assert_unconfirmed()
+    bound.confirm(servers[0])
+
+
+def test_service_that_a_reboot_restores_needs_a_confirmation(server, client_agent, instance):
+    node = server()
+    agent = client_agent(node)
+    web = instance(agent, node, "web")
+    agent.stop()
+    pretend_reboot(agent)
+    agent.start()
+    wait_connected(agent)
+    web.assert_unconfirmed()
+    web.confirm(agent)
+
+
+def test_older_server_keeps_no_program_critical(cluster, previous_binary, instance):
+    servers = cluster(start=False)
+    servers[1].binary = str(previous_binary)
+    servers.start()
+    web = instance(servers[0], servers[2], "web", ADDRESS)
+    web.read(servers[1])
+    web.fail_once()
+    web.wait("passing")
