@@ -2,7 +2,9 @@
 #include "agent/address/address_choice.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <linux/ethtool.h>
+#include <linux/if_addr.h>
 #include <linux/sockios.h>
 #include <stdio.h>
 #include <string.h>
@@ -56,6 +58,38 @@ bool address_choice_is_foreign(const char *text)
                             errno == EADDRNOTAVAIL;
     (void)close(fd); /* nothing was sent */
     return is_foreign;
+}
+
+/* getifaddrs() omits the flags of an address. A line of the file has the address, the interface's
+ * index, the prefix length, the scope, the flags and the interface's name. */
+void address_choice_disable_duplicates(struct interface_list *list)
+{
+    enum { LINES_MAX = 65536 };
+    char line[128];
+    FILE *file = fopen("/proc/net/if_inet6", "re");
+    if (file == NULL) {
+        return; /* the host has no IPv6 */
+    }
+    for (unsigned n = 0; n < LINES_MAX && fgets(line, sizeof line, file) != NULL; n++) {
+        uint64_t high, low;
+        unsigned flags;
+        char name[IF_NAMESIZE];
+        /* NOLINTNEXTLINE(cert-err34-c): the kernel writes numbers that fit */
+        if (sscanf(line, "%16" SCNx64 "%16" SCNx64 " %*x %*x %*x %x %15s", &high, &low, &flags,
+                   name) != 4 ||
+            (flags & IFA_F_DADFAILED) == 0) {
+            continue;
+        }
+        for (size_t i = 0; i < list->n; i++) {
+            struct interface_address *item = &list->items[i];
+            if (item->width == 128 && item->ip == ((ip_number)high << 64 | low) &&
+                strcmp(item->name, name) == 0) {
+                item->is_duplicate = true;
+                item->if_flags &= ~(unsigned)IFF_UP;
+            }
+        }
+    }
+    (void)fclose(file); /* it was only read */
 }
 
 bool address_choice_is_bridge(const char *name)

@@ -22,6 +22,10 @@ const struct interface_address *address_choice_find(const struct interface_list 
  */
 bool address_choice_is_foreign(const char *text);
 
+/* Marks the IPv6 entries of @list that have failed duplicate address detection, and clears their
+ * IFF_UP. The kernel keeps such an address on its interface, but does not use it. */
+void address_choice_disable_duplicates(struct interface_list *list);
+
 /* Returns true if the interface @name is a bridge. */
 bool address_choice_is_bridge(const char *name);
 

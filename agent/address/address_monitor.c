@@ -46,6 +46,7 @@ struct address_monitor {
     char interface[IF_NAMESIZE];    /* on which the address was last present, or "" */
     struct interface_list previous; /* the addresses that the host had then */
     bool has_subnet;                /* the address's prefix was shorter than /32 or /128 then */
+    bool is_duplicate;              /* the address has failed duplicate address detection */
     bool had_carrier;               /* the interface has had a carrier */
     uint64_t no_carrier_ms;         /* since when it has lacked the carrier; 0: it does not */
     char original[ADDRESS_SIZE];    /* the address that an alias has replaced, or "" */
@@ -179,6 +180,13 @@ static void monitor_log_loss(const struct address_monitor *monitor)
         log_error("agent.address",
                   "The interface of the node's address has no carrier, so the node becomes "
                   "critical. Restore the link, or advertise another address: address=%s",
+                  monitor->status.address);
+        return;
+    }
+    if (monitor->is_duplicate) {
+        log_error("agent.address",
+                  "The node's address has failed duplicate address detection, so the node becomes "
+                  "critical. Remove it from the other host, and add it again here: address=%s",
                   monitor->status.address);
         return;
     }
@@ -334,6 +342,7 @@ static void monitor_evaluate(struct address_monitor *monitor)
     const bool is_beyond_list = found == NULL && monitor->all.n == INTERFACE_ADDRESSES_MAX &&
                                 !address_choice_is_foreign(monitor->status.address);
     const bool is_up = found != NULL && (found->if_flags & IFF_UP) != 0;
+    monitor->is_duplicate = found != NULL && found->is_duplicate;
     if (!is_up) {
         monitor->no_carrier_ms = 0;
     }
@@ -358,6 +367,7 @@ static bool monitor_scan(struct address_monitor *monitor)
         atomic_store(&monitor->needs_scan, true); /* the state stays until the next attempt */
         return true;
     }
+    address_choice_disable_duplicates(&monitor->all);
     pthread_mutex_lock(&monitor->lock);
     const struct address_status before = monitor->status;
     monitor_evaluate(monitor);

@@ -22,6 +22,7 @@ struct interface_address {
     uint8_t width;     /* 32 or 128 */
     uint8_t bits;      /* of the network */
     bool leads_out;    /* the default route is through this interface */
+    bool is_duplicate; /* set only by address_choice_disable_duplicates() */
     unsigned if_flags; /* IFF_UP and so on */
 };
 

@@ -107,6 +107,24 @@ def test_node_is_critical_while_its_address_is_lost(network, config, loss, repai
     assert not agent.logged(CHANGED)
 
 
+def test_node_is_critical_while_its_ipv6_address_is_a_duplicate(network):
+    address = "fd88::5"
+    entry = f"{address}/64 dev eth0"
+    leader = network.server()
+    agent = network.client_agent(leader, config={"advertise_addr": address}, start=False)
+    host, other_host = network.inside(agent), network.inside(leader)
+    ip([f"address add {entry} nodad"], host)
+    agent.start()
+    wait_address(leader, agent, address)
+    ip([f"address add {entry} nodad"], other_host)
+    ip([f"address del {entry}", f"address add {entry}"], host)
+    wait_health(leader, agent.name, "critical")
+    agent.wait_logged("[ERROR]", "failed duplicate address detection", f"address={address}")
+    ip([f"address del {entry}"], other_host)
+    ip([f"address del {entry}", f"address add {entry} nodad"], host)
+    wait_address(leader, agent, address)
+
+
 @LONG
 def test_flap_has_no_lasting_effect(network):
     leader = network.server(config={"agent_failure_timeout": "1m"})
