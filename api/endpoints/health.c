@@ -7,6 +7,7 @@
 #include "api/endpoints/near.h"
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
+#include "registry/catalog/warmup.h"
 #include "registry/wan_address.h"
 #include "registry/zones/zone.h"
 #include "registry/zones/zone_decision.h"
@@ -132,6 +133,7 @@ void health_mesh_find(struct api_req *r, struct api_resource *res)
 /* What the node of the current row contributes: to what the cluster owns, or to the rest. */
 struct row_node {
     bool translates; /* handler_translates() */
+    bool balances;   /* ?balance */
     bool owned;
     struct filter_node node;
     struct buf tagged; /* for client_address_show_on_node() */
@@ -141,6 +143,7 @@ struct row_node {
     bool known;
     bool passes;  /* ?node-meta= */
     bool passing; /* all checks of the node itself pass */
+    bool serving; /* none of them is critical */
 };
 
 /* Sets the addresses of the node as they appear beside @s, and renders the node. */
@@ -173,6 +176,7 @@ static void row_node(struct api_req *r, struct row_node *row, const struct reg_s
     row->known = reg_node_find(r->reader, name, &row->node.node);
     row->passes = row->known && handler_node_meta(r, row->node.node.meta);
     row->passing = true;
+    row->serving = true;
     buf_reset(&row->object);
     buf_reset(&row->checks);
     if (!row->passes) {
@@ -185,16 +189,28 @@ static void row_node(struct api_req *r, struct row_node *row, const struct reg_s
     reg_lookup_checks(r->reader, &it, s, true);
     while (reg_checks_next(&it, &c)) {
         row->passing = row->passing && !reg_status_bars(reg_status_of(c.status), true);
+        row->serving = row->serving && !reg_status_bars(reg_status_of(c.status), false);
         render_check(&checks, &c, false);
     }
     reg_iter_end(&it);
 }
 
-static bool instance_passing(struct api_req *r, const struct reg_service *s)
+enum health_need { NEED_NOTHING, NEED_NOT_CRITICAL, NEED_PASSING };
+
+static bool instance_meets(struct api_req *r,
+                           const struct row_node *row,
+                           const struct reg_service *s,
+                           enum health_need need)
 {
+    if (need == NEED_NOTHING) {
+        return true;
+    }
+    if (!(need == NEED_PASSING ? row->passing : row->serving)) {
+        return false;
+    }
     struct reg_iter it;
     reg_lookup_checks(r->reader, &it, s, false);
-    return !reg_checks_bar(&it, true);
+    return !reg_checks_bar(&it, need == NEED_PASSING);
 }
 
 /* The filter's view needs the checks side by side. */
@@ -244,6 +260,11 @@ static void render_instance(struct api_req *r,
     }
     reg_iter_end(&it);
     json_arr_end(j);
+    const unsigned step = row->balances ? reg_warmup_step(r->reader, s) : WARMUP_STEPS;
+    if (step < WARMUP_STEPS) {
+        json_key(j, "WarmupPercent");
+        json_u64(j, step * 100 / WARMUP_STEPS);
+    }
     json_obj_end(j);
 }
 
@@ -252,10 +273,9 @@ static bool health_selects(struct api_req *r,
                            const struct filter *f,
                            const struct row_node *row,
                            const struct reg_service *s,
-                           bool passing)
+                           enum health_need need)
 {
-    return row->passes && handler_tags(r, s->tags) &&
-           (!passing || (row->passing && instance_passing(r, s))) &&
+    return row->passes && handler_tags(r, s->tags) && instance_meets(r, row, s, need) &&
            (f == NULL || instance_matches(r, f, row, s));
 }
 
@@ -263,7 +283,7 @@ struct health_list {
     struct api_req *r;
     const struct filter *f;
     struct row_node row;
-    bool passing;
+    enum health_need need;
     struct slice zone; /* the preferred one, or empty */
     struct near near;
 };
@@ -278,7 +298,7 @@ static struct zone_decision health_list_tally(struct health_list *list, struct s
     reg_instances(r->reader, &it, r->tail);
     while (zone.len > 0 && reg_instances_next(&it, &s)) {
         row_node(r, &list->row, &s);
-        if (health_selects(r, list->f, &list->row, &s, true)) {
+        if (health_selects(r, list->f, &list->row, &s, NEED_PASSING)) {
             zone_tally_add_instance(&tally, r->reader, &s, &list->row.node.node, s.weight_passing);
         }
     }
@@ -313,7 +333,7 @@ static void health_list_add(struct health_list *list,
     row_node(list->r, row, &s);
     const bool is_remote = row->passes && list->zone.len > 0 &&
                            !slice_eq(zone_of_instance(&s, &row->node.node), list->zone);
-    if (is_remote != remote || !health_selects(list->r, list->f, row, &s, list->passing)) {
+    if (is_remote != remote || !health_selects(list->r, list->f, row, &s, list->need)) {
         return;
     }
     list->near.remote = remote;
@@ -342,10 +362,13 @@ void health_service_render(struct api_req *r, struct buf *out)
         .f = handler_filter(r, &filter_type_health, NULL),
         .row = {.node.datacenter = handler_datacenter(r), .translates = handler_translates(r)}};
     near_begin(&list.near, r);
-    (void)wants_passing(r, &list.passing); /* the request was already validated */
+    bool passing;
+    (void)wants_passing(r, &passing); /* the request was already validated */
+    list.row.balances = api_flag(r, "balance");
+    list.need = !passing ? NEED_NOTHING : list.row.balances ? NEED_NOT_CRITICAL : NEED_PASSING;
     /* Without ?passing, all zones are listed: operators and reconcilers need every instance. */
     const struct api_instance_list source = {r->tail, health_list_render, &list, health_list_decide,
-                                             list.passing ? NULL : health_list_render_remote};
+                                             passing ? NULL : health_list_render_remote};
     near_render_instances(&list.near, r, &source, list.row.translates, out);
     buf_fini(&list.row.tagged);
     buf_fini(&list.row.object);

@@ -343,7 +343,8 @@ bool api_is_long_read(const struct api_req *r);
 void api_set_filter(struct api_req *r, const struct filter *f);
 
 /* Writes the element for @instance to @j, or nothing. The element may depend only on the URL, the
- * caller's permissions, the zone decision, and the records of the instance, its node and checks. */
+ * caller's permissions, the zone decision, the records of the instance, its node and checks, and
+ * its warm-up step. */
 typedef void api_instance_fn(void *arg, struct json *j, const struct reg_service *instance);
 
 struct api_instance_list {
