@@ -23,7 +23,7 @@ TEST_PACKAGES := libcmocka-dev python3-pytest python3-pytest-xdist python3-dnspy
 # In .ci/run and the long level, a test that lacks one of these fails, unless tests/expected-skips.txt lists it.
 CI_PACKAGES   := git lld bind9-dnsutils nodejs busybox jq victoria-metrics nginx libnginx-mod-http-lua \
                  lua-cjson knot-dnsutils ldnsutils haproxy socat prometheus caddy xfsprogs clang mmdebstrap \
-                 nftables
+                 nftables cmake
 LONG_PACKAGES := libclang-rt-dev npm python3-venv patroni postgresql python3-consul unbound bind9 dnsmasq-base \
                  knot chromium buildah rpm qemu-user iptables python3-grpcio gunicorn uvicorn \
                  prometheus-alertmanager maven default-jdk-headless
@@ -207,6 +207,9 @@ $(B)/examples/%: client/examples/%.c client/rollcall.h $(B)/librollcall.a
 $(B)/client-worker $(B)/client-lifecycle: $(B)/client-%: tests/system/client/%.c client/rollcall.h $(B)/librollcall.a
 	$(Q)$(CC) -std=c11 -D_GNU_SOURCE $(WARN) -O2 -g -Iclient -o $@ $< $(B)/librollcall.a $(CLIENT_LIBS)
 
+$(B)/bench-pick: tests/bench/pick.c client/rollcall.h $(B)/$(CLIENT_SO)
+	$(Q)$(CC) $(filter-out -MMD -MP,$(BASE_CFLAGS)) -O2 $< -o $@
+
 ## make client          build the C client library (build/librollcall.{a,so}) and its examples
 .PHONY: client
 client: $(B)/$(CLIENT_SO) $(B)/librollcall.a $(EXAMPLES:client/examples/%.c=$(B)/examples/%)
@@ -274,7 +277,7 @@ fuzz-bins: $(FUZZ_BINS) $(B)/fuzz/cli/main/main.o
 tsan-bins: $(B)/tsan/rollcall $(B)/tsan/tests/unit/raft/test_raft_cluster \
 		$(B)/tsan/tests/unit/registry/disk/test_registry_give_back $(B)/tsan/tests/unit/registry/core/test_registry_readers \
 		$(B)/tsan/tests/unit/registry/lookups/test_registry_demand \
-		$(patsubst %,$(B)/tsan/tests/unit/client/test_client_%,calls tasks tls)
+		$(patsubst %,$(B)/tsan/tests/unit/client/test_client_%,async calls tasks tls)
 
 ## make unit            run the unit tests under ASan and UBSan; TEST=test_dns_name selects a program, CASE='*port*' its cases
 .PHONY: unit
@@ -329,7 +332,7 @@ test-all: quick-deps
 
 ## make bench           run the benchmarks and compare the results with their targets; ARGS="--quick 'kv-*'" selects some
 .PHONY: bench
-bench: all $(B)/bench-load $(B)/light-agents
+bench: all $(B)/bench-load $(B)/bench-pick $(B)/light-agents
 	@deploy/install-packages python3 python3-dnspython python3-pytest
 	@tests/bench/run $(B)/rollcall $(ARGS)
 

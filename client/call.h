@@ -1,4 +1,5 @@
-/* A request that the caller waits for, while the loop finds a server that does it. */
+/* The parts that calls of the program share: waiting for a completion, the time limit of a request
+ * over all servers, and the meaning of a failed response. */
 #ifndef CLIENT_CALL_H_
 #define CLIENT_CALL_H_
 
@@ -8,21 +9,30 @@
 #include "client/loop.h"
 #include "client/request.h"
 
-/* Ask @r, which is freed in any case, and wait for an answer until clock_mono_ms() is @until_ms. A
- * server that cannot (429, 5xx) is an occasion to ask another, but for a request that goes out only
- * once. Returns 0 with an answer below 500 in @a, which the caller frees with answer_fini();
- * ROLLCALL_ETIMEOUT, _ELIMIT, _EUNKNOWN, _ENOMEM or _EPLACE with nothing to free. */
-int call(struct loop *l,
-         struct request *r,
-         uint64_t until_ms,
-         struct answer *a,
-         struct rollcall_error *e);
+/* Turns an asynchronous call into a blocking one. Set `loop`, start the call with call_wake() and
+ * this struct as its callback, and then use call_wait(). */
+struct call_waiter {
+    struct loop *loop;
+    bool is_done;
+    struct rollcall_result result;
+};
 
-/* True when the server says that it cannot now, not that it will not. */
+void call_wake(void *waiter, const struct rollcall_result *result);
+
+/* Waits for the completion. Returns its code, and copies its message to @e after a failure. */
+int call_wait(struct call_waiter *waiter, struct rollcall_error *e);
+
+/* Limits @r so that it ends by the monotonic time @until_ms. For a task's `ask` hook. */
+void call_limit_request(struct request *r, uint64_t until_ms, uint64_t now_ms);
+
+/* Schedules a prompt retry of @t after a failure with @code. Returns false if the failure is final,
+ * or if the retry would not start before @until_ms. For a task's `failed` hook. */
+bool call_schedule_retry(struct task *t, int code, uint64_t until_ms, uint64_t now_ms);
+
+/* Returns true if the server is temporarily unable to serve the request. */
 bool answer_is_trouble(const struct answer *a);
 
-/* The error for an answer that is not the one hoped for: ROLLCALL_EREFUSED with the server's words.
- */
+/* Returns ROLLCALL_EREFUSED, with the status and the text of @a in @e. */
 int refused(const struct answer *a, struct rollcall_error *e);
 
 #endif

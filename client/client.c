@@ -108,6 +108,11 @@ int client_new_with_credentials(const struct rollcall_options *options,
     return rc;
 }
 
+uint32_t rollcall_version(void)
+{
+    return ROLLCALL_VERSION_NUMBER;
+}
+
 int rollcall_new(const struct rollcall_options *options,
                  struct rollcall **out,
                  struct rollcall_error *e)
@@ -138,6 +143,7 @@ void rollcall_free(struct rollcall *c)
 void client_free_by(struct rollcall *c, uint64_t deadline_ms)
 {
     atomic_store(&c->end_by_ms, deadline_ms);
+    loop_cancel_calls(&c->loop); /* first, because their callbacks may use any handle */
     for (struct task *t = loop_first_to_end(&c->loop); t != NULL; t = loop_first_to_end(&c->loop)) {
         t->kind->end(t);
     }

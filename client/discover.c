@@ -1,126 +1,86 @@
-/* A task that asks blocking queries; the newest answer is what the user reads. It has a lock of its
- * own, so that picking never waits for the loop. */
+/* A discovery is a subscription that passes each response to a balancer. The balancer has its own
+ * lock, so a pick never waits for the loop once there is a list. */
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
 #include "base/list.h"
-#include "base/thread.h"
+#include "client/balancer.h"
 #include "client/call.h"
 #include "client/client.h"
 #include "client/fail.h"
-#include "client/follow.h"
-#include "client/instances.h"
-
-enum { REFUSED_MS = 10000 };
+#include "client/subscription.h"
 
 struct rollcall_discovery {
-    struct task task;
+    struct subscription subscription;
     struct rollcall *client;
-    char *name;
     char *tag; /* may be NULL */
     void (*changed)(void *arg, const struct rollcall_instances *now);
     void *arg;
-    struct follow follow;
-    struct rollcall_error trouble; /* the last one; the loop's lock */
-    atomic_uint_fast64_t confirmed_ms;
-    atomic_uint_fast64_t next; /* the number of the next choice */
-    pthread_mutex_t lock;      /* guards: */
-    struct instances *now;     /* NULL before the first answer */
+    struct balancer *balancer;
+    _Atomic uint64_t confirmed_ms;  /* of the last list; 0: the balancer has none yet */
+    _Atomic uint64_t wait_until_ms; /* the end of the only wait; 0: no call has waited yet */
 };
 
 static struct rollcall_discovery *discovery_of(struct task *t)
 {
-    return container_of(t, struct rollcall_discovery, task);
-}
-
-/* What is known now, with a reference; NULL: nothing yet. */
-static struct instances *known(struct rollcall_discovery *d)
-{
-    (void)pthread_mutex_lock(&d->lock);
-    struct instances *now = d->now != NULL ? instances_ref(d->now) : NULL;
-    (void)pthread_mutex_unlock(&d->lock);
-    return now;
+    return container_of(t, struct rollcall_discovery, subscription.task);
 }
 
 /* ---- the task ---- */
 
-static bool ask(struct task *t, const struct server *to, struct request *r, uint64_t now_ms)
+static bool on_due(struct task *t, const struct server *to, struct request *r, uint64_t now_ms)
 {
     struct rollcall_discovery *d = discovery_of(t);
-    (void)to; /* any will do */
-    request_init(r, "GET", "/v1/health/service/", d->name);
+    (void)to;
+    request_init(r, "GET", "/v1/health/service/", d->subscription.name);
     request_param(r, "passing", "1");
+    request_param(r, "balance", ""); /* Consul and Rollcall 0.3.0 ignore it */
     if (d->tag != NULL) {
         request_param(r, "tag", d->tag);
     }
-    follow_ask(&d->follow, r, FOLLOW_WAIT_MS, now_ms);
+    follow_ask(&d->subscription.follow, r, FOLLOW_WAIT_MS, now_ms);
     return true;
 }
 
-/* Take the place of what was known; @new becomes d's. */
-static void publish(struct rollcall_discovery *d, struct instances *new)
-{
-    (void)pthread_mutex_lock(&d->lock);
-    struct instances *old = d->now;
-    d->now = new;
-    (void)pthread_mutex_unlock(&d->lock);
-    bool news = old == NULL || !instances_equal(old, new);
-    instances_unref(old);
-    if (news && d->changed != NULL) {
-        loop_callback_begin(d->task.loop);
-        d->changed(d->arg, instances_public(new)); /* only this thread replaces it */
-        loop_callback_end(d->task.loop);
-    }
-}
-
-static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
+static bool on_response(struct task *t, const struct answer *a, uint64_t now_ms)
 {
     struct rollcall_discovery *d = discovery_of(t);
     if (answer_is_trouble(a)) {
         return false;
     }
     if (a->http.status != 200) {
-        (void)refused(a, &d->trouble);
-        loop_log(t->loop, "the server rejected the lookup of %s: %s", d->name, d->trouble.text);
-        t->due_ms = now_ms + REFUSED_MS;
+        subscription_refused(&d->subscription, a, now_ms);
         return true;
     }
+    struct instances *old = balancer_list(d->balancer);
     struct instances *new = instances_decode(buf_slice(&a->http.body));
-    if (new == NULL) {
-        return false;
+    const bool is_updated = new != NULL &&balancer_update(d->balancer, new);
+    if (is_updated) {
+        atomic_store(&d->confirmed_ms, now_ms);
+        if (d->changed != NULL && (old == NULL || !instances_equal(old, new))) {
+            loop_callback_begin(t->loop);
+            d->changed(d->arg, instances_public(new));
+            loop_callback_end(t->loop);
+        }
+        subscription_accepted(&d->subscription, a, now_ms);
     }
-    t->due_ms = follow_answered(&d->follow, a->index, now_ms);
-    atomic_store(&d->confirmed_ms, now_ms);
-    publish(d, new);
-    (void)pthread_cond_broadcast(&t->loop->changed);
-    return true;
+    instances_unref(old);
+    instances_unref(new);
+    return is_updated;
 }
 
-static void failed(struct task *t, int code, const char *why, uint64_t now_ms)
-{
-    (void)code;
-    (void)now_ms;
-    (void)fail(&discovery_of(t)->trouble, 0, "%s", why);
-}
-
-static void end(struct task *t)
-{
-    rollcall_forget(discovery_of(t));
-}
-
-static void let_go(struct task *t)
+static void on_task_free(struct task *t)
 {
     struct rollcall_discovery *d = discovery_of(t);
-    instances_unref(d->now);
-    (void)pthread_mutex_destroy(&d->lock);
-    free(d->name);
+    balancer_close(d->balancer);
+    free(d->subscription.name);
     free(d->tag);
     free(d);
 }
 
-/* ---- the interface ---- */
+/* ---- the public functions ---- */
 
 int rollcall_discover(struct rollcall *c,
                       const char *name,
@@ -130,7 +90,8 @@ int rollcall_discover(struct rollcall *c,
                       struct rollcall_discovery **out,
                       struct rollcall_error *e)
 {
-    static const struct task_kind kind = {ask, answered, failed, end, let_go};
+    static const struct task_kind kind = {on_due, on_response, subscription_failed, task_close,
+                                          on_task_free};
     int rc = loop_usable(&c->loop, false, e);
     if (rc == 0 && name[0] == '\0') {
         rc = fail(e, ROLLCALL_EINVAL, "the service has no name");
@@ -139,84 +100,106 @@ int rollcall_discover(struct rollcall *c,
     if (d == NULL) {
         return rc != 0 ? rc : fail(e, ROLLCALL_ENOMEM, "out of memory");
     }
-    d->task.kind = &kind;
+    uint64_t seed;
+    rand_bytes(&seed, sizeof seed); /* so that not all clients begin with the same instance */
+    d->subscription.task.kind = &kind;
+    d->subscription.label = "lookup of";
     d->client = c;
     d->changed = changed;
     d->arg = arg;
-    d->name = strdup(name);
     d->tag = tag != NULL ? strdup(tag) : NULL;
-    (void)pthread_mutex_init(&d->lock, NULL); /* cannot fail with default attributes */
-    (void)fail(&d->trouble, 0, "no server has responded yet");
-    uint64_t start;
-    rand_bytes(&start, sizeof start); /* so that not all clients begin with the same instance */
-    atomic_init(&d->next, start >> 1);
-    rc = d->name == NULL || (tag != NULL && d->tag == NULL)
+    d->balancer = balancer_new(seed, clock_mono_ms);
+    rc = d->balancer == NULL || (tag != NULL && d->tag == NULL)
              ? fail(e, ROLLCALL_ENOMEM, "out of memory")
-             : task_start(&c->loop, &d->task, e);
+             : subscription_start(&d->subscription, &c->loop, name, e);
     if (rc != 0) {
-        let_go(&d->task);
+        on_task_free(&d->subscription.task);
         return rc;
     }
     *out = d;
     return 0;
 }
 
-/* Wait for the first answer, if there was none; returns a reference in @s. */
-static int wait_known(struct rollcall_discovery *d, struct instances **s, struct rollcall_error *e)
+int rollcall_discovered(struct rollcall_discovery *d, uint32_t wait_ms, struct rollcall_error *e)
 {
-    struct loop *l = d->task.loop;
+    return subscription_status(&d->subscription, wait_ms, e);
+}
+
+/* Returns 0 if the balancer has a list. All calls that may wait share the deadline of the first. */
+static int discovery_require_list(struct rollcall_discovery *d,
+                                  bool may_wait,
+                                  struct rollcall_error *e)
+{
+    struct loop *l = &d->client->loop;
     int rc = loop_usable(l, false, e);
-    *s = rc == 0 ? known(d) : NULL;
-    if (rc != 0 || *s != NULL) {
+    if (rc != 0 || atomic_load(&d->confirmed_ms) != 0) {
         return rc;
     }
-    bool waits = loop_usable(l, true, NULL) == 0;
-    uint64_t until = client_until(d->client);
-    (void)pthread_mutex_lock(&l->lock);
-    while ((*s = known(d)) == NULL && waits && thread_wait(&l->changed, &l->lock, until)) {
+    uint64_t until_ms = 0;
+    if (may_wait && loop_usable(l, true, NULL) == 0) {
+        uint64_t unset = 0;
+        (void)atomic_compare_exchange_strong(&d->wait_until_ms, &unset, client_until(d->client));
+        until_ms = atomic_load(&d->wait_until_ms);
     }
-    if (*s == NULL) {
-        rc = fail(e, ROLLCALL_ETIMEOUT, "%s", d->trouble.text);
+    rc = subscription_wait(&d->subscription, until_ms, e);
+    return atomic_load(&d->confirmed_ms) != 0 ? 0 : rc;
+}
+
+static int discovery_pick(struct rollcall_discovery *d,
+                          bool may_wait,
+                          const struct rollcall_instance **i,
+                          struct rollcall_error *e)
+{
+    const int rc = discovery_require_list(d, may_wait, e);
+    if (rc != 0) {
+        return rc;
     }
-    (void)pthread_mutex_unlock(&l->lock);
-    return rc;
+    const struct rollcall_instance *picked = balancer_pick(d->balancer);
+    if (picked == NULL) {
+        return fail(e, ROLLCALL_ENOTFOUND, "%s has no healthy instance", d->subscription.name);
+    }
+    *i = picked;
+    return 0;
 }
 
 int rollcall_pick(struct rollcall_discovery *d,
                   const struct rollcall_instance **i,
                   struct rollcall_error *e)
 {
-    struct instances *s;
-    int rc = wait_known(d, &s, e);
-    if (rc != 0) {
-        return rc;
-    }
-    const struct rollcall_instance *choice = instances_choose(s, atomic_fetch_add(&d->next, 1));
-    if (choice == NULL) {
-        instances_unref(s);
-        return fail(e, ROLLCALL_ENOTFOUND, "%s has no healthy instance", d->name);
-    }
-    *i = choice;
-    return 0;
+    return discovery_pick(d, true, i, e);
 }
 
-void rollcall_release(const struct rollcall_instance *i)
+int rollcall_try_pick(struct rollcall_discovery *d,
+                      const struct rollcall_instance **i,
+                      struct rollcall_error *e)
 {
-    if (i != NULL) {
-        instances_unref(instances_with(i));
+    return discovery_pick(d, false, i, e);
+}
+
+static int discovery_list(struct rollcall_discovery *d,
+                          bool may_wait,
+                          const struct rollcall_instances **all,
+                          struct rollcall_error *e)
+{
+    const int rc = discovery_require_list(d, may_wait, e);
+    if (rc == 0) {
+        *all = instances_public(balancer_list(d->balancer));
     }
+    return rc;
 }
 
 int rollcall_list(struct rollcall_discovery *d,
                   const struct rollcall_instances **all,
                   struct rollcall_error *e)
 {
-    struct instances *s;
-    int rc = wait_known(d, &s, e);
-    if (rc == 0) {
-        *all = instances_public(s);
-    }
-    return rc;
+    return discovery_list(d, true, all, e);
+}
+
+int rollcall_try_list(struct rollcall_discovery *d,
+                      const struct rollcall_instances **all,
+                      struct rollcall_error *e)
+{
+    return discovery_list(d, false, all, e);
 }
 
 void rollcall_release_all(const struct rollcall_instances *all)
@@ -235,7 +218,16 @@ uint64_t rollcall_age_ms(struct rollcall_discovery *d)
 
 void rollcall_forget(struct rollcall_discovery *d)
 {
-    if (d != NULL && loop_usable(d->task.loop, false, NULL) == 0) {
-        task_close(&d->task);
+    if (d != NULL && loop_usable(&d->client->loop, false, NULL) == 0) {
+        task_close(&d->subscription.task);
     }
+}
+
+int rollcall_forget_async(struct rollcall_discovery *d,
+                          rollcall_done_fn *done,
+                          void *arg,
+                          struct rollcall_error *e)
+{
+    return d != NULL ? task_close_async(&d->subscription.task, done, arg, e)
+                     : fail(e, ROLLCALL_EINVAL, "the discovery is NULL");
 }

@@ -1,12 +1,7 @@
-/* The strings stay where jansson has put them: those that are needed get a reference from an array
- * that lives as long as the set; all else of the answer goes.
- *
- * Choosing: the weights lie end to end on a line of length `total`. Going along it in steps of
- * about 0.618 of its length, prime to it, meets each point once before it comes back, and
- * neighbours far apart. */
+/* The strings stay in jansson's objects. An array that lives as long as the list has a reference to
+ * each string that is needed, and the rest of the response is freed. */
 #include "client/instances.h"
 
-#include <assert.h>
 #include <jansson.h>
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -14,13 +9,7 @@
 
 #include "base/hash.h"
 
-__extension__ typedef unsigned __int128 u128;
-
-struct item {
-    struct rollcall_instance public;
-    struct instances *set;
-    uint64_t end; /* where its part of the line ends */
-};
+enum { FULL_PERCENT = 100 };
 
 struct instances {
     struct rollcall_instances public;
@@ -28,10 +17,10 @@ struct instances {
     json_t *strings;
     const char **lists; /* the tags and meta of all, each list ended by NULL */
     size_t n_lists;
-    struct item *items;
+    struct instance_entry *items;
     const struct rollcall_instance **all;
-    uint64_t total;
-    uint64_t step;
+    void *owner;
+    void (*release_owner)(void *owner);
     uint64_t hash; /* of all that the user sees */
     bool failed;   /* while it is made: memory has run out */
 };
@@ -104,7 +93,32 @@ static const char *const *keep_ports(struct instances *s, const json_t *ports)
     return begin;
 }
 
-static void read_item(struct instances *s, size_t i, const json_t *entry)
+static bool entry_passes(const json_t *entry)
+{
+    const json_t *checks = json_object_get(entry, "Checks");
+    for (size_t i = 0; i < json_array_size(checks); i++) {
+        const char *status =
+            json_string_value(json_object_get(json_array_get(checks, i), "Status"));
+        if (status != NULL && strcmp(status, "passing") != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static uint32_t entry_warmup_percent(const json_t *entry)
+{
+    const json_int_t percent = json_integer_value(json_object_get(entry, "WarmupPercent"));
+    return percent > 0 && percent < FULL_PERCENT ? (uint32_t)percent : FULL_PERCENT;
+}
+
+static uint64_t instance_key(const struct rollcall_instance *i)
+{
+    const uint64_t hash = hash64(i->port, slice_of(i->id, strlen(i->id) + 1));
+    return hash64(hash, slice_str(i->address));
+}
+
+static void add_item(struct instances *s, const json_t *entry, const char *weight_name)
 {
     const json_t *service = json_object_get(entry, "Service");
     json_t *address = json_object_get(service, "Address");
@@ -112,45 +126,31 @@ static void read_item(struct instances *s, size_t i, const json_t *entry)
     if (own == NULL || own[0] == '\0') {
         address = json_object_get(json_object_get(entry, "Node"), "Address");
     }
-    struct item *item = &s->items[i];
-    item->set = s;
+    struct instance_entry *item = &s->items[s->public.count];
+    item->list = s;
     item->public = (struct rollcall_instance){
         .id = keep(s, json_object_get(service, "ID")),
         .address = keep(s, address),
         .port = small(json_object_get(service, "Port"), 0),
-        .weight = small(json_object_get(json_object_get(service, "Weights"), "Passing"), 1),
+        .weight = small(json_object_get(json_object_get(service, "Weights"), weight_name), 1),
         .tags = keep_tags(s, json_object_get(service, "Tags")),
         .meta = keep_meta(s, json_object_get(service, "Meta")),
         .ports = keep_ports(s, json_object_get(service, "Ports")),
     };
-    s->all[i] = &item->public;
+    item->key = instance_key(&item->public);
+    item->weight = item->public.weight * entry_warmup_percent(entry);
+    s->all[s->public.count++] = &item->public;
     const uint16_t numbers[] = {item->public.port, item->public.weight};
     s->hash = hash64(s->hash, slice_of((const char *)numbers, sizeof numbers));
 }
 
-static uint64_t common_divisor(uint64_t a, uint64_t b)
+static void add_items(struct instances *s, const json_t *root, bool passing)
 {
-    while (b != 0) {
-        uint64_t rest = a % b;
-        a = b;
-        b = rest;
-    }
-    return a;
-}
-
-static void lay_out(struct instances *s)
-{
-    uint64_t common = 0;
-    for (size_t i = 0; i < s->public.count; i++) {
-        common = common_divisor(s->items[i].public.weight, common);
-    }
-    for (size_t i = 0; i < s->public.count; i++) {
-        s->total += s->items[i].public.weight / common;
-        s->items[i].end = s->total;
-    }
-    s->step = (uint64_t)((u128)s->total * 618 / 1000);
-    while (common_divisor(s->step, s->total) > 1) {
-        s->step++;
+    for (size_t i = 0; i < json_array_size(root); i++) {
+        const json_t *entry = json_array_get(root, i);
+        if (entry_passes(entry) == passing) {
+            add_item(s, entry, passing ? "Passing" : "Warning");
+        }
     }
 }
 
@@ -186,15 +186,15 @@ static struct instances *make(const json_t *root)
         instances_unref(s);
         return NULL;
     }
-    s->public = (struct rollcall_instances){.count = n, .all = s->all};
-    for (size_t i = 0; i < n; i++) {
-        read_item(s, i, json_array_get(root, i));
+    s->public.all = s->all;
+    add_items(s, root, true);
+    if (s->public.count == 0) {
+        add_items(s, root, false);
     }
     if (s->failed) {
         instances_unref(s);
         return NULL;
     }
-    lay_out(s);
     return s;
 }
 
@@ -230,6 +230,9 @@ struct instances *instances_ref(struct instances *s)
 void instances_unref(struct instances *s)
 {
     if (s != NULL && atomic_fetch_sub(&s->refs, 1) == 1) {
+        if (s->owner != NULL) {
+            s->release_owner(s->owner);
+        }
         json_decref(s->strings);
         free(s->lists);
         free(s->items);
@@ -249,34 +252,25 @@ struct instances *instances_of(const struct rollcall_instances *p)
     return (struct instances *)((uintptr_t)p - offsetof(struct instances, public));
 }
 
-struct instances *instances_with(const struct rollcall_instance *i)
+struct instance_entry *instances_entry_of(const struct rollcall_instance *i)
 {
-    return ((const struct item *)((uintptr_t)i - offsetof(struct item, public)))->set;
+    return (struct instance_entry *)((uintptr_t)i - offsetof(struct instance_entry, public));
+}
+
+void instances_set_owner(struct instances *s, void *owner, void (*release)(void *owner))
+{
+    s->owner = owner;
+    s->release_owner = release;
+}
+
+void *instances_owner(const struct instances *s)
+{
+    return s->owner;
 }
 
 bool instances_equal(const struct instances *a, const struct instances *b)
 {
     return a->public.count == b->public.count && a->hash == b->hash;
-}
-
-const struct rollcall_instance *instances_choose(const struct instances *s, uint64_t nth)
-{
-    if (s->public.count == 0) {
-        return NULL;
-    }
-    uint64_t point = (uint64_t)((u128)(nth % s->total) * s->step % s->total);
-    size_t low = 0;
-    size_t high = s->public.count - 1;
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        if (s->items[middle].end > point) {
-            high = middle;
-        } else {
-            low = middle + 1;
-        }
-    }
-    assert(point < s->items[low].end);
-    return &s->items[low].public;
 }
 
 uint16_t rollcall_port(const struct rollcall_instance *i, const char *name)

@@ -1,6 +1,7 @@
-/* The healthy instances of a service, as one answer had them, and the choice among them.
+/* The healthy instances of a service, from one response. If any instance passes all its checks, the
+ * list has only such instances. Otherwise it has those with a warning.
  *
- * Immutable once made, and counted: whoever has a reference may read in any thread. */
+ * A list is immutable and reference-counted. Any thread that has a reference may read it. */
 #ifndef CLIENT_INSTANCES_H_
 #define CLIENT_INSTANCES_H_
 
@@ -11,27 +12,35 @@
 
 struct instances;
 
-/* Read the body of /v1/health/service/:name. Returns a set with one reference; NULL: it is none, or
- * memory has run out. */
+/* An instance with the data that the program does not see. */
+struct instance_entry {
+    struct rollcall_instance public;
+    struct instances *list;
+    uint64_t key;    /* a hash of the ID, the address and the port */
+    uint32_t weight; /* the public weight, multiplied by the percentage of its warm-up */
+    uint64_t trial;  /* 0, except in the copies that client/balancer.c allocates */
+};
+
+/* Decodes the body of /v1/health/service/:name. Returns a list with one reference, or NULL if the
+ * body is invalid or memory is exhausted. */
 struct instances *instances_decode(struct slice body);
 
-/* Take one more reference; give one back, of which the last frees the set. */
+/* Adds a reference, and returns @s. */
 struct instances *instances_ref(struct instances *s);
-void instances_unref(struct instances *s); /* may be NULL */
+/* Releases a reference to @s, which may be NULL. The last one frees the list. */
+void instances_unref(struct instances *s);
 
-/* What the user sees of @s, and back. */
+/* Attaches @owner to @s, which calls @release(@owner) when it is freed. Call this at most once,
+ * before another thread can see the list. */
+void instances_set_owner(struct instances *s, void *owner, void (*release)(void *owner));
+void *instances_owner(const struct instances *s);
+
+/* These convert between the public structs and the private ones. */
 const struct rollcall_instances *instances_public(const struct instances *s);
 struct instances *instances_of(const struct rollcall_instances *p);
+struct instance_entry *instances_entry_of(const struct rollcall_instance *i);
 
-/* True when both hold the same. */
+/* Returns true if the program sees no difference between the lists. */
 bool instances_equal(const struct instances *a, const struct instances *b);
-
-/* The @nth choice; NULL: there is none. Any as many choices in a row as the weights add up to
- * (after division by what they have in common) hold each instance as often as its weight says, well
- * mixed. */
-const struct rollcall_instance *instances_choose(const struct instances *s, uint64_t nth);
-
-/* The set that @i, one of instances_choose(), belongs to. */
-struct instances *instances_with(const struct rollcall_instance *i);
 
 #endif

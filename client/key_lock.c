@@ -71,7 +71,7 @@ static struct key_lock_request entries_request(const struct key_lock *lock)
                                      .allow_404 = true};
 }
 
-static struct key_lock_request entries_poll_request(const struct key_lock *lock, int64_t wait_ms)
+struct key_lock_request key_lock_poll_request(const struct key_lock *lock, int64_t wait_ms)
 {
     struct key_lock_request request = entries_request(lock);
     request.wait_ms = wait_ms > 0 ? (uint32_t)wait_ms : 0;
@@ -128,47 +128,73 @@ static struct key_lock_request ownership_request(const struct key_lock *lock,
     return request;
 }
 
-int key_lock_acquire_key(struct key_lock *lock, const char *key, bool *acquired, struct errmsg *e)
+struct key_lock_request key_lock_acquire_request(const struct key_lock *lock, const char *key)
 {
     struct key_lock_request request = ownership_request(lock, "acquire", key);
     request.body = lock->value;
+    return request;
+}
+
+int key_lock_acquire_key(struct key_lock *lock, const char *key, bool *acquired, struct errmsg *e)
+{
+    const struct key_lock_request request = key_lock_acquire_request(lock, key);
     return key_lock_write(lock, &request, acquired, e);
+}
+
+struct key_lock_request key_lock_release_request(const struct key_lock *lock)
+{
+    /* The request carries the flags, because a write without them resets them to 0. */
+    return ownership_request(lock, "release", lock->key);
 }
 
 int key_lock_release(struct key_lock *lock, struct errmsg *e)
 {
-    /* The request carries the flags, because a write without them resets them to 0. */
-    const struct key_lock_request request = ownership_request(lock, "release", lock->key);
+    const struct key_lock_request request = key_lock_release_request(lock);
     return key_lock_write(lock, &request, NULL, e);
 }
 
 /* ---- the session ---- */
 
-int key_lock_create_session(struct key_lock *lock, const char *definition, struct errmsg *e)
+struct key_lock_request key_lock_session_request(struct key_lock *lock, const char *definition)
 {
-    const struct key_lock_request request = {
-        .method = "PUT", .path = "/v1/session/create", .body = definition};
-    struct key_lock_response response;
     atomic_store(lock->renewed_ms, clock_boot_ms());
-    const int rc = lock->transport->send(lock, &request, &response, e);
-    if (rc != 0) {
-        return rc;
-    }
-    json_t *root = json_loadb(response.body.p, response.body.len, 0, NULL);
+    return (struct key_lock_request){
+        .method = "PUT", .path = "/v1/session/create", .body = definition};
+}
+
+int key_lock_session_response(struct key_lock *lock, struct slice body, struct errmsg *e)
+{
+    json_t *root = json_loadb(body.p, body.len, 0, NULL);
     const int len =
         snprintf(lock->session, sizeof lock->session, "%s", key_lock_entry_text(root, "ID"));
     json_decref(root);
-    buf_fini(&response.body);
     if (len <= 0 || (size_t)len >= sizeof lock->session) {
         return err_set(e, E_PROTO, "the response contains no session ID");
     }
     return 0;
 }
 
+int key_lock_create_session(struct key_lock *lock, const char *definition, struct errmsg *e)
+{
+    const struct key_lock_request request = key_lock_session_request(lock, definition);
+    struct key_lock_response response;
+    int rc = lock->transport->send(lock, &request, &response, e);
+    if (rc == 0) {
+        rc = key_lock_session_response(lock, buf_slice(&response.body), e);
+        buf_fini(&response.body);
+    }
+    return rc;
+}
+
+struct key_lock_request key_lock_destroy_request(const struct key_lock *lock)
+{
+    return (struct key_lock_request){
+        .method = "PUT", .path = "/v1/session/destroy/", .id = lock->session};
+}
+
 void key_lock_destroy_session(struct key_lock *lock)
 {
-    const struct key_lock_request request = {
-        .method = "PUT", .path = "/v1/session/destroy/", .id = lock->session};
+    const struct key_lock_request request = key_lock_destroy_request(lock);
     struct errmsg ignored;
     (void)key_lock_write(lock, &request, NULL, &ignored); /* the TTL is the fallback */
 }
@@ -179,7 +205,7 @@ int64_t key_lock_lease_age_ms(const struct key_lock *lock)
     return (int64_t)(clock_boot_ms() - renewed_ms);
 }
 
-static struct key_lock_request begin_renewal(struct key_lock *lock)
+struct key_lock_request key_lock_renewal_request(struct key_lock *lock)
 {
     lock->sent_ms = clock_boot_ms();
     return (struct key_lock_request){.method = "PUT",
@@ -189,7 +215,7 @@ static struct key_lock_request begin_renewal(struct key_lock *lock)
                                      .polled = true};
 }
 
-static int finish_renewal(struct key_lock *lock, int status, struct errmsg *e)
+int key_lock_renewal_response(struct key_lock *lock, int status, struct errmsg *e)
 {
     if (status == 404) {
         return err_set(e, E_NOTFOUND, "session %s has been invalidated", lock->session);
@@ -206,14 +232,14 @@ static int renew_if_due(struct key_lock *lock, struct errmsg *e)
     if (key_lock_lease_age_ms(lock) < KEY_LOCK_RENEW_MS) {
         return 0;
     }
-    const struct key_lock_request request = begin_renewal(lock);
+    const struct key_lock_request request = key_lock_renewal_request(lock);
     struct key_lock_response response;
     const int rc = lock->transport->send(lock, &request, &response, e);
     if (rc != 0) {
         return rc;
     }
     buf_fini(&response.body);
-    return finish_renewal(lock, response.status, e);
+    return key_lock_renewal_response(lock, response.status, e);
 }
 
 /* ---- the exclusive lock ---- */
@@ -277,7 +303,7 @@ static int wait_and_try(struct key_lock *lock,
         wait_ms = 0;
     }
     *state = KEY_LOCK_BUSY;
-    const struct key_lock_request request = entries_poll_request(lock, wait_ms);
+    const struct key_lock_request request = key_lock_poll_request(lock, wait_ms);
     json_t *entries = NULL;
     int rc = fetch_entries(lock, &request, &entries, e);
     if (rc == 0 && lock->check_flags) {
@@ -325,7 +351,8 @@ struct key_lock_request key_lock_monitor_request(struct key_lock *lock)
     /* A read follows every renewal, so that slow renewals cannot hide the loss of the key. */
     lock->renewing = until_renewal_ms <= 0 && !lock->read_due;
     lock->read_due = false;
-    return lock->renewing ? begin_renewal(lock) : entries_poll_request(lock, until_renewal_ms);
+    return lock->renewing ? key_lock_renewal_request(lock)
+                          : key_lock_poll_request(lock, until_renewal_ms);
 }
 
 int key_lock_monitor_response(struct key_lock *lock,
@@ -334,7 +361,7 @@ int key_lock_monitor_response(struct key_lock *lock,
                               struct errmsg *e)
 {
     if (lock->renewing) {
-        const int rc = finish_renewal(lock, status, e);
+        const int rc = key_lock_renewal_response(lock, status, e);
         lock->read_due = rc == 0;
         return rc;
     }

@@ -2,8 +2,9 @@
  * This header is internal. The protocol is the one of Consul's client library, so both kinds of
  * clients can wait for the same key.
  *
- * The module decides which requests to send and interprets the responses. A transport sends them,
- * and is responsible for addresses, timeouts and failover.
+ * The module builds the requests and interprets the responses. The command's blocking functions
+ * send them through a transport, which is responsible for addresses, timeouts and failover. The
+ * library sends the single steps from its event loop.
  *
  * A successful renewal proves only that the session existed when the request was sent. A failed
  * node check or an operator can invalidate the session at any later time, and another client can
@@ -130,6 +131,26 @@ int key_lock_monitor_response(struct key_lock *lock,
                               int status,
                               struct slice body,
                               struct errmsg *e);
+
+/* ---- Single steps of an exclusive lock, for an event loop. They do no I/O either. ---- */
+
+/* Returns the request that creates the session. The lease starts with this call. */
+struct key_lock_request key_lock_session_request(struct key_lock *lock, const char *definition);
+/* Stores the session's ID. E_PROTO: @body has none. */
+int key_lock_session_response(struct key_lock *lock, struct slice body, struct errmsg *e);
+
+/* Returns the request that renews the session. */
+struct key_lock_request key_lock_renewal_request(struct key_lock *lock);
+/* Extends the lease. E_NOTFOUND: the session was invalidated. E_PROTO: unexpected @status. */
+int key_lock_renewal_response(struct key_lock *lock, int status, struct errmsg *e);
+
+/* Returns a read of the entries that blocks for up to @wait_ms. */
+struct key_lock_request key_lock_poll_request(const struct key_lock *lock, int64_t wait_ms);
+
+/* These return the requests that acquire and release the key, and that destroy the session. */
+struct key_lock_request key_lock_acquire_request(const struct key_lock *lock, const char *key);
+struct key_lock_request key_lock_release_request(const struct key_lock *lock);
+struct key_lock_request key_lock_destroy_request(const struct key_lock *lock);
 
 /* ---- Building blocks for other kinds of locks. ---- */
 

@@ -1,8 +1,15 @@
-/* The library's locks: the protocol of key_lock.h over the client's connections.
+/* The library's locks: one task runs the protocol of key_lock.h, from the session's creation to its
+ * destruction. The session has a TTL and no checks, so that it outlives the server that created it.
+ * Its lock delay is one second longer than the lease.
  *
- * The caller's thread acquires and releases the lock with blocking calls. In between, a task of
- * the background thread monitors it. The session has a TTL and no checks, so that it outlives the
- * server that created it. Its lock delay is one second longer than the lease. */
+ *     CREATING --> ACQUIRING --> HELD --> RELEASING --> DESTROYING
+ *                   ^     |
+ *                   |     v
+ *                   WAITING <--> RENEWING
+ *
+ * A slow acquisition also passes through RENEWING. If the key stays busy, the next state is
+ * DESTROYING. After any other failure or a cancellation, it is RELEASING, because a request that
+ * acquires the key may have been applied. */
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,27 +21,41 @@
 #include "client/fail.h"
 #include "client/follow.h"
 #include "client/key_lock.h"
-
-enum { RETRY_MAX_MS = 500 };
+#include "client/values.h"
 
 static const char session_definition[] =
     "{\"Name\":\"librollcall\",\"TTL\":\"15s\",\"LockDelay\":\"15s\","
     "\"Behavior\":\"release\",\"Checks\":[],\"NodeChecks\":[]}";
+
+enum lock_state {
+    LOCK_CREATING,
+    LOCK_ACQUIRING,
+    LOCK_WAITING,
+    LOCK_RENEWING,
+    LOCK_HELD, /* the program has the handle, even if the lock is lost */
+    LOCK_RELEASING,
+    LOCK_DESTROYING,
+};
 
 struct rollcall_lock {
     struct task task;
     struct key_lock protocol;
     struct rollcall *client;
     char *key;
+    char *value; /* may be NULL */
     void (*on_lost)(void *arg);
     void *arg;
+    enum lock_state state;
+    uint32_t wait_ms;
+    uint64_t wait_until_ms;    /* the end of the wait for a busy key */
+    uint64_t request_until_ms; /* of this state's request, before HELD; 0: not sent yet */
+    bool is_acquired;
+    bool was_free;    /* the last read found no holder */
+    bool is_unlocked; /* the completion belongs to the release */
     struct follow follow;
     _Atomic uint64_t renewed_ms;
     atomic_bool lost;
     atomic_bool expired; /* once set, a late response does not revive the lease */
-    /* The error to report if the last blocking call, or the protocol after it, has failed. */
-    int error_code;
-    struct rollcall_error error;
 };
 
 static struct rollcall_lock *lock_of(struct task *task)
@@ -42,56 +63,12 @@ static struct rollcall_lock *lock_of(struct task *task)
     return container_of(task, struct rollcall_lock, task);
 }
 
-/* ---- the transport ---- */
-
-static void build_request(struct rollcall_lock *lock,
-                          const struct key_lock_request *from,
-                          struct request *request)
+static void lock_enter(struct rollcall_lock *lock, enum lock_state state)
 {
-    request_init(request, from->method, from->path, from->id);
-    if (from->session_arg != NULL) {
-        request_param(request, from->session_arg, lock->protocol.session);
-    }
-    if (from->query[0] != '\0') {
-        buf_printf(&request->target, "%c%s", from->session_arg != NULL ? '&' : '?', from->query);
-    }
-    if (from->wait_ms > 0) {
-        follow_ask(&lock->follow, request, from->wait_ms, clock_mono_ms());
-    }
-    if (from->body != NULL) {
-        buf_add_str(&request->body, from->body);
-    }
+    lock->state = state;
+    lock->request_until_ms = 0;
+    lock->task.due_ms = 0;
 }
-
-static int send_blocking(struct key_lock *protocol,
-                         const struct key_lock_request *from,
-                         struct key_lock_response *response,
-                         struct errmsg *e)
-{
-    struct rollcall_lock *lock = container_of(protocol, struct rollcall_lock, protocol);
-    struct request request;
-    struct answer answer;
-    build_request(lock, from, &request);
-    const uint64_t deadline_ms = client_until(lock->client) + from->wait_ms;
-    lock->error_code = call(&lock->client->loop, &request, deadline_ms, &answer, &lock->error);
-    if (lock->error_code != 0) {
-        return err_set(e, E_CONN, "%s", lock->error.text);
-    }
-    lock->error_code = refused(&answer, &lock->error);
-    if (answer.http.status != 200 && !(answer.http.status == 404 && from->allow_404)) {
-        answer_fini(&answer);
-        return err_set(e, E_INVAL, "%s", lock->error.text);
-    }
-    if (strcmp(from->method, "GET") == 0) {
-        (void)follow_answered(&lock->follow, answer.index, clock_mono_ms()); /* no pacing here */
-    }
-    *response = (struct key_lock_response){.status = answer.http.status, .body = answer.http.body};
-    answer.http.body = (struct buf)BUF_INIT;
-    answer_fini(&answer);
-    return 0;
-}
-
-/* ---- the monitoring task ---- */
 
 /* Any thread may call this. */
 static bool lease_has_expired(struct rollcall_lock *lock)
@@ -102,54 +79,164 @@ static bool lease_has_expired(struct rollcall_lock *lock)
     return atomic_load(&lock->expired);
 }
 
+/* ---- release ---- */
+
+/* Starts the cleanup with @state. The task closes within the client's timeout. */
+static void lock_begin_cleanup(struct rollcall_lock *lock, enum lock_state state)
+{
+    lock->task.closing = lock->state == LOCK_CREATING; /* an unknown session expires by its TTL */
+    lock->task.lease_end_ms = 0;
+    lock->task.close_by_ms = client_until(lock->client);
+    lock_enter(lock, state);
+}
+
+static void on_cancel(struct task *task)
+{
+    struct rollcall_lock *lock = lock_of(task);
+    const uint64_t until_ms = client_until(lock->client);
+    if (lock->state < LOCK_RELEASING) {
+        lock_begin_cleanup(lock, LOCK_RELEASING);
+        task_interrupt(task);
+    } else if (until_ms < task->close_by_ms) {
+        task->close_by_ms = until_ms;
+    }
+}
+
+static void on_release_response(struct rollcall_lock *lock, const struct answer *answer)
+{
+    struct rollcall_result *result = &lock->task.completion.result;
+    if (lock->is_unlocked) {
+        result->error.text[0] = '\0';
+        result->code = answer->http.status == 200 ? 0 : refused(answer, &result->error);
+    }
+    lock_enter(lock, LOCK_DESTROYING);
+}
+
+/* ---- acquisition ---- */
+
+/* Ends the acquisition with @code, whose message is already in the result. */
+static void lock_give_up(struct rollcall_lock *lock, int code)
+{
+    lock->task.completion.result.code = code;
+    lock_begin_cleanup(lock, code == ROLLCALL_ECONFLICT ? LOCK_DESTROYING : LOCK_RELEASING);
+}
+
+static void lock_hand_over(struct rollcall_lock *lock)
+{
+    struct completion *completion = &lock->task.completion;
+    if (lease_has_expired(lock)) {
+        lock_give_up(lock, fail(&completion->result.error, ROLLCALL_ETIMEOUT,
+                                "the lease on %s expired during its acquisition", lock->key));
+        return;
+    }
+    lock_enter(lock, LOCK_HELD);
+    lock->task.lease_end_ms = atomic_load(&lock->renewed_ms) + KEY_LOCK_LEASE_MS;
+    lock->follow = (struct follow){.index = 0};
+    completion->result.lock = lock;
+    completion->is_ready = true;
+}
+
+/* Selects the next state after an attempt or a read, but not before @not_before_ms. */
+static void lock_continue(struct rollcall_lock *lock, uint64_t not_before_ms, uint64_t now_ms)
+{
+    const int64_t age_ms = key_lock_lease_age_ms(&lock->protocol);
+    if (lock->is_acquired && age_ms < KEY_LOCK_LEASE_MS / 2) {
+        lock_hand_over(lock);
+    } else if (lock->is_acquired) {
+        lock_enter(lock, LOCK_RENEWING);
+    } else if (now_ms >= lock->wait_until_ms) {
+        lock_give_up(lock, fail(&lock->task.completion.result.error, ROLLCALL_ECONFLICT,
+                                "another session holds the lock %s", lock->key));
+    } else {
+        lock_enter(lock, age_ms >= KEY_LOCK_RENEW_MS ? LOCK_RENEWING : LOCK_WAITING);
+        lock->task.due_ms =
+            not_before_ms < lock->wait_until_ms ? not_before_ms : lock->wait_until_ms;
+    }
+}
+
+static void on_session_response(struct rollcall_lock *lock, struct slice body, uint64_t now_ms)
+{
+    struct errmsg why;
+    if (key_lock_session_response(&lock->protocol, body, &why) != 0) {
+        lock_give_up(lock,
+                     fail(&lock->task.completion.result.error, ROLLCALL_EREFUSED, "%s", why.text));
+        return;
+    }
+    lock->wait_until_ms = now_ms + lock->wait_ms;
+    lock_enter(lock, LOCK_ACQUIRING);
+}
+
+static void on_acquire_response(struct rollcall_lock *lock, struct slice body, uint64_t now_ms)
+{
+    lock->is_acquired = slice_starts(body, SLICE_LIT("true"));
+    /* A free key may have a lock delay, whose end does not wake a blocking query. */
+    lock->follow.index = 0;
+    lock_continue(lock, lock->was_free ? now_ms + KEY_LOCK_RETRY_MS : now_ms, now_ms);
+}
+
+static bool on_wait_response(struct rollcall_lock *lock,
+                             const struct answer *answer,
+                             uint64_t now_ms)
+{
+    struct values v = {.count = 0};
+    if (answer->http.status == 200 && !values_decode(buf_slice(&answer->http.body), &v)) {
+        return false;
+    }
+    const bool is_unchanged = answer->index == lock->follow.index || answer->index == 0;
+    const uint64_t paced_ms = follow_answered(&lock->follow, answer->index, now_ms);
+    lock->was_free = v.session[0] == '\0';
+    lock->is_acquired = strcmp(v.session, lock->protocol.session) == 0;
+    values_fini(&v);
+    if (lock->was_free) {
+        lock_enter(lock, LOCK_ACQUIRING);
+    } else {
+        lock_continue(lock, is_unchanged ? paced_ms : now_ms, now_ms);
+    }
+    return true;
+}
+
+static void on_renewal_response(struct rollcall_lock *lock)
+{
+    struct errmsg ignored;
+    (void)key_lock_renewal_response(&lock->protocol, 200, &ignored); /* 200 cannot fail */
+    if (lock->is_acquired) {
+        lock_hand_over(lock);
+    } else {
+        lock_enter(lock, LOCK_WAITING);
+    }
+}
+
+/* ---- monitoring ---- */
+
 static void report_loss(struct rollcall_lock *lock, const char *reason)
 {
     lock->task.lease_end_ms = 0;
     lock->task.due_ms = TASK_RESTS;
-    if (!atomic_exchange(&lock->lost, true)) {
-        loop_log(lock->task.loop, "lost the lock %s: %s", lock->key, reason);
-        if (lock->on_lost != NULL) {
-            loop_callback_begin(lock->task.loop);
-            lock->on_lost(lock->arg);
-            loop_callback_end(lock->task.loop);
-        }
+    if (atomic_exchange(&lock->lost, true)) {
+        return;
+    }
+    loop_log(lock->task.loop, "lost the lock %s: %s", lock->key, reason);
+    if (lock->on_lost != NULL && !lock->is_unlocked) {
+        loop_callback_begin(lock->task.loop);
+        lock->on_lost(lock->arg);
+        loop_callback_end(lock->task.loop);
     }
 }
 
 static bool report_loss_if_expired(struct rollcall_lock *lock)
 {
-    const bool expired = lease_has_expired(lock);
+    const bool expired = lock->state == LOCK_HELD && lease_has_expired(lock);
     if (expired) {
         report_loss(lock, "no server renewed the session in time");
     }
     return expired;
 }
 
-static bool on_due(struct task *task,
-                   const struct server *server,
-                   struct request *request,
-                   uint64_t now_ms)
+static void on_monitor_response(struct rollcall_lock *lock,
+                                const struct answer *answer,
+                                uint64_t now_ms)
 {
-    struct rollcall_lock *lock = lock_of(task);
-    (void)server;
-    (void)now_ms;
-    if (report_loss_if_expired(lock)) {
-        return false;
-    }
-    const struct key_lock_request next = key_lock_monitor_request(&lock->protocol);
-    build_request(lock, &next, request);
-    return true;
-}
-
-static bool on_response(struct task *task, const struct answer *answer, uint64_t now_ms)
-{
-    struct rollcall_lock *lock = lock_of(task);
-    if (answer_is_trouble(answer)) {
-        return false;
-    }
-    if (report_loss_if_expired(lock)) {
-        return true;
-    }
+    struct task *task = &lock->task;
     struct errmsg ignored;
     const int rc = key_lock_monitor_response(&lock->protocol, answer->http.status,
                                              buf_slice(&answer->http.body), &ignored);
@@ -165,65 +252,211 @@ static bool on_response(struct task *task, const struct answer *answer, uint64_t
     } else {
         task->due_ms = now_ms + KEY_LOCK_RETRY_MS;
     }
+}
+
+/* ---- the task ---- */
+
+static struct key_lock_request lock_next_request(struct rollcall_lock *lock, uint64_t now_ms)
+{
+    struct key_lock *protocol = &lock->protocol;
+    const int64_t left_ms = (int64_t)(lock->wait_until_ms - now_ms);
+    switch (lock->state) {
+        case LOCK_CREATING:
+            return key_lock_session_request(protocol, session_definition);
+        case LOCK_ACQUIRING:
+            return key_lock_acquire_request(protocol, lock->key);
+        case LOCK_WAITING:
+            return key_lock_poll_request(protocol,
+                                         left_ms < KEY_LOCK_RENEW_MS ? left_ms : KEY_LOCK_RENEW_MS);
+        case LOCK_RENEWING:
+            return key_lock_renewal_request(protocol);
+        case LOCK_HELD:
+            return key_lock_monitor_request(protocol);
+        case LOCK_RELEASING:
+            return key_lock_release_request(protocol);
+        case LOCK_DESTROYING:
+            break;
+    }
+    return key_lock_destroy_request(protocol);
+}
+
+static bool on_due(struct task *task,
+                   const struct server *server,
+                   struct request *request,
+                   uint64_t now_ms)
+{
+    struct rollcall_lock *lock = lock_of(task);
+    (void)server;
+    if (report_loss_if_expired(lock)) {
+        return false;
+    }
+    const struct key_lock_request next = lock_next_request(lock, now_ms);
+    request_init(request, next.method, next.path, next.id);
+    if (next.session_arg != NULL) {
+        request_param(request, next.session_arg, lock->protocol.session);
+    }
+    if (next.query[0] != '\0') {
+        buf_printf(&request->target, "%c%s", next.session_arg != NULL ? '&' : '?', next.query);
+    }
+    if (next.wait_ms > 0) {
+        follow_ask(&lock->follow, request, next.wait_ms, now_ms);
+    }
+    if (next.body != NULL) {
+        buf_add_str(&request->body, next.body);
+    }
+    if (lock->state < LOCK_HELD) {
+        if (lock->request_until_ms == 0) {
+            lock->request_until_ms = client_until(lock->client) + next.wait_ms;
+        }
+        call_limit_request(request, lock->request_until_ms, now_ms);
+    }
+    return true;
+}
+
+static bool on_response(struct task *task, const struct answer *answer, uint64_t now_ms)
+{
+    struct rollcall_lock *lock = lock_of(task);
+    const struct slice body = buf_slice(&answer->http.body);
+    const int status = answer->http.status;
+    if (answer_is_trouble(answer)) {
+        return false;
+    }
+    if (report_loss_if_expired(lock)) {
+        return true;
+    }
+    if (lock->state < LOCK_HELD && status != 200 &&
+        !(lock->state == LOCK_WAITING && status == 404)) {
+        lock_give_up(lock, refused(answer, &task->completion.result.error));
+        return true;
+    }
+    switch (lock->state) {
+        case LOCK_CREATING:
+            on_session_response(lock, body, now_ms);
+            break;
+        case LOCK_ACQUIRING:
+            on_acquire_response(lock, body, now_ms);
+            break;
+        case LOCK_WAITING:
+            return on_wait_response(lock, answer, now_ms);
+        case LOCK_RENEWING:
+            on_renewal_response(lock);
+            break;
+        case LOCK_HELD:
+            on_monitor_response(lock, answer, now_ms);
+            break;
+        case LOCK_RELEASING:
+            on_release_response(lock, answer);
+            break;
+        case LOCK_DESTROYING:
+            task->closing = true;
+            break;
+    }
     return true;
 }
 
 static void on_failure(struct task *task, int code, const char *reason, uint64_t now_ms)
 {
-    (void)code;
-    (void)reason;
-    if (!report_loss_if_expired(lock_of(task)) && task->due_ms > now_ms + RETRY_MAX_MS) {
-        task->due_ms = now_ms + RETRY_MAX_MS;
+    struct rollcall_lock *lock = lock_of(task);
+    struct rollcall_result *result = &task->completion.result;
+    if (report_loss_if_expired(lock)) {
+        return;
     }
-}
-
-static void on_client_free(struct task *task)
-{
-    rollcall_unlock(lock_of(task));
+    if (lock->request_until_ms == 0) { /* no server has an address, so nothing was sent */
+        lock->request_until_ms = client_until(lock->client);
+    }
+    const uint64_t until_ms = lock->state < LOCK_HELD ? lock->request_until_ms : task->close_by_ms;
+    if (call_schedule_retry(task, code, until_ms, now_ms) || lock->state == LOCK_HELD) {
+        return;
+    }
+    if (lock->state < LOCK_HELD) {
+        lock_give_up(lock, fail(&result->error, code, "%s", reason));
+        return;
+    }
+    if (lock->state == LOCK_RELEASING && lock->is_unlocked) {
+        result->code = fail(&result->error, code, "%s", reason);
+    }
+    task->closing = true;
 }
 
 static void on_task_free(struct task *task)
 {
     struct rollcall_lock *lock = lock_of(task);
     free(lock->key);
+    free(lock->value);
     free(lock);
 }
 
 /* ---- the public functions ---- */
 
-static int acquire_and_monitor(struct rollcall_lock *lock,
-                               uint32_t wait_ms,
-                               struct rollcall_error *e)
+/* Call this with the loop's lock. */
+static void lock_begin_unlock(struct rollcall_lock *lock)
 {
-    struct errmsg ignored; /* lock->error has the library's wording */
-    const int rc = key_lock_acquire(&lock->protocol, wait_ms, &ignored);
-    if (rc == E_TIMEOUT) {
-        return fail(e, ROLLCALL_ECONFLICT, "another session holds the lock %s", lock->key);
+    if (!lock->is_unlocked) {
+        lock->is_unlocked = true;
+        atomic_store(&lock->lost, true); /* suppresses the callback */
+        lock_begin_cleanup(lock, LOCK_RELEASING);
+        task_interrupt(&lock->task);
     }
-    if (rc != 0) {
-        return fail(e, lock->error_code, "%s", lock->error.text);
-    }
-    if (lease_has_expired(lock)) {
-        return fail(e, ROLLCALL_ETIMEOUT, "the lease on %s expired during its acquisition",
-                    lock->key);
-    }
-    lock->protocol.value = NULL; /* it was borrowed for this call */
-    lock->task.lease_end_ms = atomic_load(&lock->renewed_ms) + KEY_LOCK_LEASE_MS;
-    lock->follow = (struct follow){.index = 0};
-    return task_start(&lock->client->loop, &lock->task, e);
 }
 
-static int start_lock(struct rollcall_lock *lock, uint32_t wait_ms, struct rollcall_error *e)
+static void on_client_free(struct task *task)
 {
-    struct errmsg ignored;
-    if (key_lock_create_session(&lock->protocol, session_definition, &ignored) != 0) {
-        return fail(e, lock->error_code, "%s", lock->error.text);
+    struct loop *loop = task->loop;
+    (void)pthread_mutex_lock(&loop->lock);
+    lock_begin_unlock(lock_of(task));
+    (void)pthread_mutex_unlock(&loop->lock);
+}
+
+/* Starts the task for a copy of @given, which has the client, the wait and the callback. */
+static int lock_start(const struct rollcall_lock *given,
+                      const char *key,
+                      const char *value,
+                      rollcall_done_fn *done,
+                      void *done_arg,
+                      struct rollcall_error *e)
+{
+    static const struct task_kind kind = {on_due, on_response, on_failure, on_client_free,
+                                          on_task_free};
+    struct loop *loop = &given->client->loop;
+    int rc = loop_usable(loop, done == call_wake, e);
+    if (rc == 0 && key[0] == '\0') {
+        rc = fail(e, ROLLCALL_EINVAL, "the key is empty");
     }
-    const int rc = acquire_and_monitor(lock, wait_ms, e);
+    struct rollcall_lock *lock = rc == 0 ? malloc(sizeof *lock) : NULL;
+    if (lock == NULL) {
+        return rc != 0 ? rc : fail(e, ROLLCALL_ENOMEM, "out of memory");
+    }
+    *lock = *given;
+    lock->task.kind = &kind;
+    lock->task.completion.cancel = on_cancel;
+    lock->key = strdup(key);
+    lock->value = value != NULL ? strdup(value) : NULL;
+    lock->protocol = (struct key_lock){.kind = &key_lock_exclusive,
+                                       .key = lock->key,
+                                       .value = lock->value,
+                                       .renewed_ms = &lock->renewed_ms};
+    rc = lock->key == NULL || (value != NULL && lock->value == NULL)
+             ? fail(e, ROLLCALL_ENOMEM, "out of memory")
+             : task_start_async(loop, &lock->task, done, done_arg, e);
     if (rc != 0) {
-        key_lock_destroy_session(&lock->protocol);
+        on_task_free(&lock->task);
     }
     return rc;
+}
+
+int rollcall_lock_async(struct rollcall *c,
+                        const char *key,
+                        const char *value,
+                        uint32_t wait_ms,
+                        void (*lost)(void *arg),
+                        rollcall_done_fn *done,
+                        void *arg,
+                        struct rollcall_error *e)
+{
+    const struct rollcall_lock given = {
+        .client = c, .wait_ms = wait_ms, .on_lost = lost, .arg = arg};
+    return done != NULL ? lock_start(&given, key, value, done, arg, e)
+                        : fail(e, ROLLCALL_EINVAL, "done is NULL, but must receive the lock");
 }
 
 int rollcall_lock(struct rollcall *c,
@@ -235,38 +468,15 @@ int rollcall_lock(struct rollcall *c,
                   struct rollcall_lock **l,
                   struct rollcall_error *e)
 {
-    static const struct task_kind kind = {on_due, on_response, on_failure, on_client_free,
-                                          on_task_free};
-    static const struct key_lock_transport transport = {.send = send_blocking};
-    int rc = loop_usable(&c->loop, true, e);
-    if (rc != 0) {
-        return rc;
+    const struct rollcall_lock given = {
+        .client = c, .wait_ms = wait_ms, .on_lost = lost, .arg = arg};
+    struct call_waiter waiter = {.loop = &c->loop};
+    int rc = lock_start(&given, key, value, call_wake, &waiter, e);
+    rc = rc == 0 ? call_wait(&waiter, e) : rc;
+    if (rc == 0) {
+        *l = waiter.result.lock;
     }
-    if (key[0] == '\0') {
-        return fail(e, ROLLCALL_EINVAL, "the key is empty");
-    }
-    struct rollcall_lock *lock = calloc(1, sizeof *lock);
-    if (lock == NULL) {
-        return fail(e, ROLLCALL_ENOMEM, "out of memory");
-    }
-    lock->task.kind = &kind;
-    lock->client = c;
-    lock->on_lost = lost;
-    lock->arg = arg;
-    lock->key = strdup(key);
-    lock->protocol = (struct key_lock){.transport = &transport,
-                                       .kind = &key_lock_exclusive,
-                                       .key = lock->key,
-                                       .value = value,
-                                       .renewed_ms = &lock->renewed_ms};
-    rc = lock->key != NULL ? start_lock(lock, wait_ms, e)
-                           : fail(e, ROLLCALL_ENOMEM, "out of memory");
-    if (rc != 0) {
-        on_task_free(&lock->task);
-        return rc;
-    }
-    *l = lock;
-    return 0;
+    return rc;
 }
 
 bool rollcall_locked(struct rollcall_lock *l)
@@ -275,17 +485,37 @@ bool rollcall_locked(struct rollcall_lock *l)
            !lease_has_expired(l);
 }
 
+int rollcall_unlock_async(struct rollcall_lock *l,
+                          rollcall_done_fn *done,
+                          void *arg,
+                          struct rollcall_error *e)
+{
+    if (l == NULL) {
+        return fail(e, ROLLCALL_EINVAL, "the lock is NULL");
+    }
+    struct loop *loop = l->task.loop;
+    int rc = loop_usable(loop, false, e);
+    if (rc != 0) {
+        return rc;
+    }
+    (void)pthread_mutex_lock(&loop->lock);
+    rc = task_add_completion(&l->task, done, arg, e);
+    if (rc == 0) {
+        lock_begin_unlock(l);
+    }
+    (void)pthread_mutex_unlock(&loop->lock);
+    return rc;
+}
+
 void rollcall_unlock(struct rollcall_lock *l)
 {
-    if (l == NULL || loop_usable(l->task.loop, false, NULL) != 0) {
+    if (l == NULL) {
         return;
     }
-    if (loop_usable(l->task.loop, true, NULL) == 0) {
-        /* The task is still running. These two writes use none of the fields that it changes. */
-        struct errmsg ignored;
-        atomic_store(&l->lost, true);                   /* suppresses the callback */
-        (void)key_lock_release(&l->protocol, &ignored); /* only avoids the lock delay */
-        key_lock_destroy_session(&l->protocol);
+    /* If rollcall_free() rejects the call, it releases the lock itself. */
+    struct call_waiter waiter = {.loop = l->task.loop};
+    const bool waits = loop_usable(waiter.loop, true, NULL) == 0;
+    if (rollcall_unlock_async(l, waits ? call_wake : NULL, &waiter, NULL) == 0 && waits) {
+        (void)call_wait(&waiter, NULL); /* the session's TTL is the fallback */
     }
-    task_close(&l->task);
 }

@@ -403,24 +403,68 @@ static void probe_step(struct loop *l, short found, uint64_t now_ms)
 
 /* ---- the thread ---- */
 
-/* Forget the tasks that close, and free them. */
+static void free_task(struct loop *l, struct task *t)
+{
+    bool *gone = t->gone;
+    list_remove(&t->link);
+    l->n_tasks--;
+    exchange_end(&t->x);
+    loop_callback_begin(l);
+    t->kind->free(t);
+    loop_callback_end(l);
+    if (gone != NULL) {
+        *gone = true;
+    }
+    (void)pthread_cond_broadcast(&l->changed);
+}
+
+static bool is_complete(const struct task *t)
+{
+    return t->completion.is_pending && (t->completion.is_ready || t->closing);
+}
+
+static void cancel_call(struct task *t)
+{
+    struct completion *c = &t->completion;
+    if (c->cancel != NULL) {
+        c->cancel(t);
+    } else {
+        t->closing = true;
+    }
+    c->result.code = fail(&c->result.error, ROLLCALL_ECANCELED, "the client is being freed");
+    c->is_ready = true;
+}
+
+static void deliver_completion(struct loop *l, struct task *t)
+{
+    const struct completion c = t->completion;
+    t->completion.is_pending = false;
+    if (t->closing) {
+        free_task(l, t);
+    }
+    if (c.done != NULL) {
+        loop_callback_begin(l);
+        c.done(c.arg, &c.result);
+        loop_callback_end(l);
+    }
+    if (--l->n_pending == 0 && l->is_canceling) {
+        (void)pthread_cond_broadcast(&l->changed);
+    }
+}
+
+/* Delivers the completions, and frees the tasks that close. */
 static void let_go(struct loop *l)
 {
     for (struct list *i = l->tasks.next; i != &l->tasks;) {
         struct task *t = task_of(i);
         i = i->next;
-        if (t->closing) {
-            bool *gone = t->gone;
-            list_remove(&t->link);
-            l->n_tasks--;
-            exchange_end(&t->x);
-            loop_callback_begin(l);
-            t->kind->free(t);
-            loop_callback_end(l);
-            if (gone != NULL) {
-                *gone = true;
-            }
-            (void)pthread_cond_broadcast(&l->changed);
+        if (l->is_canceling && t->completion.is_pending && !is_complete(t)) {
+            cancel_call(t);
+        }
+        if (is_complete(t)) {
+            deliver_completion(l, t);
+        } else if (t->closing) {
+            free_task(l, t);
         }
     }
 }
@@ -454,21 +498,47 @@ static void watch_close_time(struct task *t, uint64_t now_ms, uint64_t *next_ms)
     *next_ms = t->close_by_ms < *next_ms ? t->close_by_ms : *next_ms;
 }
 
+static void apply_interruption(struct task *t)
+{
+    if (t->interrupted) {
+        t->interrupted = false;
+        if (t->busy) {
+            finish(t);
+        }
+        t->due_ms = 0;
+    }
+}
+
+static unsigned count_throttled_requests(struct loop *l)
+{
+    unsigned n = 0;
+    for (struct list *i = l->tasks.next; i != &l->tasks; i = i->next) {
+        n += task_of(i)->is_throttled && task_of(i)->busy ? 1 : 0;
+    }
+    return n;
+}
+
 /* Fill l->polls; returns how many there are. @next_ms becomes the time of what comes next. */
 static unsigned begin_and_collect(struct loop *l, uint64_t now_ms, uint64_t *next_ms)
 {
     unsigned n = 0;
+    unsigned n_throttled = count_throttled_requests(l);
     l->polls[n++] = (struct pollfd){.fd = l->wake, .events = POLLIN};
     l->polls[n++] = (struct pollfd){.fd = -1}; /* for the probe */
     for (struct list *i = l->tasks.next; i != &l->tasks; i = i->next) {
         struct task *t = task_of(i);
+        apply_interruption(t);
         watch_lease(t, now_ms, next_ms);
         watch_close_time(t, now_ms, next_ms);
-        if (!t->busy && !t->closing && t->due_ms <= now_ms) {
-            begin(l, t, now_ms);
-        }
         t->slot = -1;
-        if (t->closing) {
+        if (!t->busy && !t->closing && t->due_ms <= now_ms) {
+            if (t->is_throttled && n_throttled >= THROTTLED_MAX) {
+                continue; /* the end of another request wakes the loop */
+            }
+            begin(l, t, now_ms);
+            n_throttled += t->is_throttled && t->busy ? 1 : 0;
+        }
+        if (t->closing || is_complete(t)) {
             *next_ms = 0;
         } else if (t->busy) {
             t->slot = (int)n;
@@ -550,7 +620,7 @@ static void *run(void *arg)
         now_ms = clock_mono_ms();
         for (struct list *i = l->tasks.next; i != &l->tasks; i = i->next) {
             struct task *t = task_of(i);
-            if (t->busy && !t->closing && t->slot >= 0) {
+            if (t->busy && !t->closing && !t->interrupted && t->slot >= 0) {
                 step(l, t, l->polls[t->slot].revents, now_ms);
             }
         }
@@ -639,23 +709,94 @@ int loop_usable(struct loop *l, bool waits, struct rollcall_error *e)
     return 0;
 }
 
-int task_start(struct loop *l, struct task *t, struct rollcall_error *e)
+/* Call this with the lock. */
+static int add_task(struct loop *l, struct task *t, struct rollcall_error *e)
 {
     assert(t->kind->ask != NULL && t->kind->answered != NULL && t->kind->failed != NULL);
     assert(!t->closing && !t->busy);
+    if (l->n_tasks >= TASKS_MAX) {
+        return fail(e, ROLLCALL_ELIMIT, "more than %d concurrent handles and calls", TASKS_MAX);
+    }
     t->loop = l;
     t->x = EXCHANGE_IDLE;
     t->slot = -1;
+    list_push(&l->tasks, &t->link);
+    l->n_tasks++;
+    wake(l);
+    return 0;
+}
+
+int task_start(struct loop *l, struct task *t, struct rollcall_error *e)
+{
     (void)pthread_mutex_lock(&l->lock);
-    bool room = l->n_tasks < TASKS_MAX;
-    if (room) {
-        list_push(&l->tasks, &t->link);
-        l->n_tasks++;
+    const int rc = add_task(l, t, e);
+    (void)pthread_mutex_unlock(&l->lock);
+    return rc;
+}
+
+static int check_accepts_calls(const struct loop *l, struct rollcall_error *e)
+{
+    return l->is_canceling ? fail(e, ROLLCALL_ECANCELED, "the client is being freed") : 0;
+}
+
+int task_add_completion(struct task *t, rollcall_done_fn *done, void *arg, struct rollcall_error *e)
+{
+    const int rc = check_accepts_calls(t->loop, e);
+    if (rc == 0) {
+        assert(!t->completion.is_pending);
+        t->completion = (struct completion){
+            .cancel = t->completion.cancel, .is_pending = true, .done = done, .arg = arg};
+        t->loop->n_pending++;
+    }
+    return rc;
+}
+
+int task_start_async(struct loop *l,
+                     struct task *t,
+                     rollcall_done_fn *done,
+                     void *arg,
+                     struct rollcall_error *e)
+{
+    (void)pthread_mutex_lock(&l->lock);
+    int rc = check_accepts_calls(l, e);
+    rc = rc == 0 ? add_task(l, t, e) : rc;
+    rc = rc == 0 ? task_add_completion(t, done, arg, e) : rc;
+    (void)pthread_mutex_unlock(&l->lock);
+    return rc;
+}
+
+int task_close_async(struct task *t, rollcall_done_fn *done, void *arg, struct rollcall_error *e)
+{
+    struct loop *l = t->loop;
+    int rc = loop_usable(l, false, e);
+    if (rc != 0) {
+        return rc;
+    }
+    (void)pthread_mutex_lock(&l->lock);
+    rc = task_add_completion(t, done, arg, e);
+    if (rc == 0) {
+        t->closing = true;
         wake(l);
     }
     (void)pthread_mutex_unlock(&l->lock);
-    return room ? 0
-                : fail(e, ROLLCALL_ELIMIT, "more than %d concurrent handles and calls", TASKS_MAX);
+    return rc;
+}
+
+void loop_cancel_calls(struct loop *l)
+{
+    (void)pthread_mutex_lock(&l->lock);
+    l->is_canceling = true;
+    wake(l);
+    while (l->n_pending > 0) {
+        (void)pthread_cond_wait(&l->changed, &l->lock);
+    }
+    (void)pthread_mutex_unlock(&l->lock);
+}
+
+void task_interrupt(struct task *t)
+{
+    t->interrupted = true;
+    wake(t->loop);
 }
 
 void task_poke(struct task *t)

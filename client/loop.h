@@ -27,6 +27,7 @@
 #include "client/servers.h"
 
 enum { TASKS_MAX = 1024, KEPT_MAX = 8 };
+enum { THROTTLED_MAX = KEPT_MAX }; /* concurrent requests of the tasks with is_throttled */
 #define TASK_RESTS UINT64_MAX
 
 struct task;
@@ -48,6 +49,20 @@ struct task_kind {
     void (*free)(struct task *t);
 };
 
+/* The result of an asynchronous call. The loop delivers it once: after it has freed the task, or
+ * earlier if a hook sets is_ready. */
+struct completion {
+    struct rollcall_result result; /* set by hooks */
+    bool is_ready;
+    /* Runs as a hook if rollcall_free() cancels the call. It must set the task's close_by_ms, or
+     * close it. If it is NULL, the loop closes the task. */
+    void (*cancel)(struct task *t);
+    /* private */
+    bool is_pending;
+    rollcall_done_fn *done; /* may be NULL */
+    void *arg;
+};
+
 struct task {
     const struct task_kind *kind;
     struct loop *loop;
@@ -64,16 +79,19 @@ struct task {
     uint64_t
         next_server; /* set by hooks: the next request goes to this server; 0: the current one */
     bool follows_server; /* set by hooks: it is due when a server closes an idle connection */
-    bool fresh; /* the last request failed on a kept connection; hooks only read it */
+    bool fresh;          /* the last request failed on a kept connection; hooks only read it */
+    bool is_throttled;   /* it waits, oldest first, while THROTTLED_MAX such tasks are busy */
+    struct completion completion;
     /* private */
     struct list link;
     struct exchange x;
-    bool busy;   /* an exchange goes on */
-    bool parked; /* one that may take long */
-    bool once;   /* one that must not be repeated */
-    bool probed; /* one that waits so long that its server is probed */
+    bool busy;          /* an exchange goes on */
+    bool parked;        /* one that may take long */
+    bool once;          /* one that must not be repeated */
+    bool probed;        /* one that waits so long that its server is probed */
     uint64_t probed_ms; /* when the last probe of its server ended */
     bool poked;
+    bool interrupted;
     int slot;   /* in loop->polls; -1: none */
     bool *gone; /* set when the loop has let go */
 };
@@ -93,6 +111,8 @@ struct loop {
     pid_t pid;
     int wake; /* eventfd */
     bool stopping;
+    bool is_canceling;  /* loop_cancel_calls() has begun */
+    unsigned n_pending; /* completions whose callback has not returned */
     struct rng random;
     struct list tasks;
     unsigned n_tasks;
@@ -123,6 +143,32 @@ int loop_usable(struct loop *l, bool waits, struct rollcall_error *e);
 /* Give @t, of which kind and due_ms are set, to the loop, without the lock. ROLLCALL_ELIMIT: there
  * are too many; then it is still the caller's. */
 int task_start(struct loop *l, struct task *t, struct rollcall_error *e);
+
+/* Works like task_start(), and calls @done (may be NULL) with the task's completion.
+ * ROLLCALL_ECANCELED: the client is being freed. */
+int task_start_async(struct loop *l,
+                     struct task *t,
+                     rollcall_done_fn *done,
+                     void *arg,
+                     struct rollcall_error *e);
+
+/* Attaches a new completion with the code 0 to the running task @t, which has none pending. Call it
+ * with the lock. ROLLCALL_ECANCELED: the client is being freed. */
+int task_add_completion(struct task *t,
+                        rollcall_done_fn *done,
+                        void *arg,
+                        struct rollcall_error *e);
+
+/* Works like task_close(), but returns at once, and calls @done (may be NULL) after the task has
+ * been freed. ROLLCALL_EPLACE or ROLLCALL_ECANCELED: the task continues. */
+int task_close_async(struct task *t, rollcall_done_fn *done, void *arg, struct rollcall_error *e);
+
+/* Rejects further asynchronous calls, cancels the pending ones, and waits for their callbacks. Call
+ * it without the lock. */
+void loop_cancel_calls(struct loop *l);
+
+/* Abandons the current request of @t, if any, and makes the task due. Call it with the lock. */
+void task_interrupt(struct task *t);
 
 /* Ask soon, whatever due_ms says. With the lock. */
 void task_poke(struct task *t);

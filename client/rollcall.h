@@ -35,6 +35,9 @@
  * otherwise. Freeing a handle waits for a running callback, so do not hold a mutex that a callback
  * needs.
  *
+ * Event loops. Each function that waits for a server has a form that does not. Its name contains
+ * "try" or ends with "async", or it has a @wait_ms that can be 0. See rollcall_done_fn.
+ *
  * Forks. A child process must create its own client. With an inherited handle, functions return
  * ROLLCALL_EPLACE, and freeing the handle does nothing. exec() closes all descriptors. fork() waits
  * until the library's threads hold no lock, and up to a second for a pending name lookup.
@@ -61,6 +64,16 @@ extern "C" {
 #define ROLLCALL_API
 #endif
 
+/* The version of this header. Version 1.2.3 has the number 10203. */
+#define ROLLCALL_VERSION_MAJOR 0
+#define ROLLCALL_VERSION_MINOR 4
+#define ROLLCALL_VERSION_PATCH 0
+#define ROLLCALL_VERSION_NUMBER \
+    (ROLLCALL_VERSION_MAJOR * 10000 + ROLLCALL_VERSION_MINOR * 100 + ROLLCALL_VERSION_PATCH)
+
+/* Returns the ROLLCALL_VERSION_NUMBER of the library that is running. Does not block. */
+ROLLCALL_API uint32_t rollcall_version(void);
+
 enum rollcall_code {
     /* An argument is invalid. The message names it. */
     ROLLCALL_EINVAL = -1,
@@ -81,11 +94,36 @@ enum rollcall_code {
     ROLLCALL_ECONFLICT = -8,
     /* A server failed during a write. The write may have been applied, or may still be. */
     ROLLCALL_EUNKNOWN = -9,
+    /* rollcall_free() has canceled or rejected an asynchronous call. A canceled write may have been
+     * applied, or may still be. */
+    ROLLCALL_ECANCELED = -10,
 };
 
 struct rollcall_error {
     char text[512]; /* a NUL-terminated message of one line */
 };
+
+/* The result of an asynchronous call. It contains no borrowed pointer, so a callback can copy it
+ * and pass the copy to another thread. */
+struct rollcall_result {
+    int code; /* 0, or the error that the blocking form of the call would return */
+    /* After a successful rollcall_get_async(), the value. Free it with rollcall_value_free(). */
+    struct rollcall_value *value;
+    /* After a successful rollcall_lock_async(), the lock. Release it as after rollcall_lock(). */
+    struct rollcall_lock *lock;
+    struct rollcall_error error; /* the message, if @code is not 0 */
+};
+
+/* The completion callback of a function whose name ends with "async".
+ *
+ * Such a function copies its arguments, does not block, and is allowed in a callback. If it returns
+ * an error, @done is never called. If it returns 0, @done is called exactly once on the background
+ * thread, possibly before the function has returned. To continue in an event loop, store the result
+ * and wake the loop, for example with uv_async_send().
+ *
+ * Calls run concurrently, and in no defined order. If one call depends on another, start it after
+ * the other has completed. @done may be NULL, unless the call returns a value or a lock. */
+typedef void rollcall_done_fn(void *arg, const struct rollcall_result *result);
 
 /* ---- client ---- */
 
@@ -143,7 +181,8 @@ ROLLCALL_API int rollcall_new(const struct rollcall_options *o,
                               struct rollcall_error *e);
 
 /* Deregisters the client's services, releases its locks, and frees all its handles and @c itself.
- * @c may be NULL. No other thread may be in a call that uses @c.
+ * @c may be NULL. No other thread may be in a call that uses @c. Pending asynchronous calls
+ * complete first, with ROLLCALL_ECANCELED, while all handles are still valid.
  *
  * Blocks for up to timeout_ms, even if a server or a name lookup hangs, and also waits for a
  * running callback. In a callback, it does nothing. In an exit handler, OpenSSL may already have
@@ -192,6 +231,28 @@ struct rollcall_service {
     /* Named ports, as entries "name=port". `port` remains the default port. If no entry has its
      * number, it gets the name "default". */
     const char *const *ports;
+    /* A TCP check, which passes if a connection is accepted: "" for this instance's address and
+     * port, or "host:port". It runs every interval_ms. */
+    const char *tcp;
+    /* Rollcall sends the instance a rising share of requests for this time after its checks have
+     * started to pass: 1,000 to 3,600,000. It uses the meta key "warmup". The default is none. */
+    uint32_t warmup_ms;
+
+    /* The following fields apply to the HTTP, gRPC and TCP checks. */
+
+    /* The time limit of a probe. The default is interval_ms, but at most 5,000. */
+    uint32_t check_timeout_ms;
+    /* The number of consecutive results that change the status. By default, one is enough.
+     * failures_before_warning must not exceed failures_before_critical, which is its default. */
+    uint16_t success_before_passing;
+    uint16_t failures_before_warning;
+    uint16_t failures_before_critical;
+    /* Probe with TLS. If `http` is a URL, its scheme decides instead. */
+    bool check_tls;
+    /* Do not verify the instance's certificate. */
+    bool check_tls_skip_verify;
+    /* The name to expect in that certificate. The default is the host of the check's target. */
+    const char *check_tls_server_name;
 };
 
 struct rollcall_registration;
@@ -237,7 +298,7 @@ struct rollcall_instance {
     const char *id;
     const char *address;
     uint16_t port;
-    uint16_t weight;
+    uint16_t weight; /* as registered, also during a warm-up */
     const char *const *tags;
     const char *const *meta;  /* entries "key=value" */
     const char *const *ports; /* entries "name=port"; empty if the instance has no named ports */
@@ -246,7 +307,8 @@ struct rollcall_instance {
 /* Returns the port of @i that has the name @name, or 0 if there is none. Does not block. */
 ROLLCALL_API uint16_t rollcall_port(const struct rollcall_instance *i, const char *name);
 
-/* An immutable snapshot of the healthy instances of a service. */
+/* An immutable snapshot of the healthy instances of a service: those whose checks all pass. If
+ * there are none, Rollcall returns the instances with a warning instead. Consul does not. */
 struct rollcall_instances {
     size_t count;
     const struct rollcall_instance *const *all; /* in the order of the server's response */
@@ -268,17 +330,48 @@ ROLLCALL_API int rollcall_discover(struct rollcall *c,
                                    struct rollcall_discovery **d,
                                    struct rollcall_error *e);
 
-/* Selects an instance of @d by weighted round robin. *@i stays valid until rollcall_release(), even
- * if the instance is deregistered.
+/* Returns the status of the last response for @d. Blocks for up to @wait_ms until the first one has
+ * arrived and @changed has processed it. With a @wait_ms of 0, it does not block and is allowed in
+ * a callback.
  *
- * Blocks for up to timeout_ms until the first response has arrived, and never afterwards. In a
- * callback, it is allowed and does not block.
+ * ROLLCALL_ETIMEOUT: no server has responded yet.
+ * ROLLCALL_EREFUSED: a server refused the lookup. The library retries every 10 s, and any instances
+ * from an earlier response remain in use. */
+ROLLCALL_API int rollcall_discovered(struct rollcall_discovery *d,
+                                     uint32_t wait_ms,
+                                     struct rollcall_error *e);
+
+/* Selects an instance of @d by weighted round robin. An instance has a reduced weight during its
+ * warm-up, and is avoided after a failed call (see rollcall_report_call()). *@i stays valid until
+ * rollcall_release(), even after the instance is deregistered or the client is freed.
+ *
+ * Blocks until the first response has arrived, but only until timeout_ms after the first call that
+ * waited for @d. Later calls never block. In a callback, it works like rollcall_try_pick().
  *
  * ROLLCALL_ENOTFOUND: the service has no healthy instance.
- * ROLLCALL_ETIMEOUT: no server has responded yet. */
+ * ROLLCALL_ETIMEOUT: no server has responded yet.
+ * ROLLCALL_EREFUSED: a server refused the lookup, and there is no earlier response. */
 ROLLCALL_API int rollcall_pick(struct rollcall_discovery *d,
                                const struct rollcall_instance **i,
                                struct rollcall_error *e);
+
+/* Works like rollcall_pick(), but never blocks. */
+ROLLCALL_API int rollcall_try_pick(struct rollcall_discovery *d,
+                                   const struct rollcall_instance **i,
+                                   struct rollcall_error *e);
+
+/* Reports the result of a call to @i, which rollcall_pick() has returned and which is not released
+ * yet. Report successes too. Report a failure if the instance is at fault, for example after a
+ * timeout, a refused connection or a 503, but not for an invalid request. Does not block. @i may be
+ * NULL. The function is safe after rollcall_forget() and rollcall_free(), and then has no effect.
+ *
+ * After a failure, picks avoid the instance for 500 ms, so a retry gets another one. One pick then
+ * returns it as a trial. If the trial succeeds, the instance gets its share again. If the trial
+ * fails, the pause doubles, up to 30 s. Results of earlier calls do not change the pause.
+ *
+ * Picks never avoid the last remaining instance. Lists include avoided instances. A trial has its
+ * own pointer, so compare instances by their fields. */
+ROLLCALL_API void rollcall_report_call(const struct rollcall_instance *i, bool succeeded);
 
 /* Releases the result of rollcall_pick(). @i may be NULL. Does not block. */
 ROLLCALL_API void rollcall_release(const struct rollcall_instance *i);
@@ -288,6 +381,11 @@ ROLLCALL_API void rollcall_release(const struct rollcall_instance *i);
 ROLLCALL_API int rollcall_list(struct rollcall_discovery *d,
                                const struct rollcall_instances **all,
                                struct rollcall_error *e);
+
+/* Works like rollcall_list(), but never blocks. */
+ROLLCALL_API int rollcall_try_list(struct rollcall_discovery *d,
+                                   const struct rollcall_instances **all,
+                                   struct rollcall_error *e);
 
 /* Releases the result of rollcall_list(). @all may be NULL. Does not block. */
 ROLLCALL_API void rollcall_release_all(const struct rollcall_instances *all);
@@ -299,6 +397,13 @@ ROLLCALL_API uint64_t rollcall_age_ms(struct rollcall_discovery *d);
 /* Stops and frees @d, which may be NULL. Its callback is not called again after this function has
  * returned. Waits for a running callback, but not for a server. It is allowed in a callback. */
 ROLLCALL_API void rollcall_forget(struct rollcall_discovery *d);
+
+/* The asynchronous form of rollcall_forget(). After a return value of 0, the caller must not use
+ * @d. Its callback can still be running, but has returned for the last time when @done runs. */
+ROLLCALL_API int rollcall_forget_async(struct rollcall_discovery *d,
+                                       rollcall_done_fn *done,
+                                       void *arg,
+                                       struct rollcall_error *e);
 
 /* ---- KV store ---- */
 
@@ -350,6 +455,34 @@ ROLLCALL_API int rollcall_cas(struct rollcall *c,
  * ROLLCALL_ETIMEOUT, ROLLCALL_EREFUSED: as for rollcall_get(). */
 ROLLCALL_API int rollcall_delete(struct rollcall *c, const char *key, struct rollcall_error *e);
 
+/* The asynchronous forms of these four functions. A client sends up to 8 of their requests at a
+ * time, and queues the others. The time in the queue counts toward timeout_ms. */
+ROLLCALL_API int rollcall_get_async(struct rollcall *c,
+                                    const char *key,
+                                    rollcall_done_fn *done,
+                                    void *arg,
+                                    struct rollcall_error *e);
+ROLLCALL_API int rollcall_put_async(struct rollcall *c,
+                                    const char *key,
+                                    const void *data,
+                                    size_t size,
+                                    rollcall_done_fn *done,
+                                    void *arg,
+                                    struct rollcall_error *e);
+ROLLCALL_API int rollcall_cas_async(struct rollcall *c,
+                                    const char *key,
+                                    const void *data,
+                                    size_t size,
+                                    uint64_t index,
+                                    rollcall_done_fn *done,
+                                    void *arg,
+                                    struct rollcall_error *e);
+ROLLCALL_API int rollcall_delete_async(struct rollcall *c,
+                                       const char *key,
+                                       rollcall_done_fn *done,
+                                       void *arg,
+                                       struct rollcall_error *e);
+
 struct rollcall_watch;
 /* In C++, the function rollcall_watch() hides the name of the struct. */
 typedef struct rollcall_watch rollcall_watch_handle;
@@ -368,9 +501,21 @@ ROLLCALL_API int rollcall_watch(struct rollcall *c,
                                 struct rollcall_watch **w,
                                 struct rollcall_error *e);
 
+/* Returns the status of the last response for @w. Blocks and fails like rollcall_discovered(). A
+ * refused watch does not call @changed, so use this function to detect a missing permission. */
+ROLLCALL_API int rollcall_watched(struct rollcall_watch *w,
+                                  uint32_t wait_ms,
+                                  struct rollcall_error *e);
+
 /* Stops and frees @w, which may be NULL. Its callback is not called again after this function has
  * returned. Waits for a running callback, but not for a server. It is allowed in a callback. */
 ROLLCALL_API void rollcall_unwatch(struct rollcall_watch *w);
+
+/* The asynchronous form of rollcall_unwatch(). See rollcall_forget_async(). */
+ROLLCALL_API int rollcall_unwatch_async(struct rollcall_watch *w,
+                                        rollcall_done_fn *done,
+                                        void *arg,
+                                        struct rollcall_error *e);
 
 /* ---- locks ---- */
 
@@ -399,14 +544,34 @@ ROLLCALL_API int rollcall_lock(struct rollcall *c,
                                struct rollcall_lock **l,
                                struct rollcall_error *e);
 
+/* The asynchronous form of rollcall_lock(). Both callbacks receive @arg. @lost is called only after
+ * @done has received the lock. */
+ROLLCALL_API int rollcall_lock_async(struct rollcall *c,
+                                     const char *key,
+                                     const char *value,
+                                     uint32_t wait_ms,
+                                     void (*lost)(void *arg),
+                                     rollcall_done_fn *done,
+                                     void *arg,
+                                     struct rollcall_error *e);
+
 /* Returns true until the lock is lost. Call it before each step of the protected work. It reads a
  * clock that includes suspension, so the result is correct even if @lost has not run yet. In a
  * forked child, it returns false. Does not block. */
 ROLLCALL_API bool rollcall_locked(struct rollcall_lock *l);
 
-/* Releases the lock and frees @l, which may be NULL. Blocks for up to twice timeout_ms. In a
- * callback, it does not block, and the lock remains until its session expires. */
+/* Releases the lock and frees @l, which may be NULL. Blocks for up to timeout_ms. In a callback, it
+ * does not block, and the release continues in the background. If no server responds, the lock
+ * remains until its session expires. */
 ROLLCALL_API void rollcall_unlock(struct rollcall_lock *l);
+
+/* The asynchronous form of rollcall_unlock(). After a return value of 0, the caller must not use
+ * @l. Its @lost callback has returned for the last time when @done runs. The result's code is 0 if
+ * a server has confirmed the release. @l is freed in any case. */
+ROLLCALL_API int rollcall_unlock_async(struct rollcall_lock *l,
+                                       rollcall_done_fn *done,
+                                       void *arg,
+                                       struct rollcall_error *e);
 
 #ifdef __cplusplus
 }

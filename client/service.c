@@ -12,6 +12,7 @@
 #include "client/route.h"
 
 enum { TAGS_MAX = 64, PORTS_MAX = 64, CHECK_TIMEOUT_MS = 5000 };
+enum { WARMUP_MIN_MS = 1000, WARMUP_MAX_MS = 3600000 };
 
 /* The caller's struct as this version knows it: fields that it does not have are zero. */
 static int take_struct(struct rollcall_service *out,
@@ -92,9 +93,20 @@ int service_add_unnamed_route(json_t *meta,
     return rc == 0 ? add_meta(meta, key, value, e) : rc;
 }
 
+static int add_warmup(json_t *meta, uint32_t warmup_ms, struct rollcall_error *e)
+{
+    char text[16];
+    if (warmup_ms < WARMUP_MIN_MS || warmup_ms > WARMUP_MAX_MS) {
+        return fail(e, ROLLCALL_EINVAL, "warmup_ms is %u, but must be between %d and %d", warmup_ms,
+                    WARMUP_MIN_MS, WARMUP_MAX_MS);
+    }
+    (void)snprintf(text, sizeof text, "%ums", warmup_ms);
+    return add_meta(meta, "warmup", text, e);
+}
+
 static int add_metas(json_t *meta, const struct rollcall_service *s, struct rollcall_error *e)
 {
-    int rc = 0;
+    int rc = s->warmup_ms != 0 ? add_warmup(meta, s->warmup_ms, e) : 0;
     for (size_t i = 0; rc == 0 && s->meta != NULL && s->meta[i] != NULL; i++) {
         rc = add_pair(meta, s->meta[i], '=', "", e);
     }
@@ -257,11 +269,54 @@ static int copy(char **to, const char *from, const char *field, struct rollcall_
     return from == NULL || *to != NULL ? 0 : fail(e, ROLLCALL_ENOMEM, "out of memory");
 }
 
+static json_t *ms_json(uint32_t ms)
+{
+    return json_sprintf("%ums", ms);
+}
+
+/* Omits the options that have their default, because Consul rejects members that it lacks. */
+static int set_probe_options(struct service *s,
+                             const struct rollcall_service *from,
+                             struct rollcall_error *e)
+{
+    const struct {
+        const char *name;
+        uint16_t count;
+    } thresholds[] = {{"SuccessBeforePassing", from->success_before_passing},
+                      {"FailuresBeforeWarning", from->failures_before_warning},
+                      {"FailuresBeforeCritical", from->failures_before_critical}};
+    if (from->failures_before_warning > from->failures_before_critical) {
+        return fail(e, ROLLCALL_EINVAL,
+                    "failures_before_warning (%u) must not exceed failures_before_critical (%u)",
+                    from->failures_before_warning, from->failures_before_critical);
+    }
+    uint32_t timeout_ms = s->interval_ms < CHECK_TIMEOUT_MS ? s->interval_ms : CHECK_TIMEOUT_MS;
+    timeout_ms = from->check_timeout_ms != 0 ? from->check_timeout_ms : timeout_ms;
+    s->uses_tls = from->check_tls;
+    s->probe_options = json_pack("{s:o, s:o}", "Interval", ms_json(s->interval_ms), "Timeout",
+                                 ms_json(timeout_ms));
+    bool ok = s->probe_options != NULL;
+    for (size_t i = 0; ok && i < sizeof thresholds / sizeof thresholds[0]; i++) {
+        ok =
+            thresholds[i].count == 0 || json_object_set_new(s->probe_options, thresholds[i].name,
+                                                            json_integer(thresholds[i].count)) == 0;
+    }
+    if (ok && from->check_tls_skip_verify) {
+        ok = json_object_set_new(s->probe_options, "TLSSkipVerify", json_true()) == 0;
+    }
+    if (ok && from->check_tls_server_name != NULL &&
+        json_object_set_new(s->probe_options, "TLSServerName",
+                            json_string(from->check_tls_server_name)) != 0) {
+        return fail(e, ROLLCALL_EINVAL, "check_tls_server_name is not valid UTF-8");
+    }
+    return ok ? 0 : fail(e, ROLLCALL_ENOMEM, "out of memory");
+}
+
 static int set_checks(struct service *s,
                       const struct rollcall_service *from,
                       struct rollcall_error *e)
 {
-    bool probed = from->http != NULL || from->grpc != NULL;
+    bool probed = from->http != NULL || from->grpc != NULL || from->tcp != NULL;
     s->port = from->port;
     s->interval_ms = from->interval_ms != 0 ? from->interval_ms : 10000;
     s->ttl_ms = from->ttl_ms != 0 || probed ? from->ttl_ms : 15000;
@@ -270,7 +325,12 @@ static int set_checks(struct service *s,
         return fail(e, ROLLCALL_EINVAL,
                     "interval_ms and ttl_ms must be at least 1000, and forget_ms at least 60000");
     }
-    int rc = copy(&s->address, from->address, "address", e);
+    if (from->tcp != NULL && from->tcp[0] == '\0' && from->port == 0) {
+        return fail(e, ROLLCALL_EINVAL, "tcp: set port, or give the target as \"host:port\"");
+    }
+    int rc = set_probe_options(s, from, e);
+    rc = rc == 0 ? copy(&s->address, from->address, "address", e) : rc;
+    rc = rc == 0 ? copy(&s->tcp, from->tcp, "tcp", e) : rc;
     rc = rc == 0 ? copy(&s->http, from->http, "http", e) : rc;
     return rc == 0 ? copy(&s->grpc, from->grpc, "grpc", e) : rc;
 }
@@ -330,16 +390,13 @@ void service_fini(struct service *s)
     free(s->address);
     free(s->http);
     free(s->grpc);
+    free(s->tcp);
+    json_decref(s->probe_options);
     buf_fini(&s->warnings);
     *s = (struct service){.body = NULL};
 }
 
 /* ---- writing: json_pack() gives NULL when any part of it is, so a body is whole or none ---- */
-
-static json_t *ms_json(uint32_t ms)
-{
-    return json_sprintf("%ums", ms);
-}
 
 static json_t *ttl_json(const struct service *s, const char *status)
 {
@@ -363,18 +420,23 @@ static json_t *target_json(const struct service *s,
                         s->port, what);
 }
 
-/* @target under @key is what is probed; @kind is part of names. */
+/* Returns a check that probes @target, which it takes over. @kind is a part of its ID and name.
+ * @tls_key is the member that enables TLS, or NULL if the target has a scheme. */
 static json_t *probe_json(const struct service *s,
                           const char *kind,
                           const char *key,
+                          const char *tls_key,
                           json_t *target)
 {
-    uint32_t timeout_ms = s->interval_ms < CHECK_TIMEOUT_MS ? s->interval_ms : CHECK_TIMEOUT_MS;
-    return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "CheckID",
-                     json_sprintf("%s-%s", s->id, kind), "Name",
-                     json_sprintf("Service %s check", kind), "DeregisterCriticalServiceAfter",
-                     ms_json(s->forget_ms), key, target, "Interval", ms_json(s->interval_ms),
-                     "Timeout", ms_json(timeout_ms));
+    json_t *check = json_pack("{s:o, s:o, s:o, s:o}", "CheckID", json_sprintf("%s-%s", s->id, kind),
+                              "Name", json_sprintf("Service %s check", kind),
+                              "DeregisterCriticalServiceAfter", ms_json(s->forget_ms), key, target);
+    if (json_object_update(check, s->probe_options) != 0 ||
+        (s->uses_tls && tls_key != NULL && json_object_set_new(check, tls_key, json_true()) != 0)) {
+        json_decref(check);
+        return NULL;
+    }
+    return check;
 }
 
 static int write_json(const char *p, size_t n, void *out)
@@ -398,12 +460,17 @@ void service_write(const struct service *s, const char *own, const char *status,
         ok = json_array_append_new(checks, ttl_json(s, status)) == 0;
     }
     if (ok && s->http != NULL) {
-        json_t *target = target_json(s, "http://", host, s->http);
-        ok = json_array_append_new(checks, probe_json(s, "http", "HTTP", target)) == 0;
+        json_t *target = target_json(s, s->uses_tls ? "https://" : "http://", host, s->http);
+        ok = json_array_append_new(checks, probe_json(s, "http", "HTTP", NULL, target)) == 0;
     }
     if (ok && s->grpc != NULL) {
         json_t *target = target_json(s, "", host, s->grpc);
-        ok = json_array_append_new(checks, probe_json(s, "grpc", "GRPC", target)) == 0;
+        ok =
+            json_array_append_new(checks, probe_json(s, "grpc", "GRPC", "GRPCUseTLS", target)) == 0;
+    }
+    if (ok && s->tcp != NULL) {
+        json_t *target = target_json(s, "", host, s->tcp[0] != '\0' ? s->tcp : "/");
+        ok = json_array_append_new(checks, probe_json(s, "tcp", "TCP", "TCPUseTLS", target)) == 0;
     }
     ok = json_object_set_new(body, "Checks", checks) == 0 && ok;
     if (!ok || json_dump_callback(body, write_json, out, JSON_COMPACT) != 0) {

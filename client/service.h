@@ -25,7 +25,10 @@ struct service {
     char *address;                      /* NULL: found when it is registered */
     char *http;
     char *grpc;
-    struct buf warnings; /* for the log; a NUL follows each */
+    char *tcp;
+    json_t *probe_options; /* the members that the HTTP, gRPC and TCP checks share */
+    bool uses_tls;         /* for those checks */
+    struct buf warnings;   /* for the log; a NUL follows each */
     uint16_t port;
     uint32_t interval_ms;
     uint32_t ttl_ms; /* 0: no TTL check */

@@ -1,5 +1,5 @@
-/* A task that asks blocking queries, and calls back when keys or their indexes differ from the last
- * answer: an index that moves for another reason is no news. */
+/* A watch is a subscription that calls back when the keys or their indexes differ from the last
+ * response. The index of the response can also change for other reasons. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,40 +7,36 @@
 #include "client/call.h"
 #include "client/client.h"
 #include "client/fail.h"
-#include "client/follow.h"
+#include "client/subscription.h"
 #include "client/values.h"
 
-enum { REFUSED_MS = 10000 };
-
 struct rollcall_watch {
-    struct task task;
-    char *key;
+    struct subscription subscription;
     void (*changed)(void *arg, const struct rollcall_value *const *values, size_t count);
     void *arg;
-    struct follow follow;
-    bool any; /* there was an answer: */
+    bool has_values; /* the callback has run, and received: */
     size_t count;
     uint64_t hash;
 };
 
 static struct rollcall_watch *watch_of(struct task *t)
 {
-    return container_of(t, struct rollcall_watch, task);
+    return container_of(t, struct rollcall_watch, subscription.task);
 }
 
-static bool ask(struct task *t, const struct server *to, struct request *r, uint64_t now_ms)
+static bool on_due(struct task *t, const struct server *to, struct request *r, uint64_t now_ms)
 {
-    struct rollcall_watch *w = watch_of(t);
-    (void)to; /* any will do */
-    request_init(r, "GET", "/v1/kv/", w->key);
-    if (w->key[strlen(w->key) - 1] == '/') {
+    struct subscription *s = &watch_of(t)->subscription;
+    (void)to;
+    request_init(r, "GET", "/v1/kv/", s->name);
+    if (s->name[strlen(s->name) - 1] == '/') {
         request_param(r, "recurse", "");
     }
-    follow_ask(&w->follow, r, FOLLOW_WAIT_MS, now_ms);
+    follow_ask(&s->follow, r, FOLLOW_WAIT_MS, now_ms);
     return true;
 }
 
-static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
+static bool on_response(struct task *t, const struct answer *a, uint64_t now_ms)
 {
     struct rollcall_watch *w = watch_of(t);
     struct values v = {.count = 0};
@@ -49,42 +45,26 @@ static bool answered(struct task *t, const struct answer *a, uint64_t now_ms)
         return false;
     }
     if (a->http.status != 200 && a->http.status != 404) {
-        struct rollcall_error e;
-        (void)refused(a, &e);
-        loop_log(t->loop, "the server rejected the watch of key %s: %s", w->key, e.text);
-        t->due_ms = now_ms + REFUSED_MS;
+        subscription_refused(&w->subscription, a, now_ms);
         return true;
     }
-    t->due_ms = follow_answered(&w->follow, a->index, now_ms);
-    if (!w->any || w->count != v.count || w->hash != v.hash) {
-        w->any = true;
+    if (!w->has_values || w->count != v.count || w->hash != v.hash) {
+        w->has_values = true;
         w->count = v.count;
         w->hash = v.hash;
         loop_callback_begin(t->loop);
         w->changed(w->arg, (const struct rollcall_value *const *)v.all, v.count);
         loop_callback_end(t->loop);
     }
+    subscription_accepted(&w->subscription, a, now_ms);
     values_fini(&v);
     return true;
 }
 
-static void failed(struct task *t, int code, const char *why, uint64_t now_ms)
-{
-    (void)now_ms;
-    if (code == ROLLCALL_ELIMIT) {
-        loop_log(t->loop, "cannot watch key %s: %s", watch_of(t)->key, why);
-    }
-}
-
-static void end(struct task *t)
-{
-    rollcall_unwatch(watch_of(t));
-}
-
-static void let_go(struct task *t)
+static void on_task_free(struct task *t)
 {
     struct rollcall_watch *w = watch_of(t);
-    free(w->key);
+    free(w->subscription.name);
     free(w);
 }
 
@@ -97,7 +77,8 @@ int rollcall_watch(struct rollcall *c,
                    struct rollcall_watch **out,
                    struct rollcall_error *e)
 {
-    static const struct task_kind kind = {ask, answered, failed, end, let_go};
+    static const struct task_kind kind = {on_due, on_response, subscription_failed, task_close,
+                                          on_task_free};
     int rc = loop_usable(&c->loop, false, e);
     if (rc == 0 && key[0] == '\0') {
         rc = fail(e, ROLLCALL_EINVAL, "the key is empty");
@@ -106,21 +87,36 @@ int rollcall_watch(struct rollcall *c,
     if (w == NULL) {
         return rc != 0 ? rc : fail(e, ROLLCALL_ENOMEM, "out of memory");
     }
-    *w = (struct rollcall_watch){
-        .task = {.kind = &kind}, .key = strdup(key), .changed = changed, .arg = arg};
-    rc = w->key == NULL ? fail(e, ROLLCALL_ENOMEM, "out of memory")
-                        : task_start(&c->loop, &w->task, e);
+    w->subscription.task.kind = &kind;
+    w->subscription.label = "watch of key";
+    w->changed = changed;
+    w->arg = arg;
+    rc = subscription_start(&w->subscription, &c->loop, key, e);
     if (rc != 0) {
-        let_go(&w->task);
+        on_task_free(&w->subscription.task);
         return rc;
     }
     *out = w;
     return 0;
 }
 
+int rollcall_watched(struct rollcall_watch *w, uint32_t wait_ms, struct rollcall_error *e)
+{
+    return subscription_status(&w->subscription, wait_ms, e);
+}
+
 void rollcall_unwatch(struct rollcall_watch *w)
 {
-    if (w != NULL && loop_usable(w->task.loop, false, NULL) == 0) {
-        task_close(&w->task);
+    if (w != NULL && loop_usable(w->subscription.task.loop, false, NULL) == 0) {
+        task_close(&w->subscription.task);
     }
+}
+
+int rollcall_unwatch_async(struct rollcall_watch *w,
+                           rollcall_done_fn *done,
+                           void *arg,
+                           struct rollcall_error *e)
+{
+    return w != NULL ? task_close_async(&w->subscription.task, done, arg, e)
+                     : fail(e, ROLLCALL_EINVAL, "the watch is NULL");
 }

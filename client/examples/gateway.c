@@ -51,22 +51,16 @@ static int dial(const struct rollcall_instance *i)
     return fd;
 }
 
-/* A connection to the next instance that takes one; -1: none does. One that has just ended may
- * still be known: it is asked once. */
+/* Returns a connection to the next instance that accepts one, or -1. After a reported failure, the
+ * next pick returns another instance. */
 static int connect_to_instance(struct rollcall_discovery *d)
 {
     const struct rollcall_instance *to;
-    const struct rollcall_instance *ended = NULL;
     int fd = -1;
     for (int i = 0; i < TRIES && fd < 0 && rollcall_pick(d, &to, NULL) == 0; i++) {
-        fd = to == ended ? -1 : dial(to);
-        if (ended != NULL) {
-            rollcall_release(ended);
-        }
-        ended = to;
-    }
-    if (ended != NULL) {
-        rollcall_release(ended);
+        fd = dial(to);
+        rollcall_report_call(to, fd >= 0);
+        rollcall_release(to);
     }
     return fd;
 }

@@ -12,7 +12,9 @@ from tests.support.harness import ROOT
 
 pytestmark = [pytest.mark.release, pytest.mark.long]
 
-LONG_CASES = "start kv-* health-* dns-srv watch-* feed-* held-keys history-* routes-match growth"
+LONG_CASES = (
+    "start kv-* health-* dns-srv watch-* feed-* held-keys history-* routes-match growth pick"
+)
 # These cases need other programs, such as nginx, Knot or h2load.
 OMITTED_CASES = "ref-* knot-* read-https peers baseline kubernetes"
 

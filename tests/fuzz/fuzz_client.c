@@ -6,8 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "client/answer.h"
-#include "client/instances.h"
+#include "client/balancer.h"
 #include "client/route.h"
 #include "client/values.h"
 #include "registry/command.h"
@@ -22,11 +23,17 @@ static void read_instances(struct slice body)
         return;
     }
     const struct rollcall_instances *p = instances_public(s);
-    for (uint64_t i = 0; i < 100; i++) {
-        const struct rollcall_instance *one = instances_choose(s, i);
+    struct balancer *b = balancer_new(body.len, clock_mono_ms);
+    const bool is_updated = b != NULL && balancer_update(b, s);
+    assert(is_updated);
+    for (unsigned i = 0; i < 100; i++) {
+        const struct rollcall_instance *one = balancer_pick(b);
         assert((one == NULL) == (p->count == 0));
-        assert(one == NULL || instances_with(one) == s);
+        assert(one == NULL || instances_entry_of(one)->list == s);
+        rollcall_report_call(one, i % 3 == 0);
+        rollcall_release(one);
     }
+    balancer_close(b);
     size_t length = 0;
     for (size_t i = 0; i < p->count; i++) {
         for (const char *const *t = p->all[i]->tags; *t != NULL; t++) {

@@ -7,6 +7,7 @@ import subprocess
 import pytest
 
 from tests.support.harness import ROOT
+from tests.support.programs import require
 
 pytestmark = [pytest.mark.ci, pytest.mark.release]
 
@@ -82,6 +83,16 @@ def test_manual_documents_every_function(prefix):
 def test_example_links_with_the_shared_library(prefix, tmp_path):
     hello = build_example(prefix, tmp_path / "hello")
     run(hello, "--help", env={"LD_LIBRARY_PATH": str(prefix / "lib")})
+
+
+def test_cmake_example_builds(prefix, tmp_path):
+    page = (ROOT / "client/README.md").read_text()
+    for language, name in (("cmake", "CMakeLists.txt"), ("c", "service.c")):
+        (tmp_path / name).write_text(re.search(f"```{language}\n(.*?)```", page, re.DOTALL)[1])
+    build = tmp_path / "build"
+    run(require("cmake"), "-S", tmp_path, "-B", build, f"-DCMAKE_PREFIX_PATH={prefix}")
+    run("cmake", "--build", build)
+    assert f"{prefix}/lib/librollcall.so.0" in run("ldd", build / "service")
 
 
 def test_example_links_with_the_static_library(tmp_path):

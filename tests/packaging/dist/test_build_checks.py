@@ -102,3 +102,8 @@ def test_dist_accepts_only_a_small_static_pie(tmp_path, flag, size, message):
 def test_file_has_the_version_of_the_program(path, pattern):
     text = "".join(file.read_text() for file in ROOT.glob(path))
     assert set(re.findall(pattern, text, re.MULTILINE)) == {VERSION}
+
+
+def test_library_header_has_the_version_of_the_program():
+    header = (ROOT / "client/rollcall.h").read_text()
+    assert ".".join(re.findall(r"#define ROLLCALL_VERSION_\w+ (\d+)", header)) == VERSION

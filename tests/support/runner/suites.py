@@ -49,7 +49,7 @@ BUILDS = {
     "program": "{tree}/rollcall",
     "release": "{bin}",
     "client": "client build/client-worker build/client-lifecycle",
-    "tools": "build/rollcall build/bench-load build/dns-flood build/light-agents",
+    "tools": "build/rollcall build/bench-load build/bench-pick build/dns-flood build/light-agents",
     "unit": "unit-bins UNIT_TREE={tree_name}",
     "optimized-unit": f"unit-bins UNIT_TREE=obj TEST='{' '.join(sorted(LARGE_SUITES))}'",
     "sim": "{sim}",

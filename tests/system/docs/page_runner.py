@@ -19,7 +19,7 @@ OPTIONAL_PROGRAMS = ("nginx", "haproxy", "caddy", "kong", "promtool")
 C_FRAGMENT_TEMPLATE = """#include <err.h>
 #include <stdio.h>
 #include "client/rollcall.h"
-void connect_to(const char *address, unsigned port);
+bool connect_to(const char *address, unsigned port);
 void page(struct rollcall *c, struct rollcall_registration *r, struct rollcall_error e);
 void page(struct rollcall *c, struct rollcall_registration *r, struct rollcall_error e)
 {

@@ -14,7 +14,8 @@
 
 #include <cmocka.h>
 
-#include "client/instances.h"
+#include "base/clock.h"
+#include "client/balancer.h"
 #include "client/service.h"
 #include "client/values.h"
 
@@ -79,6 +80,12 @@ static const struct rollcall_service web = {
     .http = "/health",
     .grpc = "/",
     .ttl_ms = 60000,
+    .tcp = "",
+    .warmup_ms = 1000,
+    .failures_before_critical = 3,
+    .check_tls = true,
+    .check_tls_skip_verify = true,
+    .check_tls_server_name = "web",
 };
 
 /* The body that registers the service is whole, or none. */
@@ -115,6 +122,15 @@ static void read_instances(void)
         assert_string_equal(a->tags[1], "y");
         assert_string_equal(a->meta[1], "l=w");
     }
+    struct balancer *b = balancer_new(0, clock_mono_ms);
+    const bool has_list = s != NULL && b != NULL && balancer_update(b, s);
+    for (int n = 0; has_list && n < 4; n++) { /* the third pick is a trial */
+        const struct rollcall_instance *i = balancer_pick(b);
+        assert_non_null(i);
+        rollcall_report_call(i, false);
+        rollcall_release(i);
+    }
+    balancer_close(b);
     instances_unref(s);
 }
 

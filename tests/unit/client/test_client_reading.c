@@ -49,7 +49,7 @@ static void instances_are_read_with_address_tags_and_meta(void **state)
     assert_int_equal(b->weight, 1);
     assert_null(b->tags[0]);
     assert_ptr_equal(instances_of(p), s);
-    assert_ptr_equal(instances_with(b), s);
+    assert_ptr_equal(instances_entry_of(b)->list, s);
     instances_unref(s);
 }
 
@@ -79,41 +79,30 @@ static void sets_are_equal_when_the_user_sees_the_same(void **state)
     assert_true(instances_equal(a, b));
     assert_false(instances_equal(a, c));
     assert_false(instances_equal(a, none));
-    assert_null(instances_choose(none, 7));
     instances_unref(a);
     instances_unref(b);
     instances_unref(c);
     instances_unref(none);
 }
 
-/* As many choices as the weights add up to hold each instance as often as its weight says. */
-static void choices_follow_the_weights_exactly(void **state)
+#define WITH_CHECK(id, status)                       \
+    "{\"Service\":{\"ID\":\"" id                     \
+    "\",\"Weights\":{\"Passing\":7,\"Warning\":2}}," \
+    "\"Checks\":[{\"Status\":\"passing\"},{\"Status\":\"" status "\"}]}"
+
+static void instances_with_a_warning_serve_only_if_none_passes(void **state)
 {
     (void)state;
-    static const unsigned weights[][6] = {{1},    {1, 1},    {1, 1, 1},        {10, 10, 10, 10},
-                                          {3, 1}, {5, 1, 1}, {2, 4, 6, 8, 10}, {65535, 1}};
-    for (size_t w = 0; w < sizeof weights / sizeof weights[0]; w++) {
-        struct buf text = BUF_INIT;
-        unsigned total = 0;
-        unsigned n = 0;
-        for (; n < 6 && weights[w][n] > 0; n++) {
-            buf_printf(&text, "%c{\"Service\":{\"ID\":\"%u\",\"Weights\":{\"Passing\":%u}}}",
-                       n == 0 ? '[' : ',', n, weights[w][n]);
-            total += weights[w][n];
-        }
-        buf_add_char(&text, ']');
-        struct instances *s = instances_decode(buf_slice(&text));
-        assert_non_null(s);
-        unsigned got[6] = {0};
-        for (uint64_t i = 0; i < total; i++) {
-            got[instances_choose(s, UINT64_MAX / 2 + i)->id[0] - '0']++;
-        }
-        for (unsigned i = 0; i < n; i++) {
-            assert_int_equal(got[i], weights[w][i]);
-        }
-        instances_unref(s);
-        buf_fini(&text);
-    }
+    struct instances *mixed = instances_decode(
+        SLICE_LIT("[" WITH_CHECK("a", "warning") "," WITH_CHECK("b", "passing") "]"));
+    struct instances *sole = instances_decode(SLICE_LIT("[" WITH_CHECK("a", "warning") "]"));
+    assert_int_equal(instances_public(mixed)->count, 1);
+    assert_string_equal(instances_public(mixed)->all[0]->id, "b");
+    assert_int_equal(instances_public(mixed)->all[0]->weight, 7);
+    assert_int_equal(instances_public(sole)->count, 1);
+    assert_int_equal(instances_public(sole)->all[0]->weight, 2);
+    instances_unref(mixed);
+    instances_unref(sole);
 }
 
 /* ---- values ---- */
@@ -344,7 +333,7 @@ int main(void)
         cmocka_unit_test(instances_are_read_with_address_tags_and_meta),
         cmocka_unit_test(what_is_no_list_of_instances_is_refused),
         cmocka_unit_test(sets_are_equal_when_the_user_sees_the_same),
-        cmocka_unit_test(choices_follow_the_weights_exactly),
+        cmocka_unit_test(instances_with_a_warning_serve_only_if_none_passes),
         cmocka_unit_test(values_are_decoded_with_what_is_behind_the_text),
         cmocka_unit_test(what_is_no_list_of_values_is_refused),
         cmocka_unit_test(the_index_is_reset_when_it_goes_back_and_is_never_0),

@@ -76,6 +76,68 @@ static void checks_go_to_the_address_of_the_service(void **state)
         "\"Interval\":\"2000ms\",\"Timeout\":\"2000ms\"}]}");
 }
 
+static void probes_have_thresholds_and_tls_options(void **state)
+{
+    (void)state;
+    const struct rollcall_service s = {.size = sizeof s,
+                                       .name = "b",
+                                       .id = "b1",
+                                       .port = 81,
+                                       .http = "/health",
+                                       .grpc = "/",
+                                       .tcp = "",
+                                       .warmup_ms = 60000,
+                                       .check_timeout_ms = 700,
+                                       .success_before_passing = 2,
+                                       .failures_before_warning = 3,
+                                       .failures_before_critical = 4,
+                                       .check_tls = true,
+                                       .check_tls_skip_verify = true,
+                                       .check_tls_server_name = "b.example"};
+#define CHECK(kind, target)                                                         \
+    "{\"CheckID\":\"b1-" kind "\",\"Name\":\"Service " kind                         \
+    " check\","                                                                     \
+    "\"DeregisterCriticalServiceAfter\":\"600000ms\"," target                       \
+    ",\"Interval\":\"10000ms\","                                                    \
+    "\"Timeout\":\"700ms\",\"SuccessBeforePassing\":2,\"FailuresBeforeWarning\":3," \
+    "\"FailuresBeforeCritical\":4,\"TLSSkipVerify\":true,\"TLSServerName\":\"b.example\""
+    /* clang-format off */
+    expect_body(&s, "fd00::1",
+        "{\"ID\":\"b1\",\"Name\":\"b\",\"Port\":81,\"Tags\":[],\"Meta\":{\"warmup\":\"60000ms\"},"
+        "\"Weights\":{\"Passing\":1,\"Warning\":1},\"Address\":\"fd00::1\",\"Checks\":["
+        CHECK("http", "\"HTTP\":\"https://[fd00::1]:81/health\"") "},"
+        CHECK("grpc", "\"GRPC\":\"[fd00::1]:81\"") ",\"GRPCUseTLS\":true},"
+        CHECK("tcp", "\"TCP\":\"[fd00::1]:81\"") ",\"TCPUseTLS\":true}]}");
+    /* clang-format on */
+}
+
+static void invalid_check_options_are_named(void **state)
+{
+    (void)state;
+    static const struct {
+        struct rollcall_service service;
+        const char *field;
+    } rows[] = {
+        {{.tcp = ""}, "tcp"},
+        {{.warmup_ms = 999}, "warmup_ms"},
+        {{.warmup_ms = 3600001}, "warmup_ms"},
+        {{.failures_before_warning = 2, .failures_before_critical = 1}, "failures_before_warning"},
+        {{.check_tls_server_name = "\xff"}, "check_tls_server_name"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct rollcall_service s = rows[i].service;
+        struct service copy;
+        struct rollcall_error e;
+        s.size = sizeof s;
+        s.name = "a";
+        assert_int_equal(service_init(&copy, &s, &e), ROLLCALL_EINVAL);
+        assert_non_null(strstr(e.text, rows[i].field));
+        s.size = offsetof(struct rollcall_service, tcp); /* as in version 0.3.0 */
+        assert_int_equal(service_init(&copy, &s, &e), 0);
+        service_fini(&copy);
+    }
+}
+
 static void a_route_needs_no_id(void **state)
 {
     (void)state;
@@ -295,6 +357,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_service_with_a_name_alone_beats_a_ttl),
         cmocka_unit_test(checks_go_to_the_address_of_the_service),
+        cmocka_unit_test(probes_have_thresholds_and_tls_options),
+        cmocka_unit_test(invalid_check_options_are_named),
         cmocka_unit_test(several_ports_have_names),
         cmocka_unit_test(without_an_address_the_registry_uses_its_own),
         cmocka_unit_test(a_struct_of_an_older_version_is_read_as_far_as_it_goes),

@@ -1,0 +1,181 @@
+"""Picks of the shared library follow warm-up, warnings and reported failures at real servers."""
+
+import ctypes
+from collections import Counter
+from ctypes import POINTER, byref, c_bool, c_char_p, c_size_t, c_uint16, c_uint32, c_void_p
+
+import pytest
+
+from tests.support.clock_shim import Clocks, pass_time
+from tests.support.harness import ROOT, until
+
+pytestmark = pytest.mark.ci
+
+EREFUSED, ENOTFOUND = -6, -7
+WAIT_MS = 60_000
+
+
+def struct(**fields):
+    return type("Struct", (ctypes.Structure,), {"_fields_": list(fields.items())})
+
+
+Options = struct(
+    size=c_size_t, addresses=c_char_p, token=c_char_p, datacenter=c_char_p, timeout_ms=c_uint32
+)
+Instance = struct(id=c_char_p)
+Service = struct(
+    size=c_size_t,
+    **dict.fromkeys(("name", "id", "address"), c_char_p),
+    **dict.fromkeys(("port", "weight"), c_uint16),
+    **dict.fromkeys(("tags", "meta", "routes"), c_void_p),
+    **dict.fromkeys(("http", "grpc"), c_char_p),
+    **dict.fromkeys(("interval_ms", "ttl_ms", "forget_ms"), c_uint32),
+    ports=c_void_p,
+    tcp=c_char_p,
+    **dict.fromkeys(("warmup_ms", "check_timeout_ms"), c_uint32),
+    **dict.fromkeys(("successes", "warnings", "failures"), c_uint16),
+    **dict.fromkeys(("check_tls", "check_tls_skip_verify"), c_bool),
+    check_tls_server_name=c_char_p,
+)
+
+
+class Client:
+    """A client with a discovery of the service web."""
+
+    def __init__(self, address):
+        self.library = ctypes.CDLL(str(ROOT / "build/librollcall.so.0"))
+        self.handle, self.discovery = c_void_p(), c_void_p()
+        self.error = ctypes.create_string_buffer(512)
+        options = Options(ctypes.sizeof(Options), address.encode(), timeout_ms=WAIT_MS)
+        assert self.call("new", byref(options), byref(self.handle)) == 0
+        discover = (self.handle, b"web", None, None, None, byref(self.discovery))
+        assert self.call("discover", *discover) == 0
+
+    def call(self, name, *args):
+        return getattr(self.library, f"rollcall_{name}")(*args, self.error)
+
+    def picks(self, count, failing=None):
+        """Count the picked IDs and error codes. Calls to the instance `failing` fail."""
+        counts = Counter()
+        for _ in range(count):
+            instance = POINTER(Instance)()
+            result = self.call("pick", self.discovery, byref(instance))
+            result = result or instance.contents.id.decode()
+            counts[result] += 1
+            self.library.rollcall_report_call(instance, c_bool(result != failing))
+            self.library.rollcall_release(instance)
+        return counts
+
+    def wait_picks(self, expected):
+        until(f"the picks {expected}", lambda: self.picks(sum(expected.values())) == expected)
+
+    def register(self, **fields):
+        service, registration = Service(ctypes.sizeof(Service), **fields), c_void_p()
+        assert self.call("register", self.handle, byref(service), byref(registration)) == 0
+        assert self.call("registered", registration, WAIT_MS) == 0, self.error.value
+
+
+@pytest.fixture
+def connect():
+    clients = []
+    yield lambda node: clients.append(Client(node.http_address)) or clients[-1]
+    for client in clients:
+        client.library.rollcall_free(client.handle)
+
+
+def register(node, name, status="passing", node_status="passing", **fields):
+    service = {"ID": name, "Service": "web", "Port": 80, **fields}
+    checks = [
+        {"CheckID": "own", "Name": "own", "Status": status, "ServiceID": name},
+        {"CheckID": "disk", "Name": "disk", "Status": node_status},
+    ]
+    body = {"Node": name, "Address": "10.0.0.1", "Service": service, "Checks": checks}
+    node.put("/v1/catalog/register", body)
+
+
+@pytest.mark.parametrize("path", ["server", "agent"])
+def test_picks_follow_each_step_of_a_warm_up(server, client_agent, connect, tmp_path, path):
+    clocks = Clocks(tmp_path)
+    leader = server(env=clocks.env)
+    node = leader if path == "server" else client_agent(leader)
+    register(leader, "old")
+    register(leader, "new", Meta={"warmup": "1h"})
+    client = connect(node)
+    for step in range(1, 6):
+        client.wait_picks({"old": 50, "new": 10 * step})
+        assert "WarmupPercent" not in node.request("GET", "/v1/health/service/web?passing").text
+        pass_time(leader, {leader: clocks}, 721)
+
+
+def test_large_list_follows_a_warm_up(server, connect, tmp_path):
+    """A server renders only the changed parts of such a list again."""
+    clocks = Clocks(tmp_path)
+    leader = server(env=clocks.env)
+    others = [f"old-{n}" for n in range(150)]
+    for name in others:
+        register(leader, name)
+    register(leader, "new", Meta={"warmup": "1h"})
+    client = connect(leader)
+    for step in (1, 2):
+        client.wait_picks({**dict.fromkeys(others, 5), "new": step})
+        pass_time(leader, {leader: clocks}, 721)
+
+
+@pytest.mark.parametrize("path", ["server", "agent"])
+def test_instances_with_a_warning_serve_only_if_none_passes(server, client_agent, connect, path):
+    leader = server()
+    node = leader if path == "server" else client_agent(leader)
+    register(leader, "a", "warning", Weights={"Passing": 1, "Warning": 3})
+    register(leader, "b", node_status="warning")
+    register(leader, "c", node_status="critical")
+    client = connect(node)
+    client.wait_picks({"a": 6, "b": 2})
+    assert node.get("/v1/health/service/web?passing") == []
+    register(leader, "c")
+    client.wait_picks({"c": 10})
+    for name in "abc":
+        register(leader, name, "critical")
+    client.wait_picks({ENOTFOUND: 1})
+
+
+def test_failing_instance_is_avoided_until_it_recovers(server, connect):
+    node = server()
+    for name in "ab":
+        register(node, name)
+    client = connect(node)
+    assert 1 <= client.picks(1000, failing="a")["a"] < 10  # 9 trials need two minutes
+    register(node, "c")
+    client.wait_picks({"a": 10, "b": 10, "c": 10})
+
+
+def test_refused_lookup_names_the_missing_permission(server, connect):
+    client = connect(server(acl=True))
+    assert client.picks(2) == {EREFUSED: 2}
+    assert b"Permission denied" in client.error.value
+
+
+def test_definition_with_check_options_registers(server, connect):
+    node = server()
+    client = connect(node)
+    common = {"name": b"web", "address": b"127.0.0.1", "port": node.http_port, "tcp": b""}
+    client.register(**common, id=b"plain", interval_ms=1000, warmup_ms=3_600_000, successes=2)
+    client.register(
+        **common,
+        id=b"tls",
+        http=b"/v1/status/leader",
+        grpc=b"/",
+        check_timeout_ms=700,
+        warnings=2,
+        failures=3,
+        check_tls=True,
+        check_tls_skip_verify=True,
+        check_tls_server_name=b"web.example",
+    )
+    client.wait_picks({"plain": 5})
+    (entry,) = node.get("/v1/health/service/web?passing&balance")
+    assert entry["WarmupPercent"] == 20
+    checks = node.get("/v1/agent/checks")
+    assert {name: (check["Type"], check["Timeout"]) for name, check in checks.items()} == {
+        "plain-tcp": ("tcp", "1s"),
+        **{f"tls-{kind}": (kind, "700ms") for kind in ("http", "grpc", "tcp")},
+    }
