@@ -6,6 +6,7 @@
 #define CLIENT_OWNERSHIP_H_
 
 #include <jansson.h>
+#include <stdbool.h>
 
 #define OWNERSHIP_META_KEY "librollcall-registration"
 /* Hands an instance back: the predecessor finds an older stamp, and registers again. */
@@ -22,8 +23,17 @@ enum ownership {
     OWNERSHIP_LATER
 };
 
-/* Writes a new stamp: the current time and a random number. Stamps sort by time as strings. */
-void ownership_new_stamp(char stamp[OWNERSHIP_STAMP_SIZE]);
+/* Writes a new stamp: the current time and a random number. Stamps sort by time as strings.
+ * With @confirms, a third part tells the registry that the process confirms the stamp in its reads.
+ * A failed check then passes again only after such a read. */
+void ownership_new_stamp(char stamp[OWNERSHIP_STAMP_SIZE], bool confirms);
+
+/* Returns true if @stamp has that third part. */
+bool ownership_confirms(const char *stamp);
+
+/* Moves the unused @stamp after that of @instance, if the latter is in the future. A predecessor's
+ * clock then does not decide, even if it was ahead. */
+void ownership_succeed(const json_t *instance, char stamp[OWNERSHIP_STAMP_SIZE]);
 
 /* Compares @stamp with that of @instance, which is from a response and may be NULL. */
 enum ownership ownership_of(const json_t *instance, const char *stamp);

@@ -1,18 +1,18 @@
 /* This file selects the next request, and handles every event except a response.
  *
- * Each write follows a read of the instance's owner, except for the library's first registration.
- * A write that has failed is not repeated directly: the next read selects it again if it is still
- * needed. Only a heartbeat is, because its delay could make the instance critical. */
+ * Each write follows a read of the instance. A write that has failed is not repeated directly: the
+ * next read selects it again if it is still needed. Only a heartbeat is, because its delay could
+ * make the instance critical. */
 #include "client/registration/machine.h"
-
-#include <sys/param.h>
 
 #include "client/registration/machine_private.h"
 #include "client/request.h"
 
 enum {
-    FAILOVER_MS = 1500,        /* above the second for which a client agent waits for its servers */
-    CHECKS_INTERVAL_MS = 30000 /* between reads of the checks, after the start */
+    FAILOVER_MS = 1500, /* above the second for which a client agent waits for its servers */
+    CHECKS_INTERVAL_MS = 30000, /* between reads of the checks, after the start */
+    /* Covers an election. With a drain of 5 s, it stays below Docker's 10 s before SIGKILL. */
+    CONFIRM_MAX_MS = 4000
 };
 
 /* ---- the next request ---- */
@@ -20,15 +20,28 @@ enum {
 static bool machine_needs_checks(const struct transition *t)
 {
     const struct registration_state *s = t->state;
-    if (!t->policy->is_supervised) {
-        return s->phase == REGISTRATION_STANDBY && t->policy->ttl_ms != 0;
+    if (s->phase == REGISTRATION_STANDBY) {
+        return t->policy->ttl_ms != 0;
     }
-    if (s->phase != REGISTRATION_PRESENT) {
-        return s->phase != REGISTRATION_STANDBY;
+    if (s->phase != REGISTRATION_PRESENT || s->had_drain || t->event->has_lost_address) {
+        return true;
     }
     const uint64_t start_ms = transition_has_passed(t) ? SETTLE_MS : STARTUP_MAX_MS;
     return t->now_ms - s->registered_ms < start_ms ||
            t->now_ms - s->checks_read_ms >= CHECKS_INTERVAL_MS;
+}
+
+/* Returns true if a read must replace the @planned request. */
+static bool machine_is_obsolete(const struct transition *t, enum registration_request planned)
+{
+    if (planned == SEND_REMOVE_FORMER) {
+        return t->event->server != t->state->former_server;
+    }
+    if (planned == SEND_REGISTER || planned == SEND_RENEW_TOKEN || planned == SEND_HEARTBEAT) {
+        return t->event->has_lost_address;
+    }
+    return planned == SEND_NOTHING || planned == SEND_FIND_NODE || planned == SEND_READ_OWNER ||
+           planned == SEND_READ_CHECKS;
 }
 
 static enum registration_request machine_select(const struct transition *t)
@@ -40,14 +53,8 @@ static enum registration_request machine_select(const struct transition *t)
     /* Another read would put the write on a closed connection again. */
     const bool repeats = t->event->is_repetition && s->sent.phase == s->phase;
     const enum registration_request planned = repeats ? s->sent.request : s->next;
-    const bool is_obsolete = planned == SEND_FIND_NODE || (planned == SEND_REMOVE_FORMER &&
-                                                           t->event->server != s->former_server);
-    const bool is_read = planned == SEND_READ_OWNER || planned == SEND_READ_CHECKS;
-    if (planned != SEND_NOTHING && !is_obsolete && !is_read) {
+    if (!machine_is_obsolete(t, planned)) {
         return planned;
-    }
-    if (s->phase == REGISTRATION_PLACING && !t->policy->is_supervised) {
-        return SEND_REGISTER;
     }
     return machine_needs_checks(t) ? SEND_READ_CHECKS : SEND_READ_OWNER;
 }
@@ -56,7 +63,8 @@ static enum registration_request machine_select(const struct transition *t)
 static uint32_t machine_limit_ms(const struct transition *t, enum registration_request request)
 {
     const struct registration_event *e = t->event;
-    if (t->policy->is_supervised) { /* a stop cannot wait long for a server that hangs */
+    /* A stop cannot wait long for a server that hangs. */
+    if (t->policy->is_supervised || t->state->phase == REGISTRATION_DRAINING) {
         return request != SEND_REGISTER && e->failures <= e->n_servers ? FAILOVER_MS
                                                                        : REQUEST_TRY_MS;
     }
@@ -77,6 +85,7 @@ static void machine_on_due(struct transition *t)
     s->sent.phase = s->phase;
     s->sent.time_ms = t->now_ms;
     s->sent.token_version = t->event->token_version;
+    s->sent.has_lost_address = t->event->has_lost_address;
     if (request == SEND_HEARTBEAT) {
         s->heartbeat.has_new_report = false;
         s->heartbeat.next_ms = 0;
@@ -91,11 +100,11 @@ static void machine_on_due(struct transition *t)
 static uint32_t machine_backoff_max_ms(const struct transition *t)
 {
     const struct registration_state *s = t->state;
-    const bool is_stopping = s->phase == REGISTRATION_DRAINING || s->phase == REGISTRATION_LEAVING;
-    if (is_stopping && t->policy->is_supervised) {
+    const bool is_leaving = s->phase == REGISTRATION_LEAVING;
+    if (s->phase == REGISTRATION_DRAINING || (is_leaving && t->policy->is_supervised)) {
         return DRAIN_RETRY_MS;
     }
-    const bool is_urgent = is_stopping || t->now_ms < s->heartbeat.expires_ms;
+    const bool is_urgent = is_leaving || t->now_ms < s->heartbeat.expires_ms;
     return is_urgent ? MIN(transition_period_ms(t), (uint32_t)RETRY_MS) : transition_period_ms(t);
 }
 
@@ -108,8 +117,7 @@ static void machine_on_failure(struct transition *t)
     const uint64_t due_ms = t->action.resets_backoff ? t->now_ms + RETRY_MS : t->event->deadline_ms;
     t->action.due_ms = MIN(due_ms, t->now_ms + machine_backoff_max_ms(t));
     if (s->phase == REGISTRATION_LEAVING && t->now_ms >= s->leave_by_ms) {
-        transition_enter(t, REGISTRATION_DONE);
-        t->action.notice = NOTICE_NOT_DEREGISTERED;
+        transition_finish(t, NOTICE_NOT_DEREGISTERED);
     }
 }
 
@@ -119,19 +127,6 @@ static void machine_interrupt(struct transition *t, enum registration_phase phas
     transition_enter(t, phase);
     t->state->next = SEND_NOTHING;
     transition_wait(t, 0);
-}
-
-/* The check of the instance at the old address removes that instance. */
-static void machine_on_address_lost(struct transition *t)
-{
-    struct registration_state *s = t->state;
-    if (s->phase == REGISTRATION_PRESENT) {
-        machine_interrupt(t, REGISTRATION_PLACING);
-        s->was_registered = false;
-        if (s->predecessor == PREDECESSOR_REMOVED) {
-            s->predecessor = PREDECESSOR_NONE;
-        }
-    }
 }
 
 static void machine_on_report(struct transition *t)
@@ -147,7 +142,20 @@ static void machine_on_drain(struct transition *t)
     struct registration_state *s = t->state;
     if (s->phase != REGISTRATION_DRAINING && s->phase != REGISTRATION_LEAVING) {
         machine_interrupt(t, REGISTRATION_DRAINING);
-        s->drain = s->was_registered ? DRAIN_PENDING : DRAIN_UNNECESSARY;
+        const bool may_exist =
+            s->registered_ms != 0 || (s->sent.request == SEND_REGISTER && !s->is_refused);
+        s->drain.progress = may_exist ? DRAIN_PENDING : DRAIN_UNNECESSARY;
+        s->drain.started_ms = t->now_ms;
+    }
+}
+
+/* The next read shows whether the instance is missing, or belongs to another process. */
+static void machine_on_resume(struct transition *t)
+{
+    struct registration_state *s = t->state;
+    if (s->phase == REGISTRATION_DRAINING) {
+        machine_interrupt(t, s->was_registered ? REGISTRATION_PRESENT : REGISTRATION_PLACING);
+        s->had_drain = true;
     }
 }
 
@@ -179,18 +187,32 @@ struct registration_action registration_step(struct registration_state *state,
         case EVENT_FAILURE:
             machine_on_failure(&t);
             break;
-        case EVENT_ADDRESS_LOST:
-            machine_on_address_lost(&t);
-            break;
         case EVENT_REPORT:
             machine_on_report(&t);
             break;
         case EVENT_DRAIN:
             machine_on_drain(&t);
             break;
+        case EVENT_RESUME:
+            machine_on_resume(&t);
+            break;
         case EVENT_LEAVE:
             machine_on_leave(&t);
             break;
     }
     return t.action;
+}
+
+uint64_t registration_drain_end_ms(const struct registration_state *state, uint64_t wait_ms)
+{
+    const uint64_t started_ms = state->drain.started_ms;
+    switch (state->drain.progress) {
+        case DRAIN_PENDING:
+            return started_ms + MAX(wait_ms, CONFIRM_MAX_MS);
+        case DRAIN_CONFIRMED:
+            return MIN(state->drain.confirmed_ms, started_ms + CONFIRM_MAX_MS) + wait_ms;
+        case DRAIN_UNNECESSARY:
+            break;
+    }
+    return started_ms;
 }

@@ -28,14 +28,17 @@ enum registration_request {
     SEND_FIND_NODE,   /* reads the address of the local agent's node */
     SEND_READ_OWNER,  /* reads the instance */
     SEND_READ_CHECKS, /* reads the instance and its checks, which costs a server more */
+    SEND_READ_HOST,   /* asks whether the registry keeps an instance of the ID for each host */
     SEND_REGISTER,
     SEND_RENEW_TOKEN, /* registers again, because a client agent stores the token */
     SEND_HEARTBEAT,
+    SEND_FAIL_TTL, /* of an instance that stays registered after its program has stopped */
     SEND_BEGIN_DRAIN,
     SEND_CONFIRM_DRAIN, /* an agent accepts a write before its servers have committed it */
     SEND_END_DRAIN,
     SEND_REMOVE_STALE,  /* deregisters a predecessor's instance, so that its status is not kept */
     SEND_REMOVE_FORMER, /* deregisters the entry that is bound to a former server */
+    SEND_REMOVE_MOVED,  /* deregisters the instance at an address that the host has lost */
     SEND_HAND_BACK,     /* returns the instance to a predecessor that still runs */
     SEND_DEREGISTER
 };
@@ -50,7 +53,7 @@ struct registration_policy {
     uint32_t ttl_ms;           /* 0: the instance has no TTL check */
     uint32_t read_interval_ms; /* between reads without a TTL, and after a refusal */
     bool has_stamp;            /* the definition has room for the stamp of client/ownership.h */
-    bool is_supervised;        /* `rollcall run` reads the checks, and cleans up after others */
+    bool is_supervised;        /* the program may not be listening yet, as under `rollcall run` */
     bool shares_port;          /* another process listened on the port before the program started */
 };
 
@@ -63,10 +66,12 @@ enum registration_result {
     RESULT_FAILED /* another server may succeed */
 };
 
-/* The instance in the response to a read. Only a read of the checks sets the last five members. */
+/* The instance in the response to a read. The last five members need has_checks. */
 struct registration_listing {
     enum ownership owner;
     bool has_same_address;
+    bool is_elsewhere; /* it has another address, which is not one of this host */
+    bool has_checks;
     bool has_drain;
     bool has_maintenance; /* an operator's */
     bool has_expired_ttl;
@@ -75,12 +80,12 @@ struct registration_listing {
 };
 
 enum registration_event_type {
-    EVENT_DUE,          /* the task can send a request */
-    EVENT_RESPONSE,     /* to the last request */
-    EVENT_FAILURE,      /* the last request has no usable response */
-    EVENT_ADDRESS_LOST, /* the host no longer has the instance's detected address */
-    EVENT_REPORT,       /* the program has set the status of its TTL check */
+    EVENT_DUE,      /* the task can send a request */
+    EVENT_RESPONSE, /* to the last request */
+    EVENT_FAILURE,  /* the last request has no usable response */
+    EVENT_REPORT,   /* the program has set the status of its TTL check */
     EVENT_DRAIN,
+    EVENT_RESUME, /* ends a drain */
     EVENT_LEAVE
 };
 
@@ -94,9 +99,11 @@ struct registration_event {
     unsigned n_servers;
     bool is_repetition; /* the last request was sent on a connection that the server had closed */
     bool needs_node;    /* the instance has no address, and the node's is not known yet */
+    bool has_lost_address; /* the host no longer has the instance's detected address */
     /* EVENT_RESPONSE */
     enum registration_result result;
     struct registration_listing listing;
+    bool has_own_address; /* the instance does not use that of its node */
     bool binds; /* a registration at this server binds the instance to the server's node */
     /* EVENT_FAILURE: the end of the loop's backoff. EVENT_LEAVE: the time to give up. */
     uint64_t deadline_ms;
@@ -113,6 +120,8 @@ enum registration_notice {
     NOTICE_REFUSED,
     NOTICE_REFUSED_AGAIN, /* only changes the reason that the program can read */
     NOTICE_MISSING,
+    NOTICE_ADDRESS_LOST,
+    NOTICE_OTHER_HOST,
     NOTICE_OVERWRITTEN,
     NOTICE_TAKEN_OVER,
     NOTICE_TAKEN_OVER_IN_DRAIN,
@@ -162,8 +171,13 @@ struct registration_state {
         enum registration_phase phase;
         uint64_t time_ms;
         unsigned token_version;
-    } sent; /* the last request */
-    enum registration_drain drain;
+        bool has_lost_address;
+    } sent;                              /* the last request */
+    struct registration_listing listing; /* of the last read */
+    struct {
+        enum registration_drain progress;
+        uint64_t started_ms, confirmed_ms;
+    } drain;
     enum registration_health health;
     enum registration_predecessor predecessor;
     bool was_registered; /* at its current address */
@@ -192,5 +206,10 @@ struct registration_action registration_step(struct registration_state *state,
                                              const struct registration_policy *policy,
                                              const struct registration_event *event,
                                              uint64_t now_ms);
+
+/* Returns the time at which a draining program may stop, if it waits for @wait_ms after lookups
+ * have omitted the instance. The registry adds at most 4 s. The result can change with each step.
+ */
+uint64_t registration_drain_end_ms(const struct registration_state *state, uint64_t wait_ms);
 
 #endif

@@ -1,15 +1,18 @@
-/* The definitions that machine.c and machine_responses.c share. */
+/* The definitions that the files of the machine share. */
 #ifndef CLIENT_REGISTRATION_MACHINE_PRIVATE_H_
 #define CLIENT_REGISTRATION_MACHINE_PRIVATE_H_
 
 #include <assert.h>
+#include <sys/param.h>
 
 #include "client/registration/machine.h"
 
 enum {
     RETRY_MS = 1000,
+    OWNER_POLL_MS = 1000,
     DRAIN_RETRY_MS = 100,
-    SETTLE_MS = 10000, /* after a registration, a failing check is normal for this time */
+    DRAIN_READ_MS = 500, /* a successor that fails can end the drain and hand the instance back */
+    SETTLE_MS = 10000,   /* after a registration, a failing check is normal for this time */
     STARTUP_MAX_MS = 300000
 };
 
@@ -27,9 +30,9 @@ static inline void transition_enter(struct transition *t, enum registration_phas
 {
 #define FROM(name) (1U << REGISTRATION_##name)
     static const unsigned origins[] = {
-        [REGISTRATION_PLACING] = FROM(PRESENT),
+        [REGISTRATION_PLACING] = FROM(CLAIMING) | FROM(PRESENT) | FROM(DRAINING),
         [REGISTRATION_CLAIMING] = FROM(PRESENT) | FROM(STANDBY),
-        [REGISTRATION_PRESENT] = FROM(PLACING) | FROM(CLAIMING),
+        [REGISTRATION_PRESENT] = FROM(PLACING) | FROM(CLAIMING) | FROM(DRAINING),
         [REGISTRATION_DRAINING] = FROM(PLACING) | FROM(CLAIMING) | FROM(PRESENT) | FROM(STANDBY),
         [REGISTRATION_STANDBY] = FROM(CLAIMING) | FROM(PRESENT),
         [REGISTRATION_LEAVING] = ~FROM(DONE),
@@ -56,7 +59,66 @@ static inline bool transition_has_passed(const struct transition *t)
     return t->state->health == HEALTH_PASSING || t->state->health == HEALTH_NO_LONGER_PASSING;
 }
 
+/* Sends @request at once. SEND_NOTHING selects the usual read. */
+static inline void transition_continue(struct transition *t, enum registration_request request)
+{
+    t->state->next = request;
+    t->action.keeps_backoff = true;
+    transition_wait(t, 0);
+}
+
+static inline void transition_refuse(struct transition *t, uint64_t retry_ms)
+{
+    t->action.notice = t->state->is_refused ? NOTICE_REFUSED_AGAIN : NOTICE_REFUSED;
+    t->state->is_refused = true;
+    transition_wait(t, retry_ms);
+}
+
+/* Registers the instance again. */
+static inline void transition_claim(struct transition *t, enum registration_notice reason)
+{
+    transition_enter(t, REGISTRATION_CLAIMING);
+    t->action.notice = reason;
+    if (t->state->heartbeat.is_first) { /* prevents a busy loop if no registration lasts */
+        transition_wait(t, MIN(transition_period_ms(t), (uint32_t)RETRY_MS));
+    } else {
+        transition_continue(t, SEND_REGISTER);
+    }
+}
+
+/* Starts again with another address. */
+static inline void transition_move(struct transition *t)
+{
+    transition_enter(t, REGISTRATION_PLACING);
+    t->state->was_registered = false;
+    if (t->state->predecessor == PREDECESSOR_REMOVED) {
+        t->state->predecessor = PREDECESSOR_NONE;
+    }
+    t->action.notice = NOTICE_ADDRESS_LOST;
+    transition_wait(t, 0);
+}
+
+/* Records that lookups omit the instance, and watches that they continue to. */
+static inline void transition_confirm_drain(struct transition *t)
+{
+    struct registration_state *s = t->state;
+    if (s->drain.progress == DRAIN_PENDING) {
+        s->drain.progress = DRAIN_CONFIRMED;
+        s->drain.confirmed_ms = t->now_ms;
+    }
+    transition_wait(t, MIN(transition_period_ms(t), (uint32_t)DRAIN_READ_MS));
+}
+
+static inline void transition_finish(struct transition *t, enum registration_notice notice)
+{
+    transition_enter(t, REGISTRATION_DONE);
+    t->action.notice = notice;
+}
+
 /* Handles EVENT_RESPONSE. */
 void machine_on_response(struct transition *t);
+
+/* Handles the response to a read that was sent in the current phase. */
+void machine_on_read(struct transition *t);
 
 #endif

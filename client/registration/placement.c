@@ -108,17 +108,23 @@ void placement_on_node(struct placement *p, const struct answer *response)
     json_decref(root);
 }
 
-bool placement_forget_lost_address(struct placement *p, const char *address, struct ip *lost)
+bool placement_is_elsewhere(const char *address)
+{
+    const struct ip ip = placement_ip(address);
+    return address[0] != '\0' && (ip.len == 0 || placement_is_foreign(ip));
+}
+
+bool placement_has_lost(const struct placement *p, const char *address)
 {
     const char *detected = address[0] == '\0' ? p->node_address : p->own_address;
-    *lost = placement_ip(detected);
-    if (detected[0] == '\0' || (address[0] != '\0' && strcmp(address, detected) != 0) ||
-        !placement_is_foreign(*lost)) {
-        return false;
-    }
+    const bool is_used = address[0] == '\0' || strcmp(address, detected) == 0;
+    return is_used && placement_is_elsewhere(detected);
+}
+
+void placement_forget(struct placement *p)
+{
     p->own_address[0] = p->node_address[0] = '\0';
     p->n_queries = 0;
-    return true;
 }
 
 /* ---- servers ---- */

@@ -14,8 +14,8 @@ struct placement {
     struct servers *servers;
     /* For an instance without an address: the address of the local agent's node, or "". */
     char node_address[IP_TEXT_SIZE];
+    char own_address[IP_TEXT_SIZE]; /* the last result of placement_own_address() */
     /* private */
-    char own_address[IP_TEXT_SIZE];
     unsigned n_queries;
     bool has_chosen_server;
 };
@@ -44,8 +44,13 @@ const char *placement_node_query(const struct placement *p);
 /* Processes the response to that request, whatever its status. */
 void placement_on_node(struct placement *p, const struct answer *response);
 
-/* Returns true if the instance's @address was detected, and this host has lost it. It then writes
- * that address to @lost, and forgets it. */
-bool placement_forget_lost_address(struct placement *p, const char *address, struct ip *lost);
+/* Returns true if @address is neither empty nor an IP address of this host. */
+bool placement_is_elsewhere(const char *address);
+
+/* Returns true if an instance with @address uses a detected address, which this host has lost. */
+bool placement_has_lost(const struct placement *p, const char *address);
+
+/* Detects the addresses again when they are next needed. */
+void placement_forget(struct placement *p);
 
 #endif

@@ -26,8 +26,8 @@ int rollcall_register(struct rollcall *c,
         return fail(e, ROLLCALL_ENOMEM, "out of memory");
     }
     struct service *service = &r->instance.service;
-    ownership_new_stamp(r->instance.stamp);
     rc = service_init(service, s, e);
+    ownership_new_stamp(r->instance.stamp, service->ttl_ms == 0); /* a TTL needs no confirmation */
     rc = rc == 0 ? service_add_stamp(service, r->instance.stamp, e) : rc;
     if (rc != 0) {
         service_fini(service);
@@ -48,7 +48,7 @@ int rollcall_register(struct rollcall *c,
 
 static bool register_is_absent(const struct registration_state *state)
 {
-    return state->phase == REGISTRATION_PLACING || state->phase == REGISTRATION_CLAIMING;
+    return !state->was_registered || state->phase == REGISTRATION_CLAIMING;
 }
 
 int rollcall_registered(struct rollcall_registration *r, uint32_t wait_ms, struct rollcall_error *e)

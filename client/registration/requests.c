@@ -52,21 +52,46 @@ static void requests_register(struct registration_instance *instance,
     if (request != SEND_RENEW_TOKEN && !context->keeps_maintenance) {
         request_param(out, "replace-existing-checks", "true"); /* in Consul, it ends maintenance */
     }
-    if (!instance->is_complete) {
-        service_write(&instance->service, context->own_address, instance->ttl_status, &out->body);
-        return;
-    }
     json_t *body = instance->service.body;
     const char *stamp = request == SEND_HAND_BACK ? OWNERSHIP_OLDEST_STAMP : instance->stamp;
-    const int rc =
-        json_object_set_new(json_object_get(body, "Meta"), OWNERSHIP_META_KEY, json_string(stamp));
-    requests_add_body(rc == 0 ? body : NULL, out);
+    if (instance->service.has_stamp &&
+        json_object_set_new(json_object_get(body, "Meta"), OWNERSHIP_META_KEY,
+                            json_string(stamp)) != 0) {
+        out->body.failed = true;
+    } else if (instance->is_complete) {
+        requests_add_body(body, out);
+    } else {
+        service_write(&instance->service, context->own_address,
+                      context->ttl_failure != NULL ? "critical" : instance->ttl_status, &out->body);
+    }
 }
 
-static void requests_heartbeat(const struct registration_instance *instance, struct request *out)
+static void requests_read(const struct registration_instance *instance,
+                          const char *path,
+                          struct request *out)
+{
+    request_init(out, "GET", path, instance->service.id);
+    if (ownership_confirms(instance->stamp)) {
+        request_param(out, "owner", instance->stamp);
+    }
+}
+
+/* Only a server finds an instance by its ID and address. */
+static void requests_read_host(const struct registration_instance *instance, struct request *out)
+{
+    char id[sizeof instance->service.id + sizeof instance->listed_address];
+    (void)snprintf(id, sizeof id, "%s@%s", instance->service.id, instance->listed_address);
+    request_init(out, "GET", "/v1/agent/service/", id);
+}
+
+/* Unless @failure is NULL, it replaces the program's report. */
+static void requests_heartbeat(const struct registration_instance *instance,
+                               const char *failure,
+                               struct request *out)
 {
     json_t *body =
-        json_pack("{s:s, s:s}", "Status", instance->ttl_status, "Output", instance->ttl_output);
+        json_pack("{s:s, s:s}", "Status", failure != NULL ? "critical" : instance->ttl_status,
+                  "Output", failure != NULL ? failure : instance->ttl_output);
     request_init(out, "PUT", "/v1/agent/check/update/", instance->service.ttl_check);
     requests_add_body(body, out);
     json_decref(body);
@@ -102,10 +127,13 @@ void requests_encode(struct registration_instance *instance,
             request_init(out, "GET", context->node_query, NULL);
             break;
         case SEND_READ_OWNER:
-            request_init(out, "GET", "/v1/agent/service/", id);
+            requests_read(instance, "/v1/agent/service/", out);
             break;
         case SEND_READ_CHECKS:
-            request_init(out, "GET", "/v1/agent/health/service/id/", id);
+            requests_read(instance, "/v1/agent/health/service/id/", out);
+            break;
+        case SEND_READ_HOST:
+            requests_read_host(instance, out);
             break;
         case SEND_REGISTER:
         case SEND_RENEW_TOKEN:
@@ -113,7 +141,10 @@ void requests_encode(struct registration_instance *instance,
             requests_register(instance, request, context, out);
             break;
         case SEND_HEARTBEAT:
-            requests_heartbeat(instance, out);
+            requests_heartbeat(instance, context->ttl_failure, out);
+            break;
+        case SEND_FAIL_TTL:
+            requests_heartbeat(instance, "the program has stopped", out);
             break;
         case SEND_BEGIN_DRAIN:
         case SEND_END_DRAIN:
@@ -129,6 +160,9 @@ void requests_encode(struct registration_instance *instance,
             break;
         case SEND_REMOVE_FORMER:
             requests_deregister(id, "moved to another server by rollcall run", out);
+            break;
+        case SEND_REMOVE_MOVED:
+            requests_deregister(id, "the host has lost this address", out);
             break;
         case SEND_DEREGISTER:
             requests_deregister(id, instance->exit_note, out);
@@ -188,6 +222,7 @@ static void requests_read_checks(struct registration_instance *instance,
 void requests_decode(struct registration_instance *instance,
                      enum registration_request request,
                      const struct answer *response,
+                     bool is_new,
                      struct registration_event *event)
 {
     struct registration_listing *listing = &event->listing;
@@ -197,21 +232,21 @@ void requests_decode(struct registration_instance *instance,
         return;
     }
     json_t *root = json_loadb(response->http.body.p, response->http.body.len, 0, NULL);
+    const json_t *service = request == SEND_READ_OWNER ? root : json_object_get(root, "Service");
     if (request == SEND_CONFIRM_DRAIN) {
         /* A token without node:read receives no checks, but the servers have a leader. */
         listing->has_drain = json_array_size(root) == 0;
         requests_read_checks(instance, root, listing);
-    } else if (request == SEND_READ_OWNER) {
-        listing->owner = ownership_of(root, instance->stamp);
-    } else if (json_is_object(json_object_get(root, "Service"))) {
-        const json_t *service = json_object_get(root, "Service");
+    } else if (request == SEND_READ_CHECKS && json_is_object(service)) {
         event->result = RESULT_ACCEPTED; /* the statuses 429 and 503 report the health */
-        listing->owner = ownership_of(service, instance->stamp);
-        listing->has_same_address =
-            strcmp(requests_text(service, "Address"), requests_address(instance)) == 0;
+        listing->has_checks = true;
         requests_read_checks(instance, json_object_get(root, "Checks"), listing);
-    } else if (event->result == RESULT_ACCEPTED) {
-        event->result = RESULT_REFUSED;
     }
+    if (is_new) {
+        ownership_succeed(service, instance->stamp);
+    }
+    listing->owner = ownership_of(service, instance->stamp);
+    (void)snprintf(instance->listed_address, sizeof instance->listed_address, "%s",
+                   requests_text(service, "Address"));
     json_decref(root);
 }

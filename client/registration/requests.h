@@ -18,7 +18,8 @@ struct registration_instance {
     const char *ttl_status; /* "passing", "warning" or "critical" */
     char ttl_output[INSTANCE_TEXT_SIZE];
     char exit_note[INSTANCE_TEXT_SIZE]; /* the reason of the deregistration; may be empty */
-    /* From the last read of the checks. Both may be truncated. */
+    /* From the last reads. Each may be truncated. */
+    char listed_address[INSTANCE_TEXT_SIZE];
     char node[INSTANCE_TEXT_SIZE];
     char check_output[INSTANCE_TEXT_SIZE]; /* of a critical check */
 };
@@ -26,6 +27,7 @@ struct registration_instance {
 struct request_context {
     const char *own_address; /* for an incomplete definition without an address */
     const char *node_query;  /* the path of SEND_FIND_NODE */
+    const char *ttl_failure; /* unless NULL, the TTL check is critical with this output */
     bool keeps_maintenance;  /* a registration must not end an operator's maintenance */
 };
 
@@ -42,10 +44,12 @@ void requests_encode(struct registration_instance *instance,
                      const struct request_context *context,
                      struct request *out);
 
-/* Sets the result and the listing of @event from the @response to @request. */
+/* Sets the result and the listing of @event from the @response to @request, except for the members
+ * that compare addresses. With @is_new, the stamp was never registered, and may change. */
 void requests_decode(struct registration_instance *instance,
                      enum registration_request request,
                      const struct answer *response,
+                     bool is_new,
                      struct registration_event *event);
 
 #endif

@@ -24,16 +24,16 @@ int supervision_start(struct rollcall *client,
     if (s == NULL) {
         return fail(e, ROLLCALL_ENOMEM, "out of memory");
     }
-    s->registration =
-        (struct rollcall_registration){.client = client,
-                                       .policy = {.read_interval_ms = SUPERVISED_READ_INTERVAL_MS,
-                                                  .has_stamp = true,
-                                                  .is_supervised = true,
-                                                  .shares_port = options->shares_port},
-                                       .instance.service.id = "the instance",
-                                       .define = options->define,
-                                       .define_arg = options->arg};
-    ownership_new_stamp(s->registration.instance.stamp);
+    s->registration = (struct rollcall_registration){
+        .client = client,
+        .policy = {.read_interval_ms = SUPERVISED_READ_INTERVAL_MS,
+                   .has_stamp = true,
+                   .is_supervised = true,
+                   .shares_port = options->shares_port},
+        .instance.service = {.id = "the instance", .has_stamp = true},
+        .define = options->define,
+        .define_arg = options->arg};
+    ownership_new_stamp(s->registration.instance.stamp, true);
     servers_avoid_host(&client->loop.servers, (struct ip){.len = 0}); /* until it has an address */
     const int rc = registration_start(&s->registration, e);
     if (rc == 0) {
@@ -64,9 +64,17 @@ enum supervision_drain supervision_drain(struct supervision *s)
     struct rollcall_registration *r = &s->registration;
     (void)pthread_mutex_lock(&r->task.loop->lock);
     registration_notify(r, (struct registration_event){.type = EVENT_DRAIN});
-    const enum supervision_drain drain = results[r->state.drain];
+    const enum supervision_drain drain = results[r->state.drain.progress];
     (void)pthread_mutex_unlock(&r->task.loop->lock);
     return drain;
+}
+
+void supervision_resume(struct supervision *s)
+{
+    struct rollcall_registration *r = &s->registration;
+    (void)pthread_mutex_lock(&r->task.loop->lock);
+    registration_notify(r, (struct registration_event){.type = EVENT_RESUME});
+    (void)pthread_mutex_unlock(&r->task.loop->lock);
 }
 
 void supervision_finish(struct supervision *s,

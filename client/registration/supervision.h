@@ -42,6 +42,9 @@ void supervision_wait_registered(struct supervision *s, uint32_t wait_ms);
  * instance stays registered, in maintenance mode. */
 enum supervision_drain supervision_drain(struct supervision *s);
 
+/* Ends the drain, if there is one, and starts to return the instance to lookups. */
+void supervision_resume(struct supervision *s);
+
 /* Starts the deregistration, with @note as its reason in history. It is abandoned at the monotonic
  * time @deadline_ms, and rollcall_free() waits for it.
  * If @port_is_in_use, an instance that was taken over from a running process returns to it. */

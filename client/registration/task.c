@@ -9,7 +9,19 @@
 #include "client/call.h"
 #include "client/fail.h"
 
+#define HUNG_OUTPUT "the program has stopped calling rollcall_heartbeat()"
+
 enum { DEFINE_RETRY_MS = 1000 };
+
+/* Returns the address in the instance's registration, which may be empty. */
+static const char *registration_address(const struct rollcall_registration *r)
+{
+    if (r->policy.is_supervised) {
+        return requests_address(&r->instance);
+    }
+    const char *address = r->instance.service.address;
+    return address != NULL ? address : r->placement.own_address;
+}
 
 /* ---- the log ---- */
 
@@ -32,7 +44,7 @@ static void registration_log_refusal(const struct rollcall_registration *r, cons
 {
     const struct service *s = &r->instance.service;
     struct rollcall_error hint = {""};
-    if (a->http.status == 403 && r->policy.is_supervised) {
+    if (a->http.status == 403) {
         (void)fail(&hint, 0, "; use a token with the rule service \"%s\" { policy = \"write\" }",
                    json_string_value(json_object_get(s->body, "Name")));
     }
@@ -43,15 +55,16 @@ static void registration_log_refusal(const struct rollcall_registration *r, cons
 /* Logs the @notice that the response @a has caused. */
 static void registration_log(struct rollcall_registration *r,
                              enum registration_notice notice,
-                             const struct answer *a,
-                             const struct registration_listing *listing)
+                             const struct answer *a)
 {
     /* The text before and after the instance's ID. */
     static const char *const texts[][2] = {
         [NOTICE_MISSING] = {"", " is missing from the registry, registering it again"},
+        [NOTICE_OTHER_HOST] =
+            {"", " is registered only for another host, registering it again for this one"},
         [NOTICE_OVERWRITTEN] = {"", " was overwritten by an older process, registering it again"},
         [NOTICE_TAKEN_OVER] = {"a newer process has registered ", ", pausing its updates here"},
-        [NOTICE_TAKEN_OVER_IN_DRAIN] = {"a newer command has taken over ",
+        [NOTICE_TAKEN_OVER_IN_DRAIN] = {"a newer process has taken over ",
                                         ", which stays in lookups"},
         [NOTICE_SUCCESSOR_GONE] = {"",
                                    " is no longer registered by the newer process, registering it "
@@ -78,13 +91,17 @@ static void registration_log(struct rollcall_registration *r,
         detail = reason.text;
     } else if (notice == NOTICE_NOT_PASSING_YET || notice == NOTICE_NO_LONGER_PASSING) {
         detail = r->instance.check_output;
-    } else if (notice == NOTICE_PASSING && listing->has_maintenance) {
+    } else if (notice == NOTICE_PASSING && r->state.listing.has_maintenance) {
         detail = ", but is in maintenance mode";
     }
     if (notice == NOTICE_REGISTERED) {
         registration_log_accepted(r, a);
     } else if (notice == NOTICE_REFUSED) {
         registration_log_refusal(r, a);
+    } else if (notice == NOTICE_ADDRESS_LOST) {
+        const char *address = registration_address(r);
+        loop_log(r->task.loop, "this host has lost the address %s, registering again",
+                 address[0] != '\0' ? address : r->placement.node_address);
     } else if (texts[notice][0] != NULL) {
         loop_log(r->task.loop, "%s%s%s%s", texts[notice][0], r->instance.service.id,
                  texts[notice][1], detail);
@@ -120,25 +137,28 @@ static bool registration_define(struct rollcall_registration *r, const struct se
         &r->instance, r->define(r->define_arg, own_address, r->placement.node_address));
 }
 
+static bool registration_has_lost_address(const struct rollcall_registration *r)
+{
+    return r->instance.service.address == NULL &&
+           placement_has_lost(&r->placement, registration_address(r));
+}
+
 /* Selects the address and the server. Returns false if no request can go to @to now. */
 static bool registration_place(struct rollcall_registration *r,
                                const struct server *to,
                                uint64_t now_ms)
 {
     struct task *t = &r->task;
+    if (r->state.phase == REGISTRATION_PLACING && registration_has_lost_address(r)) {
+        placement_forget(&r->placement);
+    }
     if (!r->policy.is_supervised) {
+        if (r->state.phase == REGISTRATION_PLACING || r->state.next == SEND_REGISTER) {
+            (void)placement_own_address(&r->placement, to); /* registration_address() reads it */
+        }
         t->next_server = placement_skip_host(&r->placement, to, r->instance.service.address);
         t->due_ms = t->next_server != 0 ? now_ms : t->due_ms;
         return t->next_server == 0;
-    }
-    struct ip lost;
-    if (r->state.phase == REGISTRATION_PRESENT &&
-        placement_forget_lost_address(&r->placement, requests_address(&r->instance), &lost)) {
-        char text[IP_TEXT_SIZE];
-        const struct registration_event event = {.type = EVENT_ADDRESS_LOST};
-        (void)registration_step(&r->state, &r->policy, &event, now_ms);
-        loop_log(t->loop, "this host has lost the address %s, registering again",
-                 ip_format(lost, text));
     }
     if (r->state.was_registered) {
         return true;
@@ -147,12 +167,24 @@ static bool registration_place(struct rollcall_registration *r,
         t->due_ms = now_ms + DEFINE_RETRY_MS;
         return false;
     }
-    if (!placement_accepts(&r->placement, to->id, requests_address(&r->instance),
+    if (!placement_accepts(&r->placement, to->id, registration_address(r),
                            r->instance.service.id)) {
         t->due_ms = now_ms;
         return false;
     }
     return true;
+}
+
+/* Returns true if the program has called rollcall_heartbeat(), but not for two thirds of the TTL.
+ * The next heartbeat reports that within the last third. */
+static bool registration_is_hung(struct rollcall_registration *r, uint64_t now_ms)
+{
+    const uint64_t alive_ms = atomic_load(&r->alive_ms);
+    const bool is_hung = alive_ms != 0 && now_ms > alive_ms + r->policy.ttl_ms / 3 * 2ULL;
+    if (is_hung) {
+        atomic_store(&r->is_hung, true);
+    }
+    return is_hung;
 }
 
 static bool registration_ask(struct task *t,
@@ -167,14 +199,14 @@ static bool registration_ask(struct task *t,
     const char *node_query = placement_node_query(&r->placement);
     struct registration_event event = registration_event_of(t, EVENT_DUE, to->id);
     event.needs_node = r->policy.is_supervised && !r->state.was_registered && node_query != NULL &&
-                       requests_address(&r->instance)[0] == '\0';
+                       registration_address(r)[0] == '\0';
+    event.has_lost_address = r->state.was_registered && registration_has_lost_address(r);
     const struct registration_action action =
         registration_step(&r->state, &r->policy, &event, now_ms);
-    const bool registers = action.request == SEND_REGISTER || action.request == SEND_RENEW_TOKEN;
     const struct request_context context = {
-        .own_address =
-            registers && !r->policy.is_supervised ? placement_own_address(&r->placement, to) : "",
+        .own_address = r->placement.own_address,
         .node_query = node_query,
+        .ttl_failure = registration_is_hung(r, now_ms) ? HUNG_OUTPUT : NULL,
         .keeps_maintenance = r->state.had_maintenance};
     requests_encode(&r->instance, action.request, &context, out);
     out->limit_ms = action.limit_ms;
@@ -205,14 +237,22 @@ static bool registration_answered(struct task *t, const struct answer *a, uint64
     struct rollcall_registration *r = registration_of(t);
     const enum registration_request request = r->state.sent.request;
     struct registration_event event = registration_event_of(t, EVENT_RESPONSE, t->x.server);
-    requests_decode(&r->instance, request, a, &event);
+    const char *address = registration_address(r);
+    requests_decode(&r->instance, request, a, r->state.registered_ms == 0, &event);
+    if (event.listing.owner != OWNERSHIP_UNKNOWN) {
+        const char *listed = r->instance.listed_address;
+        event.listing.has_same_address = strcmp(listed, address) == 0;
+        event.listing.is_elsewhere =
+            !event.listing.has_same_address && placement_is_elsewhere(listed);
+    }
+    event.has_own_address = address[0] != '\0';
     if (request == SEND_FIND_NODE) {
         placement_on_node(&r->placement, a);
     }
     event.binds = request == SEND_REGISTER && r->policy.is_supervised &&
-                  placement_binds(&r->placement, event.server, requests_address(&r->instance));
+                  placement_binds(&r->placement, event.server, address);
     const struct registration_action action = registration_complete(r, &event, now_ms);
-    registration_log(r, action.notice, a, &event.listing);
+    registration_log(r, action.notice, a);
     (void)pthread_cond_broadcast(&t->loop->changed);
     return !action.is_server_failure;
 }

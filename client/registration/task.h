@@ -17,6 +17,10 @@ struct rollcall_registration {
     struct registration_instance instance;
     struct placement placement;
     struct rollcall_error error; /* the last failure or refusal */
+    uint32_t drain_wait_ms;      /* from rollcall_drain() */
+    /* The time of the last rollcall_heartbeat(), or 0. The lock does not guard these two. */
+    atomic_uint_fast64_t alive_ms;
+    atomic_bool is_hung; /* a request has reported that those calls have stopped */
     /* For `rollcall run`; see struct supervision_options. */
     json_t *(*define)(void *arg, const char *own_address, const char *node_address);
     void *define_arg;
@@ -26,7 +30,7 @@ struct rollcall_registration {
  * loop frees it after the phase REGISTRATION_DONE, and this function frees it after an error. */
 int registration_start(struct rollcall_registration *r, struct rollcall_error *e);
 
-/* Applies an event of the program: EVENT_REPORT, EVENT_DRAIN or EVENT_LEAVE. */
+/* Applies an event of the program: EVENT_REPORT, EVENT_DRAIN, EVENT_RESUME or EVENT_LEAVE. */
 void registration_notify(struct rollcall_registration *r, struct registration_event event);
 
 #endif

@@ -21,18 +21,21 @@ static const struct registration_policy supervised = {.read_interval_ms = 5000,
 
 static const char *const phase_names[] = {"placing", "claiming", "present", "draining",
                                           "standby", "leaving",  "done"};
-static const char *const request_names[] = {"-",     "node",      "owner", "checks",    "register",
-                                            "renew", "heartbeat", "drain", "confirm",   "undrain",
-                                            "stale", "former",    "back",  "deregister"};
+static const char *const request_names[] = {
+    "-",     "node",    "owner",   "checks", "host",   "register", "renew", "heartbeat", "fail",
+    "drain", "confirm", "undrain", "stale",  "former", "moved",    "back",  "deregister"};
 
 static struct registration_state machine;
 static const struct registration_policy *policy;
 static uint64_t now_ms;
+static bool has_lost_address;
 
 /* Applies @event, and advances the clock to the next request. */
 static struct registration_action step(struct registration_event event)
 {
     event.n_servers = 1;
+    event.has_own_address = true;
+    event.has_lost_address = has_lost_address && machine.was_registered;
     const struct registration_action action = registration_step(&machine, policy, &event, now_ms);
     now_ms = action.due_ms != REGISTRATION_NEVER ? action.due_ms : now_ms;
     return action;
@@ -59,6 +62,7 @@ static void enter(enum registration_phase phase)
 {
     machine = (struct registration_state){.phase = REGISTRATION_PLACING};
     now_ms = 1000000;
+    has_lost_address = false;
     enum registration_request request = send_next();
     while (phase != REGISTRATION_PLACING &&
            (machine.phase != REGISTRATION_PRESENT || request == SEND_HEARTBEAT)) {
@@ -85,7 +89,8 @@ static void enter(enum registration_phase phase)
 
 struct row {
     struct registration_event event;
-    /* For each phase: the next request, preceded by the new phase if it has changed. */
+    /* For each phase: the next request, preceded by the new phase if it has changed. Before the
+     * event, claiming has sent the registration, and the other phases a read. */
     const char *expected[PHASES];
 };
 
@@ -118,35 +123,33 @@ static void the_library_handles_every_event_in_every_phase(void **state)
 {
     (void)state;
     static const struct row rows[] = {
-        /* placing and claiming have sent the registration, and the other phases a read */
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_OWN),
-         {"present:heartbeat", "present:heartbeat", "owner", "drain", "claiming:register",
-          "deregister", "-"}},
+         {"register", "present:heartbeat", "checks", "drain", "claiming:register", "deregister",
+          "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_EARLIER),
-         {"present:heartbeat", "present:heartbeat", "claiming:register", "owner",
-          "claiming:register", "done:-", "-"}},
+         {"register", "present:heartbeat", "claiming:register", "checks", "claiming:register",
+          "done:-", "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_LATER),
-         {"present:heartbeat", "present:heartbeat", "standby:checks", "owner", "checks", "done:-",
-          "-"}},
+         {"register", "present:heartbeat", "standby:checks", "checks", "checks", "done:-", "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_UNSTAMPED),
-         {"present:heartbeat", "present:heartbeat", "owner", "drain", "checks", "done:-", "-"}},
+         {"register", "present:heartbeat", "checks", "drain", "checks", "done:-", "-"}},
         {RESPONSE(RESULT_UNKNOWN, OWNERSHIP_UNKNOWN),
-         {"register", "owner", "heartbeat", "owner", "claiming:register", "deregister", "-"}},
+         {"register", "checks", "heartbeat", "checks", "claiming:register", "deregister", "-"}},
         {RESPONSE(RESULT_REFUSED, OWNERSHIP_UNKNOWN),
-         {"register", "owner", "heartbeat", "owner", "claiming:register", "deregister", "-"}},
+         {"register", "checks", "heartbeat", "checks", "claiming:register", "deregister", "-"}},
         {RESPONSE(RESULT_FAILED, OWNERSHIP_UNKNOWN),
-         {"register", "owner", "heartbeat", "owner", "checks", "owner", "-"}},
+         {"checks", "checks", "heartbeat", "checks", "checks", "checks", "-"}},
         {{.type = EVENT_FAILURE},
-         {"register", "owner", "heartbeat", "owner", "checks", "owner", "-"}},
-        {{.type = EVENT_ADDRESS_LOST},
-         {"register", "owner", "placing:register", "owner", "checks", "owner", "-"}},
-        {{.type = EVENT_REPORT}, {"register", "owner", "owner", "owner", "checks", "owner", "-"}},
+         {"checks", "checks", "heartbeat", "checks", "checks", "checks", "-"}},
+        {{.type = EVENT_REPORT}, {"checks", "checks", "checks", "checks", "checks", "checks", "-"}},
         {{.type = EVENT_DRAIN},
-         {"draining:owner", "draining:owner", "draining:owner", "owner", "draining:owner", "owner",
-          "-"}},
+         {"draining:checks", "draining:checks", "draining:checks", "checks", "draining:checks",
+          "checks", "-"}},
+        {{.type = EVENT_RESUME},
+         {"checks", "checks", "checks", "present:checks", "checks", "checks", "-"}},
         {{.type = EVENT_LEAVE},
-         {"leaving:owner", "leaving:owner", "leaving:owner", "leaving:owner", "leaving:owner",
-          "owner", "-"}},
+         {"leaving:checks", "leaving:checks", "leaving:checks", "leaving:checks", "leaving:checks",
+          "checks", "-"}},
     };
     policy = &library;
     check_table(rows, sizeof rows / sizeof rows[0]);
@@ -156,7 +159,6 @@ static void rollcall_run_handles_every_event_in_every_phase(void **state)
 {
     (void)state;
     static const struct row rows[] = {
-        /* claiming has sent the registration, and the other phases a read */
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_OWN),
          {"register", "present:checks", "checks", "drain", "claiming:register", "deregister", "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_EARLIER),
@@ -177,12 +179,12 @@ static void rollcall_run_handles_every_event_in_every_phase(void **state)
         {RESPONSE(RESULT_FAILED, OWNERSHIP_UNKNOWN),
          {"checks", "checks", "checks", "checks", "owner", "checks", "-"}},
         {{.type = EVENT_FAILURE}, {"checks", "checks", "checks", "checks", "owner", "checks", "-"}},
-        {{.type = EVENT_ADDRESS_LOST},
-         {"checks", "checks", "placing:checks", "checks", "owner", "checks", "-"}},
         {{.type = EVENT_REPORT}, {"checks", "checks", "checks", "checks", "owner", "checks", "-"}},
         {{.type = EVENT_DRAIN},
          {"draining:checks", "draining:checks", "draining:checks", "checks", "draining:checks",
           "checks", "-"}},
+        {{.type = EVENT_RESUME},
+         {"checks", "checks", "checks", "present:checks", "owner", "checks", "-"}},
         {{.type = EVENT_LEAVE},
          {"leaving:checks", "leaving:checks", "leaving:checks", "leaving:checks", "leaving:checks",
           "checks", "-"}},
@@ -191,10 +193,128 @@ static void rollcall_run_handles_every_event_in_every_phase(void **state)
     check_table(rows, sizeof rows / sizeof rows[0]);
 }
 
+/* ---- sequences ---- */
+
+/* Responds to the last request, and returns the next one. */
+static enum registration_request respond(enum registration_result result,
+                                         struct registration_listing listing)
+{
+    listing.has_checks = machine.sent.request == SEND_READ_CHECKS && result == RESULT_ACCEPTED;
+    step((struct registration_event){.type = EVENT_RESPONSE, .result = result, .listing = listing});
+    return send_next();
+}
+
+#define LISTED(...) respond(RESULT_ACCEPTED, (struct registration_listing){__VA_ARGS__})
+#define ACCEPTED() LISTED(.owner = OWNERSHIP_UNKNOWN)
+#define FOR_BOTH_POLICIES \
+    for (policy = &library; policy != NULL; policy = policy == &library ? &supervised : NULL)
+
+static void another_hosts_instance_is_neither_obeyed_nor_changed(void **state)
+{
+    (void)state;
+    static const enum ownership owners[] = {OWNERSHIP_UNSTAMPED, OWNERSHIP_EARLIER,
+                                            OWNERSHIP_LATER};
+    static const enum registration_request expected[] = {[REGISTRATION_PRESENT] = SEND_REGISTER,
+                                                         [REGISTRATION_DRAINING] = SEND_READ_CHECKS,
+                                                         [REGISTRATION_STANDBY] = SEND_REGISTER,
+                                                         [REGISTRATION_LEAVING] = SEND_NOTHING};
+    FOR_BOTH_POLICIES
+    {
+        for (unsigned phase = REGISTRATION_PRESENT; phase <= REGISTRATION_LEAVING; phase++) {
+            for (size_t i = 0; i < sizeof owners / sizeof owners[0]; i++) {
+                enter((enum registration_phase)phase);
+                assert_int_equal(LISTED(.owner = owners[i], .is_elsewhere = true), SEND_READ_HOST);
+                assert_int_equal(ACCEPTED(), expected[phase]);
+            }
+        }
+    }
+}
+
+static void a_successor_with_another_address_takes_over_at_an_agent(void **state)
+{
+    (void)state;
+    FOR_BOTH_POLICIES
+    {
+        enter(REGISTRATION_PRESENT);
+        assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .is_elsewhere = true), SEND_READ_HOST);
+        respond(RESULT_UNKNOWN, (struct registration_listing){.owner = OWNERSHIP_UNKNOWN});
+        assert_int_equal(machine.phase, REGISTRATION_STANDBY);
+    }
+}
+
+static void a_lost_address_is_replaced_after_an_operators_maintenance(void **state)
+{
+    (void)state;
+    FOR_BOTH_POLICIES
+    {
+        enter(REGISTRATION_PRESENT);
+        has_lost_address = true;
+        step(event_of(EVENT_FAILURE));
+        assert_int_equal(send_next(), SEND_READ_CHECKS);
+        assert_int_equal(LISTED(.owner = OWNERSHIP_OWN, .has_maintenance = true), SEND_READ_CHECKS);
+        assert_int_equal(LISTED(.owner = OWNERSHIP_OWN), SEND_REMOVE_MOVED);
+        assert_int_equal(ACCEPTED(), SEND_READ_CHECKS);
+        assert_int_equal(machine.phase, REGISTRATION_PLACING);
+    }
+}
+
+static void a_stop_keeps_an_operators_maintenance(void **state)
+{
+    (void)state;
+    FOR_BOTH_POLICIES
+    {
+        enter(REGISTRATION_DRAINING);
+        assert_int_equal(LISTED(.owner = OWNERSHIP_OWN, .has_maintenance = true),
+                         SEND_CONFIRM_DRAIN);
+        assert_int_equal(LISTED(.has_maintenance = true), SEND_READ_CHECKS);
+        assert_int_equal(machine.drain.progress, DRAIN_CONFIRMED);
+        step(event_of(EVENT_LEAVE));
+        assert_int_equal(send_next(), SEND_READ_CHECKS);
+        assert_int_equal(LISTED(.owner = OWNERSHIP_OWN, .has_maintenance = true),
+                         policy->ttl_ms != 0 ? SEND_FAIL_TTL : SEND_NOTHING);
+    }
+}
+
+static void a_drain_waits_from_its_confirmation_and_keeps_the_ttl(void **state)
+{
+    (void)state;
+    policy = &library;
+    enter(REGISTRATION_DRAINING);
+    const uint64_t started_ms = now_ms;
+    assert_int_equal(registration_drain_end_ms(&machine, 0), started_ms + 4000);
+    assert_int_equal(registration_drain_end_ms(&machine, 5000), started_ms + 5000);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_OWN), SEND_BEGIN_DRAIN);
+    assert_int_equal(ACCEPTED(), SEND_CONFIRM_DRAIN);
+    now_ms += 700;
+    assert_int_equal(LISTED(.has_drain = true), SEND_READ_CHECKS);
+    assert_int_equal(registration_drain_end_ms(&machine, 5000), started_ms + 5700);
+    now_ms += library.ttl_ms / 3;
+    assert_int_equal(LISTED(.owner = OWNERSHIP_OWN, .has_drain = true), SEND_HEARTBEAT);
+    assert_int_equal(ACCEPTED(), SEND_READ_CHECKS);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_OWN, .has_drain = true), SEND_READ_CHECKS);
+}
+
+static void a_drain_that_the_program_survives_is_ended(void **state)
+{
+    (void)state;
+    policy = &supervised;
+    enter(REGISTRATION_DRAINING);
+    now_ms += 3600000;
+    step(event_of(EVENT_RESUME));
+    assert_int_equal(send_next(), SEND_READ_CHECKS);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_OWN, .has_drain = true), SEND_END_DRAIN);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_library_handles_every_event_in_every_phase),
-        cmocka_unit_test(rollcall_run_handles_every_event_in_every_phase)};
+        cmocka_unit_test(rollcall_run_handles_every_event_in_every_phase),
+        cmocka_unit_test(another_hosts_instance_is_neither_obeyed_nor_changed),
+        cmocka_unit_test(a_successor_with_another_address_takes_over_at_an_agent),
+        cmocka_unit_test(a_lost_address_is_replaced_after_an_operators_maintenance),
+        cmocka_unit_test(a_stop_keeps_an_operators_maintenance),
+        cmocka_unit_test(a_drain_waits_from_its_confirmation_and_keeps_the_ttl),
+        cmocka_unit_test(a_drain_that_the_program_survives_is_ended)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
