@@ -10,6 +10,7 @@
 #include "client/call.h"
 #include "client/client.h"
 #include "client/fail.h"
+#include "client/fork_guard.h"
 #include "client/subscription.h"
 
 struct rollcall_discovery {
@@ -19,6 +20,7 @@ struct rollcall_discovery {
     void (*changed)(void *arg, const struct rollcall_instances *now);
     void *arg;
     struct balancer *balancer;
+    unsigned fork_generation;
     _Atomic uint64_t confirmed_ms;  /* of the last list; 0: the balancer has none yet */
     _Atomic uint64_t wait_until_ms; /* the end of the only wait; 0: no call has waited yet */
 };
@@ -105,6 +107,7 @@ int rollcall_discover(struct rollcall *c,
     d->subscription.task.kind = &kind;
     d->subscription.label = "lookup of";
     d->client = c;
+    d->fork_generation = fork_guard_generation();
     d->changed = changed;
     d->arg = arg;
     d->tag = tag != NULL ? strdup(tag) : NULL;
@@ -130,9 +133,12 @@ static int discovery_require_list(struct rollcall_discovery *d,
                                   bool may_wait,
                                   struct rollcall_error *e)
 {
+    if (atomic_load(&d->confirmed_ms) != 0 && d->fork_generation == fork_guard_generation()) {
+        return 0; /* the system call in loop_usable() would cost more than the pick */
+    }
     struct loop *l = &d->client->loop;
     int rc = loop_usable(l, false, e);
-    if (rc != 0 || atomic_load(&d->confirmed_ms) != 0) {
+    if (rc != 0) {
         return rc;
     }
     uint64_t until_ms = 0;

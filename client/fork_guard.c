@@ -29,6 +29,7 @@ static const struct timespec poll_pause = {.tv_nsec = POLL_NS};
 static _Atomic uint64_t overdue_ms; /* from this time, threads pass the closed gates; 0: never */
 static struct gate work_gate = {.entrance = PTHREAD_MUTEX_INITIALIZER};
 static struct gate lookup_gate = {.entrance = PTHREAD_MUTEX_INITIALIZER};
+static atomic_uint generation;
 static _Thread_local unsigned work_depth;
 
 static void gate_enter(struct gate *gate)
@@ -76,6 +77,7 @@ static void after_fork_in_child(void)
 {
     atomic_store(&work_gate.inside, work_depth > 0 ? 1 : 0);
     atomic_store(&lookup_gate.inside, 0);
+    atomic_fetch_add(&generation, 1);
     open_gates();
 }
 
@@ -107,4 +109,9 @@ void fork_guard_begin_lookup(void)
 void fork_guard_end_lookup(void)
 {
     atomic_fetch_sub(&lookup_gate.inside, 1);
+}
+
+unsigned fork_guard_generation(void)
+{
+    return atomic_load(&generation);
 }

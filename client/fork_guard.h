@@ -22,4 +22,8 @@ void fork_guard_leave(void);
 void fork_guard_begin_lookup(void);
 void fork_guard_end_lookup(void);
 
+/* Returns a number that is different in a child of fork(). Unlike getpid(), it needs no system
+ * call. */
+unsigned fork_guard_generation(void);
+
 #endif

@@ -6,7 +6,9 @@
 #include <stdint.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <cmocka.h>
 
@@ -295,6 +297,27 @@ static void a_later_refusal_keeps_the_instances(void **state)
     rollcall_release(i);
 }
 
+static void a_forked_child_cannot_pick(void **state)
+{
+    (void)state;
+    struct world w;
+    struct rollcall_discovery *d;
+    const struct rollcall_instance *i;
+    int status;
+    start(&w, WORKS, HOUR_MS);
+    assert_int_equal(rollcall_discover(w.client, "web", NULL, NULL, NULL, &d, NULL), 0);
+    assert_int_equal(rollcall_discovered(d, WAIT_MS, NULL), 0);
+    const pid_t child = fork();
+    if (child == 0) {
+        _exit(rollcall_try_pick(d, &i, NULL) == ROLLCALL_EPLACE ? 0 : 1);
+    }
+    assert_int_equal(waitpid(child, &status, 0), child);
+    assert_int_equal(status, 0);
+    assert_int_equal(rollcall_try_pick(d, &i, NULL), 0);
+    rollcall_release(i);
+    stop(&w);
+}
+
 static void a_lock_is_acquired_and_released(void **state)
 {
     (void)state;
@@ -374,6 +397,7 @@ int main(void)
         cmocka_unit_test(picks_and_lists_wait_only_once),
         cmocka_unit_test(a_refusal_is_returned_at_once),
         cmocka_unit_test(a_later_refusal_keeps_the_instances),
+        cmocka_unit_test(a_forked_child_cannot_pick),
         cmocka_unit_test(a_lock_is_acquired_and_released),
         cmocka_unit_test(a_canceled_lock_destroys_its_session),
         cmocka_unit_test(an_unconfirmed_release_is_an_error),
