@@ -286,6 +286,33 @@ ROLLCALL_API void rollcall_report(struct rollcall_registration *r,
                                   enum rollcall_status status,
                                   const char *note);
 
+/* Makes the TTL check depend on the program's own loop. After the first call, the program must
+ * call this function at least three times per TTL, or the check becomes critical within the TTL. The
+ * next call restores the status. Does not block, and normally only reads a clock.
+ *
+ * ROLLCALL_EINVAL: the instance has no TTL check. */
+ROLLCALL_API int rollcall_heartbeat(struct rollcall_registration *r, struct rollcall_error *e);
+
+/* Starts to take the instance out of lookups, before the program stops. Does not block. Keep
+ * serving until rollcall_drained() no longer returns ROLLCALL_ETIMEOUT, and then deregister.
+ *
+ * The instance stays registered, in maintenance mode. The drain ends @drain_ms after the servers
+ * have confirmed that, so that gateways and DNS caches stop sending requests. 5,000 is usual. The
+ * registry adds at most 4 s. An instance that was never registered needs no wait.
+ *
+ * A further call only replaces @drain_ms. A drain cannot be undone. */
+ROLLCALL_API void rollcall_drain(struct rollcall_registration *r, uint32_t drain_ms);
+
+/* Returns 0 once the drain has ended. Blocks for up to @wait_ms. With a @wait_ms of 0, it does not
+ * block and is allowed in a callback.
+ *
+ * ROLLCALL_ETIMEOUT: the drain continues. After any other result, the program should stop.
+ * ROLLCALL_EUNKNOWN, ROLLCALL_EREFUSED: the time is up, but no server has confirmed the removal from
+ * lookups. */
+ROLLCALL_API int rollcall_drained(struct rollcall_registration *r,
+                                  uint32_t wait_ms,
+                                  struct rollcall_error *e);
+
 /* Deregisters the instance and frees @r, which may be NULL. Blocks for up to timeout_ms, except in
  * a callback. If no server responds, the instance remains until it has been critical for
  * forget_ms. */

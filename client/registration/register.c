@@ -103,6 +103,75 @@ void rollcall_report(struct rollcall_registration *r, enum rollcall_status statu
     (void)pthread_mutex_unlock(&l->lock);
 }
 
+int rollcall_heartbeat(struct rollcall_registration *r, struct rollcall_error *e)
+{
+    struct loop *l = r->task.loop;
+    const int rc = loop_usable(l, false, e);
+    if (rc != 0) {
+        return rc;
+    }
+    if (r->policy.ttl_ms == 0) {
+        return fail(e, ROLLCALL_EINVAL, "%s has no TTL check; set ttl_ms", r->instance.service.id);
+    }
+    atomic_store(&r->alive_ms, clock_mono_ms());
+    if (atomic_exchange(&r->is_hung, false)) {
+        (void)pthread_mutex_lock(&l->lock);
+        registration_notify(r, (struct registration_event){.type = EVENT_REPORT});
+        (void)pthread_mutex_unlock(&l->lock);
+    }
+    return 0;
+}
+
+void rollcall_drain(struct rollcall_registration *r, uint32_t drain_ms)
+{
+    struct loop *l = r->task.loop;
+    if (loop_usable(l, false, NULL) != 0) {
+        return;
+    }
+    (void)pthread_mutex_lock(&l->lock);
+    r->drain_wait_ms = drain_ms;
+    registration_notify(r, (struct registration_event){.type = EVENT_DRAIN});
+    (void)pthread_cond_broadcast(&l->changed);
+    (void)pthread_mutex_unlock(&l->lock);
+}
+
+static int register_drain_result(const struct rollcall_registration *r, struct rollcall_error *e)
+{
+    const struct registration_state *state = &r->state;
+    const char *id = r->instance.service.id;
+    if (state->phase != REGISTRATION_DRAINING) {
+        return fail(e, ROLLCALL_EINVAL, "%s is not draining; call rollcall_drain() first", id);
+    }
+    if (clock_mono_ms() < registration_drain_end_ms(state, r->drain_wait_ms)) {
+        return fail(e, ROLLCALL_ETIMEOUT, "%s is still draining", id);
+    }
+    if (state->drain.progress != DRAIN_PENDING) {
+        return 0;
+    }
+    const bool has_reason = state->is_refused || r->task.failures > 0;
+    return fail(e, state->is_refused ? ROLLCALL_EREFUSED : ROLLCALL_EUNKNOWN,
+                "the registry did not confirm the removal of %s from lookups%s%s", id,
+                has_reason ? ": " : "", has_reason ? r->error.text : "");
+}
+
+int rollcall_drained(struct rollcall_registration *r, uint32_t wait_ms, struct rollcall_error *e)
+{
+    struct loop *l = r->task.loop;
+    int rc = loop_usable(l, wait_ms > 0, e);
+    if (rc != 0) {
+        return rc;
+    }
+    const uint64_t until_ms = clock_mono_ms() + wait_ms;
+    (void)pthread_mutex_lock(&l->lock);
+    while (register_drain_result(r, NULL) == ROLLCALL_ETIMEOUT && clock_mono_ms() < until_ms) {
+        const uint64_t end_ms = registration_drain_end_ms(&r->state, r->drain_wait_ms);
+        (void)thread_wait(&l->changed, &l->lock, MIN(end_ms, until_ms)); /* the loop checks both */
+    }
+    rc = register_drain_result(r, e);
+    (void)pthread_mutex_unlock(&l->lock);
+    return rc;
+}
+
 void rollcall_deregister(struct rollcall_registration *r)
 {
     if (r == NULL || loop_usable(r->task.loop, false, NULL) != 0) {

@@ -9,6 +9,7 @@
 #include <err.h>
 #include <netdb.h>
 #include <openssl/crypto.h>
+#include <poll.h>
 #include <pthread.h>
 #include <rollcall.h>
 #include <semaphore.h>
@@ -232,7 +233,28 @@ static void free_two_services(bool stops_clock)
     rollcall_free(client);
 }
 
-/* Each line of the input is a report: its note, which starts with "critical" for that status. */
+static void drain(struct rollcall_registration *registration, uint32_t drain_ms)
+{
+    struct rollcall_error e = {""};
+    rollcall_drain(registration, drain_ms);
+    const int rc = rollcall_drained(registration, LONG_TIMEOUT_MS, &e);
+    (void)fprintf(stderr, "drained: %d %s\n", rc, e.text);
+}
+
+/* Calls rollcall_heartbeat() until the next line of the input arrives. */
+static void run_loop(struct rollcall_registration *registration)
+{
+    struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
+    struct rollcall_error e;
+    do {
+        if (rollcall_heartbeat(registration, &e) != 0) {
+            errx(1, "%s", e.text);
+        }
+    } while (poll(&input, 1, 50) == 0);
+}
+
+/* Each line of the input is "drain MS", "loop", "hang" or a report. A report is its note, which
+ * starts with "critical" for that status. */
 static void serve(uint32_t ttl_ms)
 {
     char line[64];
@@ -241,7 +263,13 @@ static void serve(uint32_t ttl_ms)
     while (fgets(line, sizeof line, stdin) != NULL) {
         line[strcspn(line, "\n")] = '\0';
         const bool fails = strncmp(line, "critical", strlen("critical")) == 0;
-        rollcall_report(registration, fails ? ROLLCALL_CRITICAL : ROLLCALL_PASSING, line);
+        if (strncmp(line, "drain ", strlen("drain ")) == 0) {
+            drain(registration, (uint32_t)strtoul(line + strlen("drain "), NULL, 10));
+        } else if (strcmp(line, "loop") == 0) {
+            run_loop(registration);
+        } else if (strcmp(line, "hang") != 0) {
+            rollcall_report(registration, fails ? ROLLCALL_CRITICAL : ROLLCALL_PASSING, line);
+        }
     }
     rollcall_free(client);
 }
