@@ -27,7 +27,7 @@ bool ownership_confirms(const char *stamp)
 static const char *ownership_stamp_of(const json_t *instance)
 {
     const json_t *meta = json_object_get(instance, "Meta");
-    return json_string_value(json_object_get(meta, OWNERSHIP_META_KEY));
+    return json_string_value(json_object_get(meta, OWNER_STAMP_KEY));
 }
 
 void ownership_succeed(const json_t *instance, char stamp[OWNERSHIP_STAMP_SIZE])

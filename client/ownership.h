@@ -8,7 +8,8 @@
 #include <jansson.h>
 #include <stdbool.h>
 
-#define OWNERSHIP_META_KEY "librollcall-registration"
+#include "base/net/owner_stamp.h"
+
 /* Hands an instance back: the predecessor finds an older stamp, and registers again. */
 #define OWNERSHIP_OLDEST_STAMP "0"
 

@@ -202,7 +202,8 @@ struct rollcall_service {
      * registration. The default is "<name>-<host name>-<port>". */
     const char *id;
     /* The address to advertise. The default is the local address of the connection to the
-     * registry. If the registry runs on this host, the default is the address of its node. */
+     * registry, and follows the host to a new address. If the registry runs on this host, the
+     * default is the address of its node. */
     const char *address;
     uint16_t port;
     /* The instance's share of requests, relative to the other instances. The default is 1. */
@@ -261,7 +262,7 @@ struct rollcall_registration;
  * not block. The library then sends the heartbeats, and registers the instance again if the
  * registry loses it. @r may be NULL. rollcall_deregister() or rollcall_free() frees *@r.
  *
- * If several processes register one ID, the latest owns the instance. The others neither update nor
+ * If several processes on a host register one ID, the latest owns the instance. The others neither update nor
  * deregister it. They register it again if it disappears or its TTL expires.
  *
  * ROLLCALL_EINVAL: a field or a route is invalid. */
@@ -315,8 +316,17 @@ ROLLCALL_API int rollcall_drained(struct rollcall_registration *r,
 
 /* Deregisters the instance and frees @r, which may be NULL. Blocks for up to timeout_ms, except in
  * a callback. If no server responds, the instance remains until it has been critical for
- * forget_ms. */
+ * forget_ms. An instance in an operator's maintenance stays registered, so that the maintenance
+ * survives a restart. */
 ROLLCALL_API void rollcall_deregister(struct rollcall_registration *r);
+
+/* The asynchronous form of rollcall_deregister(). After a return value of 0, the caller must not use
+ * @r. The result's code is ROLLCALL_ETIMEOUT or ROLLCALL_EREFUSED if the instance could not be
+ * deregistered. If rollcall_free() cancels the call, it still deregisters the instance. */
+ROLLCALL_API int rollcall_deregister_async(struct rollcall_registration *r,
+                                           rollcall_done_fn *done,
+                                           void *arg,
+                                           struct rollcall_error *e);
 
 /* ---- discovery ---- */
 

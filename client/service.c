@@ -370,10 +370,10 @@ int service_add_stamp(struct service *s, const char *stamp, struct rollcall_erro
 {
     json_t *meta = json_object_get(s->body, "Meta");
     /* A program may have copied the stamp of a discovered instance. */
-    (void)json_object_del(meta, OWNERSHIP_META_KEY);
+    (void)json_object_del(meta, OWNER_STAMP_KEY);
     if (json_object_size(meta) < SERVICE_META_MAX) {
         s->has_stamp = true;
-        const int rc = json_object_set_new(meta, OWNERSHIP_META_KEY, json_string(stamp));
+        const int rc = json_object_set_new(meta, OWNER_STAMP_KEY, json_string(stamp));
         return rc == 0 ? 0 : fail(e, ROLLCALL_ENOMEM, "out of memory");
     }
     buf_printf(&s->warnings,

@@ -13,8 +13,8 @@
 #include "base/hash_map.h"
 #include "base/log/problems.h"
 #include "base/net/ip.h"
+#include "base/net/owner_stamp.h"
 #include "base/vector.h"
-#include "client/ownership.h"
 #include "registry/catalog/condition.h"
 #include "registry/core/registered.h"
 
@@ -64,7 +64,7 @@ struct listener {
 
 static struct slice conflict_stamp(const struct reg_service *instance)
 {
-    return reg_map_value(instance->meta, OWNERSHIP_META_KEY);
+    return reg_map_value(instance->meta, OWNER_STAMP_KEY);
 }
 
 /* Catalog entries and definition files describe a program, and proxies stand in front of one. */

@@ -1,4 +1,4 @@
-/* The reason of the maintenance with which `rollcall run` drains an instance.
+/* The reason of the maintenance with which `rollcall run` or librollcall drains an instance.
  *
  * The command ends such a maintenance itself, and keeps any other. The agent API therefore lets an
  * operator's request replace it, and a request with this reason never replaces or ends another

@@ -283,7 +283,7 @@ int run_definition_init(struct run_definition *d,
             object_str(d->service, "Address"));
     }
     (void)json_object_del(json_object_get(d->service, "Meta"),
-                          OWNERSHIP_META_KEY); /* if it was copied */
+                          OWNER_STAMP_KEY); /* if it was copied */
     const char *const addresses[] = {"", longest_address};
     for (size_t i = 0; i < sizeof addresses / sizeof addresses[0]; i++) {
         const json_t *complete = cli_own(call, run_build_definition(d, addresses[i], "", e));

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "base/utf8.h"
+#include "client/call.h"
 #include "client/fail.h"
 #include "client/registration/task.h"
 
@@ -172,20 +173,38 @@ int rollcall_drained(struct rollcall_registration *r, uint32_t wait_ms, struct r
     return rc;
 }
 
-void rollcall_deregister(struct rollcall_registration *r)
+int rollcall_deregister_async(struct rollcall_registration *r,
+                              rollcall_done_fn *done,
+                              void *arg,
+                              struct rollcall_error *e)
 {
-    if (r == NULL || loop_usable(r->task.loop, false, NULL) != 0) {
-        return;
+    if (r == NULL) {
+        return fail(e, ROLLCALL_EINVAL, "the registration is NULL");
     }
     struct loop *l = r->task.loop;
-    const bool waits = loop_usable(l, true, NULL) == 0;
-    bool gone = false;
+    int rc = loop_usable(l, false, e);
+    if (rc != 0) {
+        return rc;
+    }
     (void)pthread_mutex_lock(&l->lock);
-    r->task.gone = waits ? &gone : NULL;
-    registration_notify(r, (struct registration_event){.type = EVENT_LEAVE,
-                                                       .deadline_ms = client_until(r->client)});
-    while (waits && !gone) {
-        (void)pthread_cond_wait(&l->changed, &l->lock);
+    rc = task_add_completion(&r->task, done, arg, e);
+    if (rc == 0) {
+        registration_notify(r, (struct registration_event){.type = EVENT_LEAVE,
+                                                           .deadline_ms = client_until(r->client)});
     }
     (void)pthread_mutex_unlock(&l->lock);
+    return rc;
+}
+
+void rollcall_deregister(struct rollcall_registration *r)
+{
+    if (r == NULL) {
+        return;
+    }
+    /* If rollcall_free() rejects the call, it deregisters the instance itself. */
+    struct call_waiter waiter = {.loop = r->task.loop};
+    const bool waits = loop_usable(waiter.loop, true, NULL) == 0;
+    if (rollcall_deregister_async(r, waits ? call_wake : NULL, &waiter, NULL) == 0 && waits) {
+        (void)call_wait(&waiter, NULL); /* the log has any failure */
+    }
 }

@@ -55,8 +55,8 @@ static void requests_register(struct registration_instance *instance,
     json_t *body = instance->service.body;
     const char *stamp = request == SEND_HAND_BACK ? OWNERSHIP_OLDEST_STAMP : instance->stamp;
     if (instance->service.has_stamp &&
-        json_object_set_new(json_object_get(body, "Meta"), OWNERSHIP_META_KEY,
-                            json_string(stamp)) != 0) {
+        json_object_set_new(json_object_get(body, "Meta"), OWNER_STAMP_KEY, json_string(stamp)) !=
+            0) {
         out->body.failed = true;
     } else if (instance->is_complete) {
         requests_add_body(body, out);

@@ -2,6 +2,7 @@
  * log callback runs without the lock, and another thread can then step the machine. */
 #include "client/registration/task.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -253,6 +254,9 @@ static bool registration_answered(struct task *t, const struct answer *a, uint64
                   placement_binds(&r->placement, event.server, address);
     const struct registration_action action = registration_complete(r, &event, now_ms);
     registration_log(r, action.notice, a);
+    if (t->closing && event.result == RESULT_REFUSED) {
+        t->completion.result.code = refused(a, &t->completion.result.error);
+    }
     (void)pthread_cond_broadcast(&t->loop->changed);
     return !action.is_server_failure;
 }
@@ -263,7 +267,10 @@ static void registration_failed(struct task *t, int code, const char *why, uint6
     const struct registration_event event = {.type = EVENT_FAILURE, .deadline_ms = t->due_ms};
     (void)fail(&r->error, code, "%s", why);
     if (registration_complete(r, &event, now_ms).notice == NOTICE_NOT_DEREGISTERED) {
-        loop_log(t->loop, "%s could not be deregistered: %s", r->instance.service.id, why);
+        struct rollcall_result *result = &t->completion.result;
+        result->code = fail(&result->error, ROLLCALL_ETIMEOUT, "%s could not be deregistered: %s",
+                            r->instance.service.id, why);
+        loop_log(t->loop, "%s", result->error.text);
     }
     (void)pthread_cond_broadcast(&t->loop->changed);
 }
@@ -277,6 +284,12 @@ static void registration_end(struct task *t)
     registration_notify(r, (struct registration_event){.type = EVENT_LEAVE,
                                                        .deadline_ms = client_until(r->client)});
     (void)pthread_mutex_unlock(&l->lock);
+}
+
+/* rollcall_free() cancels only the completion of a deregistration, which continues. */
+static void registration_cancel(struct task *t)
+{
+    assert(t->close_by_ms != 0);
 }
 
 static void registration_free(struct task *t)
@@ -293,6 +306,7 @@ int registration_start(struct rollcall_registration *r, struct rollcall_error *e
     static const struct task_kind kind = {registration_ask, registration_answered,
                                           registration_failed, registration_end, registration_free};
     r->task.kind = &kind;
+    r->task.completion.cancel = registration_cancel;
     r->placement.servers = &r->client->loop.servers;
     (void)fail(&r->error, 0, "no server has responded yet");
     const int rc = task_start(&r->client->loop, &r->task, e);

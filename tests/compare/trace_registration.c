@@ -200,7 +200,7 @@ static void add_checks(struct buf *out)
 static void add_service(struct buf *out)
 {
     buf_printf(out, "{\"ID\":\"web\",\"Address\":\"%s\",\"Meta\":{\"%s\":\"%s\"}}",
-               instance.address, instance.stamp[0] != '\0' ? OWNERSHIP_META_KEY : "other",
+               instance.address, instance.stamp[0] != '\0' ? OWNER_STAMP_KEY : "other",
                instance.stamp);
 }
 
@@ -219,7 +219,7 @@ static int registry_serve(const struct request *request, struct buf *out)
         json_t *body = json_loadb(request->body.p, request->body.len, 0, NULL);
         instance.exists = true;
         copy_member(instance.address, body, "Address");
-        copy_member(instance.stamp, json_object_get(body, "Meta"), OWNERSHIP_META_KEY);
+        copy_member(instance.stamp, json_object_get(body, "Meta"), OWNER_STAMP_KEY);
         json_decref(body);
     } else if (slice_starts(target, SLICE_LIT("/v1/health/node/"))) {
         add_checks(out);

@@ -97,7 +97,7 @@ static bool serve_service(struct registry *g, struct fake_request *r)
     }
     if (fake_is(r, "PUT /v1/agent/service/deregister/web-1 ")) {
         trace(g, "deregister");
-        return fake_reply(r, 200, 0, "");
+        return fake_reply(r, g->refuses ? 403 : 200, 0, "");
     }
     /* Reads of the owner depend on timers, so the trace omits them. */
     if (fake_is(r, "PUT /v1/agent/check/update/web-1-ttl ")) {
@@ -293,6 +293,47 @@ static void a_refusal_is_told_and_tried_again(void **state)
     rollcall_report(r, ROLLCALL_PASSING, NULL); /* at once, not after the rest */
     wait_trace(g, "register register");
     rollcall_free(c);
+    registry_free(g);
+}
+
+static void on_deregistered(void *arg, const struct rollcall_result *result)
+{
+    struct registry *g = arg;
+    (void)pthread_mutex_lock(&g->lock);
+    trace(g, result->code == 0 ? "done" : "failed");
+    (void)pthread_mutex_unlock(&g->lock);
+}
+
+static void an_asynchronous_deregistration_reports_its_result(void **state)
+{
+    (void)state;
+    for (int refuses = 0; refuses <= 1; refuses++) {
+        struct registry *g = registry_start();
+        struct rollcall *c = client_of(g, NULL);
+        struct rollcall_registration *r;
+        assert_int_equal(rollcall_register(c, &web, &r, NULL), 0);
+        wait_trace(g, "register beat");
+        (void)pthread_mutex_lock(&g->lock);
+        g->refuses = refuses != 0;
+        (void)pthread_mutex_unlock(&g->lock);
+        assert_int_equal(rollcall_deregister_async(r, on_deregistered, g, NULL), 0);
+        wait_trace(g, refuses ? "deregister failed" : "deregister done");
+        rollcall_free(c);
+        registry_free(g);
+    }
+}
+
+static void a_deregistration_continues_when_the_client_is_freed(void **state)
+{
+    (void)state;
+    struct registry *g = registry_start();
+    struct rollcall *c = client_of(g, NULL);
+    struct rollcall_registration *r;
+    assert_int_equal(rollcall_register(c, &web, &r, NULL), 0);
+    wait_trace(g, "register beat");
+    assert_int_equal(rollcall_deregister_async(r, NULL, NULL, NULL), 0);
+    rollcall_free(c);
+    expect_trace(g, "register beat deregister ");
     registry_free(g);
 }
 
@@ -562,7 +603,9 @@ int main(void)
         cmocka_unit_test(a_service_is_registered_beaten_and_deregistered),
         cmocka_unit_test(a_service_that_the_registry_has_lost_comes_back),
         cmocka_unit_test(a_refusal_is_told_and_tried_again),
-        cmocka_unit_test(a_registration_moves_to_the_server_that_lives),
+        cmocka_unit_test(an_asynchronous_deregistration_reports_its_result),
+cmocka_unit_test(a_deregistration_continues_when_the_client_is_freed),
+cmocka_unit_test(a_registration_moves_to_the_server_that_lives),
         cmocka_unit_test(instances_are_followed_and_outlive_the_registry),
         cmocka_unit_test(without_an_answer_nothing_is_picked),
         cmocka_unit_test(watches_tell_of_each_change_once),

@@ -42,7 +42,7 @@ static void add_instance(unsigned number, int32_t port, const char *stamp)
     struct reg_list_builder builder;
     (void)snprintf(name, sizeof name, "s%u", number);
     reg_list_begin(&builder, &meta);
-    reg_list_add(&builder, SLICE_LIT(OWNERSHIP_META_KEY));
+    reg_list_add(&builder, SLICE_LIT(OWNER_STAMP_KEY));
     reg_list_add(&builder, slice_str(stamp));
     const struct reg_register command = {.flags = REG_REG_SERVICE,
                                          .node.name = SLICE_LIT("host"),
