@@ -5,7 +5,7 @@ import socket
 import pytest
 
 from tests.support.harness import until
-from tests.system.cli.running import STAMP, listed, start, wait_listed
+from tests.system.cli.running import STAMP, start, wait_listed
 from tests.system.status.problems import problems, wait_counted, wait_problem, wait_resolved
 
 __all__ = ["start"]  # a fixture
@@ -115,10 +115,9 @@ def test_the_port_of_a_killed_command_is_reused_on_a_client_agent(server, client
     config = {"acl": {"tokens": {"agent": node.token}}}
     agent = client_agent(node, name="host", acl=True, config=config)
     agent.token = node.token
-    killed = start(agent, "-check-interval=1s")
+    killed = start(agent, "-check-interval=1h")  # after a failed probe, it would stay critical
     stale = wait_listed(node)
     killed.kill()
-    until("a failed check", lambda: not listed(node))
 
     with socket.create_server(("", killed.port)):
         register(agent, "billing", killed.port, ID="billing-1", Address=stale["Address"])
