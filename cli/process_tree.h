@@ -6,6 +6,7 @@
 #ifndef CLI_PROCESS_TREE_H_
 #define CLI_PROCESS_TREE_H_
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <sys/types.h>
 
@@ -26,6 +27,16 @@ void process_tree_init(struct process_tree *tree);
 
 /* Sends @signal, which may be 0, to each running process. Returns how many accepted it. */
 size_t process_tree_signal(struct process_tree *tree, int signal);
+
+/* Returns true if the children of @pid must be visited too. */
+typedef bool (*process_tree_visit_fn)(void *arg, pid_t pid, bool is_zombie);
+
+/* Calls @visit for the program and the adopted orphans, and then for their descendants. It needs
+ * process_tree_init(), and visits nothing without /proc. */
+void process_tree_visit(struct process_tree *tree, process_tree_visit_fn visit, void *arg);
+
+/* Returns true if @pid is a descendant of the calling process, in any session. */
+bool process_is_descendant(pid_t pid);
 
 /* Kills @program and its descendants. The caller need not be its parent. 0 is ignored. */
 void process_tree_kill(pid_t program);

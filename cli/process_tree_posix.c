@@ -120,19 +120,20 @@ static bool belongs_to_program(const struct process_tree *tree, const struct pro
            (tree->own_session != 0 && process->session == tree->own_session);
 }
 
-size_t process_tree_signal(struct process_tree *tree, int signal)
+static void note_own_session(struct process_tree *tree)
 {
-    struct buf storage = BUF_INIT;
-    const struct process_list list = process_list_read(&storage);
+    if (tree->program > 0 && getsid(tree->program) == tree->program) {
+        tree->own_session = tree->program;
+    }
+}
+
+static void visit_list(const struct process_tree *tree,
+                       struct process_list list,
+                       process_tree_visit_fn visit,
+                       void *arg)
+{
     pid_t *queue = calloc(list.count + 1, sizeof *queue);
     size_t queued = 0;
-    size_t signalled = 0;
-    if (tree->program > 0) {
-        if (getsid(tree->program) == tree->program) {
-            tree->own_session = tree->program;
-        }
-        signalled += kill(tree->program, signal) == 0;
-    }
     const pid_t root = tree->adopter > 0 ? tree->adopter : tree->program;
     if (queue != NULL && root > 0) {
         queue[queued++] = root;
@@ -145,16 +146,65 @@ size_t process_tree_signal(struct process_tree *tree, int signal)
                 continue;
             }
             child->visited = true;
-            queue[queued++] = child->pid;
-            /* A process whose first thread has exited is listed as a zombie, so signal it too. */
-            if (child->pid != tree->program && kill(child->pid, signal) == 0 && !child->exited) {
-                signalled++;
+            if (visit(arg, child->pid, child->exited)) {
+                queue[queued++] = child->pid;
             }
         }
     }
     free(queue);
+}
+
+void process_tree_visit(struct process_tree *tree, process_tree_visit_fn visit, void *arg)
+{
+    struct buf storage = BUF_INIT;
+    note_own_session(tree);
+    visit_list(tree, process_list_read(&storage), visit, arg);
     buf_fini(&storage);
-    return signalled;
+}
+
+struct broadcast {
+    pid_t program;
+    int signal;
+    size_t signalled;
+};
+
+static bool signal_descendant(void *arg, pid_t pid, bool is_zombie)
+{
+    struct broadcast *broadcast = arg;
+    /* A process whose first thread has exited is listed as a zombie, so signal it too. */
+    if (pid != broadcast->program && kill(pid, broadcast->signal) == 0 && !is_zombie) {
+        broadcast->signalled++;
+    }
+    return true;
+}
+
+size_t process_tree_signal(struct process_tree *tree, int signal)
+{
+    struct buf storage = BUF_INIT;
+    const struct process_list list = process_list_read(&storage); /* before any process exits */
+    struct broadcast broadcast = {.program = tree->program, .signal = signal};
+    note_own_session(tree);
+    broadcast.signalled = tree->program > 0 && kill(tree->program, signal) == 0;
+    visit_list(tree, list, signal_descendant, &broadcast);
+    buf_fini(&storage);
+    return broadcast.signalled;
+}
+
+bool process_is_descendant(pid_t pid)
+{
+    enum { DEPTH_MAX = 64 };
+    struct process process = {.parent = pid};
+    char name[16];
+    for (int depth = 0; depth < DEPTH_MAX; depth++) {
+        (void)snprintf(name, sizeof name, "%d", (int)process.parent); /* it fits */
+        if (!process_read(name, &process)) {
+            return false;
+        }
+        if (process.parent == getpid()) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void process_tree_kill(pid_t program)

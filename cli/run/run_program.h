@@ -1,4 +1,4 @@
-/* The program of `run`, and the signals for it.
+/* The process of the program of `run`: its start, its exit, and the signals that arrive for it.
  *
  * If standard input is a terminal, the program stays in the command's process group, so that it can
  * read there and job control applies to both. Otherwise it has its own group, so that a signal for
@@ -14,12 +14,17 @@
 struct run_program {
     struct process_tree tree; /* tree.program is 0 unless the program runs */
     int status;               /* from waitpid(), after the exit */
+    bool had_children;        /* before the start, as after `helper & exec rollcall run` */
     /* private */
     sigset_t signals;
     bool shares_group;
-    bool had_children; /* before the start, as after `helper & exec rollcall run` */
-    pid_t guard;       /* 0: there is none */
+    pid_t guard; /* 0: there is none */
     int guard_fd;
+};
+
+struct run_signal {
+    int number;         /* 0: none has arrived */
+    bool from_terminal; /* a key, a hangup, or a possible change of the window size */
 };
 
 /* Blocks the signals that run_program_wait() handles, and starts a guard process, which kills the
@@ -27,27 +32,28 @@ struct run_program {
 int run_program_init(struct run_program *program, struct errmsg *e);
 
 /* Starts the program in the arguments of @call. Returns 0, or the exit status of a shell, 126 or
- * 127, after printing an error. */
+ * 127, after logging an error. */
 int run_program_start(struct run_program *program, struct cli_call *call);
 
-/* Waits up to @timeout_ms for a signal or an exit, and reaps all exited children. Returns SIGTERM
- * or SIGINT if it is a request to stop, and otherwise 0. It passes on the other signals. */
-int run_program_wait(struct run_program *program, unsigned timeout_ms);
+/* Makes the child @pid the program, and informs the guard. 0 means that the program has exited. */
+void run_program_set(struct run_program *program, pid_t pid);
+
+/* Waits up to @timeout_ms for a signal or an exit, and reaps all exited children. It does not
+ * return a signal that the terminal has also sent to the program. */
+struct run_signal run_program_wait(struct run_program *program, unsigned timeout_ms);
 
 /* Sends @signal to the program, but not to its descendants. */
 void run_program_signal(const struct run_program *program, int signal);
 
-/* Stops the descendants that have outlived the program, and the guard. */
+/* Stops the guard. */
 void run_program_fini(struct run_program *program);
 
-/* In a terminal, ends this process with SIGINT. A shell stops its loop or script only then. */
-void run_program_repeat_interrupt(const struct run_program *program);
+/* Ends this process with the signal that has killed the program, if its parent needs that: a shell
+ * stops its loop after Ctrl-C, and systemd applies Restart=on-abort after a crash. Otherwise it
+ * returns. */
+void run_program_repeat_fatal_signal(const struct run_program *program, bool was_stopped);
 
 /* Returns true if systemd has passed listening sockets to this process. */
 bool run_program_inherits_sockets(void);
-
-/* Returns true if a process listens on the TCP port @port, at @address if that is an IP address,
- * and otherwise at any address. */
-bool run_port_is_in_use(const char *address, uint16_t port);
 
 #endif

@@ -1,20 +1,18 @@
-/* The guard reads the program's ID from a pipe. The end of that pipe means that the command has
- * died, because a command that exits normally kills the guard first. */
+/* The guard reads the program's ID from a pipe, and 0 after its exit. The end of that pipe means
+ * that the command has died, because a command that exits normally kills the guard first. */
 #include "cli/run/run_program.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "base/clock.h"
-#include "base/net/ip.h"
-#include "cli/child_posix.h"
+#include "base/process/spawn.h"
+#include "cli/run/run_log.h"
 
-enum { GRACE_MS = 5000, KILL_WAIT_MS = 1000, TICK_MS = 50 };
 enum { STATUS_NOT_EXECUTABLE = 126, STATUS_NOT_FOUND = 127 };
 
 /* ---- the guard ---- */
@@ -22,13 +20,14 @@ enum { STATUS_NOT_EXECUTABLE = 126, STATUS_NOT_FOUND = 127 };
 static void run_guard(int fd, bool has_own_group)
 {
     pid_t program = 0;
-    char end;
+    pid_t group = 0;
     (void)setpgid(0, 0); /* it must survive a SIGKILL for the command's group */
-    if (read(fd, &program, sizeof program) == (ssize_t)sizeof program && read(fd, &end, 1) == 0) {
-        process_tree_kill(program);
-        if (has_own_group) {
-            (void)kill(-program, SIGKILL); /* reaches orphans; the group may be empty */
-        }
+    while (read(fd, &program, sizeof program) == (ssize_t)sizeof program) {
+        group = group == 0 ? program : group;
+    }
+    process_tree_kill(program);
+    if (has_own_group && group > 0) {
+        (void)kill(-group, SIGKILL); /* reaches orphans; the group may be empty */
     }
     _exit(0);
 }
@@ -53,7 +52,15 @@ static int run_start_guard(struct run_program *p, struct errmsg *e)
                : err_set(e, err_from_errno(error), "cannot start a process: %s", strerror(error));
 }
 
-static void run_stop_guard(struct run_program *p)
+void run_program_set(struct run_program *p, pid_t pid)
+{
+    p->tree.program = pid;
+    if (p->guard > 0) { /* if the guard was killed, the program runs without one */
+        (void)!write(p->guard_fd, &pid, sizeof pid);
+    }
+}
+
+void run_program_fini(struct run_program *p)
 {
     if (p->guard > 0) {
         (void)kill(p->guard, SIGKILL); /* it is not reaped yet, so the ID is still its own */
@@ -72,8 +79,8 @@ static bool run_variable_is_own_pid(const char *name)
 
 int run_program_init(struct run_program *p, struct errmsg *e)
 {
-    static const int handled[] = {SIGCHLD, SIGTERM,  SIGINT,  SIGHUP,  SIGQUIT, SIGUSR1,
-                                  SIGUSR2, SIGWINCH, SIGALRM, SIGABRT, SIGPWR};
+    static const int handled[] = {SIGCHLD,  SIGTERM, SIGINT,  SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2,
+                                  SIGWINCH, SIGALRM, SIGABRT, SIGPWR, SIGTTIN, SIGTTOU, SIGCONT};
     *p = (struct run_program){.shares_group = isatty(STDIN_FILENO) == 1, .guard_fd = -1};
     (void)sigemptyset(&p->signals); /* these calls cannot fail for valid signals */
     for (size_t i = 0; i < sizeof handled / sizeof handled[0]; i++) {
@@ -92,6 +99,9 @@ int run_program_init(struct run_program *p, struct errmsg *e)
     if (run_variable_is_own_pid("WATCHDOG_PID")) {
         (void)unsetenv("WATCHDOG_PID"); /* without it, systemd's watchdog applies to the program */
     }
+    if (run_program_inherits_sockets()) {
+        (void)unsetenv("LISTEN_PIDFDID"); /* it names this process, and is optional */
+    }
     p->had_children = waitpid(-1, NULL, WNOHANG) >= 0;
     /* When PID 1 dies, the kernel kills the other processes. */
     const int rc = getpid() == 1 ? 0 : run_start_guard(p, e);
@@ -104,39 +114,44 @@ bool run_program_inherits_sockets(void)
     return run_variable_is_own_pid("LISTEN_PID");
 }
 
-/* LISTEN_PID must be the program's own ID, which only the child knows. A shell sets it there. */
-static void run_pass_sockets(struct cli_call *call, struct child *child)
+/* Starts the arguments of @call, through a shell that runs @script unless that is NULL. Returns 0
+ * or an errno value. */
+static int run_spawn(struct run_program *p, struct cli_call *call, const char *script)
 {
-    static const char *const shell[] = {"/bin/sh", "-c", "LISTEN_PID=$$ exec \"$@\"",
-                                        "rollcall run"};
-    const size_t n_shell = sizeof shell / sizeof shell[0];
-    char **args = cli_alloc(call, (n_shell + (size_t)call->n_args) * sizeof *args, free);
-    memcpy(args, shell, sizeof shell);
-    memcpy(args + n_shell, call->args, (size_t)call->n_args * sizeof *args);
-    child->args = args;
-    child->n_args += (int)n_shell;
+    static const int default_signals[] = {SIGPIPE, SIGTERM, SIGINT, SIGCHLD, 0};
+    const char *const shell[] = {"/bin/sh", "-c", script, "rollcall run"};
+    const size_t n_shell = script != NULL ? sizeof shell / sizeof shell[0] : 0;
+    const size_t n_args = (size_t)call->n_args;
+    const char **args = cli_alloc(call, (n_shell + n_args + 1) * sizeof *args, free);
+    memcpy(args, shell, n_shell * sizeof *args);
+    memcpy(args + n_shell, call->args, n_args * sizeof *args);
+    args[n_shell + n_args] = NULL;
+    const struct spawn_options options = {.argv = args,
+                                          .input_fd = STDIN_FILENO,
+                                          .output_fd = -1,
+                                          .default_signals = default_signals,
+                                          .new_group = !p->shares_group,
+                                          .keep_other_fds = true};
+    pid_t pid = 0;
+    const int error = spawn_process(&options, &pid);
+    if (error == 0) {
+        run_program_set(p, pid);
+    }
+    return error;
 }
 
 int run_program_start(struct run_program *p, struct cli_call *call)
 {
-    struct child child = {.args = call->args,
-                          .n_args = call->n_args,
-                          .input = STDIN_FILENO,
-                          .group = !p->shares_group};
-    struct errmsg e;
-    if (run_program_inherits_sockets()) {
-        run_pass_sockets(call, &child);
+    /* LISTEN_PID must be the program's own ID, which only the child knows. */
+    const char *script = run_program_inherits_sockets() ? "LISTEN_PID=$$ exec \"$@\"" : NULL;
+    const int error = run_spawn(p, call, script);
+    /* A shell runs a file without "#!" as a script. */
+    if (error == 0 || (error == ENOEXEC && run_spawn(p, call, "exec \"$@\"") == 0)) {
+        return 0;
     }
-    const int rc = child_start(&child, &p->tree.program, &e);
-    if (rc != 0) {
-        p->tree.program = 0;
-        (void)cli_error("Error starting the program: %s", e.text);
-        return rc == E_NOTFOUND ? STATUS_NOT_FOUND : STATUS_NOT_EXECUTABLE;
-    }
-    if (p->guard > 0) { /* if the guard was killed, the program runs without one */
-        (void)!write(p->guard_fd, &p->tree.program, sizeof p->tree.program);
-    }
-    return 0;
+    run_log("Error starting the program: %s: %s", script != NULL ? "/bin/sh" : call->args[0],
+            strerror(error));
+    return err_from_errno(error) == E_NOTFOUND ? STATUS_NOT_FOUND : STATUS_NOT_EXECUTABLE;
 }
 
 void run_program_signal(const struct run_program *p, int signal)
@@ -153,100 +168,69 @@ static void run_reap(struct run_program *p)
         if (pid == p->guard) {
             p->guard = 0;
         } else if (pid == p->tree.program) {
-            p->tree.program = 0;
             p->status = status;
-            run_stop_guard(p); /* another process can get the program's ID */
+            run_program_set(p, 0); /* another process can get the program's ID */
         }
     }
 }
 
-int run_program_wait(struct run_program *p, unsigned timeout_ms)
+/* ---- signals ---- */
+
+/* Applies the default action of a signal to this process. Nothing happens if a call fails. */
+static void run_raise(int number)
+{
+    sigset_t set;
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, number);
+    (void)signal(number, SIG_DFL);
+    (void)raise(number);
+    (void)pthread_sigmask(SIG_UNBLOCK, &set, NULL);
+    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+}
+
+static bool run_has_terminal(void)
+{
+    const int fd = open("/dev/tty", O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    if (fd >= 0) {
+        (void)close(fd); /* never used */
+    }
+    return fd >= 0 || isatty(STDIN_FILENO) || isatty(STDOUT_FILENO) || isatty(STDERR_FILENO);
+}
+
+struct run_signal run_program_wait(struct run_program *p, unsigned timeout_ms)
 {
     const struct timespec timeout = {timeout_ms / 1000, (long)(timeout_ms % 1000) * 1000000};
+    const struct run_signal none = {.number = 0};
     siginfo_t info;
     const int number = sigtimedwait(&p->signals, &info, &timeout);
     run_reap(p);
+    if (number < 0 || number == SIGCHLD) {
+        return none;
+    }
+    const bool from_kernel = info.si_code == SI_KERNEL;
+    if (from_kernel && (number == SIGTTIN || number == SIGTTOU)) {
+        run_raise(number); /* the shell must see that its background job has stopped */
+        return none;
+    }
     /* The terminal signals the whole group, but a hangup reaches only the session's leader. */
-    if (number < 0 || number == SIGCHLD ||
-        (p->shares_group && info.si_code == SI_KERNEL && number != SIGHUP &&
-         getpgid(p->tree.program) == getpgrp())) {
-        return 0;
+    if (from_kernel && p->shares_group && number != SIGHUP &&
+        getpgid(p->tree.program) == getpgrp()) {
+        return none;
     }
-    if (number == SIGTERM || number == SIGINT) {
-        return number;
-    }
-    run_program_signal(p, number);
-    return 0;
+    /* A wrapper can pass on a resize. A container's runtime is in another PID namespace: ID 0. */
+    const bool may_be_resize = number == SIGWINCH && info.si_pid != 0 && run_has_terminal();
+    return (struct run_signal){.number = number, .from_terminal = from_kernel || may_be_resize};
 }
 
-/* A process with several threads leaves the tree shortly before it can be reaped. */
-static bool run_children_remain(struct run_program *p)
+void run_program_repeat_fatal_signal(const struct run_program *p, bool was_stopped)
 {
-    const uint64_t end_ms = clock_mono_ms() + KILL_WAIT_MS;
-    while (waitpid(-1, NULL, WNOHANG) >= 0) {
-        if (clock_mono_ms() >= end_ms) {
-            return true;
-        }
-        (void)run_program_wait(p, TICK_MS); /* the command is already stopping */
+    const int number = WIFSIGNALED(p->status) ? WTERMSIG(p->status) : 0;
+    /* systemd counts these signals as a clean exit. Units rely on their status, such as 143. */
+    const bool is_crash = number != 0 && number != SIGHUP && number != SIGINT &&
+                          number != SIGTERM && number != SIGPIPE && !was_stopped;
+    if ((number == SIGINT && p->shares_group) ||
+        (is_crash && run_variable_is_own_pid("SYSTEMD_EXEC_PID"))) {
+        (void)prctl(PR_SET_DUMPABLE, 0); /* only the program's core dump is useful */
+        run_raise(number);
     }
-    return false;
-}
-
-void run_program_fini(struct run_program *p)
-{
-    const size_t left = process_tree_signal(&p->tree, SIGTERM);
-    uint64_t kill_ms = clock_mono_ms() + GRACE_MS;
-    if (left > 0) {
-        (void)cli_error(
-            "rollcall run: the program left %zu running process%s; sending SIGTERM, and SIGKILL "
-            "after %d s",
-            left, left == 1 ? "" : "es", GRACE_MS / 1000);
-    }
-    while (left > 0 && clock_mono_ms() < kill_ms + KILL_WAIT_MS &&
-           process_tree_signal(&p->tree, clock_mono_ms() >= kill_ms ? SIGKILL : 0) > 0) {
-        if (run_program_wait(p, TICK_MS) != 0) {
-            kill_ms = clock_mono_ms();
-        }
-    }
-    run_stop_guard(p);
-    if (!p->had_children && run_children_remain(p)) {
-        (void)cli_error(
-            "rollcall run: the program left a detached process, which is not supervised; "
-            "run the program in the foreground, not as a daemon");
-    }
-}
-
-void run_program_repeat_interrupt(const struct run_program *p)
-{
-    if (p->shares_group) { /* if these calls fail, the caller exits with 130 */
-        (void)signal(SIGINT, SIG_DFL);
-        (void)raise(SIGINT);
-        (void)sigprocmask(SIG_UNBLOCK, &p->signals, NULL);
-    }
-}
-
-/* ---- the port ---- */
-
-/* Sockets with SO_REUSEADDR conflict only with a listener, so this test disturbs no other bind. */
-static bool run_bind_fails(const char *host, uint16_t port)
-{
-    struct sockaddr_storage address;
-    const int on = 1;
-    (void)sockaddr_parse(slice_str(host), port, &address); /* the caller has validated it */
-    const int fd = socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-    if (fd < 0) {
-        return false;
-    }
-    const bool in_use = setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
-                        bind(fd, (struct sockaddr *)&address, sockaddr_size(&address)) != 0 &&
-                        errno == EADDRINUSE;
-    (void)close(fd); /* never connected */
-    return in_use;
-}
-
-bool run_port_is_in_use(const char *address, uint16_t port)
-{
-    return ip_version(slice_str(address)) != 0
-               ? run_bind_fails(address, port)
-               : run_bind_fails("0.0.0.0", port) || run_bind_fails("::", port);
 }

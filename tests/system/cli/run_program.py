@@ -3,14 +3,19 @@
 It appends its process ID and each signal to the file EVENTS, and exits with 0 on SIGTERM or SIGINT.
 The option "late" delays listening until SIGUSR1, and "shared" sets SO_REUSEPORT. The variable BIND
 sets its address.
+
+The option "stop=SIGNAME" makes a signal graceful: the server closes its port, and exits on SIGALRM.
+The option "name=NAME" sets the process name. The option "upgrade" forks a successor on SIGUSR2.
 """
 
 import os
 import signal
 import socket
 import sys
+import time
 
 port, events, *options = sys.argv[1:]
+is_graceful = any(option.startswith("stop=") for option in options)
 
 
 def record(text):
@@ -20,12 +25,23 @@ def record(text):
 
 def on_signal(number, _):
     record(signal.Signals(number).name)
-    if number in (signal.SIGTERM, signal.SIGINT):
+    if f"stop={signal.Signals(number).name}" in options:
+        listener.close()
+        while True:
+            time.sleep(0.02)  # pause() could miss a signal
+    if number in (signal.SIGTERM, signal.SIGINT) or (number == signal.SIGALRM and is_graceful):
         os._exit(0)
+    if number == signal.SIGUSR2 and "upgrade" in options and (successor := os.fork()):
+        record(successor)
 
 
-for name in ("TERM", "INT", "HUP", "QUIT", "USR1", "USR2", "WINCH", "ALRM", "RTMIN"):
+names = ("TERM", "INT", "HUP", "QUIT", "USR1", "USR2", "WINCH", "ALRM", "RTMIN", "TTIN", "TTOU")
+for name in names:
     signal.signal(signal.Signals[f"SIG{name}"], on_signal)
+for option in options:
+    if option.startswith("name="):
+        with open("/proc/self/comm", "w") as comm:
+            comm.write(option.removeprefix("name="))
 if "late" in options:
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
 record(os.getpid())

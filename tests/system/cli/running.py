@@ -5,6 +5,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -13,6 +14,7 @@ from tests.support.harness import FAULT_REPORT, TIMEOUT_S, until
 from tests.support.ports import free_ports
 
 PROGRAM = [sys.executable, "-IS", str(Path(__file__).with_name("run_program.py"))]
+REPETITION_S = 1  # a stop signal that follows another within this time is a copy
 STAMP = "librollcall-registration"
 WRITE_RULE = 'service "web" { policy = "write" }'
 
@@ -51,6 +53,7 @@ class Run:
     def __init__(self, command, directory, env, port, options, wrapper):
         directory.mkdir()
         self.port = port
+        self.is_stopping = False
         self.events_path, self.log_path = directory / "events", directory / "log"
         self.output_path = directory / "output"
         self.events_path.touch()
@@ -80,6 +83,14 @@ class Run:
         until(f"{text!r} in the log", lambda: text in self.log())
 
     def signal(self, number=signal.SIGTERM):
+        """Send a signal. A second stop signal is delayed, so that it is a request of its own."""
+        if number in (signal.SIGTERM, signal.SIGINT):
+            if self.is_stopping or "draining for" in self.log():
+                time.sleep(REPETITION_S)  # the command does not show the end of this time
+            self.is_stopping = True
+        self.send(number)
+
+    def send(self, number):
         self.process.send_signal(number)
 
     def wait(self):

@@ -60,6 +60,7 @@ def test_listed_when_listening_and_drained_before_the_signal(node, start):
     run.wait_logged("draining for 1h")
     assert not listed(node)
     passed_on = ["SIGHUP", "SIGQUIT", "SIGUSR2", "SIGWINCH", "SIGALRM", "SIGRTMIN"]
+    passed_on += ["SIGTTIN", "SIGTTOU"]
     for count, name in enumerate(passed_on, 1):
         run.signal(signal.Signals[name])
         until(name, lambda count=count: run.signals() == passed_on[:count])
@@ -152,6 +153,7 @@ def test_exit_status_is_returned_and_recorded(node, program, status, reason):
         ("-check-interval=10", "-check-interval 10: expected a duration with a unit"),
         ("-check-timeout=0s", "-check-timeout 0s"),
         ("-drain=-1s", "-drain -1s: must be between"),
+        ("-stop-signal=KILL", "-stop-signal KILL: expected TERM, INT, QUIT"),
         ("-weight=0", "-weight 0: must be between"),
         ("-warmup=2h", "-warmup 2h: must be between"),
         (f"-id={'x' * 256}", "set a shorter one with -id"),
@@ -181,7 +183,7 @@ def test_children_of_a_script_do_not_outlive_it(node, start):
     run.signal()
     assert run.wait() == 128 + signal.SIGTERM
     assert run.signals() == ["SIGTERM"]
-    assert "the program left 1 running process" in run.log()
+    assert "sending SIGTERM and waiting for its exit" in run.log()
     assert "detached" not in run.log()
 
 

@@ -80,7 +80,7 @@ def test_pid_1_reaps_orphans_and_drains(server, start):
     wait_listed(node)
     pid_1 = child_of(run.process.pid)
     until("one child", lambda: [parent for _, _, parent, _ in processes()].count(pid_1) == 1)
-    run.signal = lambda: os.kill(pid_1, signal.SIGTERM)
+    run.send = lambda number: os.kill(pid_1, number)
     assert_drains_and_deregisters(run, node)
 
 

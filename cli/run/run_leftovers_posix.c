@@ -1,0 +1,135 @@
+/* A leftover counts as a server if it handles the stop signal. Its workers receive no signal from
+ * the command, and helpers such as `tee` run until the servers have exited. */
+#include "cli/run/run_leftovers.h"
+
+#include <sys/wait.h>
+
+#include "base/clock.h"
+#include "cli/run/run_log.h"
+#include "cli/run/run_port.h"
+#include "cli/run/run_signals.h"
+
+enum { GRACE_MS = 5000, KILL_WAIT_MS = 1000, TICK_MS = 50, SERVER_TICK_MS = 200 };
+
+bool run_leftovers_adopt_successor(struct run_stop *s)
+{
+    if (s->state != RUN_RUNNING || s->program.status != 0) {
+        return false;
+    }
+    struct run_processes orphans;
+    pid_t successor = 0;
+    size_t count = 0;
+    run_processes_read(&s->program.tree, &orphans);
+    for (size_t i = 0; i < orphans.count; i++) {
+        const struct run_process *orphan = &orphans.items[i];
+        siginfo_t info;
+        /* A helper can inherit the socket, but seldom handles SIGTERM. Only a child can be reaped.
+         */
+        if ((orphan->handled & run_signal_bit(SIGTERM)) != 0 &&
+            waitid(P_PID, (id_t)orphan->pid, &info, WEXITED | WNOHANG | WNOWAIT) == 0 &&
+            run_port_is_held_by(orphan->pid, s->port)) {
+            successor = orphan->pid;
+            count++;
+        }
+    }
+    if (count != 1) { /* several processes are the workers of the program */
+        return false;
+    }
+    run_program_set(&s->program, successor);
+    run_log(
+        "rollcall run: the program exited and left its port to process %d, which is now "
+        "supervised",
+        (int)successor);
+    return true;
+}
+
+static bool run_was_signalled(const struct run_stop *s, pid_t pid)
+{
+    for (size_t i = 0; i < s->signalled_count; i++) {
+        if (s->signalled[i] == pid) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Sends each server one signal. Returns true if a server that has received it still runs. */
+static bool run_signal_servers(struct run_stop *s)
+{
+    /* Many runtimes catch SIGINT only to exit at once, so SIGTERM replaces it. */
+    const int preferred = s->stop_signal != 0    ? s->stop_signal
+                          : s->request == SIGINT ? SIGTERM
+                                                 : s->request;
+    struct run_processes orphans;
+    bool has_server = false;
+    run_processes_read(&s->program.tree, &orphans);
+    for (size_t i = 0; i < orphans.count; i++) {
+        const struct run_process *orphan = &orphans.items[i];
+        const int number = (orphan->handled & run_signal_bit(preferred)) != 0 ? preferred : SIGTERM;
+        if ((orphan->handled & run_signal_bit(number)) != 0 && !run_was_signalled(s, orphan->pid) &&
+            s->signalled_count < RUN_PROCESSES_MAX) {
+            run_log(
+                "rollcall run: the program left process %d (%s); sending %s and waiting for "
+                "its exit",
+                (int)orphan->pid, orphan->name, run_signal_name(number));
+            run_stop_signal_descendant(s, orphan->pid, number);
+        }
+        has_server = has_server || run_was_signalled(s, orphan->pid);
+    }
+    return has_server;
+}
+
+/* Returns false if a further request has ended the wait. */
+static bool run_wait_for_servers(struct run_stop *s)
+{
+    while (run_signal_servers(s) && !run_stop_is_survived(s)) {
+        if (run_stop_wait_for_request(s, SERVER_TICK_MS)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void run_terminate_all(struct run_stop *s, bool has_grace)
+{
+    struct process_tree *tree = &s->program.tree;
+    const size_t left = process_tree_signal(tree, has_grace ? SIGTERM : SIGKILL);
+    uint64_t kill_ms = clock_mono_ms() + (has_grace ? GRACE_MS : 0);
+    if (left > 0 && has_grace) {
+        run_log(
+            "rollcall run: the program left %zu running process%s; sending SIGTERM, and "
+            "SIGKILL after %d s",
+            left, left == 1 ? "" : "es", GRACE_MS / 1000);
+    }
+    while (left > 0 && clock_mono_ms() < kill_ms + KILL_WAIT_MS &&
+           process_tree_signal(tree, clock_mono_ms() >= kill_ms ? SIGKILL : 0) > 0) {
+        if (run_stop_wait_for_request(s, TICK_MS)) {
+            kill_ms = clock_mono_ms();
+        }
+    }
+}
+
+/* A process with several threads leaves the tree shortly before it can be reaped. */
+static bool run_children_remain(struct run_program *p)
+{
+    const uint64_t end_ms = clock_mono_ms() + KILL_WAIT_MS;
+    while (waitpid(-1, NULL, WNOHANG) >= 0) {
+        if (clock_mono_ms() >= end_ms) {
+            return true;
+        }
+        (void)run_program_wait(p, TICK_MS); /* the command is already stopping */
+    }
+    return false;
+}
+
+void run_leftovers_stop(struct run_stop *s)
+{
+    const bool was_wrapper = s->state != RUN_RUNNING && !s->is_server;
+    run_terminate_all(s, !was_wrapper || run_wait_for_servers(s));
+    run_program_fini(&s->program); /* the guard is a child too */
+    if (!s->program.had_children && run_children_remain(&s->program)) {
+        run_log(
+            "rollcall run: the program left a detached process, which is not supervised; "
+            "run the program in the foreground, not as a daemon");
+    }
+}

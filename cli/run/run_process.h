@@ -1,0 +1,40 @@
+/* Reads from /proc how the program's processes react to signals. */
+#ifndef CLI_RUN_RUN_PROCESS_H_
+#define CLI_RUN_RUN_PROCESS_H_
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "cli/process_tree.h"
+
+enum { RUN_PROCESSES_MAX = 64 };
+
+/* The masks are for run_signal_bit(). */
+struct run_process {
+    pid_t pid;
+    char name[16];
+    bool is_shell;
+    bool is_npm;
+    uint64_t caught;
+    uint64_t ignored;
+    uint64_t handled; /* caught, or read with signalfd() or sigwait() */
+};
+
+struct run_processes {
+    struct run_process items[RUN_PROCESSES_MAX];
+    size_t count;
+};
+
+static inline uint64_t run_signal_bit(int number)
+{
+    return UINT64_C(1) << (number - 1);
+}
+
+/* Returns false, and empty masks, if /proc does not show the process @pid. */
+bool run_process_read(pid_t pid, struct run_process *out);
+
+/* Lists the program and the adopted orphans, with shells and npm replaced by their children.
+ * These are the processes that a wrapper has started, without their workers. */
+void run_processes_read(struct process_tree *tree, struct run_processes *out);
+
+#endif

@@ -1,0 +1,115 @@
+/* The signal masks are hexadecimal fields of /proc/PID/status. */
+#include "cli/run/run_process.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/slice.h"
+
+static FILE *run_process_open(pid_t pid, const char *name)
+{
+    char path[48];
+    (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, name); /* it fits */
+    return fopen(path, "re");
+}
+
+/* Returns false if /proc is missing or belongs to another PID namespace. */
+static bool run_proc_is_usable(void)
+{
+    char self[16] = "";
+    return readlink("/proc/self", self, sizeof self - 1) > 0 && strtol(self, NULL, 10) == getpid();
+}
+
+/* Returns the name of the function that BusyBox performs, which is stored in @text. */
+static const char *run_busybox_function(pid_t pid, char text[PATH_MAX])
+{
+    FILE *file = run_process_open(pid, "cmdline");
+    if (file == NULL) {
+        return "";
+    }
+    memset(text, 0, PATH_MAX);
+    (void)!fread(text, 1, PATH_MAX - 2, file); /* after a failure, the name is empty */
+    (void)fclose(file);                        /* only read from */
+    return strcmp(basename(text), "busybox") == 0 ? text + strlen(text) + 1 : basename(text);
+}
+
+/* The name of a script's process is that of the script, so this tests the executable. */
+static bool run_process_is_shell(pid_t pid)
+{
+    static const char *const shells[] = {"sh", "ash", "bash", "dash", "ksh", "mksh", "zsh"};
+    char path[32];
+    char text[PATH_MAX] = "";
+    (void)snprintf(path, sizeof path, "/proc/%d/exe", (int)pid); /* it fits */
+    (void)!readlink(path, text, sizeof text - 1); /* after a failure, the name is empty */
+    char *file = basename(text);
+    file[strcspn(file, " ")] = '\0'; /* removes " (deleted)" */
+    const char *name = strcmp(file, "busybox") == 0 ? run_busybox_function(pid, text) : file;
+    for (size_t i = 0; i < sizeof shells / sizeof shells[0]; i++) {
+        if (strcmp(name, shells[i]) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* During sigwait(), the awaited signals appear in no mask. */
+static bool run_process_is_in_sigwait(pid_t pid)
+{
+    char function[64];
+    FILE *file = run_process_open(pid, "wchan");
+    if (file == NULL) {
+        return false;
+    }
+    const bool waits =
+        fgets(function, sizeof function, file) != NULL && strstr(function, "sigtimedwait") != NULL;
+    (void)fclose(file); /* only read from */
+    return waits;
+}
+
+bool run_process_read(pid_t pid, struct run_process *out)
+{
+    *out = (struct run_process){.pid = pid};
+    FILE *file = run_proc_is_usable() ? run_process_open(pid, "status") : NULL;
+    if (file == NULL) {
+        return false;
+    }
+    uint64_t blocked = 0;
+    for (char line[256]; fgets(line, sizeof line, file) != NULL;) {
+        uint64_t *mask = slice_starts(slice_str(line), SLICE_LIT("SigBlk:"))   ? &blocked
+                         : slice_starts(slice_str(line), SLICE_LIT("SigIgn:")) ? &out->ignored
+                         : slice_starts(slice_str(line), SLICE_LIT("SigCgt:")) ? &out->caught
+                                                                               : NULL;
+        if (mask != NULL) {
+            *mask = strtoull(strchr(line, ':') + 1, NULL, 16);
+        }
+        (void)sscanf(line, "Name: %15[^\n]", out->name); /* it matches one line */
+    }
+    (void)fclose(file); /* only read from */
+    out->is_shell = run_process_is_shell(pid);
+    out->is_npm = slice_starts(slice_str(out->name), SLICE_LIT("npm "));
+    out->handled = out->caught | (run_process_is_in_sigwait(pid) ? ~out->ignored : blocked);
+    return true;
+}
+
+static bool run_processes_add(void *arg, pid_t pid, bool is_zombie)
+{
+    struct run_processes *list = arg;
+    struct run_process process;
+    if (is_zombie || !run_process_read(pid, &process)) {
+        return false;
+    }
+    const bool is_wrapper = process.is_shell || process.is_npm;
+    if (!is_wrapper && list->count < RUN_PROCESSES_MAX) {
+        list->items[list->count++] = process;
+    }
+    return is_wrapper;
+}
+
+void run_processes_read(struct process_tree *tree, struct run_processes *out)
+{
+    out->count = 0;
+    process_tree_visit(tree, run_processes_add, out);
+}

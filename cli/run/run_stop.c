@@ -1,0 +1,250 @@
+/*     running ── request ──► draining ── the time is up, or a second request ──► stopping
+ *        ▲                                                                          │
+ *        └──────────────── the program survives a tentative request ────────────────┘
+ *
+ * A request is tentative if its signal stops only some programs, as SIGQUIT does. */
+#include "cli/run/run_stop.h"
+
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "cli/run/run_log.h"
+#include "cli/run/run_port.h"
+#include "cli/run/run_signals.h"
+
+enum {
+    /* Covers an election. With the default drain, it stays below Docker's 10 s before SIGKILL. */
+    CONFIRM_MAX_MS = 4000,
+    /* A wrapper passes on a signal that has also reached its whole process group. */
+    REPETITION_MS = 1000,
+    SURVIVAL_MS = 5000,
+    DRAIN_TICK_MS = 20,
+    SURVIVAL_TICK_MS = 500,
+    IDLE_TICK_MS = 60000
+};
+
+/* ---- signals for the program ---- */
+
+/* Returns true if @program is a wrapper through which @number would not reach the server. npm
+ * passes signals to a shell, and only SIGTERM ends that. A shell needs a trap. It catches SIGINT by
+ * itself, so only a trap for SIGTERM shows one for SIGINT. */
+static bool run_wrapper_loses(const struct run_process *program, int number)
+{
+    const uint64_t trap = run_signal_bit(number == SIGINT ? SIGTERM : number);
+    return program->is_npm ? number != SIGTERM : program->is_shell && (program->caught & trap) == 0;
+}
+
+void run_stop_signal_descendant(struct run_stop *s, pid_t pid, int number)
+{
+    if (kill(pid, number) == 0 && s->signalled_count < RUN_PROCESSES_MAX) {
+        s->signalled[s->signalled_count++] = pid;
+    }
+}
+
+/* Sends @number to the program, or to the commands of a wrapper that handle it. */
+static void run_pass_through_wrapper(struct run_stop *s, int number)
+{
+    struct run_process program;
+    struct run_processes commands = {.count = 0};
+    bool is_delivered = false;
+    if (run_process_read(s->program.tree.program, &program) &&
+        run_wrapper_loses(&program, number)) {
+        run_processes_read(&s->program.tree, &commands);
+    }
+    for (size_t i = 0; i < commands.count; i++) {
+        if ((commands.items[i].handled & run_signal_bit(number)) != 0) {
+            run_stop_signal_descendant(s, commands.items[i].pid, number);
+            is_delivered = true;
+        }
+    }
+    if (!is_delivered) {
+        run_program_signal(&s->program, number);
+    }
+}
+
+/* A script that SIGTERM can end is ended, so that it starts no further command.
+ * run_leftovers_stop() then signals its server. */
+static void run_signal_stop(struct run_stop *s)
+{
+    const int number = s->stop_signal != 0 ? s->stop_signal : s->request;
+    struct run_process shell;
+    s->signalled_count = 0;
+    if (s->is_tentative || !run_process_read(s->program.tree.program, &shell) || !shell.is_shell ||
+        !run_wrapper_loses(&shell, number) ||
+        ((shell.caught | shell.ignored) & run_signal_bit(SIGTERM)) != 0) {
+        run_pass_through_wrapper(s, number);
+        return;
+    }
+    const bool ends_shell = s->request != SIGWINCH &&
+                            ((shell.caught | shell.ignored) & run_signal_bit(s->request)) == 0;
+    run_program_signal(&s->program, ends_shell ? s->request : SIGTERM);
+}
+
+/* ---- the states ---- */
+
+static void run_begin_drain(struct run_stop *s)
+{
+    s->state = RUN_DRAINING;
+    s->drain_start_ms = clock_mono_ms();
+    s->drain_end_ms = s->drain_start_ms + MAX(s->drain_ms, CONFIRM_MAX_MS);
+    s->is_confirmed = false;
+}
+
+static void run_end_drain(struct run_stop *s)
+{
+    struct run_process program;
+    s->state = RUN_STOPPING;
+    s->signal_ms = clock_mono_ms();
+    s->was_listening = s->is_tentative && run_port_is_in_use(s->address, s->port);
+    s->is_server = !run_program_inherits_sockets() &&
+                   run_process_read(s->program.tree.program, &program) &&
+                   run_port_is_held_by(program.pid, s->port);
+    run_signal_stop(s);
+}
+
+/* The drain time starts when the removal from lookups is confirmed. */
+static void run_continue_drain(struct run_stop *s)
+{
+    const enum supervision_drain drain = supervision_drain(s->supervision);
+    const uint64_t now_ms = clock_mono_ms();
+    if (drain == SUPERVISION_DRAIN_CONFIRMED && !s->is_confirmed) {
+        s->is_confirmed = true;
+        s->drain_end_ms = MIN(now_ms, s->drain_start_ms + CONFIRM_MAX_MS) + s->drain_ms;
+        run_log("rollcall run: draining for %.32s; a second signal skips the wait", s->drain);
+    }
+    if (drain == SUPERVISION_DRAIN_UNNECESSARY) {
+        run_end_drain(s);
+    } else if (now_ms >= s->drain_end_ms) {
+        if (!s->is_confirmed) {
+            run_log(
+                "rollcall run: the registry did not confirm the removal from lookups; "
+                "stopping the program");
+        }
+        run_end_drain(s);
+    }
+}
+
+/* A program that has closed its port is finishing its requests, however long that takes. */
+bool run_stop_is_survived(const struct run_stop *s)
+{
+    return s->is_tentative && clock_mono_ms() >= s->signal_ms + SURVIVAL_MS &&
+           (!s->was_listening || run_port_is_in_use(s->address, s->port));
+}
+
+static void run_resume(struct run_stop *s)
+{
+    s->state = RUN_RUNNING;
+    supervision_resume(s->supervision);
+    if (s->is_confirmed) { /* a program that is still starting may not have its handlers yet */
+        s->survived |= run_signal_bit(s->request);
+    }
+    run_log(
+        "rollcall run: the program still runs after %s, so the drain ends; set "
+        "-stop-signal=TERM to pass on this signal without a drain",
+        run_signal_name(s->request));
+}
+
+/* ---- signals for the command ---- */
+
+static enum run_meaning run_meaning_of(struct run_stop *s, struct run_signal signal)
+{
+    const int number = signal.number;
+    if (number == SIGTERM || number == SIGINT) {
+        return RUN_STOP;
+    }
+    if (number == 0 || signal.from_terminal) {
+        return RUN_NO_STOP;
+    }
+    if (s->stop_signal != 0) {
+        return number == s->stop_signal ? RUN_STOP : RUN_NO_STOP;
+    }
+    if (s->state != RUN_RUNNING) {
+        return number != s->request ? RUN_NO_STOP : s->is_tentative ? RUN_POSSIBLE_STOP : RUN_STOP;
+    }
+    if (!run_signal_is_ambiguous(number) || (s->survived & run_signal_bit(number)) != 0) {
+        return RUN_NO_STOP;
+    }
+    struct run_processes processes;
+    run_processes_read(&s->program.tree, &processes);
+    return run_signal_meaning(number, &processes);
+}
+
+/* Returns false for a copy of the last request. Each press of Ctrl-C is a request of its own. */
+static bool run_accept_request(struct run_stop *s, struct run_signal signal)
+{
+    const uint64_t now_ms = clock_mono_ms();
+    if (s->state != RUN_RUNNING && now_ms < s->request_ms + REPETITION_MS &&
+        !signal.from_terminal) {
+        return false;
+    }
+    s->request_ms = now_ms;
+    return true;
+}
+
+static void run_on_request(struct run_stop *s, struct run_signal signal, bool is_tentative)
+{
+    /* The first definite request replaces a tentative one, and does not shorten its drain. */
+    const bool replaces = s->state != RUN_RUNNING && s->is_tentative && !is_tentative;
+    if (replaces) {
+        s->request_ms = clock_mono_ms();
+    } else if (!run_accept_request(s, signal)) {
+        return;
+    }
+    s->request = signal.number;
+    s->is_tentative = is_tentative;
+    switch (s->state) {
+        case RUN_RUNNING:
+            run_begin_drain(s);
+            break;
+        case RUN_DRAINING:
+            if (!replaces) {
+                run_end_drain(s);
+            }
+            break;
+        case RUN_STOPPING:
+            run_signal_stop(s);
+            break;
+    }
+}
+
+static void run_on_signal(struct run_stop *s, struct run_signal signal)
+{
+    const enum run_meaning meaning = run_meaning_of(s, signal);
+    if (meaning != RUN_NO_STOP) {
+        run_on_request(s, signal, meaning == RUN_POSSIBLE_STOP);
+    } else if (signal.number == SIGQUIT || (signal.number == SIGWINCH && !signal.from_terminal)) {
+        /* They take the same path as after a drain. A thread dump must not end the JVM's script. */
+        const size_t count = s->signalled_count;
+        run_pass_through_wrapper(s, signal.number);
+        s->signalled_count = count; /* this was not their stop signal */
+    } else if (signal.number != 0) {
+        run_program_signal(&s->program, signal.number);
+    }
+}
+
+void run_stop_wait_for_exit(struct run_stop *s)
+{
+    while (s->program.tree.program > 0) {
+        if (s->state == RUN_DRAINING) {
+            run_continue_drain(s);
+        } else if (s->state == RUN_STOPPING && run_stop_is_survived(s)) {
+            run_resume(s);
+        }
+        const unsigned timeout_ms = s->state == RUN_DRAINING                      ? DRAIN_TICK_MS
+                                    : s->state == RUN_STOPPING && s->is_tentative ? SURVIVAL_TICK_MS
+                                                                                  : IDLE_TICK_MS;
+        run_on_signal(s, run_program_wait(&s->program, timeout_ms));
+    }
+    if (s->state == RUN_DRAINING) {
+        s->signal_ms = clock_mono_ms();
+        run_log(
+            "rollcall run: the program exited before the drain ended, so requests may have "
+            "failed; signal only this command, with KillMode=mixed under systemd");
+    }
+}
+
+bool run_stop_wait_for_request(struct run_stop *s, unsigned timeout_ms)
+{
+    const struct run_signal signal = run_program_wait(&s->program, timeout_ms);
+    return run_meaning_of(s, signal) == RUN_STOP && run_accept_request(s, signal);
+}

@@ -1,0 +1,55 @@
+/* Turns the signals for the command into a drain, followed by a signal for the program. */
+#ifndef CLI_RUN_RUN_STOP_H_
+#define CLI_RUN_RUN_STOP_H_
+
+#include "cli/run/run_process.h"
+#include "cli/run/run_program.h"
+#include "client/registration/supervision.h"
+
+enum run_state {
+    RUN_RUNNING,
+    RUN_DRAINING,
+    RUN_STOPPING /* the program has received its signal */
+};
+
+/* The caller zeroes it and sets the first group of fields. */
+struct run_stop {
+    struct run_program program;
+    struct supervision *supervision;
+    const char *address; /* of the instance; may be empty */
+    uint16_t port;
+    const char *drain; /* the text of drain_ms */
+    uint64_t drain_ms;
+    int stop_signal; /* from -stop-signal, or 0 */
+
+    enum run_state state;
+    /* These describe the current stop. */
+    int request;       /* the signal that has asked for it */
+    bool is_tentative; /* the program may survive that signal */
+    bool is_server;    /* the program holds the port itself, so it is not a wrapper */
+    pid_t signalled[RUN_PROCESSES_MAX]; /* the descendants that have received a signal */
+    size_t signalled_count;
+
+    /* private */
+    uint64_t request_ms; /* of the last request that was not a repetition */
+    uint64_t drain_start_ms;
+    uint64_t drain_end_ms;
+    uint64_t signal_ms;
+    bool is_confirmed;
+    bool was_listening; /* before the signal */
+    uint64_t survived;  /* the mask of the signals that the program has survived */
+};
+
+/* Handles signals until the program has exited. */
+void run_stop_wait_for_exit(struct run_stop *stop);
+
+/* Waits up to @timeout_ms after the program's exit. Returns true for a new request to stop. */
+bool run_stop_wait_for_request(struct run_stop *stop, unsigned timeout_ms);
+
+/* Sends @number to the descendant @pid, and adds that to stop->signalled if there is room. */
+void run_stop_signal_descendant(struct run_stop *stop, pid_t pid, int number);
+
+/* Returns true if the program, or its server, still listens long after a tentative request. */
+bool run_stop_is_survived(const struct run_stop *stop);
+
+#endif
