@@ -46,7 +46,7 @@ static int propose(struct reg_proposer *proposer, struct reg_proposal *p)
 static int probe(struct reg_prober *self, struct reg_probe_req *q)
 {
     (void)self;
-    (void)queue_push_reply(q->reply.to, &q->reply.link); /* it is open */
+    reg_reply_send(&q->reply);
     return 0;
 }
 

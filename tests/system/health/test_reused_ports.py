@@ -1,10 +1,17 @@
 """A failed check passes again only after the process that owns its instance has confirmed it."""
 
+import signal
+import socket
+import time
+
 import pytest
 
 from tests.support.harness import until
+from tests.system.cli.running import instances, listed, start, wait_listed
 from tests.system.client_agents.registrations import REGISTER, pretend_reboot, wait_connected
 from tests.system.health.probe_helpers import targets
+
+__all__ = ["start"]  # a fixture
 
 pytestmark = pytest.mark.ci
 
@@ -148,3 +155,27 @@ def test_older_server_keeps_no_program_critical(cluster, previous_binary, instan
     web.read(servers[1])
     web.fail_once()
     web.wait("passing")
+
+
+@pytest.mark.parametrize("has_agent", [False, True], ids=["server", "client agent"])
+def test_killed_command_does_not_return_with_another_program(server, client_agent, start, has_agent):
+    node = server(config=CONFIG)
+    agent = client_agent(node, config=CONFIG) if has_agent else node
+    run = start(agent, "-check-interval=1s", "-deregister-after=3s")
+    wait_listed(node)
+    run.kill()
+    until("the failure", lambda: not listed(node))
+    with socket.create_server(("", run.port)):
+        until("the removal", lambda: not instances(node))
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("has_agent", [False, True], ids=["server", "client agent"])
+def test_command_confirms_a_program_that_starts_slowly(server, client_agent, start, has_agent):
+    node = server()
+    run = start(client_agent(node) if has_agent else node, options=["late"])
+    until("the registration", lambda: instances(node))
+    time.sleep(13)  # the registration no longer counts as a confirmation
+    assert run.signals() == []
+    run.signal(signal.SIGUSR1)
+    wait_listed(node)
