@@ -158,7 +158,7 @@ def test_older_server_keeps_no_program_critical(cluster, previous_binary, instan
 
 
 @pytest.mark.parametrize("has_agent", [False, True], ids=["server", "client agent"])
-def test_killed_command_does_not_return_with_another_program(server, client_agent, start, has_agent):
+def test_killed_command_ignores_another_program(server, client_agent, start, has_agent):
     node = server(config=CONFIG)
     agent = client_agent(node, config=CONFIG) if has_agent else node
     run = start(agent, "-check-interval=1s", "-deregister-after=3s")
