@@ -5,16 +5,12 @@
  * A request is tentative if its signal stops only some programs, as SIGQUIT does. */
 #include "cli/run/run_stop.h"
 
-#include <sys/param.h>
-
 #include "base/clock.h"
 #include "cli/run/run_log.h"
 #include "cli/run/run_port.h"
 #include "cli/run/run_signals.h"
 
 enum {
-    /* Covers an election. With the default drain, it stays below Docker's 10 s before SIGKILL. */
-    CONFIRM_MAX_MS = 4000,
     /* A wrapper passes on a signal that has also reached its whole process group. */
     REPETITION_MS = 1000,
     SURVIVAL_MS = 5000,
@@ -85,8 +81,6 @@ static void run_signal_stop(struct run_stop *s)
 static void run_begin_drain(struct run_stop *s)
 {
     s->state = RUN_DRAINING;
-    s->drain_start_ms = clock_mono_ms();
-    s->drain_end_ms = s->drain_start_ms + MAX(s->drain_ms, CONFIRM_MAX_MS);
     s->is_confirmed = false;
 }
 
@@ -102,19 +96,17 @@ static void run_end_drain(struct run_stop *s)
     run_signal_stop(s);
 }
 
-/* The drain time starts when the removal from lookups is confirmed. */
 static void run_continue_drain(struct run_stop *s)
 {
-    const enum supervision_drain drain = supervision_drain(s->supervision);
-    const uint64_t now_ms = clock_mono_ms();
+    uint64_t end_ms = 0;
+    const enum supervision_drain drain = supervision_drain(s->supervision, s->drain_ms, &end_ms);
     if (drain == SUPERVISION_DRAIN_CONFIRMED && !s->is_confirmed) {
         s->is_confirmed = true;
-        s->drain_end_ms = MIN(now_ms, s->drain_start_ms + CONFIRM_MAX_MS) + s->drain_ms;
         run_log("rollcall run: draining for %.32s; a second signal skips the wait", s->drain);
     }
     if (drain == SUPERVISION_DRAIN_UNNECESSARY) {
         run_end_drain(s);
-    } else if (now_ms >= s->drain_end_ms) {
+    } else if (clock_mono_ms() >= end_ms) {
         if (!s->is_confirmed) {
             run_log(
                 "rollcall run: the registry did not confirm the removal from lookups; "

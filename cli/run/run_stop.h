@@ -32,8 +32,6 @@ struct run_stop {
 
     /* private */
     uint64_t request_ms; /* of the last request that was not a repetition */
-    uint64_t drain_start_ms;
-    uint64_t drain_end_ms;
     uint64_t signal_ms;
     bool is_confirmed;
     bool was_listening; /* before the signal */

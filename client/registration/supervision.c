@@ -55,7 +55,7 @@ void supervision_wait_registered(struct supervision *s, uint32_t wait_ms)
     (void)pthread_mutex_unlock(&l->lock);
 }
 
-enum supervision_drain supervision_drain(struct supervision *s)
+enum supervision_drain supervision_drain(struct supervision *s, uint64_t wait_ms, uint64_t *end_ms)
 {
     static const enum supervision_drain results[] = {
         [DRAIN_PENDING] = SUPERVISION_DRAIN_PENDING,
@@ -65,6 +65,7 @@ enum supervision_drain supervision_drain(struct supervision *s)
     (void)pthread_mutex_lock(&r->task.loop->lock);
     registration_notify(r, (struct registration_event){.type = EVENT_DRAIN});
     const enum supervision_drain drain = results[r->state.drain.progress];
+    *end_ms = registration_drain_end_ms(&r->state, wait_ms);
     (void)pthread_mutex_unlock(&r->task.loop->lock);
     return drain;
 }

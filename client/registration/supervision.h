@@ -39,8 +39,9 @@ int supervision_start(struct rollcall *client,
 void supervision_wait_registered(struct supervision *s, uint32_t wait_ms);
 
 /* Starts to take the instance out of lookups, unless that has begun, and returns the progress. The
- * instance stays registered, in maintenance mode. */
-enum supervision_drain supervision_drain(struct supervision *s);
+ * instance stays registered, in maintenance mode. *@end_ms becomes the monotonic time at which a
+ * drain of @wait_ms ends. */
+enum supervision_drain supervision_drain(struct supervision *s, uint64_t wait_ms, uint64_t *end_ms);
 
 /* Ends the drain, if there is one, and starts to return the instance to lookups. */
 void supervision_resume(struct supervision *s);

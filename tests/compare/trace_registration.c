@@ -11,14 +11,10 @@
 #include <string.h>
 #include <sys/param.h>
 
-#if __has_include("client/supervision.h")
-#include "client/supervision.h"
-#else
-#include "client/registration/supervision.h"
-#endif
 #include "base/net/drain_reason.h"
 #include "client/client.h"
 #include "client/ownership.h"
+#include "client/registration/supervision.h"
 
 #define PICK(array) (array)[pick(sizeof(array) / sizeof((array)[0]))]
 
@@ -301,7 +297,15 @@ static void program_act(unsigned stop_odds)
     } else if (world.supervision != NULL) {
         static bool is_draining;
         is_draining = is_draining || pick(stop_odds) == 0;
-        trace("drain %d", is_draining ? (int)supervision_drain(world.supervision) : -1);
+        uint64_t end_ms = 0;
+        if (is_draining) {
+            const int progress = (int)supervision_drain(world.supervision, 5000, &end_ms);
+            trace("drain %d until %llu", progress, (unsigned long long)end_ms);
+            is_draining = pick(10) > 0;
+        }
+        if (!is_draining) {
+            supervision_resume(world.supervision);
+        }
     } else if (world.is_leaving) {
         rollcall_deregister(world.registration);
     } else if (pick(6) == 0) {
