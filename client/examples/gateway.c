@@ -2,9 +2,9 @@
  *
  *     gateway --port 9000 hello other-service
  *
- * An instance that refuses the connection is passed over; which ones there are, the library knows,
- * also while no registry server answers. One request for each connection, bytes as they come, both
- * ways. */
+ * It reports each result to the library, which then avoids an instance that refuses connections or
+ * does not respond. While no registry server responds, it uses the last known instances. It routes
+ * only the first request of a connection. */
 #include <err.h>
 #include <getopt.h>
 #include <netdb.h>
@@ -30,7 +30,7 @@ static void refuse(int client, const char *status)
     char reply[256];
     int n = snprintf(reply, sizeof reply,
                      "HTTP/1.1 %s\r\nContent-Length: 0\r\nConnection: close\r\n\r\n", status);
-    (void)send(client, reply, (size_t)n, MSG_NOSIGNAL); /* who does not listen gets nothing */
+    (void)send(client, reply, (size_t)n, MSG_NOSIGNAL); /* The client may have disconnected. */
 }
 
 static int dial(const struct rollcall_instance *i)
@@ -51,36 +51,51 @@ static int dial(const struct rollcall_instance *i)
     return fd;
 }
 
-/* Returns a connection to the next instance that accepts one, or -1. After a reported failure, the
- * next pick returns another instance. */
-static int connect_to_instance(struct rollcall_discovery *d)
-{
-    const struct rollcall_instance *to;
-    int fd = -1;
-    for (int i = 0; i < TRIES && fd < 0 && rollcall_pick(d, &to, NULL) == 0; i++) {
-        fd = dial(to);
-        rollcall_report_call(to, fd >= 0);
-        rollcall_release(to);
-    }
-    return fd;
-}
-
-/* Hand on what comes from either side until the instance has said all. */
-static void relay(int client, int instance)
+/* Copies bytes in both directions until one side closes, or both are idle for QUIET_MS. Returns
+ * false if the instance has not responded although the client was still waiting. */
+static bool relay(int client, int instance)
 {
     struct pollfd p[2] = {{.fd = client, .events = POLLIN}, {.fd = instance, .events = POLLIN}};
     char bytes[16384];
+    bool has_responded = false;
     while (poll(p, 2, QUIET_MS) > 0) {
         for (int i = 0; i < 2; i++) {
-            ssize_t n = p[i].revents != 0 ? recv(p[i].fd, bytes, sizeof bytes, 0) : 0;
-            if (p[i].revents != 0 && n <= 0) {
-                return;
+            if (p[i].revents == 0) {
+                continue;
             }
-            if (n > 0 && send(p[1 - i].fd, bytes, (size_t)n, MSG_NOSIGNAL) != n) {
-                return;
+            ssize_t n = recv(p[i].fd, bytes, sizeof bytes, 0);
+            if (n <= 0) {
+                return has_responded || p[i].fd == client;
+            }
+            has_responded = has_responded || p[i].fd == instance;
+            if (send(p[1 - i].fd, bytes, (size_t)n, MSG_NOSIGNAL) != n) {
+                return has_responded;
             }
         }
     }
+    return has_responded;
+}
+
+/* Forwards a request to the next instance that accepts a connection, and reports the result. After
+ * a reported failure, the next pick returns another instance. A request is never sent twice. */
+static void forward(struct rollcall_discovery *d, int client, const char *head, ssize_t size)
+{
+    const struct rollcall_instance *to;
+    for (int i = 0; i < TRIES && rollcall_pick(d, &to, NULL) == 0; i++) {
+        const int fd = dial(to);
+        const bool succeeded =
+            fd >= 0 && send(fd, head, (size_t)size, MSG_NOSIGNAL) == size && relay(client, fd);
+        rollcall_report_call(to, succeeded);
+        rollcall_release(to);
+        if (fd >= 0) {
+            if (!succeeded) {
+                refuse(client, "502 Bad Gateway");
+            }
+            close(fd);
+            return;
+        }
+    }
+    refuse(client, "503 Service Unavailable");
 }
 
 static void handle(struct gateway *g, int client)
@@ -95,15 +110,7 @@ static void handle(struct gateway *g, int client)
     }
     for (size_t i = 0; g->names[i] != NULL; i++) {
         if (strcmp(g->names[i], name) == 0) {
-            int instance = connect_to_instance(g->services[i]);
-            if (instance < 0) {
-                refuse(client, "503 Service Unavailable");
-                return;
-            }
-            if (send(instance, head, (size_t)n, MSG_NOSIGNAL) == n) {
-                relay(client, instance);
-            }
-            close(instance);
+            forward(g->services[i], client, head, n);
             return;
         }
     }
@@ -125,7 +132,7 @@ static void *serve(void *arg)
     return NULL;
 }
 
-/* Nobody but this machine can connect to a loopback @address. */
+/* Returns a listening socket, or exits. Only this machine can connect to a loopback @address. */
 static int listen_on(const char *address, uint16_t port)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -186,6 +193,6 @@ int main(int argc, char **argv)
             errx(1, "cannot start a thread");
         }
     }
-    serve(&g); /* until it is killed: there is nothing to take back */
+    serve(&g); /* The gateway is not registered, so a signal may kill it. */
     return 0;
 }

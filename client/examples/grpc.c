@@ -3,7 +3,8 @@
  *
  *     grpc --port 9101
  *
- * A few threads serve one connection each. Ctrl-C deregisters it before it ends. */
+ * Each of its threads serves one connection at a time. On SIGTERM or SIGINT, it drains and
+ * deregisters. */
 #include <err.h>
 #include <getopt.h>
 #include <netdb.h>
@@ -17,7 +18,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-enum { THREADS = 8 };
+enum { THREADS = 8, DRAIN_MS = 3000 };
 
 static nghttp2_nv field(const char *name, const char *value)
 {
@@ -128,7 +129,7 @@ static void *serve(void *arg)
     return NULL;
 }
 
-/* Nobody but this machine can connect to a loopback @address. */
+/* Returns a listening socket, or exits. Only this machine can connect to a loopback @address. */
 static int listen_on(const char *address, uint16_t port)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -152,7 +153,7 @@ int main(int argc, char **argv)
 {
     uint16_t port = 9101;
     const char *address = "127.0.0.1";
-    const char *own = NULL; /* where it listens, if others reach it by another address */
+    const char *own = NULL; /* the listen address, if it differs from the advertised one */
     for (int i = 1; i < argc; i += 2) {
         if (i + 1 < argc && strcmp(argv[i], "--port") == 0) {
             port = (uint16_t)atoi(argv[i + 1]);
@@ -168,7 +169,7 @@ int main(int argc, char **argv)
             return strcmp(argv[i], "--help") == 0 ? 0 : 2;
         }
     }
-    sigset_t end; /* the main thread waits for these; all others are left alone */
+    sigset_t end; /* All threads block these signals, and the main thread waits for them. */
     sigemptyset(&end);
     sigaddset(&end, SIGINT);
     sigaddset(&end, SIGTERM);
@@ -189,12 +190,17 @@ int main(int argc, char **argv)
                                         .grpc = "/",
                                         .interval_ms = 2000};
     struct rollcall *c;
+    struct rollcall_registration *r;
     struct rollcall_error e;
-    if (rollcall_new(NULL, &c, &e) != 0 || rollcall_register(c, &me, NULL, &e) != 0) {
+    if (rollcall_new(NULL, &c, &e) != 0 || rollcall_register(c, &me, &r, &e) != 0) {
         errx(1, "%s", e.text);
     }
     int signal;
     sigwait(&end, &signal);
-    rollcall_free(c); /* takes it out of the registry */
+    rollcall_drain(r, DRAIN_MS); /* The threads keep serving meanwhile. */
+    if (rollcall_drained(r, UINT32_MAX, &e) != 0) {
+        warnx("%s", e.text);
+    }
+    rollcall_free(c); /* This deregisters the instance. */
     return 0;
 }

@@ -2,14 +2,15 @@
  *
  *     hello --port 9001
  *
- * It greets who asks GET /hello/<name>. A few threads answer one connection after the other; the
- * library needs nothing from them. Ctrl-C deregisters it before it ends. */
+ * It responds to GET /hello/<name>. Each of its threads serves one connection at a time. On SIGTERM
+ * or SIGINT, it drains, deregisters, and finishes its running requests. */
 #include <err.h>
 #include <getopt.h>
 #include <netdb.h>
 #include <pthread.h>
 #include <rollcall.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +23,7 @@ enum { THREADS = 8, REQUEST_MAX = 8192 };
 struct hello {
     int listener;
     const char *id;
+    atomic_bool is_stopping;
 };
 
 /* Returns true if the connection stays open. That of a health check does, so that a registry with
@@ -33,7 +35,7 @@ static bool answer(int fd, const char *id)
     while (len < REQUEST_MAX) {
         ssize_t n = recv(fd, request + len, REQUEST_MAX - len, 0);
         if (n <= 0) {
-            return false; /* gone, or too slow */
+            return false; /* The client has closed the connection, or is too slow. */
         }
         len += (size_t)n;
         request[len] = '\0';
@@ -57,19 +59,19 @@ static bool answer(int fd, const char *id)
                      "HTTP/1.1 %s\r\nContent-Type: text/plain\r\nContent-Length: %zu\r\n"
                      "Connection: %s\r\n\r\n%s",
                      status, strlen(body), stays_open ? "keep-alive" : "close", body);
-    (void)send(fd, reply, (size_t)n, MSG_NOSIGNAL); /* who does not listen gets nothing */
+    (void)send(fd, reply, (size_t)n, MSG_NOSIGNAL); /* The client may have disconnected. */
     return stays_open;
 }
 
 static void *serve(void *arg)
 {
     const struct hello *h = arg;
-    for (;;) {
+    while (!h->is_stopping) {
         const struct timeval limit = {.tv_sec = 5};
         int fd = accept(h->listener, NULL, NULL);
         if (fd >= 0) {
             setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
-            while (answer(fd, h->id)) {
+            while (answer(fd, h->id) && !h->is_stopping) {
             }
             close(fd);
         }
@@ -77,7 +79,7 @@ static void *serve(void *arg)
     return NULL;
 }
 
-/* Nobody but this machine can connect to a loopback @address. */
+/* Returns a listening socket, or exits. Only this machine can connect to a loopback @address. */
 static int listen_on(const char *address, uint16_t port)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
@@ -104,14 +106,14 @@ static void log_line(void *arg, const char *line)
 
 int main(int argc, char **argv)
 {
-    static const struct option options[] = {{"port", required_argument, NULL, 'p'},
-                                            {"address", required_argument, NULL, 'a'},
-                                            {"listen", required_argument, NULL, 'l'},
-                                            {"help", no_argument, NULL, 'h'},
-                                            {NULL, 0, NULL, 0}};
+    static const struct option options[] = {
+        {"port", required_argument, NULL, 'p'},   {"address", required_argument, NULL, 'a'},
+        {"listen", required_argument, NULL, 'l'}, {"drain-ms", required_argument, NULL, 'd'},
+        {"help", no_argument, NULL, 'h'},         {NULL, 0, NULL, 0}};
     uint16_t port = 9001;
+    uint32_t drain_ms = 3000;
     const char *address = "127.0.0.1";
-    const char *own = NULL; /* where it listens, if others reach it by another address */
+    const char *own = NULL; /* the listen address, if it differs from the advertised one */
     for (int o; (o = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         if (o == 'p') {
             port = (uint16_t)atoi(optarg);
@@ -119,15 +121,18 @@ int main(int argc, char **argv)
             address = optarg;
         } else if (o == 'l') {
             own = optarg;
+        } else if (o == 'd') {
+            drain_ms = (uint32_t)atoi(optarg);
         } else {
             printf(
                 "usage: hello [--port 9001] [--address ADVERTISED-ADDRESS] [--listen ADDRESS]\n"
+                "             [--drain-ms 3000]\n"
                 "Without --address, only this machine can reach the service.\n"
                 "The registry: CONSUL_HTTP_ADDR=host:port,host:port (127.0.0.1:8500)\n");
             return o == 'h' ? 0 : 2;
         }
     }
-    sigset_t end; /* the main thread waits for these; all others are left alone */
+    sigset_t end; /* All threads block these signals, and the main thread waits for them. */
     sigemptyset(&end);
     sigaddset(&end, SIGINT);
     sigaddset(&end, SIGTERM);
@@ -136,9 +141,9 @@ int main(int argc, char **argv)
     char id[32];
     snprintf(id, sizeof id, "hello-%u", port);
     struct hello h = {.listener = listen_on(own != NULL ? own : address, port), .id = id};
+    pthread_t threads[THREADS];
     for (int i = 0; i < THREADS; i++) {
-        pthread_t t;
-        if (pthread_create(&t, NULL, serve, &h) != 0) {
+        if (pthread_create(&threads[i], NULL, serve, &h) != 0) {
             errx(1, "cannot start a thread");
         }
     }
@@ -156,13 +161,22 @@ int main(int argc, char **argv)
         .routes = (const char *const[]){"hello GET /hello/{name} auth=none", NULL},
     };
     struct rollcall *c;
+    struct rollcall_registration *r;
     struct rollcall_error e;
-    if (rollcall_new(&how, &c, &e) != 0 || rollcall_register(c, &me, NULL, &e) != 0) {
+    if (rollcall_new(&how, &c, &e) != 0 || rollcall_register(c, &me, &r, &e) != 0) {
         errx(1, "%s", e.text);
     }
     int signal;
     sigwait(&end, &signal);
-    rollcall_free(c); /* takes it out of the registry */
-    sleep(3);         /* for those who found it just before, on a busy machine, too */
+    rollcall_drain(r, drain_ms); /* The threads keep serving meanwhile. */
+    if (rollcall_drained(r, UINT32_MAX, &e) != 0) {
+        warnx("%s", e.text);
+    }
+    rollcall_free(c); /* This deregisters the instance. */
+    h.is_stopping = true;
+    shutdown(h.listener, SHUT_RDWR); /* This closes the port, and interrupts accept(). */
+    for (int i = 0; i < THREADS; i++) {
+        pthread_join(threads[i], NULL);
+    }
     return 0;
 }
