@@ -202,9 +202,9 @@ $(B)/librollcall.a: $(CLIENT_OBJS)
 	$(Q)rm -f $@ && ar rcs $@ $(B)/client/rollcall.o
 $(B)/examples/%: client/examples/%.c client/rollcall.h $(B)/librollcall.a
 	@mkdir -p $(@D)
-	$(Q)$(CC) -std=c11 -D_GNU_SOURCE $(WARN) -O2 -g -Iclient -o $@ $< $(B)/librollcall.a $(CLIENT_LIBS) -lnghttp2
+	$(Q)$(CC) -std=c11 -D_GNU_SOURCE $(WARN) -O2 -g -Iclient -o $@ $< $(B)/librollcall.a $(CLIENT_LIBS) -lnghttp2 -luv
 
-$(B)/client-worker $(B)/client-lifecycle: $(B)/client-%: tests/system/client/%.c client/rollcall.h $(B)/librollcall.a
+$(B)/client-worker $(B)/client-lifecycle $(B)/client-caller: $(B)/client-%: tests/system/client/%.c client/rollcall.h $(B)/librollcall.a
 	$(Q)$(CC) -std=c11 -D_GNU_SOURCE $(WARN) -O2 -g -Iclient -o $@ $< $(B)/librollcall.a $(CLIENT_LIBS)
 
 $(B)/bench-pick: tests/bench/pick.c client/rollcall.h $(B)/$(CLIENT_SO)

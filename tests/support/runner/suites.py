@@ -48,7 +48,7 @@ LARGE_SUITES = set(re.findall(r"^\w\S*", LARGE_LIST.read_text(), re.MULTILINE))
 BUILDS = {
     "program": "{tree}/rollcall",
     "release": "{bin}",
-    "client": "client build/client-worker build/client-lifecycle",
+    "client": "client build/client-worker build/client-lifecycle build/client-caller",
     "tools": "build/rollcall build/bench-load build/bench-pick build/dns-flood build/light-agents",
     "unit": "unit-bins UNIT_TREE={tree_name}",
     "optimized-unit": f"unit-bins UNIT_TREE=obj TEST='{' '.join(sorted(LARGE_SUITES))}'",
