@@ -31,7 +31,8 @@ pytestmark = [pytest.mark.long, pytest.mark.release, pytest.mark.downloads]
 
 SHARED_PAGE = ROOT / "docs/quickstarts/README.md"
 TUTORIAL = ROOT / "docs/tutorials/production-cluster.md"
-TLS_HEADINGS = {"python": "Python", "go": "Go", "java": "Java", "node": "Node.js"}
+TLS_HEADINGS = {"c": "C", "python": "Python", "go": "Go", "java": "Java", "node": "Node.js"}
+LIBRARY_PREFIX = ROOT / "build/quickstarts/librollcall"
 TLS_HOST = "10.0.0.1"  # the tutorial's first server
 TERMINAL = re.compile(r"(.*?) +# terminal \d")
 TIMEOUT_S = 120  # for a JVM's start on a busy machine
@@ -50,6 +51,17 @@ ENVIRONMENT = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}
 def go_version(text):
     """Return the first Go version in a text, as a list of numbers."""
     return [int(part) for part in re.search(r"[Gg]o ?(1(\.\d+)+)", text)[1].split(".")]
+
+
+def install_library():
+    """Install librollcall in build/. Return the variables with which `cc` links to it there."""
+    # With a DESTDIR, make does not update the machine's cache of libraries.
+    make = ["make", "-s", "install-client", "DESTDIR=/", f"PREFIX={LIBRARY_PREFIX}"]
+    subprocess.run(make, cwd=ROOT, check=True)
+    return {
+        "PKG_CONFIG_PATH": f"{LIBRARY_PREFIX}/lib/pkgconfig",
+        "LD_RUN_PATH": f"{LIBRARY_PREFIX}/lib",
+    }
 
 
 class Quickstart:
@@ -81,6 +93,9 @@ class Quickstart:
             installed = subprocess.check_output(["go", "version"], text=True)
             if go_version(installed) < go_version(self.text):
                 pytest.skip("Go is too old for the client")
+        env = {**os.environ, "GOTOOLCHAIN": "local", "GOFLAGS": "-buildvcs=false"}
+        if program == "cc":
+            env |= install_library()
         digest = hashlib.sha256(repr((self.files, self.install_script)).encode()).hexdigest()
         marker = self.directory / "installed"
         if marker.exists() and marker.read_text() == digest:
@@ -92,7 +107,7 @@ class Quickstart:
         result = subprocess.run(
             ["bash", "-ec", self.install_script],
             cwd=self.directory,
-            env={**os.environ, "GOTOOLCHAIN": "local", "GOFLAGS": "-buildvcs=false"},
+            env=env,
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,
@@ -206,10 +221,10 @@ def is_listening():
 
 
 @contextlib.contextmanager
-def running_request(stock):
+def running_request(stock, send=None):
     """Keep a request to `orders` waiting for `stock` during the block. It must then succeed."""
     with ThreadPoolExecutor(1) as pool:
-        response = pool.submit(get_orders)
+        response = pool.submit(send or get_orders)
         connection, _ = stock.accept()
         with connection, connection.makefile("rb") as lines:
             assert lines.readline() == b"GET /count HTTP/1.1\r\n"
@@ -224,6 +239,11 @@ def get_orders():
     return request(ADDRESS[1], "GET", "/orders", timeout_s=30, host=ADDRESS[0])
 
 
+def get_orders_after_discovery():
+    """librollcall watches `stock` in the background, so it learns of a new instance later."""
+    return until("a call to stock", lambda: (response := get_orders())[0] != 503 and response)
+
+
 def create_orders_token(node):
     """Run the command in the section "Create a token", and return the token's secret."""
     command = re.search(r"^rollcall (acl token create [^#]*)", SHARED_PAGE.read_text(), re.M)[1]
@@ -234,6 +254,7 @@ def test_life_cycle_with_acls(quickstart, server, tmp_path):
     node = server(acl=True, config=FAST_RAFT)
     orders = quickstart.program(node, create_orders_token(node), tmp_path / "orders.log")
     target = "{}:{}".format(*ADDRESS)
+    is_c = quickstart.language == "c"
 
     def healthy():
         return node.get("/v1/health/service/orders?passing")
@@ -258,13 +279,17 @@ def test_life_cycle_with_acls(quickstart, server, tmp_path):
 
     def drain(number):
         orders.process.send_signal(number)
-        until("orders to deregister", lambda: not node.get("/v1/health/service/orders"))
+        if is_c:  # The library drains in maintenance mode, and deregisters last.
+            until("orders to leave lookups", lambda: not healthy())
+        else:
+            until("orders to deregister", lambda: not node.get("/v1/health/service/orders"))
         assert not gateway_uses_instance()
-        # This request starts after the deregistration, and is still running when the port closes.
+        # This request starts during the drain, and is still running when the port closes.
         with running_request(stock):
             assert is_listening()
             until("the port to close", lambda: not is_listening())
         assert orders.process.wait(TIMEOUT_S) == EXIT_STATUS.get((quickstart.language, number), 0)
+        assert not node.get("/v1/health/service/orders")
 
     with socket.create_server(("127.0.0.1", 0)) as stock, contextlib.closing(orders):
         stock.settimeout(30)
@@ -280,7 +305,7 @@ def test_life_cycle_with_acls(quickstart, server, tmp_path):
         register_stock("critical")
         assert get_orders() == (503, b"stock is unavailable\n")
         register_stock("passing")
-        with running_request(stock):
+        with running_request(stock, get_orders_after_discovery if is_c else get_orders):
             pass
 
         drain(signal.SIGTERM)
@@ -291,6 +316,24 @@ def test_life_cycle_with_acls(quickstart, server, tmp_path):
         assert not gateway_uses_instance()
         assert start() == first_id
         drain(signal.SIGINT)
+
+
+@pytest.mark.parametrize("quickstart", ["docs/quickstarts/c.md"], ids=["c"], indirect=True)
+def test_failed_call_is_retried(quickstart, node, tmp_path):
+    orders = quickstart.program(node, "", tmp_path / "orders.log")
+    with socket.create_server(("127.0.0.1", 0)) as stock, contextlib.closing(orders):
+        stock.settimeout(30)
+        port = stock.getsockname()[1]
+        # Nothing listens on 127.0.0.3. Without a failure report, each retry would go there too.
+        for address, weight in (("127.0.0.1", 1), ("127.0.0.3", 1000)):
+            service = {"Name": "stock", "ID": address, "Address": address, "Port": port}
+            service["Weights"] = {"Passing": weight, "Warning": 1}
+            node.put("/v1/agent/service/register", service)
+        orders.start()
+        until("orders to pass", lambda: node.get("/v1/health/service/orders?passing"), TIMEOUT_S)
+        for _ in range(10):
+            with running_request(stock):
+                pass
 
 
 def test_refused_registration(quickstart, server, tmp_path):

@@ -10,9 +10,9 @@ MARKERS = ("run", "ctrl-c", "on", "copy", "install")
 MARKER_START = rf"<!-- (skip|{'|'.join(MARKERS)}): "
 PRINTS = re.compile(r"\s+# prints (.*)$")
 PLACEHOLDER = re.compile(r"<([A-Z][\w-]+)>")
-# These pages download their clients, which a throwaway machine cannot do.
+# These pages run commands during a drain, and most download their clients.
 # tests/interop/clients/test_quickstarts.py runs them instead of test_pages.py.
-QUICKSTARTS = [f"docs/quickstarts/{name}.md" for name in ("python", "go", "java", "node")]
+QUICKSTARTS = [f"docs/quickstarts/{name}.md" for name in ("c", "python", "go", "java", "node")]
 
 
 class PageError(Exception):

@@ -14,7 +14,7 @@ from tests.system.docs.page import PLACEHOLDER, PageError
 
 LONG_RUNNING = re.compile(
     r"make run|python3 -m http\.server|(build/)?rollcall agent (?!.*&$)|build/examples/|"
-    r"\./hello$|build/rollcall run |"
+    r"build/rollcall run |"
     r"rollcall routes render -watch|rollcall monitor|haproxy -W|caddy run|.*\.consul_stand_in ",
     re.DOTALL,
 )

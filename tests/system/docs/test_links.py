@@ -7,6 +7,7 @@ import re
 import pytest
 
 from tests.support.harness import ROOT
+from tests.system.docs.page import parse
 
 pytestmark = pytest.mark.ci
 
@@ -58,6 +59,11 @@ def exists(name, source, files):
     return any(fnmatch.filter(files, pattern) for pattern in patterns)
 
 
+def is_created_by(page, name):
+    """Return whether the page tells its reader to create the file."""
+    return any(block.path == name for block in parse(read(page)))
+
+
 def test_links_lead_to_existing_files_and_headings(files):
     errors = []
     for page in fnmatch.filter(files, "*.md"):
@@ -84,7 +90,7 @@ def test_files_named_in_pages_exist(files):
         f"{page}: {name} does not exist"
         for page in fnmatch.filter(files, "*.md")
         for name in sorted(set(FILE_IN_PAGE.findall(read(page))))
-        if not exists(name, page, files)
+        if not exists(name, page, files) and not is_created_by(page, name)
     ]
     assert not errors, "\n".join(errors)
 

@@ -4,7 +4,7 @@ import pytest
 
 from tests.support.harness import ROOT
 from tests.system.docs.page import QUICKSTARTS, all_pages, parse
-from tests.system.docs.page_runner import run_page
+from tests.system.docs.page_runner import check_syntax, run_page
 
 pytestmark = [pytest.mark.ci, pytest.mark.release, pytest.mark.parallel(4)]
 
@@ -59,6 +59,12 @@ def scheduled_pages():
 def test_page(binary, page):
     if reason := run_page(binary, page, (ROOT / page).read_text()):
         pytest.skip(reason)
+
+
+def test_c_quickstart_compiles(binary):
+    blocks = parse((ROOT / "docs/quickstarts/c.md").read_text())
+    [program] = [block for block in blocks if block.kind == "c"]
+    check_syntax(binary, program)
 
 
 @pytest.mark.parametrize("reason", SKIPPED_BLOCKS)
