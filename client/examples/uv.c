@@ -357,7 +357,7 @@ int main(int argc, char **argv)
         .size = sizeof me, .name = "front", .address = "127.0.0.1", .port = 9201, .ttl_ms = 15000};
     for (int i = 1; i < argc; i += 2) {
         if (i + 1 < argc && strcmp(argv[i], "--port") == 0) {
-            me.port = (uint16_t)atoi(argv[i + 1]);
+            me.port = (uint16_t)strtoul(argv[i + 1], NULL, 10);
         } else if (i + 1 < argc && strcmp(argv[i], "--address") == 0) {
             me.address = argv[i + 1];
         } else {
@@ -372,7 +372,7 @@ int main(int argc, char **argv)
     uv_signal_t sigterm, sigint;
     handle_signal(loop, &sigterm, SIGTERM);
     handle_signal(loop, &sigint, SIGINT);
-    signal(SIGPIPE, SIG_IGN);
+    (void)signal(SIGPIPE, SIG_IGN); /* It fails only for an invalid signal. */
     listen_on(loop, me.address, me.port);
 
     /* None of these calls waits for a server. */

@@ -73,7 +73,8 @@ static bool call(int fd, const struct rollcall_instance *i)
         size += n > 0 ? (size_t)n : 0;
     } while (n > 0);
     char greeting[64];
-    snprintf(greeting, sizeof greeting, "Hello, you! I am hello-%u.\n", i->port);
+    (void)snprintf(greeting, sizeof greeting, "Hello, you! I am hello-%u.\n",
+                   i->port); /* It fits. */
     return n == 0 && strstr(response, greeting) != NULL;
 }
 
@@ -99,6 +100,9 @@ static void send_request(void)
     }
     struct counts *of = counts_of(i->port);
     const int fd = socket(AF_INET, SOCK_STREAM | SOCK_NONBLOCK, 0);
+    if (fd < 0) {
+        err(1, "cannot create a socket");
+    }
     if (call(fd, i)) {
         rollcall_report_call(i, true);
         of->succeeded++;
@@ -119,7 +123,9 @@ static void *send_requests(void *arg)
         const unsigned n = next_request++;
         const struct timespec due = {.tv_sec = start.tv_sec + 1 + n / RATE,
                                      .tv_nsec = n % RATE * (1000000000L / RATE)};
-        clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &due, NULL);
+        if (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &due, NULL) != 0) {
+            errx(1, "cannot wait for the next request");
+        }
         send_request();
     }
     return arg;
@@ -133,7 +139,9 @@ static void print_counts(void)
                counts[n].port, counts[n].succeeded, counts[n].failed_early, counts[n].failed_late);
     }
     puts("}");
-    fflush(stdout);
+    if (fflush(stdout) != 0) {
+        err(1, "cannot print the counts");
+    }
 }
 
 int main(int argc, char **argv)
@@ -151,7 +159,9 @@ int main(int argc, char **argv)
         rollcall_discovered(hello, 30000, &e) != 0) {
         errx(1, "%s", e.text);
     }
-    clock_gettime(CLOCK_MONOTONIC, &start);
+    if (clock_gettime(CLOCK_MONOTONIC, &start) != 0) {
+        err(1, "cannot read the clock");
+    }
     pthread_t threads[THREADS];
     for (int n = 0; n < THREADS; n++) {
         if (pthread_create(&threads[n], NULL, send_requests, NULL) != 0) {
