@@ -163,10 +163,27 @@ static void on_live_checks_for_id(struct api_req *r, struct reg_probe_req *live)
     }
 }
 
+/* Every process polls its instance, so it gets no live results, which cost time for each check of
+ * this node. Before it deregisters, it must see a maintenance that another server has just begun.
+ */
+static void service_health_for_owner(struct api_req *r)
+{
+    struct reg_client *client = r->server->client;
+    struct reg_probe_req none = {.op = REG_PROBE_REQ_LIVE};
+    if (api_flag(r, "consistent") && !r->has_passed_barrier &&
+        (client == NULL || client->status(client).connected)) {
+        ownership_try_barrier(r, service_health_for_owner);
+    } else {
+        on_live_checks_for_id(r, &none);
+    }
+}
+
 void agent_health_by_id(struct api_req *r)
 {
     if (r->tail.len == 0) {
         api_reply_error(r, 500, "Missing serviceID");
+    } else if (api_value(r, "owner").len > 0) {
+        service_health_for_owner(r);
     } else {
         live_checks_request(r, on_live_checks_for_id);
     }

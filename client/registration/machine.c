@@ -23,7 +23,8 @@ static bool machine_needs_checks(const struct transition *t)
     if (s->phase == REGISTRATION_STANDBY) {
         return t->policy->ttl_ms != 0;
     }
-    if (s->phase != REGISTRATION_PRESENT || s->had_drain || t->event->has_lost_address) {
+    if (s->phase != REGISTRATION_PRESENT || s->had_drain || s->has_old_checks ||
+        t->event->has_lost_address) {
         return true;
     }
     const uint64_t start_ms = transition_has_passed(t) ? SETTLE_MS : STARTUP_MAX_MS;
@@ -80,6 +81,10 @@ static void machine_on_due(struct transition *t)
 {
     struct registration_state *s = t->state;
     const enum registration_request request = machine_select(t);
+    if (s->next == SEND_REMOVE_FORMER && request != SEND_REMOVE_FORMER) {
+        s->former_server = 0; /* no name has that server's address any more */
+    }
+    s->drain.is_own = request == SEND_BEGIN_DRAIN || (s->drain.is_own && request != SEND_END_DRAIN);
     s->next = SEND_NOTHING;
     s->sent.request = request;
     s->sent.phase = s->phase;
@@ -111,7 +116,8 @@ static uint32_t machine_backoff_max_ms(const struct transition *t)
 static void machine_on_failure(struct transition *t)
 {
     struct registration_state *s = t->state;
-    const bool has_heartbeats = s->phase == REGISTRATION_PRESENT && t->policy->ttl_ms != 0;
+    const bool has_heartbeats = s->phase == REGISTRATION_PRESENT && t->policy->ttl_ms != 0 &&
+                                s->sent.request != SEND_READ_HOST;
     s->next = has_heartbeats ? SEND_HEARTBEAT : SEND_NOTHING;
     t->action.resets_backoff = s->sent.request == SEND_REMOVE_FORMER;
     const uint64_t due_ms = t->action.resets_backoff ? t->now_ms + RETRY_MS : t->event->deadline_ms;

@@ -40,6 +40,7 @@ enum registration_request {
     SEND_REMOVE_FORMER, /* deregisters the entry that is bound to a former server */
     SEND_REMOVE_MOVED,  /* deregisters the instance at an address that the host has lost */
     SEND_HAND_BACK,     /* returns the instance to a predecessor that still runs */
+    SEND_RELEASE,       /* lets any other process take over an instance that stays registered */
     SEND_DEREGISTER
 };
 
@@ -177,12 +178,14 @@ struct registration_state {
     struct {
         enum registration_drain progress;
         uint64_t started_ms, confirmed_ms;
+        bool is_own; /* this process has begun the drain that the instance may still have */
     } drain;
     enum registration_health health;
     enum registration_predecessor predecessor;
     bool was_registered; /* at its current address */
     bool is_refused;
     bool may_have_been_listed;
+    bool has_old_checks; /* the registration kept a maintenance, and so did not replace checks */
     bool had_drain, had_maintenance; /* in the last read of the checks */
     uint64_t registered_ms;
     uint64_t checks_read_ms;

@@ -95,7 +95,8 @@ static inline void transition_move(struct transition *t)
         t->state->predecessor = PREDECESSOR_NONE;
     }
     t->action.notice = NOTICE_ADDRESS_LOST;
-    transition_wait(t, 0);
+    /* The pause prevents a busy loop if no detected address lasts. */
+    t->action.due_ms = MAX(t->now_ms, t->state->registered_ms + RETRY_MS);
 }
 
 /* Records that lookups omit the instance, and watches that they continue to. */

@@ -20,7 +20,8 @@ static enum ownership read_owner(const struct transition *t)
     if (owner == OWNERSHIP_UNSTAMPED) {
         /* An older library has replaced the instance. A present process keeps sending heartbeats,
          * because the change may also be an operator's. */
-        const bool yields = s->phase == REGISTRATION_STANDBY || s->phase == REGISTRATION_LEAVING;
+        const bool yields = s->phase == REGISTRATION_STANDBY || s->phase == REGISTRATION_LEAVING ||
+                            (s->phase == REGISTRATION_DRAINING && !t->policy->is_supervised);
         return yields ? OWNERSHIP_LATER : OWNERSHIP_UNKNOWN;
     }
     if (owner == OWNERSHIP_HANDED_BACK) { /* a process that stops does not register it again */
@@ -46,6 +47,16 @@ static void read_while_placing(struct transition *t, enum ownership owner)
     const bool removes =
         is_stale && !s->listing.has_maintenance && s->predecessor != PREDECESSOR_REMOVED;
     transition_continue(t, removes ? SEND_REMOVE_STALE : SEND_REGISTER);
+}
+
+/* Replaces another process's registration. Only the checks show a maintenance that must be kept. */
+static void read_replace(struct transition *t, enum registration_notice reason)
+{
+    struct registration_state *s = t->state;
+    transition_claim(t, reason);
+    if (s->listing.owner != OWNERSHIP_UNKNOWN && !s->listing.has_checks) {
+        s->next = SEND_NOTHING;
+    }
 }
 
 static void read_successor(struct transition *t)
@@ -128,7 +139,7 @@ static void read_while_present(struct transition *t,
 {
     struct registration_state *s = t->state;
     if (owner == OWNERSHIP_EARLIER) {
-        transition_claim(t, NOTICE_OVERWRITTEN);
+        read_replace(t, NOTICE_OVERWRITTEN);
     } else if (result != RESULT_ACCEPTED && t->policy->ttl_ms != 0) {
         transition_continue(t, SEND_HEARTBEAT); /* it also shows whether the instance exists */
     } else if (result == RESULT_UNKNOWN) {
@@ -140,6 +151,8 @@ static void read_while_present(struct transition *t,
         transition_continue(t, SEND_RENEW_TOKEN);
     } else if (s->listing.has_drain) { /* a predecessor's, or one that the program has survived */
         transition_continue(t, SEND_END_DRAIN);
+    } else if (s->has_old_checks && s->listing.has_checks && !s->listing.has_maintenance) {
+        transition_continue(t, SEND_REGISTER);
     } else {
         read_own_instance(t);
     }
@@ -157,7 +170,7 @@ static void read_own_while_draining(struct transition *t)
     const struct registration_listing *listing = &s->listing;
     if (s->drain.progress != DRAIN_PENDING && (listing->has_drain || listing->has_maintenance)) {
         transition_confirm_drain(t);
-        if (read_needs_heartbeat(t)) {
+        if (read_needs_heartbeat(t) && !s->sent.has_lost_address) {
             transition_continue(t, SEND_HEARTBEAT);
         }
         return;
@@ -167,6 +180,15 @@ static void read_own_while_draining(struct transition *t)
         s->drain.progress = DRAIN_UNNECESSARY; /* but the checks could still start to pass */
     }
     transition_continue(t, listing->has_maintenance ? SEND_CONFIRM_DRAIN : SEND_BEGIN_DRAIN);
+}
+
+/* Returns true if a successor has inherited this process's drain. A 0.3.0 library would keep it.
+ * `rollcall run` drains an instance without a stamp as its own. */
+static bool read_shows_inherited_drain(const struct transition *t, enum ownership owner)
+{
+    const struct registration_state *s = t->state;
+    const bool is_own = t->policy->is_supervised && s->listing.owner == OWNERSHIP_UNSTAMPED;
+    return owner == OWNERSHIP_LATER && !is_own && s->drain.is_own && s->listing.has_drain;
 }
 
 static void read_while_draining(struct transition *t,
@@ -186,6 +208,9 @@ static void read_while_draining(struct transition *t,
             t->action.notice = NOTICE_TAKEN_OVER_IN_DRAIN;
         }
         transition_confirm_drain(t);
+        if (read_shows_inherited_drain(t, owner)) {
+            transition_continue(t, SEND_END_DRAIN);
+        }
     } else {
         read_own_while_draining(t);
     }
@@ -193,12 +218,16 @@ static void read_while_draining(struct transition *t,
 
 static void read_while_leaving(struct transition *t, enum ownership owner)
 {
-    if (owner == OWNERSHIP_EARLIER || owner == OWNERSHIP_LATER) {
+    if (read_shows_inherited_drain(t, owner)) {
+        transition_continue(t, SEND_END_DRAIN);
+    } else if (owner == OWNERSHIP_EARLIER || owner == OWNERSHIP_LATER) {
         transition_finish(t, NOTICE_KEPT_FOR_OTHER);
     } else if (owner == OWNERSHIP_OWN && t->state->predecessor == PREDECESSOR_RUNNING) {
         transition_continue(t, SEND_HAND_BACK);
     } else if (t->state->had_maintenance && t->policy->ttl_ms != 0) {
         transition_continue(t, SEND_FAIL_TTL);
+    } else if (t->state->had_maintenance && owner == OWNERSHIP_OWN) {
+        transition_continue(t, SEND_RELEASE); /* a standby process would wait for a TTL */
     } else if (t->state->had_maintenance) {
         transition_finish(t, NOTICE_KEPT_FOR_MAINTENANCE);
     } else {
@@ -234,6 +263,7 @@ static void read_listing(struct transition *t, enum registration_result result)
     if (s->listing.has_checks || result == RESULT_UNKNOWN) {
         const bool applies = s->listing.has_same_address || owner == OWNERSHIP_OWN;
         s->had_drain = s->listing.has_drain;
+        s->drain.is_own = s->drain.is_own && s->had_drain;
         s->had_maintenance = s->listing.has_maintenance && applies;
     }
     if (s->phase == REGISTRATION_PLACING) {
@@ -242,10 +272,11 @@ static void read_listing(struct transition *t, enum registration_result result)
         read_while_draining(t, result, owner);
     } else if (s->phase == REGISTRATION_LEAVING) {
         read_while_leaving(t, owner);
-    } else if (owner == OWNERSHIP_LATER) {
+    } else if (owner == OWNERSHIP_LATER &&
+               !(s->listing.has_expired_ttl && s->sent.has_lost_address)) {
         read_successor(t);
     } else if (s->phase == REGISTRATION_STANDBY) {
-        transition_claim(t, NOTICE_SUCCESSOR_GONE);
+        read_replace(t, NOTICE_SUCCESSOR_GONE);
     } else if (s->sent.has_lost_address) {
         read_after_lost_address(t, owner);
     } else if (s->phase == REGISTRATION_CLAIMING) {

@@ -45,13 +45,15 @@ static void response_record_registration(struct transition *t)
 static void response_to_registration(struct transition *t)
 {
     struct registration_state *s = t->state;
+    s->has_old_checks = s->had_maintenance;
     if (t->event->result != RESULT_ACCEPTED) {
         response_refuse_write(t);
         return;
     }
-    /* The pause prevents a busy loop if no registration lasts. */
-    const bool ends_drain = s->had_drain && s->phase == REGISTRATION_PLACING;
-    transition_wait(t, s->heartbeat.is_first || ends_drain ? 0 : OWNER_POLL_MS);
+    /* The pause prevents a busy loop if no registration lasts. Only a predecessor's drain skips it.
+     */
+    s->had_drain = s->had_drain && s->phase == REGISTRATION_PLACING;
+    transition_wait(t, s->heartbeat.is_first || s->had_drain ? 0 : OWNER_POLL_MS);
     transition_enter(t, REGISTRATION_PRESENT);
     if (s->heartbeat.is_first) { /* a check that already existed has kept its previous status */
         s->next = SEND_HEARTBEAT;
@@ -72,6 +74,9 @@ static void response_to_heartbeat(struct transition *t)
         const uint32_t period_ms = transition_period_ms(t);
         transition_wait(
             t, s->heartbeat.is_first || s->had_drain ? MIN(period_ms, OWNER_POLL_MS) : period_ms);
+        if (s->heartbeat.is_first && s->had_drain) {
+            transition_wait(t, 0);
+        }
         s->heartbeat.is_first = false;
         response_start_ttl(t);
     }
@@ -125,10 +130,13 @@ static bool response_is_dispensable(const struct transition *t)
 
 static void response_to_last_request(struct transition *t)
 {
-    const enum registration_request request = t->state->sent.request;
-    transition_finish(t, request == SEND_HAND_BACK  ? NOTICE_HANDED_BACK
-                         : request == SEND_FAIL_TTL ? NOTICE_KEPT_FOR_MAINTENANCE
-                                                    : NOTICE_NONE);
+    static const enum registration_notice notices[] = {
+        [SEND_FAIL_TTL] = NOTICE_KEPT_FOR_MAINTENANCE,
+        [SEND_END_DRAIN] = NOTICE_KEPT_FOR_OTHER,
+        [SEND_HAND_BACK] = NOTICE_HANDED_BACK,
+        [SEND_RELEASE] = NOTICE_KEPT_FOR_MAINTENANCE,
+        [SEND_DEREGISTER] = NOTICE_NONE};
+    transition_finish(t, notices[t->state->sent.request]);
     if (t->event->result == RESULT_REFUSED) {
         transition_refuse(t, 0);
     }
@@ -141,6 +149,8 @@ static void response_to_change(struct transition *t)
     const enum registration_request request = s->sent.request;
     if (request == SEND_REMOVE_MOVED) { /* after a refusal, its check removes the instance */
         transition_move(t);
+    } else if (request == SEND_END_DRAIN && s->phase == REGISTRATION_DRAINING) {
+        transition_confirm_drain(t);
     } else if (request == SEND_END_DRAIN && t->policy->ttl_ms != 0) {
         transition_continue(t, SEND_HEARTBEAT); /* a drain that stays must not prevent it */
     } else if (t->event->result == RESULT_REFUSED) {

@@ -26,12 +26,16 @@ static bool placement_is_foreign(struct ip ip)
 {
     struct sockaddr_storage address;
     sockaddr_set(&address, ip, 0);
+    const socklen_t size = sockaddr_size(&address);
     const int fd = socket(address.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0) {
         return false;
     }
-    const bool is_foreign = bind(fd, (struct sockaddr *)&address, sockaddr_size(&address)) != 0 &&
-                            errno == EADDRNOTAVAIL;
+    /* With ip_nonlocal_bind, any address can be bound, but no route starts at a foreign one. */
+    const bool is_foreign =
+        bind(fd, (struct sockaddr *)&address, size) != 0
+            ? errno == EADDRNOTAVAIL
+            : connect(fd, (struct sockaddr *)&address, size) != 0 && errno == ENETUNREACH;
     (void)close(fd); /* nothing was sent */
     return is_foreign;
 }

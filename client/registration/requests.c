@@ -53,7 +53,9 @@ static void requests_register(struct registration_instance *instance,
         request_param(out, "replace-existing-checks", "true"); /* in Consul, it ends maintenance */
     }
     json_t *body = instance->service.body;
-    const char *stamp = request == SEND_HAND_BACK ? OWNERSHIP_OLDEST_STAMP : instance->stamp;
+    const char *stamp = request == SEND_HAND_BACK ? OWNERSHIP_OLDEST_STAMP
+                        : request == SEND_RELEASE ? OWNERSHIP_RELEASED_STAMP
+                                                  : instance->stamp;
     if (instance->service.has_stamp &&
         json_object_set_new(json_object_get(body, "Meta"), OWNER_STAMP_KEY, json_string(stamp)) !=
             0) {
@@ -67,11 +69,12 @@ static void requests_register(struct registration_instance *instance,
 }
 
 static void requests_read(const struct registration_instance *instance,
-                          const char *path,
+                          bool wants_checks,
                           struct request *out)
 {
-    request_init(out, "GET", path, instance->service.id);
-    if (ownership_confirms(instance->stamp)) {
+    request_init(out, "GET", wants_checks ? "/v1/agent/health/service/id/" : "/v1/agent/service/",
+                 instance->service.id);
+    if (wants_checks || ownership_confirms(instance->stamp)) { /* it also makes that read cheaper */
         request_param(out, "owner", instance->stamp);
     }
 }
@@ -101,8 +104,11 @@ static void requests_heartbeat(const struct registration_instance *instance,
 static void requests_confirm_drain(const struct registration_instance *instance,
                                    struct request *out)
 {
-    char filter[SERVICE_ID_MAX + 32];
-    (void)snprintf(filter, sizeof filter, "ServiceID == `%s`", instance->service.id); /* it fits */
+    const char *id = instance->service.id;
+    char filter[2 * SERVICE_ID_MAX + INSTANCE_TEXT_SIZE + 64];
+    /* A server appends the address to an ID that several hosts use. The text fits. */
+    (void)snprintf(filter, sizeof filter, "ServiceID == `%s` or ServiceID == `%s@%s`", id, id,
+                   instance->listed_address);
     /* The checks of an unknown node are an empty list. */
     request_init(out, "GET", "/v1/health/node/", instance->node[0] != '\0' ? instance->node : "-");
     request_param(out, "filter", filter);
@@ -127,10 +133,11 @@ void requests_encode(struct registration_instance *instance,
             request_init(out, "GET", context->node_query, NULL);
             break;
         case SEND_READ_OWNER:
-            requests_read(instance, "/v1/agent/service/", out);
-            break;
         case SEND_READ_CHECKS:
-            requests_read(instance, "/v1/agent/health/service/id/", out);
+            requests_read(instance, request == SEND_READ_CHECKS, out);
+            if (context->is_leaving) {
+                request_param(out, "consistent", "");
+            }
             break;
         case SEND_READ_HOST:
             requests_read_host(instance, out);
@@ -138,6 +145,7 @@ void requests_encode(struct registration_instance *instance,
         case SEND_REGISTER:
         case SEND_RENEW_TOKEN:
         case SEND_HAND_BACK:
+        case SEND_RELEASE:
             requests_register(instance, request, context, out);
             break;
         case SEND_HEARTBEAT:
@@ -232,12 +240,15 @@ void requests_decode(struct registration_instance *instance,
         return;
     }
     json_t *root = json_loadb(response->http.body.p, response->http.body.len, 0, NULL);
-    const json_t *service = request == SEND_READ_OWNER ? root : json_object_get(root, "Service");
     if (request == SEND_CONFIRM_DRAIN) {
         /* A token without node:read receives no checks, but the servers have a leader. */
         listing->has_drain = json_array_size(root) == 0;
         requests_read_checks(instance, root, listing);
-    } else if (request == SEND_READ_CHECKS && json_is_object(service)) {
+        json_decref(root);
+        return;
+    }
+    const json_t *service = request == SEND_READ_OWNER ? root : json_object_get(root, "Service");
+    if (request == SEND_READ_CHECKS && json_is_object(service)) {
         event->result = RESULT_ACCEPTED; /* the statuses 429 and 503 report the health */
         listing->has_checks = true;
         requests_read_checks(instance, json_object_get(root, "Checks"), listing);

@@ -28,7 +28,8 @@ struct request_context {
     const char *own_address; /* for an incomplete definition without an address */
     const char *node_query;  /* the path of SEND_FIND_NODE */
     const char *ttl_failure; /* unless NULL, the TTL check is critical with this output */
-    bool keeps_maintenance;  /* a registration must not end an operator's maintenance */
+    bool is_leaving;
+    bool keeps_maintenance; /* a registration must not end an operator's maintenance */
 };
 
 /* Takes @body, which has an ID and a Meta object, as the whole definition. Returns false if it is

@@ -208,6 +208,7 @@ static bool registration_ask(struct task *t,
         .own_address = r->placement.own_address,
         .node_query = node_query,
         .ttl_failure = registration_is_hung(r, now_ms) ? HUNG_OUTPUT : NULL,
+        .is_leaving = r->state.phase == REGISTRATION_LEAVING,
         .keeps_maintenance = r->state.had_maintenance};
     requests_encode(&r->instance, action.request, &context, out);
     out->limit_ms = action.limit_ms;

@@ -34,11 +34,15 @@ def addresses(node):
     return sorted(service["Address"] for service in listed(node))
 
 
-@pytest.mark.parametrize("in_maintenance", [False, True])
-def test_instance_moves_to_the_new_address_of_its_host(network, start_on, in_maintenance):
+@pytest.mark.parametrize("case", ["plain", "maintenance", "nonlocal bind"])
+def test_instance_moves_to_the_new_address_of_its_host(network, start_on, case):
+    in_maintenance = case == "maintenance"
     node = network.server()
     host = network.client_agent(node)  # only its namespace is used
     host.stop()
+    if case == "nonlocal bind":
+        command = "echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind"
+        subprocess.run([*network.inside(host), "sh", "-c", command], check=True)
     start_on(node, host)
     (old,) = until("the instance", lambda: addresses(node))
     new = old.rsplit(".", 1)[0] + ".200"
@@ -71,6 +75,19 @@ def test_lost_instance_returns_beside_a_newer_one_of_another_host(network, start
     processes[0].send_signal(signal.SIGCONT)
     Service.wait_logged(processes[0], "web-1 is registered only for another host")
     until("both instances", lambda: addresses(node) == sorted(hosts))
+
+
+def test_drain_of_a_shared_id_is_confirmed(network, program):
+    node = network.server()
+    env = {"CONSUL_HTTP_ADDR": node.http_address, "FIND_ADDRESS": "1"}
+    hosts = [network.add_namespace() for _ in range(2)]
+    for host in hosts:
+        options = {"env": env, "stdin": subprocess.PIPE, "prefix": network.inside(host)}
+        process = program("client-lifecycle", "serve", LONG_TTL_MS, **options)
+        until("the instance", lambda host=host: host in addresses(node))
+    Service.report(process, "drain 0")
+    Service.wait_logged(process, "drained: 0")
+    assert addresses(node) == hosts[:1]
 
 
 def test_successor_wins_although_the_predecessors_clock_was_ahead(server, program):

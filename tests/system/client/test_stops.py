@@ -71,7 +71,6 @@ def test_drain_without_a_registry_ends_with_the_reason(server, program):
 def test_restart_keeps_an_operators_maintenance(service, drains):
     process = start_listed(service)
     service.server.cli("maint", "-enable", "-service=web-1", "-reason=bad disk")
-    until("the maintenance", lambda: maintenance_reasons(service.node) == ["bad disk"])
     if drains:
         service.report(process, "drain 0")
     service.stop(process)
@@ -81,6 +80,17 @@ def test_restart_keeps_an_operators_maintenance(service, drains):
     assert maintenance_reasons(service.server) == ["bad disk"]
     service.server.cli("maint", "-disable", "-service=web-1")
     until("the instance in lookups", lambda: listed(service.server))
+
+
+def test_predecessor_takes_back_an_instance_that_stays_for_maintenance(server, program):
+    service = Service(program, server(), {"CHECK_URL": "http://127.0.0.1:1/"})
+    service.start(0)
+    owner = service.owner()
+    new = service.start(0)
+    service.node.cli("maint", "-enable", "-service=web-1", "-reason=bad release")
+    service.stop(new)
+    until("the first process's registration", lambda: service.owner() == owner)
+    assert maintenance_reasons(service.node) == ["bad release"]
 
 
 def test_hung_loop_fails_the_check_until_it_continues(server, program):

@@ -8,6 +8,7 @@
 
 #include <cmocka.h>
 
+#include "base/rand.h"
 #include "client/registration/machine.h"
 
 enum { PHASES = REGISTRATION_DONE + 1 };
@@ -21,9 +22,10 @@ static const struct registration_policy supervised = {.read_interval_ms = 5000,
 
 static const char *const phase_names[] = {"placing", "claiming", "present", "draining",
                                           "standby", "leaving",  "done"};
-static const char *const request_names[] = {
-    "-",     "node",    "owner",   "checks", "host",   "register", "renew", "heartbeat", "fail",
-    "drain", "confirm", "undrain", "stale",  "former", "moved",    "back",  "deregister"};
+static const char *const request_names[] = {"-",        "node",    "owner",     "checks", "host",
+                                            "register", "renew",   "heartbeat", "fail",   "drain",
+                                            "confirm",  "undrain", "stale",     "former", "moved",
+                                            "back",     "release", "deregister"};
 
 static struct registration_state machine;
 static const struct registration_policy *policy;
@@ -34,6 +36,8 @@ static bool has_lost_address;
 static struct registration_action step(struct registration_event event)
 {
     event.n_servers = 1;
+    event.listing.has_checks =
+        machine.sent.request == SEND_READ_CHECKS && event.result == RESULT_ACCEPTED;
     event.has_own_address = true;
     event.has_lost_address = has_lost_address && machine.was_registered;
     const struct registration_action action = registration_step(&machine, policy, &event, now_ms);
@@ -132,7 +136,7 @@ static void the_library_handles_every_event_in_every_phase(void **state)
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_LATER),
          {"register", "present:heartbeat", "standby:checks", "checks", "checks", "done:-", "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_UNSTAMPED),
-         {"register", "present:heartbeat", "checks", "drain", "checks", "done:-", "-"}},
+         {"register", "present:heartbeat", "checks", "checks", "checks", "done:-", "-"}},
         {RESPONSE(RESULT_UNKNOWN, OWNERSHIP_UNKNOWN),
          {"register", "checks", "heartbeat", "checks", "claiming:register", "deregister", "-"}},
         {RESPONSE(RESULT_REFUSED, OWNERSHIP_UNKNOWN),
@@ -160,12 +164,12 @@ static void rollcall_run_handles_every_event_in_every_phase(void **state)
     (void)state;
     static const struct row rows[] = {
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_OWN),
-         {"register", "present:checks", "checks", "drain", "claiming:register", "deregister", "-"}},
+         {"register", "present:checks", "checks", "drain", "claiming:checks", "deregister", "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_EARLIER),
-         {"register", "present:checks", "claiming:register", "checks", "claiming:register",
-          "done:-", "-"}},
+         {"register", "present:checks", "claiming:register", "checks", "claiming:checks", "done:-",
+          "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_HANDED_BACK),
-         {"register", "present:checks", "claiming:register", "drain", "claiming:register",
+         {"register", "present:checks", "claiming:register", "drain", "claiming:checks",
           "deregister", "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_LATER),
          {"register", "present:checks", "standby:owner", "checks", "owner", "done:-", "-"}},
@@ -199,7 +203,6 @@ static void rollcall_run_handles_every_event_in_every_phase(void **state)
 static enum registration_request respond(enum registration_result result,
                                          struct registration_listing listing)
 {
-    listing.has_checks = machine.sent.request == SEND_READ_CHECKS && result == RESULT_ACCEPTED;
     step((struct registration_event){.type = EVENT_RESPONSE, .result = result, .listing = listing});
     return send_next();
 }
@@ -271,7 +274,7 @@ static void a_stop_keeps_an_operators_maintenance(void **state)
         step(event_of(EVENT_LEAVE));
         assert_int_equal(send_next(), SEND_READ_CHECKS);
         assert_int_equal(LISTED(.owner = OWNERSHIP_OWN, .has_maintenance = true),
-                         policy->ttl_ms != 0 ? SEND_FAIL_TTL : SEND_NOTHING);
+                         policy->ttl_ms != 0 ? SEND_FAIL_TTL : SEND_RELEASE);
     }
 }
 
@@ -305,6 +308,90 @@ static void a_drain_that_the_program_survives_is_ended(void **state)
     assert_int_equal(LISTED(.owner = OWNERSHIP_OWN, .has_drain = true), SEND_END_DRAIN);
 }
 
+static void checks_are_replaced_after_the_maintenance_that_a_registration_kept(void **state)
+{
+    (void)state;
+    policy = &supervised;
+    enter(REGISTRATION_PLACING);
+    assert_int_equal(
+        LISTED(.owner = OWNERSHIP_HANDED_BACK, .has_same_address = true, .has_maintenance = true),
+        SEND_REGISTER);
+    assert_int_equal(ACCEPTED(), SEND_READ_CHECKS);
+    now_ms += 3600000;
+    assert_int_equal(LISTED(.owner = OWNERSHIP_OWN, .has_maintenance = true), SEND_READ_CHECKS);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_OWN), SEND_REGISTER);
+    assert_int_equal(ACCEPTED(), SEND_READ_CHECKS);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_OWN), SEND_READ_CHECKS);
+}
+
+static void a_drain_that_a_successor_has_inherited_is_ended_once(void **state)
+{
+    (void)state;
+    policy = &library;
+    enter(REGISTRATION_DRAINING);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_OWN), SEND_BEGIN_DRAIN);
+    assert_int_equal(ACCEPTED(), SEND_CONFIRM_DRAIN);
+    assert_int_equal(LISTED(.has_drain = true), SEND_READ_CHECKS);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .has_drain = true), SEND_END_DRAIN);
+    assert_int_equal(ACCEPTED(), SEND_READ_CHECKS);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .has_drain = true), SEND_READ_CHECKS);
+}
+
+/* ---- a property ---- */
+
+static bool one_in(struct rng *rng, unsigned odds)
+{
+    return rng_below(rng, odds) == 0;
+}
+
+/* A registry that always gives the same response, or accepts only the writes, must not receive
+ * requests without a pause. */
+static void no_response_causes_a_busy_loop(void **state)
+{
+    (void)state;
+    static const enum registration_result results[] = {
+        RESULT_ACCEPTED, RESULT_ACCEPTED, RESULT_UNKNOWN, RESULT_REFUSED, RESULT_FAILED};
+    for (uint64_t seed = 0; seed < 20000; seed++) {
+        struct rng rng;
+        rng_seed(&rng, seed);
+        policy = one_in(&rng, 2) ? &library : &supervised;
+        enter((enum registration_phase)rng_below(&rng, REGISTRATION_DONE));
+        has_lost_address = one_in(&rng, 4);
+        machine.former_server = one_in(&rng, 4) ? 7 : 0; /* no request reaches that server */
+        const enum registration_result read = results[rng_below(&rng, 5)];
+        const enum registration_result write = results[rng_below(&rng, 5)];
+        struct registration_listing listing = {
+            .owner = (enum ownership)(1 + rng_below(&rng, OWNERSHIP_LATER))};
+        listing.has_same_address = one_in(&rng, 2);
+        listing.is_elsewhere = !listing.has_same_address && one_in(&rng, 2);
+        listing.has_drain = one_in(&rng, 2);
+        listing.has_maintenance = one_in(&rng, 2);
+        listing.has_expired_ttl = listing.is_critical = one_in(&rng, 4);
+        const uint64_t start_ms = now_ms;
+        for (unsigned i = 0; i < 200 && machine.phase != REGISTRATION_DONE; i++) {
+            const enum registration_request request = machine.sent.request;
+            const bool is_read = request <= SEND_READ_HOST || request == SEND_CONFIRM_DRAIN;
+            struct registration_event event = response(is_read ? read : write, OWNERSHIP_UNKNOWN);
+            if (is_read && read == RESULT_ACCEPTED) {
+                event.listing = request != SEND_READ_OWNER
+                                    ? listing
+                                    : (struct registration_listing){
+                                          .owner = listing.owner,
+                                          .has_same_address = listing.has_same_address,
+                                          .is_elsewhere = listing.is_elsewhere};
+            }
+            if (step(event).is_server_failure) {
+                step(event_of(EVENT_FAILURE));
+            }
+            send_next();
+        }
+        if (machine.phase != REGISTRATION_DONE && now_ms - start_ms < 3000) {
+            fail_msg("seed %u repeats %s while %s", (unsigned)seed,
+                     request_names[machine.sent.request], phase_names[machine.phase]);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -315,6 +402,9 @@ int main(void)
         cmocka_unit_test(a_lost_address_is_replaced_after_an_operators_maintenance),
         cmocka_unit_test(a_stop_keeps_an_operators_maintenance),
         cmocka_unit_test(a_drain_waits_from_its_confirmation_and_keeps_the_ttl),
-        cmocka_unit_test(a_drain_that_the_program_survives_is_ended)};
+        cmocka_unit_test(a_drain_that_the_program_survives_is_ended),
+        cmocka_unit_test(checks_are_replaced_after_the_maintenance_that_a_registration_kept),
+        cmocka_unit_test(a_drain_that_a_successor_has_inherited_is_ended_once),
+        cmocka_unit_test(no_response_causes_a_busy_loop)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
