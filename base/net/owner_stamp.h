@@ -5,4 +5,8 @@
 
 #define OWNER_STAMP_KEY "librollcall-registration"
 
+/* The start of the output of a check that waits for that process. A standby process compares it. */
+#define OWNER_UNCONFIRMED_OUTPUT \
+    "The probe succeeds, but the process that registered this instance has not confirmed it"
+
 #endif

@@ -20,9 +20,6 @@ enum {
 static bool machine_needs_checks(const struct transition *t)
 {
     const struct registration_state *s = t->state;
-    if (s->phase == REGISTRATION_STANDBY) {
-        return t->policy->ttl_ms != 0;
-    }
     if (s->phase != REGISTRATION_PRESENT || s->had_drain || s->has_old_checks ||
         t->event->has_lost_address) {
         return true;

@@ -67,7 +67,7 @@ enum registration_result {
     RESULT_FAILED /* another server may succeed */
 };
 
-/* The instance in the response to a read. The last five members need has_checks. */
+/* The instance in the response to a read. The members after has_checks need it. */
 struct registration_listing {
     enum ownership owner;
     bool has_same_address;
@@ -76,8 +76,9 @@ struct registration_listing {
     bool has_drain;
     bool has_maintenance; /* an operator's */
     bool has_expired_ttl;
-    bool is_critical; /* a check other than maintenance is */
-    bool has_output;  /* that check has */
+    bool is_unconfirmed; /* a probe succeeds, but the owner has not been seen since a failure */
+    bool is_critical;    /* a check other than maintenance is */
+    bool has_output;     /* that check has */
 };
 
 enum registration_event_type {
@@ -189,6 +190,7 @@ struct registration_state {
     bool had_drain, had_maintenance; /* in the last read of the checks */
     uint64_t registered_ms;
     uint64_t checks_read_ms;
+    uint64_t unconfirmed_ms; /* since when the reads have shown is_unconfirmed, or 0 */
     uint64_t leave_by_ms;
     uint64_t bound_server;  /* the server to whose node the instance is bound, or 0 */
     uint64_t former_server; /* one that still has an earlier entry, or 0 */

@@ -6,6 +6,7 @@
 
 enum {
     RENEWAL_RETRY_MS = 10000,
+    SILENCE_MS = 12000,    /* above the time between the reads of a process that runs */
     NODE_FAILURE_MS = 2500 /* until lookups omit the entries of a stopped server */
 };
 
@@ -49,14 +50,11 @@ static void read_while_placing(struct transition *t, enum ownership owner)
     transition_continue(t, removes ? SEND_REMOVE_STALE : SEND_REGISTER);
 }
 
-/* Replaces another process's registration. Only the checks show a maintenance that must be kept. */
-static void read_replace(struct transition *t, enum registration_notice reason)
+static bool read_owner_is_silent(const struct transition *t)
 {
-    struct registration_state *s = t->state;
-    transition_claim(t, reason);
-    if (s->listing.owner != OWNERSHIP_UNKNOWN && !s->listing.has_checks) {
-        s->next = SEND_NOTHING;
-    }
+    const struct registration_state *s = t->state;
+    return s->listing.has_expired_ttl ||
+           (s->unconfirmed_ms != 0 && t->now_ms - s->unconfirmed_ms >= SILENCE_MS);
 }
 
 static void read_successor(struct transition *t)
@@ -64,7 +62,7 @@ static void read_successor(struct transition *t)
     const bool is_new = t->state->phase != REGISTRATION_STANDBY;
     transition_enter(t, REGISTRATION_STANDBY);
     t->state->is_refused = t->state->heartbeat.is_first = false;
-    if (t->state->listing.has_expired_ttl) {
+    if (read_owner_is_silent(t)) {
         transition_claim(t, NOTICE_SUCCESSOR_SILENT);
     } else {
         t->action.notice = is_new ? NOTICE_TAKEN_OVER : NOTICE_NONE;
@@ -139,7 +137,10 @@ static void read_while_present(struct transition *t,
 {
     struct registration_state *s = t->state;
     if (owner == OWNERSHIP_EARLIER) {
-        read_replace(t, NOTICE_OVERWRITTEN);
+        transition_claim(t, NOTICE_OVERWRITTEN);
+        if (!s->listing.has_checks) { /* only they show a maintenance that must be kept */
+            s->next = SEND_NOTHING;
+        }
     } else if (result != RESULT_ACCEPTED && t->policy->ttl_ms != 0) {
         transition_continue(t, SEND_HEARTBEAT); /* it also shows whether the instance exists */
     } else if (result == RESULT_UNKNOWN) {
@@ -262,6 +263,8 @@ static void read_listing(struct transition *t, enum registration_result result)
     const enum ownership owner = read_owner(t);
     if (s->listing.has_checks || result == RESULT_UNKNOWN) {
         const bool applies = s->listing.has_same_address || owner == OWNERSHIP_OWN;
+        const uint64_t since_ms = s->unconfirmed_ms != 0 ? s->unconfirmed_ms : t->now_ms;
+        s->unconfirmed_ms = s->listing.is_unconfirmed && owner == OWNERSHIP_LATER ? since_ms : 0;
         s->had_drain = s->listing.has_drain;
         s->drain.is_own = s->drain.is_own && s->had_drain;
         s->had_maintenance = s->listing.has_maintenance && applies;
@@ -272,11 +275,10 @@ static void read_listing(struct transition *t, enum registration_result result)
         read_while_draining(t, result, owner);
     } else if (s->phase == REGISTRATION_LEAVING) {
         read_while_leaving(t, owner);
-    } else if (owner == OWNERSHIP_LATER &&
-               !(s->listing.has_expired_ttl && s->sent.has_lost_address)) {
+    } else if (owner == OWNERSHIP_LATER && !(read_owner_is_silent(t) && s->sent.has_lost_address)) {
         read_successor(t);
     } else if (s->phase == REGISTRATION_STANDBY) {
-        read_replace(t, NOTICE_SUCCESSOR_GONE);
+        transition_claim(t, NOTICE_SUCCESSOR_GONE);
     } else if (s->sent.has_lost_address) {
         read_after_lost_address(t, owner);
     } else if (s->phase == REGISTRATION_CLAIMING) {

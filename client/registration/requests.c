@@ -220,6 +220,8 @@ static void requests_read_checks(struct registration_instance *instance,
             out->is_critical = true;
             out->has_output = output[0] != '\0';
             (void)snprintf(instance->check_output, sizeof instance->check_output, "%s", output);
+            out->is_unconfirmed |=
+                slice_starts(slice_str(output), SLICE_LIT(OWNER_UNCONFIRMED_OUTPUT));
             /* A server appends the host's address to an ID that several hosts use. */
             out->has_expired_ttl |= slice_starts(id, slice_str(instance->service.ttl_check)) &&
                                     slice_starts(slice_str(output), SLICE_LIT("TTL expired"));

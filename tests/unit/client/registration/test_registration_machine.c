@@ -164,31 +164,32 @@ static void rollcall_run_handles_every_event_in_every_phase(void **state)
     (void)state;
     static const struct row rows[] = {
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_OWN),
-         {"register", "present:checks", "checks", "drain", "claiming:checks", "deregister", "-"}},
+         {"register", "present:checks", "checks", "drain", "claiming:register", "deregister", "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_EARLIER),
-         {"register", "present:checks", "claiming:register", "checks", "claiming:checks", "done:-",
-          "-"}},
+         {"register", "present:checks", "claiming:register", "checks", "claiming:register",
+          "done:-", "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_HANDED_BACK),
-         {"register", "present:checks", "claiming:register", "drain", "claiming:checks",
+         {"register", "present:checks", "claiming:register", "drain", "claiming:register",
           "deregister", "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_LATER),
-         {"register", "present:checks", "standby:owner", "checks", "owner", "done:-", "-"}},
+         {"register", "present:checks", "standby:checks", "checks", "checks", "done:-", "-"}},
         {RESPONSE(RESULT_ACCEPTED, OWNERSHIP_UNSTAMPED),
-         {"register", "present:checks", "checks", "drain", "owner", "done:-", "-"}},
+         {"register", "present:checks", "checks", "drain", "checks", "done:-", "-"}},
         {RESPONSE(RESULT_UNKNOWN, OWNERSHIP_UNKNOWN),
          {"register", "checks", "claiming:register", "checks", "claiming:register", "deregister",
           "-"}},
         {RESPONSE(RESULT_REFUSED, OWNERSHIP_UNKNOWN),
          {"register", "checks", "checks", "checks", "claiming:register", "deregister", "-"}},
         {RESPONSE(RESULT_FAILED, OWNERSHIP_UNKNOWN),
-         {"checks", "checks", "checks", "checks", "owner", "checks", "-"}},
-        {{.type = EVENT_FAILURE}, {"checks", "checks", "checks", "checks", "owner", "checks", "-"}},
-        {{.type = EVENT_REPORT}, {"checks", "checks", "checks", "checks", "owner", "checks", "-"}},
+         {"checks", "checks", "checks", "checks", "checks", "checks", "-"}},
+        {{.type = EVENT_FAILURE},
+         {"checks", "checks", "checks", "checks", "checks", "checks", "-"}},
+        {{.type = EVENT_REPORT}, {"checks", "checks", "checks", "checks", "checks", "checks", "-"}},
         {{.type = EVENT_DRAIN},
          {"draining:checks", "draining:checks", "draining:checks", "checks", "draining:checks",
           "checks", "-"}},
         {{.type = EVENT_RESUME},
-         {"checks", "checks", "checks", "present:checks", "owner", "checks", "-"}},
+         {"checks", "checks", "checks", "present:checks", "checks", "checks", "-"}},
         {{.type = EVENT_LEAVE},
          {"leaving:checks", "leaving:checks", "leaving:checks", "leaving:checks", "leaving:checks",
           "checks", "-"}},
@@ -337,6 +338,21 @@ static void a_drain_that_a_successor_has_inherited_is_ended_once(void **state)
     assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .has_drain = true), SEND_READ_CHECKS);
 }
 
+static void a_standby_takes_back_an_instance_that_its_owner_does_not_confirm(void **state)
+{
+    (void)state;
+    policy = &supervised;
+    enter(REGISTRATION_STANDBY);
+    for (unsigned round = 0; round < 2; round++) {
+        assert_int_equal(LISTED(.owner = OWNERSHIP_LATER), SEND_READ_CHECKS);
+        for (unsigned second = 0; second < 12; second++) {
+            assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .is_unconfirmed = true),
+                             SEND_READ_CHECKS);
+        }
+    }
+    assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .is_unconfirmed = true), SEND_REGISTER);
+}
+
 /* ---- a property ---- */
 
 static bool one_in(struct rng *rng, unsigned odds)
@@ -367,6 +383,7 @@ static void no_response_causes_a_busy_loop(void **state)
         listing.has_drain = one_in(&rng, 2);
         listing.has_maintenance = one_in(&rng, 2);
         listing.has_expired_ttl = listing.is_critical = one_in(&rng, 4);
+        listing.is_unconfirmed = one_in(&rng, 4);
         const uint64_t start_ms = now_ms;
         for (unsigned i = 0; i < 200 && machine.phase != REGISTRATION_DONE; i++) {
             const enum registration_request request = machine.sent.request;
@@ -405,6 +422,7 @@ int main(void)
         cmocka_unit_test(a_drain_that_the_program_survives_is_ended),
         cmocka_unit_test(checks_are_replaced_after_the_maintenance_that_a_registration_kept),
         cmocka_unit_test(a_drain_that_a_successor_has_inherited_is_ended_once),
+        cmocka_unit_test(a_standby_takes_back_an_instance_that_its_owner_does_not_confirm),
         cmocka_unit_test(no_response_causes_a_busy_loop)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
