@@ -16,7 +16,9 @@
  *     if (rollcall_registered(r, 3000, &e) != 0) {
  *         warnx("not registered yet: %s", e.text);
  *     }
- *     ... serve ...
+ *     ... serve until SIGTERM, and continue to serve during the next two calls ...
+ *     rollcall_drain(r, 5000);
+ *     rollcall_drained(r, UINT32_MAX, &e);
  *     rollcall_free(c);
  *
  * These rules apply to all functions.
@@ -244,7 +246,8 @@ struct rollcall_service {
     /* The time limit of a probe. The default is interval_ms, but at most 5,000. */
     uint32_t check_timeout_ms;
     /* The number of consecutive results that change the status. By default, one is enough.
-     * failures_before_warning must not exceed failures_before_critical, which is its default. */
+     * The first success after a registration always is. failures_before_warning needs a
+     * failures_before_critical that is at least as large. */
     uint16_t success_before_passing;
     uint16_t failures_before_warning;
     uint16_t failures_before_critical;

@@ -328,6 +328,9 @@ static int set_checks(struct service *s,
     if (from->tcp != NULL && from->tcp[0] == '\0' && from->port == 0) {
         return fail(e, ROLLCALL_EINVAL, "tcp: set port, or give the target as \"host:port\"");
     }
+    if (!probed && from->check_tls) {
+        return fail(e, ROLLCALL_EINVAL, "check_tls needs a check: set http, grpc or tcp");
+    }
     int rc = set_probe_options(s, from, e);
     rc = rc == 0 ? copy(&s->address, from->address, "address", e) : rc;
     rc = rc == 0 ? copy(&s->tcp, from->tcp, "tcp", e) : rc;

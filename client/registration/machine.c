@@ -82,6 +82,10 @@ static void machine_on_due(struct transition *t)
         s->former_server = 0; /* no name has that server's address any more */
     }
     s->drain.is_own = request == SEND_BEGIN_DRAIN || (s->drain.is_own && request != SEND_END_DRAIN);
+    s->may_exist = s->may_exist || request == SEND_REGISTER;
+    if (!t->event->has_lost_address) {
+        s->move.uses_full_id = s->move.is_postponed = false;
+    }
     s->next = SEND_NOTHING;
     s->sent.request = request;
     s->sent.phase = s->phase;
@@ -121,6 +125,9 @@ static void machine_on_failure(struct transition *t)
     t->action.due_ms = MIN(due_ms, t->now_ms + machine_backoff_max_ms(t));
     if (s->phase == REGISTRATION_LEAVING && t->now_ms >= s->leave_by_ms) {
         transition_finish(t, NOTICE_NOT_DEREGISTERED);
+    } else if (s->phase == REGISTRATION_LEAVING && !s->may_exist &&
+               s->sent.request != SEND_DEREGISTER) {
+        transition_finish(t, NOTICE_NONE); /* no server has this process's instance */
     }
 }
 
@@ -145,8 +152,7 @@ static void machine_on_drain(struct transition *t)
     struct registration_state *s = t->state;
     if (s->phase != REGISTRATION_DRAINING && s->phase != REGISTRATION_LEAVING) {
         machine_interrupt(t, REGISTRATION_DRAINING);
-        const bool may_exist =
-            s->registered_ms != 0 || (s->sent.request == SEND_REGISTER && !s->is_refused);
+        const bool may_exist = s->registered_ms != 0 || (s->may_exist && !s->is_refused);
         s->drain.progress = may_exist ? DRAIN_PENDING : DRAIN_UNNECESSARY;
         s->drain.started_ms = t->now_ms;
     }

@@ -123,6 +123,7 @@ enum registration_notice {
     NOTICE_REFUSED_AGAIN, /* only changes the reason that the program can read */
     NOTICE_MISSING,
     NOTICE_ADDRESS_LOST,
+    NOTICE_MOVE_POSTPONED,
     NOTICE_OTHER_HOST,
     NOTICE_OVERWRITTEN,
     NOTICE_TAKEN_OVER,
@@ -184,13 +185,14 @@ struct registration_state {
     enum registration_health health;
     enum registration_predecessor predecessor;
     bool was_registered; /* at its current address */
+    bool may_exist;      /* a registration was sent, whatever its result */
     bool is_refused;
     bool may_have_been_listed;
     bool has_old_checks; /* the registration kept a maintenance, and so did not replace checks */
     bool had_drain, had_maintenance; /* in the last read of the checks */
     uint64_t registered_ms;
     uint64_t checks_read_ms;
-    uint64_t unconfirmed_ms; /* since when the reads have shown is_unconfirmed, or 0 */
+    uint64_t abandoned_ms; /* since when a successor has been unconfirmed or draining, or 0 */
     uint64_t leave_by_ms;
     uint64_t bound_server;  /* the server to whose node the instance is bound, or 0 */
     uint64_t former_server; /* one that still has an earlier entry, or 0 */
@@ -204,6 +206,10 @@ struct registration_state {
         unsigned registered, refused; /* versions */
         uint64_t retry_ms;
     } token;
+    struct {
+        bool uses_full_id; /* the plain ID no longer selects the instance, but ID@ADDRESS may */
+        bool is_postponed; /* until an operator's maintenance ends */
+    } move;                /* from a lost address */
 };
 
 /* Applies @event to @state at the monotonic time @now_ms. */

@@ -50,11 +50,12 @@ static void read_while_placing(struct transition *t, enum ownership owner)
     transition_continue(t, removes ? SEND_REMOVE_STALE : SEND_REGISTER);
 }
 
+/* A successor that was killed leaves an expired TTL, an unconfirmed check or a drain. */
 static bool read_owner_is_silent(const struct transition *t)
 {
     const struct registration_state *s = t->state;
     return s->listing.has_expired_ttl ||
-           (s->unconfirmed_ms != 0 && t->now_ms - s->unconfirmed_ms >= SILENCE_MS);
+           (s->abandoned_ms != 0 && t->now_ms - s->abandoned_ms >= SILENCE_MS);
 }
 
 static void read_successor(struct transition *t)
@@ -93,11 +94,16 @@ static void read_health(struct transition *t)
  * its end. The instance gets no heartbeats meanwhile. */
 static void read_after_lost_address(struct transition *t, enum ownership owner)
 {
-    const struct registration_listing *listing = &t->state->listing;
-    if (owner == OWNERSHIP_OWN && listing->has_maintenance) {
-        transition_wait(t, MIN(transition_period_ms(t), t->policy->read_interval_ms));
+    struct registration_state *s = t->state;
+    if (owner == OWNERSHIP_OWN && s->listing.has_maintenance) {
+        t->action.notice = s->move.is_postponed ? NOTICE_NONE : NOTICE_MOVE_POSTPONED;
+        s->move.is_postponed = true;
+        transition_wait(t, OWNER_POLL_MS);
     } else if (owner == OWNERSHIP_OWN && t->event->has_own_address) {
         transition_continue(t, SEND_REMOVE_MOVED);
+    } else if (t->event->has_own_address && !s->move.uses_full_id) {
+        s->move.uses_full_id = true;
+        transition_continue(t, SEND_NOTHING);
     } else {
         transition_move(t);
     }
@@ -248,7 +254,7 @@ static void read_other_host(struct transition *t)
         transition_finish(t, NOTICE_NONE);
     } else if (s->sent.has_lost_address) {
         transition_enter(t, REGISTRATION_CLAIMING);
-        transition_move(t);
+        read_after_lost_address(t, OWNERSHIP_UNKNOWN);
     } else if (s->phase == REGISTRATION_CLAIMING) {
         transition_continue(t, SEND_REGISTER);
     } else {
@@ -263,8 +269,9 @@ static void read_listing(struct transition *t, enum registration_result result)
     const enum ownership owner = read_owner(t);
     if (s->listing.has_checks || result == RESULT_UNKNOWN) {
         const bool applies = s->listing.has_same_address || owner == OWNERSHIP_OWN;
-        const uint64_t since_ms = s->unconfirmed_ms != 0 ? s->unconfirmed_ms : t->now_ms;
-        s->unconfirmed_ms = s->listing.is_unconfirmed && owner == OWNERSHIP_LATER ? since_ms : 0;
+        const uint64_t since_ms = s->abandoned_ms != 0 ? s->abandoned_ms : t->now_ms;
+        const bool seems_abandoned = s->listing.is_unconfirmed || s->listing.has_drain;
+        s->abandoned_ms = seems_abandoned && owner == OWNERSHIP_LATER ? since_ms : 0;
         s->had_drain = s->listing.has_drain;
         s->drain.is_own = s->drain.is_own && s->had_drain;
         s->had_maintenance = s->listing.has_maintenance && applies;

@@ -10,6 +10,8 @@
 #include "base/net/drain_reason.h"
 #include "client/call.h"
 
+enum { FULL_ID_SIZE = SERVICE_ID_MAX + 1 + INSTANCE_TEXT_SIZE };
+
 static const char *requests_text(const json_t *object, const char *key)
 {
     const char *text = json_string_value(json_object_get(object, key));
@@ -68,23 +70,27 @@ static void requests_register(struct registration_instance *instance,
     }
 }
 
+/* Only a server finds an instance by its ID and address. */
+static const char *requests_full_id(const char *id, const char *address, char out[FULL_ID_SIZE])
+{
+    (void)snprintf(out, FULL_ID_SIZE, "%s@%s", id, address); /* it fits */
+    return out;
+}
+
 static void requests_read(const struct registration_instance *instance,
+                          const char *id,
                           bool wants_checks,
+                          const struct request_context *context,
                           struct request *out)
 {
     request_init(out, "GET", wants_checks ? "/v1/agent/health/service/id/" : "/v1/agent/service/",
-                 instance->service.id);
+                 id);
     if (wants_checks || ownership_confirms(instance->stamp)) { /* it also makes that read cheaper */
-        request_param(out, "owner", instance->stamp);
+        request_param(out, "owner", context->lost_address == NULL ? instance->stamp : "none");
     }
-}
-
-/* Only a server finds an instance by its ID and address. */
-static void requests_read_host(const struct registration_instance *instance, struct request *out)
-{
-    char id[sizeof instance->service.id + sizeof instance->listed_address];
-    (void)snprintf(id, sizeof id, "%s@%s", instance->service.id, instance->listed_address);
-    request_init(out, "GET", "/v1/agent/service/", id);
+    if (context->is_leaving) {
+        request_param(out, "consistent", "");
+    }
 }
 
 /* Unless @failure is NULL, it replaces the program's report. */
@@ -127,20 +133,21 @@ void requests_encode(struct registration_instance *instance,
                      const struct request_context *context,
                      struct request *out)
 {
-    const char *id = instance->service.id;
+    char full_id[FULL_ID_SIZE];
+    const char *id = context->uses_full_id
+                         ? requests_full_id(instance->service.id, context->lost_address, full_id)
+                         : instance->service.id;
     switch (request) {
         case SEND_FIND_NODE:
             request_init(out, "GET", context->node_query, NULL);
             break;
         case SEND_READ_OWNER:
         case SEND_READ_CHECKS:
-            requests_read(instance, request == SEND_READ_CHECKS, out);
-            if (context->is_leaving) {
-                request_param(out, "consistent", "");
-            }
+            requests_read(instance, id, request == SEND_READ_CHECKS, context, out);
             break;
         case SEND_READ_HOST:
-            requests_read_host(instance, out);
+            request_init(out, "GET", "/v1/agent/service/",
+                         requests_full_id(instance->service.id, instance->listed_address, full_id));
             break;
         case SEND_REGISTER:
         case SEND_RENEW_TOKEN:

@@ -25,9 +25,11 @@ struct registration_instance {
 };
 
 struct request_context {
-    const char *own_address; /* for an incomplete definition without an address */
-    const char *node_query;  /* the path of SEND_FIND_NODE */
-    const char *ttl_failure; /* unless NULL, the TTL check is critical with this output */
+    const char *own_address;  /* for an incomplete definition without an address */
+    const char *node_query;   /* the path of SEND_FIND_NODE */
+    const char *ttl_failure;  /* unless NULL, the TTL check is critical with this output */
+    const char *lost_address; /* NULL unless the host has lost it; reads then confirm nothing */
+    bool uses_full_id;        /* requests select the instance at that address */
     bool is_leaving;
     bool keeps_maintenance; /* a registration must not end an operator's maintenance */
 };

@@ -45,7 +45,7 @@ static void registration_log_refusal(const struct rollcall_registration *r, cons
 {
     const struct service *s = &r->instance.service;
     struct rollcall_error hint = {""};
-    if (a->http.status == 403) {
+    if (a->http.status == 403 && strstr(r->error.text, "ACL not found") == NULL) {
         (void)fail(&hint, 0, "; use a token with the rule service \"%s\" { policy = \"write\" }",
                    json_string_value(json_object_get(s->body, "Name")));
     }
@@ -61,6 +61,8 @@ static void registration_log(struct rollcall_registration *r,
     /* The text before and after the instance's ID. */
     static const char *const texts[][2] = {
         [NOTICE_MISSING] = {"", " is missing from the registry, registering it again"},
+        [NOTICE_MOVE_POSTPONED] = {"this host has lost the address of ",
+                                   ", which moves when its maintenance ends"},
         [NOTICE_OTHER_HOST] =
             {"", " is registered only for another host, registering it again for this one"},
         [NOTICE_OVERWRITTEN] = {"", " was overwritten by an older process, registering it again"},
@@ -208,6 +210,8 @@ static bool registration_ask(struct task *t,
         .own_address = r->placement.own_address,
         .node_query = node_query,
         .ttl_failure = registration_is_hung(r, now_ms) ? HUNG_OUTPUT : NULL,
+        .lost_address = event.has_lost_address ? registration_address(r) : NULL,
+        .uses_full_id = r->state.move.uses_full_id,
         .is_leaving = r->state.phase == REGISTRATION_LEAVING,
         .keeps_maintenance = r->state.had_maintenance};
     requests_encode(&r->instance, action.request, &context, out);

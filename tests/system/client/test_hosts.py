@@ -34,7 +34,7 @@ def addresses(node):
     return sorted(service["Address"] for service in listed(node))
 
 
-@pytest.mark.parametrize("case", ["plain", "maintenance", "nonlocal bind"])
+@pytest.mark.parametrize("case", ["plain", "maintenance", "nonlocal bind", "shared ID"])
 def test_instance_moves_to_the_new_address_of_its_host(network, start_on, case):
     in_maintenance = case == "maintenance"
     node = network.server()
@@ -43,8 +43,11 @@ def test_instance_moves_to_the_new_address_of_its_host(network, start_on, case):
     if case == "nonlocal bind":
         command = "echo 1 >/proc/sys/net/ipv4/ip_nonlocal_bind"
         subprocess.run([*network.inside(host), "sh", "-c", command], check=True)
-    start_on(node, host)
-    (old,) = until("the instance", lambda: addresses(node))
+    others = ["192.0.2.1"] if case == "shared ID" else []
+    for address in others:
+        node.put("/v1/agent/service/register", {"ID": "web-1", "Name": "web", "Address": address})
+    process = start_on(node, host)
+    (old,) = until("the instance", lambda: set(addresses(node)) - set(others))
     new = old.rsplit(".", 1)[0] + ".200"
     if in_maintenance:
         node.put("/v1/agent/service/maintenance/web-1?enable=true&reason=move")
@@ -52,11 +55,12 @@ def test_instance_moves_to_the_new_address_of_its_host(network, start_on, case):
     if in_maintenance:
         critical = "/v1/health/state/critical?filter=ServiceName==web"
         until("a failed check", lambda: len(node.get(critical)) == 2)
+        Service.wait_logged(process, "which moves when its maintenance ends")
         assert maintenance_reasons(node) == ["move"]
         assert not listed(node)
         node.put("/v1/agent/service/maintenance/web-1?enable=false")
-    until("the new address", lambda: addresses(node) == [new])
-    assert len(instances(node)) == 1
+    until("the new address", lambda: new in addresses(node))
+    assert sorted(entry["Service"]["Address"] for entry in instances(node)) == [new, *others]
 
 
 def test_lost_instance_returns_beside_a_newer_one_of_another_host(network, start_on):

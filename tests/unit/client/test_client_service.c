@@ -119,6 +119,7 @@ static void invalid_check_options_are_named(void **state)
         const char *field;
     } rows[] = {
         {{.tcp = ""}, "tcp"},
+        {{.check_tls = true}, "check_tls"},
         {{.warmup_ms = 999}, "warmup_ms"},
         {{.warmup_ms = 3600001}, "warmup_ms"},
         {{.failures_before_warning = 2, .failures_before_critical = 1}, "failures_before_warning"},

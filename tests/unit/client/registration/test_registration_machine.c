@@ -350,7 +350,18 @@ static void a_standby_takes_back_an_instance_that_its_owner_does_not_confirm(voi
                              SEND_READ_CHECKS);
         }
     }
-    assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .is_unconfirmed = true), SEND_REGISTER);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .has_drain = true), SEND_REGISTER);
+}
+
+static void a_stop_waits_for_no_server_if_no_registration_was_sent(void **state)
+{
+    (void)state;
+    policy = &library;
+    enter(REGISTRATION_PLACING);
+    step(event_of(EVENT_LEAVE));
+    assert_int_equal(send_next(), SEND_READ_CHECKS);
+    step(event_of(EVENT_FAILURE));
+    assert_int_equal(machine.phase, REGISTRATION_DONE);
 }
 
 /* ---- a property ---- */
@@ -423,6 +434,7 @@ int main(void)
         cmocka_unit_test(checks_are_replaced_after_the_maintenance_that_a_registration_kept),
         cmocka_unit_test(a_drain_that_a_successor_has_inherited_is_ended_once),
         cmocka_unit_test(a_standby_takes_back_an_instance_that_its_owner_does_not_confirm),
+        cmocka_unit_test(a_stop_waits_for_no_server_if_no_registration_was_sent),
         cmocka_unit_test(no_response_causes_a_busy_loop)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
