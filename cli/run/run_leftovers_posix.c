@@ -1,5 +1,6 @@
-/* A leftover counts as a server if it handles the stop signal. Its workers receive no signal from
- * the command, and helpers such as `tee` run until the servers have exited. */
+/* A leftover is a server if it handles the stop signal, and either held the port or was started by
+ * a shell or npm. Its workers receive no signal from the command, and helpers such as `tee` run
+ * until the servers have exited. */
 #include "cli/run/run_leftovers.h"
 
 #include <sys/wait.h>
@@ -53,28 +54,46 @@ static bool run_was_signalled(const struct run_stop *s, pid_t pid)
     return false;
 }
 
-/* Sends each server one signal. Returns true if a server that has received it still runs. */
-static bool run_signal_servers(struct run_stop *s)
+/* Returns true if @orphan is a server. Ensures that it gets one stop signal, which the command
+ * sends only if @is_due. */
+static bool run_stop_server(struct run_stop *s, const struct run_process *orphan, bool is_due)
 {
-    /* Many runtimes catch SIGINT only to exit at once, so SIGTERM replaces it. */
-    const int preferred = s->stop_signal != 0    ? s->stop_signal
-                          : s->request == SIGINT ? SIGTERM
-                                                 : s->request;
+    if (!s->snapshot.is_wrapper && !run_snapshot_held_port(&s->snapshot, orphan->pid)) {
+        return false;
+    }
+    if (run_was_signalled(s, orphan->pid)) {
+        return true;
+    }
+    const int number = run_stop_signal_for(s, orphan);
+    if (s->signalled_count == RUN_PROCESSES_MAX ||
+        (number != 0 && (orphan->handled & run_signal_bit(number)) == 0)) {
+        return false;
+    }
+    if (number == 0) {
+        run_log(
+            "rollcall run: the program left process %d (%s), which is stopping; waiting for "
+            "its exit",
+            (int)orphan->pid, orphan->name);
+    } else if (is_due) {
+        run_log(
+            "rollcall run: the program left process %d (%s); sending %s and waiting for "
+            "its exit",
+            (int)orphan->pid, orphan->name, run_signal_name(number));
+    } else {
+        return true;
+    }
+    run_stop_signal_descendant(s, orphan->pid, number);
+    return run_was_signalled(s, orphan->pid);
+}
+
+/* Returns true if a server still runs. */
+static bool run_stop_servers(struct run_stop *s, bool is_due)
+{
     struct run_processes orphans;
     bool has_server = false;
     run_processes_read(&s->program.tree, &orphans);
     for (size_t i = 0; i < orphans.count; i++) {
-        const struct run_process *orphan = &orphans.items[i];
-        const int number = (orphan->handled & run_signal_bit(preferred)) != 0 ? preferred : SIGTERM;
-        if ((orphan->handled & run_signal_bit(number)) != 0 && !run_was_signalled(s, orphan->pid) &&
-            s->signalled_count < RUN_PROCESSES_MAX) {
-            run_log(
-                "rollcall run: the program left process %d (%s); sending %s and waiting for "
-                "its exit",
-                (int)orphan->pid, orphan->name, run_signal_name(number));
-            run_stop_signal_descendant(s, orphan->pid, number);
-        }
-        has_server = has_server || run_was_signalled(s, orphan->pid);
+        has_server = run_stop_server(s, &orphans.items[i], is_due) || has_server;
     }
     return has_server;
 }
@@ -82,7 +101,8 @@ static bool run_signal_servers(struct run_stop *s)
 /* Returns false if a further request has ended the wait. */
 static bool run_wait_for_servers(struct run_stop *s)
 {
-    while (run_signal_servers(s) && !run_stop_is_survived(s)) {
+    const uint64_t due_ms = clock_mono_ms() + (s->snapshot.may_forward ? RUN_FORWARD_MS : 0);
+    while (run_stop_servers(s, clock_mono_ms() >= due_ms) && !run_stop_is_survived(s)) {
         if (run_stop_wait_for_request(s, SERVER_TICK_MS)) {
             return false;
         }
@@ -124,8 +144,7 @@ static bool run_children_remain(struct run_program *p)
 
 void run_leftovers_stop(struct run_stop *s)
 {
-    const bool was_wrapper = s->state != RUN_RUNNING && !s->is_server;
-    run_terminate_all(s, !was_wrapper || run_wait_for_servers(s));
+    run_terminate_all(s, s->state == RUN_RUNNING || run_wait_for_servers(s));
     run_program_fini(&s->program); /* the guard is a child too */
     if (!s->program.had_children && run_children_remain(&s->program)) {
         run_log(

@@ -33,6 +33,13 @@ static inline uint64_t run_signal_bit(int number)
 /* Returns false, and empty masks, if /proc does not show the process @pid. */
 bool run_process_read(pid_t pid, struct run_process *out);
 
+/* If standard input is /dev/null, opens it again with a flag that a shell would not set. Call it
+ * before starting the program, for run_process_is_foreground(). */
+void run_process_mark_input(void);
+
+/* Returns true if @shell has started its descendant @pid without `&`, and false if in doubt. */
+bool run_process_is_foreground(pid_t pid, pid_t shell);
+
 /* Lists the program and the adopted orphans, with shells and npm replaced by their children.
  * These are the processes that a wrapper has started, without their workers. */
 void run_processes_read(struct process_tree *tree, struct run_processes *out);

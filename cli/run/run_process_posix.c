@@ -1,10 +1,12 @@
 /* The signal masks are hexadecimal fields of /proc/PID/status. */
 #include "cli/run/run_process.h"
 
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/slice.h"
@@ -92,6 +94,46 @@ bool run_process_read(pid_t pid, struct run_process *out)
     out->is_npm = slice_starts(slice_str(out->name), SLICE_LIT("npm "));
     out->handled = out->caught | (run_process_is_in_sigwait(pid) ? ~out->ignored : blocked);
     return true;
+}
+
+static bool run_is_own_input(const char *path)
+{
+    struct stat own;
+    struct stat other;
+    return fstat(STDIN_FILENO, &own) == 0 && stat(path, &other) == 0 &&
+           own.st_dev == other.st_dev && own.st_ino == other.st_ino;
+}
+
+void run_process_mark_input(void)
+{
+    const int fd = run_is_own_input("/dev/null") ? open("/dev/null", O_RDWR | O_APPEND) : -1;
+    if (fd >= 0) {
+        (void)dup2(fd, STDIN_FILENO); /* after a failure, no process has the mark */
+        (void)close(fd);              /* never used */
+    }
+}
+
+static bool run_process_input_is_marked(pid_t pid)
+{
+    FILE *file = run_process_open(pid, "fdinfo/0");
+    if (file == NULL) {
+        return false;
+    }
+    char flags[16];
+    const bool is_marked = fscanf(file, "pos: %*s flags: %15s", flags) == 1 &&
+                           (strtoul(flags, NULL, 8) & O_APPEND) != 0;
+    (void)fclose(file); /* only read from */
+    return is_marked;
+}
+
+/* POSIX requires a shell to open /dev/null as the input of a background command. With job control,
+ * the command gets its own process group instead. */
+bool run_process_is_foreground(pid_t pid, pid_t shell)
+{
+    char path[32];
+    (void)snprintf(path, sizeof path, "/proc/%d/fd/0", (int)pid); /* it fits */
+    return getpgid(pid) == getpgid(shell) && run_is_own_input(path) &&
+           (!run_is_own_input("/dev/null") || run_process_input_is_marked(pid));
 }
 
 static bool run_processes_add(void *arg, pid_t pid, bool is_zombie)

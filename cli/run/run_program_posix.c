@@ -12,6 +12,7 @@
 
 #include "base/process/spawn.h"
 #include "cli/run/run_log.h"
+#include "cli/run/run_process.h"
 
 enum { STATUS_NOT_EXECUTABLE = 126, STATUS_NOT_FOUND = 127 };
 
@@ -94,6 +95,7 @@ int run_program_init(struct run_program *p, struct errmsg *e)
             (void)open("/dev/null", O_RDWR); /* it returns the lowest free descriptor */
         }
     }
+    run_process_mark_input();
     (void)sigprocmask(SIG_BLOCK, &p->signals, NULL);
     (void)signal(SIGCHLD, SIG_DFL); /* if it is ignored, waitpid() reports no exit */
     if (run_variable_is_own_pid("WATCHDOG_PID")) {

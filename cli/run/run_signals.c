@@ -17,16 +17,16 @@ static const struct {
 };
 
 static const struct {
-    const char *name; /* the start of the process name, as in "php-fpm8.2" */
+    const char *name; /* for run_name_matches() */
     int number;
     enum run_meaning meaning;
 } known_programs[] = {
     {"nginx", SIGQUIT, RUN_STOP},        {"openresty", SIGQUIT, RUN_STOP},
     {"php-fpm", SIGQUIT, RUN_STOP},      {"httpd", SIGWINCH, RUN_STOP},
     {"apache2", SIGWINCH, RUN_STOP},     {"haproxy", SIGUSR1, RUN_STOP},
-    {"java", SIGQUIT, RUN_NO_STOP},      /* a thread dump */
-    {"gunicorn", SIGWINCH, RUN_NO_STOP}, /* these two ignore it unless they are daemons */
-    {"nginx", SIGWINCH, RUN_NO_STOP},
+    {"nginx-debug", SIGQUIT, RUN_STOP},  {"java", SIGQUIT, RUN_NO_STOP}, /* a thread dump */
+    {"gunicorn", SIGWINCH, RUN_NO_STOP}, /* these ignore it unless they are daemons */
+    {"nginx", SIGWINCH, RUN_NO_STOP},    {"nginx-debug", SIGWINCH, RUN_NO_STOP},
 };
 
 int run_signal_parse(const char *text, int *number, struct errmsg *e)
@@ -57,6 +57,18 @@ bool run_signal_is_ambiguous(int number)
     return number == SIGQUIT || number == SIGWINCH || number == SIGUSR1;
 }
 
+/* Accepts a version after @known, as in "php-fpm8.2", and a title, as in "gunicorn: master".
+ * Scripts such as httpd-foreground need no entry, because they execute the server. */
+static bool run_name_matches(const char *name, const char *known)
+{
+    if (!slice_starts(slice_str(name), slice_str(known))) {
+        return false;
+    }
+    const char *version = name + strlen(known);
+    const char end = version[strspn(version, "0123456789.-")];
+    return end == '\0' || end == ':';
+}
+
 enum run_meaning run_signal_meaning(int number, const struct run_processes *list)
 {
     const uint64_t bit = run_signal_bit(number);
@@ -66,7 +78,7 @@ enum run_meaning run_signal_meaning(int number, const struct run_processes *list
         const bool is_caught = (process->caught & bit) != 0;
         for (size_t k = 0; is_caught && k < sizeof known_programs / sizeof known_programs[0]; k++) {
             if (known_programs[k].number == number &&
-                slice_starts(slice_str(process->name), slice_str(known_programs[k].name))) {
+                run_name_matches(process->name, known_programs[k].name)) {
                 return known_programs[k].meaning;
             }
         }

@@ -15,7 +15,7 @@ enum {
     REPETITION_MS = 1000,
     SURVIVAL_MS = 5000,
     DRAIN_TICK_MS = 20,
-    SURVIVAL_TICK_MS = 500,
+    STOP_TICK_MS = 250,
     IDLE_TICK_MS = 60000
 };
 
@@ -34,6 +34,36 @@ void run_stop_signal_descendant(struct run_stop *s, pid_t pid, int number)
 {
     if (kill(pid, number) == 0 && s->signalled_count < RUN_PROCESSES_MAX) {
         s->signalled[s->signalled_count++] = pid;
+    }
+}
+
+int run_stop_signal_for(const struct run_stop *s, const struct run_process *server)
+{
+    /* Many runtimes catch SIGINT only to exit at once, so SIGTERM replaces it. */
+    const int preferred = s->stop_signal != 0    ? s->stop_signal
+                          : s->request == SIGINT ? SIGTERM
+                                                 : s->request;
+    if (run_snapshot_shows_shutdown(&s->snapshot, server, preferred) ||
+        run_snapshot_shows_shutdown(&s->snapshot, server, SIGTERM)) {
+        return 0;
+    }
+    return (server->handled & run_signal_bit(preferred)) != 0 ? preferred : SIGTERM;
+}
+
+/* A shell runs a trap only after its foreground command has exited, so it cannot stop that one. */
+static void run_signal_foreground(struct run_stop *s, pid_t pid)
+{
+    struct run_process server;
+    s->foreground_ms = 0;
+    if (!process_is_descendant(pid) || !run_process_read(pid, &server)) {
+        return;
+    }
+    const int number = run_stop_signal_for(s, &server);
+    if (number != 0) {
+        run_log("rollcall run: the script waits for process %d (%s); sending %s to that process",
+                (int)pid, server.name, run_signal_name(number));
+        run_stop_signal_descendant(s, pid, number);
+        s->foreground = pid;
     }
 }
 
@@ -58,22 +88,39 @@ static void run_pass_through_wrapper(struct run_stop *s, int number)
     }
 }
 
+/* Signals a shell that catches @number. While a shell waits for a foreground command, it discards
+ * SIGINT unless that signal also kills the command, so SIGTERM replaces it there. */
+static void run_signal_trap(struct run_stop *s, int number)
+{
+    const bool has_foreground = s->foreground != 0 || s->snapshot.foreground != 0;
+    s->snapshot.may_forward = true;
+    run_program_signal(&s->program, has_foreground && number == SIGINT ? SIGTERM : number);
+    if (s->foreground != 0 && process_is_descendant(s->foreground)) { /* a further request */
+        run_signal_foreground(s, s->foreground);
+    } else if (s->snapshot.foreground != 0) {
+        s->foreground_ms = clock_mono_ms() + RUN_FORWARD_MS;
+    }
+}
+
 /* A script that SIGTERM can end is ended, so that it starts no further command.
  * run_leftovers_stop() then signals its server. */
 static void run_signal_stop(struct run_stop *s)
 {
     const int number = s->stop_signal != 0 ? s->stop_signal : s->request;
-    struct run_process shell;
+    struct run_process program;
     s->signalled_count = 0;
-    if (s->is_tentative || !run_process_read(s->program.tree.program, &shell) || !shell.is_shell ||
-        !run_wrapper_loses(&shell, number) ||
-        ((shell.caught | shell.ignored) & run_signal_bit(SIGTERM)) != 0) {
+    run_snapshot_read(&s->program.tree, s->port, &s->snapshot);
+    const bool is_script =
+        !s->is_tentative && run_process_read(s->program.tree.program, &program) && program.is_shell;
+    if (is_script && !run_wrapper_loses(&program, number)) {
+        run_signal_trap(s, number);
+    } else if (!is_script || ((program.caught | program.ignored) & run_signal_bit(SIGTERM)) != 0) {
         run_pass_through_wrapper(s, number);
-        return;
+    } else {
+        const bool ends_shell = s->request != SIGWINCH && ((program.caught | program.ignored) &
+                                                           run_signal_bit(s->request)) == 0;
+        run_program_signal(&s->program, ends_shell ? s->request : SIGTERM);
     }
-    const bool ends_shell = s->request != SIGWINCH &&
-                            ((shell.caught | shell.ignored) & run_signal_bit(s->request)) == 0;
-    run_program_signal(&s->program, ends_shell ? s->request : SIGTERM);
 }
 
 /* ---- the states ---- */
@@ -82,17 +129,14 @@ static void run_begin_drain(struct run_stop *s)
 {
     s->state = RUN_DRAINING;
     s->is_confirmed = false;
+    run_snapshot_read(&s->program.tree, s->port, &s->snapshot); /* for an exit during the drain */
 }
 
 static void run_end_drain(struct run_stop *s)
 {
-    struct run_process program;
     s->state = RUN_STOPPING;
     s->signal_ms = clock_mono_ms();
     s->was_listening = s->is_tentative && run_port_is_in_use(s->address, s->port);
-    s->is_server = !run_program_inherits_sockets() &&
-                   run_process_read(s->program.tree.program, &program) &&
-                   run_port_is_held_by(program.pid, s->port);
     run_signal_stop(s);
 }
 
@@ -221,13 +265,16 @@ void run_stop_wait_for_exit(struct run_stop *s)
             run_continue_drain(s);
         } else if (s->state == RUN_STOPPING && run_stop_is_survived(s)) {
             run_resume(s);
+        } else if (s->foreground_ms != 0 && clock_mono_ms() >= s->foreground_ms) {
+            run_signal_foreground(s, s->snapshot.foreground);
         }
-        const unsigned timeout_ms = s->state == RUN_DRAINING                      ? DRAIN_TICK_MS
-                                    : s->state == RUN_STOPPING && s->is_tentative ? SURVIVAL_TICK_MS
-                                                                                  : IDLE_TICK_MS;
+        const unsigned timeout_ms = s->state == RUN_DRAINING   ? DRAIN_TICK_MS
+                                    : s->state == RUN_STOPPING ? STOP_TICK_MS
+                                                               : IDLE_TICK_MS;
         run_on_signal(s, run_program_wait(&s->program, timeout_ms));
     }
     if (s->state == RUN_DRAINING) {
+        s->snapshot.may_forward = true; /* the program's signal may have reached all processes */
         s->signal_ms = clock_mono_ms();
         run_log(
             "rollcall run: the program exited before the drain ended, so requests may have "

@@ -6,6 +6,7 @@ sets its address.
 
 The option "stop=SIGNAME" makes a signal graceful: the server closes its port, and exits on SIGALRM.
 The option "name=NAME" sets the process name. The option "upgrade" forks a successor on SIGUSR2.
+With "open", the port stays open after the graceful signal. With "once", a second one is fatal.
 """
 
 import os
@@ -26,7 +27,10 @@ def record(text):
 def on_signal(number, _):
     record(signal.Signals(number).name)
     if f"stop={signal.Signals(number).name}" in options:
-        listener.close()
+        if "once" in options:
+            signal.signal(number, signal.SIG_DFL)
+        if "open" not in options:
+            listener.close()
         while True:
             time.sleep(0.02)  # pause() could miss a signal
     if number in (signal.SIGTERM, signal.SIGINT) or (number == signal.SIGALRM and is_graceful):

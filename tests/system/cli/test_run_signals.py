@@ -33,6 +33,8 @@ pytestmark = pytest.mark.ci
 
 LONG_DRAIN = "-drain=1h"
 LIMITS_S = 7  # above the time limits for leftovers and for surviving a signal
+FORWARD_S = 2  # above the time in which a server must react to a wrapper's signal
+STUBBORN_HELPER = "import signal as s, time; s.signal(s.SIGTERM, lambda *_: 0); time.sleep(600)"
 
 WRAPPERS = {
     "none": [],
@@ -128,13 +130,68 @@ def test_stop_behind_npm(node, start, tmp_path, script, stop):
     assert run.signals() == [graceful, "SIGALRM"]
 
 
-@pytest.mark.parametrize("wrapper", ["sh", "bash"])
+@pytest.mark.parametrize("wrapper", ["sh", "bash", "exit-trap"])
 def test_interrupt_stops_the_server_behind_a_script(node, start, wrapper):
     run = start(node, "-drain=0s", wrapper=WRAPPERS[wrapper])
     wait_listed(node)
     run.send(signal.SIGINT)
     assert run.wait() == 128 + signal.SIGTERM
     assert run.signals() == ["SIGTERM"]
+
+
+def test_interrupt_runs_its_own_trap(node, start):
+    script = """trap 'kill $!; wait; exit 7' INT; trap 'exit 8' TERM; "$@" & wait"""
+    run = start(node, "-drain=0s", wrapper=["bash", "-c", script, "bash"])
+    wait_listed(node)
+    run.send(signal.SIGINT)
+    assert run.wait() == 7
+    assert run.signals() == ["SIGTERM"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+@pytest.mark.parametrize(
+    ("script", "options"),
+    [
+        ("""trap 'kill $!' TERM; "$@" & wait""", []),
+        ("""trap 'kill $!' TERM; "$@" & wait""", ["once", "open"]),
+        ("""trap 'kill $!; wait' TERM; "$@" & wait""", ["open"]),
+        ("""trap 'kill $!; wait' TERM; "$@" <&0 & wait""", []),
+        ("""trap exit TERM; "$@" & wait""", ["open"]),
+        ("""trap exit TERM; "$@"; true""", ["open"]),
+    ],
+)
+def test_server_behind_a_trap_receives_one_signal(node, start, shell, script, options):
+    wrapper = [shell, "-c", script, shell]
+    run = start(node, "-drain=0s", options=["stop=SIGTERM", *options], wrapper=wrapper)
+    wait_listed(node)
+    run.signal()
+    wait_for_signals(run, "SIGTERM")
+    time.sleep(FORWARD_S)  # nothing must happen
+    finish(run)
+    assert run.signals() == ["SIGTERM", "SIGALRM"]
+
+
+@pytest.mark.parametrize("shell", [["sh"], ["bash"], ["busybox", "sh"]])
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_trap_runs_after_its_foreground_server_has_stopped(node, start, shell, number):
+    wrapper = [*shell, "-c", """trap 'exit 7' TERM INT; while true; do "$@"; done""", "sh"]
+    run = start(node, "-drain=0s", options=["stop=SIGTERM"], wrapper=wrapper)
+    wait_listed(node)
+    run.send(number)
+    wait_for_signals(run, "SIGTERM")
+    assert finish(run) == 7
+
+
+def test_further_signal_reaches_the_foreground_server(node, start):
+    wrapper = ["sh", "-c", """trap 'exit 7' TERM; "$@"; true""", "sh"]
+    run = start(node, "-drain=0s", options=["stop=SIGTERM"], wrapper=wrapper)
+    wait_listed(node)
+    run.signal()
+    wait_for_signals(run, "SIGTERM")
+    run.signal()
+    wait_for_signals(run, "SIGTERM", "SIGTERM")
+    assert finish(run) == 7
 
 
 def test_trap_for_sigterm_does_not_hold_back_another_stop_signal(node, start):
@@ -157,12 +214,14 @@ def test_script_with_a_trap_passes_the_signal_on_itself(node, start):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("kind", ["pipeline", "npm", "unknown-quit"])
+@pytest.mark.parametrize("kind", ["pipeline", "npm", "launcher", "unknown-quit"])
 def test_program_that_finishes_slowly_has_no_time_limit(node, start, tmp_path, kind):
     helper = tmp_path / "helper"
+    launcher = "import subprocess, sys; subprocess.run(sys.argv[1:])"
     wrapper, number = {
         "pipeline": (["sh", "-c", f'"$@" | (cat; touch {helper})', "sh"], signal.SIGTERM),
         "npm": (npm(tmp_path, "true; env"), signal.SIGTERM),
+        "launcher": ([sys.executable, "-c", launcher], signal.SIGTERM),
         "unknown-quit": ([], signal.SIGQUIT),
     }[kind]
     options = [f"stop={number.name}"]
@@ -189,13 +248,44 @@ def test_further_signal_kills_the_server_behind_a_script(node, start, number):
 
 @pytest.mark.long
 def test_helper_of_a_stopped_server_keeps_its_time_limit(node, start):
-    helper = "import signal as s, time; s.signal(s.SIGTERM, lambda *_: 0); time.sleep(600)"
-    script = f'{sys.executable} -c "{helper}" & exec "$@"'
+    script = f'{sys.executable} -c "{STUBBORN_HELPER}" & exec "$@"'
     run = start(node, "-drain=1s", wrapper=["sh", "-c", script, "sh"])
     wait_listed(node)
     run.signal()
     assert run.wait() == 0
     assert "the program left 1 running process" in run.log()
+
+
+@pytest.mark.long
+def test_helper_of_a_program_without_the_port_keeps_its_time_limit(node, start, tmp_path):
+    ready = tmp_path / "ready"
+    helper = STUBBORN_HELPER.replace("time.sleep", f"open('{ready}', 'w'); time.sleep")
+    program = f"import subprocess, sys; subprocess.run([sys.executable, '-c', {helper!r}])"
+    run = start(node, "-drain=0s", wrapper=[sys.executable, "-c", program])
+    until("the helper", ready.exists)
+    run.signal()
+    run.wait()
+    assert "the program left 1 running process" in run.log()
+
+
+@pytest.mark.parametrize("name", ["php-fpm82", "nginx-debug", "httpd-2.4"])
+def test_variant_of_a_known_program_has_a_definite_stop(node, start, name):
+    number = signal.SIGWINCH if name.startswith("httpd") else signal.SIGQUIT
+    run = start(node, LONG_DRAIN, options=[f"name={name}"])
+    wait_listed(node)
+    run.send(number)
+    run.wait_logged("draining for")
+    run.signal()  # it skips the drain only as the second definite request
+    assert run.wait() == 0
+
+
+@pytest.mark.long
+def test_program_with_a_similar_name_returns_to_lookups(node, start):
+    run = start(node, "-drain=0s", options=["name=httpd-foo"])
+    wait_listed(node)
+    run.send(signal.SIGWINCH)
+    run.wait_logged("still runs after SIGWINCH")
+    wait_listed(node)
 
 
 @pytest.mark.parametrize("drain", [LONG_DRAIN, "-drain=0s"])
@@ -222,6 +312,9 @@ def test_request_that_arrives_twice_counts_once(node, start, drain):
         ("java", signal.SIGQUIT, [], "none"),
         ("java", signal.SIGQUIT, [], "sh"),
         ("gunicorn", signal.SIGWINCH, [], "none"),
+        ("gunicorn: master", signal.SIGWINCH, [], "none"),
+        ("haproxy_exporter", signal.SIGUSR1, [], "none"),
+        ("nginx-debug", signal.SIGWINCH, [], "none"),
         ("nginx", signal.SIGWINCH, [], "none"),
         ("nginx", signal.SIGUSR1, [], "none"),
         ("python", signal.SIGQUIT, ["-stop-signal=TERM"], "none"),

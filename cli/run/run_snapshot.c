@@ -1,0 +1,65 @@
+/* The tree is visited breadth first, so a full snapshot lacks only the most distant descendants. */
+#include "cli/run/run_snapshot.h"
+
+#include <signal.h>
+
+#include "cli/run/run_port.h"
+
+static bool run_snapshot_add(void *arg, pid_t pid, bool is_zombie)
+{
+    struct run_snapshot *s = arg;
+    struct run_process process;
+    if (is_zombie || s->count == RUN_PROCESSES_MAX || !run_process_read(pid, &process)) {
+        return false;
+    }
+    if (process.is_shell || process.is_npm) {
+        s->may_forward |= process.is_shell && (process.caught & run_signal_bit(SIGTERM)) != 0;
+        return true;
+    }
+    const bool holds_port = run_port_is_held_by(pid, s->port);
+    s->entries[s->count++] = (struct run_snapshot_entry){pid, process.caught, holds_port};
+    return !holds_port;
+}
+
+void run_snapshot_read(struct process_tree *tree, uint16_t port, struct run_snapshot *out)
+{
+    struct run_process program;
+    (void)run_process_read(tree->program, &program); /* an unknown program is no wrapper */
+    const bool is_wrapper = program.is_shell || program.is_npm;
+    *out = (struct run_snapshot){
+        .is_wrapper = is_wrapper,
+        .may_forward = !is_wrapper && (program.handled & run_signal_bit(SIGTERM)) != 0,
+        .port = port};
+    process_tree_visit(tree, run_snapshot_add, out);
+    for (size_t i = 0; program.is_shell && out->foreground == 0 && i < out->count; i++) {
+        const struct run_snapshot_entry *entry = &out->entries[i];
+        if (entry->holds_port && run_process_is_foreground(entry->pid, program.pid)) {
+            out->foreground = entry->pid;
+        }
+    }
+}
+
+static const struct run_snapshot_entry *run_snapshot_find(const struct run_snapshot *s, pid_t pid)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        if (s->entries[i].pid == pid) {
+            return &s->entries[i];
+        }
+    }
+    return NULL;
+}
+
+bool run_snapshot_held_port(const struct run_snapshot *s, pid_t pid)
+{
+    const struct run_snapshot_entry *entry = run_snapshot_find(s, pid);
+    return entry != NULL && entry->holds_port;
+}
+
+bool run_snapshot_shows_shutdown(const struct run_snapshot *s,
+                                 const struct run_process *process,
+                                 int number)
+{
+    const struct run_snapshot_entry *before = run_snapshot_find(s, process->pid);
+    return before != NULL && ((before->caught & ~process->caught & run_signal_bit(number)) != 0 ||
+                              (before->holds_port && !run_port_is_held_by(process->pid, s->port)));
+}

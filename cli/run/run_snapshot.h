@@ -1,0 +1,35 @@
+/* The state of the program's processes before a stop signal. A comparison with it shows whether a
+ * wrapper has passed that signal on. */
+#ifndef CLI_RUN_RUN_SNAPSHOT_H_
+#define CLI_RUN_RUN_SNAPSHOT_H_
+
+#include "cli/run/run_process.h"
+
+struct run_snapshot {
+    bool is_wrapper;  /* the program is a shell or npm */
+    bool may_forward; /* a handler may pass a stop signal on to the server */
+    pid_t foreground; /* the server that a script runs without `&`, or 0 */
+
+    /* private */
+    uint16_t port;
+    struct run_snapshot_entry {
+        pid_t pid;
+        uint64_t caught;
+        bool holds_port;
+    } entries[RUN_PROCESSES_MAX];
+    size_t count;
+};
+
+/* Records the processes of @tree, except for shells, npm, and the workers of the process that
+ * listens on @port. */
+void run_snapshot_read(struct process_tree *tree, uint16_t port, struct run_snapshot *out);
+
+/* Returns true if @pid listened on the port, and was not a worker. */
+bool run_snapshot_held_port(const struct run_snapshot *snapshot, pid_t pid);
+
+/* Returns true if @process has since closed the port, or removed its handler for @number. */
+bool run_snapshot_shows_shutdown(const struct run_snapshot *snapshot,
+                                 const struct run_process *process,
+                                 int number);
+
+#endif
