@@ -24,8 +24,7 @@ static bool machine_needs_checks(const struct transition *t)
         t->event->has_lost_address) {
         return true;
     }
-    const uint64_t start_ms = transition_has_passed(t) ? SETTLE_MS : STARTUP_MAX_MS;
-    return t->now_ms - s->registered_ms < start_ms ||
+    return t->now_ms - s->registered_ms < SETTLE_MS || transition_watches_failure(t) ||
            t->now_ms - s->checks_read_ms >= CHECKS_INTERVAL_MS;
 }
 

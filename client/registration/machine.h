@@ -125,6 +125,7 @@ enum registration_notice {
     NOTICE_ADDRESS_LOST,
     NOTICE_MOVE_POSTPONED,
     NOTICE_OTHER_HOST,
+    NOTICE_DISPLACED,
     NOTICE_OVERWRITTEN,
     NOTICE_TAKEN_OVER,
     NOTICE_TAKEN_OVER_IN_DRAIN,
@@ -193,6 +194,8 @@ struct registration_state {
     uint64_t registered_ms;
     uint64_t checks_read_ms;
     uint64_t abandoned_ms; /* since when a successor has been unconfirmed or draining, or 0 */
+    uint64_t failing_ms;   /* since when the reads have shown a critical check, or 0 */
+    uint64_t displaced_ms; /* when another host's instance last stood in place of this one, or 0 */
     uint64_t leave_by_ms;
     uint64_t bound_server;  /* the server to whose node the instance is bound, or 0 */
     uint64_t former_server; /* one that still has an earlier entry, or 0 */

@@ -59,6 +59,13 @@ static inline bool transition_has_passed(const struct transition *t)
     return t->state->health == HEALTH_PASSING || t->state->health == HEALTH_NO_LONGER_PASSING;
 }
 
+/* Returns true during the first minutes of a failure that the reads have shown. A registry lets a
+ * probe pass again without delay only if such a read is very recent. */
+static inline bool transition_watches_failure(const struct transition *t)
+{
+    return t->state->failing_ms != 0 && t->now_ms - t->state->failing_ms < STARTUP_MAX_MS;
+}
+
 /* Sends @request at once. SEND_NOTHING selects the usual read. */
 static inline void transition_continue(struct transition *t, enum registration_request request)
 {

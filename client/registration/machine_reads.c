@@ -6,7 +6,8 @@
 
 enum {
     RENEWAL_RETRY_MS = 10000,
-    SILENCE_MS = 12000,    /* above the time between the reads of a process that runs */
+    SILENCE_MS = 12000, /* above the time between the reads of a process that runs */
+    DISPLACED_MS = 30000,
     NODE_FAILURE_MS = 2500 /* until lookups omit the entries of a stopped server */
 };
 
@@ -120,6 +121,12 @@ static bool read_needs_heartbeat(const struct transition *t)
 static void read_own_instance(struct transition *t)
 {
     struct registration_state *s = t->state;
+    if (s->listing.has_checks) {
+        const uint64_t since_ms = s->failing_ms != 0 ? s->failing_ms : t->now_ms;
+        s->failing_ms = s->listing.is_critical ? since_ms : 0;
+        s->checks_read_ms = t->now_ms;
+        read_health(t);
+    }
     if (read_needs_heartbeat(t)) {
         transition_continue(t, SEND_HEARTBEAT);
     } else if (t->policy->ttl_ms != 0) {
@@ -129,11 +136,8 @@ static void read_own_instance(struct transition *t)
         const uint64_t delay_ms = MAX((t->now_ms - s->registered_ms) / 4, OWNER_POLL_MS);
         const uint64_t interval_ms = t->policy->read_interval_ms;
         s->is_refused = false;
-        transition_wait(t, s->listing.has_checks ? MIN(delay_ms, interval_ms) : interval_ms);
-    }
-    if (s->listing.has_checks) {
-        s->checks_read_ms = t->now_ms;
-        read_health(t);
+        transition_wait(t,
+                        transition_watches_failure(t) ? OWNER_POLL_MS : MIN(delay_ms, interval_ms));
     }
 }
 
@@ -231,6 +235,8 @@ static void read_while_leaving(struct transition *t, enum ownership owner)
         transition_finish(t, NOTICE_KEPT_FOR_OTHER);
     } else if (owner == OWNERSHIP_OWN && t->state->predecessor == PREDECESSOR_RUNNING) {
         transition_continue(t, SEND_HAND_BACK);
+    } else if (t->state->had_maintenance && t->state->sent.has_lost_address) {
+        transition_finish(t, NOTICE_KEPT_FOR_MAINTENANCE); /* a write could reach another host's */
     } else if (t->state->had_maintenance && t->policy->ttl_ms != 0) {
         transition_continue(t, SEND_FAIL_TTL);
     } else if (t->state->had_maintenance && owner == OWNERSHIP_OWN) {
@@ -258,7 +264,15 @@ static void read_other_host(struct transition *t)
     } else if (s->phase == REGISTRATION_CLAIMING) {
         transition_continue(t, SEND_REGISTER);
     } else {
-        transition_claim(t, NOTICE_OTHER_HOST);
+        /* If a proxy hides their addresses, the hosts replace each other's instance. */
+        const bool repeats =
+            s->displaced_ms != 0 && t->now_ms - s->displaced_ms < 2ULL * DISPLACED_MS;
+        s->displaced_ms = t->now_ms;
+        transition_claim(t, repeats ? NOTICE_DISPLACED : NOTICE_OTHER_HOST);
+        if (repeats) {
+            s->next = SEND_NOTHING;
+            transition_wait(t, DISPLACED_MS);
+        }
     }
 }
 

@@ -30,6 +30,7 @@ static void response_record_registration(struct transition *t)
         s->may_have_been_listed || s->was_registered || !t->policy->is_supervised;
     s->was_registered = true;
     s->registered_ms = t->now_ms;
+    s->failing_ms = 0;
     s->token.registered = s->sent.token_version;
     s->heartbeat.is_first = t->policy->ttl_ms != 0;
     if (s->bound_server != 0 && s->bound_server != server) {

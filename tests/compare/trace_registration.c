@@ -49,7 +49,7 @@ __attribute__((format(printf, 1, 0))) static void trace_list(const char *format,
 {
     printf("%llu ", (unsigned long long)world.now_ms);
     (void)vprintf(format, arguments);
-    putchar('\n');
+    (void)putchar('\n');
 }
 
 __attribute__((format(printf, 1, 2))) static void trace(const char *format, ...)

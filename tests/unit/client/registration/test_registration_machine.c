@@ -364,6 +364,34 @@ static void a_stop_waits_for_no_server_if_no_registration_was_sent(void **state)
     assert_int_equal(machine.phase, REGISTRATION_DONE);
 }
 
+static void a_host_that_is_replaced_again_pauses(void **state)
+{
+    (void)state;
+    policy = &supervised;
+    enter(REGISTRATION_PRESENT);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .is_elsewhere = true), SEND_READ_HOST);
+    assert_int_equal(ACCEPTED(), SEND_REGISTER);
+    assert_int_equal(ACCEPTED(), SEND_READ_CHECKS);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .is_elsewhere = true), SEND_READ_HOST);
+    const uint64_t replaced_ms = now_ms;
+    assert_int_equal(ACCEPTED(), SEND_READ_CHECKS);
+    assert_int_equal(now_ms - replaced_ms, 30000);
+}
+
+static void a_failing_instance_is_read_each_second_for_five_minutes(void **state)
+{
+    (void)state;
+    policy = &supervised;
+    enter(REGISTRATION_PRESENT);
+    const uint64_t start_ms = now_ms;
+    for (unsigned second = 1; second <= 300; second++) {
+        LISTED(.owner = OWNERSHIP_OWN, .is_critical = true);
+        assert_int_equal(now_ms - start_ms, second * 1000);
+    }
+    assert_int_equal(LISTED(.owner = OWNERSHIP_OWN), SEND_READ_OWNER);
+    assert_int_equal(now_ms - start_ms, 305000);
+}
+
 /* ---- a property ---- */
 
 static bool one_in(struct rng *rng, unsigned odds)
@@ -435,6 +463,8 @@ int main(void)
         cmocka_unit_test(a_drain_that_a_successor_has_inherited_is_ended_once),
         cmocka_unit_test(a_standby_takes_back_an_instance_that_its_owner_does_not_confirm),
         cmocka_unit_test(a_stop_waits_for_no_server_if_no_registration_was_sent),
+        cmocka_unit_test(a_host_that_is_replaced_again_pauses),
+        cmocka_unit_test(a_failing_instance_is_read_each_second_for_five_minutes),
         cmocka_unit_test(no_response_causes_a_busy_loop)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
