@@ -4,7 +4,9 @@
 
 #include <sys/param.h>
 
+#include "base/net/owner_stamp.h"
 #include "healthcheck/checker.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/catalog/uptime.h"
 
 #define MS_NS ((uint64_t)1000000)
@@ -35,17 +37,62 @@ struct check_downtime hc_countdown_downtime(const struct hc_check *check)
     return downtime;
 }
 
-/* Returns the length of the shortest running countdown, or UINT64_MAX. */
+bool hc_countdown_has_expired(const struct hc_check *check)
+{
+    if (!check->state.countdown.is_running) {
+        return false;
+    }
+    const struct check_context context = hc_check_expiry_context(check->hc);
+    return check_deregistration_is_due(&check->state, hc_countdown_downtime(check), &context);
+}
+
+/* librollcall and `rollcall run` register a missing instance again, so its removal would end an
+ * operator's maintenance. The instances of other clients are removed, as in Consul. */
+bool hc_countdown_awaits_maintenance(const struct hc_check *check)
+{
+    struct reg_reader *reader = check->hc->reader;
+    struct reg_service service;
+    bool awaits = false;
+    reg_read_begin(reader);
+    if (reg_service_find(reader, check->node, check->service_id, &service) &&
+        reg_map_value(service.meta, OWNER_STAMP_KEY).len > 0) {
+        struct reg_iter it;
+        struct reg_check other;
+        reg_instance_checks(reader, &it, check->node, check->service_id);
+        while (!awaits && reg_checks_next(&it, &other)) {
+            awaits = reg_is_operator_maintenance(&other);
+        }
+        reg_iter_end(&it);
+    }
+    reg_read_end(reader);
+    return awaits;
+}
+
+/* Returns the length of the shortest countdown that needs the uptime, or UINT64_MAX. An expired
+ * countdown can wait for the end of a maintenance indefinitely, and must cause no writes. */
 static uint64_t countdowns_shortest_ns(struct hc *hc)
 {
     uint64_t shortest_ns = UINT64_MAX;
     struct hash_cursor cursor = {0};
     for (const struct hc_check *check; (check = hc_checks_next(&hc->checks, &cursor)) != NULL;) {
-        if (check->state.countdown.is_running) {
-            shortest_ns = MIN(shortest_ns, check->state.definition.deregister_after_ns);
+        const uint64_t length_ns = check->state.definition.deregister_after_ns;
+        if (check->state.countdown.is_running && length_ns < shortest_ns &&
+            !(hc_countdown_has_expired(check) && hc_countdown_awaits_maintenance(check))) {
+            shortest_ns = length_ns;
         }
     }
     return shortest_ns;
+}
+
+static bool countdowns_any_running(struct hc *hc)
+{
+    struct hash_cursor cursor = {0};
+    for (const struct hc_check *check; (check = hc_checks_next(&hc->checks, &cursor)) != NULL;) {
+        if (check->state.countdown.is_running) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool countdowns_any_inherited_expired(struct hc *hc)
@@ -71,7 +118,7 @@ static void on_review_timer(struct hc_timer *timer, uint64_t now_ns)
     struct hc *hc = container_of(timer, struct hc, countdowns.review_timer);
     const bool is_reviewed = hc->countdowns.review(hc);
     hc->countdowns.has_reviewed |= is_reviewed;
-    if (!is_reviewed || !hc_is_client_agent(hc) || countdowns_shortest_ns(hc) != UINT64_MAX) {
+    if (!is_reviewed || !hc_is_client_agent(hc) || countdowns_any_running(hc)) {
         countdowns_schedule_review(hc, now_ns);
     }
 }

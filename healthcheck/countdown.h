@@ -25,5 +25,8 @@ void hc_countdowns_started(struct hc *hc);
 /* Reads how long the store has shown @check as critical. Returns zeroes if the countdown of @check
  * is not inherited. */
 struct check_downtime hc_countdown_downtime(const struct hc_check *check);
+bool hc_countdown_has_expired(const struct hc_check *check);
+/* Returns true if an operator's maintenance postpones the removal of the instance of @check. */
+bool hc_countdown_awaits_maintenance(const struct hc_check *check);
 
 #endif

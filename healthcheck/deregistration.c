@@ -3,41 +3,12 @@
 #include "healthcheck/deregistration.h"
 
 #include "base/log/log.h"
-#include "base/net/owner_stamp.h"
 #include "healthcheck/checker.h"
 #include "healthcheck/store_sync.h"
-#include "registry/catalog/maintenance.h"
-
-/* librollcall and `rollcall run` register a missing instance again, so its removal would end an
- * operator's maintenance. The instances of other clients are removed, as in Consul. */
-static bool deregistration_awaits_maintenance(const struct hc_check *check)
-{
-    struct reg_reader *reader = check->hc->reader;
-    struct reg_service service;
-    bool awaits = false;
-    reg_read_begin(reader);
-    if (reg_service_find(reader, check->node, check->service_id, &service) &&
-        reg_map_value(service.meta, OWNER_STAMP_KEY).len > 0) {
-        struct reg_iter it;
-        struct reg_check other;
-        reg_instance_checks(reader, &it, check->node, check->service_id);
-        while (!awaits && reg_checks_next(&it, &other)) {
-            awaits = reg_is_operator_maintenance(&other);
-        }
-        reg_iter_end(&it);
-    }
-    reg_read_end(reader);
-    return awaits;
-}
 
 static bool deregistration_is_due(const struct hc_check *check)
 {
-    if (!check->state.countdown.is_running) {
-        return false;
-    }
-    const struct check_context context = hc_check_expiry_context(check->hc);
-    return check_deregistration_is_due(&check->state, hc_countdown_downtime(check), &context) &&
-           !deregistration_awaits_maintenance(check);
+    return hc_countdown_has_expired(check) && !hc_countdown_awaits_maintenance(check);
 }
 
 /* The status of a check without a result comes from a store that may have been behind the log at
