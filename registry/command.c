@@ -145,7 +145,11 @@ COMMAND_CODEC(reg_deregister,
               BYTES(service_id),
               BYTES(check_id),
               DEFAULT(decided_index, 0),
-              OPTIONAL(m->decided_index != 0, U64(decided_index), CHECK(m->decided_index != 0)));
+              DEFAULT(only_drain, false),
+              OPTIONAL(m->decided_index != 0 || m->only_drain,
+                       U64(decided_index),
+                       OPTIONAL(m->only_drain, BOOL(only_drain), CHECK(m->only_drain)),
+                       CHECK(m->decided_index != 0 || m->only_drain)));
 
 /* Older logs have no modify_index. */
 COMMAND_CODEC(reg_check_status,

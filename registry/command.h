@@ -157,6 +157,8 @@ struct reg_deregister {
      * was registered later, or if that check is no longer critical. A server may set this from
      * FEATURE_REGISTRATION_INDEX on. */
     uint64_t decided_index;
+    /* The check stays unless it is a drain. A server may set this from FEATURE_DRAIN_YIELDS on. */
+    bool only_drain;
 };
 void reg_command_deregister(struct buf *out, const struct reg_deregister *message);
 int reg_deregister_decode(struct slice in, struct reg_deregister *message);

@@ -121,7 +121,7 @@ enum {
     FEATURE_ALIAS_TOKENS = 15,  /* an alias check stores the hash of its token's secret */
     FEATURE_LOG_AGES = 15,      /* the log clock measures ages and maintenance (core/age.h) */
     FEATURE_SERVER_CHECKS = 15, /* servers compare keyrings, and repeat handshakes on request */
-    FEATURE_DRAIN_YIELDS = 15,  /* a drain does not replace an operator's maintenance */
+    FEATURE_DRAIN_YIELDS = 15,  /* a drain does not change an operator's maintenance */
     FEATURE_OWNER_CONFIRMATION =
         15, /* servers forward the confirmations of an instance's process */
 

@@ -121,8 +121,11 @@ static bool plan_enable(struct api_req *r, const struct reg_service *s, bool vis
         !reg_maintenance_ends_before(reg_maintenance_end_ns(&old, bulk->now), bulk->until_ns)) {
         return true;
     }
+    /* A client agent that has ended its drain would remove a check that it owns. */
+    const bool takes_over = replaces && reg_is_drain(&old) &&
+                            reg_feature_version(r->server->store) >= FEATURE_DRAIN_YIELDS;
     const bool by_agent = reg_node_is_client_agent(r->reader, s->node)
-                              ? replaces && reg_origin_is_agent(old.origin)
+                              ? replaces && !takes_over && reg_origin_is_agent(old.origin)
                               : reg_origin_is_agent(s->origin);
     const struct reg_check check = {
         .node = s->node,

@@ -8,6 +8,7 @@
 
 #include "base/log/log.h"
 #include "base/log/problems.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/query/members.h"
 
 enum {
@@ -290,6 +291,17 @@ static void exchange_encode_service(struct local_node *node,
     vector_fini(&checks);
 }
 
+/* Returns true if the removal of the check @entry must spare maintenance that has replaced a drain
+ * since the last update from the servers. */
+static bool exchange_ends_drain(const struct local_node *node, const struct local_entry *entry)
+{
+    if (entry->remote.len == 0 || reg_feature_version(node->options.store) < FEATURE_DRAIN_YIELDS) {
+        return false;
+    }
+    const struct reg_check remote = local_check_of(entry->remote);
+    return reg_is_drain(&remote);
+}
+
 static void exchange_encode(struct local_node *node,
                             struct local_entry *entry,
                             enum local_action action,
@@ -302,7 +314,9 @@ static void exchange_encode(struct local_node *node,
     } else if (entry->key.kind == LOCAL_SERVICE) {
         reg_command_deregister(out, &(struct reg_deregister){.node = name, .service_id = id});
     } else if (action == LOCAL_DEREGISTER) {
-        reg_command_deregister(out, &(struct reg_deregister){.node = name, .check_id = id});
+        reg_command_deregister(
+            out, &(struct reg_deregister){
+                     .node = name, .check_id = id, .only_drain = exchange_ends_drain(node, entry)});
     } else if (action == LOCAL_REGISTER) {
         const struct reg_check check = exchange_public_check(entry);
         reg_command_register(

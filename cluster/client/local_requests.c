@@ -278,6 +278,18 @@ static struct local_entry *request_find_local(const struct local_node *node,
     return entry != NULL && entry->record.len > 0 ? entry : NULL;
 }
 
+/* Returns true if the check @id is an operator's maintenance that a drain must not change. The API
+ * has tested that, but another request may have been applied since. */
+static bool request_drain_yields(const struct local_node *node, struct slice id)
+{
+    const struct local_entry *entry = request_find_local(node, LOCAL_CHECK, id);
+    if (entry == NULL) {
+        return false;
+    }
+    const struct reg_check stored = local_check_of(entry->record);
+    return reg_is_operator_maintenance(&stored) && reg_maintenance_period(&stored).len == 0;
+}
+
 /* The following functions add the changes of a valid command body to @request. They return 0, E_EOF
  * if the command has no effect, or an error that @e describes. */
 
@@ -297,6 +309,10 @@ static int request_add_check(struct local_node *node,
         request_find_local(node, LOCAL_SERVICE, check.service_id) == NULL) {
         return err_set(e, E_NOTFOUND, "ServiceID \"%.*s\" does not exist",
                        SLICE_ARGS(check.service_id));
+    }
+    if ((registration->flags & REG_REG_SERVICE) == 0 && registration->n_checks == 1 &&
+        reg_is_drain(&check) && request_drain_yields(node, check.check_id)) {
+        return E_EOF;
     }
     change_add(request, local_table_get(&node->table, LOCAL_CHECK, check.check_id), true);
     if ((registration->flags & REG_REG_SERVICE) == 0) {
@@ -372,6 +388,18 @@ static bool request_is_outdated(const struct local_node *node,
            reg_status_of(local_check_of(check->record).status) != REG_CRITICAL;
 }
 
+/* Returns true if the check @id is a drain, by its local record or else by that of the catalog. */
+static bool request_is_drain(const struct local_node *node, struct slice id)
+{
+    const struct local_entry *entry = local_table_find(&node->table, LOCAL_CHECK, id);
+    if (entry == NULL || (entry->record.len == 0 && entry->remote.len == 0)) {
+        return false;
+    }
+    const struct reg_check check =
+        local_check_of(entry->record.len > 0 ? entry->record : entry->remote);
+    return reg_is_drain(&check);
+}
+
 static int request_add_deregistration(struct local_node *node,
                                       struct local_request *request,
                                       struct slice body,
@@ -386,7 +414,8 @@ static int request_add_deregistration(struct local_node *node,
                                      ? (struct local_key){LOCAL_SERVICE, removal.service_id}
                                      : (struct local_key){LOCAL_CHECK, removal.check_id};
     struct local_entry *entry = request_find_local(node, key.kind, key.id);
-    if (removal.decided_index != 0 && request_is_outdated(node, &removal, entry)) {
+    if ((removal.decided_index != 0 && request_is_outdated(node, &removal, entry)) ||
+        (removal.only_drain && !request_is_drain(node, removal.check_id))) {
         return E_EOF;
     }
     if (entry == NULL) {

@@ -437,7 +437,8 @@ static int vet_deregister(struct vetting *v, const struct reg_deregister *c)
     if (c->service_id.len == 0 && c->check_id.len == 0) {
         return vet_forbid(v, "deregister its node; it must leave the cluster");
     }
-    if (c->decided_index != 0) {
+    if (c->decided_index != 0 ||
+        (c->only_drain && reg_feature_version(v->context->store) < FEATURE_DRAIN_YIELDS)) {
         return vet_forbid(v, "send a deregistration with a condition");
     }
     if (!vet_find_origin(v->context, c->service_id, c->check_id, &origin)) {

@@ -189,7 +189,8 @@ void reg_cache_apply_local(struct reg *r, struct slice command, struct reg_resul
         return;
     }
     if (c->type == REG_CMD_DEREGISTER) {
-        c->dereg.decided_index = 0; /* the caller has checked it against the local indexes */
+        c->dereg.decided_index = 0; /* the caller has checked both against the local records */
+        c->dereg.only_drain = false;
         apply_deregister(r, &c->dereg, out);
     } else if (c->type == REG_CMD_CHECK_STATUS) {
         cache_local_check_status(r, &c->status, out);

@@ -71,6 +71,17 @@ static void checks_restart_timers(struct reg *r,
     }
 }
 
+/* Returns true if @check is an operator's maintenance that replaces a client agent's drain. The
+ * catalog then owns it, so that an agent that has already ended the drain does not remove it. */
+static bool checks_replaces_drain(struct reg *r,
+                                  const struct reg_check *before,
+                                  const struct reg_check *check)
+{
+    return r->feature_version >= FEATURE_DRAIN_YIELDS && reg_is_drain(before) &&
+           reg_is_operator_maintenance(check) && slice_eq(before->service_id, check->service_id) &&
+           !owner_keeps_node(r, before->node);
+}
+
 static void checks_register(struct reg *r,
                             const struct reg_register *c,
                             const struct reg_check *requested)
@@ -89,7 +100,7 @@ static void checks_register(struct reg *r,
             check.status = before.status;
             check.output = before.output;
         }
-        if (owner_keep_check(r, &before, &check)) {
+        if (!checks_replaces_drain(r, &before, &check) && owner_keep_check(r, &before, &check)) {
             change.cause = CHANGE_OVERWRITE;
         }
     }

@@ -4,6 +4,7 @@
 #include "registry/catalog/continuity/receiver.h"
 #include "registry/catalog/coord.h"
 #include "registry/catalog/departed.h"
+#include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
 #include "registry/catalog/rejoin.h"
 #include "registry/catalog/warmup.h"
@@ -126,7 +127,11 @@ void apply_deregister(struct reg *r, const struct reg_deregister *c, struct reg_
     } else if (c->check_id.len > 0) {
         struct reg_check check;
         out->ok = rows_find_check(r, c->node, c->check_id, &check);
-        catalog_drop_check(r, c->node, c->check_id);
+        if (out->ok && c->only_drain && !reg_is_drain(&check)) {
+            out->ok = false;
+        } else {
+            catalog_drop_check(r, c->node, c->check_id);
+        }
     } else {
         struct reg_node node;
         out->ok = rows_find_node(r, c->node, &node);

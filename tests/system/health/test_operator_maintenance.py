@@ -3,7 +3,9 @@
 Each way to start maintenance is combined with each thing that an instance does.
 """
 
+import contextlib
 import itertools
+import time
 from urllib.parse import quote
 
 import pytest
@@ -219,3 +221,74 @@ def test_drain_at_a_disconnected_agent_yields_to_maintenance(network):
     instance.switch("false", DRAIN)
     instance.site.settle()
     assert instance.reasons() == [REASON]
+
+
+def switch_together(instance, requests):
+    """Send each (agent, enable, reason) before any response is read."""
+    connections = [agent.connect() for agent, _, _ in requests]
+    for connection, (_, enable, reason) in zip(connections, requests, strict=True):
+        query = f"enable={enable}&reason={quote(reason)}"
+        connection.request("PUT", f"/v1/agent/service/maintenance/{instance.id}?{query}")
+    for connection in connections:
+        with contextlib.closing(connection):
+            assert connection.getresponse().status == 200
+
+
+@pytest.mark.parametrize("enable", ["true", "false"], ids=["start", "end"])
+@pytest.mark.parametrize("home", ["owned", "bound", "client"])
+def test_concurrent_drain_yields_to_maintenance(site, home, enable):
+    instances = [Instance(site, home) for _ in range(20)]
+    if enable == "false":
+        begin_drain(site, instances)
+    site.settle()
+    for each in instances:
+        switch_together(each, [(each.agent, "true", REASON), (each.agent, enable, DRAIN)])
+    site.settle()
+    assert [each.reasons() for each in instances] == [[REASON]] * len(instances)
+
+
+def test_end_of_a_drain_at_a_disconnected_agent_keeps_maintenance(network):
+    server = network.server()
+    client = network.client_agent(server)
+    instance = Instance(Site([server, server], client), "client")
+    instance.switch("true", DRAIN)
+    instance.site.settle()
+    network.isolate(client)
+    wait_connected(client, connected=False)
+    by_command(instance)
+    instance.switch("false", DRAIN)
+    network.heal()
+    instance.site.settle()
+    assert instance.reasons() == [REASON]
+
+
+def test_stopped_instance_in_maintenance_causes_no_writes(server):
+    node = server(config=CONFIG)
+    instance = Instance(Site([node, node], None), "owned")
+    at_own_agent(instance)
+    instance.report("fail")
+
+    def is_idle():
+        before = node.get("/v1/agent/self")["Stats"]["raft"]["applied_index"]
+        time.sleep(2.5)  # a running timer writes every second
+        return node.get("/v1/agent/self")["Stats"]["raft"]["applied_index"] == before
+
+    until("the end of the writes", is_idle)
+    assert instance.reasons() == [REASON]
+    instance.switch("false", "")
+    until("the removal", lambda: not instance.checks())
+
+
+def test_maintenance_replaces_the_drain_at_an_older_agent(server, client_agent, previous_binary):
+    node = server()
+    client = client_agent(node, start=False)
+    client.binary = str(previous_binary)
+    client.start()
+    instance = Instance(Site([node, node], client), "client")
+    instance.switch("true", DRAIN)
+    instance.site.settle()
+    by_command(instance)
+    instance.site.settle()
+    assert instance.reasons() == [REASON]
+    instance.switch("false", "")
+    until("the end of the maintenance", lambda: not instance.reasons())

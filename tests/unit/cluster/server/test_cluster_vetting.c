@@ -131,8 +131,9 @@ static int vet_registration(const struct reg_register *registration, const char 
 static int vet_removal(const char *node, const char *service, const char *check_id)
 {
     struct buf command = BUF_INIT;
-    reg_command_deregister(&command, &(struct reg_deregister){slice_str(node), slice_str(service),
-                                                              slice_str(check_id), 0});
+    reg_command_deregister(&command, &(struct reg_deregister){.node = slice_str(node),
+                                                              .service_id = slice_str(service),
+                                                              .check_id = slice_str(check_id)});
     return vet(&command, SECRET);
 }
 
