@@ -13,9 +13,10 @@
 #define DISABLED_OUTPUT                                                                   \
     "Scripts are disabled on this agent; to enable, configure 'enable_script_checks' or " \
     "'enable_local_script_checks' to true"
-#define UNCONFIRMED_OUTPUT                                                                    \
-    "The probe succeeds, but the process that registered this instance has not confirmed it " \
-    "recently. If that process has exited, another program uses its address and port."
+#define UNCONFIRMED_OUTPUT                                                                       \
+    OWNER_UNCONFIRMED_OUTPUT                                                                     \
+    " recently. Either it has exited and another program uses its address and port, or its ACL " \
+    "token is refused."
 
 void hc_definition_encode(struct buf *out, const struct reg_check *row)
 {
@@ -276,13 +277,23 @@ static struct slice check_read_owner(const struct hc_check *check)
                : slice_of(NULL, 0);
 }
 
-/* Sends a result. Only that of a critical probed check depends on the owner. */
+/* Sends a result. It depends on the owner only if the store shows the probed check as critical,
+ * because the API forwards no confirmation for another check. */
 static void check_send_result(struct hc_check *check, struct check_event event, struct slice output)
 {
     if (check->state.status == REG_CRITICAL && check->state.definition.type == CHECK_TYPE_PROBE) {
-        reg_read_begin(check->hc->reader);
-        event.needs_owner = check_read_owner(check).len > 0;
-        reg_read_end(check->hc->reader);
+        struct reg_reader *reader = check->hc->reader;
+        struct reg_check stored;
+        reg_read_begin(reader);
+        event.needs_owner = check_read_owner(check).len > 0 &&
+                            reg_check_find(reader, check->node, check->id, &stored) &&
+                            reg_status_of(stored.status) == REG_CRITICAL;
+        const bool shows_unconfirmed =
+            event.needs_owner && slice_starts(stored.output, SLICE_LIT(OWNER_UNCONFIRMED_OUTPUT));
+        reg_read_end(reader);
+        if (shows_unconfirmed) { /* a standby process acts on it, so it must not be outdated */
+            hc_publisher_expedite(check);
+        }
     }
     check_send(check, event, output);
 }

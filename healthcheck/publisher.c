@@ -145,7 +145,7 @@ void hc_publisher_take_result(struct hc_check *check, enum reg_status status, st
 {
     const struct hc *hc = check->hc;
     struct hc_publication *publication = &check->publication;
-    if (hc->options.settings.discard_output) {
+    if (hc->options.settings.discard_output && !check->state.owner.is_awaited) {
         output.len = 0;
     }
     if (hc->publisher.text_bytes > hc->options.outputs_max &&

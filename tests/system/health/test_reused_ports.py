@@ -7,7 +7,7 @@ import time
 import pytest
 
 from tests.support.harness import until
-from tests.system.cli.running import instances, listed, start, wait_listed
+from tests.system.cli.running import instances, listed, maintenance_reasons, start, wait_listed
 from tests.system.client_agents.registrations import REGISTER, pretend_reboot, wait_connected
 from tests.system.health.probe_helpers import targets
 
@@ -107,8 +107,59 @@ def test_confirmation_needs_write_access(server, instance):
     for path in READS:
         web.read(node, path, token=node.create_token('service "web" { policy = "read" }'))
     web.assert_unconfirmed()
+    assert "its ACL token is refused" in web.check()["Output"]
     web.read(node, token=node.create_token('service "web" { policy = "write" }'))
     web.wait("passing")
+
+
+@pytest.mark.parametrize("discards", [False, True], ids=["outputs", "discarded outputs"])
+@pytest.mark.parametrize("has_agent", [False, True], ids=["server", "client agent"])
+def test_explanation_is_stored_at_once(server, client_agent, instance, has_agent, discards):
+    config = {"check_update_interval": "1h", "discard_check_output": discards}
+    node = server(config=config)
+    agent = client_agent(node, config=config) if has_agent else node
+    web = instance(agent, node, "web")
+    web.fail_once()
+    web.assert_unconfirmed()
+    index = web.check()["ModifyIndex"]
+    web.assert_unconfirmed()
+    assert web.check()["ModifyIndex"] == index
+
+    web.status = 500
+    web.read(agent)  # the next probe fails, although the process runs
+    until("the end of the explanation", lambda: UNCONFIRMED not in web.check()["Output"])
+
+
+def test_failure_that_was_never_stored_needs_no_confirmation(cluster, instance):
+    servers = cluster()
+    leader, followers = servers.leader(), servers.followers()
+    web = instance(leader, leader, "web")
+    for follower in followers:
+        follower.kill()
+    until("the loss of quorum", lambda: leader.get("/v1/status/leader") == "")
+    web.status = 500
+    leader.wait_logged("Check status changed", "from=passing to=critical")
+    web.status = 200
+    count = len(web.target.requests)
+    until("three more probes", lambda: len(web.target.requests) >= count + 3)
+    assert leader.get("/v1/agent/checks")["service:web"]["Status"] == "passing"
+    for follower in followers:
+        follower.start(wait=False)
+    servers.leader()
+    web.wait("passing")
+
+
+def test_disconnected_agent_accepts_a_confirmation(server, client_agent, instance):
+    node = server(acl=True)
+    agent = client_agent(node, acl=True, config={"acl": {"tokens": {"agent": node.token}}})
+    agent.token = node.token
+    web = instance(agent, node, "web")
+    node.kill()
+    wait_connected(agent, connected=False)
+    web.check = lambda: agent.get("/v1/agent/checks")["service:web"]
+    web.fail_once()
+    web.assert_unconfirmed()
+    web.confirm(agent)
 
 
 def test_stamps_of_other_programs_need_no_confirmation(server, instance):
@@ -179,3 +230,36 @@ def test_command_confirms_a_program_that_starts_slowly(server, client_agent, sta
     assert run.signals() == []
     run.signal(signal.SIGUSR1)
     wait_listed(node)
+
+
+@pytest.mark.parametrize("older", ["server", "client agent"])
+def test_command_with_the_previous_release(server, client_agent, previous_binary, start, older):
+    node = server(start=False)
+    if older == "server":
+        node.binary = str(previous_binary)
+    node.start()
+    agent = client_agent(node, start=False)
+    if older == "client agent":
+        agent.binary = str(previous_binary)
+    agent.start()
+    with socket.create_server(("127.0.0.1", 0)) as target:
+        address = target.getsockname()
+        flags = ["-id=web", f"-check-tcp=127.0.0.1:{address[1]}", "-check-interval=1s", "-drain=1s"]
+        run = start(agent, *flags)
+        wait_listed(node)
+    until("the failure", lambda: not listed(node))
+    with socket.create_server(address):
+        wait_listed(node)
+        agent.put("/v1/agent/service/maintenance/web?enable=true&reason=repair")
+        until("the maintenance", lambda: maintenance_reasons(node) == ["repair"])
+        run.signal()
+        run.wait()
+        assert maintenance_reasons(node) == ["repair"]
+        run = start(agent, *flags, port=run.port)
+        run.wait_logged("maintenance")
+        assert maintenance_reasons(node) == ["repair"]
+        agent.put("/v1/agent/service/maintenance/web?enable=false")
+        wait_listed(node)
+        run.signal()  # this stop has a drain
+        run.wait()
+        until("the deregistration", lambda: not instances(node))
