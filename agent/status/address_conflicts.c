@@ -18,6 +18,8 @@
 #include "registry/catalog/condition.h"
 #include "registry/core/registered.h"
 
+#define SHARED_ADDRESS_KEY "shared-address"
+
 enum {
     CLAIMS_MAX = 1000000,
     PORTS = 65536,
@@ -67,11 +69,22 @@ static struct slice conflict_stamp(const struct reg_service *instance)
     return reg_map_value(instance->meta, OWNER_STAMP_KEY);
 }
 
+/* Returns true if the address of @instance may be that of an ingress or load balancer. The targets
+ * of its checks cannot show that, because client agents do not send them to the servers. */
+static bool conflict_shares_address(const struct reg_service *instance)
+{
+    const struct slice address = instance->address;
+    return (address.len > 0 && ip_version(address) == 0 &&
+            !slice_ieq(address, SLICE_LIT("localhost"))) ||
+           slice_ieq(reg_map_value(instance->meta, SHARED_ADDRESS_KEY), SLICE_LIT("true"));
+}
+
 /* Catalog entries and definition files describe a program, and proxies stand in front of one. */
 static bool conflict_is_own_registration(const struct reg_service *instance)
 {
     return (instance->origin == REG_ORIGIN_AGENT || instance->origin == REG_ORIGIN_CLUSTER) &&
-           instance->kind.len == 0 && instance->port > 0 && instance->port < PORTS;
+           instance->kind.len == 0 && instance->port > 0 && instance->port < PORTS &&
+           !conflict_shares_address(instance);
 }
 
 static struct slice conflict_address(struct reg_reader *reader, const struct reg_service *instance)

@@ -50,7 +50,11 @@ def test_only_different_programs_are_in_conflict(server):
             (EARLIER, {"Check": {"TTL": "1h", "Status": "warning"}}, "192.0.2.7"),
             (EARLIER | {"Tags": ["udp"]}, LATER | udp_check, "192.0.2.7"),
             (EARLIER | {"Address": "fd00::7"}, {"Address": "FD00:0::7"}, "[fd00::7]"),
-            (EARLIER | {"Address": "a.example"}, {"Address": "A.example"}, "a.example"),
+            (EARLIER | {"Address": "a.example"}, {"Address": "A.example"}, None),
+            (EARLIER | {"Address": "localhost"}, {"Address": "LOCALHOST"}, "localhost"),
+            ({"Meta": EARLIER["Meta"] | {"shared-address": "true"}}, LATER, None),
+            (EARLIER, {"Meta": {"shared-address": "true"}}, None),
+            (EARLIER, {"Meta": {"shared-address": "false"}}, "192.0.2.7"),
             (EARLIER | {"Address": ""}, {"Address": "127.0.0.1"}, "127.0.0.1"),
             ({}, {}, None),
             ({}, LATER, None),
@@ -141,3 +145,16 @@ def test_the_port_of_a_killed_command_is_reused_on_a_client_agent(server, client
         agent.output("services", "deregister", f"-id={stale['ID']}")
         wait_resolved(agent, CONDITION)
         assert agent.output("status") == ""
+
+
+@pytest.mark.ci
+def test_the_remedy_works_for_commands_that_share_an_address(server, start):
+    node = server()
+    flags = ["-address=127.0.0.1", "-meta=shared-address=true"]
+    first = start(node, *flags)
+    wait_listed(node)
+    start(node, *flags, "-name=billing", port=first.port, options=["late"])
+    until("the second service", lambda: node.get("/v1/health/service/billing?passing"))
+    cause_last_conflict(node)
+    assert subjects(node) == {"192.0.2.7:1"}
+    assert "shared-address=true" in node.output("status", status=1)
