@@ -2,7 +2,8 @@
  *
  * The program stays in the caller's process group, so that terminals and supervisors reach both.
  * Its descendants are therefore found in /proc. A descendant that has started its own session, as
- * daemons do, is not part of the tree. Without /proc, the tree is only the program. */
+ * daemons do, is not part of the tree, unless spans_sessions is set. Without /proc, the tree is
+ * only the program. */
 #ifndef CLI_PROCESS_TREE_H_
 #define CLI_PROCESS_TREE_H_
 
@@ -10,15 +11,18 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-enum { PROCESS_TREE_UNRELATED_MAX = 64 };
+enum { PROCESS_TREE_UNRELATED_MAX = 64, PROCESS_TREE_SESSIONS_MAX = 64 };
 
 struct process_tree {
     pid_t program; /* set by the caller; 0 before the start and after the program was reaped */
+    bool spans_sessions; /* set by the caller: only an orphan can leave the tree by its session */
     /* private */
     pid_t adopter; /* the process that inherits the program's orphans; 0: unknown */
     pid_t unrelated[PROCESS_TREE_UNRELATED_MAX]; /* children of the adopter before the start */
     size_t unrelated_count;
     pid_t own_session; /* the session that the program has started, if any */
+    pid_t sessions[PROCESS_TREE_SESSIONS_MAX]; /* from process_tree_keep_sessions() */
+    size_t session_count;
 };
 
 /* Makes the calling process inherit orphaned descendants, so that they stay in the tree. Call it
@@ -35,10 +39,13 @@ typedef bool (*process_tree_visit_fn)(void *arg, pid_t pid, bool is_zombie);
  * process_tree_init(), and visits nothing without /proc. */
 void process_tree_visit(struct process_tree *tree, process_tree_visit_fn visit, void *arg);
 
+/* Records the sessions of the current processes, which then stay in the tree as orphans. */
+void process_tree_keep_sessions(struct process_tree *tree);
+
 /* Returns true if @pid is a descendant of the calling process, in any session. */
 bool process_is_descendant(pid_t pid);
 
 /* Kills @program and its descendants. The caller need not be its parent. 0 is ignored. */
-void process_tree_kill(pid_t program);
+void process_tree_kill(pid_t program, bool spans_sessions);
 
 #endif

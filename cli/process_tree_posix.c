@@ -109,6 +109,16 @@ void process_tree_init(struct process_tree *tree)
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* if it fails, orphans leave the tree */
 }
 
+static bool keeps_session(const struct process_tree *tree, pid_t session)
+{
+    for (size_t i = 0; i < tree->session_count; i++) {
+        if (tree->sessions[i] == session) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static bool belongs_to_program(const struct process_tree *tree, const struct process *process)
 {
     for (size_t i = 0; i < tree->unrelated_count; i++) {
@@ -116,7 +126,8 @@ static bool belongs_to_program(const struct process_tree *tree, const struct pro
             return false;
         }
     }
-    return process->session == getsid(0) ||
+    return (tree->spans_sessions && process->parent != tree->adopter) ||
+           process->session == getsid(0) || keeps_session(tree, process->session) ||
            (tree->own_session != 0 && process->session == tree->own_session);
 }
 
@@ -160,6 +171,25 @@ void process_tree_visit(struct process_tree *tree, process_tree_visit_fn visit, 
     note_own_session(tree);
     visit_list(tree, process_list_read(&storage), visit, arg);
     buf_fini(&storage);
+}
+
+static bool keep_session(void *arg, pid_t pid, bool is_zombie)
+{
+    struct process_tree *tree = arg;
+    const pid_t session = getsid(pid);
+    (void)is_zombie;
+    if (session > 0 && !keeps_session(tree, session) &&
+        tree->session_count < PROCESS_TREE_SESSIONS_MAX) {
+        tree->sessions[tree->session_count++] = session;
+    }
+    return true;
+}
+
+void process_tree_keep_sessions(struct process_tree *tree)
+{
+    struct process_tree before = *tree;
+    tree->session_count = 0;
+    process_tree_visit(&before, keep_session, tree);
 }
 
 struct broadcast {
@@ -207,9 +237,9 @@ bool process_is_descendant(pid_t pid)
     return false;
 }
 
-void process_tree_kill(pid_t program)
+void process_tree_kill(pid_t program, bool spans_sessions)
 {
-    struct process_tree tree = {.program = program};
+    struct process_tree tree = {.program = program, .spans_sessions = spans_sessions};
     (void)process_tree_signal(&tree, SIGSTOP); /* so that no process forks during the next pass */
     (void)process_tree_signal(&tree, SIGKILL);
 }

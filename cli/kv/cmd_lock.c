@@ -101,7 +101,7 @@ static void *guard_program(void *arg)
     while (getppid() == r->parent) {
         (void)sigwaitinfo(&death, NULL); /* the condition is tested again */
     }
-    process_tree_kill(atomic_load(&r->shared->program));
+    process_tree_kill(atomic_load(&r->shared->program), false);
     _exit(0);
 }
 

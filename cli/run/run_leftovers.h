@@ -11,7 +11,7 @@ bool run_leftovers_adopt_successor(struct run_stop *stop);
 
 /* Stops all processes that the program has left. After a requested stop of a wrapper, its servers
  * first receive the stop signal, unless they are already stopping, and have no time limit. A
- * further request kills all processes. */
+ * further request is passed on to them. */
 void run_leftovers_stop(struct run_stop *stop);
 
 #endif

@@ -1,5 +1,5 @@
 /* A leftover is a server if it handles the stop signal, and either held the port or was started by
- * a shell or npm. Its workers receive no signal from the command, and helpers such as `tee` run
+ * a wrapper. Its workers receive no signal from the command, and helpers such as `tee` run
  * until the servers have exited. */
 #include "cli/run/run_leftovers.h"
 
@@ -64,7 +64,7 @@ static bool run_stop_server(struct run_stop *s, const struct run_process *orphan
     if (run_was_signalled(s, orphan->pid)) {
         return true;
     }
-    const int number = run_stop_signal_for(s, orphan);
+    const int number = run_stop_signal_for(s, orphan, false);
     if (s->signalled_count == RUN_PROCESSES_MAX ||
         (number != 0 && (orphan->handled & run_signal_bit(number)) == 0)) {
         return false;
@@ -86,46 +86,54 @@ static bool run_stop_server(struct run_stop *s, const struct run_process *orphan
     return run_was_signalled(s, orphan->pid);
 }
 
-/* Returns true if a server still runs. */
-static bool run_stop_servers(struct run_stop *s, bool is_due)
+static void run_repeat_signal(const struct run_stop *s, const struct run_process *server)
+{
+    const int number = run_stop_signal_for(s, server, true);
+    run_log("rollcall run: passing a further %s to process %d (%s)", run_signal_name(number),
+            (int)server->pid, server->name);
+    (void)kill(server->pid, number); /* it may have exited */
+}
+
+/* Returns true if a server still runs. @is_repeated means that a further request has arrived. */
+static bool run_stop_servers(struct run_stop *s, bool is_due, bool is_repeated)
 {
     struct run_processes orphans;
     bool has_server = false;
     run_processes_read(&s->program.tree, &orphans);
+    run_program_guard_orphans(&s->program, &orphans);
     for (size_t i = 0; i < orphans.count; i++) {
-        has_server = run_stop_server(s, &orphans.items[i], is_due) || has_server;
+        const struct run_process *orphan = &orphans.items[i];
+        if (is_repeated && run_was_signalled(s, orphan->pid)) {
+            run_repeat_signal(s, orphan);
+        }
+        has_server = run_stop_server(s, orphan, is_due || is_repeated) || has_server;
     }
     return has_server;
 }
 
-/* Returns false if a further request has ended the wait. */
-static bool run_wait_for_servers(struct run_stop *s)
+static void run_wait_for_servers(struct run_stop *s)
 {
     const uint64_t due_ms = clock_mono_ms() + (s->snapshot.may_forward ? RUN_FORWARD_MS : 0);
-    while (run_stop_servers(s, clock_mono_ms() >= due_ms) && !run_stop_is_survived(s)) {
-        if (run_stop_wait_for_request(s, SERVER_TICK_MS)) {
-            return false;
-        }
+    bool is_repeated = false;
+    while (run_stop_servers(s, clock_mono_ms() >= due_ms, is_repeated) &&
+           !run_stop_is_survived(s)) {
+        is_repeated = run_stop_wait_for_request(s, SERVER_TICK_MS);
     }
-    return true;
 }
 
-static void run_terminate_all(struct run_stop *s, bool has_grace)
+static void run_terminate_all(struct run_program *p)
 {
-    struct process_tree *tree = &s->program.tree;
-    const size_t left = process_tree_signal(tree, has_grace ? SIGTERM : SIGKILL);
-    uint64_t kill_ms = clock_mono_ms() + (has_grace ? GRACE_MS : 0);
-    if (left > 0 && has_grace) {
+    const size_t left = process_tree_signal(&p->tree, SIGTERM);
+    const uint64_t kill_ms = clock_mono_ms() + GRACE_MS;
+    if (left > 0) {
         run_log(
             "rollcall run: the program left %zu running process%s; sending SIGTERM, and "
             "SIGKILL after %d s",
             left, left == 1 ? "" : "es", GRACE_MS / 1000);
     }
     while (left > 0 && clock_mono_ms() < kill_ms + KILL_WAIT_MS &&
-           process_tree_signal(tree, clock_mono_ms() >= kill_ms ? SIGKILL : 0) > 0) {
-        if (run_stop_wait_for_request(s, TICK_MS)) {
-            kill_ms = clock_mono_ms();
-        }
+           process_tree_signal(&p->tree, clock_mono_ms() >= kill_ms ? SIGKILL : 0) > 0) {
+        (void)run_program_wait(p, TICK_MS); /* the command is already stopping */
     }
 }
 
@@ -144,9 +152,19 @@ static bool run_children_remain(struct run_program *p)
 
 void run_leftovers_stop(struct run_stop *s)
 {
-    run_terminate_all(s, s->state == RUN_RUNNING || run_wait_for_servers(s));
+    if (s->state != RUN_RUNNING) {
+        run_wait_for_servers(s);
+    }
+    run_terminate_all(&s->program);
     run_program_fini(&s->program); /* the guard is a child too */
-    if (!s->program.had_children && run_children_remain(&s->program)) {
+    if (s->program.had_children || !run_children_remain(&s->program)) {
+        return;
+    }
+    if (!run_proc_is_usable()) {
+        run_log(
+            "rollcall run: cannot signal the processes that the program left, because /proc is "
+            "missing or belongs to another PID namespace; mount /proc for this namespace");
+    } else {
         run_log(
             "rollcall run: the program left a detached process, which is not supervised; "
             "run the program in the foreground, not as a daemon");

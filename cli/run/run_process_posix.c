@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,8 +19,7 @@ static FILE *run_process_open(pid_t pid, const char *name)
     return fopen(path, "re");
 }
 
-/* Returns false if /proc is missing or belongs to another PID namespace. */
-static bool run_proc_is_usable(void)
+bool run_proc_is_usable(void)
 {
     char self[16] = "";
     return readlink("/proc/self", self, sizeof self - 1) > 0 && strtol(self, NULL, 10) == getpid();
@@ -87,13 +87,38 @@ bool run_process_read(pid_t pid, struct run_process *out)
         if (mask != NULL) {
             *mask = strtoull(strchr(line, ':') + 1, NULL, 16);
         }
+        if (slice_starts(slice_str(line), SLICE_LIT("PPid:"))) {
+            out->parent = (pid_t)strtol(strchr(line, ':') + 1, NULL, 10);
+        }
         (void)sscanf(line, "Name: %15[^\n]", out->name); /* it matches one line */
     }
     (void)fclose(file); /* only read from */
     out->is_shell = run_process_is_shell(pid);
     out->is_npm = slice_starts(slice_str(out->name), SLICE_LIT("npm "));
+    out->is_launcher =
+        !out->is_shell && (strcmp(out->name, "su") == 0 || strcmp(out->name, "runuser") == 0 ||
+                           strcmp(out->name, "setsid") == 0);
+    out->is_wrapper = out->is_shell || out->is_npm || out->is_launcher;
     out->handled = out->caught | (run_process_is_in_sigwait(pid) ? ~out->ignored : blocked);
     return true;
+}
+
+static bool run_target_descend(void *arg, pid_t pid, bool is_zombie)
+{
+    struct run_process *target = arg;
+    struct run_process process;
+    if (target->is_launcher && !is_zombie && run_process_read(pid, &process) &&
+        process.parent == target->pid && kill(pid, 0) == 0) {
+        *target = process;
+    }
+    return target->is_launcher && target->pid == pid;
+}
+
+void run_process_read_target(struct process_tree *tree, struct run_process *out)
+{
+    if (run_process_read(tree->program, out) && out->is_launcher) {
+        process_tree_visit(tree, run_target_descend, out);
+    }
 }
 
 static bool run_is_own_input(const char *path)
@@ -127,12 +152,13 @@ static bool run_process_input_is_marked(pid_t pid)
 }
 
 /* POSIX requires a shell to open /dev/null as the input of a background command. With job control,
- * the command gets its own process group instead. */
+ * the command gets its own process group instead, but no session. */
 bool run_process_is_foreground(pid_t pid, pid_t shell)
 {
     char path[32];
     (void)snprintf(path, sizeof path, "/proc/%d/fd/0", (int)pid); /* it fits */
-    return getpgid(pid) == getpgid(shell) && run_is_own_input(path) &&
+    return (getpgid(pid) == getpgid(shell) || getsid(pid) != getsid(shell)) &&
+           run_is_own_input(path) &&
            (!run_is_own_input("/dev/null") || run_process_input_is_marked(pid));
 }
 
@@ -143,11 +169,10 @@ static bool run_processes_add(void *arg, pid_t pid, bool is_zombie)
     if (is_zombie || !run_process_read(pid, &process)) {
         return false;
     }
-    const bool is_wrapper = process.is_shell || process.is_npm;
-    if (!is_wrapper && list->count < RUN_PROCESSES_MAX) {
+    if (!process.is_wrapper && list->count < RUN_PROCESSES_MAX) {
         list->items[list->count++] = process;
     }
-    return is_wrapper;
+    return process.is_wrapper;
 }
 
 void run_processes_read(struct process_tree *tree, struct run_processes *out)

@@ -10,6 +10,7 @@
 
 #include "cli/command.h"
 #include "cli/process_tree.h"
+#include "cli/run/run_process.h"
 
 struct run_program {
     struct process_tree tree; /* tree.program is 0 unless the program runs */
@@ -38,12 +39,16 @@ int run_program_start(struct run_program *program, struct cli_call *call);
 /* Makes the child @pid the program, and informs the guard. 0 means that the program has exited. */
 void run_program_set(struct run_program *program, pid_t pid);
 
+/* Makes the guard kill @orphans if this process dies. Call it after the program's exit. */
+void run_program_guard_orphans(const struct run_program *program,
+                               const struct run_processes *orphans);
+
 /* Waits up to @timeout_ms for a signal or an exit, and reaps all exited children. It does not
  * return a signal that the terminal has also sent to the program. */
 struct run_signal run_program_wait(struct run_program *program, unsigned timeout_ms);
 
-/* Sends @signal to the program, but not to its descendants. */
-void run_program_signal(const struct run_program *program, int signal);
+/* Sends @signal to the process of run_process_read_target(), but not to its descendants. */
+void run_program_signal(struct run_program *program, int signal);
 
 /* Stops the guard. */
 void run_program_fini(struct run_program *program);

@@ -1,5 +1,6 @@
-/* The guard reads the program's ID from a pipe, and 0 after its exit. The end of that pipe means
- * that the command has died, because a command that exits normally kills the guard first. */
+/* The guard reads lists of process IDs from a pipe: the program, and after its exit the orphans.
+ * The end of that pipe means that the command has died, because a command that exits normally kills
+ * the guard first. */
 #include "cli/run/run_program.h"
 
 #include <errno.h>
@@ -12,7 +13,6 @@
 
 #include "base/process/spawn.h"
 #include "cli/run/run_log.h"
-#include "cli/run/run_process.h"
 
 enum { STATUS_NOT_EXECUTABLE = 126, STATUS_NOT_FOUND = 127 };
 
@@ -20,13 +20,15 @@ enum { STATUS_NOT_EXECUTABLE = 126, STATUS_NOT_FOUND = 127 };
 
 static void run_guard(int fd, bool has_own_group)
 {
-    pid_t program = 0;
+    pid_t pids[RUN_PROCESSES_MAX] = {0};
     pid_t group = 0;
     (void)setpgid(0, 0); /* it must survive a SIGKILL for the command's group */
-    while (read(fd, &program, sizeof program) == (ssize_t)sizeof program) {
-        group = group == 0 ? program : group;
+    while (read(fd, pids, sizeof pids) == (ssize_t)sizeof pids) {
+        group = group == 0 ? pids[0] : group;
     }
-    process_tree_kill(program);
+    for (size_t i = 0; i < RUN_PROCESSES_MAX && pids[i] > 0; i++) {
+        process_tree_kill(pids[i], true);
+    }
     if (has_own_group && group > 0) {
         (void)kill(-group, SIGKILL); /* reaches orphans; the group may be empty */
     }
@@ -53,12 +55,27 @@ static int run_start_guard(struct run_program *p, struct errmsg *e)
                : err_set(e, err_from_errno(error), "cannot start a process: %s", strerror(error));
 }
 
+static void run_inform_guard(const struct run_program *p, const pid_t pids[RUN_PROCESSES_MAX])
+{
+    if (p->guard > 0) { /* if the guard was killed, the program runs without one */
+        (void)!write(p->guard_fd, pids, RUN_PROCESSES_MAX * sizeof *pids); /* below PIPE_BUF */
+    }
+}
+
 void run_program_set(struct run_program *p, pid_t pid)
 {
+    const pid_t pids[RUN_PROCESSES_MAX] = {pid};
     p->tree.program = pid;
-    if (p->guard > 0) { /* if the guard was killed, the program runs without one */
-        (void)!write(p->guard_fd, &pid, sizeof pid);
+    run_inform_guard(p, pids);
+}
+
+void run_program_guard_orphans(const struct run_program *p, const struct run_processes *orphans)
+{
+    pid_t pids[RUN_PROCESSES_MAX] = {0};
+    for (size_t i = 0; i < orphans->count; i++) {
+        pids[i] = orphans->items[i].pid;
     }
+    run_inform_guard(p, pids);
 }
 
 void run_program_fini(struct run_program *p)
@@ -108,6 +125,7 @@ int run_program_init(struct run_program *p, struct errmsg *e)
     /* When PID 1 dies, the kernel kills the other processes. */
     const int rc = getpid() == 1 ? 0 : run_start_guard(p, e);
     process_tree_init(&p->tree);
+    p->tree.spans_sessions = true;
     return rc;
 }
 
@@ -156,10 +174,12 @@ int run_program_start(struct run_program *p, struct cli_call *call)
     return err_from_errno(error) == E_NOTFOUND ? STATUS_NOT_FOUND : STATUS_NOT_EXECUTABLE;
 }
 
-void run_program_signal(const struct run_program *p, int signal)
+void run_program_signal(struct run_program *p, int signal)
 {
-    if (p->tree.program > 0) {
-        (void)kill(p->tree.program, signal); /* it may have exited */
+    struct run_process target;
+    run_process_read_target(&p->tree, &target);
+    if (target.pid > 0) {
+        (void)kill(target.pid, signal); /* it may have exited */
     }
 }
 

@@ -12,28 +12,32 @@ static bool run_snapshot_add(void *arg, pid_t pid, bool is_zombie)
     if (is_zombie || s->count == RUN_PROCESSES_MAX || !run_process_read(pid, &process)) {
         return false;
     }
-    if (process.is_shell || process.is_npm) {
+    if (process.is_wrapper) {
         s->may_forward |= process.is_shell && (process.caught & run_signal_bit(SIGTERM)) != 0;
         return true;
     }
     const bool holds_port = run_port_is_held_by(pid, s->port);
-    s->entries[s->count++] = (struct run_snapshot_entry){pid, process.caught, holds_port};
+    s->entries[s->count++] =
+        (struct run_snapshot_entry){pid, process.caught, holds_port, holds_port};
     return !holds_port;
 }
 
 void run_snapshot_read(struct process_tree *tree, uint16_t port, struct run_snapshot *out)
 {
+    const struct run_snapshot previous = *out;
     struct run_process program;
-    (void)run_process_read(tree->program, &program); /* an unknown program is no wrapper */
-    const bool is_wrapper = program.is_shell || program.is_npm;
+    run_process_read_target(tree, &program);
+    process_tree_keep_sessions(tree);
     *out = (struct run_snapshot){
-        .is_wrapper = is_wrapper,
-        .may_forward = !is_wrapper && (program.handled & run_signal_bit(SIGTERM)) != 0,
+        .is_wrapper = program.is_wrapper,
+        .may_forward = !program.is_wrapper && (program.handled & run_signal_bit(SIGTERM)) != 0,
         .port = port};
     process_tree_visit(tree, run_snapshot_add, out);
-    for (size_t i = 0; program.is_shell && out->foreground == 0 && i < out->count; i++) {
-        const struct run_snapshot_entry *entry = &out->entries[i];
-        if (entry->holds_port && run_process_is_foreground(entry->pid, program.pid)) {
+    for (size_t i = 0; i < out->count; i++) {
+        struct run_snapshot_entry *entry = &out->entries[i];
+        entry->is_server |= run_snapshot_held_port(&previous, entry->pid);
+        if (program.is_shell && out->foreground == 0 && entry->holds_port &&
+            run_process_is_foreground(entry->pid, program.pid)) {
             out->foreground = entry->pid;
         }
     }
@@ -52,7 +56,20 @@ static const struct run_snapshot_entry *run_snapshot_find(const struct run_snaps
 bool run_snapshot_held_port(const struct run_snapshot *s, pid_t pid)
 {
     const struct run_snapshot_entry *entry = run_snapshot_find(s, pid);
-    return entry != NULL && entry->holds_port;
+    return entry != NULL && entry->is_server;
+}
+
+bool run_snapshot_server_stops(const struct run_snapshot *s)
+{
+    for (size_t i = 0; i < s->count; i++) {
+        struct run_process server;
+        if (s->entries[i].is_server &&
+            (!s->entries[i].holds_port || !run_process_read(s->entries[i].pid, &server) ||
+             run_snapshot_shows_shutdown(s, &server, SIGTERM))) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool run_snapshot_shows_shutdown(const struct run_snapshot *s,

@@ -6,7 +6,7 @@
 #include "cli/run/run_process.h"
 
 struct run_snapshot {
-    bool is_wrapper;  /* the program is a shell or npm */
+    bool is_wrapper;  /* the program is a wrapper */
     bool may_forward; /* a handler may pass a stop signal on to the server */
     pid_t foreground; /* the server that a script runs without `&`, or 0 */
 
@@ -16,16 +16,20 @@ struct run_snapshot {
         pid_t pid;
         uint64_t caught;
         bool holds_port;
+        bool is_server; /* it holds the port, or did so in the previous snapshot */
     } entries[RUN_PROCESSES_MAX];
     size_t count;
 };
 
-/* Records the processes of @tree, except for shells, npm, and the workers of the process that
- * listens on @port. */
+/* Records the processes of @tree, except for wrappers and the workers of the process that listens
+ * on @port. From now on, none of them counts as a daemon. @out is zeroed or an earlier snapshot. */
 void run_snapshot_read(struct process_tree *tree, uint16_t port, struct run_snapshot *out);
 
-/* Returns true if @pid listened on the port, and was not a worker. */
+/* Returns true if @pid has listened on the port, and was not a worker. */
 bool run_snapshot_held_port(const struct run_snapshot *snapshot, pid_t pid);
+
+/* Returns true if a process that listened on the port has since begun its shutdown, or exited. */
+bool run_snapshot_server_stops(const struct run_snapshot *snapshot);
 
 /* Returns true if @process has since closed the port, or removed its handler for @number. */
 bool run_snapshot_shows_shutdown(const struct run_snapshot *snapshot,

@@ -14,6 +14,7 @@ enum {
     /* A wrapper passes on a signal that has also reached its whole process group. */
     REPETITION_MS = 1000,
     SURVIVAL_MS = 5000,
+    INTERRUPT_MS = 5000,
     DRAIN_TICK_MS = 20,
     STOP_TICK_MS = 250,
     IDLE_TICK_MS = 60000
@@ -23,7 +24,7 @@ enum {
 
 /* Returns true if @program is a wrapper through which @number would not reach the server. npm
  * passes signals to a shell, and only SIGTERM ends that. A shell needs a trap. It catches SIGINT by
- * itself, so only a trap for SIGTERM shows one for SIGINT. */
+ * itself, so only a trap for SIGTERM shows that it expects to be stopped. */
 static bool run_wrapper_loses(const struct run_process *program, int number)
 {
     const uint64_t trap = run_signal_bit(number == SIGINT ? SIGTERM : number);
@@ -37,14 +38,16 @@ void run_stop_signal_descendant(struct run_stop *s, pid_t pid, int number)
     }
 }
 
-int run_stop_signal_for(const struct run_stop *s, const struct run_process *server)
+int run_stop_signal_for(const struct run_stop *s,
+                        const struct run_process *server,
+                        bool is_repeated)
 {
     /* Many runtimes catch SIGINT only to exit at once, so SIGTERM replaces it. */
     const int preferred = s->stop_signal != 0    ? s->stop_signal
                           : s->request == SIGINT ? SIGTERM
                                                  : s->request;
-    if (run_snapshot_shows_shutdown(&s->snapshot, server, preferred) ||
-        run_snapshot_shows_shutdown(&s->snapshot, server, SIGTERM)) {
+    if (!is_repeated && (run_snapshot_shows_shutdown(&s->snapshot, server, preferred) ||
+                         run_snapshot_shows_shutdown(&s->snapshot, server, SIGTERM))) {
         return 0;
     }
     return (server->handled & run_signal_bit(preferred)) != 0 ? preferred : SIGTERM;
@@ -58,7 +61,7 @@ static void run_signal_foreground(struct run_stop *s, pid_t pid)
     if (!process_is_descendant(pid) || !run_process_read(pid, &server)) {
         return;
     }
-    const int number = run_stop_signal_for(s, &server);
+    const int number = run_stop_signal_for(s, &server, pid == s->foreground);
     if (number != 0) {
         run_log("rollcall run: the script waits for process %d (%s); sending %s to that process",
                 (int)pid, server.name, run_signal_name(number));
@@ -73,8 +76,8 @@ static void run_pass_through_wrapper(struct run_stop *s, int number)
     struct run_process program;
     struct run_processes commands = {.count = 0};
     bool is_delivered = false;
-    if (run_process_read(s->program.tree.program, &program) &&
-        run_wrapper_loses(&program, number)) {
+    run_process_read_target(&s->program.tree, &program);
+    if (run_wrapper_loses(&program, number)) {
         run_processes_read(&s->program.tree, &commands);
     }
     for (size_t i = 0; i < commands.count; i++) {
@@ -102,6 +105,25 @@ static void run_signal_trap(struct run_stop *s, int number)
     }
 }
 
+/* No mask shows a trap for SIGINT, so the script gets that signal, and time to stop its server. */
+static void run_interrupt_script(struct run_stop *s)
+{
+    run_signal_trap(s, SIGINT);
+    if (s->interrupt_ms == 0) {
+        s->interrupt_ms = clock_mono_ms() + INTERRUPT_MS;
+    }
+}
+
+static void run_end_interrupted_script(struct run_stop *s)
+{
+    s->interrupt_ms = 0;
+    if (!run_snapshot_server_stops(&s->snapshot)) {
+        run_log(
+            "rollcall run: the script has not stopped its server after SIGINT; sending SIGTERM");
+        run_program_signal(&s->program, SIGTERM);
+    }
+}
+
 /* A script that SIGTERM can end is ended, so that it starts no further command.
  * run_leftovers_stop() then signals its server. */
 static void run_signal_stop(struct run_stop *s)
@@ -110,12 +132,15 @@ static void run_signal_stop(struct run_stop *s)
     struct run_process program;
     s->signalled_count = 0;
     run_snapshot_read(&s->program.tree, s->port, &s->snapshot);
-    const bool is_script =
-        !s->is_tentative && run_process_read(s->program.tree.program, &program) && program.is_shell;
+    run_process_read_target(&s->program.tree, &program);
+    const bool is_script = !s->is_tentative && program.is_shell;
     if (is_script && !run_wrapper_loses(&program, number)) {
         run_signal_trap(s, number);
     } else if (!is_script || ((program.caught | program.ignored) & run_signal_bit(SIGTERM)) != 0) {
         run_pass_through_wrapper(s, number);
+    } else if (number == SIGINT && (program.caught & run_signal_bit(SIGINT)) != 0 &&
+               s->snapshot.foreground == 0) {
+        run_interrupt_script(s);
     } else {
         const bool ends_shell = s->request != SIGWINCH && ((program.caught | program.ignored) &
                                                            run_signal_bit(s->request)) == 0;
@@ -267,6 +292,8 @@ void run_stop_wait_for_exit(struct run_stop *s)
             run_resume(s);
         } else if (s->foreground_ms != 0 && clock_mono_ms() >= s->foreground_ms) {
             run_signal_foreground(s, s->snapshot.foreground);
+        } else if (s->interrupt_ms != 0 && clock_mono_ms() >= s->interrupt_ms) {
+            run_end_interrupted_script(s);
         }
         const unsigned timeout_ms = s->state == RUN_DRAINING   ? DRAIN_TICK_MS
                                     : s->state == RUN_STOPPING ? STOP_TICK_MS
@@ -285,5 +312,11 @@ void run_stop_wait_for_exit(struct run_stop *s)
 bool run_stop_wait_for_request(struct run_stop *s, unsigned timeout_ms)
 {
     const struct run_signal signal = run_program_wait(&s->program, timeout_ms);
-    return run_meaning_of(s, signal) == RUN_STOP && run_accept_request(s, signal);
+    const enum run_meaning meaning = run_meaning_of(s, signal);
+    if (meaning == RUN_NO_STOP || !run_accept_request(s, signal)) {
+        return false;
+    }
+    s->request = signal.number;
+    s->is_tentative = meaning == RUN_POSSIBLE_STOP;
+    return true;
 }

@@ -38,6 +38,7 @@ struct run_stop {
     uint64_t request_ms; /* of the last request that was not a repetition */
     uint64_t signal_ms;
     uint64_t foreground_ms; /* when the foreground server is due for its signal; 0: it is not */
+    uint64_t interrupt_ms;  /* when a script must have reacted to SIGINT; 0: it got none */
     pid_t foreground;       /* the foreground server, after it has received that signal */
     bool is_confirmed;
     bool was_listening; /* before the signal */
@@ -54,9 +55,11 @@ bool run_stop_wait_for_request(struct run_stop *stop, unsigned timeout_ms);
  * it only adds the descendant. */
 void run_stop_signal_descendant(struct run_stop *stop, pid_t pid, int number);
 
-/* Returns the signal that stops @server, which runs behind a wrapper. Returns 0 if its shutdown has
- * already begun, because a second signal could cut that short. */
-int run_stop_signal_for(const struct run_stop *stop, const struct run_process *server);
+/* Returns the signal that stops @server, which runs behind a wrapper. Unless @is_repeated, returns
+ * 0 if its shutdown has already begun, because a second signal could cut that short. */
+int run_stop_signal_for(const struct run_stop *stop,
+                        const struct run_process *server,
+                        bool is_repeated);
 
 /* Returns true if the program, or its server, still listens long after a tentative request. */
 bool run_stop_is_survived(const struct run_stop *stop);

@@ -7,6 +7,7 @@ sets its address.
 The option "stop=SIGNAME" makes a signal graceful: the server closes its port, and exits on SIGALRM.
 The option "name=NAME" sets the process name. The option "upgrade" forks a successor on SIGUSR2.
 With "open", the port stays open after the graceful signal. With "once", a second one is fatal.
+With "session", the server starts its own session, as PHP-FPM does.
 """
 
 import os
@@ -46,6 +47,8 @@ for option in options:
     if option.startswith("name="):
         with open("/proc/self/comm", "w") as comm:
             comm.write(option.removeprefix("name="))
+if "session" in options:
+    os.setsid()
 if "late" in options:
     signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])
 record(os.getpid())

@@ -72,6 +72,16 @@ def test_terminal_input_and_ctrl_c_reach_the_program(server, tmp_path):
     assert not instances(node)
 
 
+def test_proc_of_another_namespace_is_reported(server, start):
+    node = server()
+    prefix = require_namespaces("PID", "-pf", "--kill-child")
+    run = start(node, "-drain=0s", prefix=prefix, wrapper=["sh", "-c", '"$@"; true', "sh"])
+    wait_listed(node)
+    os.kill(child_of(run.process.pid), signal.SIGTERM)
+    run.wait()
+    assert "belongs to another PID namespace" in run.log() and "daemon" not in run.log()
+
+
 def test_pid_1_reaps_orphans_and_drains(server, start):
     node = server()
     prefix = require_namespaces("PID", "-pf", "--mount-proc", "--kill-child")

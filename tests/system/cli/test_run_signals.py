@@ -20,6 +20,7 @@ from tests.support.harness import TIMEOUT_S, freeze, until
 from tests.support.ports import free_ports
 from tests.system.cli.running import (
     PROGRAM,
+    REPETITION_S,
     instances,
     is_alive,
     listed,
@@ -34,6 +35,7 @@ pytestmark = pytest.mark.ci
 LONG_DRAIN = "-drain=1h"
 LIMITS_S = 7  # above the time limits for leftovers and for surviving a signal
 FORWARD_S = 2  # above the time in which a server must react to a wrapper's signal
+LAUNCHER_S = 3  # above the time after which su and runuser kill their child
 STUBBORN_HELPER = "import signal as s, time; s.signal(s.SIGTERM, lambda *_: 0); time.sleep(600)"
 
 WRAPPERS = {
@@ -45,6 +47,13 @@ WRAPPERS = {
     "nested": ["sh", "-c", '''bash -c '"$@"; true' bash "$@"; true''', "sh"],
     "exit-trap": ["bash", "-c", 'trap true EXIT; "$@"; true', "bash"],
     "background": ["sh", "-c", '"$@" & wait', "sh"],
+}
+
+LAUNCHERS = {
+    "setsid": ["setsid", "-w"],
+    "su": ["su", "-s", "/bin/sh", "-c", '"$@"; true', "--", "root", "sh"],
+    "runuser": ["runuser", "-u", "root", "--"],
+    "script": ["sh", "-c", 'runuser -u root -- "$@"; true', "sh"],
 }
 
 # The signal for the command, its flags, the program's name, and the signal for the program.
@@ -235,15 +244,97 @@ def test_program_that_finishes_slowly_has_no_time_limit(node, start, tmp_path, k
     assert run.signals() == [number.name, "SIGALRM"]
 
 
-@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
-def test_further_signal_kills_the_server_behind_a_script(node, start, number):
-    run = start(node, "-drain=0s", options=["stop=SIGTERM"], wrapper=WRAPPERS["sh"])
+@pytest.mark.parametrize("wrapper", ["none", "sh", "background"])
+@pytest.mark.parametrize("stop", ["term", "flag", "php-fpm"])
+def test_further_signal_is_passed_on(node, start, wrapper, stop):
+    request, flags, name, graceful = STOPS[stop]
+    options = [f"stop={graceful}", f"name={name}"]
+    run = start(node, "-drain=0s", *flags, options=options, wrapper=WRAPPERS[wrapper])
     wait_listed(node)
-    run.signal()
-    wait_for_signals(run, "SIGTERM")
-    run.signal(number)
+    run.send(signal.Signals[request])
+    wait_for_signals(run, graceful)
+    time.sleep(REPETITION_S)  # an earlier signal would be a copy
+    run.send(signal.Signals[request])
+    wait_for_signals(run, graceful, graceful)
+    finish(run)
+    assert run.signals() == [graceful, graceful, "SIGALRM"]
+
+
+@pytest.mark.parametrize("options", [[], ["session"]])
+@pytest.mark.parametrize("is_stopping", [False, True])
+def test_sigkill_reaches_the_server_behind_a_script(node, start, options, is_stopping):
+    run = start(node, "-drain=0s", options=["stop=SIGTERM", *options], wrapper=WRAPPERS["sh"])
+    wait_listed(node)
+    if is_stopping:
+        run.signal()
+        wait_for_signals(run, "SIGTERM")
+    run.send(signal.SIGKILL)
     run.wait()
     until("the server's exit", lambda: not is_alive(run.program))
+
+
+@pytest.mark.parametrize(
+    ("script", "stop"),
+    [('"$@"; true', "term"), ('"$@"; true', "php-fpm"), ('trap exit TERM; "$@"; true', "term")],
+)
+def test_server_with_its_own_session_is_no_daemon(node, start, script, stop):
+    request, _, name, graceful = STOPS[stop]
+    options = [f"stop={graceful}", f"name={name}", "session"]
+    run = start(node, "-drain=0s", options=options, wrapper=["sh", "-c", script, "sh"])
+    wait_listed(node)
+    run.send(signal.Signals[request])
+    wait_for_signals(run, graceful)
+    finish(run)
+    assert run.signals() == [graceful, "SIGALRM"] and "detached" not in run.log()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("launcher", LAUNCHERS)
+@pytest.mark.parametrize("stop", ["term", "php-fpm"])
+def test_server_behind_a_launcher_has_its_signal_and_its_time(node, start, launcher, stop):
+    if launcher != "setsid" and os.geteuid() != 0:
+        pytest.skip("su and runuser need root")
+    request, _, name, graceful = STOPS[stop]
+    options = [f"stop={graceful}", f"name={name}"]
+    run = start(node, "-drain=0s", options=options, wrapper=LAUNCHERS[launcher])
+    wait_listed(node)
+    run.send(signal.Signals[request])
+    wait_for_signals(run, graceful)
+    time.sleep(LAUNCHER_S)  # nothing must happen
+    finish(run)
+    assert run.signals() == [graceful, "SIGALRM"] and "detached" not in run.log()
+
+
+@pytest.mark.parametrize("shell", [["sh"], ["bash"], ["busybox", "sh"]])
+@pytest.mark.parametrize("waiting", ["wait", "while true; do sleep 0.1; done"])
+def test_trap_for_sigint_alone_runs(node, start, shell, waiting):
+    script = f"""trap 'kill $!; wait; exit 7' INT; "$@" & {waiting}"""
+    run = start(node, "-drain=0s", wrapper=[*shell, "-c", script, "sh"])
+    wait_listed(node)
+    run.send(signal.SIGINT)
+    assert run.wait() == 7
+    assert run.signals() == ["SIGTERM"]
+
+
+@pytest.mark.long
+def test_trap_for_sigint_alone_can_wait_for_its_server(node, start):
+    wrapper = ["sh", "-c", """trap 'kill $!; wait; exit 7' INT; "$@" & wait""", "sh"]
+    run = start(node, "-drain=0s", options=["stop=SIGTERM"], wrapper=wrapper)
+    wait_listed(node)
+    run.send(signal.SIGINT)
+    wait_for_signals(run, "SIGTERM")
+    time.sleep(LIMITS_S)  # nothing must happen
+    assert finish(run) == 7
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("waiting", ["wait", "sleep 600; true"])
+def test_interrupt_stops_a_background_server_without_a_trap(node, start, waiting):
+    run = start(node, "-drain=0s", wrapper=["bash", "-c", f'"$@" & {waiting}', "bash"])
+    wait_listed(node)
+    run.send(signal.SIGINT)
+    run.wait()
+    assert run.signals() == ["SIGTERM"]
 
 
 @pytest.mark.long
