@@ -12,8 +12,6 @@
 
 /* Hands an instance back: the predecessor finds an older stamp, and registers again. */
 #define OWNERSHIP_OLDEST_STAMP "0"
-/* The same, for an instance whose failed checks must not pass again until a process owns it. */
-#define OWNERSHIP_RELEASED_STAMP "0-0-c"
 
 enum { OWNERSHIP_STAMP_SIZE = 32 };
 
@@ -21,7 +19,7 @@ enum ownership {
     OWNERSHIP_UNKNOWN,   /* the response has no instance */
     OWNERSHIP_UNSTAMPED, /* another kind of client has registered the instance */
     OWNERSHIP_OWN,
-    OWNERSHIP_HANDED_BACK, /* it has one of the two stamps above */
+    OWNERSHIP_HANDED_BACK, /* it has that stamp, or OWNER_RELEASED_STAMP */
     OWNERSHIP_EARLIER,     /* an earlier registration has overwritten this one */
     OWNERSHIP_LATER
 };

@@ -285,9 +285,10 @@ static void check_send_result(struct hc_check *check, struct check_event event, 
         struct reg_reader *reader = check->hc->reader;
         struct reg_check stored;
         reg_read_begin(reader);
-        event.needs_owner = check_read_owner(check).len > 0 &&
-                            reg_check_find(reader, check->node, check->id, &stored) &&
-                            reg_status_of(stored.status) == REG_CRITICAL;
+        const struct slice owner = check_read_owner(check);
+        event.needs_owner =
+            owner.len > 0 && reg_check_find(reader, check->node, check->id, &stored) &&
+            (reg_status_of(stored.status) == REG_CRITICAL || slice_is(owner, OWNER_RELEASED_STAMP));
         const bool shows_unconfirmed =
             event.needs_owner && slice_starts(stored.output, SLICE_LIT(OWNER_UNCONFIRMED_OUTPUT));
         reg_read_end(reader);
@@ -304,6 +305,12 @@ void hc_check_registered(struct hc_check *check, bool is_certain)
         check_send(check, (struct check_event){.kind = CHECK_OWNER_SEEN}, slice_of(NULL, 0));
     }
     check_send(check, (struct check_event){.kind = CHECK_REGISTERED}, slice_of(NULL, 0));
+}
+
+void hc_check_released(struct hc_check *check)
+{
+    const struct check_event event = {.kind = CHECK_OWNER_LEFT, .status = REG_CRITICAL};
+    check_send(check, event, SLICE_LIT("the program has stopped"));
 }
 
 void hc_check_confirm_owner(struct hc_check *check, struct slice stamp)

@@ -87,6 +87,8 @@ void hc_check_take_row(struct hc_check *check,
                        enum check_probe_fate fate);
 /* Reports that the check was registered again, or may have been. */
 void hc_check_registered(struct hc_check *check, bool is_certain);
+/* Reports that the process of a probed check has stopped, and has left its instance registered. */
+void hc_check_released(struct hc_check *check);
 /* Reports that the process with @stamp runs. It has no effect unless that process owns the check's
  * instance. */
 void hc_check_confirm_owner(struct hc_check *check, struct slice stamp);

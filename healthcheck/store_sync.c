@@ -102,7 +102,10 @@ void hc_sync_registrations(struct hc *hc)
     for (struct rd in = rd_of(buf_slice(&names)); rd_left(&in) > 0;) {
         const struct slice node = rd_bytes(&in);
         struct hc_check *check = hc_checks_find(hc, node, rd_bytes(&in));
-        if (check != NULL) { /* otherwise it starts when its row is read */
+        const bool is_released = rd_u8(&in) != 0;
+        if (check != NULL && is_released && check->state.definition.type == CHECK_TYPE_PROBE) {
+            hc_check_released(check);
+        } else if (check != NULL) { /* otherwise it starts when its row is read */
             hc_check_registered(check, true);
         }
     }

@@ -5,6 +5,10 @@
 
 #define OWNER_STAMP_KEY "librollcall-registration"
 
+/* The value for an instance that stays registered after its process has stopped. Its probed checks
+ * become critical, and any process can take it over. */
+#define OWNER_RELEASED_STAMP "0-0-c"
+
 /* The start of the output of a check that waits for that process. A standby process compares it. */
 #define OWNER_UNCONFIRMED_OUTPUT \
     "The probe succeeds, but the process that registered this instance has not confirmed it"

@@ -56,7 +56,7 @@ static void requests_register(struct registration_instance *instance,
     }
     json_t *body = instance->service.body;
     const char *stamp = request == SEND_HAND_BACK ? OWNERSHIP_OLDEST_STAMP
-                        : request == SEND_RELEASE ? OWNERSHIP_RELEASED_STAMP
+                        : request == SEND_RELEASE ? OWNER_RELEASED_STAMP
                                                   : instance->stamp;
     if (instance->service.has_stamp &&
         json_object_set_new(json_object_get(body, "Meta"), OWNER_STAMP_KEY, json_string(stamp)) !=

@@ -16,8 +16,11 @@
  * wake-up of the thread, and find the CPU's caches filled. */
 #define PROBE_GRID_NS (20 * MS_NS)
 #define PROBE_GRID_INTERVAL_MIN_NS (50 * PROBE_GRID_NS)
-/* A confirmation of the owner is valid for this time. Clients send one at least every 10 s. */
-#define OWNER_SEEN_NS (12000 * MS_NS)
+/* A confirmation of the owner is valid for this time. Clients send one each second after a failure.
+ */
+#define OWNER_SEEN_NS (1500 * MS_NS)
+/* It is valid for longer if it creates the check, or follows a success, which is then repeated. */
+#define OWNER_TRUSTED_NS (12000 * MS_NS)
 
 /* One call of check_step(). */
 struct step {
@@ -327,7 +330,8 @@ static bool probes_lack_owner(const struct step *step)
 static void probes_see_owner(struct step *step)
 {
     struct check_state *state = step->state;
-    state->owner.seen_until_ns = step->context->now_ns + OWNER_SEEN_NS;
+    const uint64_t valid_ns = state->owner.is_awaited ? OWNER_TRUSTED_NS : OWNER_SEEN_NS;
+    state->owner.seen_until_ns = MAX(state->owner.seen_until_ns, step->context->now_ns + valid_ns);
     if (state->owner.is_awaited) {
         state->owner.is_awaited = false;
         countdown_stop(state);
@@ -416,6 +420,10 @@ static void step_probed(struct step *step)
             break;
         case CHECK_OWNER_SEEN:
             probes_see_owner(step);
+            break;
+        case CHECK_OWNER_LEFT:
+            state->owner.seen_until_ns = 0;
+            step_publish(step, REG_CRITICAL, CHECK_PUBLISH_OUTPUT);
             break;
         default:
             break;
@@ -585,7 +593,7 @@ static void step_start(struct step *step)
     step_set_status(state, event->status);
     state->owner.is_awaited = state->owner.is_awaited && definition->type == CHECK_TYPE_PROBE;
     if (event->kind == CHECK_CREATED && event->start.basis == CHECK_BASIS_INITIAL) {
-        state->owner.seen_until_ns = step->context->now_ns + OWNER_SEEN_NS;
+        state->owner.seen_until_ns = step->context->now_ns + OWNER_TRUSTED_NS;
     }
     state->definition = *definition;
     state->probe.threshold = event->start.threshold;
@@ -662,6 +670,7 @@ struct check_actions check_step(struct check_state *state,
         case CHECK_REGISTERED:
         case CHECK_INTERRUPTED:
         case CHECK_OWNER_SEEN:
+        case CHECK_OWNER_LEFT:
         case CHECK_DEADLINE:
         case CHECK_PROBE_ENDED:
         case CHECK_PROBE_STALLED:
@@ -679,5 +688,5 @@ struct check_actions check_step(struct check_state *state,
 bool check_step_needs_stalls(const struct check_state *state, const struct check_event *event)
 {
     return !probes_are_scheduled(state) || event->kind == CHECK_REDEFINED ||
-           event->status == REG_CRITICAL || event->needs_owner;
+           event->kind == CHECK_OWNER_LEFT || event->status == REG_CRITICAL || event->needs_owner;
 }

@@ -72,6 +72,7 @@ enum check_event_kind {
     CHECK_OVERWRITTEN, /* the status in the store applies, because this node has no newer result */
     CHECK_INTERRUPTED, /* a server accepts heartbeats after a restart or move; see saved_ttl_ns */
     CHECK_OWNER_SEEN,  /* the process that owns the instance has confirmed or registered it */
+    CHECK_OWNER_LEFT,  /* that process has stopped, and has left the instance registered */
     CHECK_DEADLINE,
     CHECK_PROBE_ENDED,
     CHECK_PROBE_STALLED,     /* a probe has ended, and this thread was stalled while it ran */

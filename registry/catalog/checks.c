@@ -4,6 +4,7 @@
 #include "registry/catalog/continuity/saved_ttl.h"
 #include "registry/catalog/maintenance.h"
 #include "registry/catalog/owner.h"
+#include "registry/catalog/process_owner.h"
 #include "registry/catalog/restore_pending.h"
 #include "registry/catalog/warmup.h"
 #include "registry/catalog/write/writer.h"
@@ -59,12 +60,14 @@ static bool checks_restarts_timers(const struct reg *r,
 }
 
 static void checks_restart_timers(struct reg *r,
+                                  const struct reg_register *c,
                                   const struct reg_check *before,
                                   const struct reg_check *after)
 {
     saved_ttl_delete(r, before);
     if (before->probe.kind != REG_PROBE_NONE) {
-        registered_notify(r, after);
+        registered_notify(r, after,
+                          slice_is(reg_confirming_owner(&c->service), OWNER_RELEASED_STAMP));
     }
     if (before->probe.deregister_after_ns > 0 || after->probe.deregister_after_ns > 0) {
         catalog_record_registration(r, after->node, after->service_id);
@@ -109,7 +112,7 @@ static void checks_register(struct reg *r,
     }
     checks_write(r, change);
     if (change.before != NULL && checks_restarts_timers(r, c, &check)) {
-        checks_restart_timers(r, &before, &check);
+        checks_restart_timers(r, c, &before, &check);
     } else if (change.before != NULL && before.probe.ttl_ns != check.probe.ttl_ns) {
         saved_ttl_delete(r, &before);
     }

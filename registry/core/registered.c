@@ -40,7 +40,9 @@ bool reg_check_listener_take(struct reg *r, struct reg_check_listener *listener,
     return complete;
 }
 
-static void registered_deliver(struct reg_check_listener *listener, const struct reg_check *check)
+static void registered_deliver(struct reg_check_listener *listener,
+                               const struct reg_check *check,
+                               bool is_released)
 {
     if (listener->checks.len == 0) {
         listener->wake(listener->wake_arg);
@@ -51,15 +53,16 @@ static void registered_deliver(struct reg_check_listener *listener, const struct
     }
     buf_put_bytes(&listener->checks, check->node);
     buf_put_bytes(&listener->checks, check->check_id);
+    buf_put_u8(&listener->checks, is_released);
 }
 
-void registered_notify(struct reg *r, const struct reg_check *check)
+void registered_notify(struct reg *r, const struct reg_check *check, bool is_released)
 {
     pthread_mutex_lock(&r->readers_lock);
     for (struct list *at = r->check_listeners.next; at != &r->check_listeners; at = at->next) {
         struct reg_check_listener *listener = container_of(at, struct reg_check_listener, link);
         if (check->origin == REG_ORIGIN_CATALOG || slice_ieq(check->node, listener->node)) {
-            registered_deliver(listener, check);
+            registered_deliver(listener, check, is_released);
         }
     }
     pthread_mutex_unlock(&r->readers_lock);

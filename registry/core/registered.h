@@ -35,8 +35,9 @@ struct reg_check_listener {
 void reg_check_listener_start(struct reg *r, struct reg_check_listener *listener);
 void reg_check_listener_stop(struct reg *r, struct reg_check_listener *listener);
 /* Moves the received checks to @out, which the caller frees. Each has a node and a check ID, for
- * rd_bytes(). They include all registrations up to reg_published_index(). Returns false if some are
- * missing, because they exceeded REG_LISTENER_BYTES_MAX or a state transfer skipped them. */
+ * rd_bytes(), and then @is_released of registered_notify(), for rd_u8(). They include all
+ * registrations up to reg_published_index(). Returns false if some are missing, because they
+ * exceeded REG_LISTENER_BYTES_MAX or a state transfer skipped them. */
 bool reg_check_listener_take(struct reg *r, struct reg_check_listener *listener, struct buf *out);
 
 /* Returns the index of the latest registration of @s, or else its CreateIndex. Call it in a read
@@ -45,8 +46,9 @@ uint64_t reg_registered_index(struct reg_reader *rd, const struct reg_service *s
 
 /* ---- for registry/ only ---- */
 
-/* Reports to the listeners that @check was registered again. */
-void registered_notify(struct reg *r, const struct reg_check *check);
+/* Reports to the listeners that @check was registered again. With @is_released, its process has
+ * stopped. A listener cannot read that from the store, because the write is not committed yet. */
+void registered_notify(struct reg *r, const struct reg_check *check, bool is_released);
 /* Reports to the listeners that any check may have been registered again. */
 void registered_notify_unknown(struct reg *r);
 

@@ -100,6 +100,24 @@ def test_recovery_needs_a_confirmation(cluster, client_agent, instance, home):
     killed.wait("missing")
 
 
+@pytest.mark.parametrize("home", ["server", "client agent"])
+def test_instance_that_stays_for_maintenance_fails_at_once(server, client_agent, start, home):
+    node = server()
+    agent = node if home == "server" else client_agent(node)
+    flags = ["-id=web-1", "-drain=0s", "-check-interval=1h"]
+    run = start(agent, *flags)
+    wait_listed(node)
+    agent.cli("maint", "-enable", "-service=web-1")
+    run.signal()
+    assert run.wait() == 0
+    until("the output", lambda: "the program has stopped" in str(instances(node)))
+    agent.cli("maint", "-disable", "-service=web-1")
+    until("the end of the maintenance", lambda: not maintenance_reasons(node))
+    assert not listed(node)
+    start(agent, *flags, port=run.port)
+    wait_listed(node)
+
+
 def test_confirmation_needs_write_access(server, instance):
     node = server(acl=True)
     web = instance(node, node, "web")

@@ -93,12 +93,14 @@ static void describe(struct check_actions actions, char text[32])
 static const char *const transitions[PHASES][EVENTS] = {
     [CHECK_UNSTARTED] = {[CHECK_OVERWRITTEN] = "new "},
     [CHECK_WAITING] = {[CHECK_OVERWRITTEN] = "wait ",
+                       [CHECK_OWNER_LEFT] = "wait Co",
                        [CHECK_DEADLINE] = "probe P",
                        [CHECK_CONNECTION_CLOSED] = "wait T",
                        [CHECK_HOST_LOST] = "wait TCo",
                        [CHECK_RESULT] = "wait Co",
                        [CHECK_REACHED] = "wait Co"},
     [CHECK_PROBING] = {[CHECK_OVERWRITTEN] = "probe ",
+                       [CHECK_OWNER_LEFT] = "probe Co",
                        [CHECK_PROBE_ENDED] = "wait TU",
                        [CHECK_PROBE_STALLED] = "wait T",
                        [CHECK_HOST_LOST] = "probe Co",
@@ -430,6 +432,19 @@ static void a_failure_ends_only_after_a_recent_confirmation_of_the_owner(void **
     }
 }
 
+static void a_confirmation_during_a_failure_is_valid_only_briefly(void **unused)
+{
+    (void)unused;
+    for (uint64_t delay_ns = SECOND; delay_ns <= 2 * SECOND; delay_ns += SECOND) {
+        enter(CHECK_WAITING);
+        send_owned(CHECK_RESULT, REG_CRITICAL);
+        send(CHECK_OWNER_SEEN, REG_PASSING);
+        context.now_ns += delay_ns;
+        send_owned(CHECK_RESULT, REG_PASSING);
+        assert_int_equal(check.status, delay_ns == SECOND ? REG_PASSING : REG_CRITICAL);
+    }
+}
+
 static void only_the_start_after_a_registration_confirms_the_owner(void **unused)
 {
     (void)unused;
@@ -478,6 +493,7 @@ int main(void)
         cmocka_unit_test(stalls_and_refused_heartbeats_extend_a_ttl),
         cmocka_unit_test(a_saved_ttl_continues),
         cmocka_unit_test(a_failure_ends_only_after_a_recent_confirmation_of_the_owner),
+        cmocka_unit_test(a_confirmation_during_a_failure_is_valid_only_briefly),
         cmocka_unit_test(only_the_start_after_a_registration_confirms_the_owner),
         cmocka_unit_test(thresholds_cause_no_warning_without_the_owner),
         cmocka_unit_test(an_interruption_continues_a_saved_ttl),

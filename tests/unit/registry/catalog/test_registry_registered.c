@@ -150,6 +150,7 @@ static void a_listener_receives_its_checks_up_to_a_limit(void **state)
     struct rd in = rd_of(buf_slice(&received));
     assert_true(slice_is(rd_bytes(&in), "node"));
     assert_true(slice_is(rd_bytes(&in), id));
+    assert_false(rd_u8(&in));
     assert_true(rd_done(&in));
     assert_int_equal(wakes, 2);
     buf_fini(&received);
