@@ -80,7 +80,7 @@ static void machine_on_due(struct transition *t)
     if (s->next == SEND_REMOVE_FORMER && request != SEND_REMOVE_FORMER) {
         s->former_server = 0; /* no name has that server's address any more */
     }
-    s->drain.is_own = request == SEND_BEGIN_DRAIN || (s->drain.is_own && request != SEND_END_DRAIN);
+    s->drain.is_own = request == SEND_BEGIN_DRAIN || s->drain.is_own;
     s->may_exist = s->may_exist || request == SEND_REGISTER;
     if (!t->event->has_lost_address) {
         s->move.uses_full_id = s->move.is_postponed = false;
@@ -96,6 +96,9 @@ static void machine_on_due(struct transition *t)
         s->heartbeat.next_ms = 0;
     }
     t->action.request = request;
+    t->action.needs_newest_output = s->phase == REGISTRATION_PRESENT &&
+                                    s->health == HEALTH_STARTING && s->listing.has_output &&
+                                    t->now_ms - s->registered_ms >= SETTLE_MS;
     t->action.limit_ms = machine_limit_ms(t, request);
 }
 

@@ -148,9 +148,10 @@ struct registration_action {
     uint64_t due_ms;                   /* of the next EVENT_DUE, or REGISTRATION_NEVER: unchanged */
     uint64_t server;                   /* for the next request; 0: the current one */
     enum registration_notice notice;
-    bool is_server_failure; /* the response is unusable, so EVENT_FAILURE follows */
-    bool keeps_backoff;     /* the response does not show that the current server works */
-    bool resets_backoff;    /* the failure was not the current server's */
+    bool needs_newest_output; /* the log will show a check's output from this read */
+    bool is_server_failure;   /* the response is unusable, so EVENT_FAILURE follows */
+    bool keeps_backoff;       /* the response does not show that the current server works */
+    bool resets_backoff;      /* the failure was not the current server's */
 };
 
 /* ---- the state ---- */

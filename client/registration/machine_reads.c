@@ -59,6 +59,15 @@ static bool read_owner_is_silent(const struct transition *t)
            (s->abandoned_ms != 0 && t->now_ms - s->abandoned_ms >= SILENCE_MS);
 }
 
+/* Returns true if a later registration must not keep this process at its lost address. One at that
+ * same address is another host's by now, or else its process moves too. */
+static bool read_moves_from_successor(const struct transition *t)
+{
+    const struct registration_state *s = t->state;
+    return s->sent.has_lost_address && (read_owner_is_silent(t) || (s->listing.has_same_address &&
+                                                                    !s->listing.has_maintenance));
+}
+
 static void read_successor(struct transition *t)
 {
     const bool is_new = t->state->phase != REGISTRATION_STANDBY;
@@ -85,7 +94,7 @@ static void read_health(struct transition *t)
         s->health = HEALTH_NO_LONGER_PASSING;
         t->action.notice = NOTICE_NO_LONGER_PASSING;
     } else if (listing->has_output && s->health == HEALTH_STARTING &&
-               t->now_ms - s->registered_ms >= SETTLE_MS) {
+               s->sent.time_ms - s->registered_ms >= SETTLE_MS) {
         s->health = HEALTH_NOT_PASSING_YET;
         t->action.notice = NOTICE_NOT_PASSING_YET;
     }
@@ -227,6 +236,17 @@ static void read_while_draining(struct transition *t,
     }
 }
 
+/* Marks the instance as stopped. At a lost address, a write could reach another host's instance. */
+static void read_keep_for_maintenance(struct transition *t, enum ownership owner)
+{
+    const bool has_ttl = t->policy->ttl_ms != 0;
+    if (t->state->sent.has_lost_address || (!has_ttl && owner != OWNERSHIP_OWN)) {
+        transition_finish(t, NOTICE_KEPT_FOR_MAINTENANCE);
+    } else {
+        transition_continue(t, has_ttl ? SEND_FAIL_TTL : SEND_RELEASE);
+    }
+}
+
 static void read_while_leaving(struct transition *t, enum ownership owner)
 {
     if (read_shows_inherited_drain(t, owner)) {
@@ -235,14 +255,8 @@ static void read_while_leaving(struct transition *t, enum ownership owner)
         transition_finish(t, NOTICE_KEPT_FOR_OTHER);
     } else if (owner == OWNERSHIP_OWN && t->state->predecessor == PREDECESSOR_RUNNING) {
         transition_continue(t, SEND_HAND_BACK);
-    } else if (t->state->had_maintenance && t->state->sent.has_lost_address) {
-        transition_finish(t, NOTICE_KEPT_FOR_MAINTENANCE); /* a write could reach another host's */
-    } else if (t->state->had_maintenance && t->policy->ttl_ms != 0) {
-        transition_continue(t, SEND_FAIL_TTL);
-    } else if (t->state->had_maintenance && owner == OWNERSHIP_OWN) {
-        transition_continue(t, SEND_RELEASE); /* a standby process would wait for a TTL */
     } else if (t->state->had_maintenance) {
-        transition_finish(t, NOTICE_KEPT_FOR_MAINTENANCE);
+        read_keep_for_maintenance(t, owner);
     } else {
         transition_continue(t, SEND_DEREGISTER);
     }
@@ -296,7 +310,7 @@ static void read_listing(struct transition *t, enum registration_result result)
         read_while_draining(t, result, owner);
     } else if (s->phase == REGISTRATION_LEAVING) {
         read_while_leaving(t, owner);
-    } else if (owner == OWNERSHIP_LATER && !(read_owner_is_silent(t) && s->sent.has_lost_address)) {
+    } else if (owner == OWNERSHIP_LATER && !read_moves_from_successor(t)) {
         read_successor(t);
     } else if (s->phase == REGISTRATION_STANDBY) {
         transition_claim(t, NOTICE_SUCCESSOR_GONE);

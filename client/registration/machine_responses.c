@@ -151,6 +151,7 @@ static void response_to_change(struct transition *t)
     if (request == SEND_REMOVE_MOVED) { /* after a refusal, its check removes the instance */
         transition_move(t);
     } else if (request == SEND_END_DRAIN && s->phase == REGISTRATION_DRAINING) {
+        s->drain.is_own = false; /* a further drain is the successor's */
         transition_confirm_drain(t);
     } else if (request == SEND_END_DRAIN && t->policy->ttl_ms != 0) {
         transition_continue(t, SEND_HEARTBEAT); /* a drain that stays must not prevent it */

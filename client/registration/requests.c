@@ -85,7 +85,8 @@ static void requests_read(const struct registration_instance *instance,
 {
     request_init(out, "GET", wants_checks ? "/v1/agent/health/service/id/" : "/v1/agent/service/",
                  id);
-    if (wants_checks || ownership_confirms(instance->stamp)) { /* it also makes that read cheaper */
+    /* The parameter also makes a read of the checks cheaper. */
+    if (wants_checks ? !context->needs_newest_output : ownership_confirms(instance->stamp)) {
         request_param(out, "owner", context->lost_address == NULL ? instance->stamp : "none");
     }
     if (context->is_leaving) {

@@ -30,6 +30,7 @@ struct request_context {
     const char *ttl_failure;  /* unless NULL, the TTL check is critical with this output */
     const char *lost_address; /* NULL unless the host has lost it; reads then confirm nothing */
     bool uses_full_id;        /* requests select the instance at that address */
+    bool needs_newest_output; /* a read with ?owner gets the stored one */
     bool is_leaving;
     bool keeps_maintenance; /* a registration must not end an operator's maintenance */
 };

@@ -214,6 +214,7 @@ static bool registration_ask(struct task *t,
         .ttl_failure = registration_is_hung(r, now_ms) ? HUNG_OUTPUT : NULL,
         .lost_address = event.has_lost_address ? registration_address(r) : NULL,
         .uses_full_id = r->state.move.uses_full_id,
+        .needs_newest_output = action.needs_newest_output,
         .is_leaving = r->state.phase == REGISTRATION_LEAVING,
         .keeps_maintenance = r->state.had_maintenance};
     requests_encode(&r->instance, action.request, &context, out);

@@ -51,7 +51,7 @@ static void *run_picks(void *discovery)
 static double cpu_ns(void)
 {
     struct timespec now;
-    clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &now);
+    (void)clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &now); /* this clock always exists */
     return (double)now.tv_sec * 1e9 + (double)now.tv_nsec;
 }
 

@@ -334,6 +334,9 @@ static void a_drain_that_a_successor_has_inherited_is_ended_once(void **state)
     assert_int_equal(ACCEPTED(), SEND_CONFIRM_DRAIN);
     assert_int_equal(LISTED(.has_drain = true), SEND_READ_CHECKS);
     assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .has_drain = true), SEND_END_DRAIN);
+    step(event_of(EVENT_FAILURE));
+    assert_int_equal(send_next(), SEND_READ_CHECKS);
+    assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .has_drain = true), SEND_END_DRAIN);
     assert_int_equal(ACCEPTED(), SEND_READ_CHECKS);
     assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .has_drain = true), SEND_READ_CHECKS);
 }
@@ -390,6 +393,38 @@ static void a_failing_instance_is_read_each_second_for_five_minutes(void **state
     }
     assert_int_equal(LISTED(.owner = OWNERSHIP_OWN), SEND_READ_OWNER);
     assert_int_equal(now_ms - start_ms, 305000);
+}
+
+static void a_process_does_not_yield_to_the_next_host_at_its_lost_address(void **state)
+{
+    (void)state;
+    FOR_BOTH_POLICIES
+    {
+        for (unsigned standby = 0; standby <= 1; standby++) {
+            enter(standby ? REGISTRATION_STANDBY : REGISTRATION_PRESENT);
+            has_lost_address = true;
+            for (unsigned i = 0; i < 4 && machine.phase != REGISTRATION_PLACING; i++) {
+                assert_int_equal(LISTED(.owner = OWNERSHIP_LATER, .has_same_address = true),
+                                 SEND_READ_CHECKS);
+            }
+            assert_int_equal(machine.phase, REGISTRATION_PLACING);
+        }
+    }
+}
+
+static void only_the_read_that_logs_a_failed_start_needs_the_newest_output(void **state)
+{
+    (void)state;
+    policy = &supervised;
+    enter(REGISTRATION_PRESENT);
+    struct registration_event failing = response(RESULT_ACCEPTED, OWNERSHIP_OWN);
+    failing.listing.is_critical = failing.listing.has_output = true;
+    bool needs_output = false;
+    for (unsigned second = 0; second < 30; second++) {
+        assert_int_equal(step(failing).notice == NOTICE_NOT_PASSING_YET, needs_output);
+        needs_output = step(event_of(EVENT_DUE)).needs_newest_output;
+    }
+    assert_int_equal(machine.health, HEALTH_NOT_PASSING_YET);
 }
 
 /* ---- a property ---- */
@@ -465,6 +500,8 @@ int main(void)
         cmocka_unit_test(a_stop_waits_for_no_server_if_no_registration_was_sent),
         cmocka_unit_test(a_host_that_is_replaced_again_pauses),
         cmocka_unit_test(a_failing_instance_is_read_each_second_for_five_minutes),
+        cmocka_unit_test(a_process_does_not_yield_to_the_next_host_at_its_lost_address),
+        cmocka_unit_test(only_the_read_that_logs_a_failed_start_needs_the_newest_output),
         cmocka_unit_test(no_response_causes_a_busy_loop)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
