@@ -55,9 +55,9 @@ static void a_deregistration_says_that_it_is_one(void **state)
         struct reg_deregister c;
         const char *want;
     } all[] = {
-        {{S("n"), S("w"), S(""), 0}, "{\"node\":\"n\",\"service\":\"w\",\"deleted\":true}"},
-        {{S("n"), S(""), S("c"), 0}, "{\"node\":\"n\",\"check\":\"c\",\"deleted\":true}"},
-        {{S("n"), S(""), S(""), 0}, "{\"node\":\"n\",\"deleted\":true}"},
+        {{S("n"), S("w"), S(""), 0, false}, "{\"node\":\"n\",\"service\":\"w\",\"deleted\":true}"},
+        {{S("n"), S(""), S("c"), 0, false}, "{\"node\":\"n\",\"check\":\"c\",\"deleted\":true}"},
+        {{S("n"), S(""), S(""), 0, false}, "{\"node\":\"n\",\"deleted\":true}"},
     };
     for (size_t i = 0; i < sizeof all / sizeof all[0]; i++) {
         struct buf cmd = BUF_INIT;
