@@ -1,6 +1,6 @@
-/* A leftover is a server if it handles the stop signal, and either held the port or was started by
- * a wrapper. Its workers receive no signal from the command, and helpers such as `tee` run
- * until the servers have exited. */
+/* A leftover is a server if it handles the stop signal, and held the port, started the process that
+ * held it, or was started by a wrapper. Its workers receive no signal from the command, and helpers
+ * such as `tee` run until the servers have exited. */
 #include "cli/run/run_leftovers.h"
 
 #include <sys/wait.h>
@@ -54,11 +54,17 @@ static bool run_was_signalled(const struct run_stop *s, pid_t pid)
     return false;
 }
 
+static bool run_leads_to_port(const struct run_stop *s, pid_t pid)
+{
+    return run_snapshot_held_port(&s->snapshot, pid) || run_snapshot_is_ancestor(&s->snapshot, pid);
+}
+
 /* Returns true if @orphan is a server. Ensures that it gets one stop signal, which the command
  * sends only if @is_due. */
 static bool run_stop_server(struct run_stop *s, const struct run_process *orphan, bool is_due)
 {
-    if (!s->snapshot.is_wrapper && !run_snapshot_held_port(&s->snapshot, orphan->pid)) {
+    if (run_snapshot_is_helper(&s->snapshot, orphan->pid) ||
+        (!s->snapshot.is_wrapper && !run_leads_to_port(s, orphan->pid))) {
         return false;
     }
     if (run_was_signalled(s, orphan->pid)) {
@@ -94,30 +100,82 @@ static void run_repeat_signal(const struct run_stop *s, const struct run_process
     (void)kill(server->pid, number); /* it may have exited */
 }
 
-/* Returns true if a server still runs. @is_repeated means that a further request has arrived. */
-static bool run_stop_servers(struct run_stop *s, bool is_due, bool is_repeated)
+/* Returns true if the signal must go to the server behind @process instead: @process would not pass
+ * it on, or would pass on a second one. */
+static bool run_is_bypassed(const struct run_stop *s, const struct run_process *process)
 {
-    struct run_processes orphans;
-    bool has_server = false;
-    run_processes_read(&s->program.tree, &orphans);
-    run_program_guard_orphans(&s->program, &orphans);
-    for (size_t i = 0; i < orphans.count; i++) {
-        const struct run_process *orphan = &orphans.items[i];
-        if (is_repeated && run_was_signalled(s, orphan->pid)) {
-            run_repeat_signal(s, orphan);
-        }
-        has_server = run_stop_server(s, orphan, is_due || is_repeated) || has_server;
+    if (!run_snapshot_is_ancestor(&s->snapshot, process->pid) ||
+        run_was_signalled(s, process->pid)) {
+        return false;
     }
-    return has_server;
+    const int number = run_stop_signal_for(s, process, false);
+    return (number != 0 && (process->handled & run_signal_bit(number)) == 0) ||
+           run_snapshot_server_finishes(&s->snapshot);
+}
+
+/* One visit of the leftovers. */
+struct run_pass {
+    struct run_stop *stop;
+    struct run_processes orphans;
+    uint64_t due_ms;  /* when a server that shows no shutdown gets its signal */
+    bool is_repeated; /* a further request has arrived */
+    bool has_server;
+};
+
+static bool run_is_candidate(const struct run_pass *pass, pid_t pid)
+{
+    for (size_t i = 0; i < pass->orphans.count; i++) {
+        if (pass->orphans.items[i].pid == pid) {
+            return true;
+        }
+    }
+    return run_leads_to_port(pass->stop, pid);
+}
+
+static bool run_visit_leftover(void *arg, pid_t pid, bool is_zombie)
+{
+    struct run_pass *pass = arg;
+    struct run_stop *s = pass->stop;
+    struct run_process process;
+    if (is_zombie || !run_process_read(pid, &process)) {
+        return false;
+    }
+    if (process.is_wrapper || run_is_bypassed(s, &process)) {
+        return true;
+    }
+    if (!run_is_candidate(pass, pid)) {
+        return false;
+    }
+    const bool was_signalled = run_was_signalled(s, pid);
+    if (pass->is_repeated && was_signalled) {
+        run_repeat_signal(s, &process);
+    }
+    pass->has_server |=
+        run_stop_server(s, &process, pass->is_repeated || clock_mono_ms() >= pass->due_ms);
+    if (!was_signalled && run_was_signalled(s, pid) &&
+        run_snapshot_is_ancestor(&s->snapshot, pid)) {
+        pass->due_ms = clock_mono_ms() + RUN_FORWARD_MS; /* it may pass the signal on and exit */
+    }
+    return false;
+}
+
+/* Returns true if a server still runs. */
+static bool run_stop_servers(struct run_pass *pass)
+{
+    struct run_program *program = &pass->stop->program;
+    pass->has_server = false;
+    run_processes_read(&program->tree, &pass->orphans);
+    run_program_guard_orphans(program, &pass->orphans);
+    process_tree_visit(&program->tree, run_visit_leftover, pass);
+    return pass->has_server || run_snapshot_server_finishes(&pass->stop->snapshot);
 }
 
 static void run_wait_for_servers(struct run_stop *s)
 {
-    const uint64_t due_ms = clock_mono_ms() + (s->snapshot.may_forward ? RUN_FORWARD_MS : 0);
-    bool is_repeated = false;
-    while (run_stop_servers(s, clock_mono_ms() >= due_ms, is_repeated) &&
-           !run_stop_is_survived(s)) {
-        is_repeated = run_stop_wait_for_request(s, SERVER_TICK_MS);
+    struct run_pass pass = {
+        .stop = s, .due_ms = clock_mono_ms() + (s->snapshot.may_forward ? RUN_FORWARD_MS : 0)};
+    while (run_stop_servers(&pass) && !run_stop_is_survived(s)) {
+        pass.is_repeated = run_stop_wait_for_request(s, SERVER_TICK_MS);
     }
 }
 

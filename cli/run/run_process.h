@@ -17,7 +17,8 @@ struct run_process {
     bool is_shell;
     bool is_npm;
     bool is_launcher; /* su, runuser or setsid, which only waits for its child */
-    bool is_wrapper;  /* one of these three kinds */
+    bool has_exited;  /* it is exiting or a zombie, so its kind is unknown */
+    bool is_wrapper;  /* one of these four kinds */
     uint64_t caught;
     uint64_t ignored;
     uint64_t handled; /* caught, or read with signalfd() or sigwait() */

@@ -79,6 +79,8 @@ bool run_process_read(pid_t pid, struct run_process *out)
         return false;
     }
     uint64_t blocked = 0;
+    out->is_shell = run_process_is_shell(pid); /* first, so that has_exited shows a failure */
+    out->has_exited = true;
     for (char line[256]; fgets(line, sizeof line, file) != NULL;) {
         uint64_t *mask = slice_starts(slice_str(line), SLICE_LIT("SigBlk:"))   ? &blocked
                          : slice_starts(slice_str(line), SLICE_LIT("SigIgn:")) ? &out->ignored
@@ -90,15 +92,17 @@ bool run_process_read(pid_t pid, struct run_process *out)
         if (slice_starts(slice_str(line), SLICE_LIT("PPid:"))) {
             out->parent = (pid_t)strtol(strchr(line, ':') + 1, NULL, 10);
         }
+        if (slice_starts(slice_str(line), SLICE_LIT("VmSize:"))) {
+            out->has_exited = false;
+        }
         (void)sscanf(line, "Name: %15[^\n]", out->name); /* it matches one line */
     }
     (void)fclose(file); /* only read from */
-    out->is_shell = run_process_is_shell(pid);
     out->is_npm = slice_starts(slice_str(out->name), SLICE_LIT("npm "));
     out->is_launcher =
         !out->is_shell && (strcmp(out->name, "su") == 0 || strcmp(out->name, "runuser") == 0 ||
                            strcmp(out->name, "setsid") == 0);
-    out->is_wrapper = out->is_shell || out->is_npm || out->is_launcher;
+    out->is_wrapper = out->is_shell || out->is_npm || out->is_launcher || out->has_exited;
     out->handled = out->caught | (run_process_is_in_sigwait(pid) ? ~out->ignored : blocked);
     return true;
 }

@@ -5,6 +5,8 @@
  * A request is tentative if its signal stops only some programs, as SIGQUIT does. */
 #include "cli/run/run_stop.h"
 
+#include <sys/wait.h>
+
 #include "base/clock.h"
 #include "cli/run/run_log.h"
 #include "cli/run/run_port.h"
@@ -15,6 +17,9 @@ enum {
     REPETITION_MS = 1000,
     SURVIVAL_MS = 5000,
     INTERRUPT_MS = 5000,
+    SEARCH_MS = 1000,
+    /* The time within which a signal for all processes reaches each of them. */
+    BROADCAST_MS = 250,
     DRAIN_TICK_MS = 20,
     STOP_TICK_MS = 250,
     IDLE_TICK_MS = 60000
@@ -105,6 +110,23 @@ static void run_signal_trap(struct run_stop *s, int number)
     }
 }
 
+/* The script received its signal before its server listened, so the trap may still be pending. */
+static void run_search_foreground(struct run_stop *s)
+{
+    struct run_snapshot current = s->snapshot;
+    run_snapshot_read(&s->program.tree, s->port, &current);
+    s->search_ms = clock_mono_ms() + SEARCH_MS;
+    if (current.foreground == 0) {
+        return;
+    }
+    s->snapshot = current;
+    s->search_ms = 0;
+    s->foreground_ms = clock_mono_ms() + RUN_FORWARD_MS;
+    if ((s->stop_signal != 0 ? s->stop_signal : s->request) == SIGINT) {
+        run_program_signal(&s->program, SIGTERM); /* see run_signal_trap() */
+    }
+}
+
 /* No mask shows a trap for SIGINT, so the script gets that signal, and time to stop its server. */
 static void run_interrupt_script(struct run_stop *s)
 {
@@ -131,11 +153,13 @@ static void run_signal_stop(struct run_stop *s)
     const int number = s->stop_signal != 0 ? s->stop_signal : s->request;
     struct run_process program;
     s->signalled_count = 0;
+    s->search_ms = 0;
     run_snapshot_read(&s->program.tree, s->port, &s->snapshot);
     run_process_read_target(&s->program.tree, &program);
     const bool is_script = !s->is_tentative && program.is_shell;
     if (is_script && !run_wrapper_loses(&program, number)) {
         run_signal_trap(s, number);
+        s->search_ms = run_snapshot_has_server(&s->snapshot) ? 0 : clock_mono_ms() + SEARCH_MS;
     } else if (!is_script || ((program.caught | program.ignored) & run_signal_bit(SIGTERM)) != 0) {
         run_pass_through_wrapper(s, number);
     } else if (number == SIGINT && (program.caught & run_signal_bit(SIGINT)) != 0 &&
@@ -163,6 +187,7 @@ static void run_end_drain(struct run_stop *s)
     s->signal_ms = clock_mono_ms();
     s->was_listening = s->is_tentative && run_port_is_in_use(s->address, s->port);
     run_signal_stop(s);
+    run_snapshot_mark_closed(&s->snapshot);
 }
 
 static void run_continue_drain(struct run_stop *s)
@@ -283,6 +308,38 @@ static void run_on_signal(struct run_stop *s, struct run_signal signal)
     }
 }
 
+static bool run_was_killed_by(const struct run_stop *s, int number)
+{
+    return WIFSIGNALED(s->program.status) && WTERMSIG(s->program.status) == number;
+}
+
+/* A SIGTERM for all processes can kill the program before it reaches the command. */
+static void run_wait_for_late_request(struct run_stop *s)
+{
+    const uint64_t end_ms = clock_mono_ms() + BROADCAST_MS;
+    while (s->state == RUN_RUNNING && clock_mono_ms() < end_ms) {
+        if (run_stop_wait_for_request(s, DRAIN_TICK_MS)) {
+            run_begin_drain(s);
+        }
+    }
+}
+
+/* The program's signal may have reached all processes. If none held the port when the drain began,
+ * the server had already closed it, and can be any process that has survived the signal. */
+static void run_on_exit_during_drain(struct run_stop *s)
+{
+    s->snapshot.may_forward = true;
+    s->signal_ms = clock_mono_ms();
+    if (!run_snapshot_has_server(&s->snapshot)) {
+        const bool was_killed = run_was_killed_by(s, s->request);
+        s->snapshot.is_wrapper |= was_killed;
+        run_snapshot_mark_signalled(&s->snapshot, s->request, was_killed);
+    }
+    run_log(
+        "rollcall run: the program exited before the drain ended, so requests may have "
+        "failed; signal only this command, with KillMode=mixed under systemd");
+}
+
 void run_stop_wait_for_exit(struct run_stop *s)
 {
     while (s->program.tree.program > 0) {
@@ -294,18 +351,19 @@ void run_stop_wait_for_exit(struct run_stop *s)
             run_signal_foreground(s, s->snapshot.foreground);
         } else if (s->interrupt_ms != 0 && clock_mono_ms() >= s->interrupt_ms) {
             run_end_interrupted_script(s);
+        } else if (s->search_ms != 0 && clock_mono_ms() >= s->search_ms) {
+            run_search_foreground(s);
         }
         const unsigned timeout_ms = s->state == RUN_DRAINING   ? DRAIN_TICK_MS
                                     : s->state == RUN_STOPPING ? STOP_TICK_MS
                                                                : IDLE_TICK_MS;
         run_on_signal(s, run_program_wait(&s->program, timeout_ms));
     }
+    if (run_was_killed_by(s, SIGTERM)) {
+        run_wait_for_late_request(s);
+    }
     if (s->state == RUN_DRAINING) {
-        s->snapshot.may_forward = true; /* the program's signal may have reached all processes */
-        s->signal_ms = clock_mono_ms();
-        run_log(
-            "rollcall run: the program exited before the drain ended, so requests may have "
-            "failed; signal only this command, with KillMode=mixed under systemd");
+        run_on_exit_during_drain(s);
     }
 }
 

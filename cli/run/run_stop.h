@@ -38,6 +38,7 @@ struct run_stop {
     uint64_t request_ms; /* of the last request that was not a repetition */
     uint64_t signal_ms;
     uint64_t foreground_ms; /* when the foreground server is due for its signal; 0: it is not */
+    uint64_t search_ms;     /* when to look for a foreground server again; 0: never */
     uint64_t interrupt_ms;  /* when a script must have reacted to SIGINT; 0: it got none */
     pid_t foreground;       /* the foreground server, after it has received that signal */
     bool is_confirmed;

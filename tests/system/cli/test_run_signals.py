@@ -37,6 +37,12 @@ LIMITS_S = 7  # above the time limits for leftovers and for surviving a signal
 FORWARD_S = 2  # above the time in which a server must react to a wrapper's signal
 LAUNCHER_S = 3  # above the time after which su and runuser kill their child
 STUBBORN_HELPER = "import signal as s, time; s.signal(s.SIGTERM, lambda *_: 0); time.sleep(600)"
+# Programs that start their arguments, and that the command does not know as wrappers.
+PLAIN = [sys.executable, "-c", "import subprocess, sys; subprocess.run(sys.argv[1:])"]
+FORWARD = "import os, signal, subprocess, sys; child = subprocess.Popen(sys.argv[1:]); "
+FORWARD += "signal.signal(signal.SIGTERM, lambda *_: (child.terminate(), {})); child.wait()"
+FORWARDER = [sys.executable, "-c", FORWARD.format("None")]
+EXITING_FORWARDER = [sys.executable, "-c", FORWARD.format("os._exit(0)")]
 
 WRAPPERS = {
     "none": [],
@@ -226,11 +232,10 @@ def test_script_with_a_trap_passes_the_signal_on_itself(node, start):
 @pytest.mark.parametrize("kind", ["pipeline", "npm", "launcher", "unknown-quit"])
 def test_program_that_finishes_slowly_has_no_time_limit(node, start, tmp_path, kind):
     helper = tmp_path / "helper"
-    launcher = "import subprocess, sys; subprocess.run(sys.argv[1:])"
     wrapper, number = {
         "pipeline": (["sh", "-c", f'"$@" | (cat; touch {helper})', "sh"], signal.SIGTERM),
         "npm": (npm(tmp_path, "true; env"), signal.SIGTERM),
-        "launcher": ([sys.executable, "-c", launcher], signal.SIGTERM),
+        "launcher": (PLAIN, signal.SIGTERM),
         "unknown-quit": ([], signal.SIGQUIT),
     }[kind]
     options = [f"stop={number.name}"]
@@ -242,6 +247,83 @@ def test_program_that_finishes_slowly_has_no_time_limit(node, start, tmp_path, k
     assert is_alive(run.program) and not listed(node) and not helper.exists()
     finish(run)
     assert run.signals() == [number.name, "SIGALRM"]
+
+
+def assert_one_signal_and_no_time_limit(run):
+    wait_for_signals(run, "SIGTERM")
+    time.sleep(LIMITS_S)  # nothing must happen
+    assert is_alive(run.program)
+    finish(run)
+    assert run.signals() == ["SIGTERM", "SIGALRM"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("wrapper", "options"),
+    [
+        ([*PLAIN, *FORWARDER], ["open"]),
+        ([*PLAIN, *EXITING_FORWARDER], []),
+        ([*EXITING_FORWARDER, *FORWARDER], []),
+        ([*WRAPPERS["bash"], *PLAIN], ["open"]),
+        ([*PLAIN, *PLAIN, *WRAPPERS["sh"], *PLAIN], []),
+    ],
+)
+def test_server_behind_several_launchers_has_its_signal_and_its_time(node, start, wrapper, options):
+    run = start(node, "-drain=0s", options=["stop=SIGTERM", *options], wrapper=wrapper)
+    wait_listed(node)
+    run.signal()
+    assert_one_signal_and_no_time_limit(run)
+
+
+@pytest.mark.long
+def test_helper_of_a_launcher_keeps_its_time_limit(node, start):
+    script = f'{sys.executable} -c "{STUBBORN_HELPER}" & exec "$@"'
+    run = start(node, "-drain=1s", wrapper=[*WRAPPERS["sh"], "sh", "-c", script, "sh", *PLAIN])
+    wait_listed(node)
+    run.signal()
+    run.wait()
+    assert run.signals() == ["SIGTERM"] and "SIGKILL after" in run.log()
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("wrapper", "options"), [(WRAPPERS["bash"], []), (WRAPPERS["sh"], ["once"]), (PLAIN, [])]
+)
+def test_signal_for_all_processes_is_not_repeated(node, start, wrapper, options):
+    run = start(node, LONG_DRAIN, options=["stop=SIGTERM", *options], wrapper=wrapper)
+    wait_listed(node)
+    group = os.getpgid(run.program)
+    freeze(run.process)  # the other processes then react before the command
+    run.send(signal.SIGTERM)
+    os.killpg(group, signal.SIGTERM)
+    until("the wrapper's exit", lambda: not is_alive(group))
+    wait_for_signals(run, "SIGTERM")
+    run.send(signal.SIGCONT)
+    assert_one_signal_and_no_time_limit(run)
+
+
+@pytest.mark.long
+def test_server_that_began_its_shutdown_during_the_drain_gets_no_signal(node, start):
+    run = start(node, "-drain=3s", options=["stop=SIGTERM"], wrapper=WRAPPERS["sh"])
+    wait_listed(node)
+    run.signal()
+    run.wait_logged("draining for")
+    os.kill(run.program, signal.SIGTERM)
+    assert_one_signal_and_no_time_limit(run)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+def test_foreground_server_that_listens_after_the_request_is_stopped(node, start, number):
+    wrapper = ["bash", "-c", """trap 'exit 7' TERM; while true; do "$@"; done""", "bash"]
+    run = start(node, "-drain=0s", options=["late"], wrapper=wrapper)
+    server = run.program
+    run.wait_logged("registered web-")
+    run.send(number)
+    time.sleep(FORWARD_S)  # the command does not show that it has signalled the script
+    os.kill(server, signal.SIGUSR1)
+    assert run.wait() == 7
+    assert run.signals() == ["SIGTERM"]
 
 
 @pytest.mark.parametrize("wrapper", ["none", "sh", "background"])
