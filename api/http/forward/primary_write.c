@@ -41,6 +41,7 @@ struct primary_write {
     uint64_t responded_ms; /* on the monotonic clock */
     int64_t responded_ns;  /* on the leader's wall clock, or later; 0 until a success is known */
     int64_t success_ns;    /* the last success that this request has seen */
+    bool is_confirmed;     /* a later change of the copy does not undo that */
 };
 
 static bool primary_write_is(const struct request *r, const char *pattern)
@@ -175,16 +176,16 @@ static bool primary_write_update_is_decided(struct forward_external *external)
     }
     write->success_ns = replication.last_success_ns;
     const bool is_failing = replication.last_error_ns > replication.last_success_ns;
-    return primary_write_is_updated(write) ||
-           ((is_failing || write->request->loop->stopping) &&
-            clock_mono_ms() - write->responded_ms >= REPLICATION_WAIT_MS);
+    write->is_confirmed = primary_write_is_updated(write);
+    return write->is_confirmed || ((is_failing || write->request->loop->stopping) &&
+                                   clock_mono_ms() - write->responded_ms >= REPLICATION_WAIT_MS);
 }
 
 static void primary_write_finish_update(struct forward_external *external)
 {
     const struct primary_write *write = container_of(external, struct primary_write, external);
     struct request *r = write->request;
-    if (primary_write_is_updated(write)) {
+    if (write->is_confirmed || primary_write_is_updated(write)) {
         forward_finish(r);
         return;
     }

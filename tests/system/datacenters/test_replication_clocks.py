@@ -50,13 +50,19 @@ def test_follower_with_a_slow_clock_does_not_confirm_an_unreplicated_update(serv
     assert response.status == 500 and "dc2 has not confirmed its replication" in response.text
 
 
-def test_replaced_updates_are_confirmed_although_the_leaders_clock_goes_back(server, cluster):
-    """Only a later success can confirm an update that another one has replaced."""
+@pytest.mark.parametrize("has_copy", [True, False])
+def test_replaced_updates_are_confirmed_although_the_leaders_clock_goes_back(
+    server, cluster, has_copy
+):
+    """Only a later success can confirm an update that another one has replaced. Without has_copy,
+    the follower's first copy can arrive during the updates."""
     primary = server(acl=True, config=settings("dc1"))
     policy = primary.put("/v1/acl/policy", {"Name": "reader", "Rules": 'operator = "read"'})
     servers = cluster(start=False, **secondary("dc2", primary))
     follower, clocks = start_with_clocks(servers)
     leader, path = servers.leader(), f"/v1/acl/policy/{policy['ID']}"
+    if has_copy:
+        until("the copy", lambda: follower.request("GET", f"{path}?stale").status == 200)
 
     def update(number):
         return follower.request("PUT", path, policy | {"Description": str(number)}).status
