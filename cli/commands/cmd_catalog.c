@@ -6,13 +6,11 @@
 #include "base/escape.h"
 #include "base/text/suggest.h"
 #include "cli/columns.h"
+#include "cli/instance.h"
 #include "cli/show.h"
+#include "cli/split_notice.h"
 
-enum {
-    SHORT_ID_LENGTH = 8,
-    REASON_MAX = 160, /* bytes of a check's output in a list of instances */
-    STATUS_NO_INSTANCES = 2
-};
+enum { SHORT_ID_LENGTH = 8, STATUS_NO_INSTANCES = 2 };
 
 #define FORMAT_FLAG(values)                                                   \
     {"format", FLAG_STRING, offsetof(struct values, format), "{pretty|json}", \
@@ -101,80 +99,16 @@ static const struct flag instances_flags[] = {
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
 
-/* The health of an instance, from best to worst. The order is that of the console. */
-enum instance_health { IS_PASSING, IS_WARNING, IS_CRITICAL, IS_IN_MAINTENANCE, IS_ON_FAILED_NODE };
-
-static enum instance_health instances_check_health(const json_t *check)
+static void cell_health(struct table *t, const json_t *entry)
 {
-    const char *status = object_str(check, "Status");
-    const struct slice id = slice_str(object_str(check, "CheckID"));
-    if (check == NULL || strcmp(status, "passing") == 0) {
-        return IS_PASSING;
-    }
-    if (slice_starts(id, SLICE_LIT("_node_maintenance")) ||
-        slice_starts(id, SLICE_LIT("_service_maintenance:"))) {
-        return IS_IN_MAINTENANCE;
-    }
-    if (strcmp(status, "warning") == 0) {
-        return IS_WARNING;
-    }
-    return slice_is(id, "serfHealth") ? IS_ON_FAILED_NODE : IS_CRITICAL;
+    table_add_str(t, instance_health(entry));
 }
 
-/* Returns the first of the worst @checks, or NULL if all are passing. */
-static const json_t *instances_worst_check(const json_t *checks)
+static void cell_health_reason(struct table *t, const json_t *entry)
 {
-    const json_t *worst = NULL;
-    for (size_t i = 0; i < json_array_size(checks); i++) {
-        const json_t *check = json_array_get(checks, i);
-        worst = instances_check_health(check) > instances_check_health(worst) ? check : worst;
-    }
-    return worst;
-}
-
-static void cell_health(struct table *t, const json_t *checks)
-{
-    static const char *const names[] = {"passing", "warning", "critical", "maintenance",
-                                        "critical"};
-    table_add_str(t, names[instances_check_health(instances_worst_check(checks))]);
-}
-
-/* Corresponds to reg_check_has_not_run(), for the fields that the health API returns. */
-static bool instances_check_is_pending(const json_t *check)
-{
-    return instances_check_health(check) == IS_CRITICAL && object_str(check, "Type")[0] != '\0' &&
-           object_str(check, "Output")[0] == '\0' &&
-           object_int(check, "CreateIndex") == object_int(check, "ModifyIndex");
-}
-
-static void cell_health_reason(struct table *t, const json_t *checks)
-{
-    const json_t *check = instances_worst_check(checks);
-    const enum instance_health health = instances_check_health(check);
-    const bool is_of_node = check != NULL && object_str(check, "ServiceID")[0] == '\0';
-    const char *name = object_str(check, "Name");
-    const char *text = object_str(check, "Output");
-    if (health == IS_IN_MAINTENANCE) {
-        name = "";
-        text = object_str(check, "Notes");
-    }
-    text += strspn(text, " \t\r\n");
-    const size_t line_length = strcspn(text, "\r\n");
-    size_t length = line_length < REASON_MAX ? line_length : REASON_MAX;
-    while (length > 0 && ((unsigned char)text[length] & 0xC0) == 0x80) {
-        length--; /* cuts between UTF-8 characters */
-    }
-    if (health == IS_ON_FAILED_NODE) {
-        table_add_str(t, "node unreachable");
-    } else if (instances_check_is_pending(check)) {
-        const bool is_script = strcmp(object_str(check, "Type"), "script") == 0;
-        table_printf(t, "%scheck pending: not run yet%s", is_of_node ? "node: " : "",
-                     is_script ? ", or failed without output" : "");
-    } else {
-        table_printf(t, "%s%s%s%.*s%s", is_of_node ? "node: " : "", name,
-                     name[0] != '\0' && length > 0 ? ": " : "", (int)length, text,
-                     length < line_length ? "..." : "");
-    }
+    struct buf text = BUF_INIT;
+    instance_add_reason(&text, entry);
+    table_take(t, &text);
 }
 
 static void cell_instance_id(struct table *t, const json_t *service)
@@ -224,9 +158,9 @@ static void instances_pretty(struct buf *out, const json_t *entries)
         {"ID", "Service", cell_instance_id, NO_WRAP},
         {"Node", "Node", cell_node_name, NO_WRAP},
         {"Address", NULL, cell_instance_address, NO_WRAP},
-        {"Health", "Checks", cell_health, NO_WRAP},
+        {"Health", NULL, cell_health, NO_WRAP},
         {"Tags", "Service", cell_instance_tags, WRAP},
-        {"Reason", "Checks", cell_health_reason, WRAP},
+        {"Reason", NULL, cell_health_reason, WRAP},
     };
     if (json_array_size(entries) > 0) {
         columns_print(out, COLUMNS(columns), entries);
@@ -269,8 +203,7 @@ static int instances_report_empty(const struct cli_request *q)
 static int instances_run(struct cli_call *call)
 {
     const struct instances_values *v = call->values;
-    struct cli_request *q = cli_get(call, "/v1/health/service/%s", call->args[0]);
-    cli_param(q, "zone", ""); /* a zone-aware service would omit the other zones */
+    struct cli_request *q = instance_request(call, call->args[0]);
     cli_param(q, "filter", v->filter);
     cli_param_if(q, v->passing, "passing");
     for (size_t i = 0; i < v->tags.n; i++) {
@@ -281,8 +214,11 @@ static int instances_run(struct cli_call *call)
         return 1;
     }
     const int status = json_array_size(q->json) > 0 ? 0 : instances_report_empty(q);
-    return status == 1 || cli_show_json(call, v->format, q->json, instances_pretty) != 0 ? 1
-                                                                                         : status;
+    if (status == 1 || cli_show_json(call, v->format, q->json, instances_pretty) != 0) {
+        return 1;
+    }
+    split_notice_unused(call, call->args[0], q->json);
+    return status;
 }
 
 const struct cli_command cli_catalog_instances = {

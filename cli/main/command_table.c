@@ -38,6 +38,7 @@
     X(cli_catalog_instances)             \
     X(cli_catalog_nodes)                 \
     X(cli_catalog_services)              \
+    X(cli_catalog_wait)                  \
     X(cli_completion_bash)               \
     X(cli_completion_zsh)                \
     X(cli_debug)                         \
