@@ -1,5 +1,7 @@
 /* /v1/routes/split/SERVICE and /v1/routes/splits. A split is the value of a key, so it is
  * replicated, saved and recorded in history like any key. */
+#include <inttypes.h>
+
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/gateways/handlers.h"
@@ -182,6 +184,27 @@ static bool split_key_has_route(struct api_req *r, struct slice key)
     return has_route;
 }
 
+/* Appends the value to store for @split. The KV store ignores a write of the current value, but a
+ * repeated split must get a new ModifyIndex: an operator repeats a rollback to make the
+ * check-and-set of a pipeline fail. The member Repeats makes the value differ. */
+static void split_encode_version(struct api_req *r,
+                                 const struct route_split *split,
+                                 struct buf *out)
+{
+    struct reg_kv entry;
+    struct route_split current;
+    reg_read_begin(r->reader);
+    const bool is_repeated = route_split_entry(r->reader, r->tail, &entry) &&
+                             route_split_parse(entry.value, &current, NULL) == 0 &&
+                             route_split_is_same(split, &current);
+    reg_read_end(r->reader);
+    route_split_encode(out, split);
+    if (is_repeated && buf_ok(out)) {
+        out->len--; /* reopens the object */
+        buf_printf(out, ",\"Repeats\":%" PRIu64 "}", entry.modify_index);
+    }
+}
+
 static void split_store(struct api_req *r)
 {
     const struct split_write *write = r->user;
@@ -212,7 +235,7 @@ static void split_store(struct api_req *r)
         return;
     }
     struct buf *value = api_buf(r);
-    route_split_encode(value, &write->split);
+    split_encode_version(r, &write->split, value);
     r->tail = write->key;
     r->body = buf_slice(value);
     kv_put(r);

@@ -98,7 +98,13 @@ static void add_split(struct restore_report *report,
                       struct slice current,
                       struct slice restored)
 {
-    if (!slice_eq(current, restored) && report->n_splits++ < REPORT_SPLITS_MAX) {
+    struct route_split before;
+    struct route_split after;
+    const bool is_same =
+        slice_eq(current, restored) ||
+        (route_split_parse(current, &before, NULL) == 0 &&
+         route_split_parse(restored, &after, NULL) == 0 && route_split_is_same(&before, &after));
+    if (!is_same && report->n_splits++ < REPORT_SPLITS_MAX) {
         buf_put_bytes(&report->splits, service);
         put_split_text(&report->splits, current);
         put_split_text(&report->splits, restored);

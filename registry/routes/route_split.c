@@ -113,6 +113,16 @@ void route_split_describe(struct buf *out, const struct route_split *split)
     }
 }
 
+bool route_split_is_same(const struct route_split *a, const struct route_split *b)
+{
+    bool is_same = a->n_groups == b->n_groups;
+    for (unsigned i = 0; is_same && i < a->n_groups; i++) {
+        is_same = a->groups[i].percent == b->groups[i].percent &&
+                  strcmp(a->groups[i].tag, b->groups[i].tag) == 0;
+    }
+    return is_same;
+}
+
 /* ---- groups ---- */
 
 unsigned route_split_group(const struct route_split *split, struct reg_list tags)

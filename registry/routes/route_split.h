@@ -35,6 +35,8 @@ int route_split_parse(struct slice text, struct route_split *out, struct errmsg 
 void route_split_encode(struct buf *out, const struct route_split *split);
 /* Appends @split as the command line accepts it: "stable=95 canary=5". */
 void route_split_describe(struct buf *out, const struct route_split *split);
+/* Returns true if @a and @b have the same tags and percentages, in the same order. */
+bool route_split_is_same(const struct route_split *a, const struct route_split *b);
 /* Returns the position of the first group whose tag is in @tags, or `n_groups`. */
 unsigned route_split_group(const struct route_split *split, struct reg_list tags);
 /* Returns true if an instance with @tags is in a group with 0%. */

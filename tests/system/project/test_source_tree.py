@@ -86,6 +86,7 @@ LAYERS = [
     ["cli/snapshot"],
     ["cli/follow"],
     ["cli/gateway"],
+    ["cli/split"],
     ["cli/sync"],
     ["cli/kubernetes"],
     ["cli/commands"],

@@ -85,7 +85,6 @@ def test_command(server):
     assert "before the service" in split(node, SERVICE, "stable=100", "-force", status=1)
     shown = split(node, "-note=try v2", SERVICE, "stable=95%", "canary=5%")
     assert "orders stable 95% 95% 1 orders canary 5% 5% 1" in shown
-    assert "unchanged" in split(node, "-note=again", SERVICE, "stable=95", "canary=5")
     assert "no split of orders from before" in split(node, "-undo", SERVICE, status=1)
 
     index = json.loads(split(node, "-format=json", SERVICE))["ModifyIndex"]
@@ -104,6 +103,17 @@ def test_command(server):
     assert "canary 5%" in split(node, "-undo", "-force", SERVICE)
     register(node, 9001, "stable", "canary")
     assert "1 passing instance has several tags" in split(node, SERVICE)
+
+
+def test_a_repeated_rollback_stops_a_pipeline(server):
+    node = with_canary(server())
+    set_split(node, stable=50, canary=50)
+    for note in ("first", "second", "third"):
+        index = node.get(SPLIT)["ModifyIndex"]
+        split(node, f"-note={note}", SERVICE, "stable=100", "canary=0")
+        assert "has changed" in split(node, f"-cas={index}", SERVICE, "canary=100", status=1)
+        assert note in split(node, "-history", SERVICE)
+    assert "canary 50%" in split(node, "-undo", SERVICE)
 
 
 def test_kv_undo_checks_the_instances_of_a_split(server):

@@ -1,0 +1,70 @@
+#include "cli/split/split_gateways.h"
+
+#include <string.h>
+
+#include "cli/wait.h"
+
+struct cli_request *split_gateways_request(struct cli_call *call)
+{
+    struct cli_request *q = cli_get(call, "/v1/routes/gateways");
+    q->is_auxiliary = true;
+    return q;
+}
+
+bool split_gateways_are_hidden(const struct cli_request *q)
+{
+    return strcmp(q->response.rights.filtered, "true") == 0;
+}
+
+const char *split_gateways_late(const struct cli_request *q, uint64_t index)
+{
+    struct buf *names = cli_buf(q->call);
+    for (size_t i = 0; i < json_array_size(q->json); i++) {
+        const json_t *gateway = json_array_get(q->json, i);
+        const char *state = object_str(gateway, "State");
+        if ((uint64_t)object_int(gateway, "Index") < index) {
+            buf_printf(names, "%s%s (%s)", names->len > 0 ? ", " : "", object_str(gateway, "Name"),
+                       strcmp(state, "current") == 0 ? "updating" : state);
+        }
+    }
+    return cli_string(names);
+}
+
+static int split_gateways_fail(const struct cli_call *call, const char *problem)
+{
+    return cli_error(
+        "Error: the split is stored, but -wait has failed: %s. See `%s routes gateways`.", problem,
+        call->program);
+}
+
+int split_gateways_wait(struct cli_call *call, uint64_t index, int64_t timeout_ns)
+{
+    const struct cli_request *model = split_gateways_request(call);
+    struct cli_wait wait = cli_wait_begin(call, timeout_ns);
+    const size_t mark = cli_mark(call);
+    while (cli_wait_next(&wait, model)) {
+        if (split_gateways_are_hidden(wait.result)) {
+            return split_gateways_fail(call, SPLIT_GATEWAYS_HIDDEN);
+        }
+        if (json_array_size(wait.result->json) == 0) {
+            return split_gateways_fail(call, "no gateway reports its state");
+        }
+        if (split_gateways_late(wait.result, index)[0] == '\0') {
+            return 0;
+        }
+        cli_release(call, mark);
+    }
+    return split_gateways_fail(call, wait.error.text[0] != '\0'
+                                         ? wait.error.text
+                                         : cli_sprintf(call, "not confirmed by %s",
+                                                       split_gateways_late(wait.result, index)));
+}
+
+void split_gateways_warn(struct cli_call *call, uint64_t index)
+{
+    struct cli_request *q = split_gateways_request(call);
+    const char *late = cli_try(q) ? split_gateways_late(q, index) : "";
+    if (late[0] != '\0') {
+        (void)cli_error("Warning: these gateways have not confirmed the split: %s.", late);
+    }
+}

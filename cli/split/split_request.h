@@ -1,0 +1,28 @@
+/* Reads and writes the split of the service that is the command's first argument. */
+#ifndef CLI_SPLIT_SPLIT_REQUEST_H_
+#define CLI_SPLIT_SPLIT_REQUEST_H_
+
+#include "cli/request.h"
+
+/* The options of a write. The strings can be NULL. */
+struct split_write {
+    const char *cas, *note;
+    bool force;
+};
+
+/* Returns the split in the JSON @text as "stable=95 canary=5", or "" if @text is NULL or invalid.
+ */
+const char *split_summary(struct cli_call *call, const char *text);
+/* Returns the ModifyIndex of @split as the value of ?cas. It is "0" if @split is NULL. */
+const char *split_index(struct cli_call *call, const json_t *split);
+
+/* Reads the split. The result's `json` is NULL if the service has none. Returns NULL after it has
+ * printed an error, which includes a summary that differs from @expected, unless that is NULL. */
+const struct cli_request *split_read(struct cli_call *call, const char *expected);
+/* Prints that another client has stored @found, or has deleted the split if that is NULL. Returns
+ * 1. */
+int split_report_conflict(struct cli_call *call, const json_t *found);
+/* Stores @body, or deletes the split if it is NULL. Returns false after it has printed an error. */
+bool split_send(struct cli_call *call, const char *body, const struct split_write *write);
+
+#endif
