@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "api/endpoints/common.h"
+#include "api/gateways/route_restrict.h"
 #include "registry/routes/route_json.h"
 #include "registry/routes/route_message.h"
 #include "registry/routes/route_text.h"
@@ -116,6 +117,22 @@ static int read_service(struct api_req *r,
     return to.rc != 0 || buf_ok(to.records) ? to.rc : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
+static int swap_restrict(struct api_req *r, struct route_swap *swap, struct errmsg *e)
+{
+    static const char *const names[] = {
+        [RESTRICT_APPLY] = "apply", [RESTRICT_DENY] = "deny", [RESTRICT_CLOSE] = "close"};
+    struct slice name = SLICE_LIT("apply");
+    (void)api_param(r, "restrictions", &name); /* otherwise the default stays */
+    for (unsigned mode = 0; mode < sizeof names / sizeof names[0]; mode++) {
+        if (slice_is(name, names[mode])) {
+            return route_restrict(r, swap, (enum restrict_mode)mode)
+                       ? 0
+                       : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+        }
+    }
+    return err_set(e, E_INVAL, "Invalid value for ?restrictions: must be apply, deny or close");
+}
+
 int route_swap_read(struct api_req *r, struct route_swap *out, struct errmsg *e)
 {
     struct decode_memory m = handler_memory(r);
@@ -137,5 +154,5 @@ int route_swap_read(struct api_req *r, struct route_swap *out, struct errmsg *e)
             rc = err_set(e, E_INVAL, "a service is listed twice");
         }
     }
-    return rc;
+    return rc == 0 ? swap_restrict(r, out, e) : rc;
 }

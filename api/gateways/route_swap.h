@@ -1,9 +1,8 @@
-/* For api/ only: a request that brings the routes of some services along, to be taken instead of
- * those that these have now.
+/* Reads the previous routes of some services from a request, to replace their current routes.
  *
- * That is how a gateway goes on with the routes of before, and with the instances of now, while a
- * large change of routes is tried at another one. The body is [{"Service": NAME, "Routes": [...]}],
- * each route as GET /v1/routes shows it. */
+ * A gateway thus keeps its routes and gets the current instances, while it holds back or rejects a
+ * change. The body is [{"Service": NAME, "Routes": [...]}], with routes as in GET /v1/routes. The
+ * result also has the restrictions of the current routes (route_restrict.h). For api/ only. */
 #ifndef API_GATEWAYS_ROUTE_SWAP_H_
 #define API_GATEWAYS_ROUTE_SWAP_H_
 
@@ -21,7 +20,8 @@ struct route_swap {
     bool replaces_all; /* the table gets no other routes */
 };
 
-/* Read @r's body into the request's memory. Returns 0; E_INVAL: @e says what is wrong with it. */
+/* Reads the body of @r and ?restrictions= into the request's memory, inside a read transaction.
+ * Returns 0, or E_INVAL or E_NOMEM with the reason in @e. */
 int route_swap_read(struct api_req *r, struct route_swap *out, struct errmsg *e);
 
 #endif
