@@ -283,9 +283,8 @@ def compare(programs, directory):
     return results
 
 
-def main():
-    with tempfile.TemporaryDirectory() as directory:
-        old, new = compare([str(Path(p).resolve()) for p in sys.argv[1:]], Path(directory))
+def report(old, new):
+    """Print the differences, and return True if the comparison has failed."""
     different = [name for name in old | new if old.get(name) != new.get(name)]
     for name in different:
         a, b = old.get(name, ""), new.get(name, "")
@@ -294,6 +293,11 @@ def main():
         print(f"{name}\n  old: {a[start : at + 80]!r}\n  new: {b[start : at + 80]!r}")
     print(f"{len(old)} compared, {len(different)} differ")
     return bool(different) or not old
+
+
+def main():
+    with tempfile.TemporaryDirectory() as directory:
+        return report(*compare([str(Path(p).resolve()) for p in sys.argv[1:]], Path(directory)))
 
 
 if __name__ == "__main__":
