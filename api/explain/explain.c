@@ -63,7 +63,7 @@ static const char *parse_explain_query(struct api_req *r, struct explain *x)
                "format of /v1/routes/render/";
     }
     const char *error = handler_limit(r, LIMIT_DEFAULT, LIMIT_MAX, &x->limit);
-    return error != NULL ? error : route_render_fault(r);
+    return error != NULL ? error : render_options_parse(r, format_find(x->format), &x->options);
 }
 
 /* Loads the token @accessor, or for DNS the server's. Returns false if @accessor is unknown. */

@@ -1,13 +1,14 @@
 /* Explains at which stage a query omits an instance, and why. For api/explain/ only.
  *
  * The stages use the code that builds real responses: reg_checks_bar(), reg_list_has(), acl_may(),
- * labels_encode(), route_render_objection() and route_backend_is_reachable().
+ * labels_encode(), route_decide() and route_backend_is_reachable().
  *
  * Call these functions inside a read transaction. Returned texts live as long as the request. */
 #ifndef API_EXPLAIN_EXPLAIN_H_
 #define API_EXPLAIN_EXPLAIN_H_
 
 #include "api/console/gateways.h"
+#include "api/gateways/render_options.h"
 #include "api/gateways/split_state.h"
 #include "api/kubernetes/outdated_syncs.h"
 #include "registry/catalog/condition.h"
@@ -54,6 +55,7 @@ struct explain {
     /* Only for EXPLAIN_GATEWAY: */
     struct slice gateway; /* empty: all gateways */
     struct slice format;  /* of the gateway's configuration */
+    struct render_options options;
     struct explain_route {
         struct reg_route route;
         const char *objection; /* why the route passes no request, or NULL */

@@ -4,6 +4,7 @@
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
 #include "api/gateways/formats/formats.h"
+#include "api/gateways/route_address.h"
 #include "base/clock.h"
 #include "base/net/url.h"
 #include "base/text/labels.h"
@@ -29,7 +30,9 @@ void explain_load_gateways(struct explain *x)
     struct reg_iter it;
     reg_routes(x->r->reader, &it, x->service);
     while (reg_routes_next(&it, &each.route)) {
-        each.objection = route_render_objection(x->r, format_find(x->format), &each.route);
+        each.objection = route_is_active(x->r, &each.route)
+                             ? route_decide(&each.route, format_find(x->format), &x->options).reason
+                             : "the route is imported, and the setting route_imports is off";
         buf_add(routes, &each, sizeof each);
     }
     reg_iter_end(&it);

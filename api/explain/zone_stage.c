@@ -5,7 +5,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/explain/explain.h"
-#include "api/gateways/route_render.h"
+#include "api/gateways/route_address.h"
 #include "registry/catalog/warmup.h"
 #include "registry/query/visibility.h"
 #include "registry/zones/zone.h"

@@ -41,7 +41,7 @@ static bool is_dns_label(struct slice s)
     return s.len < LABEL_MAX && memchr(s.p, '.', s.len) == NULL && route_address_is_valid(s);
 }
 
-bool route_is_in_dns(const struct route_upstream *u)
+bool route_is_in_dns(const struct planned_upstream *u)
 {
     return is_dns_label(u->service) && (u->subset.len == 0 || is_dns_label(u->subset)) &&
            (u->port.len == 0 || is_dns_label(u->port)) &&

@@ -2,14 +2,16 @@
 #ifndef API_GATEWAYS_ROUTE_ADDRESS_H_
 #define API_GATEWAYS_ROUTE_ADDRESS_H_
 
-#include "api/gateways/route_render.h"
+#include "api/gateways/gateway_plan.h"
 
 /* Is @s an address of IPv6, or labels of letters, digits, "-" and "_", as host names and addresses
  * of IPv4 have them? For "no..name" or "[a:b]" HAProxy refuses a whole file. Pure. */
 bool route_address_is_valid(struct slice s);
+/* Returns true if a configuration can contain the address and port of @b. Others are omitted. */
+bool route_backend_is_reachable(const struct route_backend *b);
 
 /* Do the names of @u stand in DNS as they are written, each as one label behind a "_"? What has a
  * dot or a blank is not found there, so a gateway that follows instances by DNS has none. */
-bool route_is_in_dns(const struct route_upstream *u);
+bool route_is_in_dns(const struct planned_upstream *u);
 
 #endif

@@ -1,7 +1,7 @@
 /* A fallback instance has no zone or warm-up in a configuration. */
 #include "api/gateways/route_fallback.h"
 
-#include "api/gateways/route_render.h"
+#include "api/gateways/route_address.h"
 #include "registry/catalog/warmup.h"
 #include "registry/routes/route_fallback.h"
 

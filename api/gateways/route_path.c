@@ -2,7 +2,7 @@
  * place. */
 #include "api/gateways/route_path.h"
 
-#include "api/gateways/route_render.h"
+#include "api/gateways/route_pattern.h"
 #include "base/encoding.h"
 #include "base/net/http_client.h"
 

@@ -84,33 +84,35 @@ static bool has_wildcard_host(const struct reg_route *route)
     return false;
 }
 
-const int64_t *route_stable_priorities(struct rendering *g)
+bool route_set_priorities(struct gateway_plan *plan)
 {
     const uint64_t rank_max = ((uint64_t)2 * ROUTE_PRIORITY_MAX << 16) + UINT16_MAX;
-    int64_t *priorities = api_alloc(g->r, (g->n + 1) * sizeof *priorities);
+    bool ok = true;
     struct levels levels = {0};
-    for (unsigned first = 0, end = 0; first < g->n; first = end) {
-        const uint64_t rank = reg_route_rank(g->published[first]);
-        const uint8_t match = g->published[first]->match;
+    for (unsigned first = 0, end = 0; first < plan->n_routes; first = end) {
+        const uint64_t rank = reg_route_rank(plan->routes[first].published);
+        const uint8_t match = plan->routes[first].published->match;
         levels.literal = match == ROUTE_EXACT || match == ROUTE_PREFIX;
         bool by_host = true; /* a wildcard overlaps with other host names */
-        for (end = first; end < g->n && reg_route_rank(g->published[end]) == rank; end++) {
-            by_host = by_host && !has_wildcard_host(g->published[end]);
+        for (end = first;
+             end < plan->n_routes && reg_route_rank(plan->routes[end].published) == rank; end++) {
+            by_host = by_host && !has_wildcard_host(plan->routes[end].published);
         }
         for (unsigned i = first; i < end; i++) {
-            uint64_t level = levels_visit_hosts(&levels, g->published[i], by_host, 0);
-            (void)levels_visit_hosts(&levels, g->published[i], by_host, level + 1);
+            uint64_t level = levels_visit_hosts(&levels, plan->routes[i].published, by_host, 0);
+            (void)levels_visit_hosts(&levels, plan->routes[i].published, by_host, level + 1);
             if (level >= ROUTE_TIES_MAX) {
-                route_lossy(g, "priority");
+                gateway_plan_report(plan, LOSSY_PRIORITY);
                 level = ROUTE_TIES_MAX - 1;
             }
-            priorities[i] = (int64_t)((rank_max - rank + 1) * ROUTE_TIES_MAX - 1 - level);
+            plan->routes[i].priority =
+                (int64_t)((rank_max - rank + 1) * ROUTE_TIES_MAX - 1 - level);
         }
-        g->scratch->failed = g->scratch->failed || levels.at.failed || levels.below.failed;
+        ok = ok && !levels.at.failed && !levels.below.failed;
         hash_map_clear(&levels.at);
         hash_map_clear(&levels.below);
     }
     hash_map_fini(&levels.at);
     hash_map_fini(&levels.below);
-    return priorities;
+    return ok;
 }

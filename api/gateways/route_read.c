@@ -8,7 +8,7 @@
 #include "api/gateways/route_near.h"
 #include "api/gateways/route_path.h"
 #include "api/gateways/route_query.h"
-#include "api/gateways/route_render.h"
+#include "api/gateways/route_settings.h"
 #include "api/gateways/rules/peers.h"
 #include "api/gateways/split_state.h"
 #include "base/text/json_emit.h"
@@ -172,8 +172,8 @@ static const struct route_rule *match(struct api_req *r,
     for (size_t i = 0; i < q->target.len && q->target.p[i] != '?' && !has_slash; i++) {
         has_slash = slice_istarts(slice_from(q->target, i), SLICE_LIT("%2f"));
     }
-    const struct route_rule *rule =
-        t == NULL ? NULL : route_table_match(t, method, q->host, q->path, has_slash, &q->steps);
+    const struct route_request request = {method, q->host, q->path, has_slash, &q->steps};
+    const struct route_rule *rule = t == NULL ? NULL : route_index_find(&t->index, &request);
     return rule != NULL && acl_may(r->acl, ACL_SERVICE, rule->route->service, ACL_READ) ? rule
                                                                                         : NULL;
 }

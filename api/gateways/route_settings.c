@@ -6,14 +6,11 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/gateway_policy.h"
-#include "api/gateways/route_render.h"
-#include "api/gateways/route_table.h"
 #include "base/hash.h"
 #include "base/vector.h"
 #include "registry/feature.h"
 #include "registry/routes/route_metadata.h"
 
-enum { LOSSY_BYTES_MAX = 2000 };
 #define DUMP_FLAGS (JSON_COMPACT | JSON_SORT_KEYS | JSON_ENSURE_ASCII | JSON_REAL_PRECISION(15))
 
 static const struct route_settings no_settings = {.plugins.type = RJ_NULL};
@@ -21,7 +18,9 @@ static const struct route_settings no_settings = {.plugins.type = RJ_NULL};
 struct settings_cache {
     struct api_req *r;
     const char *section;
-    struct buf *lossy;
+    struct slice gateway; /* ?gateway= */
+    struct lossy_report *lossy;
+    int error;
     struct gateway_policy policy;
     json_t *services; /* the index in @metas of each service */
     VECTOR(struct reg_list) metas;
@@ -74,7 +73,7 @@ static void settings_cache_free(void *arg)
 
 struct settings_cache *route_settings_open(struct api_req *r,
                                            const char *section,
-                                           struct buf *lossy)
+                                           struct lossy_report *lossy)
 {
     struct settings_cache *cache = api_alloc(r, sizeof *cache);
     *cache = (struct settings_cache){.r = r, .section = section, .lossy = lossy};
@@ -82,13 +81,19 @@ struct settings_cache *route_settings_open(struct api_req *r,
         return cache;
     }
     api_at_end(r, settings_cache_free, cache);
+    cache->gateway = api_value(r, "gateway");
     cache->services = json_object();
     cache->combinations = json_object();
     const struct slice text = route_policy_text(r);
     if (text.len > 0 && gateway_policy_parse(&cache->policy, text, NULL) != 0) {
-        lossy->failed = true;
+        cache->error = E_INVAL;
     }
     return cache;
+}
+
+int route_settings_error(const struct settings_cache *cache)
+{
+    return cache->error;
 }
 
 /* Return the metadata of the most recently registered instance of @service, healthy or not. */
@@ -159,29 +164,12 @@ static struct rj_value serialize_part(struct settings_cache *cache, const json_t
     }
     char *text = json_dumps(part, DUMP_FLAGS);
     if (text == NULL) {
-        cache->lossy->failed = true;
+        cache->error = E_NOMEM;
         return no_settings.plugins;
     }
     const struct rj_value value = {RJ_OBJECT, api_copy(cache->r, slice_str(text))};
     free(text);
     return value;
-}
-
-static void report_bad_meta(struct settings_cache *cache, struct slice service, const char *key)
-{
-    struct buf *lossy = cache->lossy;
-    if (lossy->len < LOSSY_BYTES_MAX) {
-        const size_t before = lossy->len;
-        buf_add_str(lossy, before > 0 ? ", " : "");
-        const size_t start = lossy->len;
-        buf_add_str(lossy, "meta=");
-        route_name(lossy, service);
-        buf_add_char(lossy, '/');
-        route_name(lossy, slice_str(key));
-        if (route_lossy_has(slice_of(lossy->p, before), slice_from(buf_slice(lossy), start))) {
-            lossy->len = before;
-        }
-    }
 }
 
 static const struct route_settings *merge_rules(struct settings_cache *cache,
@@ -195,9 +183,10 @@ static const struct route_settings *merge_rules(struct settings_cache *cache,
         ok = !policy_rule_matches(rule, subject) ||
              policy_rule_apply(rule, cache->section, subject->meta, merged, &bad_key) == 0;
     }
-    cache->lossy->failed = cache->lossy->failed || !ok;
+    cache->error = ok ? cache->error : E_NOMEM;
     if (bad_key != NULL) {
-        report_bad_meta(cache, subject->route->service, bad_key);
+        lossy_report_add_new_item(cache->lossy, "meta", subject->route->service,
+                                  slice_str(bad_key));
     }
     struct route_settings *settings = api_alloc(cache->r, sizeof *settings);
     settings->plugins = serialize_part(cache, json_object_get(merged, "Plugins"));
@@ -222,11 +211,10 @@ const struct route_settings *route_settings_get(struct settings_cache *cache,
     }
     const json_int_t service = service_number(cache, route->service);
     if (service < 0) {
-        cache->lossy->failed = true;
+        cache->error = E_NOMEM;
         return &no_settings;
     }
-    const struct policy_subject subject = {route, cache->metas.items[service],
-                                           api_value(cache->r, "gateway")};
+    const struct policy_subject subject = {route, cache->metas.items[service], cache->gateway};
     struct buf *key = &cache->key;
     buf_reset(key);
     buf_put_u64(key, (uint64_t)service);
@@ -245,7 +233,7 @@ const struct route_settings *route_settings_get(struct settings_cache *cache,
     if (!buf_ok(key) || !vector_push(&cache->settings, &settings) ||
         json_object_setn_new_nocheck(cache->combinations, key->p, key->len, json_integer(number)) !=
             0) {
-        cache->lossy->failed = true;
+        cache->error = E_NOMEM;
     }
     return settings;
 }

@@ -5,6 +5,7 @@
 #ifndef API_GATEWAYS_ROUTE_SETTINGS_H_
 #define API_GATEWAYS_ROUTE_SETTINGS_H_
 
+#include "api/gateways/lossy_report.h"
 #include "api/http/endpoint.h"
 #include "base/text/json.h"
 #include "registry/routes/route_json.h"
@@ -27,11 +28,12 @@ struct slice route_policy_text(struct api_req *r);
 const char *route_policy_error(struct api_req *r);
 
 /* Prepare to compute the settings in @section ("APISIX" or "Kong"). With a NULL @section, no route
- * has settings. Unusable metadata is reported in @lossy, which fails if memory is exhausted or the
- * policy is invalid. */
+ * has settings. Unusable metadata is reported in @lossy. */
 struct settings_cache *route_settings_open(struct api_req *r,
                                            const char *section,
-                                           struct buf *lossy);
+                                           struct lossy_report *lossy);
+/* Returns 0 if all settings so far are complete, E_NOMEM, or E_INVAL for an invalid policy. */
+int route_settings_error(const struct settings_cache *cache);
 /* Return the settings of @route. The result is never NULL. */
 const struct route_settings *route_settings_get(struct settings_cache *cache,
                                                 const struct reg_route *route);

@@ -1,9 +1,11 @@
 /* An address is a name if it has a letter and no colon. */
 #include "api/gateways/route_tls.h"
 
-#include "api/http/endpoint.h"
+#include "api/gateways/route_name.h"
 
-void route_tls_begin(struct api_req *r, struct route_upstream *u, const struct reg_route *route)
+void route_tls_begin(const struct gateway_plan *plan,
+                     struct planned_upstream *u,
+                     const struct reg_route *route)
 {
     u->verify_none = route->verify_none;
     u->tls_name = route->tls_name;
@@ -11,8 +13,8 @@ void route_tls_begin(struct api_req *r, struct route_upstream *u, const struct r
     if (route->scheme != ROUTE_HTTPS || !u->tls_by_address) {
         return;
     }
-    struct buf *b = api_buf(r);
-    route_service_name(r, b, route->service);
+    struct buf *b = gateway_plan_buf(plan);
+    route_service_name(b, route->service);
     buf_add_str(b, ".service.consul");
     u->tls_name = buf_slice(b);
 }
@@ -30,7 +32,7 @@ static bool is_name(struct slice address)
     return letter;
 }
 
-struct slice route_tls_name(const struct route_upstream *u, const struct route_backend *i)
+struct slice route_tls_name(const struct planned_upstream *u, const struct route_backend *i)
 {
     if (!u->tls_by_address || !is_name(i->address)) {
         return u->tls_name;
@@ -39,12 +41,12 @@ struct slice route_tls_name(const struct route_upstream *u, const struct route_b
     return slice_of(i->address.p, i->address.len - (dot ? 1 : 0));
 }
 
-struct slice route_tls_common_name(struct rendering *g, const struct route_upstream *u)
+struct slice route_tls_common_name(struct gateway_plan *plan, const struct planned_upstream *u)
 {
     const struct slice first = u->n_backends > 0 ? route_tls_name(u, u->backends) : u->tls_name;
     for (unsigned i = 1; i < u->n_backends + u->n_backups; i++) {
         if (!slice_ieq(first, route_tls_name(u, &u->backends[i]))) {
-            route_lossy(g, "tls_name");
+            gateway_plan_report(plan, LOSSY_TLS_NAME);
             return u->tls_name;
         }
     }

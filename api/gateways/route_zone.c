@@ -16,9 +16,9 @@ bool route_zone_applies(struct api_req *r, struct slice service)
            (api_flag(r, "zone") || api_caller_zone(r).len > 0);
 }
 
-void route_zone_split(struct api_req *r, struct route_upstream *u, struct route_backend *list)
+void route_zone_split(struct planned_upstream *u, struct route_backend *list)
 {
-    const struct slice zone = api_caller_zone(r);
+    const struct slice zone = u->zone;
     const unsigned count = u->n_backends;
     struct zone_tally tally = {.failed = false};
     for (unsigned i = 0; i < count; i++) {
@@ -43,9 +43,9 @@ void route_zone_split(struct api_req *r, struct route_upstream *u, struct route_
     free(backups);
 }
 
-void route_zone_report_dns(struct rendering *g, const struct route_upstream *u)
+void route_zone_report_dns(struct gateway_plan *plan, const struct planned_upstream *u)
 {
-    if (u->zoned && api_flag(g->r, "zone")) {
-        route_lossy(g, "zone");
+    if (u->zoned && plan->options.has_zone) {
+        gateway_plan_report(plan, LOSSY_ZONE);
     }
 }

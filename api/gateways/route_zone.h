@@ -6,7 +6,7 @@
 #ifndef API_GATEWAYS_ROUTE_ZONE_H_
 #define API_GATEWAYS_ROUTE_ZONE_H_
 
-#include "api/gateways/route_render.h"
+#include "api/gateways/gateway_plan.h"
 
 /* Returns true if @r can have a zone or has turned the preference off with an empty ?zone=. */
 bool route_zone_is_possible(const struct api_req *r);
@@ -14,9 +14,9 @@ bool route_zone_is_possible(const struct api_req *r);
 bool route_zone_applies(struct api_req *r, struct slice service);
 /* Applies the zone rule to @list, which holds the `n_backends` instances of the zoned upstream @u.
  * If the zone is preferred, moves the other zones to the end and updates the counts in @u. */
-void route_zone_split(struct api_req *r, struct route_upstream *u, struct route_backend *list);
+void route_zone_split(struct planned_upstream *u, struct route_backend *list);
 /* For an upstream that the gateway resolves through DNS, which cannot carry ?zone=: reports the
  * parameter in X-Route-Lossy. */
-void route_zone_report_dns(struct rendering *g, const struct route_upstream *u);
+void route_zone_report_dns(struct gateway_plan *plan, const struct planned_upstream *u);
 
 #endif

@@ -1,7 +1,7 @@
 #include "api/gateways/split_state.h"
 
 #include "api/endpoints/common.h"
-#include "api/gateways/route_render.h"
+#include "api/gateways/route_address.h"
 
 bool split_applies_to(const struct reg_route *route)
 {

@@ -18,10 +18,10 @@ enum { ID_MAX = 64, SERVICE_NAME_MAX = 256, LABELS_MAX = 16, LABEL_VALUE_MAX = 6
 /* ---- matching ---- */
 
 /* The ID of a guard route ends in two dots, which no other ID does. */
-static struct buf *apisix_route_id(const struct rendering *ctx, unsigned i, bool is_guard)
+static struct buf *apisix_route_id(const struct gateway_plan *plan, unsigned i, bool is_guard)
 {
     enum { KEPT_PREFIX = 40 };
-    struct buf *id = format_route_id(ctx, i);
+    struct buf *id = format_route_id(plan, i);
     if (is_guard && buf_ok(id)) {
         if (id->len > ID_MAX - 2) { /* the end of the ID makes it unique */
             memmove(id->p + KEPT_PREFIX, id->p + KEPT_PREFIX + 2, id->len - KEPT_PREFIX - 2);
@@ -33,7 +33,7 @@ static struct buf *apisix_route_id(const struct rendering *ctx, unsigned i, bool
 }
 
 /* "/a/{id}" is also written as "/a/:id", so that plugins can use the parameter. */
-static void apisix_put_prefix(const struct rendering *ctx,
+static void apisix_put_prefix(const struct gateway_plan *plan,
                               struct json *j,
                               const struct reg_route *route,
                               size_t prefix_len)
@@ -42,14 +42,14 @@ static void apisix_put_prefix(const struct rendering *ctx,
                                 prefix_len == route_front_own(route) &&
                                 route->path.p[prefix_len] == '{';
     if (has_parameters) {
-        struct buf *uri = format_scratch(ctx);
+        struct buf *uri = format_scratch(plan);
         for (size_t i = 0; i < route->path.len; i++) {
             const char c = route->path.p[i];
             buf_add(uri, c == '{' ? ":" : &c, c == '}' ? 0 : 1);
         }
         json_emit(j, "uris:[?", J(uri));
     }
-    struct buf *prefix = format_scratch(ctx);
+    struct buf *prefix = format_scratch(plan);
     buf_add(prefix, route->path.p, prefix_len);
     buf_add_char(prefix, '*');
     if (has_parameters) {
@@ -61,22 +61,23 @@ static void apisix_put_prefix(const struct rendering *ctx,
 
 /* The router can use the host of the request line, but the service sees the Host header. The
  * condition on the header makes them agree. */
-static void apisix_put_conditions(const struct rendering *ctx,
+static void apisix_put_conditions(const struct gateway_plan *plan,
                                   struct json *j,
                                   unsigned i,
                                   bool checks_path)
 {
-    const struct reg_route *route = ctx->routes[i];
+    const struct reg_route *route = plan->routes[i].route;
     json_emit(j, "vars:[");
-    if (ctx->needs_encoded_slash[i]) { /* APISIX replaces request_uri with the decoded path */
+    if (plan->routes[i]
+            .needs_encoded_slash) { /* APISIX replaces request_uri with the decoded path */
         json_emit(j, "['real_request_uri','~~',?]", J(FORMAT_ENCODED_SLASH_REGEX));
     }
     if (checks_path) {
-        route_regex(format_scratch(ctx), route, NULL);
-        json_emit(j, "['uri','~~',?]", J(ctx->scratch));
+        route_regex(format_scratch(plan), route, NULL);
+        json_emit(j, "['uri','~~',?]", J(plan->scratch));
     }
     if (reg_list_count(route->hosts) > 0) {
-        struct buf *regex = format_scratch(ctx);
+        struct buf *regex = format_scratch(plan);
         buf_add_str(regex, "^(");
         format_add_hosts_regex(regex, route->hosts, ".+", "|");
         buf_add_str(regex, ")\\.?(:[0-9]*)?$");
@@ -105,24 +106,24 @@ static void apisix_put_hosts(struct json *j, struct reg_list hosts)
 }
 
 /* Opens a route. A guard route matches the same requests, with the next lower priority. */
-static void apisix_open_route(const struct rendering *ctx,
+static void apisix_open_route(const struct gateway_plan *plan,
                               struct json *j,
                               unsigned i,
                               size_t prefix_len,
                               bool is_guard)
 {
-    const struct reg_route *route = ctx->routes[i];
+    const struct reg_route *route = plan->routes[i].route;
     const bool has_hosts = reg_list_count(route->hosts) > 0;
     bool checks_path = false;
-    json_emit(j, "{id:?", J(apisix_route_id(ctx, i, is_guard)));
+    json_emit(j, "{id:?", J(apisix_route_id(plan, i, is_guard)));
     if (prefix_len == ROUTE_FRONT_WHOLE) {
         json_emit(j, "uri:?", J(route->path));
     } else {
-        apisix_put_prefix(ctx, j, route, prefix_len);
+        apisix_put_prefix(plan, j, route, prefix_len);
         checks_path = route->match != ROUTE_PREFIX || prefix_len != route->path.len;
     }
-    if (checks_path || has_hosts || ctx->needs_encoded_slash[i]) {
-        apisix_put_conditions(ctx, j, i, checks_path);
+    if (checks_path || has_hosts || plan->routes[i].needs_encoded_slash) {
+        apisix_put_conditions(plan, j, i, checks_path);
     }
     if (route->methods != 0) {
         json_emit(j, "methods:?", J_METHODS(route->methods));
@@ -131,8 +132,9 @@ static void apisix_open_route(const struct rendering *ctx,
         apisix_put_hosts(j, route->hosts);
     }
     /* APISIX stores numbers with 14 digits, so the origin is subtracted. */
-    const int64_t order = ctx->priorities != NULL ? ctx->priorities[i] - ROUTE_PRIORITY_ORIGIN
-                                                  : (int64_t)(ctx->n - i);
+    const int64_t order = plan->options.has_admin_layout
+                              ? plan->routes[i].priority - ROUTE_PRIORITY_ORIGIN
+                              : (int64_t)(plan->n_routes - i);
     json_emit(j, "priority:?", J(2 * order + (is_guard ? 0 : 1)));
 }
 
@@ -150,13 +152,13 @@ static bool apisix_has_plugin(const struct rj_value *plugins, struct slice wante
     return false;
 }
 
-static void apisix_put_regex_uri(const struct rendering *ctx,
+static void apisix_put_regex_uri(const struct gateway_plan *plan,
                                  struct json *j,
                                  const struct reg_route *route)
 {
-    route_regex(format_scratch(ctx), route, "");
-    json_emit(j, "{regex_uri:[?", J(ctx->scratch));
-    json_emit(j, "?]}", J(format_replacement(ctx, route, "$1")));
+    route_regex(format_scratch(plan), route, "");
+    json_emit(j, "{regex_uri:[?", J(plan->scratch));
+    json_emit(j, "?]}", J(format_replacement(plan, route, "$1")));
 }
 
 bool apisix_checks_scopes(const struct reg_route *route, struct slice auth_by)
@@ -166,9 +168,10 @@ bool apisix_checks_scopes(const struct reg_route *route, struct slice auth_by)
 }
 
 /* Returns true if the plugin of ?auth_by= gets the scopes of a route. */
-static bool apisix_applies_scopes(const struct rendering *ctx, unsigned i)
+static bool apisix_applies_scopes(const struct gateway_plan *plan, unsigned i)
 {
-    return reserved_headers_has_scopes(ctx, i) && apisix_checks_scopes(ctx->routes[i], ctx->auth);
+    return reserved_headers_has_scopes(plan, i) &&
+           apisix_checks_scopes(plan->routes[i].route, plan->options.auth_by);
 }
 
 static bool apisix_is_extra_headers(struct slice name)
@@ -182,7 +185,7 @@ static bool apisix_is_scopes_header(struct slice name)
 }
 
 /* Writes the members of @config, a configuration of forward-auth, with the scopes header. */
-static void apisix_put_forward_auth(const struct rendering *ctx,
+static void apisix_put_forward_auth(const struct gateway_plan *plan,
                                     struct json *j,
                                     const struct reg_route *route,
                                     const struct rj_value *config)
@@ -193,7 +196,7 @@ static void apisix_put_forward_auth(const struct rendering *ctx,
     if (rj_member(config->raw, "extra_headers", &headers)) {
         route_settings_put(j, &headers, apisix_is_scopes_header);
     }
-    json_emit(j, "?:?}", J(FORMAT_SCOPES_HEADER), J(reserved_headers_scopes(ctx, route)));
+    json_emit(j, "?:?}", J(FORMAT_SCOPES_HEADER), J(reserved_headers_scopes(plan, route)));
 }
 
 static bool apisix_is_scope_setting(struct slice name)
@@ -224,72 +227,77 @@ static void apisix_put_openid_connect(struct json *j,
 }
 
 /* Writes the plugin @name. Neither the policy nor a pinned route can remove a route's scopes. */
-static void apisix_put_plugin(const struct rendering *ctx,
+static void apisix_put_plugin(const struct gateway_plan *plan,
                               struct json *j,
                               unsigned i,
                               struct slice name,
                               const struct rj_value *config)
 {
-    if (!slice_eq(name, ctx->auth) || !apisix_applies_scopes(ctx, i)) {
+    if (!slice_eq(name, plan->options.auth_by) || !apisix_applies_scopes(plan, i)) {
         json_emit(j, "?:?", J(name), J_RAW(config->raw));
         return;
     }
     json_emit(j, "?:{", J(name));
     if (slice_is(name, "forward-auth")) {
-        apisix_put_forward_auth(ctx, j, ctx->routes[i], config);
+        apisix_put_forward_auth(plan, j, plan->routes[i].route, config);
     } else {
-        apisix_put_openid_connect(j, ctx->routes[i], config);
+        apisix_put_openid_connect(j, plan->routes[i].route, config);
     }
     json_obj_end(j);
 }
 
 /* The plugins of a pinned route override the policy's, and those override generated ones. */
-static void apisix_put_plugins(const struct rendering *ctx, struct json *j, unsigned i)
+static void apisix_put_plugins(const struct gateway_plan *plan, struct json *j, unsigned i)
 {
-    const struct reg_route *route = ctx->routes[i];
-    const struct rj_value policy = format_policy_plugins(ctx, i);
+    const struct reg_route *route = plan->routes[i].route;
+    const struct rj_value policy = format_policy_plugins(plan, i);
     const struct rj_value pinned = format_pinned_plugins(route, "apisix", RJ_OBJECT);
     struct rj_value config;
     struct slice name;
     if (route_moves(route) && !apisix_has_plugin(&pinned, SLICE_LIT("proxy-rewrite"))) {
         json_key(j, "proxy-rewrite");
-        format_put_plugin_config(ctx, j, i, "proxy-rewrite", apisix_put_regex_uri);
+        format_put_plugin_config(plan, j, i, "proxy-rewrite", apisix_put_regex_uri);
     }
-    if (format_authenticates(ctx, i) && !apisix_has_plugin(&pinned, ctx->auth) &&
-        !apisix_has_plugin(&policy, ctx->auth)) {
-        apisix_put_plugin(ctx, j, i, ctx->auth, &(struct rj_value){RJ_OBJECT, SLICE_LIT("{}")});
+    if (format_authenticates(plan, i) && !apisix_has_plugin(&pinned, plan->options.auth_by) &&
+        !apisix_has_plugin(&policy, plan->options.auth_by)) {
+        apisix_put_plugin(plan, j, i, plan->options.auth_by,
+                          &(struct rj_value){RJ_OBJECT, SLICE_LIT("{}")});
     }
     for (struct rj_iter it = rj_iter(&policy); rj_next(&it, &name, &config);) {
         const bool is_merged = route_moves(route) && slice_is(name, "proxy-rewrite");
         if (!is_merged && !apisix_has_plugin(&pinned, name)) {
-            apisix_put_plugin(ctx, j, i, name, &config);
+            apisix_put_plugin(plan, j, i, name, &config);
         }
     }
     for (struct rj_iter it = rj_iter(&pinned); rj_next(&it, &name, &config);) {
-        apisix_put_plugin(ctx, j, i, name, &config);
+        apisix_put_plugin(plan, j, i, name, &config);
     }
 }
 
 /* APISIX 3.14 serves a route without its unknown or disabled plugins. The filter then leaves the
- * requests to the guard route. route_render_fault() allows no quotes or backslashes in @plugin. */
-static void apisix_require_plugin(const struct rendering *ctx, struct json *j, struct slice plugin)
+ * requests to the guard route. render_options_parse() allows no quotes or backslashes in @plugin.
+ */
+static void apisix_require_plugin(const struct gateway_plan *plan,
+                                  struct json *j,
+                                  struct slice plugin)
 {
-    buf_printf(format_scratch(ctx),
+    buf_printf(format_scratch(plan),
                "function() return require('apisix.plugin').get('%.*s') ~= nil end",
                SLICE_ARGS(plugin));
-    json_emit(j, "filter_func:?", J(ctx->scratch));
+    json_emit(j, "filter_func:?", J(plan->scratch));
 }
 
 /* An older plugin ignores the setting that has the scopes. The filter then leaves the requests to
  * the guard route. */
-static void apisix_require_scopes_setting(const struct rendering *ctx, struct json *j)
+static void apisix_require_scopes_setting(const struct gateway_plan *plan, struct json *j)
 {
-    buf_printf(format_scratch(ctx),
-               "function() local p = require('apisix.plugin').get('%.*s') "
-               "return p ~= nil and p.schema.properties.%s ~= nil end",
-               SLICE_ARGS(ctx->auth),
-               slice_is(ctx->auth, "forward-auth") ? "extra_headers" : "required_scopes");
-    json_emit(j, "filter_func:?", J(ctx->scratch));
+    buf_printf(
+        format_scratch(plan),
+        "function() local p = require('apisix.plugin').get('%.*s') "
+        "return p ~= nil and p.schema.properties.%s ~= nil end",
+        SLICE_ARGS(plan->options.auth_by),
+        slice_is(plan->options.auth_by, "forward-auth") ? "extra_headers" : "required_scopes");
+    json_emit(j, "filter_func:?", J(plan->scratch));
 }
 
 /* ---- upstreams ---- */
@@ -297,7 +305,7 @@ static void apisix_require_scopes_setting(const struct rendering *ctx, struct js
 /* Returns true if APISIX's Consul client is used for @u. That client skips the service "consul",
  * ignores tags, and uses neither host names nor node addresses. In a file, "${{" in a service name
  * would refer to an environment variable. */
-static bool apisix_uses_discovery(const struct rendering *ctx, const struct route_upstream *u)
+static bool apisix_uses_discovery(const struct gateway_plan *plan, const struct planned_upstream *u)
 {
     bool is_valid_name = !slice_is(u->service, "consul") && u->service.len <= SERVICE_NAME_MAX;
     for (size_t i = 0; is_valid_name && i < u->service.len; i++) {
@@ -310,20 +318,20 @@ static bool apisix_uses_discovery(const struct rendering *ctx, const struct rout
     for (unsigned i = 0; finds_all && i < u->n_backends; i++) {
         finds_all = !u->backends[i].at_node && ip_version(u->backends[i].address) != 0;
     }
-    return is_valid_name && !route_lists(ctx, u) && (finds_all || !ctx->listed);
+    return is_valid_name && !gateway_plan_lists(plan, u) && (finds_all || !plan->knows_instances);
 }
 
-static void apisix_put_nodes(const struct rendering *ctx,
+static void apisix_put_nodes(const struct gateway_plan *plan,
                              struct json *j,
-                             const struct route_upstream *u)
+                             const struct planned_upstream *u)
 {
     json_emit(j, "nodes:[");
     for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
         const struct route_backend *backend = &u->backends[i];
         struct slice host = backend->address;
         if (memchr(host.p, ':', host.len) != NULL) { /* version 3.15 requires the brackets */
-            buf_printf(format_scratch(ctx), "[%.*s]", SLICE_ARGS(host));
-            host = buf_slice(ctx->scratch);
+            buf_printf(format_scratch(plan), "[%.*s]", SLICE_ARGS(host));
+            host = buf_slice(plan->scratch);
         }
         json_emit(j, "{host:?,port:?,weight:?", J(host), J(backend->port), J(backend->weight));
         if (i >= u->n_backends) {
@@ -340,31 +348,33 @@ static bool apisix_is_timeout(struct slice name)
 }
 
 /* Writes the members of an upstream that are equal for all of its routes. */
-static void apisix_put_upstream_members(struct rendering *ctx,
+static void apisix_put_upstream_members(struct gateway_plan *plan,
                                         struct json *j,
-                                        const struct route_upstream *u)
+                                        const struct planned_upstream *u)
 {
     if (!route_settings_has(&u->settings->upstream, "type")) {
         json_emit(j, "type:'roundrobin'");
     }
-    format_report_balancer(ctx, u, "type", "roundrobin");
+    format_report_balancer(plan, u, "type", "roundrobin");
     json_emit(j, "scheme:?", J(route_scheme_names[u->scheme]));
     route_settings_put(j, &u->settings->upstream, apisix_is_timeout);
-    format_lossy_if(ctx, u->scheme == ROUTE_HTTPS && !u->verify_none, "verify");
-    if (!apisix_uses_discovery(ctx, u)) {
-        apisix_put_nodes(ctx, j, u);
+    format_lossy_if(plan, u->scheme == ROUTE_HTTPS && !u->verify_none, LOSSY_VERIFY);
+    if (!apisix_uses_discovery(plan, u)) {
+        apisix_put_nodes(plan, j, u);
         return;
     }
     json_emit(j, "discovery_type:'consul',service_name:?", J(u->service));
-    route_zone_report_dns(ctx, u);
-    format_lossy_if(ctx, u->subset.len > 0 || u->selects, "subset");
-    format_lossy_if(ctx, u->port.len > 0, "port");
-    format_lossy_if(ctx, !format_has_equal_weights(u), "weight");
+    route_zone_report_dns(plan, u);
+    format_lossy_if(plan, u->subset.len > 0 || u->selects, LOSSY_SUBSET);
+    format_lossy_if(plan, u->port.len > 0, LOSSY_PORT);
+    format_lossy_if(plan, !format_has_equal_weights(u), LOSSY_WEIGHT);
 }
 
 /* Writes the timeouts of the policy. A route's @timeout_ms, unless 0, replaces all but `connect`.
  */
-static void apisix_put_timeout(struct json *j, const struct route_upstream *u, uint32_t timeout_ms)
+static void apisix_put_timeout(struct json *j,
+                               const struct planned_upstream *u,
+                               uint32_t timeout_ms)
 {
     struct rj_value policy;
     struct rj_value connect;
@@ -379,27 +389,28 @@ static void apisix_put_timeout(struct json *j, const struct route_upstream *u, u
     }
 }
 
-static struct buf *apisix_upstream_id(const struct rendering *ctx, const struct route_upstream *u)
+static struct buf *apisix_upstream_id(const struct gateway_plan *plan,
+                                      const struct planned_upstream *u)
 {
-    struct buf *id = format_upstream_id(ctx, u);
+    struct buf *id = format_upstream_id(plan, u);
     format_shorten(id, ID_MAX);
     return id;
 }
 
-static void apisix_put_route_upstream(struct rendering *ctx, struct json *j, unsigned i)
+static void apisix_put_route_upstream(struct gateway_plan *plan, struct json *j, unsigned i)
 {
-    struct route_upstream *u = ctx->to[i];
-    const uint32_t timeout_ms = ctx->routes[i]->timeout_ms;
-    if (ctx->priorities != NULL) {
-        json_emit(j, "upstream_id:?", J(apisix_upstream_id(ctx, u)));
+    struct planned_upstream *u = plan->routes[i].upstream;
+    const uint32_t timeout_ms = plan->routes[i].route->timeout_ms;
+    if (plan->options.has_admin_layout) {
+        json_emit(j, "upstream_id:?", J(apisix_upstream_id(plan, u)));
         if (timeout_ms != 0) {
             apisix_put_timeout(j, u, timeout_ms);
         }
         return;
     }
     if (u->text.len == 0) {
-        struct json members = json_to(api_buf(ctx->r));
-        apisix_put_upstream_members(ctx, &members, u);
+        struct json members = json_to(gateway_plan_buf(plan));
+        apisix_put_upstream_members(plan, &members, u);
         u->text = buf_slice(members.b);
         j->b->failed = j->b->failed || !buf_ok(members.b);
     }
@@ -412,16 +423,18 @@ static void apisix_put_route_upstream(struct rendering *ctx, struct json *j, uns
 /* ---- routes ---- */
 
 /* One label is rollcall_auth, and `routes sync` adds two more. */
-static void apisix_put_labels(struct rendering *ctx, struct json *j, const struct reg_route *route)
+static void apisix_put_labels(struct gateway_plan *plan,
+                              struct json *j,
+                              const struct reg_route *route)
 {
-    unsigned n = ctx->priorities != NULL ? 3 : 1;
+    unsigned n = plan->options.has_admin_layout ? 3 : 1;
     struct rd it = reg_list_iter(route->labels);
     struct slice name;
     struct slice value;
     json_emit(j, "labels:{rollcall_auth:?", J(route_auth_names[route->auth]));
     while (reg_list_next(&it, &name) && reg_list_next(&it, &value)) {
         if (value.len > LABEL_VALUE_MAX || n == LABELS_MAX || slice_is(name, "rollcall_auth")) {
-            route_lossy(ctx, "labels");
+            gateway_plan_report(plan, LOSSY_LABELS);
         } else {
             json_emit(j, "?:?", J(name), J(value));
             n++;
@@ -430,25 +443,29 @@ static void apisix_put_labels(struct rendering *ctx, struct json *j, const struc
     json_obj_end(j);
 }
 
-static void apisix_put_route(struct rendering *ctx, struct json *j, unsigned i, size_t prefix_len)
+static void apisix_put_route(struct gateway_plan *plan,
+                             struct json *j,
+                             unsigned i,
+                             size_t prefix_len)
 {
-    apisix_open_route(ctx, j, i, prefix_len, false);
-    json_put_optional_bool(j, "enable_websocket", ctx->routes[i]->websocket);
-    apisix_put_labels(ctx, j, ctx->routes[i]);
-    format_report_auth(ctx, i);
-    if (apisix_applies_scopes(ctx, i)) {
-        apisix_require_scopes_setting(ctx, j);
-    } else if (format_protects(ctx, i)) {
-        apisix_require_plugin(ctx, j, ctx->denied[i] ? SLICE_LIT("fault-injection") : ctx->auth);
+    apisix_open_route(plan, j, i, prefix_len, false);
+    json_put_optional_bool(j, "enable_websocket", plan->routes[i].route->websocket);
+    apisix_put_labels(plan, j, plan->routes[i].route);
+    format_report_auth(plan, i);
+    if (apisix_applies_scopes(plan, i)) {
+        apisix_require_scopes_setting(plan, j);
+    } else if (format_protects(plan, i)) {
+        apisix_require_plugin(
+            plan, j, format_denies(plan, i) ? SLICE_LIT("fault-injection") : plan->options.auth_by);
     }
     json_emit(j, "plugins:{");
-    if (ctx->denied[i]) {
+    if (format_denies(plan, i)) {
         json_emit(j, "fault-injection:{abort:{http_status:403}}");
     } else {
-        apisix_put_plugins(ctx, j, i);
+        apisix_put_plugins(plan, j, i);
     }
     json_obj_end(j);
-    apisix_put_route_upstream(ctx, j, i);
+    apisix_put_route_upstream(plan, j, i);
     json_obj_end(j);
 }
 
@@ -472,25 +489,32 @@ static void apisix_move_to_yaml(struct json *j, struct buf *yaml)
 }
 
 /* The Admin API rejects invalid settings, so only a file can contain them. */
-static bool apisix_needs_guard(const struct rendering *ctx, unsigned i)
+static bool apisix_needs_guard(const struct gateway_plan *plan, unsigned i)
 {
-    const struct rj_value pinned = format_pinned_plugins(ctx->routes[i], "apisix", RJ_OBJECT);
-    const bool has_settings = ctx->settings[i]->from_policy || pinned.raw.len > strlen("{}");
-    return format_protects(ctx, i) || (has_settings && ctx->priorities == NULL);
+    const struct rj_value pinned =
+        format_pinned_plugins(plan->routes[i].route, "apisix", RJ_OBJECT);
+    const bool has_settings =
+        plan->routes[i].settings->from_policy || pinned.raw.len > strlen("{}");
+    return format_protects(plan, i) || (has_settings && !plan->options.has_admin_layout);
 }
 
-static void apisix_put_routes(struct rendering *ctx, struct json *j, struct buf *yaml)
+static void apisix_put_routes(struct gateway_plan *plan, struct json *j, struct buf *yaml)
 {
-    size_t *prefix_lens = api_alloc(ctx->r, (ctx->n + 1) * sizeof *prefix_lens);
-    if (!route_fronts(ctx->routes, ctx->n, prefix_lens)) {
+    size_t *prefix_lens = gateway_plan_alloc(plan, (plan->n_routes + 1) * sizeof *prefix_lens);
+    const struct reg_route **routes =
+        gateway_plan_alloc(plan, (plan->n_routes + 1) * sizeof(void *));
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        routes[i] = plan->routes[i].route;
+    }
+    if (!route_fronts(routes, plan->n_routes, prefix_lens)) {
         j->b->failed = true;
         return;
     }
-    for (unsigned i = 0; i < ctx->n; i++) {
-        apisix_put_route(ctx, j, i, prefix_lens[i]);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        apisix_put_route(plan, j, i, prefix_lens[i]);
         apisix_move_to_yaml(j, yaml);
-        if (apisix_needs_guard(ctx, i)) { /* an upstream without nodes returns 503 */
-            apisix_open_route(ctx, j, i, prefix_lens[i], true);
+        if (apisix_needs_guard(plan, i)) { /* an upstream without nodes returns 503 */
+            apisix_open_route(plan, j, i, prefix_lens[i], true);
             json_emit(j, "upstream:{type:'roundrobin',nodes:[]}}");
             apisix_move_to_yaml(j, yaml);
         }
@@ -499,37 +523,37 @@ static void apisix_put_routes(struct rendering *ctx, struct json *j, struct buf 
 
 /* With ?layout=admin, each upstream is a separate object, so that a change of its instances
  * changes only that object. */
-static void apisix_put_admin_members(struct rendering *ctx, struct json *j)
+static void apisix_put_admin_members(struct gateway_plan *plan, struct json *j)
 {
-    format_put_layout(ctx, j);
+    format_put_layout(plan, j);
     /* `routes sync` checks rejected routes for the plugin in auth_by. */
-    json_emit(j, "auth_by:?,upstreams:[", J(ctx->auth));
-    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
-        json_emit(j, "{id:?", J(apisix_upstream_id(ctx, &ctx->upstreams[i])));
-        apisix_put_upstream_members(ctx, j, &ctx->upstreams[i]);
-        apisix_put_timeout(j, &ctx->upstreams[i], 0);
+    json_emit(j, "auth_by:?,upstreams:[", J(plan->options.auth_by));
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
+        json_emit(j, "{id:?", J(apisix_upstream_id(plan, plan->upstreams[i])));
+        apisix_put_upstream_members(plan, j, plan->upstreams[i]);
+        apisix_put_timeout(j, plan->upstreams[i], 0);
         json_obj_end(j);
     }
     json_arr_end(j);
 }
 
-void apisix_render_json(struct rendering *ctx, struct buf *out)
+void apisix_render_json(struct gateway_plan *plan, struct buf *out)
 {
     struct json j = json_to(out);
     json_obj(&j);
-    if (ctx->priorities != NULL) {
-        apisix_put_admin_members(ctx, &j);
+    if (plan->options.has_admin_layout) {
+        apisix_put_admin_members(plan, &j);
     }
     json_emit(&j, "routes:[");
-    apisix_put_routes(ctx, &j, NULL);
+    apisix_put_routes(plan, &j, NULL);
     json_emit(&j, "]}");
 }
 
-void apisix_render_yaml(struct rendering *ctx, struct buf *out)
+void apisix_render_yaml(struct gateway_plan *plan, struct buf *out)
 {
-    struct json j = json_to(api_buf(ctx->r));
-    buf_add_str(out, ctx->n > 0 ? "routes:\n" : "routes: []\n");
-    apisix_put_routes(ctx, &j, out);
+    struct json j = json_to(gateway_plan_buf(plan));
+    buf_add_str(out, plan->n_routes > 0 ? "routes:\n" : "routes: []\n");
+    apisix_put_routes(plan, &j, out);
     yaml_replace_surrogates(out);
     buf_add_str(out, "#END\n"); /* APISIX waits for this line before it loads the file */
     out->failed = out->failed || !buf_ok(j.b);

@@ -16,26 +16,27 @@ const char *caddy_refuses(const struct reg_route *route)
 }
 
 /* On port 443, Caddy serves HTTPS and obtains certificates for the hosts of the routes. */
-static bool caddy_serves_https(const struct rendering *ctx)
+static bool caddy_serves_https(const struct gateway_plan *plan)
 {
     const size_t n = strlen(":443");
-    return ctx->listen.len >= n && slice_is(slice_from(ctx->listen, ctx->listen.len - n), ":443");
+    return plan->options.listen.len >= n &&
+           slice_is(slice_from(plan->options.listen, plan->options.listen.len - n), ":443");
 }
 
 /* Writes a set of matchers. They are regular expressions, because Caddy's path matcher ignores
  * case, and its host matcher accepts only one label for "*." and no final dot. Caddy obtains
  * certificates only for names in its host matcher, so a set @for_certificates uses that. */
-static void caddy_put_matchers(const struct rendering *ctx,
+static void caddy_put_matchers(const struct gateway_plan *plan,
                                struct json *j,
                                unsigned i,
                                bool for_certificates)
 {
-    const struct reg_route *route = ctx->routes[i];
-    struct buf *regex = format_scratch(ctx);
+    const struct reg_route *route = plan->routes[i].route;
+    struct buf *regex = format_scratch(plan);
     buf_add_str(regex, "(?s)"); /* otherwise a path with a line feed bypasses a protected route */
     route_regex(regex, route, NULL);
     json_emit(j, "{path_regexp:{pattern:?}", J(regex));
-    if (ctx->needs_encoded_slash[i]) {
+    if (plan->routes[i].needs_encoded_slash) {
         json_emit(j, "vars_regexp:{'{http.request.uri}':{pattern:?}}",
                   J(FORMAT_ENCODED_SLASH_REGEX));
     }
@@ -45,7 +46,7 @@ static void caddy_put_matchers(const struct rendering *ctx,
     if (for_certificates) {
         json_emit(j, "host:?", J_STRINGS(route->hosts));
     } else if (reg_list_count(route->hosts) > 0) {
-        regex = format_scratch(ctx);
+        regex = format_scratch(plan);
         buf_add_str(regex, "(?i)^(?:");
         format_add_hosts_regex(regex, route->hosts, ".+", "|");
         buf_add_str(regex, ")\\.?(?::[0-9]*)?$");
@@ -55,9 +56,9 @@ static void caddy_put_matchers(const struct rendering *ctx,
 }
 
 /* Writes the ranges of ?trusted_proxies= into a reverse_proxy handler. */
-static void caddy_put_trusted_proxies(const struct rendering *ctx, struct json *j)
+static void caddy_put_trusted_proxies(const struct gateway_plan *plan, struct json *j)
 {
-    struct slice list = ctx->trusted_proxies;
+    struct slice list = plan->options.trusted_proxies;
     struct slice range;
     if (route_proxies_next(&list, &range)) {
         json_emit(j, "trusted_proxies:[");
@@ -71,13 +72,13 @@ static void caddy_put_trusted_proxies(const struct rendering *ctx, struct json *
 /* Writes two routes that remove the headers which a client must not set, also with "_", which many
  * frameworks treat as "-". An upgrade to h2c would give it a tunnel to all paths of the service.
  * Caddy would also remove the authenticated user if Connection named that header. */
-static void caddy_put_header_routes(const struct rendering *ctx, struct json *j)
+static void caddy_put_header_routes(const struct gateway_plan *plan, struct json *j)
 {
     json_emit(j, "{handle:[{handler:'headers',request:{delete:['X_Forwarded*','X-Forwarded_*'");
-    for (const char *const *name = reserved_headers_to_remove(ctx); *name != NULL; name++) {
+    for (const char *const *name = reserved_headers_to_remove(plan); *name != NULL; name++) {
         json_emit(j, "?", J(*name));
     }
-    if (ctx->trusted_proxies.len > 0) {
+    if (plan->options.trusted_proxies.len > 0) {
         json_emit(j, "'Forwarded','X-Real-Ip','X_Real_Ip','X-Real_Ip','X_Real-Ip'");
     }
     json_emit(j,
@@ -90,21 +91,21 @@ static void caddy_put_header_routes(const struct rendering *ctx, struct json *j)
 /* Sends a request to ?auth_by=ADDRESS/PATH, like the directive forward_auth. After a 2xx status,
  * the request continues, with the response's user if there is one. Any other response is returned
  * to the client. */
-static void caddy_put_forward_auth(const struct rendering *ctx, struct json *j, unsigned i)
+static void caddy_put_forward_auth(const struct gateway_plan *plan, struct json *j, unsigned i)
 {
-    const struct slice auth = ctx->auth;
+    const struct slice auth = plan->options.auth_by;
     const char *slash = memchr(auth.p, '/', auth.len);
     const size_t address_len = slash != NULL ? (size_t)(slash - auth.p) : auth.len;
     json_emit(j, "{handler:'reverse_proxy',upstreams:[{dial:?}],rewrite:{method:'GET',uri:?}",
               J(slice_of(auth.p, address_len)),
               J(slash != NULL ? slice_from(auth, address_len) : SLICE_LIT("/")));
-    caddy_put_trusted_proxies(ctx, j);
+    caddy_put_trusted_proxies(plan, j);
     json_emit(j,
               "headers:{request:{set:{X-Forwarded-Method:['{http.request.method}'],"
               "X-Forwarded-Uri:['{http.request.orig_uri}']");
-    if (reserved_headers_has_scopes(ctx, i)) {
+    if (reserved_headers_has_scopes(plan, i)) {
         json_emit(j, "?:[?]", J(FORMAT_SCOPES_HEADER),
-                  J(reserved_headers_scopes(ctx, ctx->routes[i])));
+                  J(reserved_headers_scopes(plan, plan->routes[i].route)));
     }
     json_emit(j,
               "}}},handle_response:[{match:{status_code:[2],headers:{Remote-User:['*']}},"
@@ -114,7 +115,7 @@ static void caddy_put_forward_auth(const struct rendering *ctx, struct json *j, 
 }
 
 /* Both steps of the handler work on the path as the client encoded it. */
-static void caddy_put_rewrite(const struct rendering *ctx,
+static void caddy_put_rewrite(const struct gateway_plan *plan,
                               struct json *j,
                               const struct reg_route *route)
 {
@@ -124,19 +125,20 @@ static void caddy_put_rewrite(const struct rendering *ctx,
         json_put_optional_str(j, "strip_path_prefix", route->strip);
     }
     json_emit(j, "path_regexp:[{find:?,replace:?}]}", J(replaces_all ? "^.*$" : "^(?:/|%2[fF])?"),
-              J(format_replacement(ctx, route, "")));
+              J(format_replacement(plan, route, "")));
 }
 
-static void caddy_put_transport(struct rendering *ctx, struct json *j, unsigned i)
+static void caddy_put_transport(struct gateway_plan *plan, struct json *j, unsigned i)
 {
-    const struct reg_route *route = ctx->routes[i];
+    const struct reg_route *route = plan->routes[i].route;
     json_emit(j, "transport:{protocol:'http'");
     if (route->scheme == ROUTE_HTTPS) {
-        json_emit(j, "tls:{server_name:?", J(route_tls_common_name(ctx, ctx->to[i])));
-        if (ctx->to[i]->verify_none) {
+        json_emit(j, "tls:{server_name:?",
+                  J(route_tls_common_name(plan, plan->routes[i].upstream)));
+        if (plan->routes[i].upstream->verify_none) {
             json_emit(j, "insecure_skip_verify:true");
-        } else if (ctx->ca_file.len > 0) {
-            json_emit(j, "root_ca_pem_files:[?]", J(ctx->ca_file));
+        } else if (plan->options.ca_file.len > 0) {
+            json_emit(j, "root_ca_pem_files:[?]", J(plan->options.ca_file));
         }
         json_obj_end(j);
     } else if (route->scheme == ROUTE_GRPC) {
@@ -169,9 +171,9 @@ enum caddy_stage {
 
 /* Caddy chooses a random entry, and has no weights before version 2.7. Each instance is therefore
  * repeated in proportion to its weight. */
-static void caddy_put_upstreams(struct rendering *ctx,
+static void caddy_put_upstreams(struct gateway_plan *plan,
                                 struct json *j,
-                                const struct route_upstream *u,
+                                const struct planned_upstream *u,
                                 enum caddy_stage stage)
 {
     const bool is_backup = stage == STAGE_BACKUPS;
@@ -186,37 +188,37 @@ static void caddy_put_upstreams(struct rendering *ctx,
     /* The weights of a split are within WEIGHTS_REPETITIONS already. */
     const bool is_exact =
         u->is_split || divisor == 0 || sum / divisor <= UPSTREAMS_MAX || sum / divisor == n;
-    format_lossy_if(ctx, !is_exact, "weight");
+    format_lossy_if(plan, !is_exact, LOSSY_WEIGHT);
     json_emit(j, "upstreams:[");
     for (unsigned i = 0; i < n && divisor > 0; i++) {
         const uint64_t weight = route_backend_weight(&backends[i]);
         uint64_t entries = is_exact ? weight / divisor : weight * UPSTREAMS_MAX / sum;
-        format_add_address(format_scratch(ctx), &backends[i]);
+        format_add_address(format_scratch(plan), &backends[i]);
         do {
-            json_emit(j, "{dial:?}", J(ctx->scratch));
+            json_emit(j, "{dial:?}", J(plan->scratch));
         } while (entries-- > 1);
     }
     json_arr_end(j);
 }
 
-static void caddy_put_discovery(struct rendering *ctx,
+static void caddy_put_discovery(struct gateway_plan *plan,
                                 struct json *j,
-                                const struct route_upstream *u)
+                                const struct planned_upstream *u)
 {
-    route_name(format_scratch(ctx), u->service);
-    json_emit(j, "dynamic_upstreams:{source:'srv',service:?", J(ctx->scratch));
-    route_name(format_scratch(ctx), u->subset.len > 0 ? u->subset : SLICE_LIT("tcp"));
-    json_emit(j, "proto:?", J(ctx->scratch));
-    format_add_domain(format_scratch(ctx), u);
-    json_emit(j, "name:?,refresh:'5s'}", J(ctx->scratch)); /* the default is a minute */
-    route_lossy(ctx, "weight");
-    format_report_srv(ctx, u);
+    route_name(format_scratch(plan), u->service);
+    json_emit(j, "dynamic_upstreams:{source:'srv',service:?", J(plan->scratch));
+    route_name(format_scratch(plan), u->subset.len > 0 ? u->subset : SLICE_LIT("tcp"));
+    json_emit(j, "proto:?", J(plan->scratch));
+    format_add_domain(format_scratch(plan), u);
+    json_emit(j, "name:?,refresh:'5s'}", J(plan->scratch)); /* the default is a minute */
+    gateway_plan_report(plan, LOSSY_WEIGHT);
+    format_report_srv(plan, u);
 }
 
 /* Caddy retries only while no instance has received the request. An attempt at a silent host takes
  * 3 s. If random choices meet one failed instance of two, all fail for one request in 2^41. */
 static void caddy_put_retries(struct json *j,
-                              const struct route_upstream *u,
+                              const struct planned_upstream *u,
                               enum caddy_stage stage)
 {
     if (stage == STAGE_WEIGHTED) {
@@ -235,31 +237,31 @@ static void caddy_put_retries(struct json *j,
     json_obj_end(j);
 }
 
-static void caddy_put_proxy(struct rendering *ctx,
+static void caddy_put_proxy(struct gateway_plan *plan,
                             struct json *j,
                             unsigned i,
                             enum caddy_stage stage)
 {
-    const struct route_upstream *u = ctx->to[i];
+    const struct planned_upstream *u = plan->routes[i].upstream;
     json_emit(j, "{handler:'reverse_proxy'");
     if (stage != STAGE_ROTATING) {
-        caddy_put_upstreams(ctx, j, u, stage);
-    } else if (route_lists(ctx, u)) {
+        caddy_put_upstreams(plan, j, u, stage);
+    } else if (gateway_plan_lists(plan, u)) {
         json_emit(j, "upstreams:[");
         for (unsigned k = 0; k < u->n_backends; k++) {
-            format_add_address(format_scratch(ctx), &u->backends[k]);
-            json_emit(j, "{dial:?}", J(ctx->scratch));
+            format_add_address(format_scratch(plan), &u->backends[k]);
+            json_emit(j, "{dial:?}", J(plan->scratch));
         }
         json_arr_end(j);
     } else {
-        caddy_put_discovery(ctx, j, u);
+        caddy_put_discovery(plan, j, u);
     }
-    if (ctx->routes[i]->scheme != ROUTE_HTTP || ctx->routes[i]->timeout_ms != 0) {
-        caddy_put_transport(ctx, j, i);
+    if (plan->routes[i].route->scheme != ROUTE_HTTP || plan->routes[i].route->timeout_ms != 0) {
+        caddy_put_transport(plan, j, i);
     }
-    caddy_put_trusted_proxies(ctx, j);
-    if (ctx->stream_close_delay_ns > 0) {
-        json_emit(j, "stream_close_delay:?", J(ctx->stream_close_delay_ns));
+    caddy_put_trusted_proxies(plan, j);
+    if (plan->options.stream_close_delay_ns > 0) {
+        json_emit(j, "stream_close_delay:?", J(plan->options.stream_close_delay_ns));
     }
     caddy_put_retries(j, u, stage);
     json_obj_end(j);
@@ -267,13 +269,13 @@ static void caddy_put_proxy(struct rendering *ctx,
 
 /* Writes the proxy of @stage in a subroute, and opens the error route for the next stage. It
  * matches only a failed connection, after which no instance can have received the request. */
-static void caddy_begin_failover(struct rendering *ctx,
+static void caddy_begin_failover(struct gateway_plan *plan,
                                  struct json *j,
                                  unsigned i,
                                  enum caddy_stage stage)
 {
     json_emit(j, "{handler:'subroute',routes:[{handle:[");
-    caddy_put_proxy(ctx, j, i, stage);
+    caddy_put_proxy(plan, j, i, stage);
     json_emit(j,
               "]}],errors:{routes:[{"
               "match:[{vars_regexp:{'{http.error.message}':{pattern:'^dial '}}}],handle:[");
@@ -286,44 +288,44 @@ static void caddy_end_failover(struct json *j)
               "error:'{http.error.message}'}]}]}}");
 }
 
-static void caddy_put_proxies(struct rendering *ctx, struct json *j, unsigned i)
+static void caddy_put_proxies(struct gateway_plan *plan, struct json *j, unsigned i)
 {
-    const bool is_weighted = !format_has_equal_weights(ctx->to[i]);
+    const bool is_weighted = !format_has_equal_weights(plan->routes[i].upstream);
     if (is_weighted) {
-        caddy_begin_failover(ctx, j, i, STAGE_WEIGHTED);
+        caddy_begin_failover(plan, j, i, STAGE_WEIGHTED);
     }
-    if (ctx->to[i]->n_backups > 0) {
-        caddy_begin_failover(ctx, j, i, STAGE_ROTATING);
-        caddy_put_proxy(ctx, j, i, STAGE_BACKUPS);
+    if (plan->routes[i].upstream->n_backups > 0) {
+        caddy_begin_failover(plan, j, i, STAGE_ROTATING);
+        caddy_put_proxy(plan, j, i, STAGE_BACKUPS);
         caddy_end_failover(j);
     } else {
-        caddy_put_proxy(ctx, j, i, STAGE_ROTATING);
+        caddy_put_proxy(plan, j, i, STAGE_ROTATING);
     }
     if (is_weighted) {
         caddy_end_failover(j);
     }
 }
 
-static void caddy_put_handlers(struct rendering *ctx, struct json *j, unsigned i)
+static void caddy_put_handlers(struct gateway_plan *plan, struct json *j, unsigned i)
 {
-    if (ctx->denied[i]) {
+    if (format_denies(plan, i)) {
         json_emit(j, "{handler:'static_response',status_code:403}");
         return;
     }
-    if (format_authenticates(ctx, i)) {
-        caddy_put_forward_auth(ctx, j, i);
+    if (format_authenticates(plan, i)) {
+        caddy_put_forward_auth(plan, j, i);
     }
-    if (route_moves(ctx->routes[i])) {
-        caddy_put_rewrite(ctx, j, ctx->routes[i]);
+    if (route_moves(plan->routes[i].route)) {
+        caddy_put_rewrite(plan, j, plan->routes[i].route);
     }
-    caddy_put_proxies(ctx, j, i);
+    caddy_put_proxies(plan, j, i);
 }
 
-void caddy_render(struct rendering *ctx, struct buf *out)
+void caddy_render(struct gateway_plan *plan, struct buf *out)
 {
     struct json j = json_to(out);
-    json_emit(&j, "{listen:[?]", J(ctx->listen));
-    if (!caddy_serves_https(ctx)) { /* gRPC without TLS needs h2c */
+    json_emit(&j, "{listen:[?]", J(plan->options.listen));
+    if (!caddy_serves_https(plan)) { /* gRPC without TLS needs h2c */
         json_emit(&j, "automatic_https:{disable:true},protocols:['h1','h2','h2c']");
     }
     /* The first route rejects dot segments, which a service could follow to an unpublished path. */
@@ -332,19 +334,20 @@ void caddy_render(struct rendering *ctx, struct buf *out)
               "handle:[{handler:'static_response',status_code:400}],terminal:true}",
               J("(?i)^[^?]*(?:/|%2f|\\\\|%5c)(?:\\.|%2e){1,2}(?:/|%2f|\\\\|%5c|;|\\?|$)"
                 "|^[^?]*/;[^?]*/"));
-    caddy_put_header_routes(ctx, &j);
-    for (unsigned i = 0; i < ctx->n; i++) {
+    caddy_put_header_routes(plan, &j);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
         json_emit(&j, "{match:[");
-        caddy_put_matchers(ctx, &j, i, false);
-        if (caddy_serves_https(ctx) && reg_list_count(ctx->routes[i]->hosts) > 0) {
-            caddy_put_matchers(ctx, &j, i, true);
+        caddy_put_matchers(plan, &j, i, false);
+        if (caddy_serves_https(plan) && reg_list_count(plan->routes[i].route->hosts) > 0) {
+            caddy_put_matchers(plan, &j, i, true);
         }
         json_emit(&j, "],handle:[");
-        caddy_put_handlers(ctx, &j, i);
+        caddy_put_handlers(plan, &j, i);
         json_emit(&j, "],terminal:true}");
-        format_report_auth(ctx, i);
-        format_lossy_if(ctx, reg_list_count(ctx->routes[i]->scopes) > 0 && !format_protects(ctx, i),
-                        "scopes");
+        format_report_auth(plan, i);
+        format_lossy_if(
+            plan, reg_list_count(plan->routes[i].route->scopes) > 0 && !format_protects(plan, i),
+            LOSSY_SCOPES);
     }
     json_emit(&j, "{handle:[{handler:'static_response',status_code:404}]}]}");
 }

@@ -5,47 +5,49 @@
 
 #include "base/hash.h"
 
-void format_report_auth(struct rendering *ctx, unsigned i)
+void format_report_auth(struct gateway_plan *plan, unsigned i)
 {
-    const struct reg_route *route = ctx->routes[i];
-    if (ctx->denied[i] && ctx->auth.len > 0 && reg_list_count(route->scopes) > 0) {
-        return; /* there is a mechanism, and route_render() has reported the reason */
+    const struct reg_route *route = plan->routes[i].route;
+    if (format_denies(plan, i) && plan->options.auth_by.len > 0 &&
+        reg_list_count(route->scopes) > 0) {
+        return; /* there is a mechanism, and the plan has reported the reason */
     }
-    format_lossy_if(ctx, route->auth != ROUTE_AUTH_NONE && !format_authenticates(ctx, i), "auth");
+    format_lossy_if(plan, route->auth != ROUTE_AUTH_NONE && !format_authenticates(plan, i),
+                    LOSSY_AUTH);
 }
 
-void format_report_srv(struct rendering *ctx, const struct route_upstream *u)
+void format_report_srv(struct gateway_plan *plan, const struct planned_upstream *u)
 {
-    route_zone_report_dns(ctx, u);
-    format_lossy_if(ctx, !route_is_in_dns(u), "name");
-    format_lossy_if(ctx, u->selects, "subset");
+    route_zone_report_dns(plan, u);
+    format_lossy_if(plan, !route_is_in_dns(u), LOSSY_NAME);
+    format_lossy_if(plan, u->selects, LOSSY_SUBSET);
 }
 
-void format_report_balancer(struct rendering *ctx,
-                            const struct route_upstream *u,
+void format_report_balancer(struct gateway_plan *plan,
+                            const struct planned_upstream *u,
                             const char *member,
                             const char *round_robin)
 {
     struct rj_value chosen;
-    format_lossy_if(ctx,
+    format_lossy_if(plan,
                     u->is_split && rj_member(u->settings->upstream.raw, member, &chosen) &&
                         !slice_is(slice_trim(chosen.raw, "\""), round_robin),
-                    "split");
+                    LOSSY_SPLIT);
 }
 
-struct buf *format_route_id(const struct rendering *ctx, unsigned i)
+struct buf *format_route_id(const struct gateway_plan *plan, unsigned i)
 {
-    struct buf *b = format_scratch(ctx);
-    buf_add_slice(b, ctx->to[i]->name);
+    struct buf *b = format_scratch(plan);
+    buf_add_slice(b, plan->routes[i].upstream->name);
     buf_add_char(b, '.');
-    buf_add_slice(b, ctx->names[i]);
+    buf_add_slice(b, plan->routes[i].name);
     format_shorten(b, 64);
     return b;
 }
 
-struct buf *format_upstream_id(const struct rendering *ctx, const struct route_upstream *u)
+struct buf *format_upstream_id(const struct gateway_plan *plan, const struct planned_upstream *u)
 {
-    struct buf *b = format_scratch(ctx);
+    struct buf *b = format_scratch(plan);
     buf_add_slice(b, u->name);
     if (u->variant != 0) {
         buf_printf(b, ".v%016llx", (unsigned long long)u->variant);
@@ -53,11 +55,11 @@ struct buf *format_upstream_id(const struct rendering *ctx, const struct route_u
     return b;
 }
 
-struct buf *format_replacement(const struct rendering *ctx,
+struct buf *format_replacement(const struct gateway_plan *plan,
                                const struct reg_route *route,
                                const char *capture)
 {
-    struct buf *b = format_scratch(ctx);
+    struct buf *b = format_scratch(plan);
     route_add_target(b, route);
     buf_add_str(b, route_moves_to_one(route) ? "" : capture);
     return b;
@@ -88,7 +90,7 @@ void format_add_address(struct buf *b, const struct route_backend *backend)
     buf_add_u64(b, (uint64_t)backend->port);
 }
 
-void format_add_domain(struct buf *b, const struct route_upstream *u)
+void format_add_domain(struct buf *b, const struct planned_upstream *u)
 {
     buf_add_str(b, "service");
     if (u->port.len > 0) {
@@ -99,7 +101,7 @@ void format_add_domain(struct buf *b, const struct route_upstream *u)
     buf_add_str(b, ".consul");
 }
 
-void format_add_srv_labels(struct buf *b, const struct route_upstream *u)
+void format_add_srv_labels(struct buf *b, const struct planned_upstream *u)
 {
     buf_add_char(b, '_');
     route_name(b, u->service);
@@ -183,7 +185,7 @@ bool format_has_double_slash(const struct reg_route *route)
     return route->path.len > 0 && memmem(route->path.p, route->path.len, "//", 2) != NULL;
 }
 
-bool format_has_equal_weights(const struct route_upstream *u)
+bool format_has_equal_weights(const struct planned_upstream *u)
 {
     for (unsigned i = 1; i < u->n_backends; i++) {
         if (u->backends[i].weight != u->backends[0].weight) {
@@ -215,35 +217,35 @@ struct rj_value format_pinned_plugins(const struct reg_route *route,
     return found;
 }
 
-struct rj_value format_policy_plugins(const struct rendering *ctx, unsigned i)
+struct rj_value format_policy_plugins(const struct gateway_plan *plan, unsigned i)
 {
-    const struct rj_value plugins = ctx->settings[i]->plugins;
+    const struct rj_value plugins = plan->routes[i].settings->plugins;
     return plugins.type == RJ_OBJECT ? plugins : (struct rj_value){RJ_OBJECT, SLICE_LIT("{}")};
 }
 
-void format_put_plugin_config(const struct rendering *ctx,
+void format_put_plugin_config(const struct gateway_plan *plan,
                               struct json *j,
                               unsigned i,
                               const char *name,
-                              void (*generate)(const struct rendering *ctx,
+                              void (*generate)(const struct gateway_plan *plan,
                                                struct json *j,
                                                const struct reg_route *route))
 {
     struct rj_value overrides;
-    if (rj_member(ctx->settings[i]->plugins.raw, name, &overrides)) {
-        struct json generated = json_to(api_buf(ctx->r));
-        generate(ctx, &generated, ctx->routes[i]);
+    if (rj_member(plan->routes[i].settings->plugins.raw, name, &overrides)) {
+        struct json generated = json_to(gateway_plan_buf(plan));
+        generate(plan, &generated, plan->routes[i].route);
         route_settings_put_merged(j, buf_slice(generated.b), overrides.raw);
     } else {
-        generate(ctx, j, ctx->routes[i]);
+        generate(plan, j, plan->routes[i].route);
     }
 }
 
-void format_put_layout(const struct rendering *ctx, struct json *j)
+void format_put_layout(const struct gateway_plan *plan, struct json *j)
 {
     json_emit(j, "layout:'admin'");
-    if (ctx->access.denial != NULL) {
-        json_emit(j, "partial:{reason:?,fingerprint:?}", J(ctx->access.denial),
-                  J((uint32_t)hash64_mix(ctx->access.fingerprint)));
+    if (plan->access.denial != NULL) {
+        json_emit(j, "partial:{reason:?,fingerprint:?}", J(plan->access.denial),
+                  J((uint32_t)hash64_mix(plan->access.fingerprint)));
     }
 }

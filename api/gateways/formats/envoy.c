@@ -29,7 +29,7 @@ static void envoy_put_listen_address(struct json *j, struct slice listen)
 }
 
 /* ?auth_by= names a cluster of the bootstrap file. The host of the URI is not used. */
-static void envoy_put_auth_filters(const struct rendering *ctx, struct json *j)
+static void envoy_put_auth_filters(const struct gateway_plan *plan, struct json *j)
 {
     json_emit(j, "{name:?,typed_config:{@type:?}}", J(ENVOY_SCOPES_FILTER),
               J(ENVOY_TYPE("extensions.filters.http.header_mutation.v3.HeaderMutation")));
@@ -39,12 +39,16 @@ static void envoy_put_auth_filters(const struct rendering *ctx, struct json *j)
               "authorization_response:{allowed_upstream_headers:{patterns:["
               "{exact:?,ignore_case:true}]}}},"
               "allowed_headers:{patterns:[{safe_regex:{regex:'.*'}}]}}}",
-              J(ctx->auth), J(ENVOY_TYPE("extensions.filters.http.ext_authz.v3.ExtAuthz")),
-              J(ctx->auth), J(FORMAT_USER_HEADER));
+              J(plan->options.auth_by),
+              J(ENVOY_TYPE("extensions.filters.http.ext_authz.v3.ExtAuthz")),
+              J(plan->options.auth_by), J(FORMAT_USER_HEADER));
 }
 
 /* Writes the filters for the connections of trusted proxies, or for those of other clients. */
-static void envoy_put_filters(struct rendering *ctx, struct json *j, bool has_routes, bool is_proxy)
+static void envoy_put_filters(struct gateway_plan *plan,
+                              struct json *j,
+                              bool has_routes,
+                              bool is_proxy)
 {
     json_emit(j,
               "filters:[{name:'envoy.filters.network.http_connection_manager',"
@@ -55,7 +59,8 @@ static void envoy_put_filters(struct rendering *ctx, struct json *j, bool has_ro
                            "HttpConnectionManager")));
     if (is_proxy) {
         json_emit(j, "xff_num_trusted_hops:1");
-    } else if (ctx->trusted_proxies.len > 0) { /* otherwise Envoy appends to the client's value */
+    } else if (plan->options.trusted_proxies.len >
+               0) { /* otherwise Envoy appends to the client's value */
         json_emit(j,
                   "early_header_mutation_extensions:[{name:'rollcall.forwarded',"
                   "typed_config:{@type:?,mutations:[{remove:'x-forwarded-for'}]}}]",
@@ -71,14 +76,14 @@ static void envoy_put_filters(struct rendering *ctx, struct json *j, bool has_ro
     json_obj_end(j);
     if (has_routes) {
         json_emit(j, "route_config:{");
-        envoy_put_route_table(ctx, j, SLICE_LIT(ENVOY_NAME), false);
+        envoy_put_route_table(plan, j, SLICE_LIT(ENVOY_NAME), false);
     } else {
         json_emit(j, "rds:{route_config_name:?,config_source:", J(ENVOY_NAME));
         envoy_put_config_source(j);
     }
     json_emit(j, "},http_filters:[");
-    if (ctx->auth.len > 0) {
-        envoy_put_auth_filters(ctx, j);
+    if (plan->options.auth_by.len > 0) {
+        envoy_put_auth_filters(plan, j);
     }
     json_emit(j, "{name:'envoy.filters.http.router',typed_config:{@type:?}}]}}]",
               J(ENVOY_TYPE("extensions.filters.http.router.v3.Router")));
@@ -97,34 +102,34 @@ static void envoy_put_range(struct json *j, struct slice range)
     json_emit(j, "{address_prefix:?,prefix_len:?}", J(address), J(bits));
 }
 
-void envoy_put_listener(struct rendering *ctx, struct json *j, bool has_routes)
+void envoy_put_listener(struct gateway_plan *plan, struct json *j, bool has_routes)
 {
-    struct slice proxies = ctx->trusted_proxies;
+    struct slice proxies = plan->options.trusted_proxies;
     struct slice range;
     json_emit(j, "name:?", J(ENVOY_NAME));
-    envoy_put_listen_address(j, ctx->listen);
+    envoy_put_listen_address(j, plan->options.listen);
     json_emit(j, "filter_chains:[{");
-    envoy_put_filters(ctx, j, has_routes, false);
+    envoy_put_filters(plan, j, has_routes, false);
     if (route_proxies_next(&proxies, &range)) {
         json_emit(j, "},{filter_chain_match:{source_prefix_ranges:[");
         do {
             envoy_put_range(j, range);
         } while (route_proxies_next(&proxies, &range));
         json_emit(j, "]}");
-        envoy_put_filters(ctx, j, has_routes, true);
+        envoy_put_filters(plan, j, has_routes, true);
     }
     json_emit(j, "}]");
 }
 
-void envoy_render(struct rendering *ctx, struct buf *out)
+void envoy_render(struct gateway_plan *plan, struct buf *out)
 {
     struct json j = json_to(out);
     json_emit(&j, "{static_resources:{listeners:[{");
-    envoy_put_listener(ctx, &j, true);
+    envoy_put_listener(plan, &j, true);
     json_emit(&j, "}],clusters:[");
-    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
         json_obj(&j);
-        envoy_put_cluster(ctx, &j, &ctx->upstreams[i]);
+        envoy_put_cluster(plan, &j, plan->upstreams[i]);
         json_obj_end(&j);
     }
     json_emit(&j, "]}}");

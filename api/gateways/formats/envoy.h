@@ -21,7 +21,7 @@
 
 /* Returns the name of the cluster of @u, in the scratch buffer. It ends in "@rollcall", so that no
  * service can get a route to a cluster of the bootstrap file. */
-struct buf *envoy_cluster_name(const struct rendering *ctx, const struct route_upstream *u);
+struct buf *envoy_cluster_name(const struct gateway_plan *plan, const struct planned_upstream *u);
 /* Writes a ConfigSource that polls Rollcall. */
 void envoy_put_config_source(struct json *j);
 
@@ -29,7 +29,8 @@ void envoy_put_config_source(struct json *j);
 
 /* Writes the clusters of the current routes, and of the routes that Envoy may still run. Envoy
  * keeps the clusters of the @lost places (route_access.h) unchanged. @lost may be NULL. */
-void envoy_render_cluster_update(struct rendering *ctx,
+void envoy_render_cluster_update(struct api_req *r,
+                                 struct gateway_plan *plan,
                                  uint64_t running,
                                  const bool *lost,
                                  struct buf *out);
@@ -48,16 +49,19 @@ enum envoy_route_step envoy_next_route_step(struct api_req *r,
 /* The next functions write members of the open object. */
 
 /* Without @has_routes, the listener polls for the route table. */
-void envoy_put_listener(struct rendering *ctx, struct json *j, bool has_routes);
+void envoy_put_listener(struct gateway_plan *plan, struct json *j, bool has_routes);
 /* With @waits, Envoy rejects the routes until it has all their clusters. */
-void envoy_put_route_table(struct rendering *ctx, struct json *j, struct slice name, bool waits);
-void envoy_put_cluster(struct rendering *ctx, struct json *j, const struct route_upstream *u);
+void envoy_put_route_table(struct gateway_plan *plan,
+                           struct json *j,
+                           struct slice name,
+                           bool waits);
+void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct planned_upstream *u);
 /* Without @with_names, instances whose address is a host name are omitted. */
-void envoy_put_endpoints(struct json *j, const struct route_upstream *u, bool with_names);
+void envoy_put_endpoints(struct json *j, const struct planned_upstream *u, bool with_names);
 
 /* Writes the member "routes", with the @n routes at the positions @routes. With @checks_hosts,
  * each route matches its own hosts. */
-void envoy_put_routes(struct rendering *ctx,
+void envoy_put_routes(struct gateway_plan *plan,
                       struct json *j,
                       const unsigned *routes,
                       size_t n,

@@ -7,9 +7,9 @@
 
 #include "base/net/ip.h"
 
-struct buf *envoy_cluster_name(const struct rendering *ctx, const struct route_upstream *u)
+struct buf *envoy_cluster_name(const struct gateway_plan *plan, const struct planned_upstream *u)
 {
-    struct buf *name = format_scratch(ctx);
+    struct buf *name = format_scratch(plan);
     buf_add_slice(name, u->name);
     buf_add_slice(name, SLICE_LIT("@rollcall"));
     return name;
@@ -35,7 +35,7 @@ static void envoy_put_lb_endpoints(struct json *j,
     json_arr_end(j);
 }
 
-void envoy_put_endpoints(struct json *j, const struct route_upstream *u, bool with_names)
+void envoy_put_endpoints(struct json *j, const struct planned_upstream *u, bool with_names)
 {
     json_emit(j, "endpoints:[{");
     envoy_put_lb_endpoints(j, u->backends, u->n_backends, with_names);
@@ -46,9 +46,9 @@ void envoy_put_endpoints(struct json *j, const struct route_upstream *u, bool wi
     json_emit(j, "}]");
 }
 
-static void envoy_put_load_assignment(const struct rendering *ctx,
+static void envoy_put_load_assignment(const struct gateway_plan *plan,
                                       struct json *j,
-                                      const struct route_upstream *u)
+                                      const struct planned_upstream *u)
 {
     bool has_names = false;
     for (unsigned i = 0; !has_names && i < u->n_backends + u->n_backups; i++) {
@@ -59,14 +59,16 @@ static void envoy_put_load_assignment(const struct rendering *ctx,
     } else {
         json_emit(j, "type:'STATIC'");
     }
-    json_emit(j, "load_assignment:{cluster_name:?", J(envoy_cluster_name(ctx, u)));
+    json_emit(j, "load_assignment:{cluster_name:?", J(envoy_cluster_name(plan, u)));
     envoy_put_endpoints(j, u, true);
     json_obj_end(j);
 }
 
-static void envoy_put_tls(struct rendering *ctx, struct json *j, const struct route_upstream *u)
+static void envoy_put_tls(struct gateway_plan *plan,
+                          struct json *j,
+                          const struct planned_upstream *u)
 {
-    const struct slice name = route_tls_common_name(ctx, u);
+    const struct slice name = route_tls_common_name(plan, u);
     const bool is_ip = ip_version(name) != 0;
     json_emit(j, "transport_socket:{name:'tls',typed_config:{@type:?",
               J(ENVOY_TYPE("extensions.transport_sockets.tls.v3.UpstreamTlsContext")));
@@ -74,23 +76,24 @@ static void envoy_put_tls(struct rendering *ctx, struct json *j, const struct ro
         json_emit(j, "sni:?", J(name));
     }
     if (!u->verify_none) { /* Envoy verifies nothing by default */
-        json_emit(j,
-                  "common_tls_context:{validation_context:{trusted_ca:{filename:?},"
-                  "match_typed_subject_alt_names:[{san_type:?,matcher:{exact:?}}]}}",
-                  J(ctx->ca_file.len > 0 ? ctx->ca_file : SLICE_LIT(ROUTE_CA_FILE)),
-                  J(is_ip ? "IP_ADDRESS" : "DNS"), J(name));
+        json_emit(
+            j,
+            "common_tls_context:{validation_context:{trusted_ca:{filename:?},"
+            "match_typed_subject_alt_names:[{san_type:?,matcher:{exact:?}}]}}",
+            J(plan->options.ca_file.len > 0 ? plan->options.ca_file : SLICE_LIT(ROUTE_CA_FILE)),
+            J(is_ip ? "IP_ADDRESS" : "DNS"), J(name));
     }
     json_emit(j, "}}");
 }
 
-void envoy_put_cluster(struct rendering *ctx, struct json *j, const struct route_upstream *u)
+void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct planned_upstream *u)
 {
     /* The default thresholds of 1024 would reject requests while others wait for events. */
     json_emit(j,
               "name:?,alt_stat_name:?,connect_timeout:'5s',circuit_breakers:{thresholds:[{"
               "max_connections:1000000,max_pending_requests:1000000,max_requests:1000000,"
               "max_retries:1000}]}",
-              J(envoy_cluster_name(ctx, u)), J(u->name));
+              J(envoy_cluster_name(plan, u)), J(u->name));
     if (u->zoned) {
         /* Envoy uses priority 1 only when endpoints of priority 0 are unhealthy. This ejects an
          * endpoint that cannot be reached, but never one that responds with errors. */
@@ -102,8 +105,8 @@ void envoy_put_cluster(struct rendering *ctx, struct json *j, const struct route
         /* By default, an ejection within a second of another takes effect a second later. */
         json_emit(j, "common_lb_config:{update_merge_window:'0s'}");
     }
-    if (ctx->instances) {
-        envoy_put_load_assignment(ctx, j, u);
+    if (plan->options.is_inline) {
+        envoy_put_load_assignment(plan, j, u);
     } else {
         json_emit(j, "type:'EDS',eds_cluster_config:{eds_config:");
         envoy_put_config_source(j);
@@ -117,6 +120,6 @@ void envoy_put_cluster(struct rendering *ctx, struct json *j, const struct route
               J(ENVOY_TYPE("extensions.upstreams.http.v3.HttpProtocolOptions")),
               J(u->scheme == ROUTE_GRPC ? "http2_protocol_options" : "http_protocol_options"));
     if (u->scheme == ROUTE_HTTPS) {
-        envoy_put_tls(ctx, j, u);
+        envoy_put_tls(plan, j, u);
     }
 }

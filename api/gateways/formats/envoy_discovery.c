@@ -11,6 +11,7 @@
 #include "api/gateways/formats/envoy.h"
 #include "api/gateways/formats/handlers.h"
 #include "api/gateways/reports/gateway_write.h"
+#include "api/gateways/route_render.h"
 #include "api/gateways/split_state.h"
 #include "base/encoding.h"
 #include "base/hash.h"
@@ -143,56 +144,66 @@ static uint64_t discovery_running_index(const struct api_req *r)
     return has_dash ? slice_to_u64_or(slice_digits(version), UINT64_MAX, 0) : 0;
 }
 
-static void discovery_render_clusters(struct rendering *ctx, struct buf *out)
+/* The member `user` of a resource type's format. */
+struct discovery_poll {
+    struct api_req *r;
+    const bool *lost_places;
+};
+
+static void discovery_render_clusters(struct gateway_plan *plan, struct buf *out)
 {
-    const struct route_access *access = ctx->user;
-    envoy_render_cluster_update(ctx, discovery_running_index(ctx->r), access->lost_places, out);
+    const struct discovery_poll *poll = plan->format->user;
+    envoy_render_cluster_update(poll->r, plan, discovery_running_index(poll->r), poll->lost_places,
+                                out);
 }
 
-static void discovery_render_endpoints(struct rendering *ctx, struct buf *out)
+static void discovery_render_endpoints(struct gateway_plan *plan, struct buf *out)
 {
     struct json j = json_to(out);
+    const struct discovery_poll *poll = plan->format->user;
     struct slice name;
-    const bool wants_all = !api_param(ctx->r, RESOURCE_PARAM, &name);
-    const struct resource_names resources = resource_names_of(ctx->r);
-    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
-        const struct route_upstream *u = &ctx->upstreams[i];
-        if (wants_all || resource_names_find(ctx->r, &resources, u->name, &name)) {
+    const bool wants_all = !api_param(poll->r, RESOURCE_PARAM, &name);
+    const struct resource_names resources = resource_names_of(poll->r);
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
+        const struct planned_upstream *u = plan->upstreams[i];
+        if (wants_all || resource_names_find(poll->r, &resources, u->name, &name)) {
             json_emit(&j, "{@type:?,cluster_name:?", J(ENVOY_ENDPOINTS),
-                      wants_all ? J(envoy_cluster_name(ctx, u)) : J(name));
+                      wants_all ? J(envoy_cluster_name(plan, u)) : J(name));
             envoy_put_endpoints(&j, u, false);
             json_obj_end(&j);
         }
     }
 }
 
-static void discovery_render_listener(struct rendering *ctx, struct buf *out)
+static void discovery_render_listener(struct gateway_plan *plan, struct buf *out)
 {
     struct json j = json_to(out);
     json_emit(&j, "{@type:?", J(ENVOY_LISTENER));
-    envoy_put_listener(ctx, &j, false);
+    envoy_put_listener(plan, &j, false);
     json_obj_end(&j);
 }
 
-static void discovery_put_routes(struct rendering *ctx, bool waits, struct buf *out)
+static void discovery_put_routes(struct gateway_plan *plan, bool waits, struct buf *out)
 {
     struct json j = json_to(out);
+    const struct discovery_poll *poll = plan->format->user;
     struct slice name = SLICE_LIT(ENVOY_NAME);
-    (void)api_param(ctx->r, RESOURCE_PARAM, &name);
+    (void)api_param(poll->r, RESOURCE_PARAM, &name);
     json_emit(&j, "{@type:?", J(ENVOY_ROUTE_TABLE));
-    envoy_put_route_table(ctx, &j, name, waits);
+    envoy_put_route_table(plan, &j, name, waits);
     json_obj_end(&j);
 }
 
 /* A starting Envoy loads its clusters first. */
-static void discovery_render_routes(struct rendering *ctx, struct buf *out)
+static void discovery_render_routes(struct gateway_plan *plan, struct buf *out)
 {
-    discovery_put_routes(ctx, discovery_running_index(ctx->r) > 0, out);
+    const struct discovery_poll *poll = plan->format->user;
+    discovery_put_routes(plan, discovery_running_index(poll->r) > 0, out);
 }
 
-static void discovery_render_overdue_routes(struct rendering *ctx, struct buf *out)
+static void discovery_render_overdue_routes(struct gateway_plan *plan, struct buf *out)
 {
-    discovery_put_routes(ctx, false, out);
+    discovery_put_routes(plan, false, out);
 }
 
 /* The name of each format is its path. It renders the elements of the array "resources". */
@@ -390,7 +401,8 @@ static void discovery_render(struct api_req *r, struct buf *out)
                                            : ENVOY_UPDATE;
     format.render = step == ENVOY_FORCE ? discovery_render_overdue_routes : format.render;
     format.checks_scopes = discovery_lacks_scopes_filter(r, type) ? format_checks_no_scopes : NULL;
-    format.user = &access;
+    struct discovery_poll poll = {r, access.lost_places};
+    format.user = &poll;
     json_emit(&j, "{version_info:?,type_url:?,resources:[", J(version), J(type->type_url));
     if (step != ENVOY_START_WAIT) {
         route_render(r, &format, route_table(r), out);
@@ -458,7 +470,8 @@ void routes_envoy(struct api_req *r)
                         API_PARAMS_MAX);
         return;
     }
-    const char *error = route_render_fault(r);
+    struct render_options options;
+    const char *error = render_options_parse(r, &type->format, &options);
     if (error == NULL && !route_query_parse(r, &res, &query)) {
         error = res.error;
     }

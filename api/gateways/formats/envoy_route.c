@@ -21,15 +21,15 @@ static void envoy_put_regex(struct json *j, const char *key, struct buf *regex)
     }
 }
 
-static void envoy_put_match(const struct rendering *ctx,
+static void envoy_put_match(const struct gateway_plan *plan,
                             struct json *j,
                             const struct reg_route *route,
                             bool checks_hosts)
 {
     if (route_encoded_needs_regex(route)) {
         json_emit(j, "match:{");
-        route_encoded_regex(format_scratch(ctx), route, NULL);
-        envoy_put_regex(j, "safe_regex", ctx->scratch);
+        route_encoded_regex(format_scratch(plan), route, NULL);
+        envoy_put_regex(j, "safe_regex", plan->scratch);
         /* Envoy checks headers first, so the prefix avoids most runs of the expression. */
         json_emit(j, "headers:[{name:':path',string_match:{prefix:?}}",
                   J(route_encoded_front(route)));
@@ -38,17 +38,17 @@ static void envoy_put_match(const struct rendering *ctx,
                   J(route->path));
     }
     if (route->methods != 0) {
-        format_add_methods(format_scratch(ctx), route->methods, "|");
+        format_add_methods(format_scratch(plan), route->methods, "|");
         json_emit(j, "{name:':method',string_match:{");
         if ((route->methods & (route->methods - 1)) == 0) { /* one method */
-            json_emit(j, "exact:?", J(ctx->scratch));
+            json_emit(j, "exact:?", J(plan->scratch));
         } else {
-            envoy_put_regex(j, "safe_regex", ctx->scratch);
+            envoy_put_regex(j, "safe_regex", plan->scratch);
         }
         json_emit(j, "}}");
     }
     if (checks_hosts && reg_list_count(route->hosts) > 0) {
-        struct buf *regex = format_scratch(ctx);
+        struct buf *regex = format_scratch(plan);
         buf_add_str(regex, "(?i)(");
         format_add_hosts_regex(regex, route->hosts, "[^:]+", "|");
         buf_add_str(regex, ")(:[0-9]*)?");
@@ -60,11 +60,11 @@ static void envoy_put_match(const struct rendering *ctx,
 }
 
 /* A path that was matched as plain text can also be replaced as plain text. */
-static void envoy_put_rewrite(const struct rendering *ctx,
+static void envoy_put_rewrite(const struct gateway_plan *plan,
                               struct json *j,
                               const struct reg_route *route)
 {
-    struct buf *b = format_scratch(ctx);
+    struct buf *b = format_scratch(plan);
     if (!route_encoded_needs_regex(route) && route->strip.len < route->path.len) {
         buf_add_slice(b, route->rewrite);
         buf_add_slice(b, slice_from(route->path, route->strip.len));
@@ -74,21 +74,22 @@ static void envoy_put_rewrite(const struct rendering *ctx,
     json_emit(j, "regex_rewrite:{");
     route_encoded_regex(b, route, "");
     envoy_put_regex(j, "pattern", b);
-    json_emit(j, "substitution:?}", J(format_replacement(ctx, route, "\\1")));
+    json_emit(j, "substitution:?}", J(format_replacement(plan, route, "\\1")));
 }
 
-static void envoy_put_action(const struct rendering *ctx, struct json *j, unsigned i)
+static void envoy_put_action(const struct gateway_plan *plan, struct json *j, unsigned i)
 {
-    const struct reg_route *route = ctx->routes[i];
+    const struct reg_route *route = plan->routes[i].route;
     /* The default timeout would end any response after 15 seconds. */
-    json_emit(j, "route:{cluster:?,timeout:'0s'", J(envoy_cluster_name(ctx, ctx->to[i])));
+    json_emit(j, "route:{cluster:?,timeout:'0s'",
+              J(envoy_cluster_name(plan, plan->routes[i].upstream)));
     if (route->timeout_ms != 0) {
-        buf_printf(format_scratch(ctx), "%u.%03us", route->timeout_ms / 1000,
+        buf_printf(format_scratch(plan), "%u.%03us", route->timeout_ms / 1000,
                    route->timeout_ms % 1000);
-        json_emit(j, "idle_timeout:?", J(ctx->scratch));
+        json_emit(j, "idle_timeout:?", J(plan->scratch));
     }
     if (route_moves(route)) {
-        envoy_put_rewrite(ctx, j, route);
+        envoy_put_rewrite(plan, j, route);
     }
     if (route->websocket) {
         json_emit(j, "upgrade_configs:[{upgrade_type:'websocket'}]");
@@ -97,14 +98,14 @@ static void envoy_put_action(const struct rendering *ctx, struct json *j, unsign
 }
 
 /* The filter of ?auth_by= applies to every route that does not disable it. */
-static void envoy_disable_auth(const struct rendering *ctx, struct json *j)
+static void envoy_disable_auth(const struct gateway_plan *plan, struct json *j)
 {
-    json_emit(j, "typed_per_filter_config:{?:{@type:?,disabled:true}}", J(ctx->auth),
+    json_emit(j, "typed_per_filter_config:{?:{@type:?,disabled:true}}", J(plan->options.auth_by),
               J(ENVOY_TYPE("config.route.v3.FilterConfig")));
 }
 
 /* A route's own request_headers_to_add would apply only after the authentication. */
-static void envoy_put_scopes(const struct rendering *ctx,
+static void envoy_put_scopes(const struct gateway_plan *plan,
                              struct json *j,
                              const struct reg_route *route)
 {
@@ -113,10 +114,10 @@ static void envoy_put_scopes(const struct rendering *ctx,
               "header:{key:?,value:?},append_action:'OVERWRITE_IF_EXISTS_OR_ADD'}}]}}}",
               J(ENVOY_SCOPES_FILTER),
               J(ENVOY_TYPE("extensions.filters.http.header_mutation.v3.HeaderMutationPerRoute")),
-              J(FORMAT_SCOPES_HEADER), J(reserved_headers_scopes(ctx, route)));
+              J(FORMAT_SCOPES_HEADER), J(reserved_headers_scopes(plan, route)));
 }
 
-void envoy_put_routes(struct rendering *ctx,
+void envoy_put_routes(struct gateway_plan *plan,
                       struct json *j,
                       const unsigned *routes,
                       size_t n,
@@ -128,30 +129,33 @@ void envoy_put_routes(struct rendering *ctx,
               "routes:[{name:'rollcall',match:{safe_regex:{"
               "regex:'(?i).*((/|%2f|%5c)([.]|%2e)([.]|%2e)?(/|%2f|%5c|;|$)|/;.*/).*'}},"
               "direct_response:{status:400}");
-    if (ctx->auth.len > 0) {
-        envoy_disable_auth(ctx, j);
+    if (plan->options.auth_by.len > 0) {
+        envoy_disable_auth(plan, j);
     }
     json_obj_end(j);
     for (size_t k = 0; k < n; k++) {
         const unsigned i = routes[k];
-        json_emit(j, "{name:?", J(format_route_id(ctx, i)));
-        envoy_put_match(ctx, j, ctx->routes[i], checks_hosts);
-        if (ctx->denied[i]) {
+        json_emit(j, "{name:?", J(format_route_id(plan, i)));
+        envoy_put_match(plan, j, plan->routes[i].route, checks_hosts);
+        if (format_denies(plan, i)) {
             json_emit(j, "direct_response:{status:403}");
         } else {
-            envoy_put_action(ctx, j, i);
+            envoy_put_action(plan, j, i);
         }
-        if (ctx->auth.len > 0 && !format_authenticates(ctx, i)) {
-            envoy_disable_auth(ctx, j);
-        } else if (reserved_headers_has_scopes(ctx, i)) {
-            envoy_put_scopes(ctx, j, ctx->routes[i]);
+        if (plan->options.auth_by.len > 0 && !format_authenticates(plan, i)) {
+            envoy_disable_auth(plan, j);
+        } else if (reserved_headers_has_scopes(plan, i)) {
+            envoy_put_scopes(plan, j, plan->routes[i].route);
         }
         json_obj_end(j);
-        format_lossy_if(ctx, ctx->denied[i] || ctx->routes[i]->auth == ROUTE_AUTH_OPTIONAL, "auth");
+        format_lossy_if(
+            plan, format_denies(plan, i) || plan->routes[i].route->auth == ROUTE_AUTH_OPTIONAL,
+            LOSSY_AUTH);
     }
-    if (ctx->auth.len > 0) { /* otherwise the filter would respond to requests without a route */
+    if (plan->options.auth_by.len >
+        0) { /* otherwise the filter would respond to requests without a route */
         json_emit(j, "{match:{prefix:'/'},direct_response:{status:404}");
-        envoy_disable_auth(ctx, j);
+        envoy_disable_auth(plan, j);
         json_obj_end(j);
     }
     json_arr_end(j);

@@ -28,7 +28,7 @@ struct prefixed_route {
 };
 
 struct virtual_host {
-    struct rendering *ctx;
+    struct gateway_plan *plan;
     bool checks_hosts; /* it is the only virtual host */
     unsigned n;
     unsigned *routes;                /* their positions; a split reuses it for each list */
@@ -98,7 +98,8 @@ static void envoy_find_prefixes(struct virtual_host *host)
     }
     for (unsigned i = 0; i < host->n; i++) {
         const unsigned route = host->routes[i];
-        sorted[i] = (struct prefixed_route){route_encoded_front(host->ctx->routes[route]), route};
+        sorted[i] =
+            (struct prefixed_route){route_encoded_front(host->plan->routes[route].route), route};
     }
     qsort(sorted, host->n, sizeof *sorted, envoy_prefix_order);
     struct prefixed_route *shortened = sorted + host->n;
@@ -125,7 +126,7 @@ static void envoy_put_route_list(const struct virtual_host *host,
     qsort(host->routes, n, sizeof *host->routes, envoy_position_order);
     json_emit(j, "?:{action:{name:'routes',typed_config:{@type:?", J(key),
               J(ENVOY_TYPE("config.route.v3.RouteList")));
-    envoy_put_routes(host->ctx, j, host->routes, n, host->checks_hosts);
+    envoy_put_routes(host->plan, j, host->routes, n, host->checks_hosts);
     json_emit(j, "}}}");
 }
 
@@ -160,8 +161,8 @@ static size_t envoy_visit_prefixes(const struct virtual_host *host, struct json 
 static void envoy_put_virtual_host(struct virtual_host host, struct json *j, struct slice name)
 {
     const bool is_default = slice_is(name, "*");
-    for (unsigned i = 0; i < host.ctx->n; i++) {
-        const struct reg_route *route = host.ctx->routes[i];
+    for (unsigned i = 0; i < host.plan->n_routes; i++) {
+        const struct reg_route *route = host.plan->routes[i].route;
         if (host.checks_hosts ||
             (is_default ? reg_list_count(route->hosts) == 0 : route_takes_host(route, name))) {
             host.routes[host.n++] = i;
@@ -194,58 +195,60 @@ static void envoy_put_virtual_host(struct virtual_host host, struct json *j, str
         envoy_put_route_list(&host, j, SLICE_LIT("on_no_match"), NULL, 0);
         json_obj_end(j);
     } else {
-        envoy_put_routes(host.ctx, j, host.routes, host.n, host.checks_hosts);
+        envoy_put_routes(host.plan, j, host.routes, host.n, host.checks_hosts);
     }
     json_obj_end(j);
     free(host.prefixed);
 }
 
-static bool envoy_has_too_many_hosts(const struct rendering *ctx, size_t n_hosts)
+static bool envoy_has_too_many_hosts(const struct gateway_plan *plan, size_t n_hosts)
 {
     size_t total = 0;
-    for (unsigned i = 0; i < ctx->n; i++) {
-        const size_t n = reg_list_count(ctx->routes[i]->hosts);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        const size_t n = reg_list_count(plan->routes[i].route->hosts);
         total += n == 0 ? n_hosts : n;
     }
-    return n_hosts > 1 && (total > HOST_ROUTES_MAX || n_hosts * ctx->n > HOST_COMPARISONS_MAX);
+    return n_hosts > 1 &&
+           (total > HOST_ROUTES_MAX || n_hosts * plan->n_routes > HOST_COMPARISONS_MAX);
 }
 
 /* Envoy does not validate the clusters of a split list. This virtual host names them in a plain
  * route, which matches only a request without a method. */
-static void envoy_put_cluster_references(struct rendering *ctx, struct json *j)
+static void envoy_put_cluster_references(struct gateway_plan *plan, struct json *j)
 {
     json_emit(j,
               "{name:'clusters@rollcall',domains:['clusters@rollcall'],routes:[{match:{path:'',"
               "headers:[{name:':method',present_match:true,invert_match:true}]},"
               "route:{weighted_clusters:{clusters:[");
-    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
-        json_emit(j, "{name:?,weight:1}", J(envoy_cluster_name(ctx, &ctx->upstreams[i])));
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
+        json_emit(j, "{name:?,weight:1}", J(envoy_cluster_name(plan, plan->upstreams[i])));
     }
     json_emit(j, "]}}}]}");
 }
 
-void envoy_put_route_table(struct rendering *ctx, struct json *j, struct slice name, bool waits)
+void envoy_put_route_table(struct gateway_plan *plan, struct json *j, struct slice name, bool waits)
 {
-    struct buf *hosts = api_buf(ctx->r);
+    struct buf *hosts = gateway_plan_buf(plan);
     buf_add(hosts, &SLICE_LIT("*"), sizeof(struct slice));
-    for (unsigned i = 0; i < ctx->n; i++) {
-        format_collect_hosts(hosts, ctx->routes[i]->hosts);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        format_collect_hosts(hosts, plan->routes[i].route->hosts);
     }
     const size_t n = format_sort_hosts(hosts);
     const struct slice *names = (const struct slice *)(const void *)hosts->p;
-    const struct virtual_host host = {ctx, envoy_has_too_many_hosts(ctx, n),
-                                      .routes = api_alloc(ctx->r, (ctx->n + 1) * sizeof(unsigned))};
+    const struct virtual_host host = {
+        plan, envoy_has_too_many_hosts(plan, n),
+        .routes = gateway_plan_alloc(plan, (plan->n_routes + 1) * sizeof(unsigned))};
     /* Any listener removes these headers from a client's request before its filters run. */
     json_emit(j, "name:?,ignore_port_in_host_matching:true,internal_only_headers:[", J(name));
-    for (const char *const *header = reserved_headers_to_remove(ctx); *header != NULL; header++) {
+    for (const char *const *header = reserved_headers_to_remove(plan); *header != NULL; header++) {
         json_emit(j, "?", J(*header));
     }
     json_emit(j, "],virtual_hosts:[");
     for (size_t i = 0; i < (host.checks_hosts ? 1 : n) && j->b->len < TABLE_SIZE_MAX; i++) {
         envoy_put_virtual_host(host, j, host.checks_hosts ? SLICE_LIT("*") : names[i]);
     }
-    if (waits && ctx->n > SHORT_LIST_MAX) {
-        envoy_put_cluster_references(ctx, j);
+    if (waits && plan->n_routes > SHORT_LIST_MAX) {
+        envoy_put_cluster_references(plan, j);
     }
     json_arr_end(j);
     json_put_optional_bool(j, "validate_clusters", waits);

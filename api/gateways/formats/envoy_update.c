@@ -108,7 +108,7 @@ struct cluster_list {
 
 /* Adds a placeholder for each of the @lost places of @table. @lost may be NULL. */
 static void cluster_list_add_lost(struct cluster_list *list,
-                                  struct rendering *ctx,
+                                  struct gateway_plan *plan,
                                   const struct route_table *table,
                                   const bool *lost)
 {
@@ -116,61 +116,72 @@ static void cluster_list_add_lost(struct cluster_list *list,
         if (!lost[table->places[i]]) {
             continue;
         }
-        const struct route_upstream u = {.name = route_upstream_name(ctx->r, table, i)};
+        struct buf *name = gateway_plan_buf(plan);
+        route_upstream_name(name, &table->routes[i], table->place_variants[i]);
+        const struct planned_upstream u = {.name = buf_slice(name)};
         if (hash_map_put(&list->names, hash64(HASH64_INIT, u.name), true)) {
             json_emit(&list->json,
                       "{@type:?,name:?,cluster_type:{name:'rollcall.permission_lost'}}",
-                      J(ENVOY_CLUSTER), J(envoy_cluster_name(ctx, &u)));
+                      J(ENVOY_CLUSTER), J(envoy_cluster_name(plan, &u)));
         }
     }
 }
 
-static void cluster_list_add(struct cluster_list *list, struct rendering *ctx, bool is_current)
+static void cluster_list_add(struct cluster_list *list, struct gateway_plan *plan, bool is_current)
 {
-    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
-        const struct route_upstream *u = &ctx->upstreams[i];
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
+        const struct planned_upstream *u = plan->upstreams[i];
         const uint64_t hash = hash64(HASH64_INIT, u->name);
         const uint64_t *is_lost = hash_map_find(&list->names, hash);
         if (is_lost == NULL ? is_current || u->n_backends > 0 : is_current && !*is_lost) {
             (void)hash_map_put(&list->names, hash, false); /* a failure is checked at the end */
             json_emit(&list->json, "{@type:?", J(ENVOY_CLUSTER));
-            envoy_put_cluster(ctx, &list->json, u);
+            envoy_put_cluster(plan, &list->json, u);
             json_obj_end(&list->json);
         }
     }
 }
 
-static void cluster_list_add_retained(struct rendering *ctx, struct buf *out)
+/* Adds the clusters of the replaced routes in @table, with their current instances. X-Route-Lossy
+ * describes only the current routes. Returns false if memory is exhausted. */
+static bool cluster_list_add_retained(struct cluster_list *list,
+                                      struct api_req *r,
+                                      const struct gateway_plan *current,
+                                      const struct route_table *table)
 {
-    (void)out;
-    cluster_list_add(ctx->user, ctx, false);
-    ctx->lossy->len = 0; /* X-Route-Lossy describes the current routes */
+    static const struct route_format format = {.name = ""};
+    struct render_options options = current->options;
+    struct gateway_plan plan;
+    options.is_inline = true; /* the endpoint service has only the clusters of current routes */
+    const int rc = gateway_plan_build(&plan, r, table, &format, &options);
+    if (rc == 0) {
+        cluster_list_add(list, &plan, false);
+    }
+    gateway_plan_fini(&plan);
+    return rc == 0 && buf_ok(plan.scratch);
 }
 
-void envoy_render_cluster_update(struct rendering *ctx,
+void envoy_render_cluster_update(struct api_req *r,
+                                 struct gateway_plan *plan,
                                  uint64_t running,
                                  const bool *lost,
                                  struct buf *out)
 {
-    struct api_req *r = ctx->r;
     struct cluster_list list = {.json = json_to(out)};
     /* A lost permission can stop the route updates, so the retention does not end meanwhile. */
     const uint64_t recent =
         lost != NULL ? reg_index_at(r->reader, reg_time_of(r->reader, running) - RETENTION_MS)
                      : reg_index_before(r->reader, RETENTION_MS, clock_wall_ns());
     const uint64_t since = running < recent ? running : recent;
-    cluster_list_add_lost(&list, ctx, route_table(r), lost);
-    cluster_list_add(&list, ctx, true);
+    cluster_list_add_lost(&list, plan, route_table(r), lost);
+    cluster_list_add(&list, plan, true);
     if (running > 0 && since < reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))) {
-        /* The endpoint service has only the clusters of current routes. */
-        const struct route_format retained = {"", cluster_list_add_retained, FORMAT_ONLY_INLINE,
-                                              .user = &list};
         const struct route_table *table = replaced_routes_table(r, since);
         if (lost != NULL) {
-            cluster_list_add_lost(&list, ctx, table,
+            cluster_list_add_lost(&list, plan, table,
                                   route_access_check(r, table, true).lost_places);
         }
-        route_render(r, &retained, table, out); /* with the current instances */
+        out->failed = !cluster_list_add_retained(&list, r, plan, table) || out->failed;
         route_table_free(table);
     }
     out->failed = out->failed || list.names.failed;

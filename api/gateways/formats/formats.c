@@ -5,6 +5,8 @@
 #include "api/gateways/formats/handlers.h"
 #include "api/gateways/handlers.h"
 #include "api/gateways/route_doubt.h"
+#include "api/gateways/route_query.h"
+#include "api/gateways/route_render.h"
 #include "api/gateways/route_zone.h"
 #include "api/gateways/split_state.h"
 #include "registry/query/visibility.h"
@@ -84,6 +86,7 @@ bool format_lists_instances(const char *name, const char *endpoints)
 static void format_find_resource(struct api_req *r,
                                  struct api_resource *res,
                                  const struct route_format *format,
+                                 const struct render_options *options,
                                  const struct route_query *query)
 {
     const bool has_policy = format->policy_section != NULL;
@@ -91,10 +94,10 @@ static void format_find_resource(struct api_req *r,
                                         ? split_use_of(r, query)
                                         : (struct split_use){.service = NULL};
     const bool with_instances =
-        query->passing || route_render_is_inline(r, format) || has_policy || splits.service != NULL;
+        query->passing || options->is_inline || has_policy || splits.service != NULL;
     res->content_type = format->content_type;
     route_resource(r, res, with_instances);
-    if (api_flag(r, "zone") ||
+    if (options->has_zone ||
         ((format->flags & FORMAT_REPORTS_ZONE) != 0 && route_zone_is_possible(r))) {
         /* X-Route-Lossy names "zone" only for zone-aware services. */
         handler_watch(res, REG_W_INSTANCES, slice_of(NULL, 0));
@@ -108,7 +111,7 @@ static void format_find_resource(struct api_req *r,
     res->error = has_policy && splits.error == NULL ? route_policy_error(r) : splits.error;
     res->status = res->error != NULL ? 500 : 200;
     res->private_body = !reg_instances_are_all_visible(r->acl);
-    if (splits.service != NULL && !route_render_is_inline(r, format) && !split_sees_all_nodes(r)) {
+    if (splits.service != NULL && !options->is_inline && !split_sees_all_nodes(r)) {
         (void)
             api_find_allowed(/* it sets the status */
                              res,
@@ -120,8 +123,7 @@ static void format_find_resource(struct api_req *r,
         return;
     }
     const struct route_access access = route_access_check(r, table, with_instances);
-    if (!reg_read_cut(r->reader) &&
-        (access.lost_places == NULL || !route_render_is_partial(r, format))) {
+    if (!reg_read_cut(r->reader) && (access.lost_places == NULL || !options->is_partial)) {
         (void)api_find_allowed(res, access.denial); /* it sets the status */
     }
 }
@@ -130,21 +132,21 @@ void routes_render_find(struct api_req *r, struct api_resource *res)
 {
     struct route_query query;
     const struct route_format *format = format_find(r->tail);
-    const char *error = route_render_fault(r);
+    struct render_options options;
+    const char *error = render_options_parse(r, format, &options);
     if (format == NULL) {
         res->status = 404;
         res->error = format_list(r, "Unknown format: use one of ", 0);
     } else if (error != NULL) {
         res->status = 400;
         res->error = error;
-    } else if (api_flag(r, "layout") && (format->flags & FORMAT_ADMIN_LAYOUT) == 0) {
+    } else if (options.has_admin_layout && (format->flags & FORMAT_ADMIN_LAYOUT) == 0) {
         res->status = 400;
         res->error = format_list(r, "?layout is supported only by ", FORMAT_ADMIN_LAYOUT);
-    } else if (route_render_is_inline(r, format) &&
-               !api_find_allowed(res, api_denial_any(r, ACL_NODE))) {
+    } else if (options.is_inline && !api_find_allowed(res, api_denial_any(r, ACL_NODE))) {
         return; /* a token that cannot read nodes would get routes without instances */
     } else if (route_query_parse(r, res, &query)) {
-        format_find_resource(r, res, format, &query);
+        format_find_resource(r, res, format, &options, &query);
     }
 }
 

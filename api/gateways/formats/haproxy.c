@@ -28,11 +28,11 @@ static const char normalization_rules[] =
     "{ var(txn.rollcall_path) -m reg -i '(/|\\\\|%5c)\\.\\.?(/|\\\\|%5c|;|$)' '/;.*/' }\n";
 
 /* The patterns also match "_", which many frameworks treat as "-" in a header name. */
-static void haproxy_add_forwarding_rules(const struct rendering *ctx, struct buf *out)
+static void haproxy_add_forwarding_rules(const struct gateway_plan *plan, struct buf *out)
 {
     struct slice range;
     const char *condition = "";
-    for (struct slice list = ctx->trusted_proxies; route_proxies_next(&list, &range);) {
+    for (struct slice list = plan->options.trusted_proxies; route_proxies_next(&list, &range);) {
         buf_printf(out, "    acl rollcall_trusted src %.*s\n", SLICE_ARGS(range));
         condition = " unless rollcall_trusted";
     }
@@ -50,43 +50,43 @@ static void haproxy_add_forwarding_rules(const struct rendering *ctx, struct buf
 /* Removes the headers that a client must not set. An upgrade to h2c would give it a tunnel to all
  * paths of the service. Without ?trusted_proxies=, the forwarding headers stay unchanged, because
  * an unknown proxy in front may have set them. */
-static void haproxy_add_header_rules(const struct rendering *ctx, struct buf *out)
+static void haproxy_add_header_rules(const struct gateway_plan *plan, struct buf *out)
 {
     buf_printf(out,
                "    http-request del-header '^(x[-_]rollcall[-_]scopes|%s)$' -m reg\n"
                "    http-request del-header upgrade if { req.hdr(upgrade) -i -m sub h2c }\n",
-               ctx->serves_unprotected ? "remote_user" : "remote[-_]user");
-    if (ctx->trusted_proxies.len > 0) {
-        haproxy_add_forwarding_rules(ctx, out);
+               plan->options.serves_unprotected ? "remote_user" : "remote[-_]user");
+    if (plan->options.trusted_proxies.len > 0) {
+        haproxy_add_forwarding_rules(plan, out);
     }
 }
 
-static bool haproxy_has_own_backend(const struct rendering *ctx, unsigned i)
+static bool haproxy_has_own_backend(const struct gateway_plan *plan, unsigned i)
 {
-    const struct reg_route *route = ctx->routes[i];
-    return !ctx->denied[i] &&
-           (route_moves(route) || route->timeout_ms != 0 || format_authenticates(ctx, i));
+    const struct reg_route *route = plan->routes[i].route;
+    return !format_denies(plan, i) &&
+           (route_moves(route) || route->timeout_ms != 0 || format_authenticates(plan, i));
 }
 
-static void haproxy_add_backend_name(const struct rendering *ctx, unsigned i, struct buf *out)
+static void haproxy_add_backend_name(const struct gateway_plan *plan, unsigned i, struct buf *out)
 {
-    if (ctx->denied[i]) {
+    if (format_denies(plan, i)) {
         buf_add_str(out, "rollcall-denied");
         return;
     }
     buf_add_str(out, "rollcall:");
-    buf_add_slice(out, ctx->to[i]->name);
-    if (haproxy_has_own_backend(ctx, i)) {
+    buf_add_slice(out, plan->routes[i].upstream->name);
+    if (haproxy_has_own_backend(plan, i)) {
         buf_add_char(out, ':');
-        buf_add_slice(out, ctx->names[i]);
+        buf_add_slice(out, plan->routes[i].name);
     }
 }
 
-static void haproxy_add_rule(const struct rendering *ctx, unsigned i, struct buf *out)
+static void haproxy_add_rule(const struct gateway_plan *plan, unsigned i, struct buf *out)
 {
-    const struct reg_route *route = ctx->routes[i];
+    const struct reg_route *route = plan->routes[i].route;
     buf_add_str(out, "    use_backend ");
-    haproxy_add_backend_name(ctx, i, out);
+    haproxy_add_backend_name(plan, i, out);
     buf_add_str(out, " if { ");
     buf_add_str(out, format_has_double_slash(route) ? "path" : "var(txn.rollcall_path)");
     if (route->match == ROUTE_EXACT || route->match == ROUTE_PREFIX) {
@@ -97,7 +97,7 @@ static void haproxy_add_rule(const struct rendering *ctx, unsigned i, struct buf
         route_regex(out, route, NULL);
     }
     buf_add_str(out, "' }");
-    buf_add_str(out, ctx->needs_encoded_slash[i] ? " { path -m sub -i '%2f' }" : "");
+    buf_add_str(out, plan->routes[i].needs_encoded_slash ? " { path -m sub -i '%2f' }" : "");
     if (route->methods != 0) {
         buf_add_str(out, " { method ");
         format_add_methods(out, route->methods, " ");
@@ -113,7 +113,7 @@ static void haproxy_add_rule(const struct rendering *ctx, unsigned i, struct buf
 
 /* ---- servers ---- */
 
-static unsigned haproxy_heaviest_weight(const struct route_upstream *u)
+static unsigned haproxy_heaviest_weight(const struct planned_upstream *u)
 {
     unsigned heaviest = 1;
     for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
@@ -124,7 +124,7 @@ static unsigned haproxy_heaviest_weight(const struct route_upstream *u)
 }
 
 /* If a weight exceeds WEIGHT_MAX, all are scaled by the same factor. */
-static void haproxy_add_weight(struct rendering *ctx,
+static void haproxy_add_weight(struct gateway_plan *plan,
                                unsigned weight,
                                unsigned heaviest,
                                struct buf *out)
@@ -133,15 +133,15 @@ static void haproxy_add_weight(struct rendering *ctx,
     if (heaviest > WEIGHT_MAX) {
         scaled = ((uint64_t)weight * WEIGHT_MAX + heaviest / 2) / heaviest;
         scaled = scaled > 0 ? scaled : 1;
-        format_lossy_if(ctx, scaled * heaviest != (uint64_t)weight * WEIGHT_MAX, "weight");
+        format_lossy_if(plan, scaled * heaviest != (uint64_t)weight * WEIGHT_MAX, LOSSY_WEIGHT);
     }
     buf_add_str(out, " weight ");
     buf_add_u64(out, scaled);
 }
 
 /* Ends the line of a server with its protocol. @name is the name in its certificate. */
-static void haproxy_add_protocol(struct rendering *ctx,
-                                 const struct route_upstream *u,
+static void haproxy_add_protocol(struct gateway_plan *plan,
+                                 const struct planned_upstream *u,
                                  struct slice name,
                                  struct buf *out)
 {
@@ -152,7 +152,8 @@ static void haproxy_add_protocol(struct rendering *ctx,
         buf_add_slice(out, name);
         buf_add_str(out, u->verify_none ? ")' verify none" : ")' verify required ca-file ");
         if (!u->verify_none) {
-            buf_add_slice(out, ctx->ca_file.len > 0 ? ctx->ca_file : SLICE_LIT("@system-ca"));
+            buf_add_slice(out, plan->options.ca_file.len > 0 ? plan->options.ca_file
+                                                             : SLICE_LIT("@system-ca"));
         }
     }
     buf_add_char(out, '\n');
@@ -161,7 +162,7 @@ static void haproxy_add_protocol(struct rendering *ctx,
 /* HAProxy uses backups only when all other servers are down, and only a server with a check can be
  * down. A failed connection marks the server down at once. The explicit port makes the check a
  * plain TCP connection, whatever the protocol of the server. */
-static void haproxy_add_zone_role(const struct route_upstream *u, unsigned i, struct buf *out)
+static void haproxy_add_zone_role(const struct planned_upstream *u, unsigned i, struct buf *out)
 {
     if (i >= u->n_backends) {
         buf_add_str(out, " backup");
@@ -171,20 +172,20 @@ static void haproxy_add_zone_role(const struct route_upstream *u, unsigned i, st
     }
 }
 
-static void haproxy_add_servers(struct rendering *ctx,
-                                const struct route_upstream *u,
+static void haproxy_add_servers(struct gateway_plan *plan,
+                                const struct planned_upstream *u,
                                 struct buf *out)
 {
     buf_add_str(out, "    option redispatch 1\n"); /* retry at another server */
-    if (!route_lists(ctx, u)) {
+    if (!gateway_plan_lists(plan, u)) {
         buf_add_str(out, "    server-template i 32 ");
         format_add_srv_labels(out, u);
         buf_add_char(out, '.');
         format_add_domain(out, u);
         buf_add_str(out, " resolvers rollcall init-addr none");
-        haproxy_add_protocol(ctx, u, u->tls_name, out);
-        route_lossy(ctx, "weight"); /* HAProxy divides SRV weights by 256 */
-        format_report_srv(ctx, u);
+        haproxy_add_protocol(plan, u, u->tls_name, out);
+        gateway_plan_report(plan, LOSSY_WEIGHT); /* HAProxy divides SRV weights by 256 */
+        format_report_srv(plan, u);
     }
     if (u->n_backups > 0) {
         buf_add_str(out, "    option allbackups\n");
@@ -198,10 +199,10 @@ static void haproxy_add_servers(struct rendering *ctx,
         route_name(out, backend->node);
         buf_add_char(out, ' ');
         format_add_address(out, backend);
-        haproxy_add_weight(ctx, route_backend_weight(backend), heaviest, out);
+        haproxy_add_weight(plan, route_backend_weight(backend), heaviest, out);
         buf_add_str(out, " init-addr last,libc,none"); /* an unknown name is not an error */
         haproxy_add_zone_role(u, i, out);
-        haproxy_add_protocol(ctx, u, route_tls_name(u, backend), out);
+        haproxy_add_protocol(plan, u, route_tls_name(u, backend), out);
     }
 }
 
@@ -240,13 +241,13 @@ static void haproxy_add_scopes(const struct reg_route *route, struct buf *out)
     }
 }
 
-static void haproxy_add_own_backend(struct rendering *ctx, unsigned i, struct buf *out)
+static void haproxy_add_own_backend(struct gateway_plan *plan, unsigned i, struct buf *out)
 {
-    const struct reg_route *route = ctx->routes[i];
+    const struct reg_route *route = plan->routes[i].route;
     buf_add_str(out, "backend ");
-    haproxy_add_backend_name(ctx, i, out);
-    if (format_authenticates(ctx, i)) { /* the user's defaults section authenticates */
-        buf_printf(out, " from %.*s", SLICE_ARGS(ctx->auth));
+    haproxy_add_backend_name(plan, i, out);
+    if (format_authenticates(plan, i)) { /* the user's defaults section authenticates */
+        buf_printf(out, " from %.*s", SLICE_ARGS(plan->options.auth_by));
     }
     buf_add_str(out, "\n    mode http\n");
     haproxy_add_scopes(route, out);
@@ -257,7 +258,7 @@ static void haproxy_add_own_backend(struct rendering *ctx, unsigned i, struct bu
     if (route_moves(route)) {
         haproxy_add_rewrite(route, out);
     }
-    haproxy_add_servers(ctx, ctx->to[i], out);
+    haproxy_add_servers(plan, plan->routes[i].upstream, out);
 }
 
 static void haproxy_add_error_backend(const char *name, int status, struct buf *out)
@@ -266,29 +267,30 @@ static void haproxy_add_error_backend(const char *name, int status, struct buf *
                status);
 }
 
-void haproxy_render(struct rendering *ctx, struct buf *out)
+void haproxy_render(struct gateway_plan *plan, struct buf *out)
 {
     buf_printf(out, "frontend rollcall-routes\n    mode http\n    bind %.*s\n%s",
-               SLICE_ARGS(ctx->listen), normalization_rules);
-    haproxy_add_header_rules(ctx, out);
-    for (unsigned i = 0; i < ctx->n; i++) {
-        haproxy_add_rule(ctx, i, out);
-        format_report_auth(ctx, i);
+               SLICE_ARGS(plan->options.listen), normalization_rules);
+    haproxy_add_header_rules(plan, out);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        haproxy_add_rule(plan, i, out);
+        format_report_auth(plan, i);
         /* The user's defaults section has to check them. */
-        format_lossy_if(ctx, reg_list_count(ctx->routes[i]->scopes) > 0 && !ctx->denied[i],
-                        "scopes");
+        format_lossy_if(
+            plan, reg_list_count(plan->routes[i].route->scopes) > 0 && !format_denies(plan, i),
+            LOSSY_SCOPES);
     }
     buf_add_str(out, "    default_backend rollcall-none\n");
     haproxy_add_error_backend("rollcall-none", 404, out);
     haproxy_add_error_backend("rollcall-denied", 403, out);
-    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
         buf_printf(out, "backend rollcall:%.*s\n    mode http\n",
-                   SLICE_ARGS(ctx->upstreams[i].name));
-        haproxy_add_servers(ctx, &ctx->upstreams[i], out);
+                   SLICE_ARGS(plan->upstreams[i]->name));
+        haproxy_add_servers(plan, plan->upstreams[i], out);
     }
-    for (unsigned i = 0; i < ctx->n; i++) {
-        if (haproxy_has_own_backend(ctx, i)) {
-            haproxy_add_own_backend(ctx, i, out);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        if (haproxy_has_own_backend(plan, i)) {
+            haproxy_add_own_backend(plan, i, out);
         }
     }
 }

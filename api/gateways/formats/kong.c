@@ -72,43 +72,43 @@ static bool kong_has_plugin(const struct rj_value *pinned, struct slice wanted, 
     return false;
 }
 
-static void kong_put_new_uri(const struct rendering *ctx,
+static void kong_put_new_uri(const struct gateway_plan *plan,
                              struct json *j,
                              const struct reg_route *route)
 {
-    json_emit(j, "{replace:{uri:?}}", J(format_replacement(ctx, route, "$(uri_captures[1])")));
+    json_emit(j, "{replace:{uri:?}}", J(format_replacement(plan, route, "$(uri_captures[1])")));
 }
 
 /* The plugins of a pinned route override the policy's, and those override generated ones. Kong
  * rejects a route that has a plugin twice. */
-static void kong_put_plugins(struct rendering *ctx, struct json *j, unsigned i)
+static void kong_put_plugins(struct gateway_plan *plan, struct json *j, unsigned i)
 {
-    const struct reg_route *route = ctx->routes[i];
-    const struct rj_value policy = format_policy_plugins(ctx, i);
+    const struct reg_route *route = plan->routes[i].route;
+    const struct rj_value policy = format_policy_plugins(plan, i);
     const struct rj_value pinned = format_pinned_plugins(route, "kong", RJ_ARRAY);
-    bool needs_auth = format_authenticates(ctx, i);
+    bool needs_auth = format_authenticates(plan, i);
     struct rj_value value;
     struct slice name;
     if (route_moves(route) &&
         !kong_has_plugin(&pinned, SLICE_LIT("request-transformer"), PLUGINS_MAX)) {
         json_emit(j, "{name:'request-transformer',config:");
-        format_put_plugin_config(ctx, j, i, "request-transformer", kong_put_new_uri);
+        format_put_plugin_config(plan, j, i, "request-transformer", kong_put_new_uri);
         json_obj_end(j);
     }
     for (struct rj_iter it = rj_iter(&policy); rj_next(&it, &name, &value);) {
         const bool is_merged = route_moves(route) && slice_is(name, "request-transformer");
-        needs_auth = needs_auth && !slice_eq(name, ctx->auth);
+        needs_auth = needs_auth && !slice_eq(name, plan->options.auth_by);
         if (!is_merged && !kong_has_plugin(&pinned, name, PLUGINS_MAX)) {
             json_emit(j, "{name:?,config:?}", J(name), J_RAW(value.raw));
         }
     }
-    if (needs_auth && !kong_has_plugin(&pinned, ctx->auth, PLUGINS_MAX)) {
-        json_emit(j, "{name:?}", J(ctx->auth));
+    if (needs_auth && !kong_has_plugin(&pinned, plan->options.auth_by, PLUGINS_MAX)) {
+        json_emit(j, "{name:?}", J(plan->options.auth_by));
     }
     struct rj_iter it = rj_iter(&pinned);
     for (unsigned n = 0; n <= PLUGINS_MAX && kong_next_plugin(&it, &value, &name); n++) {
         if (n == PLUGINS_MAX) {
-            route_lossy(ctx, "plugins");
+            gateway_plan_report(plan, LOSSY_PLUGINS);
         } else if (!kong_has_plugin(&pinned, name, n)) {
             json_raw(j, value.raw);
         }
@@ -118,57 +118,59 @@ static void kong_put_plugins(struct rendering *ctx, struct json *j, unsigned i)
 /* ---- routes ---- */
 
 /* Writes the members that follow the matching rules, and closes the route. */
-static void kong_close_route(struct rendering *ctx, struct json *j, unsigned i)
+static void kong_close_route(struct gateway_plan *plan, struct json *j, unsigned i)
 {
     /* The default of `protocols` depends on Kong's version. These two also match gRPC requests. */
     json_emit(j, "protocols:['http','https'],strip_path:false,preserve_host:true");
-    if (ctx->priorities != NULL) { /* `routes sync` orders its writes and applies -share by tags */
-        struct buf *tag = format_scratch(ctx);
+    if (plan->options
+            .has_admin_layout) { /* `routes sync` orders its writes and applies -share by tags */
+        struct buf *tag = format_scratch(plan);
         buf_add_str(tag, "rollcall_service:");
-        route_service_name(ctx->r, tag, ctx->to[i]->service);
+        route_service_name(tag, plan->routes[i].upstream->service);
         json_emit(j, "tags:[?,?]",
-                  J(format_protects(ctx, i) ? "rollcall_auth:required" : "rollcall_auth:none"),
+                  J(format_protects(plan, i) ? "rollcall_auth:required" : "rollcall_auth:none"),
                   J(tag));
     }
-    format_report_auth(ctx, i);
+    format_report_auth(plan, i);
     json_emit(j, "plugins:[");
-    if (ctx->denied[i]) {
+    if (format_denies(plan, i)) {
         json_emit(j, "{name:'request-termination',config:{status_code:403}}");
     } else {
-        kong_put_plugins(ctx, j, i);
+        kong_put_plugins(plan, j, i);
     }
     json_emit(j, "]}");
 }
 
-static void kong_put_expression_route(struct rendering *ctx,
+static void kong_put_expression_route(struct gateway_plan *plan,
                                       struct json *j,
                                       const struct kong_router *router,
                                       unsigned i)
 {
-    json_emit(j, "{name:?", J(format_route_id(ctx, i)));
+    json_emit(j, "{name:?", J(format_route_id(plan, i)));
     json_emit(j, "expression:?,priority:?",
-              J(kong_expression(ctx, ctx->routes[i], router->excluded[i])),
-              J(ctx->priorities != NULL ? ctx->priorities[i] : (int64_t)(ctx->n - i)));
-    kong_close_route(ctx, j, i);
+              J(kong_expression(plan, plan->routes[i].route, router->excluded[i])),
+              J(plan->options.has_admin_layout ? plan->routes[i].priority
+                                               : (int64_t)(plan->n_routes - i)));
+    kong_close_route(plan, j, i);
 }
 
-static void kong_put_traditional_route(struct rendering *ctx,
+static void kong_put_traditional_route(struct gateway_plan *plan,
                                        struct json *j,
                                        const struct kong_router *router,
                                        unsigned i)
 {
     struct kong_variant variants[KONG_VARIANTS_MAX];
-    const unsigned n = kong_variants(ctx, &router->ranks[i], i, variants);
-    format_lossy_if(ctx, n == 0, "hosts");
+    const unsigned n = kong_variants(plan, &router->ranks[i], i, variants);
+    format_lossy_if(plan, n == 0, LOSSY_HOSTS);
     for (unsigned k = 0; k < n; k++) {
-        struct buf *name = format_route_id(ctx, i);
-        if (ctx->priorities != NULL) {
-            kong_add_variant_suffix(name, ctx, &router->ranks[i], i, variants, k);
+        struct buf *name = format_route_id(plan, i);
+        if (plan->options.has_admin_layout) {
+            kong_add_variant_suffix(name, plan, &router->ranks[i], i, variants, k);
         } else if (k > 0) {
             buf_printf(name, "..%u", k); /* no other name has this suffix */
         }
         json_emit(j, "{name:?", J(name));
-        json_emit(j, "paths:[?]", J(kong_path(ctx, ctx->routes[i], router->excluded[i])));
+        json_emit(j, "paths:[?]", J(kong_path(plan, plan->routes[i].route, router->excluded[i])));
         if (variants[k].methods != 0) {
             json_emit(j, "methods:?", J_METHODS(variants[k].methods));
         }
@@ -176,7 +178,7 @@ static void kong_put_traditional_route(struct rendering *ctx,
             json_emit(j, "hosts:?", J_STRINGS(variants[k].hosts));
         }
         json_emit(j, "regex_priority:?", J(router->ranks[i].priority));
-        kong_close_route(ctx, j, i);
+        kong_close_route(plan, j, i);
     }
 }
 
@@ -194,38 +196,40 @@ static bool kong_is_label(struct slice s)
 }
 
 /* Returns true if Kong finds the instances of @u through DNS. Otherwise they are listed. */
-static bool kong_uses_dns(const struct rendering *ctx, const struct route_upstream *u)
+static bool kong_uses_dns(const struct gateway_plan *plan, const struct planned_upstream *u)
 {
-    return !route_lists(ctx, u) && !((u->zoned || u->selects) && ctx->listed) && !u->falls_back &&
-           kong_is_label(u->service) && kong_is_label(u->subset) && kong_is_label(u->port) &&
+    return !gateway_plan_lists(plan, u) && !((u->zoned || u->selects) && plan->knows_instances) &&
+           !u->falls_back && kong_is_label(u->service) && kong_is_label(u->subset) &&
+           kong_is_label(u->port) &&
            !slice_ieq(u->subset, SLICE_LIT("tcp")); /* "_tcp" selects all instances */
 }
 
 /* The name of an upstream must be a host name, and not an IP address. */
-static struct buf *kong_upstream_name(const struct rendering *ctx, const struct route_upstream *u)
+static struct buf *kong_upstream_name(const struct gateway_plan *plan,
+                                      const struct planned_upstream *u)
 {
-    const struct slice id = buf_slice(format_upstream_id(ctx, u));
+    const struct slice id = buf_slice(format_upstream_id(plan, u));
     if (id.len > UPSTREAM_NAME_MAX || !kong_accepts_host(id) || ip_version(id) != 0) {
         const uint64_t hash = hash64(0, id);
-        buf_printf(format_scratch(ctx), "upstream-%016llx", (unsigned long long)hash);
+        buf_printf(format_scratch(plan), "upstream-%016llx", (unsigned long long)hash);
     }
-    return ctx->scratch;
+    return plan->scratch;
 }
 
 /* Without the label "service", the name has only SRV records. After a failed SRV lookup, Kong would
  * otherwise keep using the A record, with port 80. */
-static struct buf *kong_dns_name(struct rendering *ctx, const struct route_upstream *u)
+static struct buf *kong_dns_name(struct gateway_plan *plan, const struct planned_upstream *u)
 {
-    struct buf *b = format_scratch(ctx);
+    struct buf *b = format_scratch(plan);
     format_add_srv_labels(b, u);
     if (u->port.len > 0) {
         buf_printf(b, ".%.*s.port", SLICE_ARGS(u->port));
     }
     buf_add_str(b, ".consul");
-    route_zone_report_dns(ctx, u);
-    format_lossy_if(ctx, u->selects, "subset");
-    format_lossy_if(ctx, u->settings->upstream.type == RJ_OBJECT, "upstream");
-    format_lossy_if(ctx, !format_has_equal_weights(u), "weight");
+    route_zone_report_dns(plan, u);
+    format_lossy_if(plan, u->selects, LOSSY_SUBSET);
+    format_lossy_if(plan, u->settings->upstream.type == RJ_OBJECT, LOSSY_UPSTREAM);
+    format_lossy_if(plan, !format_has_equal_weights(u), LOSSY_WEIGHT);
     return b;
 }
 
@@ -235,19 +239,19 @@ static bool kong_is_route_timeout(struct slice name)
 }
 
 /* Kong sets timeouts in a service, so the routes to @u with @timeout_ms form one service. */
-static void kong_put_service(struct rendering *ctx,
+static void kong_put_service(struct gateway_plan *plan,
                              struct json *j,
                              const struct kong_router *router,
-                             const struct route_upstream *u,
+                             const struct planned_upstream *u,
                              uint32_t timeout_ms)
 {
-    struct buf *name = format_upstream_id(ctx, u);
+    struct buf *name = format_upstream_id(plan, u);
     if (timeout_ms != 0) {
         buf_printf(name, "..%ums", timeout_ms);
     }
     json_emit(j, "{name:?", J(name));
     json_emit(j, "host:?,port:80,protocol:?",
-              J(kong_uses_dns(ctx, u) ? kong_dns_name(ctx, u) : kong_upstream_name(ctx, u)),
+              J(kong_uses_dns(plan, u) ? kong_dns_name(plan, u) : kong_upstream_name(plan, u)),
               J(route_scheme_names[u->scheme]));
     route_settings_put(j, &u->settings->service, timeout_ms != 0 ? kong_is_route_timeout : NULL);
     if (!route_settings_has(&u->settings->service, "connect_timeout")) {
@@ -258,28 +262,28 @@ static void kong_put_service(struct rendering *ctx,
         json_emit(j, "read_timeout:?,write_timeout:?", J(limited), J(limited));
     }
     json_emit(j, "routes:[");
-    for (unsigned i = u->first; i < ctx->n; i = ctx->next[i]) {
-        if (ctx->routes[i]->timeout_ms != timeout_ms) {
+    for (unsigned i = u->first; i < plan->n_routes; i = plan->routes[i].next) {
+        if (plan->routes[i].route->timeout_ms != timeout_ms) {
             continue;
         }
         if (router->ranks != NULL) {
-            kong_put_traditional_route(ctx, j, router, i);
+            kong_put_traditional_route(plan, j, router, i);
         } else {
-            kong_put_expression_route(ctx, j, router, i);
+            kong_put_expression_route(plan, j, router, i);
         }
     }
     json_emit(j, "]}");
-    format_lossy_if(ctx, u->scheme == ROUTE_HTTPS && !u->verify_none, "verify");
+    format_lossy_if(plan, u->scheme == ROUTE_HTTPS && !u->verify_none, LOSSY_VERIFY);
 }
 
 /* Returns the shortest timeout of the routes to @u that is above @previous, or -1. */
-static int64_t kong_next_timeout(const struct rendering *ctx,
-                                 const struct route_upstream *u,
+static int64_t kong_next_timeout(const struct gateway_plan *plan,
+                                 const struct planned_upstream *u,
                                  int64_t previous)
 {
     int64_t next = -1;
-    for (unsigned i = u->first; i < ctx->n; i = ctx->next[i]) {
-        const int64_t timeout_ms = ctx->routes[i]->timeout_ms;
+    for (unsigned i = u->first; i < plan->n_routes; i = plan->routes[i].next) {
+        const int64_t timeout_ms = plan->routes[i].route->timeout_ms;
         next = timeout_ms > previous && (next < 0 || timeout_ms < next) ? timeout_ms : next;
     }
     return next;
@@ -296,66 +300,69 @@ static int kong_target_order(const void *a, const void *b)
 }
 
 /* Kong accepts a target only once, so instances with the same address and port are merged. */
-static void kong_put_upstream(struct rendering *ctx, struct json *j, const struct route_upstream *u)
+static void kong_put_upstream(struct gateway_plan *plan,
+                              struct json *j,
+                              const struct planned_upstream *u)
 {
-    const struct route_backend **sorted = api_alloc(ctx->r, (u->n_backends + 1) * sizeof(void *));
+    const struct route_backend **sorted =
+        gateway_plan_alloc(plan, (u->n_backends + 1) * sizeof(void *));
     unsigned n = 0;
     for (unsigned i = 0; i < u->n_backends; i++) {
         if (kong_accepts_host(u->backends[i].address)) {
             sorted[n++] = &u->backends[i];
         } else {
-            route_lossy(ctx, "address");
+            gateway_plan_report(plan, LOSSY_ADDRESS);
         }
     }
     qsort(sorted, n, sizeof(void *), kong_target_order);
-    json_emit(j, "{name:?", J(kong_upstream_name(ctx, u)));
+    json_emit(j, "{name:?", J(kong_upstream_name(plan, u)));
     route_settings_put(j, &u->settings->upstream, NULL);
-    format_report_balancer(ctx, u, "algorithm", "round-robin");
+    format_report_balancer(plan, u, "algorithm", "round-robin");
     json_emit(j, "targets:[");
     for (unsigned start = 0, end = 0; start < n; start = end) {
         uint64_t weight = 0;
         for (; end < n && kong_target_order(&sorted[start], &sorted[end]) == 0; end++) {
             weight += sorted[end]->weight > 0 ? (uint64_t)sorted[end]->weight : 0;
         }
-        format_add_address(format_scratch(ctx), sorted[start]);
-        json_emit(j, "{target:?,weight:?}", J(ctx->scratch),
+        format_add_address(format_scratch(plan), sorted[start]);
+        json_emit(j, "{target:?,weight:?}", J(plan->scratch),
                   J(weight > WEIGHT_MAX ? WEIGHT_MAX : weight));
-        format_lossy_if(ctx, weight > WEIGHT_MAX, "weight");
+        format_lossy_if(plan, weight > WEIGHT_MAX, LOSSY_WEIGHT);
     }
     json_emit(j, "]}");
 }
 
-static void kong_render(struct rendering *ctx, struct buf *out, const struct kong_rank *ranks)
+static void kong_render(struct gateway_plan *plan, struct buf *out, const struct kong_rank *ranks)
 {
-    const struct kong_router router = {ranks, kong_excluded_encodings(ctx)};
+    const struct kong_router router = {ranks, kong_excluded_encodings(plan)};
     struct json j = json_to(out);
     json_emit(&j, "{_format_version:'3.0'");
-    if (ctx->priorities != NULL) {
-        format_put_layout(ctx, &j);
+    if (plan->options.has_admin_layout) {
+        format_put_layout(plan, &j);
     }
     json_emit(&j, "services:[");
-    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
-        const struct route_upstream *u = &ctx->upstreams[i];
-        for (int64_t ms = kong_next_timeout(ctx, u, -1); ms >= 0;
-             ms = kong_next_timeout(ctx, u, ms)) {
-            kong_put_service(ctx, &j, &router, u, (uint32_t)ms);
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
+        const struct planned_upstream *u = plan->upstreams[i];
+        for (int64_t ms = kong_next_timeout(plan, u, -1); ms >= 0;
+             ms = kong_next_timeout(plan, u, ms)) {
+            kong_put_service(plan, &j, &router, u, (uint32_t)ms);
         }
     }
     json_emit(&j, "],upstreams:[");
-    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
-        if (!kong_uses_dns(ctx, &ctx->upstreams[i])) {
-            kong_put_upstream(ctx, &j, &ctx->upstreams[i]);
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
+        if (!kong_uses_dns(plan, plan->upstreams[i])) {
+            kong_put_upstream(plan, &j, plan->upstreams[i]);
         }
     }
     json_emit(&j, "]}");
 }
 
-void kong_render_traditional(struct rendering *ctx, struct buf *out)
+void kong_render_traditional(struct gateway_plan *plan, struct buf *out)
 {
-    kong_render(ctx, out, kong_ranks(ctx));
+    kong_render(plan, out, kong_ranks(plan));
 }
 
-void kong_render_expressions(struct rendering *ctx, struct buf *out)
+void kong_render_expressions(struct gateway_plan *plan, struct buf *out)
 {
-    kong_render(ctx, out, NULL);
+    kong_render(plan, out, NULL);
 }

@@ -30,16 +30,16 @@ struct kong_rank {
 };
 
 /* Returns the rank of each route. */
-const struct kong_rank *kong_ranks(struct rendering *ctx);
+const struct kong_rank *kong_ranks(struct gateway_plan *plan);
 /* Fills @variants and returns their number. The first is the route itself. The result is 0 if the
  * route could bypass a protected one, or if Kong accepts none of its hosts. */
-unsigned kong_variants(struct rendering *ctx,
+unsigned kong_variants(struct gateway_plan *plan,
                        const struct kong_rank *rank,
                        unsigned i,
                        struct kong_variant variants[KONG_VARIANTS_MAX]);
 /* Appends the suffix of the name of @variants[@k], for ?layout=admin. */
 void kong_add_variant_suffix(struct buf *b,
-                             const struct rendering *ctx,
+                             const struct gateway_plan *plan,
                              const struct kong_rank *rank,
                              unsigned i,
                              const struct kong_variant *variants,
@@ -52,10 +52,12 @@ bool kong_accepts_host(struct slice host);
 /* Returns for each route the set of characters that it must not match in encoded form. Kong leaves
  * "/admin%2Fx" encoded, but a service can read it as "/admin/x". The open routes of a service
  * therefore exclude the characters that are in the paths of its protected routes. */
-const uint8_t *kong_excluded_encodings(const struct rendering *ctx);
+const uint8_t *kong_excluded_encodings(const struct gateway_plan *plan);
 /* These return the path or the expression of a route, in the scratch buffer. */
-struct buf *kong_path(const struct rendering *ctx, const struct reg_route *route, uint8_t excluded);
-struct buf *kong_expression(const struct rendering *ctx,
+struct buf *kong_path(const struct gateway_plan *plan,
+                      const struct reg_route *route,
+                      uint8_t excluded);
+struct buf *kong_expression(const struct gateway_plan *plan,
                             const struct reg_route *route,
                             uint8_t excluded);
 

@@ -10,41 +10,42 @@ enum { N_ENCODINGS = sizeof encodings / sizeof encodings[0] };
 
 static int kong_service_order(const void *a, const void *b)
 {
-    const struct route_upstream *x = *(const struct route_upstream *const *)a;
-    const struct route_upstream *y = *(const struct route_upstream *const *)b;
+    const struct planned_upstream *x = *(const struct planned_upstream *const *)a;
+    const struct planned_upstream *y = *(const struct planned_upstream *const *)b;
     return slice_cmp(x->service, y->service);
 }
 
 /* Returns the encoded characters that are in the paths of the protected routes to @u. */
-static unsigned kong_protected_chars(const struct rendering *ctx, const struct route_upstream *u)
+static unsigned kong_protected_chars(const struct gateway_plan *plan,
+                                     const struct planned_upstream *u)
 {
     unsigned set = 0;
-    for (unsigned i = u->first; i < ctx->n; i = ctx->next[i]) {
-        const struct slice path = ctx->routes[i]->path;
-        for (unsigned c = 0; c < N_ENCODINGS && format_protects(ctx, i); c++) {
+    for (unsigned i = u->first; i < plan->n_routes; i = plan->routes[i].next) {
+        const struct slice path = plan->routes[i].route->path;
+        for (unsigned c = 0; c < N_ENCODINGS && format_protects(plan, i); c++) {
             set |= memchr(path.p, encoded_chars[c], path.len) != NULL ? 1U << c : 0;
         }
     }
     return set;
 }
 
-const uint8_t *kong_excluded_encodings(const struct rendering *ctx)
+const uint8_t *kong_excluded_encodings(const struct gateway_plan *plan)
 {
-    const unsigned n = ctx->n_upstreams;
-    const struct route_upstream **sorted = api_alloc(ctx->r, (n + 1) * sizeof(void *));
-    uint8_t *excluded = api_alloc(ctx->r, ctx->n + 1);
+    const unsigned n = plan->n_upstreams;
+    const struct planned_upstream **sorted = gateway_plan_alloc(plan, (n + 1) * sizeof(void *));
+    uint8_t *excluded = gateway_plan_alloc(plan, plan->n_routes + 1);
     for (unsigned k = 0; k < n; k++) {
-        sorted[k] = &ctx->upstreams[k];
+        sorted[k] = plan->upstreams[k];
     }
     qsort(sorted, n, sizeof(void *), kong_service_order);
     for (unsigned start = 0, end = 0; start < n; start = end) {
         unsigned set = 0;
         for (; end < n && slice_eq(sorted[start]->service, sorted[end]->service); end++) {
-            set |= kong_protected_chars(ctx, sorted[end]);
+            set |= kong_protected_chars(plan, sorted[end]);
         }
         for (unsigned k = start; k < end; k++) {
-            for (unsigned i = sorted[k]->first; i < ctx->n; i = ctx->next[i]) {
-                excluded[i] = format_protects(ctx, i) ? 0 : (uint8_t)set;
+            for (unsigned i = sorted[k]->first; i < plan->n_routes; i = plan->routes[i].next) {
+                excluded[i] = format_protects(plan, i) ? 0 : (uint8_t)set;
             }
         }
     }
@@ -75,12 +76,12 @@ static void kong_add_other_encodings(struct buf *b, uint8_t excluded)
 
 /* Returns the regular expression of a path, without its "^". Only "." and "[^...]" can match a
  * "%", so these are rewritten to reject the encodings in @excluded. */
-static struct slice kong_path_regex(const struct rendering *ctx,
+static struct slice kong_path_regex(const struct gateway_plan *plan,
                                     const struct reg_route *route,
                                     uint8_t excluded)
 {
-    struct buf *original = format_scratch(ctx);
-    struct buf *b = api_buf(ctx->r);
+    struct buf *original = format_scratch(plan);
+    struct buf *b = gateway_plan_buf(plan);
     route_regex(original, route, route_moves(route) ? "" : NULL);
     const struct slice regex = buf_slice(original);
     if (excluded == 0 && regex.len > 0) {
@@ -103,15 +104,17 @@ static struct slice kong_path_regex(const struct rendering *ctx,
         }
         i += class_len;
     }
-    ctx->scratch->failed = ctx->scratch->failed || !buf_ok(b);
+    plan->scratch->failed = plan->scratch->failed || !buf_ok(b);
     return buf_slice(b);
 }
 
 /* "~" marks a regular expression, and implies "^". Kong rejects "//" anywhere in it. */
-struct buf *kong_path(const struct rendering *ctx, const struct reg_route *route, uint8_t excluded)
+struct buf *kong_path(const struct gateway_plan *plan,
+                      const struct reg_route *route,
+                      uint8_t excluded)
 {
-    const struct slice regex = kong_path_regex(ctx, route, excluded);
-    struct buf *b = format_scratch(ctx);
+    const struct slice regex = kong_path_regex(plan, route, excluded);
+    struct buf *b = format_scratch(plan);
     buf_add_char(b, '~');
     for (size_t i = 0; i < regex.len; i++) {
         if (i > 0 && regex.p[i] == '/' && regex.p[i - 1] == '/') {
@@ -137,15 +140,15 @@ static void kong_add_hosts(struct buf *b, struct reg_list hosts)
     buf_add_str(b, ") && ");
 }
 
-struct buf *kong_expression(const struct rendering *ctx,
+struct buf *kong_expression(const struct gateway_plan *plan,
                             const struct reg_route *route,
                             uint8_t excluded)
 {
     const bool is_literal =
         !route_moves(route) &&
         (route->match == ROUTE_EXACT || (route->match == ROUTE_PREFIX && excluded == 0));
-    const struct slice path = is_literal ? route->path : kong_path_regex(ctx, route, excluded);
-    struct buf *b = format_scratch(ctx);
+    const struct slice path = is_literal ? route->path : kong_path_regex(plan, route, excluded);
+    struct buf *b = format_scratch(plan);
     if (route->methods != 0) {
         buf_add_str(b, "(http.method == \"");
         format_add_methods(b, route->methods, "\" || http.method == \"");

@@ -59,30 +59,30 @@ static bool kong_accepts_route_host(struct slice host)
     return kong_accepts_host(slice_from(host, is_wildcard(host) ? strlen("*.") : 0));
 }
 
-static struct reg_list kong_end_list(struct rendering *ctx, struct reg_list_builder *builder)
+static struct reg_list kong_end_list(struct gateway_plan *plan, struct reg_list_builder *builder)
 {
     const struct reg_list list = reg_list_end(builder);
-    ctx->scratch->failed = ctx->scratch->failed || !buf_ok(builder->b);
+    plan->scratch->failed = plan->scratch->failed || !buf_ok(builder->b);
     return buf_ok(builder->b) ? list : (struct reg_list){{NULL, 0}};
 }
 
 /* Sets the hosts of @rank from an array of format_collect_hosts(). */
-static void kong_set_hosts(struct rendering *ctx, struct kong_rank *rank, struct buf *array)
+static void kong_set_hosts(struct gateway_plan *plan, struct kong_rank *rank, struct buf *array)
 {
     const size_t n = format_sort_hosts(array);
     const struct slice *hosts = (const struct slice *)(const void *)array->p;
     struct reg_list_builder exact;
     struct reg_list_builder wildcards;
-    reg_list_begin(&exact, api_buf(ctx->r));
-    reg_list_begin(&wildcards, api_buf(ctx->r));
+    reg_list_begin(&exact, gateway_plan_buf(plan));
+    reg_list_begin(&wildcards, gateway_plan_buf(plan));
     for (size_t i = 0; i < n; i++) {
         if (kong_accepts_route_host(hosts[i])) {
             reg_list_add(is_wildcard(hosts[i]) ? &wildcards : &exact, hosts[i]);
         }
     }
-    rank->exact_hosts = kong_end_list(ctx, &exact);
-    rank->wildcard_hosts = kong_end_list(ctx, &wildcards);
-    ctx->scratch->failed = ctx->scratch->failed || !buf_ok(array);
+    rank->exact_hosts = kong_end_list(plan, &exact);
+    rank->wildcard_hosts = kong_end_list(plan, &wildcards);
+    plan->scratch->failed = plan->scratch->failed || !buf_ok(array);
 }
 
 static uint64_t kong_count_hosts(const struct kong_rank *rank)
@@ -91,19 +91,19 @@ static uint64_t kong_count_hosts(const struct kong_rank *rank)
 }
 
 /* Returns the @hosts that @route matches or, if @route is NULL, the @hosts that Kong accepts. */
-static struct reg_list kong_filter_hosts(struct rendering *ctx,
+static struct reg_list kong_filter_hosts(struct gateway_plan *plan,
                                          struct reg_list hosts,
                                          const struct reg_route *route)
 {
     struct reg_list_builder kept;
     struct slice host;
-    reg_list_begin(&kept, api_buf(ctx->r));
+    reg_list_begin(&kept, gateway_plan_buf(plan));
     for (struct rd it = reg_list_iter(hosts); reg_list_next(&it, &host);) {
         if (route == NULL ? kong_accepts_route_host(host) : route_takes_host(route, host)) {
             reg_list_add(&kept, host);
         }
     }
-    return kong_end_list(ctx, &kept);
+    return kong_end_list(plan, &kept);
 }
 
 /* ---- variants ---- */
@@ -119,16 +119,16 @@ static bool kong_has_wildcard(const struct reg_route *route)
     return false;
 }
 
-unsigned kong_variants(struct rendering *ctx,
+unsigned kong_variants(struct gateway_plan *plan,
                        const struct kong_rank *rank,
                        unsigned i,
                        struct kong_variant variants[KONG_VARIANTS_MAX])
 {
-    const struct reg_route *route = ctx->routes[i];
+    const struct reg_route *route = plan->routes[i].route;
     const bool has_hosts = reg_list_count(route->hosts) > 0;
-    const bool is_open = !format_protects(ctx, i);
+    const bool is_open = !format_protects(plan, i);
     const struct reg_list own =
-        has_hosts ? kong_filter_hosts(ctx, route->hosts, NULL) : route->hosts;
+        has_hosts ? kong_filter_hosts(plan, route->hosts, NULL) : route->hosts;
     if (has_hosts && (reg_list_count(own) == 0 || (is_open && rank->omits_if_hosts))) {
         return 0;
     }
@@ -142,7 +142,7 @@ unsigned kong_variants(struct rendering *ctx,
     }
     if (reg_list_count(rank->exact_hosts) > 0 && (!has_hosts || kong_has_wildcard(route))) {
         const struct reg_list exact =
-            has_hosts ? kong_filter_hosts(ctx, rank->exact_hosts, route) : rank->exact_hosts;
+            has_hosts ? kong_filter_hosts(plan, rank->exact_hosts, route) : rank->exact_hosts;
         variants[n] = (struct kong_variant){exact, route->methods};
         n += reg_list_count(exact) > 0;
     }
@@ -155,7 +155,7 @@ unsigned kong_variants(struct rendering *ctx,
     return n;
 }
 
-static void kong_apply_limits(struct rendering *ctx,
+static void kong_apply_limits(struct gateway_plan *plan,
                               struct kong_rank *ranks,
                               unsigned extra_variants,
                               uint64_t open_hosts,
@@ -163,64 +163,64 @@ static void kong_apply_limits(struct rendering *ctx,
 {
     const bool omits_variants =
         extra_variants > EXTRA_VARIANTS_MAX || open_hosts > VARIANT_HOSTS_MAX;
-    for (unsigned i = 0; i < ctx->n; i++) {
+    for (unsigned i = 0; i < plan->n_routes; i++) {
         ranks[i].omits_variants = omits_variants;
         ranks[i].omits_if_hosts = protected_hosts > VARIANT_HOSTS_MAX;
     }
-    format_lossy_if(ctx, omits_variants, "priority");
+    format_lossy_if(plan, omits_variants, LOSSY_PRIORITY);
 }
 
 /* ---- ranks in a file ---- */
 
 /* If there are too few priorities, routes that are ordered only by name share a priority. */
-static void kong_number_routes(struct rendering *ctx, struct kong_rank *ranks)
+static void kong_number_routes(struct gateway_plan *plan, struct kong_rank *ranks)
 {
     unsigned priority = 1;
-    for (unsigned i = ctx->n; i-- > 0;) {
-        priority += i + 1 < ctx->n &&
-                    (ctx->n <= PRIORITY_MAX ||
-                     reg_route_rank(ctx->routes[i]) != reg_route_rank(ctx->routes[i + 1]));
-        format_lossy_if(ctx, priority > PRIORITY_MAX, "priority");
+    for (unsigned i = plan->n_routes; i-- > 0;) {
+        priority += i + 1 < plan->n_routes && (plan->n_routes <= PRIORITY_MAX ||
+                                               reg_route_rank(plan->routes[i].route) !=
+                                                   reg_route_rank(plan->routes[i + 1].route));
+        format_lossy_if(plan, priority > PRIORITY_MAX, LOSSY_PRIORITY);
         ranks[i] = (struct kong_rank){.priority = MIN(priority, (unsigned)PRIORITY_MAX)};
     }
 }
 
 /* Every route before the last one with hosts gets all hosts. The same holds for methods. */
-static void kong_rank_globally(struct rendering *ctx, struct kong_rank *ranks)
+static void kong_rank_globally(struct gateway_plan *plan, struct kong_rank *ranks)
 {
-    struct buf *hosts = api_buf(ctx->r);
+    struct buf *hosts = gateway_plan_buf(plan);
     struct kong_rank all = {.priority = 0};
     unsigned hosts_end = 0;
     unsigned methods_end = 0;
-    kong_number_routes(ctx, ranks);
-    for (unsigned i = 0; i < ctx->n; i++) {
-        format_collect_hosts(hosts, ctx->routes[i]->hosts);
-        hosts_end = reg_list_count(ctx->routes[i]->hosts) > 0 ? i + 1 : hosts_end;
-        methods_end = ctx->routes[i]->methods != 0 ? i + 1 : methods_end;
+    kong_number_routes(plan, ranks);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        format_collect_hosts(hosts, plan->routes[i].route->hosts);
+        hosts_end = reg_list_count(plan->routes[i].route->hosts) > 0 ? i + 1 : hosts_end;
+        methods_end = plan->routes[i].route->methods != 0 ? i + 1 : methods_end;
     }
-    kong_set_hosts(ctx, &all, hosts);
+    kong_set_hosts(plan, &all, hosts);
     unsigned n_protected = 0;
     unsigned n_complete = 0; /* the first routes, whose variants are within the limits */
     unsigned extra_variants = 0;
-    for (unsigned i = 0; i < ctx->n; i++) {
+    for (unsigned i = 0; i < plan->n_routes; i++) {
         struct kong_variant variants[KONG_VARIANTS_MAX];
         if (i + 1 < hosts_end) {
             ranks[i].exact_hosts = all.exact_hosts;
             ranks[i].wildcard_hosts = all.wildcard_hosts;
         }
         ranks[i].needs_methods = i + 1 < methods_end;
-        if (format_protects(ctx, i)) {
+        if (format_protects(plan, i)) {
             n_protected += i < hosts_end;
         } else if (extra_variants <= EXTRA_VARIANTS_MAX) {
-            const unsigned n = kong_variants(ctx, &ranks[i], i, variants);
+            const unsigned n = kong_variants(plan, &ranks[i], i, variants);
             extra_variants += n > 0 ? n - 1 : 0;
         }
         n_complete += extra_variants <= EXTRA_VARIANTS_MAX &&
                       kong_count_hosts(&all) * extra_variants <= VARIANT_HOSTS_MAX;
     }
-    kong_apply_limits(ctx, ranks, extra_variants, kong_count_hosts(&all) * extra_variants,
+    kong_apply_limits(plan, ranks, extra_variants, kong_count_hosts(&all) * extra_variants,
                       kong_count_hosts(&all) * n_protected);
-    for (unsigned i = 0; ctx->priorities == NULL && i < n_complete; i++) {
+    for (unsigned i = 0; !plan->options.has_admin_layout && i < n_complete; i++) {
         ranks[i].omits_variants = false;
     }
 }
@@ -240,11 +240,11 @@ static unsigned kong_base_priority(const struct reg_route *route)
 }
 
 /* The rule for other spellings starts below its route, which then keeps its priority and name. */
-static unsigned kong_rule_priority(const struct rendering *ctx, unsigned i)
+static unsigned kong_rule_priority(const struct gateway_plan *plan, unsigned i)
 {
-    const bool is_spelling =
-        ctx->routes[i]->match == ROUTE_REGEX && ctx->published[i]->match != ROUTE_REGEX;
-    return kong_base_priority(ctx->published[i]) - (is_spelling ? 1 : 0);
+    const bool is_spelling = plan->routes[i].route->match == ROUTE_REGEX &&
+                             plan->routes[i].published->match != ROUTE_REGEX;
+    return kong_base_priority(plan->routes[i].published) - (is_spelling ? 1 : 0);
 }
 
 struct path_entry {
@@ -254,23 +254,23 @@ struct path_entry {
 };
 
 struct overlaps {
-    struct rendering *ctx;
+    struct gateway_plan *plan;
     struct kong_rank *ranks;
     struct buf *hosts; /* for the current route */
     size_t steps;
 };
 
-static struct path_entry *kong_sort_paths(const struct rendering *ctx)
+static struct path_entry *kong_sort_paths(const struct gateway_plan *plan)
 {
-    struct path_entry *entries = api_alloc(ctx->r, (ctx->n + 1) * sizeof *entries);
-    for (unsigned i = 0; i < ctx->n; i++) {
-        const struct reg_route *route = ctx->routes[i];
+    struct path_entry *entries = gateway_plan_alloc(plan, (plan->n_routes + 1) * sizeof *entries);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        const struct reg_route *route = plan->routes[i].route;
         const bool is_literal = route->match == ROUTE_EXACT || route->match == ROUTE_PREFIX;
         const size_t length = is_literal ? route->path.len : route_fixed_part(route);
         entries[i] = (struct path_entry){slice_of(route->path.p, length), i, NULL};
     }
-    qsort(entries, ctx->n, sizeof *entries, slice_order);
-    for (unsigned i = 1; i < ctx->n; i++) {
+    qsort(entries, plan->n_routes, sizeof *entries, slice_order);
+    for (unsigned i = 1; i < plan->n_routes; i++) {
         const struct path_entry *parent = &entries[i - 1];
         while (parent != NULL && !slice_starts(entries[i].fixed, parent->fixed)) {
             parent = parent->parent;
@@ -285,12 +285,12 @@ static void kong_collect_overlap(struct overlaps *o,
                                  const struct path_entry *entry,
                                  const struct path_entry *other)
 {
-    const struct reg_route *route = o->ctx->routes[other->route];
+    const struct reg_route *route = o->plan->routes[other->route].route;
     const struct kong_rank *later = &o->ranks[other->route];
     struct kong_rank *rank = &o->ranks[entry->route];
     if (++o->steps > OVERLAP_STEPS_MAX || other->route < entry->route ||
-        o->ctx->priorities[other->route] >= o->ctx->priorities[entry->route] ||
-        !route_paths_overlap(o->ctx->routes[entry->route], route)) {
+        o->plan->routes[other->route].priority >= o->plan->routes[entry->route].priority ||
+        !route_paths_overlap(o->plan->routes[entry->route].route, route)) {
         return;
     }
     rank->priority = MAX(rank->priority, later->priority + 1);
@@ -302,77 +302,78 @@ static void kong_collect_overlap(struct overlaps *o,
 }
 
 /* Returns false if the ranks need too many steps or priorities. */
-static bool kong_rank_by_overlap(struct rendering *ctx, struct kong_rank *ranks)
+static bool kong_rank_by_overlap(struct gateway_plan *plan, struct kong_rank *ranks)
 {
-    struct overlaps o = {ctx, ranks, api_buf(ctx->r), 0};
-    const struct path_entry *entries = kong_sort_paths(ctx);
-    unsigned *positions = api_alloc(ctx->r, (ctx->n + 1) * sizeof *positions);
-    for (unsigned i = 0; i < ctx->n; i++) {
+    struct overlaps o = {plan, ranks, gateway_plan_buf(plan), 0};
+    const struct path_entry *entries = kong_sort_paths(plan);
+    unsigned *positions = gateway_plan_alloc(plan, (plan->n_routes + 1) * sizeof *positions);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
         positions[entries[i].route] = i;
-        ranks[i] = (struct kong_rank){.priority = kong_rule_priority(ctx, i)};
+        ranks[i] = (struct kong_rank){.priority = kong_rule_priority(plan, i)};
     }
-    for (unsigned i = ctx->n; i-- > 0 && o.steps <= OVERLAP_STEPS_MAX;) {
+    for (unsigned i = plan->n_routes; i-- > 0 && o.steps <= OVERLAP_STEPS_MAX;) {
         const struct path_entry *entry = &entries[positions[i]];
         o.hosts->len = 0;
         for (const struct path_entry *other = entry->parent; other != NULL; other = other->parent) {
             kong_collect_overlap(&o, entry, other);
         }
         for (const struct path_entry *other = entry + 1;
-             other < entries + ctx->n && slice_starts(other->fixed, entry->fixed); other++) {
+             other < entries + plan->n_routes && slice_starts(other->fixed, entry->fixed);
+             other++) {
             kong_collect_overlap(&o, entry, other);
         }
         if (ranks[i].priority > PRIORITY_MAX) {
             return false;
         }
         if (o.hosts->len > 0 || !buf_ok(o.hosts)) {
-            kong_set_hosts(ctx, &ranks[i], o.hosts);
+            kong_set_hosts(plan, &ranks[i], o.hosts);
         }
     }
     return o.steps <= OVERLAP_STEPS_MAX;
 }
 
-const struct kong_rank *kong_ranks(struct rendering *ctx)
+const struct kong_rank *kong_ranks(struct gateway_plan *plan)
 {
-    struct kong_rank *ranks = api_alloc(ctx->r, (ctx->n + 1) * sizeof *ranks);
-    if (ctx->priorities == NULL || !kong_rank_by_overlap(ctx, ranks)) {
-        kong_rank_globally(ctx, ranks);
+    struct kong_rank *ranks = gateway_plan_alloc(plan, (plan->n_routes + 1) * sizeof *ranks);
+    if (!plan->options.has_admin_layout || !kong_rank_by_overlap(plan, ranks)) {
+        kong_rank_globally(plan, ranks);
         return ranks;
     }
     unsigned extra_variants = 0;
     uint64_t open_hosts = 0;
     uint64_t protected_hosts = 0;
-    for (unsigned i = 0; i < ctx->n; i++) {
+    for (unsigned i = 0; i < plan->n_routes; i++) {
         struct kong_variant variants[KONG_VARIANTS_MAX];
-        if (format_protects(ctx, i)) {
+        if (format_protects(plan, i)) {
             protected_hosts += kong_count_hosts(&ranks[i]);
         } else if (extra_variants <= EXTRA_VARIANTS_MAX) {
-            const unsigned n = kong_variants(ctx, &ranks[i], i, variants);
+            const unsigned n = kong_variants(plan, &ranks[i], i, variants);
             extra_variants += n > 0 ? n - 1 : 0;
             open_hosts += n > 0 ? kong_count_hosts(&ranks[i]) * (n - 1) : 0;
         }
     }
-    kong_apply_limits(ctx, ranks, extra_variants, open_hosts, protected_hosts);
+    kong_apply_limits(plan, ranks, extra_variants, open_hosts, protected_hosts);
     return ranks;
 }
 
 /* The name of a protected route has each value that other routes can change. `routes sync` then
  * replaces the route, and deletes the old one only after the open routes that it overrode. */
 void kong_add_variant_suffix(struct buf *b,
-                             const struct rendering *ctx,
+                             const struct gateway_plan *plan,
                              const struct kong_rank *rank,
                              unsigned i,
                              const struct kong_variant *variants,
                              unsigned k)
 {
     const struct reg_list hosts = variants[k].hosts;
-    if (format_protects(ctx, i) && rank->priority != kong_rule_priority(ctx, i)) {
+    if (format_protects(plan, i) && rank->priority != kong_rule_priority(plan, i)) {
         buf_printf(b, "..priority-%u", rank->priority);
     }
     struct slice host;
     struct rd it = reg_list_iter(hosts);
     if (hosts.raw.p != variants[0].hosts.raw.p && reg_list_next(&it, &host)) {
         buf_add_str(b, is_wildcard(host) ? "..wildcards" : "..hosts");
-        if (format_protects(ctx, i)) {
+        if (format_protects(plan, i)) {
             buf_printf(b, "-%016llx", (unsigned long long)hash64(HASH64_INIT, hosts.raw));
         }
     }

@@ -69,7 +69,7 @@ static void nginx_add_literal(struct buf *out, struct slice s)
 
 /* A long name is shortened with ".-" and a hash, which no other name has. It keeps its scheme,
  * because the maps match that. */
-static void nginx_add_upstream_name(struct buf *out, const struct route_upstream *u)
+static void nginx_add_upstream_name(struct buf *out, const struct planned_upstream *u)
 {
     enum { LENGTH_MAX = 255, KEPT_PREFIX = 200 };
     if (u->name.len <= LENGTH_MAX) {
@@ -86,11 +86,11 @@ static void nginx_add_upstream_name(struct buf *out, const struct route_upstream
 /* Appends the value of $rollcall_found: "upstream/id/auth", and if necessary " STRIP REWRITE TLS".
  * STRIP is "-" if the path is unchanged, and "=" if REWRITE is the whole new path. TLS is the name
  * in the certificate, after a "!" if it is not verified. */
-static void nginx_add_value(const struct rendering *ctx, unsigned i, struct buf *out)
+static void nginx_add_value(const struct gateway_plan *plan, unsigned i, struct buf *out)
 {
-    const struct reg_route *route = ctx->routes[i];
-    const struct slice tls = ctx->to[i]->text;
-    nginx_add_upstream_name(out, ctx->to[i]);
+    const struct reg_route *route = plan->routes[i].route;
+    const struct slice tls = plan->routes[i].upstream->text;
+    nginx_add_upstream_name(out, plan->routes[i].upstream);
     buf_add_char(out, '/');
     buf_add_slice(out, route->id);
     buf_add_char(out, '/');
@@ -108,14 +108,14 @@ static void nginx_add_value(const struct rendering *ctx, unsigned i, struct buf 
 }
 
 /* Stores the TLS part of nginx_add_value() in each upstream. */
-static void nginx_prepare_tls(struct rendering *ctx)
+static void nginx_prepare_tls(struct gateway_plan *plan)
 {
-    for (unsigned i = 0; i < ctx->n; i++) {
-        struct route_upstream *u = ctx->to[i];
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        struct planned_upstream *u = plan->routes[i].upstream;
         if (u->scheme == ROUTE_HTTPS && u->text.len == 0) {
-            struct buf *text = api_buf(ctx->r);
+            struct buf *text = gateway_plan_buf(plan);
             buf_add_str(text, u->verify_none ? "!" : "");
-            buf_add_slice(text, route_tls_common_name(ctx, u));
+            buf_add_slice(text, route_tls_common_name(plan, u));
             u->text = buf_slice(text);
         }
     }
@@ -127,8 +127,8 @@ static void nginx_prepare_tls(struct rendering *ctx)
  * replaces the names that are marked here with addresses (cli/gateway/gateway_names.h).
  *
  * Without max_fails=0, a request that every instance drops would mark them all as down. */
-static void nginx_add_servers(struct rendering *ctx,
-                              const struct route_upstream *u,
+static void nginx_add_servers(struct gateway_plan *plan,
+                              const struct planned_upstream *u,
                               struct buf *out)
 {
     for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
@@ -139,14 +139,14 @@ static void nginx_add_servers(struct rendering *ctx,
                    i < u->n_backends ? "" : " backup",
                    ip_version(backend->address) != 0 ? "" : " # name");
     }
-    if (u->n_backends == 0 && route_lists(ctx, u)) {
+    if (u->n_backends == 0 && gateway_plan_lists(plan, u)) {
         buf_add_slice(out, SLICE_LIT("    server 127.0.0.1:1 down; # no instance passes\n"));
     }
 }
 
 /* Version 1.27.3 and later can resolve SRV records, including their weights. */
-static void nginx_add_discovery(struct rendering *ctx,
-                                const struct route_upstream *u,
+static void nginx_add_discovery(struct gateway_plan *plan,
+                                const struct planned_upstream *u,
                                 struct buf *out)
 {
     buf_add_slice(out, SLICE_LIT("    zone "));
@@ -156,20 +156,20 @@ static void nginx_add_discovery(struct rendering *ctx,
     buf_add_str(out, " service=");
     format_add_srv_labels(out, u);
     buf_add_str(out, " resolve max_fails=0;\n");
-    format_report_srv(ctx, u);
+    format_report_srv(plan, u);
 }
 
-static void nginx_add_upstreams(struct rendering *ctx, struct buf *out)
+static void nginx_add_upstreams(struct gateway_plan *plan, struct buf *out)
 {
-    for (unsigned i = 0; i < ctx->n_upstreams; i++) {
-        const struct route_upstream *u = &ctx->upstreams[i];
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
+        const struct planned_upstream *u = plan->upstreams[i];
         buf_add_slice(out, SLICE_LIT("upstream "));
         nginx_add_upstream_name(out, u);
         buf_add_slice(out, SLICE_LIT(" {\n"));
-        if (!route_lists(ctx, u)) {
-            nginx_add_discovery(ctx, u, out);
+        if (!gateway_plan_lists(plan, u)) {
+            nginx_add_discovery(plan, u, out);
         }
-        nginx_add_servers(ctx, u, out);
+        nginx_add_servers(plan, u, out);
         /* A POST fails if the service closes an idle connection as nginx reuses it. Common servers
          * wait at least 2 s. */
         buf_add_slice(out, SLICE_LIT("    keepalive 32;\n    keepalive_timeout 1s;\n}\n"));
@@ -179,52 +179,52 @@ static void nginx_add_upstreams(struct rendering *ctx, struct buf *out)
 /* ---- the map of routes ---- */
 
 /* Returns true if a route is closed, which includes one whose scopes do not fit into a token. */
-static bool nginx_denies(const struct rendering *ctx, unsigned i)
+static bool nginx_denies(const struct gateway_plan *plan, unsigned i)
 {
-    struct buf *scopes = format_scratch(ctx);
-    format_add_scopes(scopes, ctx->routes[i]);
-    return ctx->denied[i] || scopes->len > SCOPES_SIZE;
+    struct buf *scopes = format_scratch(plan);
+    format_add_scopes(scopes, plan->routes[i].route);
+    return format_denies(plan, i) || scopes->len > SCOPES_SIZE;
 }
 
 /* Appends "~^METHODS HOST PATH$" and its value, which is empty for a denied route. The flag (?s)
  * and the anchor \z keep a path with a line feed from bypassing a protected route. A "%" follows
  * the method if the path has an encoded slash. */
-static void nginx_add_line(const struct rendering *ctx,
+static void nginx_add_line(const struct gateway_plan *plan,
                            const struct map_line *line,
                            struct buf *out)
 {
-    const struct reg_route *route = ctx->routes[line->route];
+    const struct reg_route *route = plan->routes[line->route].route;
     const bool is_wildcard = line->host.len > 0 && line->host.p[0] == '*';
     buf_add_slice(out, SLICE_LIT("    \"~(?s)^"));
     buf_add_str(out, route->methods == 0 ? "[^ ]+" : "(?:");
     format_add_methods(out, route->methods, "|");
     buf_add_str(out, route->methods == 0 ? "" : ")");
-    buf_add_str(out, ctx->needs_encoded_slash[line->route] ? "% "
-                     : route->methods == 0                 ? " "
-                                                           : "%? ");
+    buf_add_str(out, plan->routes[line->route].needs_encoded_slash ? "% "
+                     : route->methods == 0                         ? " "
+                                                                   : "%? ");
     buf_add_str(out, line->host.len == 0 ? "[^ ]*" : is_wildcard ? "[^ ]+" : "");
     nginx_add_literal(out,
                       is_wildcard ? slice_of(line->host.p + 1, line->host.len - 1) : line->host);
     buf_add_char(out, ' ');
-    struct buf *pattern = format_scratch(ctx);
+    struct buf *pattern = format_scratch(plan);
     route_regex(pattern, route, route_moves(route) ? "rollcall_rest" : NULL);
     for (size_t i = 1; buf_ok(pattern) && i + 1 < pattern->len; i++) { /* without "^" and "$" */
         buf_add_str(out, pattern->p[i] == '\\' ? "\\" : "");
         buf_add_char(out, pattern->p[i]);
     }
     buf_add_slice(out, SLICE_LIT("\\\\z\" \""));
-    if (!nginx_denies(ctx, line->route)) {
-        nginx_add_value(ctx, line->route, out);
+    if (!nginx_denies(plan, line->route)) {
+        nginx_add_value(plan, line->route, out);
     }
     buf_add_slice(out, SLICE_LIT("\";\n"));
 }
 
 /* Returns false if memory is exhausted. */
-static bool nginx_list_lines(const struct rendering *ctx, struct route_map *map)
+static bool nginx_list_lines(const struct gateway_plan *plan, struct route_map *map)
 {
-    struct buf *lines = api_buf(ctx->r);
-    for (unsigned i = 0; i < ctx->n; i++) {
-        struct rd it = reg_list_iter(ctx->routes[i]->hosts);
+    struct buf *lines = gateway_plan_buf(plan);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        struct rd it = reg_list_iter(plan->routes[i].route->hosts);
         struct map_line line = {.route = i};
         while (reg_list_next(&it, &line.host)) {
             buf_add(lines, &line, sizeof line);
@@ -251,22 +251,23 @@ static struct slice nginx_first_segment(const struct reg_route *route)
                     slash == NULL ? fixed - 1 : (size_t)(slash - route->path.p) - 1);
 }
 
-static struct slice nginx_line_key(const struct rendering *ctx,
+static struct slice nginx_line_key(const struct gateway_plan *plan,
                                    const struct map_line *line,
                                    bool by_host)
 {
     const bool is_wildcard = line->host.len > 0 && line->host.p[0] == '*';
-    const struct slice key = by_host ? line->host : nginx_first_segment(ctx->routes[line->route]);
+    const struct slice key =
+        by_host ? line->host : nginx_first_segment(plan->routes[line->route].route);
     return key.len > KEY_MAX || (by_host && is_wildcard) ? slice_of(NULL, 0) : key;
 }
 
 /* Chooses the kind of key that more lines have, and assigns the lines to shards. */
-static void nginx_split_lines(const struct rendering *ctx, struct route_map *map)
+static void nginx_split_lines(const struct gateway_plan *plan, struct route_map *map)
 {
     size_t n_keyless[2] = {0, 0};
     for (size_t i = 0; i < map->n; i++) {
-        n_keyless[0] += nginx_line_key(ctx, &map->lines[i], false).len == 0 ? 1 : 0;
-        n_keyless[1] += nginx_line_key(ctx, &map->lines[i], true).len == 0 ? 1 : 0;
+        n_keyless[0] += nginx_line_key(plan, &map->lines[i], false).len == 0 ? 1 : 0;
+        n_keyless[1] += nginx_line_key(plan, &map->lines[i], true).len == 0 ? 1 : 0;
     }
     map->by_host = n_keyless[1] < n_keyless[0];
     const size_t common = n_keyless[map->by_host ? 1 : 0];
@@ -277,7 +278,7 @@ static void nginx_split_lines(const struct rendering *ctx, struct route_map *map
     map->n_shards = n_shards < 2 ? 0 : n_shards < SHARDS_MAX ? (unsigned)n_shards : SHARDS_MAX;
     for (size_t i = 0; map->n_shards > 0 && i < map->n; i++) {
         struct map_line *line = &map->lines[i];
-        line->key = nginx_line_key(ctx, line, map->by_host);
+        line->key = nginx_line_key(plan, line, map->by_host);
         line->shard = line->key.len == 0
                           ? 0
                           : (unsigned)(hash64_mix(hash64(0, line->key)) % map->n_shards) + 1;
@@ -319,14 +320,14 @@ static void nginx_add_selector(struct route_map *map, struct buf *out)
     buf_add_slice(out, SLICE_LIT("}\n"));
 }
 
-static void nginx_add_routes(struct rendering *ctx, struct buf *out)
+static void nginx_add_routes(struct gateway_plan *plan, struct buf *out)
 {
     struct route_map map = {.n = 0};
-    if (!nginx_list_lines(ctx, &map)) {
+    if (!nginx_list_lines(plan, &map)) {
         out->failed = true;
         return;
     }
-    nginx_split_lines(ctx, &map);
+    nginx_split_lines(plan, &map);
     buf_printf(out, "map $request_uri $rollcall_slash {\n    default \"\";\n    \"~%s\" %%;\n}\n",
                FORMAT_ENCODED_SLASH_REGEX);
     for (unsigned shard = 0; shard <= map.n_shards; shard++) {
@@ -341,7 +342,7 @@ static void nginx_add_routes(struct rendering *ctx, struct buf *out)
         buf_add_slice(out, SLICE_LIT(" {\n    default \"\";\n    \"~/([.][.]?;|;.*/)\" \"\";\n"));
         for (size_t i = 0; i < map.n; i++) {
             if (map.lines[i].shard == 0 || map.lines[i].shard == shard) {
-                nginx_add_line(ctx, &map.lines[i], out);
+                nginx_add_line(plan, &map.lines[i], out);
             }
         }
         buf_add_slice(out, SLICE_LIT("}\n"));
@@ -353,25 +354,25 @@ static void nginx_add_routes(struct rendering *ctx, struct buf *out)
 
 /* ---- the client ---- */
 
-static void nginx_add_scopes(struct rendering *ctx, struct buf *out)
+static void nginx_add_scopes(struct gateway_plan *plan, struct buf *out)
 {
     buf_add_str(out, "map $rollcall_route $rollcall_scopes {\n    default \"\";\n");
     const char *shortcut = "    \"~/none$\" \"\";\n"; /* an open route skips the other lines */
-    for (unsigned i = 0; i < ctx->n; i++) {
-        if (reg_list_count(ctx->routes[i]->scopes) == 0) {
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        if (reg_list_count(plan->routes[i].route->scopes) == 0) {
             continue;
         }
-        route_lossy(ctx, "scopes"); /* the user's server block has to check them */
-        if (nginx_denies(ctx, i)) {
+        gateway_plan_report(plan, LOSSY_SCOPES); /* the user's server block has to check them */
+        if (nginx_denies(plan, i)) {
             continue;
         }
-        struct buf *key = format_scratch(ctx);
-        nginx_add_upstream_name(key, ctx->to[i]);
-        buf_printf(key, "/%.*s/", SLICE_ARGS(ctx->routes[i]->id));
+        struct buf *key = format_scratch(plan);
+        nginx_add_upstream_name(key, plan->routes[i].upstream);
+        buf_printf(key, "/%.*s/", SLICE_ARGS(plan->routes[i].route->id));
         buf_printf(out, "%s    \"~^", shortcut);
         nginx_add_literal(out, buf_slice(key));
         buf_add_str(out, "[a-z]+$\" \"");
-        format_add_scopes(out, ctx->routes[i]);
+        format_add_scopes(out, plan->routes[i].route);
         buf_add_str(out, "\";\n");
         shortcut = "";
     }
@@ -380,11 +381,12 @@ static void nginx_add_scopes(struct rendering *ctx, struct buf *out)
 
 /* $remote_user comes from the client's header, which auth_basic verifies only on protected routes.
  */
-static void nginx_add_user(const struct rendering *ctx, struct buf *out)
+static void nginx_add_user(const struct gateway_plan *plan, struct buf *out)
 {
     buf_printf(out, "map $rollcall_auth $rollcall_user {\n%s}\n",
-               ctx->serves_unprotected ? "    default $http_remote_user;\n"
-                                       : "    default \"\";\n    required $remote_user;\n");
+               plan->options.serves_unprotected
+                   ? "    default $http_remote_user;\n"
+                   : "    default \"\";\n    required $remote_user;\n");
 }
 
 /* Defines $rollcall_@name as @own, or as the @header of a trusted proxy that has sent one. */
@@ -398,11 +400,11 @@ static void nginx_add_forwarded(const char *name,
                header, name, own, header);
 }
 
-static void nginx_add_client(const struct rendering *ctx, struct buf *out)
+static void nginx_add_client(const struct gateway_plan *plan, struct buf *out)
 {
     struct slice range;
     buf_add_str(out, "geo $rollcall_trusted {\n    default 0;\n");
-    for (struct slice list = ctx->trusted_proxies; route_proxies_next(&list, &range);) {
+    for (struct slice list = plan->options.trusted_proxies; route_proxies_next(&list, &range);) {
         buf_printf(out, "    %.*s 1;\n", SLICE_ARGS(range));
     }
     buf_add_str(out, "}\n");
@@ -485,18 +487,18 @@ static const char derived_maps[] =
     "    \"\" \"\";\n"
     "}\n";
 
-void nginx_render(struct rendering *ctx, struct buf *out)
+void nginx_render(struct gateway_plan *plan, struct buf *out)
 {
-    nginx_prepare_tls(ctx);
-    nginx_add_upstreams(ctx, out);
-    nginx_add_routes(ctx, out);
+    nginx_prepare_tls(plan);
+    nginx_add_upstreams(plan, out);
+    nginx_add_routes(plan, out);
     buf_add_slice(out, slice_of(derived_maps, sizeof derived_maps - 1));
-    nginx_add_user(ctx, out);
-    nginx_add_client(ctx, out);
-    for (unsigned i = 0; i < ctx->n; i++) {
+    nginx_add_user(plan, out);
+    nginx_add_client(plan, out);
+    for (unsigned i = 0; i < plan->n_routes; i++) {
         /* The user's server block has to check $rollcall_auth. */
-        format_lossy_if(ctx, ctx->routes[i]->auth != ROUTE_AUTH_NONE, "auth");
-        format_lossy_if(ctx, ctx->routes[i]->timeout_ms != 0, "timeout");
+        format_lossy_if(plan, plan->routes[i].route->auth != ROUTE_AUTH_NONE, LOSSY_AUTH);
+        format_lossy_if(plan, plan->routes[i].route->timeout_ms != 0, LOSSY_TIMEOUT);
     }
-    nginx_add_scopes(ctx, out);
+    nginx_add_scopes(plan, out);
 }

@@ -42,10 +42,10 @@ static int openapi_compare_paths(const struct reg_route *a, const struct reg_rou
 /* Sorts the positions of routes by path, and equal paths by position. */
 static int openapi_route_order(const void *a, const void *b, void *arg)
 {
-    const struct rendering *ctx = arg;
+    const struct gateway_plan *plan = arg;
     const unsigned x = *(const unsigned *)a;
     const unsigned y = *(const unsigned *)b;
-    const int order = openapi_compare_paths(ctx->routes[x], ctx->routes[y]);
+    const int order = openapi_compare_paths(plan->routes[x].route, plan->routes[y].route);
     return order != 0 ? order : (x > y) - (x < y);
 }
 
@@ -69,47 +69,47 @@ static void openapi_add_path(struct buf *b, const struct reg_route *route)
     buf_add_str(b, route->match == ROUTE_PREFIX ? "{rest}" : "");
 }
 
-static void openapi_put_operation(const struct rendering *ctx,
+static void openapi_put_operation(const struct gateway_plan *plan,
                                   struct json *j,
                                   unsigned i,
                                   const char *method)
 {
-    struct buf *id = format_route_id(ctx, i);
+    struct buf *id = format_route_id(plan, i);
     buf_add_char(id, '.');
     const size_t method_start = id->len;
     for (const char *c = method; *c != '\0'; c++) {
         buf_add_char(id, slice_lower(*c));
     }
     json_emit(j, "?:{operationId:?,tags:[?],x-rollcall-auth:?,responses:{default:{description:?}}}",
-              J(slice_from(buf_slice(id), method_start)), J(id), J(ctx->routes[i]->service),
-              J(route_auth_names[ctx->routes[i]->auth]), J("The service's response"));
+              J(slice_from(buf_slice(id), method_start)), J(id), J(plan->routes[i].route->service),
+              J(route_auth_names[plan->routes[i].route->auth]), J("The service's response"));
 }
 
 /* Writes the path of the @n routes in @group. */
-static void openapi_put_path(struct rendering *ctx,
+static void openapi_put_path(struct gateway_plan *plan,
                              struct json *j,
                              const unsigned *group,
                              unsigned n)
 {
-    openapi_add_path(format_scratch(ctx), ctx->routes[group[0]]);
-    json_emit(j, "?:{", J(ctx->scratch));
+    openapi_add_path(format_scratch(plan), plan->routes[group[0]].route);
+    json_emit(j, "?:{", J(plan->scratch));
     unsigned remaining = OPENAPI_METHODS;
     for (unsigned k = 0; k < n; k++) {
-        const struct reg_route *route = ctx->routes[group[k]];
+        const struct reg_route *route = plan->routes[group[k]].route;
         const unsigned methods = route->methods == 0 ? remaining : route->methods & remaining;
         for (unsigned verb = 0; verb < ROUTE_VERBS; verb++) {
             if ((methods & 1U << verb) != 0) {
-                openapi_put_operation(ctx, j, group[k], route_verbs[verb]);
+                openapi_put_operation(plan, j, group[k], route_verbs[verb]);
             }
         }
         remaining &= ~methods;
-        format_lossy_if(ctx, (route->methods & ~OPENAPI_METHODS) != 0, "methods");
-        format_lossy_if(ctx, reg_list_count(route->hosts) > 0, "hosts");
+        format_lossy_if(plan, (route->methods & ~OPENAPI_METHODS) != 0, LOSSY_METHODS);
+        format_lossy_if(plan, reg_list_count(route->hosts) > 0, LOSSY_HOSTS);
     }
     json_emit(j, "parameters:[");
-    openapi_add_path(format_scratch(ctx), ctx->routes[group[0]]);
-    const struct slice path = buf_slice(ctx->scratch);
-    for (size_t i = 0; buf_ok(ctx->scratch) && i < path.len; i++) {
+    openapi_add_path(format_scratch(plan), plan->routes[group[0]].route);
+    const struct slice path = buf_slice(plan->scratch);
+    for (size_t i = 0; buf_ok(plan->scratch) && i < path.len; i++) {
         if (path.p[i] == '{') {
             json_emit(j, "{name:?,in:'path',required:true,schema:{type:'string'}}",
                       J(slice_of(path.p + i + 1, openapi_parameter_len(path, i) - 2)));
@@ -118,26 +118,26 @@ static void openapi_put_path(struct rendering *ctx,
     json_emit(j, "]}");
 }
 
-void openapi_render_routes(struct rendering *ctx, struct buf *out)
+void openapi_render_routes(struct gateway_plan *plan, struct buf *out)
 {
-    unsigned *order = api_alloc(ctx->r, (ctx->n + 1) * sizeof *order);
+    unsigned *order = gateway_plan_alloc(plan, (plan->n_routes + 1) * sizeof *order);
     unsigned n = 0;
-    for (unsigned i = 0; i < ctx->n; i++) {
-        if (ctx->routes[i]->match == ROUTE_REGEX) {
-            route_lossy(ctx, "regex");
+    for (unsigned i = 0; i < plan->n_routes; i++) {
+        if (plan->routes[i].route->match == ROUTE_REGEX) {
+            gateway_plan_report(plan, LOSSY_REGEX);
         } else {
             order[n++] = i;
         }
     }
-    qsort_r(order, n, sizeof *order, openapi_route_order, ctx);
+    qsort_r(order, n, sizeof *order, openapi_route_order, plan);
     struct json j = json_to(out);
     json_emit(&j, "{openapi:'3.0.3',info:{title:'Routes of the services',version:'1'},paths:{");
     for (unsigned start = 0, end = 0; start < n; start = end) {
         do {
             end++;
-        } while (end < n &&
-                 openapi_compare_paths(ctx->routes[order[start]], ctx->routes[order[end]]) == 0);
-        openapi_put_path(ctx, &j, &order[start], end - start);
+        } while (end < n && openapi_compare_paths(plan->routes[order[start]].route,
+                                                  plan->routes[order[end]].route) == 0);
+        openapi_put_path(plan, &j, &order[start], end - start);
     }
     json_emit(&j, "}}");
 }

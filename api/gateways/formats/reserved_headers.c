@@ -1,6 +1,6 @@
 #include "api/gateways/formats/reserved_headers.h"
 
-const char *const *reserved_headers_to_remove(const struct rendering *ctx)
+const char *const *reserved_headers_to_remove(const struct gateway_plan *plan)
 {
     enum { USER_SPELLINGS = 2 };
     static const char *const names[] = {FORMAT_USER_HEADER,
@@ -10,16 +10,16 @@ const char *const *reserved_headers_to_remove(const struct rendering *ctx)
                                         "X_Rollcall-Scopes",
                                         "X_Rollcall_Scopes",
                                         NULL};
-    return ctx->serves_unprotected ? names + USER_SPELLINGS : names;
+    return plan->options.serves_unprotected ? names + USER_SPELLINGS : names;
 }
 
-bool reserved_headers_has_scopes(const struct rendering *ctx, unsigned i)
+bool reserved_headers_has_scopes(const struct gateway_plan *plan, unsigned i)
 {
-    return format_authenticates(ctx, i) && reg_list_count(ctx->routes[i]->scopes) > 0;
+    return format_authenticates(plan, i) && reg_list_count(plan->routes[i].route->scopes) > 0;
 }
 
-struct buf *reserved_headers_scopes(const struct rendering *ctx, const struct reg_route *route)
+struct buf *reserved_headers_scopes(const struct gateway_plan *plan, const struct reg_route *route)
 {
-    format_add_scopes(format_scratch(ctx), route);
-    return ctx->scratch;
+    format_add_scopes(format_scratch(plan), route);
+    return plan->scratch;
 }

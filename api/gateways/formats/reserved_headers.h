@@ -6,10 +6,10 @@
 
 /* Returns the names of the headers to remove from a client's request. The list is static, and ends
  * with NULL. It includes the spellings with "_", which many frameworks read as "-". */
-const char *const *reserved_headers_to_remove(const struct rendering *ctx);
+const char *const *reserved_headers_to_remove(const struct gateway_plan *plan);
 /* Returns true if the authentication mechanism receives scopes for the route @i. */
-bool reserved_headers_has_scopes(const struct rendering *ctx, unsigned i);
+bool reserved_headers_has_scopes(const struct gateway_plan *plan, unsigned i);
 /* Returns the value of the scopes header of @route, in the scratch buffer. */
-struct buf *reserved_headers_scopes(const struct rendering *ctx, const struct reg_route *route);
+struct buf *reserved_headers_scopes(const struct gateway_plan *plan, const struct reg_route *route);
 
 #endif

@@ -5,7 +5,8 @@
 #ifndef API_GATEWAYS_ROUTE_ENCODED_H_
 #define API_GATEWAYS_ROUTE_ENCODED_H_
 
-#include "api/gateways/route_render.h"
+#include "api/gateways/route_match.h"
+#include "api/gateways/route_pattern.h"
 
 /* Append what route_regex() says of @route, in the syntax of RE2. */
 void route_encoded_regex(struct buf *b, const struct reg_route *route, const char *rest);

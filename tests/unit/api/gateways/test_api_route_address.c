@@ -61,7 +61,7 @@ static void dns_has_names_that_are_labels(void **state)
     };
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        const struct route_upstream u = {.service = slice_str(rows[i].service),
+        const struct planned_upstream u = {.service = slice_str(rows[i].service),
                                          .subset = slice_str(rows[i].subset),
                                          .port = slice_str(rows[i].port)};
         if (route_is_in_dns(&u) != rows[i].found) {

@@ -1,0 +1,94 @@
+/* Routes are sorted by rank. Among the routes of a service that have the same rank, a stricter one
+ * comes first. Strictness is only a partial order, so a second pass applies it. */
+#include "api/gateways/route_order.h"
+
+#include <limits.h>
+#include <stdlib.h>
+
+#include "api/gateways/rules/overlap.h"
+
+enum { MOVE_DISTANCE_MAX = 64 };
+
+struct sort_key {
+    uint64_t rank;
+    unsigned service;    /* ascends with the name of the service */
+    unsigned strictness; /* route_strictness() */
+    unsigned position;
+};
+
+static int order_compare(const void *a, const void *b)
+{
+    const struct sort_key *x = a;
+    const struct sort_key *y = b;
+    if (x->rank != y->rank) {
+        return x->rank < y->rank ? -1 : 1;
+    }
+    if (x->service == y->service && (x->strictness > 0) != (y->strictness > 0)) {
+        return x->strictness > 0 ? -1 : 1;
+    }
+    return (x->position > y->position) - (x->position < y->position);
+}
+
+/* A closed route has its own rules (rules/rules.h), so only its other restrictions are compared. */
+static struct reg_route order_without_closure(const struct reg_route *route)
+{
+    struct reg_route copy = *route;
+    copy.closure = ROUTE_NOT_CLOSED;
+    return copy;
+}
+
+/* Returns the position to which the key @at moves: before the tied routes that are weaker in every
+ * respect. It passes no other route with which it can share a request. */
+static unsigned order_find_tie_position(const struct reg_route *routes,
+                                        const struct sort_key *keys,
+                                        unsigned at)
+{
+    unsigned first = at; /* the earliest route that may be weaker */
+    for (unsigned i = at; i-- > 0;) {
+        if (at - i > MOVE_DISTANCE_MAX || keys[i].rank != keys[at].rank ||
+            keys[i].service != keys[at].service) {
+            break;
+        }
+        first = keys[i].strictness < keys[at].strictness ? i : first;
+    }
+    unsigned position = at;
+    const struct reg_route route = order_without_closure(&routes[keys[at].position]);
+    for (unsigned i = at; i-- > first;) {
+        const struct reg_route other = order_without_closure(&routes[keys[i].position]);
+        if (route_is_stricter(&route, &other)) {
+            position = i;
+        } else if (routes_overlap_loosely(&route, &other) ||
+                   routes_overlap_loosely(&other, &route)) {
+            break;
+        }
+    }
+    return position;
+}
+
+bool route_order_sort(const struct reg_route *routes, unsigned n, unsigned *order)
+{
+    struct sort_key *keys = calloc((size_t)n + 1, sizeof *keys);
+    if (keys == NULL) {
+        return false;
+    }
+    for (unsigned i = 0, service = 0; i < n; i++) {
+        const struct reg_route *route = &routes[i];
+        /* A route from a base path yields to an equal route that was written on purpose. */
+        const uint64_t rank = reg_route_rank(route) << 1 | (route->source == ROUTE_BASE_PATH);
+        service += i > 0 && !slice_ieq(routes[i - 1].service, route->service);
+        keys[i] = (struct sort_key){rank << CHAR_BIT | route_hosts_rank(route), service,
+                                    route_strictness(route), i};
+    }
+    qsort(keys, n, sizeof *keys, order_compare);
+    for (unsigned i = 1; i < n; i++) {
+        const struct sort_key moved = keys[i];
+        const unsigned to = moved.strictness > 0 ? order_find_tie_position(routes, keys, i) : i;
+        memmove(&keys[to + 1], &keys[to], (i - to) * sizeof *keys);
+        keys[to] = moved;
+    }
+    for (unsigned i = 0; i < n; i++) {
+        order[i] = keys[i].position;
+    }
+    free(keys);
+    return true;
+}
