@@ -263,7 +263,7 @@ static int render_print(struct cli_request *q, struct gateway_limits *limits)
     if (v->ca_file_ambiguous) {
         (void)legacy_ca_file_warn_if_ambiguous(q);
     }
-    if (gateway_rendering(q, NULL, NULL, &e) != 0 || own_config_merge(v->merge, text, &e) != 0) {
+    if (route_feed_render(q, NULL, NULL, &e) != 0 || own_config_merge(v->merge, text, &e) != 0) {
         return cli_error("Error rendering routes: %s", e.text);
     }
     gateway_limits_print(limits, &q->response);
@@ -271,37 +271,24 @@ static int render_print(struct cli_request *q, struct gateway_limits *limits)
     return terminal_width() > 0 ? cli_print(text) : cli_print_raw(text);
 }
 
-/* Returns only after an error. */
-static int render_watch(struct cli_call *call, struct gateway_watch *w)
-{
-    const struct render_values *v = call->values;
-    struct errmsg e;
-    struct cli_request *list = cli_get(call, "/v1/routes");
-    cli_param(list, "service", v->service);
-    cli_param(list, "gateway", v->gateway);
-    gateway_report_init(&w->report, call, call->args[0], v->gateway);
-    w->report.lists_instances = format_lists_instances(call->args[0], v->endpoints);
-    w->inventory = (struct inventory){.call = call, .service = v->service, .gateway = v->gateway};
-    w->routes.rendering = w->rendering;
-    w->routes.list = list;
-    w->routes.name = w->report.name;
-    if (gateway_routes_open(&w->routes, v->out, &e) == 0) {
-        gateway_watch_forever(w);
-    }
-    return cli_error("Error reading the gateway's current routes: %s", e.text);
-}
-
 static int render_run(struct cli_call *call)
 {
     const struct render_values *v = call->values;
     struct cli_request *q = render_request(call);
-    struct gateway_watch w = {.rendering = q,
-                              .own_file = v->merge,
-                              .limits = {.format = call->args[0], .endpoints = v->endpoints},
-                              .ca_file_ambiguous = v->ca_file_ambiguous,
-                              .command = call->args + 1,
-                              .n_command = call->n_args - 1};
-    if (!render_parse_check(call, &w.file) || !gateway_flag_share(v->share, v->after, &w.routes)) {
+    struct gateway_watch w = {
+        .query = q,
+        .feed = {.call = call,
+                 .format = call->args[0],
+                 .service = v->service,
+                 .gateway = v->gateway,
+                 .own_file = v->merge,
+                 .lists_instances = format_lists_instances(call->args[0], v->endpoints)},
+        .limits = {.format = call->args[0], .endpoints = v->endpoints},
+        .ca_file_ambiguous = v->ca_file_ambiguous,
+        .command = call->args + 1,
+        .n_command = call->n_args - 1};
+    if (!render_parse_check(call, &w.file) ||
+        !gateway_flag_share(v->share, v->after, &w.feed.hold)) {
         return 1;
     }
     struct errmsg e;
@@ -311,7 +298,7 @@ static int render_run(struct cli_call *call)
     } else if (gateway_file_open(&w.file, &e) != 0) {
         status = cli_error("Error writing routes: %s", e.text);
     } else {
-        status = v->watch ? render_watch(call, &w) : gateway_watch_once(&w);
+        status = v->watch ? gateway_watch_forever(&w) : gateway_watch_once(&w);
     }
     gateway_file_close(&w.file);
     return status;

@@ -20,7 +20,7 @@ unsigned gateway_flag_seconds(const char *name, const char *text, unsigned defau
     return (unsigned)(ns / s_ns);
 }
 
-bool gateway_flag_share(const char *share, const char *after, struct gateway_routes *routes)
+bool gateway_flag_share(const char *share, const char *after, struct hold_policy *policy)
 {
     char *end = NULL;
     const unsigned long percent = share == NULL ? 0 : strtoul(share, &end, 10);
@@ -30,7 +30,7 @@ bool gateway_flag_share(const char *share, const char *after, struct gateway_rou
         (void)cli_error("-share must be from 1%% to 99%%, not \"%s\"", share);
         return false;
     }
-    routes->percent = (unsigned)percent;
-    routes->for_s = gateway_flag_seconds("after", after, AFTER_DEFAULT_S);
-    return routes->for_s > 0;
+    policy->percent = (unsigned)percent;
+    policy->after_s = gateway_flag_seconds("after", after, AFTER_DEFAULT_S);
+    return policy->after_s > 0;
 }

@@ -1,13 +1,16 @@
-/* PUT /v1/routes/gateways/NAME. A registry that takes no reports, as it is older or the token may
- * not, is asked again every hour. */
+/* Sends PUT /v1/routes/gateways/NAME. If the server is too old or denies the request, the report is
+ * repeated after an hour. */
 #include "cli/gateway/gateway_report.h"
 
-#include <string.h>
+#include <stdio.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/date.h"
-#include "base/text/json.h"
+#include "base/text/json_emit.h"
+#include "base/vector.h"
+
+enum { RETRY_S = 30, RETRY_REJECTED_S = 3600 };
 
 void gateway_report_init(struct gateway_report *r,
                          struct cli_call *call,
@@ -15,90 +18,72 @@ void gateway_report_init(struct gateway_report *r,
                          const char *name)
 {
     *r = (struct gateway_report){.call = call, .format = format};
-    if (name != NULL) {
-        (void)strncpy(r->name, name, sizeof r->name - 1); /* a longer one is refused anyway */
-    } else if (gethostname(r->name, sizeof r->name - 1) != 0) {
-        (void)strcpy(r->name, "localhost"); /* there is none */
+    if (name != NULL || gethostname(r->name, sizeof r->name - 1) != 0) {
+        /* The server would reject a longer name. */
+        (void)snprintf(r->name, sizeof r->name, "%s", name != NULL ? name : "localhost");
     }
 }
 
 void gateway_report_fini(struct gateway_report *r)
 {
-    buf_fini(&r->why);
+    buf_fini(&r->reason);
 }
 
-void gateway_report_runs(struct gateway_report *r, uint64_t index, bool changed)
+void gateway_report_set_current(struct gateway_report *r, uint64_t index, bool changed)
 {
-    const bool turned = r->newer != NEWER_NONE || r->index == 0;
-    /* The servers compare the index with their own, so it is reported even with the same routes. */
-    const bool is_new = changed || index != r->index;
-    r->need = turned                              ? REPORT_TURNED
-              : is_new && r->need == REPORT_ALIVE ? REPORT_CHANGED
-                                                  : r->need;
-    r->since_ns = changed || r->index == 0 ? clock_wall_ns() : r->since_ns;
-    if (r->newer == NEWER_REFUSED) {
-        r->at_ms[REPORT_TURNED] = 0; /* the token may have regained the permission to report */
+    if (r->state != REPORT_CURRENT || r->index == 0) {
+        r->change = REPORT_NEW_STATE;
+    } else if (changed || index != r->index) {
+        /* The servers compare the index with their own, even if the configuration is the same. */
+        r->change = MAX(r->change, REPORT_NEW_INDEX);
+    }
+    if (changed || r->index == 0) {
+        r->since_ns = clock_wall_ns();
+    }
+    if (r->state == REPORT_REFUSED) {
+        r->due_ms[REPORT_NEW_STATE] = 0; /* the token may have regained the permission to report */
     }
     r->index = index;
-    r->newer = NEWER_NONE;
+    r->state = REPORT_CURRENT;
 }
 
-void gateway_report_keeps(struct gateway_report *r,
-                          enum report_newer newer,
-                          uint64_t index,
-                          const char *why,
-                          struct slice more)
+void gateway_report_set_problem(struct gateway_report *r,
+                                enum report_state state,
+                                uint64_t index,
+                                struct slice reason)
 {
-    struct buf text = BUF_INIT;
-    buf_add_str(&text, why);
-    buf_add_str(&text, more.len > 0 ? "\n" : "");
-    buf_add_slice(&text, more);
-    if (r->newer != newer || !slice_eq(buf_slice(&text), buf_slice(&r->why))) {
-        r->need = REPORT_TURNED;
+    if (r->state != state || !slice_eq(reason, buf_slice(&r->reason))) {
+        r->change = REPORT_NEW_STATE;
     }
-    r->newer_ns = r->newer != newer ? clock_wall_ns() : r->newer_ns;
-    r->newer = newer;
-    r->newer_index = index;
-    buf_fini(&r->why);
-    r->why = text;
+    if (r->state != state) {
+        r->problem_since_ns = clock_wall_ns();
+    }
+    r->state = state;
+    r->problem_index = index;
+    buf_reset(&r->reason);
+    buf_add_slice(&r->reason, reason);
 }
 
 /* ---- sending ---- */
 
-static void report_put_date(struct json *j, int64_t ns)
-{
-    struct buf text = BUF_INIT;
-    date_format(&text, ns);
-    json_key(j, "Since");
-    json_str(j, buf_slice(&text));
-    buf_fini(&text);
-}
-
 static void report_encode(const struct gateway_report *r, struct buf *out)
 {
     struct json j = json_to(out);
-    json_obj(&j);
-    json_put_cstr(&j, "Format", r->format);
-    json_put_u64(&j, "Index", r->index);
+    json_emit(&j, "{Format:?,Index:?", J(r->format), J(r->index));
     if (r->index != 0) {
-        report_put_date(&j, r->since_ns);
+        json_emit(&j, "Since:?", J_DATE(r->since_ns));
     }
-    if (r->newer != NEWER_NONE) {
-        json_key(&j, r->newer == NEWER_REFUSED ? "Refused" : "Waiting");
-        json_obj(&j);
-        json_put_u64(&j, "Index", r->newer_index);
-        report_put_date(&j, r->newer_ns);
-        json_key(&j, "Error");
-        json_str(&j, buf_slice(&r->why));
-        json_obj_end(&j);
+    if (r->state != REPORT_CURRENT) {
+        const char *member = r->state == REPORT_REFUSED ? "Refused" : "Waiting";
+        json_emit(&j, "?:{Index:?,Since:?,Error:?}", J(member), J(r->problem_index),
+                  J_DATE(r->problem_since_ns), J(buf_slice(&r->reason)));
     }
     json_obj_end(&j);
 }
 
 /* Returns 0 if the report was accepted, and otherwise the seconds until the next attempt. */
-static unsigned report_send(const struct gateway_report *r)
+static unsigned report_upload(const struct gateway_report *r)
 {
-    enum { AGAIN_S = 30, REFUSED_S = 3600 };
     struct buf *body = cli_buf(r->call);
     report_encode(r, body);
     struct cli_request *q = cli_request(r->call, "PUT", "/v1/routes/gateways/%s", r->name);
@@ -109,7 +94,7 @@ static unsigned report_send(const struct gateway_report *r)
                             ? "X-Rollcall-Each-Index: true\r\nX-Rollcall-Instances: true\r\n"
                             : "X-Rollcall-Each-Index: true\r\n";
     if (!cli_try(q)) {
-        return AGAIN_S; /* the next request for the routes reports the error */
+        return RETRY_S; /* the next request for the routes prints the error */
     }
     const int status = q->response.status;
     if (status != 200 && status != 404 && status != 409 && status < 500) {
@@ -117,32 +102,26 @@ static unsigned report_send(const struct gateway_report *r)
                         cli_string(&q->response.body),
                         status == 403 ? "; -gateway selects another name" : "");
     }
-    return status == 200 ? 0 : status >= 500 || status == 409 ? AGAIN_S : REFUSED_S;
+    return status == 200 ? 0 : status >= 500 || status == 409 ? RETRY_S : RETRY_REJECTED_S;
 }
 
-unsigned gateway_report_send(struct gateway_report *r)
+uint64_t gateway_report_send(struct gateway_report *r)
 {
-    uint64_t now_ms = clock_mono_ms();
-    if (r->index == 0 && r->newer == NEWER_NONE) {
-        return REPORT_EACH_S; /* there is nothing to tell */
+    static const unsigned gaps_s[REPORT_CHANGES] = {
+        [REPORT_NO_CHANGE] = REPORT_PERIOD_S, [REPORT_NEW_INDEX] = REPORT_GAP_S};
+    if (r->index == 0 && r->state == REPORT_CURRENT) {
+        return UINT64_MAX; /* nothing is known yet */
     }
-    if (now_ms >= r->at_ms[r->need]) {
+    if (clock_mono_ms() >= r->due_ms[r->change]) {
         const size_t mark = cli_mark(r->call);
-        const unsigned rest_s = report_send(r);
+        const unsigned retry_s = report_upload(r);
         cli_release(r->call, mark);
-        now_ms = clock_mono_ms();
-        r->need = rest_s == 0 ? REPORT_ALIVE : r->need;
-        r->at_ms[REPORT_TURNED] = now_ms + rest_s * 1000ull;
-        r->at_ms[REPORT_CHANGED] = now_ms + (rest_s == 0 ? REPORT_GAP_S : rest_s) * 1000ull;
-        r->at_ms[REPORT_ALIVE] = now_ms + (rest_s == 0 ? REPORT_EACH_S : rest_s) * 1000ull;
+        for (int change = 0; change < REPORT_CHANGES; change++) {
+            r->due_ms[change] =
+                clock_mono_ms() + ((retry_s > 0 ? retry_s : gaps_s[change]) * 1000ULL);
+        }
+        r->change = retry_s > 0 ? r->change : REPORT_NO_CHANGE;
     }
-    return (unsigned)((r->at_ms[r->need] - now_ms) / 1000) + 1;
-}
-
-void gateway_report_denied(struct gateway_report *r, const char *why)
-{
-    if (r->newer != NEWER_WAITING) {
-        gateway_report_keeps(r, NEWER_REFUSED, r->index, why, slice_of(NULL, 0));
-        (void)gateway_report_send(r); /* the next denial calls it again */
-    }
+    const uint64_t earliest_ms = clock_mono_ms() + 1000;
+    return MAX(r->due_ms[r->change], earliest_ms);
 }

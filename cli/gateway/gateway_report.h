@@ -1,49 +1,52 @@
-/* What a gateway runs, told to the registry: "rollcall routes gateways" shows it.
+/* The status report of a gateway, which `rollcall routes gateways` shows. Only route_feed.c sets
+ * it.
  *
- * A report goes at once when the gateway refuses routes, or does so no more; when it runs other
- * ones, at most every REPORT_GAP_S; and else every REPORT_EACH_S. That one is not taken does no
- * harm to the gateway. One thread. */
-#ifndef CLI_GATEWAY_REPORT_H_
-#define CLI_GATEWAY_REPORT_H_
+ * A report is sent at once when its state or reason changes, at most every REPORT_GAP_S when only
+ * its index changes, and otherwise every REPORT_PERIOD_S. A failed report does not affect the
+ * gateway. One thread. */
+#ifndef CLI_GATEWAY_GATEWAY_REPORT_H_
+#define CLI_GATEWAY_GATEWAY_REPORT_H_
 
 #include "cli/request.h"
 
-enum { REPORT_GAP_S = 10, REPORT_EACH_S = 300, REPORT_NAME_SIZE = 129 };
+enum { REPORT_GAP_S = 10, REPORT_PERIOD_S = 300, REPORT_NAME_SIZE = 129 };
+
+enum report_state { REPORT_CURRENT, REPORT_REFUSED, REPORT_WAITING };
+/* The most urgent change since the last report. */
+enum report_change { REPORT_NO_CHANGE, REPORT_NEW_INDEX, REPORT_NEW_STATE, REPORT_CHANGES };
 
 struct gateway_report {
-    struct cli_call *call; /* borrowed, as the next */
-    const char *format;
+    struct cli_call *call;
+    const char *format; /* borrowed */
     char name[REPORT_NAME_SIZE];
-    bool lists_instances; /* the indexes that it reports include those of instances */
+    bool lists_instances; /* the reported indexes include those of instances */
+    /* Read-only. */
+    uint64_t index; /* of the configuration that the gateway runs; 0: unknown */
+    enum report_state state;
     /* Private. */
-    uint64_t index; /* what it runs; 0: nothing yet */
     int64_t since_ns;
-    enum report_newer { NEWER_NONE, NEWER_REFUSED, NEWER_WAITING } newer;
-    uint64_t newer_index; /* the routes that it does not run, ... */
-    int64_t newer_ns;     /* ... since when, ... */
-    struct buf why;       /* ... and why */
-    enum report_need { REPORT_ALIVE, REPORT_CHANGED, REPORT_TURNED } need;
-    uint64_t at_ms[REPORT_TURNED + 1]; /* clock_mono_ms(): when one for this need may go */
+    uint64_t problem_index; /* these three apply unless the state is REPORT_CURRENT */
+    int64_t problem_since_ns;
+    struct buf reason;
+    enum report_change change;
+    uint64_t due_ms[REPORT_CHANGES]; /* the earliest time of a report for each kind of change */
 };
 
-/* @name NULL: the host's. */
+/* @name NULL selects the host name. */
 void gateway_report_init(struct gateway_report *r,
                          struct cli_call *call,
                          const char *format,
                          const char *name);
 void gateway_report_fini(struct gateway_report *r);
 
-/* It runs the routes of @index. @changed: other ones than before. */
-void gateway_report_runs(struct gateway_report *r, uint64_t index, bool changed);
-/* It has refused those of @index, or lets them wait; @why and @more say why. */
-void gateway_report_keeps(struct gateway_report *r,
-                          enum report_newer newer,
-                          uint64_t index,
-                          const char *why,
-                          struct slice more);
-/* Send one if it is due. Returns in how many seconds, at least one, to call this again. */
-unsigned gateway_report_send(struct gateway_report *r);
-/* Report that the server denied the request for the routes, unless a change is held back. */
-void gateway_report_denied(struct gateway_report *r, const char *why);
+/* Records that the gateway runs @index. @changed is true if its configuration has changed. */
+void gateway_report_set_current(struct gateway_report *r, uint64_t index, bool changed);
+/* Records that the gateway lacks the configuration of @index. Copies @reason. */
+void gateway_report_set_problem(struct gateway_report *r,
+                                enum report_state state,
+                                uint64_t index,
+                                struct slice reason);
+/* Sends the report if it is due. Returns the time of the next call, at least 1 s from now. */
+uint64_t gateway_report_send(struct gateway_report *r);
 
 #endif

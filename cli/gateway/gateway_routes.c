@@ -1,90 +1,61 @@
-/* A rendering is made before the list is read, so it never has a change that the list lacks. What
- * comes in between makes the registry's index move, and is seen with the next rendering. */
+/* The list is read after the configuration, so the configuration has no change that the list lacks.
+ * A change between the two requests raises the index, and ends the next blocking query. */
 #include "cli/gateway/gateway_routes.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/clock.h"
-#include "cli/gateway/gateway_names.h"
 
-enum { AGAIN_MS = 60 * 1000 };
+enum { RETRY_REJECTED_MS = 60 * 1000 };
 
-int gateway_rendering(struct cli_request *q, const char *file, size_t *n_names, struct errmsg *e)
+static int routes_no_memory(struct errmsg *e)
 {
-    const int rc = cli_perform(q, e);
-    if (rc != 0) {
-        return rc;
-    }
-    const size_t n = gateway_names_settle(&q->response.body, file);
-    if (n_names != NULL) {
-        *n_names = n;
-    }
-    return buf_ok(&q->response.body) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
 }
 
-int gateway_routes_open(struct gateway_routes *r, const char *path, struct errmsg *e)
+static void routes_replace(json_t **list, json_t *value)
 {
-    r->of = path;
-    buf_printf(&r->path, "%s.routes", path);
-    buf_add_char(&r->path, '\0');
-    if (!buf_ok(&r->path)) {
-        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
-    r->file.path = r->path.p;
-    r->runs = json_load_file(r->path.p, 0, NULL); /* NULL: there is none yet */
-    if (r->runs != NULL && !json_is_array(r->runs)) {
-        json_decref(r->runs);
-        r->runs = NULL;
-    }
-    return gateway_file_open(&r->file, e);
+    json_incref(value);
+    json_decref(*list);
+    *list = value;
 }
 
-void gateway_routes_close(struct gateway_routes *r)
+/* Returns the request for the changes after the index @since, or for all routes if it is 0. */
+static struct cli_request *routes_request(const struct gateway_routes *r, uint64_t since)
 {
-    gateway_file_close(&r->file);
-    buf_fini(&r->path);
-    json_decref(r->runs);
-    json_decref(r->now);
-}
-
-/* ---- the newest ---- */
-
-/* Returns the request for the changes since the index @since, or for all routes if it is 0. */
-static struct cli_request *routes_request_since(const struct gateway_routes *r, uint64_t since)
-{
-    struct cli_request *q = cli_request_like(r->list, "GET");
+    struct cli_request *q = cli_get(r->call, "/v1/routes");
+    cli_param(q, "service", r->service);
+    cli_param(q, "gateway", r->gateway);
     cli_param_u64(q, "since", since);
     return q;
 }
 
-static int routes_look(struct gateway_routes *r, struct errmsg *e)
+/* ---- the previous routes ---- */
+
+int gateway_routes_load(struct gateway_routes *r, const char *path, struct errmsg *e)
 {
-    const size_t mark = cli_mark(r->list->call);
-    struct cli_request *q = routes_request_since(r, r->index);
-    int rc = cli_perform(q, e);
-    if (rc == 0 && r->index != 0 && (uint64_t)object_int(q->json, "Index") != r->index) {
-        cli_release(r->list->call, mark);
-        q = routes_request_since(r, 0);
-        rc = cli_perform(q, e);
+    buf_printf(&r->path, "%s.routes", path);
+    buf_add_char(&r->path, '\0');
+    if (!buf_ok(&r->path)) {
+        return routes_no_memory(e);
     }
-    if (rc == 0 && (uint64_t)object_int(q->json, "Index") != r->index) {
-        json_decref(r->now);
-        r->now = json_incref(json_object_get(q->json, "Upserted"));
-        r->index = (uint64_t)object_int(q->json, "Index");
-    }
-    cli_release(r->list->call, mark);
-    return rc;
+    json_t *saved = json_load_file(r->path.p, 0, NULL); /* NULL at the first start */
+    routes_replace(&r->previous, json_is_array(saved) ? saved : NULL);
+    json_decref(saved);
+    r->file.path = r->path.p;
+    return gateway_file_open(&r->file, e);
 }
 
-int gateway_routes_resume(struct gateway_routes *r,
-                          uint64_t index,
-                          const json_t *waiting,
-                          struct errmsg *e)
+static int routes_resume_from(struct gateway_routes *r, const json_t *report, struct errmsg *e)
 {
-    struct cli_request *q = routes_request_since(r, 0);
-    cli_param_u64(q, "at", index);
+    const json_t *waiting = json_object_get(report, "Waiting");
+    if (!json_is_object(waiting) || object_int(report, "Index") <= 0) {
+        return 0;
+    }
+    r->previous_index = (uint64_t)object_int(report, "Index");
+    struct cli_request *q = routes_request(r, 0);
+    cli_param_u64(q, "at", r->previous_index);
     q->any_status = true;
     const int rc = cli_perform(q, e);
     const int status = q->response.status;
@@ -92,148 +63,133 @@ int gateway_routes_resume(struct gateway_routes *r,
         return err_set(e, E_IO, "the request for the previous routes returned %d", status);
     }
     if (status == 200) {
-        json_decref(r->runs);
-        r->runs = json_incref(json_object_get(q->json, "Upserted"));
-        r->waits = (uint64_t)object_int(waiting, "Index");
-        (void)snprintf(r->loss.text, sizeof r->loss.text, "%s", object_str(waiting, "Error"));
+        routes_replace(&r->previous, json_object_get(q->json, "Upserted"));
+        r->hold.index = (uint64_t)object_int(waiting, "Index");
+        (void)snprintf(r->hold.reason, sizeof r->hold.reason, "%s", object_str(waiting, "Error"));
     }
     return status == 0 ? rc : 0;
 }
 
-/* ---- may a change go? ---- */
-
-/* Does @gateway run what waits here, and hold by it? */
-static bool proves(const struct gateway_routes *r, const json_t *gateway)
+int gateway_routes_resume(struct gateway_routes *r, struct errmsg *e)
 {
-    return strcmp(object_str(gateway, "Name"), r->name) != 0 &&
-           strcmp(object_str(gateway, "State"), "current") == 0 &&
-           object_int(gateway, "Index") >= (long long)r->waits;
-}
-
-/* An operator lets go what this gateway has reported to wait. Another process that updates the same
- * gateway may have applied the change already, which removes the release from the report. */
-static bool is_released(const struct gateway_routes *r, const json_t *gateway)
-{
-    return strcmp(object_str(gateway, "Name"), r->name) == 0 &&
-           (object_int(gateway, "Released") >= (long long)r->waits ||
-            object_int(gateway, "Index") >= (long long)r->waits);
-}
-
-int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e)
-{
-    struct cli_request *q = cli_get(r->list->call, "/v1/routes/gateways");
+    struct cli_request *q = cli_get(r->call, "/v1/routes/gateways");
     const int rc = cli_perform(q, e);
-    const json_t *gateways = q->json;
-    const uint64_t now_ms = clock_mono_ms();
-    bool proven = false;
-    *may = false;
-    for (size_t i = 0; rc == 0 && i < json_array_size(gateways); i++) {
-        const json_t *one = json_array_get(gateways, i);
-        proven = proven || proves(r, one);
-        *may = *may || is_released(r, one);
+    for (size_t i = 0; rc == 0 && i < json_array_size(q->json); i++) {
+        const json_t *report = json_array_get(q->json, i);
+        if (strcmp(object_str(report, "Name"), r->hold.gateway) == 0) {
+            return routes_resume_from(r, report, e);
+        }
     }
-    r->proven_ms = !proven ? 0 : r->proven_ms == 0 ? now_ms : r->proven_ms;
-    *may = *may || (proven && now_ms - r->proven_ms >= r->for_s * 1000ull);
     return rc;
 }
 
-/* Must the newest routes wait? */
-static int routes_must_wait(struct gateway_routes *r, bool *wait, struct errmsg *e)
+void gateway_routes_fini(struct gateway_routes *r)
 {
-    struct route_loss loss;
-    bool may = false;
-    *wait = false;
-    int rc = r->percent > 0 ? route_loss(r->runs, r->now, &loss) : 0;
-    if (rc != 0) {
-        return err_set(e, rc, "%s", err_text(rc));
+    gateway_file_close(&r->file);
+    buf_fini(&r->path);
+    json_decref(r->previous);
+    json_decref(r->latest);
+}
+
+/* ---- selecting ---- */
+
+void gateway_routes_invalidate(struct gateway_routes *r)
+{
+    r->latest_index = 0;
+}
+
+static int routes_read_latest(struct gateway_routes *r, struct errmsg *e)
+{
+    const size_t mark = cli_mark(r->call);
+    struct cli_request *q = routes_request(r, r->latest_index);
+    int rc = cli_perform(q, e);
+    if (rc == 0 && r->latest_index != 0 &&
+        (uint64_t)object_int(q->json, "Index") != r->latest_index) {
+        cli_release(r->call, mark);
+        q = routes_request(r, 0);
+        rc = cli_perform(q, e);
     }
-    if (r->percent == 0 || loss.percent <= r->percent) {
-        r->waits = 0;
+    if (rc == 0 && (uint64_t)object_int(q->json, "Index") != r->latest_index) {
+        routes_replace(&r->latest, json_object_get(q->json, "Upserted"));
+        r->latest_index = (uint64_t)object_int(q->json, "Index");
+    }
+    cli_release(r->call, mark);
+    return rc;
+}
+
+static int routes_check_hold(struct gateway_routes *r, struct errmsg *e)
+{
+    struct route_hold *hold = &r->hold;
+    struct route_loss loss = {.percent = 0};
+    if (hold->policy.percent > 0 && route_loss(r->previous, r->latest, &loss) != 0) {
+        return routes_no_memory(e);
+    }
+    if (loss.percent <= hold->policy.percent) {
+        hold->index = 0;
         return 0;
     }
-    if (r->waits == 0 || strcmp(loss.text, r->loss.text) != 0) {
-        r->waits = r->index; /* another change: who runs the last one has not tried this */
-        r->proven_ms = 0;
-        r->loss = loss;
+    if (hold->index == 0 || strcmp(loss.text, hold->reason) != 0) {
+        hold->index = r->latest_index; /* no other gateway has run this change yet */
+        hold->proven_ms = 0;
+        memcpy(hold->reason, loss.text, sizeof hold->reason);
     }
-    rc = gateway_routes_may_go(r, &may, e);
-    *wait = !may;
-    return rc;
+    return route_hold_check(hold, r->call, e);
 }
 
-/* ---- choosing ---- */
-
-/* The rendering with the routes of before in the place of those that differ. */
-static int routes_render_before(const struct gateway_routes *r,
-                                struct http_answer *a,
-                                struct errmsg *e)
+int gateway_routes_select(struct gateway_routes *r, struct errmsg *e)
 {
-    const size_t mark = cli_mark(r->rendering->call);
-    struct cli_request *q = cli_request_like(r->rendering, "POST");
-    struct buf *body = cli_buf(q->call);
-    int rc = route_lists_differ(r->runs, r->now, body);
-    q->body = buf_slice(body);
-    rc = rc != 0 ? err_set(e, rc, "%s", err_text(rc)) : gateway_rendering(q, r->of, NULL, e);
-    if (rc == 0) {
-        const struct buf newest = a->body;
-        a->body = q->response.body;
-        q->response.body = newest;
+    r->hold.is_active = false;
+    r->is_rejected = false;
+    const int rc = routes_read_latest(r, e);
+    if (rc != 0 || !gateway_routes_are_new(r)) {
+        r->hold.index = 0;
+        return rc;
     }
-    cli_release(r->rendering->call, mark);
-    return rc;
+    r->is_rejected = r->rejected_index == r->latest_index && clock_mono_ms() < r->retry_ms;
+    return r->is_rejected ? 0 : routes_check_hold(r, e);
 }
 
-int gateway_routes_choose(struct gateway_routes *r, struct http_answer *a, struct errmsg *e)
+bool gateway_routes_are_withheld(const struct gateway_routes *r)
 {
-    bool wait = false;
-    r->newer = NEWER_NONE;
-    int rc = routes_look(r, e);
-    if (rc != 0 || r->runs == NULL || route_lists_same(r->runs, r->now)) {
-        r->waits = 0;
-        return rc;
-    }
-    const bool refused = r->refused == r->index && clock_mono_ms() < r->again_ms;
-    if (!refused && ((rc = routes_must_wait(r, &wait, e)) != 0 || !wait)) {
-        return rc;
-    }
-    r->newer = refused ? NEWER_REFUSED : NEWER_WAITING;
-    r->newer_index = r->index;
-    return routes_render_before(r, a, e);
+    return r->hold.is_active || r->is_rejected;
 }
 
 bool gateway_routes_are_new(const struct gateway_routes *r)
 {
-    return r->newer == NEWER_NONE && r->runs != NULL && r->now != NULL &&
-           !route_lists_same(r->runs, r->now);
+    return !gateway_routes_are_withheld(r) && r->previous != NULL && r->latest != NULL &&
+           !route_lists_same(r->previous, r->latest);
 }
 
-int gateway_routes_refuse(struct gateway_routes *r, struct http_answer *a, struct errmsg *e)
+int gateway_routes_encode(const struct gateway_routes *r, struct buf *body)
 {
-    if (!gateway_routes_are_new(r)) {
-        return E_NOTFOUND;
-    }
-    r->refused = r->index;
-    r->again_ms = clock_mono_ms() + AGAIN_MS;
-    r->newer = NEWER_REFUSED;
-    r->newer_index = r->index;
-    return routes_render_before(r, a, e);
+    return route_lists_differ(r->previous, r->latest, body);
 }
 
-int gateway_routes_keep(struct gateway_routes *r, struct errmsg *e)
+/* ---- results ---- */
+
+void gateway_routes_reject(struct gateway_routes *r)
 {
-    if (r->newer != NEWER_NONE || r->now == NULL ||
-        (r->runs != NULL && route_lists_same(r->runs, r->now))) {
+    r->is_rejected = true;
+    r->rejected_index = r->latest_index;
+    r->retry_ms = clock_mono_ms() + RETRY_REJECTED_MS;
+}
+
+int gateway_routes_accept(struct gateway_routes *r, struct errmsg *e)
+{
+    if (gateway_routes_are_withheld(r) || r->latest == NULL) {
         return 0;
     }
-    int rc = 0;
-    if (r->of != NULL) {
-        /* The gateway must still be reloaded if this large allocation fails. */
-        char *text = json_dumps(r->now, JSON_COMPACT);
-        rc = text == NULL ? err_set(e, E_NOMEM, "%s", err_text(E_NOMEM))
-                          : gateway_file_put(&r->file, slice_str(text), e);
-        free(text);
+    r->previous_index = r->latest_index;
+    if (r->previous != NULL && !gateway_routes_are_new(r)) {
+        return 0;
     }
-    json_decref(r->runs);
-    r->runs = json_incref(r->now);
+    routes_replace(&r->previous, r->latest);
+    if (r->file.path == NULL) {
+        return 0;
+    }
+    char *text = json_dumps(r->previous, JSON_COMPACT);
+    const int rc =
+        text != NULL ? gateway_file_put(&r->file, slice_str(text), e) : routes_no_memory(e);
+    free(text);
     return rc;
 }

@@ -1,72 +1,51 @@
-/* Which routes a gateway gets: the newest, or those of before with the instances of now.
+/* Selects the routes of a gateway, for route_feed.c: the latest ones, or the previous ones.
  *
- * Newer routes are kept from it
- * - while its check refuses them: else it would not hear either of instances that fail;
- * - while they wait: a change by which a service would lose more than a set share of its requests
- *   goes to other gateways first. It waits until another one has run it for a set time without
- *   refusing it, or an operator lets it go. A gateway that is told of no share takes every change
- * at once, so it is the first.
- *
- * What the gateway has is kept beside its file, as NAME.routes, for the next start. One thread. */
-#ifndef CLI_GATEWAY_ROUTES_H_
-#define CLI_GATEWAY_ROUTES_H_
+ * The previous routes stay while a hold is active, or while the gateway rejects the latest ones.
+ * The server then combines them with the current instances. One thread. */
+#ifndef CLI_GATEWAY_GATEWAY_ROUTES_H_
+#define CLI_GATEWAY_GATEWAY_ROUTES_H_
 
 #include "cli/gateway/gateway_file.h"
-#include "cli/gateway/gateway_report.h"
-#include "cli/gateway/route_loss.h"
+#include "cli/gateway/route_hold.h"
 
 struct gateway_routes {
-    const struct cli_request *rendering; /* the model of the request for the configuration */
-    const struct cli_request *list;      /* the model of the request for the same routes as a list */
-    const char *name;                 /* the gateway's */
-    unsigned percent;                 /* of a service's requests: more waits; 0: nothing does */
-    unsigned for_s;                   /* that another gateway must have run it */
-    enum report_newer newer;          /* why the gateway does not get the newest routes ... */
-    uint64_t newer_index;             /* ... of this index */
-    struct route_loss loss;           /* with NEWER_WAITING */
+    struct cli_call *call;
+    const char *service, *gateway; /* the filters of the configuration; borrowed, may be NULL */
+    struct route_hold hold;
+    /* Read-only. */
+    bool is_rejected;        /* the previous routes are selected because of a rejection */
+    uint64_t latest_index;   /* 0 if the list must be read again */
+    uint64_t previous_index; /* 0 if it is unknown */
     /* Private. */
-    const char *of; /* the gateway's file */
+    json_t *latest;
+    json_t *previous; /* NULL if they are unknown */
+    uint64_t rejected_index, retry_ms;
     struct buf path;
     struct gateway_file file;
-    json_t *runs;       /* that the gateway has; NULL: that is not known */
-    json_t *now;        /* the newest */
-    uint64_t index;     /* of these */
-    uint64_t refused;   /* the index of those that the check has refused, ... */
-    uint64_t again_ms;  /* ... which are tried again then */
-    uint64_t waits;     /* the index of the change that waits */
-    uint64_t proven_ms; /* since when another gateway runs that; 0: none does */
 };
 
-/* Sends the request @q for a rendering, and processes its host names (gateway_names.h). @file is
- * the gateway's, or NULL. Sets *@n_names, unless that is NULL. Returns the errors of cli_perform().
- */
-int gateway_rendering(struct cli_request *q, const char *file, size_t *n_names, struct errmsg *e);
+/* Loads the previous routes from @path.routes, and saves them there from now on. Without this call,
+ * they are kept only in memory. */
+int gateway_routes_load(struct gateway_routes *r, const char *path, struct errmsg *e);
+/* Continues a hold that the gateway's stored report has, with the previous routes from the server's
+ * history. Does nothing if the history lacks them. */
+int gateway_routes_resume(struct gateway_routes *r, struct errmsg *e);
+void gateway_routes_fini(struct gateway_routes *r);
 
-/* The first five fields are set, the others zeroed; @path, which is borrowed, is that of the
- * gateway's file. Without this call, the routes are kept only in memory. */
-int gateway_routes_open(struct gateway_routes *r, const char *path, struct errmsg *e);
-void gateway_routes_close(struct gateway_routes *r);
-
-/* Continue the hold that an earlier process reported as @waiting, with the routes of @index as the
- * previous ones. Does nothing if the server's history lacks them. Fails if the server is down. */
-int gateway_routes_resume(struct gateway_routes *r,
-                          uint64_t index,
-                          const json_t *waiting,
-                          struct errmsg *e);
-
-/* Set @may if the change of the index @r->waits was released, or if another gateway has run it for
- * long enough. */
-int gateway_routes_may_go(struct gateway_routes *r, bool *may, struct errmsg *e);
-
-/* The rendering @a has come. If it has to be another one its body is changed, and @r->newer says
- * why. An error: that could not be done, and @a is as it was. */
-int gateway_routes_choose(struct gateway_routes *r, struct http_answer *a, struct errmsg *e);
-/* Returns whether the chosen routes differ from the gateway's known routes. */
+/* Makes the next selection read the whole list, although its index may be the same. */
+void gateway_routes_invalidate(struct gateway_routes *r);
+/* Reads the latest routes, and sets `hold.is_active` and `is_rejected`. */
+int gateway_routes_select(struct gateway_routes *r, struct errmsg *e);
+/* Returns true if the previous routes are selected. */
+bool gateway_routes_are_withheld(const struct gateway_routes *r);
+/* Returns true if the selected routes are known to differ from the previous ones. */
 bool gateway_routes_are_new(const struct gateway_routes *r);
-/* The check has refused what was chosen. 0: @a is now what to try instead; E_NOTFOUND: there is
- * nothing else; or another error. */
-int gateway_routes_refuse(struct gateway_routes *r, struct http_answer *a, struct errmsg *e);
-/* The gateway has what was chosen. */
-int gateway_routes_keep(struct gateway_routes *r, struct errmsg *e);
+/* Appends the body of POST /v1/routes/render/ for the previous routes. Returns 0 or E_NOMEM. */
+int gateway_routes_encode(const struct gateway_routes *r, struct buf *body);
+
+/* Selects the previous routes for a minute, or until the latest ones change. */
+void gateway_routes_reject(struct gateway_routes *r);
+/* Makes the selected routes the previous ones, even if they cannot be saved. */
+int gateway_routes_accept(struct gateway_routes *r, struct errmsg *e);
 
 #endif

@@ -10,9 +10,11 @@
 
 #include "base/buf.h"
 
+enum { ROUTE_LOSS_TEXT_SIZE = 256 };
+
 struct route_loss {
     unsigned percent; /* of the service that loses most; 0: none loses anything */
-    char text[256];   /* "orders loses 4 of its 10 routes, one to pay"; fit for a person */
+    char text[ROUTE_LOSS_TEXT_SIZE]; /* "orders loses 4 of its 10 routes, one to pay"; fit for a person */
 };
 
 /* Both as GET /v1/routes shows them: @before is what a gateway runs. Do they say the same to it? */

@@ -122,7 +122,7 @@ static int sync_run(struct cli_call *call, const struct sync_driver *driver)
                                    .own_file = v->merge,
                                    .dry_run = v->dry_run};
     const char *owner = v->gateway != NULL ? v->gateway : driver->name;
-    if (!gateway_flag_share(v->share, v->after, &options.guard)) {
+    if (!gateway_flag_share(v->share, v->after, &options.hold)) {
         return 1;
     }
     options.scan_interval_s =

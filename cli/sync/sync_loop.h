@@ -1,12 +1,12 @@
-/* Keeps a gateway up to date: watches the generated configuration, scans the gateway for drift,
- * retries failures and reports the gateway's status.
+/* Applies the configurations of a feed (cli/gateway/route_feed.h) through a gateway's Admin API,
+ * and scans the gateway for drift.
  *
  * The gateway is changed only right after Rollcall has confirmed the configuration. A process that
  * cannot reach Rollcall therefore never undoes the work of another one. One thread. */
 #ifndef CLI_SYNC_SYNC_LOOP_H_
 #define CLI_SYNC_SYNC_LOOP_H_
 
-#include "cli/gateway/gateway_routes.h"
+#include "cli/gateway/route_hold.h"
 #include "cli/sync/sync_driver.h"
 
 /* All pointers are borrowed. */
@@ -16,7 +16,7 @@ struct sync_options {
     struct cli_call *call;
     const char *endpoints, *auth_by, *unprotected, *zone; /* parameters of the rendering */
     const char *own_file;                                 /* for own_config_merge(); may be NULL */
-    struct gateway_routes guard;                          /* with `percent` and `for_s` set */
+    struct hold_policy hold;
     unsigned scan_interval_s;
     bool dry_run;
 };

@@ -40,7 +40,7 @@ class Proxy(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
         is_round = self.command == "GET" and re.search("render/(nginx|apisix)", self.path)
         if "wait=" in self.path:
-            time.sleep(0.5)
+            time.sleep(0.5)  # in place of the blocking query
         if is_round:
             updater.parked = True
             site.open.wait()

@@ -1,0 +1,335 @@
+/* A configuration passes through three steps:
+ *
+ *     FEED_READ    the blocking query, and the check for lost permissions or data
+ *     FEED_SELECT  the list of routes, and a second request if the previous routes must stay
+ *     FEED_MERGE   the operator's own file */
+#include "cli/gateway/route_feed.h"
+
+#include <inttypes.h>
+#include <poll.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "base/net/http_failover.h"
+#include "base/vector.h"
+#include "cli/gateway/gateway_names.h"
+#include "cli/gateway/own_config.h"
+
+int route_feed_open(struct route_feed *feed,
+                    const struct route_feed_options *options,
+                    struct errmsg *e)
+{
+    const struct route_feed_options *o = options;
+    const struct route_hold hold = {.policy = o->hold, .gateway = feed->report.name};
+    *feed = (struct route_feed){
+        .options = *o,
+        .read = o->read_retry,
+        .apply = o->apply_retry,
+        .inventory = {.call = o->call, .service = o->service, .gateway = o->gateway},
+        .routes = {.call = o->call, .service = o->service, .gateway = o->gateway, .hold = hold},
+        .removals = hold};
+    gateway_report_init(&feed->report, o->call, o->format, o->gateway);
+    feed->report.lists_instances = o->lists_instances;
+    return o->file != NULL ? gateway_routes_load(&feed->routes, o->file, e) : 0;
+}
+
+void route_feed_close(struct route_feed *feed)
+{
+    gateway_report_fini(&feed->report);
+    inventory_fini(&feed->inventory);
+    gateway_routes_fini(&feed->routes);
+    buf_fini(&feed->reason);
+}
+
+void route_feed_set_format(struct route_feed *feed, const char *format)
+{
+    feed->report.format = format;
+    feed->index = 0;
+}
+
+/* ---- retries and holds ---- */
+
+static void backoff_fail(struct backoff *b)
+{
+    b->pause_ms = MIN(MAX(2 * b->pause_ms, b->min_ms), b->max_ms);
+    b->until_ms = clock_mono_ms() + b->pause_ms;
+}
+
+static void backoff_reset(struct backoff *b)
+{
+    b->pause_ms = 0;
+    b->until_ms = 0;
+}
+
+static void feed_fail_read(struct route_feed *feed)
+{
+    const struct http_client *client = &feed->options.call->client;
+    feed->index = 0;
+    backoff_fail(&feed->read);
+    if (feed->options.changes_server) {
+        const unsigned next = (http_failover_current(client).address + 1) % client->to->n;
+        http_failover_select(client, &(struct http_server){.address = next});
+    }
+}
+
+/* Returns the hold that the report names, or NULL. */
+static const struct route_hold *feed_active_hold(const struct route_feed *feed)
+{
+    if (feed->removals.is_active) {
+        return &feed->removals;
+    }
+    return feed->routes.hold.is_active ? &feed->routes.hold : NULL;
+}
+
+/* Returns true until a hold in the stored report has been resumed. */
+static bool feed_must_resume(const struct route_feed *feed)
+{
+    return feed->options.file == NULL && feed->options.hold.percent > 0 && !feed->has_accepted;
+}
+
+void route_feed_hold_removals(struct route_feed *feed, const char *reason)
+{
+    struct route_hold *hold = &feed->removals;
+    hold->is_active = reason != NULL;
+    hold->index = hold->index != 0 ? hold->index : feed->routes.latest_index;
+    (void)snprintf(hold->reason, sizeof hold->reason, "%s", reason != NULL ? reason : "");
+}
+
+bool route_feed_release_removals(struct route_feed *feed)
+{
+    struct errmsg ignored; /* the next read prints the error */
+    return feed->removals.is_active &&
+           route_hold_check(&feed->removals, feed->options.call, &ignored) == 0 &&
+           !feed->removals.is_active;
+}
+
+/* ---- the report ---- */
+
+void route_feed_report(struct route_feed *feed)
+{
+    if (!feed->options.is_once) {
+        feed->report_ms = gateway_report_send(&feed->report);
+    }
+}
+
+/* Reports a lost permission, unless that would replace a hold. */
+static void feed_report_denial(struct route_feed *feed, const struct errmsg *e)
+{
+    struct gateway_report *report = &feed->report;
+    if (report->state != REPORT_WAITING && !feed_must_resume(feed)) {
+        gateway_report_set_problem(report, REPORT_REFUSED, report->index, slice_str(e->text));
+        route_feed_report(feed);
+    }
+}
+
+static void feed_report_hold(struct route_feed *feed, const struct route_hold *hold)
+{
+    struct gateway_report *report = &feed->report;
+    if (report->state != REPORT_WAITING && feed->options.file == NULL) {
+        (void)cli_error(
+            "Holding back a change, because %s. To apply it, run: rollcall routes release %s",
+            hold->reason, report->name);
+        /* The next process reads the previous routes at this index. */
+        const uint64_t index = hold == &feed->removals ? 0 : feed->routes.previous_index;
+        gateway_report_set_current(report, index, false);
+    }
+    gateway_report_set_problem(report, REPORT_WAITING, hold->index, slice_str(hold->reason));
+}
+
+static void feed_derive_report(struct route_feed *feed)
+{
+    struct gateway_report *report = &feed->report;
+    const struct route_hold *hold = feed_active_hold(feed);
+    const struct slice reason = buf_slice(&feed->reason);
+    switch (feed->result) {
+        case APPLY_DONE:
+        case APPLY_UNCHANGED:
+            if (hold == NULL && !feed->routes.is_rejected) {
+                gateway_report_set_current(report, feed->index, feed->result == APPLY_DONE);
+            }
+            break;
+        case APPLY_PENDING:
+            break;
+        case APPLY_PARTIAL:
+        case APPLY_FAILED:
+            if (hold != NULL) {
+                break; /* a release and a restart depend on the state `waiting` */
+            }
+            if (feed->result == APPLY_PARTIAL && report->state != REPORT_REFUSED) {
+                /* Other copies recognize a release by the index. */
+                gateway_report_set_current(report, feed->index, false);
+            }
+            gateway_report_set_problem(report, REPORT_REFUSED, feed->index, reason);
+            break;
+        case APPLY_REJECTED:
+        case APPLY_INVALID:
+        case APPLY_RELOAD_FAILED:
+            gateway_report_set_problem(report, REPORT_REFUSED, feed->index, reason);
+            return;
+    }
+    if (hold != NULL) {
+        feed_report_hold(feed, hold);
+    }
+}
+
+/* ---- reading ---- */
+
+int route_feed_render(struct cli_request *q, const char *file, size_t *n_names, struct errmsg *e)
+{
+    const int rc = cli_perform(q, e);
+    if (rc != 0) {
+        return rc;
+    }
+    const size_t n = gateway_names_settle(&q->response.body, file);
+    if (n_names != NULL) {
+        *n_names = n;
+    }
+    return buf_ok(&q->response.body) ? 0 : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+}
+
+/* Shortens @wait_ms to the feed's next task. */
+static uint64_t feed_wait_ms(const struct route_feed *feed, uint64_t wait_ms)
+{
+    const uint64_t now_ms = clock_mono_ms();
+    const uint64_t limits_ms[] = {
+        feed->apply.pause_ms,
+        feed_active_hold(feed) != NULL ? feed->options.hold_poll_ms : 0,
+        feed->inventory.refresh_ms != 0 ? INVENTORY_DELAY_S * 1000 : 0,
+        feed->report_ms > now_ms + 1000 ? feed->report_ms - now_ms : 1000,
+    };
+    for (size_t i = 0; i < sizeof limits_ms / sizeof limits_ms[0]; i++) {
+        wait_ms = limits_ms[i] != 0 ? MIN(wait_ms, limits_ms[i]) : wait_ms;
+    }
+    return wait_ms;
+}
+
+static int feed_query(struct route_feed *feed,
+                      const struct cli_request *query,
+                      uint64_t wait_ms,
+                      struct route_update *out,
+                      struct errmsg *e)
+{
+    struct cli_request *q = cli_request_like(query, "GET");
+    if (feed->index > 0 && wait_ms > 0) {
+        cli_param_wait(q, feed->index, cli_sprintf(q->call, "%" PRIu64 "ms", wait_ms));
+    }
+    *out = (struct route_update){.text = &q->response.body, .latest = &q->response};
+    int rc = route_feed_render(q, feed->options.file, &out->n_names, e);
+    if (rc == 0 && !feed->options.is_once) {
+        rc = inventory_check(&feed->inventory, &q->response, e);
+    }
+    if (rc == 0 && feed->inventory.loss != LOST_NOTHING && !feed->options.accepts_partial) {
+        rc = err_set(e, E_DENIED, "%s", feed->inventory.reason.text);
+        feed_report_denial(feed, e);
+    } else if (q->response.status == 403) {
+        feed_report_denial(feed, e);
+    }
+    feed->index = q->response.index;
+    return rc;
+}
+
+/* Replaces the configuration in @out with one that has the previous routes. */
+static int feed_render_previous(struct route_feed *feed,
+                                const struct cli_request *query,
+                                struct route_update *out,
+                                struct errmsg *e)
+{
+    struct cli_request *q = cli_request_like(query, "POST");
+    struct buf *body = cli_buf(q->call);
+    if (gateway_routes_encode(&feed->routes, body) != 0) {
+        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    }
+    q->body = buf_slice(body);
+    out->text = &q->response.body;
+    return route_feed_render(q, feed->options.file, &out->n_names, e);
+}
+
+static int feed_select(struct route_feed *feed, struct errmsg *e)
+{
+    const bool may_hold = feed->options.hold.percent > 0;
+    if (!may_hold && feed->options.file == NULL) {
+        return 0;
+    }
+    int rc = feed_must_resume(feed) ? gateway_routes_resume(&feed->routes, e) : 0;
+    rc = rc != 0 ? rc : gateway_routes_select(&feed->routes, e);
+    return may_hold ? rc : 0; /* without -share, the latest routes need no list */
+}
+
+static int feed_read_and_select(struct route_feed *feed,
+                                const struct cli_request *query,
+                                uint64_t wait_ms,
+                                struct route_update *out,
+                                struct errmsg *e)
+{
+    /* A restored permission changes the list of routes, but not its index. */
+    if (feed->options.accepts_partial && (feed->is_partial || feed->read.pause_ms > 0)) {
+        gateway_routes_invalidate(&feed->routes);
+    }
+    const int rc = feed_query(feed, query, wait_ms, out, e);
+    out->step = rc == 0 ? FEED_SELECT : FEED_READ;
+    return rc != 0 ? rc : feed_select(feed, e);
+}
+
+int route_feed_next(struct route_feed *feed,
+                    const struct cli_request *query,
+                    uint64_t wait_ms,
+                    struct route_update *out,
+                    struct errmsg *e)
+{
+    int rc = 0;
+    if (feed->needs_previous) {
+        feed->needs_previous = false;
+        *out = (struct route_update){.step = FEED_SELECT};
+    } else {
+        rc = feed_read_and_select(feed, query, feed_wait_ms(feed, wait_ms), out, e);
+    }
+    if (rc == 0 && feed->options.batch_ms > 0 && feed->has_accepted && feed->apply.pause_ms == 0 &&
+        gateway_routes_are_new(&feed->routes)) {
+        (void)poll(NULL, 0, (int)feed->options.batch_ms); /* waking early is harmless */
+        rc = feed_read_and_select(feed, query, 0, out, e);
+    }
+    if (rc == 0 && gateway_routes_are_withheld(&feed->routes)) {
+        rc = feed_render_previous(feed, query, out, e);
+    }
+    if (rc != 0) {
+        feed_fail_read(feed);
+        return rc;
+    }
+    out->step = FEED_MERGE;
+    return own_config_merge(feed->options.own_file, out->text, e);
+}
+
+/* ---- results ---- */
+
+int route_feed_accept(struct route_feed *feed, bool is_partial, struct errmsg *e)
+{
+    feed->is_partial = is_partial;
+    feed->has_accepted = true;
+    backoff_reset(&feed->read);
+    if (feed->result == APPLY_FAILED) {
+        feed_derive_report(feed); /* a hold can begin or end while the gateway is down */
+    }
+    return gateway_routes_accept(&feed->routes, e);
+}
+
+void route_feed_done(struct route_feed *feed, enum apply_result result, struct slice reason)
+{
+    if (result == APPLY_INVALID) { /* the gateway's own state is unaffected */
+        gateway_report_set_problem(&feed->report, REPORT_REFUSED, feed->index, reason);
+        feed_fail_read(feed);
+        return;
+    }
+    feed->result = result;
+    buf_reset(&feed->reason);
+    buf_add_slice(&feed->reason, reason);
+    feed_derive_report(feed);
+    if (result == APPLY_FAILED || result == APPLY_RELOAD_FAILED) {
+        backoff_fail(&feed->apply);
+    } else {
+        backoff_reset(&feed->apply);
+    }
+    if (result == APPLY_REJECTED && gateway_routes_are_new(&feed->routes)) {
+        gateway_routes_reject(&feed->routes);
+        feed->needs_previous = true;
+    }
+}
