@@ -116,12 +116,13 @@ enum {
     FEATURE_GATEWAY_INSTANCES = 14,    /* a gateway's report says whether it lists instances */
     FEATURE_ROUTE_SPLITS = 14,         /* a key divides the requests of a service among tags */
 
-    FEATURE_STABLE_OWNER = 15,  /* a registration at another server moves no running check */
-    FEATURE_SAVED_TTLS = 15,    /* a silent TTL check continues after a restart or move */
-    FEATURE_ALIAS_TOKENS = 15,  /* an alias check stores the hash of its token's secret */
-    FEATURE_LOG_AGES = 15,      /* the log clock measures ages and maintenance (core/age.h) */
-    FEATURE_SERVER_CHECKS = 15, /* servers compare keyrings, and repeat handshakes on request */
-    FEATURE_DRAIN_YIELDS = 15,  /* a drain does not change an operator's maintenance */
+    FEATURE_STABLE_OWNER = 15,   /* a registration at another server moves no running check */
+    FEATURE_SAVED_TTLS = 15,     /* a silent TTL check continues after a restart or move */
+    FEATURE_ALIAS_TOKENS = 15,   /* an alias check stores the hash of its token's secret */
+    FEATURE_LOG_AGES = 15,       /* the log clock measures ages and maintenance (core/age.h) */
+    FEATURE_SERVER_CHECKS = 15,  /* servers compare keyrings, and repeat handshakes on request */
+    FEATURE_DRAIN_YIELDS = 15,   /* a drain does not change an operator's maintenance */
+    FEATURE_ROUTE_RELEASES = 15, /* routes follow the split, and have guards and previews */
     FEATURE_OWNER_CONFIRMATION =
         15, /* servers forward the confirmations of an instance's process */
 

@@ -8,6 +8,7 @@
 #include "registry/query/rows.h"
 #include "registry/routes/route_fallback.h"
 #include "registry/routes/route_merge.h"
+#include "registry/routes/route_preview.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/route_split.h"
 #include "registry/routes/routes_private.h"
@@ -44,6 +45,30 @@ static void routes_note_pools(struct reg *r, struct slice name)
     }
 }
 
+/* The instances with a share decide whose routes are served, even if they publish none. */
+static void routes_note_split(struct reg *r, struct slice name)
+{
+    struct buf key = BUF_INIT;
+    struct reg_kv entry;
+    route_split_key(&key, name);
+    stored_must(buf_ok(&key) ? 0 : E_NOMEM, "routes");
+    if (kv_find_entry(r, buf_slice(&key), &entry)) {
+        name_set_add(&r->routes->pending, name);
+    }
+    buf_fini(&key);
+}
+
+/* Notes the service of an instance that joins or leaves a tag, which splits, previews and subsets
+ * select. @routes is its route_published() hash. */
+static void routes_note_tags(struct reg *r, const struct reg_service *instance, uint64_t routes)
+{
+    if (routes != 0) {
+        name_set_add(&r->routes->pending, instance->name);
+    } else {
+        routes_note_split(r, instance->name);
+    }
+}
+
 void routes_note_recovery(struct reg *r, struct slice node, struct slice id)
 {
     struct reg_service instance;
@@ -73,6 +98,15 @@ void routes_note_service(struct reg *r,
     }
     if (now != NULL && after == 0 && (was == NULL || renamed)) {
         routes_note_pools(r, now->name);
+    }
+    if (r->feature_version >= FEATURE_ROUTE_RELEASES &&
+        (was == NULL || now == NULL || renamed || !slice_eq(was->tags.raw, now->tags.raw))) {
+        if (was != NULL) {
+            routes_note_tags(r, was, before);
+        }
+        if (now != NULL) {
+            routes_note_tags(r, now, after);
+        }
     }
     if (before == after && !renamed) {
         return;
@@ -121,6 +155,10 @@ void routes_note_key(struct reg *r, struct slice key)
         return;
     }
     if (id.len > 0) {
+        if (r->feature_version >= FEATURE_ROUTE_RELEASES &&
+            slice_starts(id, SLICE_LIT(ROUTE_PREVIEW_FOLDER))) {
+            index_bump(r, REG_W_ROUTE_USE, none); /* it is listed even without routes */
+        }
         name_set_add(&r->routes->pending, service);
     } else {
         route_judge_key(r->tx, key);

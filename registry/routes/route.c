@@ -9,6 +9,7 @@
 #include "registry/query/scan.h"
 #include "registry/routes/route_check.h"
 #include "registry/routes/route_json.h"
+#include "registry/routes/route_preview.h"
 #include "registry/storage/mvcc.h"
 
 enum { TAIL = 1 + 8 + 4 + 8 + 8 };
@@ -212,6 +213,9 @@ static bool route_is_left(struct tx *tx, const struct reg_route *r)
     }
     if (tx_read_index(tx) != 0 && !route_is_well_formed(r)) {
         return false;
+    }
+    if (r->source == ROUTE_KV && route_is_preview(r)) {
+        return true; /* the other routes of its preview stay until the next merge too */
     }
     if (r->source != ROUTE_KV) {
         key_reset(&k);

@@ -18,6 +18,9 @@ enum {
     ROUTE_HOSTS_MAX = 16,
     ROUTE_PRIORITY_MAX = 1000000, /* and down to its negative */
     ROUTES_PER_SERVICE_MAX = 1000,
+    ROUTE_GUARDS_MAX = 1000,   /* further routes of a service (route_guard.h) */
+    PREVIEW_ROUTES_MAX = 4000, /* further routes of all its previews (route_preview.h) */
+    ROUTES_STORED_MAX = ROUTES_PER_SERVICE_MAX + ROUTE_GUARDS_MAX + PREVIEW_ROUTES_MAX,
     ROUTE_TOMBS_MAX = 4096 /* deletions remembered for ?since= */
 };
 

@@ -246,7 +246,8 @@ void routes_read_again(struct reg *r, uint8_t before)
         return;
     }
     if ((before >= FEATURE_ROUTE_OPTIONS || r->feature_version < FEATURE_ROUTE_OPTIONS) &&
-        (before >= FEATURE_CLOSED_ROUTES || r->feature_version < FEATURE_CLOSED_ROUTES)) {
+        (before >= FEATURE_CLOSED_ROUTES || r->feature_version < FEATURE_CLOSED_ROUTES) &&
+        (before >= FEATURE_ROUTE_RELEASES || r->feature_version < FEATURE_ROUTE_RELEASES)) {
         return;
     }
     const struct anew begin = {.table = ANEW_PUBLISHED, .at = {.len = 0}};

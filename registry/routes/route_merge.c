@@ -18,7 +18,6 @@
 #include "registry/routes/route_merge_private.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/route_publishers.h"
-#include "registry/routes/route_split.h"
 
 enum {
     ERRORS_MAX = 32,
@@ -39,8 +38,11 @@ void merge_add_error(void *arg, const char *where, const char *text)
 {
     struct merge *m = arg;
     char full[WHERE_MAX];
-    m->has_too_many = m->has_too_many || slice_starts(slice_str(text), SLICE_LIT("more than 1000"));
-    if (m->n_errors == ERRORS_MAX) {
+    if (slice_starts(slice_str(text), SLICE_LIT("more than 1000"))) {
+        m->has_too_many = true;
+        sets_of(m)[m->sets.len / sizeof(struct set) - 1].has_too_many = true;
+    }
+    if (m->n_errors == ERRORS_MAX || m->mode != MERGE_FINAL) {
         return;
     }
     m->n_errors++;
@@ -55,25 +57,39 @@ void merge_add_error(void *arg, const char *where, const char *text)
     buf_fini(&row);
 }
 
-void merge_add_candidate_of_set(struct merge *m, const struct reg_route *r, uint32_t set)
+void merge_note_protection(struct merge *m, const struct reg_route *route)
 {
-    struct candidate c = {.id_at = m->text.len,
-                          .id_len = r->id.len,
-                          .source = r->source,
-                          .revision = r->revision,
-                          .set = set};
-    if (r->auth == ROUTE_AUTH_REQUIRED && (!m->has_protected || !reg_route_is_import(r))) {
+    if (route->auth == ROUTE_AUTH_REQUIRED && (!m->has_protected || !reg_route_is_import(route))) {
         m->has_protected = true;
-        m->protected_source = reg_route_is_import(r) ? r->source : (uint8_t)ROUTE_META;
+        m->protected_source = reg_route_is_import(route) ? route->source : (uint8_t)ROUTE_META;
     }
-    if (m->candidates.len / sizeof c >= CANDIDATES_MAX) {
-        return; /* instances that publish as many different things are noise */
-    }
+}
+
+static void append_candidate(struct merge *m, const struct reg_route *r, struct candidate c)
+{
+    c.id_at = m->text.len;
+    c.id_len = r->id.len;
+    c.source = r->source;
+    c.revision = r->revision;
     buf_add_slice(&m->text, r->id);
     c.at = m->text.len;
     reg_route_encode(&m->text, r);
     c.len = m->text.len - c.at;
     buf_add(&m->candidates, &c, sizeof c);
+}
+
+void merge_add_candidate_of_set(struct merge *m, const struct reg_route *r, uint32_t set)
+{
+    merge_note_protection(m, r);
+    /* Instances that publish as many different things are noise. */
+    if (m->candidates.len / sizeof(struct candidate) < CANDIDATES_MAX) {
+        append_candidate(m, r, (struct candidate){.set = set});
+    }
+}
+
+void merge_add_derived(struct merge *m, const struct reg_route *route)
+{
+    append_candidate(m, route, (struct candidate){.is_derived = true});
 }
 
 void merge_add_candidate(void *arg, const struct reg_route *r)
@@ -183,6 +199,38 @@ static void gather_instances(struct merge *m)
     }
 }
 
+static void gather_preview(struct merge *m, const struct reg_kv *entry, const char *where)
+{
+    struct route_preview preview;
+    struct errmsg e;
+    if (route_preview_parse(entry->key, entry->value, &preview, &e) != 0) {
+        merge_add_error(m, where, e.text);
+    } else if (m->previews.len == PREVIEWS_MAX) {
+        merge_add_error(m, where, "the service has too many previews, so this one is not served");
+    } else {
+        stored_must(vector_push(&m->previews, &preview) ? 0 : E_NOMEM, "routes");
+    }
+}
+
+/* Returns true if @entry is the split or a preview, and not a pinned route. */
+static bool gather_release_key(struct merge *m, const struct reg_kv *entry, const char *where)
+{
+    struct slice service;
+    if (m->to->rules >= FEATURE_ROUTE_SPLITS && route_split_is_key(entry->key, &service) &&
+        route_split_is_value(entry->value)) {
+        if (route_split_parse(entry->value, &m->split, NULL) != 0) {
+            m->split.n_groups = 0;
+        }
+        return true;
+    }
+    if (m->to->rules >= FEATURE_ROUTE_RELEASES &&
+        route_preview_is_entry(entry->key, entry->value, &service)) {
+        gather_preview(m, entry, where);
+        return true;
+    }
+    return false;
+}
+
 static void gather_keys(struct merge *m)
 {
     const struct route_sink sink = {merge_add_candidate, merge_add_error, m};
@@ -207,12 +255,11 @@ static void gather_keys(struct merge *m)
         for (; more && may_read(m); more = live_next(&l, &k, &v)) {
             stored_must(reg_kv_decode(v, &e), "key");
             count_read(m, v.len);
+            (void)snprintf(where, sizeof where, "KV %.*s", (int)e.key.len, e.key.p);
             if (!route_key_split(e.key, &service, &id) || id.len == 0 ||
-                (m->to->rules >= FEATURE_ROUTE_SPLITS && slice_is(id, ROUTE_SPLIT_ID) &&
-                 route_split_is_value(e.value))) {
+                gather_release_key(m, &e, where)) {
                 continue;
             }
-            (void)snprintf(where, sizeof where, "KV %.*s", (int)e.key.len, e.key.p);
             struct route_about about = {.where = where,
                                         .id = id,
                                         .source = ROUTE_KV,
@@ -238,6 +285,9 @@ static int by_id_and_right(const void *a, const void *b, void *arg)
                       slice_of(m->text.p + y->id_at, y->id_len));
     if (c != 0) {
         return c;
+    }
+    if (x->is_derived || y->is_derived) {
+        return x->at > y->at ? -1 : 1; /* they are added last */
     }
     const struct set *s = &sets_of(m)[x->set];
     const struct set *t = &sets_of(m)[y->set];
@@ -404,19 +454,25 @@ static void write_route(struct route_target *to,
     buf_fini(&row);
 }
 
-/* The winner of the next id; false at the end, or at the bound. */
-static bool next_winner(struct merge *m, size_t *at, struct reg_route *out)
+bool merge_next_winner(struct merge *m, size_t *at, struct reg_route *out)
 {
     const struct candidate *c = (const struct candidate *)(const void *)m->candidates.p;
     size_t n = m->candidates.len / sizeof *c;
-    while (*at < n && m->n_routes < ROUTES_PER_SERVICE_MAX) {
+    while (*at < n) {
         const struct candidate *first = c + *at;
         size_t same = 1;
         while (*at + same < n && slice_eq(candidate_id(m, first), candidate_id(m, first + same))) {
             same++;
         }
         *at += same;
-        if (merge_choose(m, first, same, out)) {
+        if (first->is_derived) {
+            const struct slice record = slice_of(m->text.p + first->at, first->len);
+            stored_must(reg_route_decode(record, out), "route");
+            return true;
+        }
+        if (m->n_routes == ROUTES_PER_SERVICE_MAX) {
+            m->is_truncated = true;
+        } else if (merge_choose(m, first, same, out)) {
             m->n_routes++;
             return true;
         }
@@ -444,7 +500,7 @@ static void write_routes(struct merge *m, struct route_target *to, struct outcom
     size_t at = 0;
     copy_rows(to->tx, T_ROUTES, m->name, &old);
     struct rd rows = rd_of(buf_slice(&old));
-    bool more = next_winner(m, &at, &now);
+    bool more = merge_next_winner(m, &at, &now);
     bool had = next_row(&rows, &row, &was);
     while (more || had) {
         int order = !more ? 1 : !had ? -1 : slice_cmp(now.id, was.id);
@@ -452,15 +508,15 @@ static void write_routes(struct merge *m, struct route_target *to, struct outcom
             drop_route(to, m->name, &was);
             out->any = out->content = true;
         } else {
+            out->left = true;
             write_route(to, m->name, &now, order == 0 ? row : none, out);
-            more = next_winner(m, &at, &now);
+            more = merge_next_winner(m, &at, &now);
         }
         if (order >= 0) {
             had = next_row(&rows, &row, &was);
         }
     }
-    out->left = m->n_routes > 0;
-    if (at < m->candidates.len / sizeof(struct candidate)) {
+    if (m->is_truncated) {
         merge_add_error(m, "all instances", "more than 1000 routes: the last by id are left out");
     }
     buf_fini(&old);
@@ -508,8 +564,10 @@ void route_merge(struct route_target *to, struct slice name)
     if (m.left_out) {
         merge_add_error(&m, "all instances", "more than 1 MiB is published: the rest is left out");
     }
-    merge_sort_candidates(&m);
-    merge_add_protection(&m);
+    if (!merge_apply_release(&m)) {
+        merge_sort_candidates(&m);
+        merge_add_protection(&m);
+    }
     write_routes(&m, to, &out);
     must_have(&m.errors);
     write_errors(&m, to, &out);
@@ -536,4 +594,5 @@ void route_merge(struct route_target *to, struct slice name)
     buf_fini(&m.spelling);
     buf_fini(&m.scratch);
     hash_map_fini(&m.passing);
+    vector_fini(&m.previews);
 }

@@ -1,10 +1,13 @@
-/* The state of one merge. Only route_merge.c and route_versions.c include this header. */
+/* The state of one merge. Only the files of the merge include this header. */
 #ifndef REGISTRY_ROUTES_ROUTE_MERGE_PRIVATE_H_
 #define REGISTRY_ROUTES_ROUTE_MERGE_PRIVATE_H_
 
 #include "base/hash_map.h"
+#include "base/vector.h"
 #include "registry/routes/route.h"
 #include "registry/routes/route_merge.h"
+#include "registry/routes/route_preview.h"
+#include "registry/routes/route_split.h"
 
 enum { WHERE_MAX = 256 };
 
@@ -14,6 +17,7 @@ struct set {
     uint64_t index; /* the CreateIndex of the newest instance, or the key's ModifyIndex */
     uint64_t created;
     uint32_t count;
+    bool has_too_many; /* it has more routes than were read */
 };
 
 /* One version of a route. Its positions refer to the text of the merge. */
@@ -22,7 +26,15 @@ struct candidate {
     size_t at, len; /* the encoded route */
     uint32_t set;
     uint8_t source;
+    bool is_derived; /* it is a guard or the route of a preview, and is stored as it is */
     uint64_t revision;
+};
+
+/* The purpose for which the winners are chosen. Only the final choice reports errors. */
+enum merge_mode {
+    MERGE_FINAL,
+    MERGE_TRIAL,  /* to find their guards */
+    MERGE_PREVIEW /* as if no route were stored */
 };
 
 struct merge {
@@ -33,9 +45,11 @@ struct merge {
     struct buf candidates;
     struct buf errors; /* the values of rows, each with its length */
     unsigned n_errors;
-    unsigned n_routes; /* winners so far */
-    size_t read;       /* bytes so far */
-    bool left_out;     /* some instances or keys were not read */
+    unsigned n_routes; /* winners so far, without the derived ones */
+    bool is_truncated; /* candidates beyond the limit were skipped */
+    enum merge_mode mode;
+    size_t read;   /* bytes so far */
+    bool left_out; /* some instances or keys were not read */
     char instance[ROUTE_ID_MAX];
     struct buf spelling; /* the name as an instance registered it */
     uint32_t n_instances;
@@ -45,6 +59,8 @@ struct merge {
     bool knows_passing;       /* @passing is filled */
     struct hash_map passing;  /* route_find_passing() */
     struct buf scratch;
+    struct route_split split; /* without groups if the service has no valid one */
+    VECTOR(struct route_preview) previews;
 };
 
 static inline void must_have(const struct buf *b)
@@ -68,8 +84,20 @@ void merge_add_set(struct merge *m, const struct set *s);
 /* Adds a candidate of the last set, or of @set. Earlier candidates may move in memory. */
 void merge_add_candidate(void *arg, const struct reg_route *r);
 void merge_add_candidate_of_set(struct merge *m, const struct reg_route *r, uint32_t set);
+/* Adds a derived candidate. The caller limits their number. */
+void merge_add_derived(struct merge *m, const struct reg_route *route);
+/* Updates `has_protected` and `protected_source` for a candidate. */
+void merge_note_protection(struct merge *m, const struct reg_route *route);
 /* Sorts the candidates by ID, and then by precedence. */
 void merge_sort_candidates(struct merge *m);
+/* Fills @out with the next winner from the candidate *@at on. Returns false at the end. */
+bool merge_next_winner(struct merge *m, size_t *at, struct reg_route *out);
+
+/* route_release.c */
+
+/* Applies the split and the previews to the gathered candidates, and adds guards. This includes
+ * merge_add_protection(), and leaves them sorted. Returns false if it has nothing to do. */
+bool merge_apply_release(struct merge *m);
 
 /* route_versions.c. The candidates must be sorted, and stay sorted. */
 
@@ -77,5 +105,9 @@ void merge_sort_candidates(struct merge *m);
 void merge_add_protection(struct merge *m);
 /* Fills @out with the winner of the @n candidates at @c. Returns false if the route has to wait. */
 bool merge_choose(struct merge *m, const struct candidate *c, size_t n, struct reg_route *out);
+/* Returns true if the route @id is stored. */
+bool merge_is_stored(struct merge *m, struct slice id);
+/* Adds an error about the valid route @id, which has @source. */
+void merge_add_remark(struct merge *m, struct slice id, uint8_t source, const char *text);
 
 #endif

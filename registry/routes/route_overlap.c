@@ -231,3 +231,40 @@ bool routes_match_equally(const struct reg_route *a, const struct reg_route *b)
     return a->match == b->match && a->methods == b->methods && slice_eq(a->path, b->path) &&
            slice_eq(a->hosts.raw, b->hosts.raw);
 }
+
+bool route_covers_path(const struct reg_route *a, const struct reg_route *b)
+{
+    if (a->match == ROUTE_PREFIX) {
+        return slice_starts(route_literal_prefix(b), a->path);
+    }
+    if (a->match == ROUTE_TEMPLATE && b->match == ROUTE_EXACT) {
+        return route_paths_overlap(a, b);
+    }
+    return a->match == b->match && slice_eq(a->path, b->path);
+}
+
+bool route_covers(const struct reg_route *a, const struct reg_route *b)
+{
+    return route_covers_path(a, b) && route_covers_hosts(a, b) &&
+           (a->methods == 0 || (b->methods != 0 && (b->methods & ~a->methods) == 0));
+}
+
+/* ---- scopes ---- */
+
+struct reg_list route_join_scopes(struct buf *storage, struct reg_list a, struct reg_list b)
+{
+    struct reg_list_builder scopes;
+    struct slice scope;
+    buf_reset(storage);
+    reg_list_begin(&scopes, storage);
+    for (struct rd it = reg_list_iter(a); reg_list_next(&it, &scope);) {
+        reg_list_add(&scopes, scope);
+    }
+    for (struct rd it = reg_list_iter(b); reg_list_next(&it, &scope);) {
+        if (!reg_list_has(a, scope, false)) {
+            reg_list_add(&scopes, scope);
+        }
+    }
+    const struct reg_list list = reg_list_end(&scopes);
+    return buf_ok(storage) ? list : a;
+}

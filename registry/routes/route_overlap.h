@@ -35,5 +35,12 @@ bool routes_overlap(const struct reg_route *a, const struct reg_route *b);
 bool routes_overlap_loosely(const struct reg_route *a, const struct reg_route *b);
 /* Returns true if both routes have the same path, hosts and methods. */
 bool routes_match_equally(const struct reg_route *a, const struct reg_route *b);
+/* Returns true if @a is known to match every path of @b. */
+bool route_covers_path(const struct reg_route *a, const struct reg_route *b);
+/* Does the same for a request, with its host and method. */
+bool route_covers(const struct reg_route *a, const struct reg_route *b);
+
+/* Returns the scopes of both lists in @storage, or @a if that buffer has failed. */
+struct reg_list route_join_scopes(struct buf *storage, struct reg_list a, struct reg_list b);
 
 #endif

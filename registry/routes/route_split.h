@@ -5,8 +5,9 @@
  *     {"Splits":[{"Tag":"stable","Weight":95},{"Tag":"canary","Weight":5}]}
  *
  * "_split" is also a valid ID of a pinned route, so only a value with the member "Splits" is a
- * split. The state machine does not validate it, and only counts its change as a change of the
- * routes. api/gateways/split_weights.h applies it.
+ * split. The state machine does not refuse an invalid one. The merge serves the routes of the
+ * instances with a share (route_release.c), so the parser's results are replicated state.
+ * api/gateways/split_weights.h computes the weights.
  *
  * Functions that take a reader run inside a read transaction. They ignore the caller's permissions
  * for keys, and find no split before FEATURE_ROUTE_SPLITS. */

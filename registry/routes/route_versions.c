@@ -30,7 +30,7 @@ static struct slice stored_as_candidate(struct merge *m, struct slice id)
     key_name(&key, m->name);
     key_id(&key, id);
     buf_reset(&m->scratch);
-    if (tx_get(m->to->tx, T_ROUTES, key_slice(&key), &record)) {
+    if (m->mode != MERGE_PREVIEW && tx_get(m->to->tx, T_ROUTES, key_slice(&key), &record)) {
         stored_must(reg_route_decode(record, &route), "route");
         route.service = slice_of(NULL, 0);
         route.is_partial = false;
@@ -38,6 +38,11 @@ static struct slice stored_as_candidate(struct merge *m, struct slice id)
         must_have(&m->scratch);
     }
     return buf_slice(&m->scratch);
+}
+
+bool merge_is_stored(struct merge *m, struct slice id)
+{
+    return stored_as_candidate(m, id).len > 0;
 }
 
 static const struct hash_map *passing_sets(struct merge *m)
@@ -152,28 +157,27 @@ static bool must_wait(struct merge *m,
                       size_t n,
                       const struct reg_route *route)
 {
-    if (!considers_health(m)) {
+    if (!considers_health(m) || m->mode == MERGE_PREVIEW) {
         return false;
     }
     const bool disrupts =
         route->closure != ROUTE_NOT_CLOSED
             ? has_candidate(m, route_rejected_id(route)) &&
-                  stored_as_candidate(m, route_rejected_id(route)).len > 0
+                  merge_is_stored(m, route_rejected_id(route))
             : route->auth != ROUTE_AUTH_REQUIRED && (route->is_partial || route->subset.len > 0);
-    return disrupts && stored_as_candidate(m, route->id).len == 0 &&
-           first_working(m, c, n) == NULL && passing_sets(m)->len > 0;
+    return disrupts && !merge_is_stored(m, route->id) && first_working(m, c, n) == NULL &&
+           passing_sets(m)->len > 0;
 }
 
-static void report_waiting(struct merge *m, const struct candidate *c)
+void merge_add_remark(struct merge *m, struct slice id, uint8_t source, const char *text)
 {
     char where[WHERE_MAX];
-    const char *origin = c->source == ROUTE_FABIO     ? ", " ROUTE_WHERE_FABIO
-                         : c->source == ROUTE_TRAEFIK ? ", " ROUTE_WHERE_TRAEFIK
-                         : c->source > ROUTE_KV       ? ", " ROUTE_WHERE_METADATA
-                                                      : "";
-    (void)snprintf(where, sizeof where, "route %.*s%s", SLICE_ARGS(candidate_id(m, c)), origin);
-    merge_add_error(m, where,
-                    "the newest version takes effect when one of its instances passes its checks");
+    const char *origin = source == ROUTE_FABIO     ? ", " ROUTE_WHERE_FABIO
+                         : source == ROUTE_TRAEFIK ? ", " ROUTE_WHERE_TRAEFIK
+                         : source > ROUTE_KV       ? ", " ROUTE_WHERE_METADATA
+                                                   : "";
+    (void)snprintf(where, sizeof where, "route %.*s%s", SLICE_ARGS(id), origin);
+    merge_add_error(m, where, text);
 }
 
 bool merge_choose(struct merge *m, const struct candidate *c, size_t n, struct reg_route *out)
@@ -197,7 +201,9 @@ bool merge_choose(struct merge *m, const struct candidate *c, size_t n, struct r
         out->pool.len > 0 && out->instances < m->n_instances && all_have_pool(m, c, n, out->pool);
     const bool waits = must_wait(m, c, n, out);
     if (waits || (winner != c && first_working(m, c, 1) == NULL)) {
-        report_waiting(m, c);
+        merge_add_remark(
+            m, candidate_id(m, c), c->source,
+            "the newest version takes effect when one of its instances passes its checks");
     }
     return !waits;
 }
@@ -229,7 +235,7 @@ static bool keep_version(struct merge *m, size_t position, struct reg_route *rou
     char id[ROUTE_ID_MAX];
     (void)snprintf(id, sizeof id, "%.*s.%016llx", (int)MIN(route->id.len, sizeof id - 18),
                    route->id.p, (unsigned long long)match_hash(route));
-    if (considers_health(m) && stored_as_candidate(m, slice_str(id)).len == 0 &&
+    if (considers_health(m) && !merge_is_stored(m, slice_str(id)) &&
         first_working(m, c, 1) == NULL) {
         return false;
     }

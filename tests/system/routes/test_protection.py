@@ -146,8 +146,7 @@ TIES = [
 @pytest.mark.parametrize("ids", ["ab", "ba"])
 @pytest.mark.parametrize(("weaker", "stricter", "get", "post"), TIES)
 def test_stricter_route_wins_a_tie(node, ids, weaker, stricter, get, post):
-    register(node, "shop", 9, {f"route-{ids[0]}": weaker}, ID="old")
-    register(node, "shop", 9, {f"route-{ids[1]}": stricter}, ID="new")
+    register(node, "shop", 9, {f"route-{ids[0]}": weaker, f"route-{ids[1]}": stricter})
     results = [access(node, "/admin/x", method=method) for method in ("GET", "HEAD", "POST")]
     assert (results[0], results[2]) == (get, post)
     assert results[1] == get or get == "shop"

@@ -1,0 +1,419 @@
+/* Applies a service's split and previews to its merge, from feature version 15 on.
+ *
+ * The versions of the routes are chosen once for production, among the instances with a share, and
+ * once for each preview, among the instances with its tag. Each result then gets its guards. The
+ * guards and the routes of the previews join the candidates as derived routes. */
+#include <stdio.h>
+
+#include "base/hash.h"
+#include "registry/routes/route_guard.h"
+#include "registry/routes/route_merge_private.h"
+#include "registry/routes/route_overlap.h"
+
+struct release {
+    struct merge *merge;
+    struct route_groups groups;
+    /* What was gathered, in that order. The routes are views into @text. */
+    struct buf text;
+    VECTOR(struct candidate) candidates;
+    VECTOR(struct reg_route) routes;
+    VECTOR(struct publisher) publishers;
+    size_t n_sets;
+    int64_t steps_left;
+};
+
+static void release_init(struct release *release, struct merge *m)
+{
+    const struct candidate *candidates = (const struct candidate *)(const void *)m->candidates.p;
+    const size_t n = m->candidates.len / sizeof *candidates;
+    *release = (struct release){.merge = m,
+                                .groups = {.to = m->to, .service = m->name, .split = &m->split},
+                                .n_sets = m->sets.len / sizeof(struct set),
+                                .steps_left = GUARD_STEPS_MAX};
+    buf_add_slice(&release->text, buf_slice(&m->text));
+    must_have(&release->text);
+    bool has_memory = true;
+    for (size_t i = 0; i < n && has_memory; i++) {
+        struct reg_route route;
+        const struct slice record = slice_of(release->text.p + candidates[i].at, candidates[i].len);
+        stored_must(reg_route_decode(record, &route), "route");
+        has_memory = vector_push(&release->candidates, &candidates[i]) &&
+                     vector_push(&release->routes, &route);
+        if (route.subset.len > 0) {
+            route_groups_add_tag(&release->groups, route.subset);
+        }
+    }
+    for (size_t first = 0, end = 0; first < n && has_memory; first = end) {
+        while (end < n && candidates[end].set == candidates[first].set) {
+            end++;
+        }
+        const struct publisher publisher = {sets_of(m)[candidates[first].set].hash,
+                                            &release->routes.items[first], end - first};
+        has_memory = publisher.hash == 0 || vector_push(&release->publishers, &publisher);
+    }
+    stored_must(has_memory ? 0 : E_NOMEM, "routes");
+    for (size_t i = 0; i < m->previews.len; i++) {
+        route_groups_add_tag(&release->groups, slice_str(m->previews.items[i].tag));
+    }
+}
+
+static void release_fini(struct release *release)
+{
+    route_groups_fini(&release->groups);
+    buf_fini(&release->text);
+    vector_fini(&release->candidates);
+    vector_fini(&release->routes);
+    vector_fini(&release->publishers);
+}
+
+/* ---- choosing among some instances ---- */
+
+/* Makes the merge see the instances of @set that are in @group. Returns false if it has none. */
+static bool release_select_set(struct release *release, struct set *set, uint64_t group)
+{
+    const struct group_members members = route_groups_get(&release->groups, set->hash, group);
+    set->count = MAX(set->count, members.count);
+    set->index = MAX(set->index, members.newest);
+    if (members.passes) {
+        (void)hash_map_put(&release->merge->passing, set->hash, true); /* it may be known */
+    }
+    stored_must(release->merge->passing.failed ? E_NOMEM : 0, "routes");
+    return members.count > 0;
+}
+
+/* Makes the merge see only the keys, and the instances in @group. */
+static void release_select(struct release *release, uint64_t group)
+{
+    struct merge *m = release->merge;
+    const struct group_members all = route_groups_get(&release->groups, ANY_ROUTES, group);
+    m->sets.len = release->n_sets * sizeof(struct set);
+    m->n_instances = all.count;
+    m->has_protected = m->has_too_many = false;
+    m->knows_passing = true;
+    hash_map_clear(&m->passing);
+    if (all.passes) {
+        (void)hash_map_put(&m->passing, ANY_ROUTES, true); /* a failure is checked below */
+    }
+    for (size_t i = 0; i < release->n_sets; i++) {
+        struct set *set = &sets_of(m)[i];
+        if (set->hash != 0) {
+            set->count = 0;
+            set->index = 0;
+        }
+        if (set->hash == 0 || release_select_set(release, set, group)) {
+            m->has_too_many = m->has_too_many || set->has_too_many;
+        }
+    }
+    stored_must(m->passing.failed ? E_NOMEM : 0, "routes");
+    buf_reset(&m->candidates);
+    for (size_t i = 0; i < release->candidates.len; i++) {
+        const struct candidate *candidate = &release->candidates.items[i];
+        if (sets_of(m)[candidate->set].hash == 0 || sets_of(m)[candidate->set].count > 0) {
+            merge_note_protection(m, &release->routes.items[i]);
+            buf_add(&m->candidates, candidate, sizeof *candidate);
+        }
+    }
+}
+
+/* A route with a subset ignores the split, so it is served although its publishers have no share.
+ * It must lead to those publishers, and never replaces a route of the selected instances. */
+static void release_select_subsets(struct release *release)
+{
+    struct merge *m = release->merge;
+    struct hash_map selected_ids = {.len = 0};
+    for (size_t i = 0; i < release->candidates.len; i++) {
+        const struct set *set = &sets_of(m)[release->candidates.items[i].set];
+        if (set->hash == 0 || set->count > 0) {
+            (void)hash_map_put(&selected_ids, hash64(0, release->routes.items[i].id), true);
+        }
+    }
+    stored_must(selected_ids.failed ? E_NOMEM : 0, "routes");
+    for (size_t i = 0; i < release->candidates.len; i++) {
+        const struct reg_route *route = &release->routes.items[i];
+        struct set *set = &sets_of(m)[release->candidates.items[i].set];
+        if (route->subset.len == 0 || hash_map_find(&selected_ids, hash64(0, route->id)) != NULL) {
+            continue;
+        }
+        if (release_select_set(release, set, route_group_of_tag(route->subset))) {
+            merge_note_protection(m, route);
+            buf_add(&m->candidates, &release->candidates.items[i], sizeof(struct candidate));
+        }
+    }
+    hash_map_fini(&selected_ids);
+}
+
+/* Appends the winners among the selected candidates to @out, as @mode requires. */
+static void release_choose(struct merge *m, enum merge_mode mode, struct route_list *out)
+{
+    struct reg_route route;
+    size_t position = 0;
+    m->mode = mode == MERGE_PREVIEW ? MERGE_PREVIEW : MERGE_FINAL;
+    merge_sort_candidates(m);
+    merge_add_protection(m);
+    m->mode = mode;
+    while (merge_next_winner(m, &position, &route)) {
+        (void)route_list_add(out, &route);
+    }
+    m->to->cost_us += (unsigned)(m->candidates.len / sizeof(struct candidate));
+    m->mode = MERGE_FINAL;
+    m->n_routes = 0;
+    m->is_truncated = false;
+}
+
+/* Returns the group whose routes serve production. Without an instance that has a share, the routes
+ * of the others stay, so that their requests do not reach another service. */
+static uint64_t release_production_group(struct release *release)
+{
+    uint64_t group = GROUP_SHARE;
+    while (group < GROUP_IDLE && route_groups_get(&release->groups, ANY_ROUTES, group).count == 0) {
+        group++;
+    }
+    return group;
+}
+
+static bool release_add_guards(struct release *release, struct route_list *list, bool is_preview)
+{
+    return route_guards_add(list, &(struct guard_input){.merge = release->merge,
+                                                        .groups = &release->groups,
+                                                        .publishers = release->publishers.items,
+                                                        .n_publishers = release->publishers.len,
+                                                        .ignores_hosts = is_preview,
+                                                        .steps_left = &release->steps_left});
+}
+
+/* ---- previews ---- */
+
+static uint64_t release_hash_requests(const struct reg_route *route)
+{
+    const uint64_t hash = hash64(hash64(0, route->path), route->labels.raw);
+    return hash ^ hash64_mix((uint64_t)route->methods << 8 | route->match);
+}
+
+/* Appends the copy of @route for @preview, without its host yet. */
+static void release_copy_route(struct route_list *out,
+                               const struct route_preview *preview,
+                               const struct reg_route *route,
+                               bool is_borrowed)
+{
+    struct buf id = BUF_INIT;
+    struct reg_route copy = *route;
+    route_preview_id_prefix(&id, slice_str(preview->host));
+    buf_add_slice(&id, route->id);
+    buf_add_str(&id, is_borrowed ? ".production" : "");
+    must_have(&id);
+    copy.id = buf_slice(&id);
+    copy.hosts = (struct reg_list){{NULL, 0}};
+    copy.subset = slice_str(preview->tag);
+    copy.is_partial = route->is_partial && !is_borrowed;
+    (void)route_list_add(out, &copy);
+    buf_fini(&id);
+}
+
+/* Appends the routes of @preview to @out: those that the tag publishes, in @own, and a copy of each
+ * route of @production that would otherwise receive requests for the preview's host. A tag without
+ * routes of its own gets all routes of production. */
+static void release_copy_routes(struct route_list *out,
+                                const struct route_preview *preview,
+                                const struct route_list *own,
+                                const struct route_list *production,
+                                struct reg_list host)
+{
+    struct hash_map priorities = {.len = 0}; /* the highest one for some requests, from 0 on */
+    bool publishes = false;
+    for (size_t i = 0; i < own->routes.len; i++) {
+        const struct reg_route *route = &own->routes.items[i];
+        const uint64_t priority = (uint64_t)(route->priority + ROUTE_PRIORITY_MAX);
+        const uint64_t *known = hash_map_find(&priorities, release_hash_requests(route));
+        release_copy_route(out, preview, route, false);
+        publishes = publishes || route->source != ROUTE_KV;
+        if (!route->disabled && (known == NULL || *known < priority)) {
+            (void)hash_map_put(&priorities, release_hash_requests(route), priority);
+        }
+    }
+    stored_must(priorities.failed ? E_NOMEM : 0, "routes");
+    for (size_t i = 0; i < production->routes.len; i++) {
+        const struct reg_route *route = &production->routes.items[i];
+        const uint64_t *known = hash_map_find(&priorities, release_hash_requests(route));
+        const bool is_replaced =
+            known != NULL && *known >= (uint64_t)(route->priority + ROUTE_PRIORITY_MAX);
+        const bool matches_host = route_covers_hosts(route, &(struct reg_route){.hosts = host});
+        const bool serves = !route->disabled && route->closure == ROUTE_NOT_CLOSED;
+        if (!is_replaced && route->source != ROUTE_KV && (!publishes || (serves && matches_host))) {
+            release_copy_route(out, preview, route, true);
+        }
+    }
+    hash_map_fini(&priorities);
+}
+
+/* Appends the routes of @preview to @derived. Returns false if they exceed a limit. */
+static bool release_add_preview(struct release *release,
+                                const struct route_preview *preview,
+                                const struct route_list *own,
+                                const struct route_list *production,
+                                struct route_list *derived)
+{
+    struct route_list copies = {.routes = {0}};
+    struct buf storage = BUF_INIT;
+    struct reg_list_builder builder;
+    reg_list_begin(&builder, &storage);
+    reg_list_add(&builder, slice_str(preview->host));
+    const struct reg_list host = reg_list_end(&builder);
+    must_have(&storage);
+
+    release_copy_routes(&copies, preview, own, production, host);
+    const bool fits = release_add_guards(release, &copies, true) &&
+                      derived->routes.len + copies.routes.len <= PREVIEW_ROUTES_MAX;
+    for (size_t i = 0; fits && i < copies.routes.len; i++) {
+        copies.routes.items[i].hosts = host;
+        (void)route_list_add(derived, &copies.routes.items[i]);
+    }
+    route_list_fini(&copies);
+    buf_fini(&storage);
+    return fits;
+}
+
+/* Chooses the routes that the tag of each preview publishes. Returns the number of previews whose
+ * routes are within the limit. */
+static size_t release_choose_for_previews(struct release *release, struct route_list *own)
+{
+    struct merge *m = release->merge;
+    size_t n_routes = 0;
+    for (size_t i = 0; i < m->previews.len; i++) {
+        release_select(release, route_group_of_tag(slice_str(m->previews.items[i].tag)));
+        release_choose(m, MERGE_PREVIEW, &own[i]);
+        n_routes += own[i].routes.len;
+        if (n_routes > PREVIEW_ROUTES_MAX) {
+            return i;
+        }
+    }
+    return m->previews.len;
+}
+
+static void release_report_omitted(struct merge *m, const struct route_preview *first)
+{
+    char where[WHERE_MAX];
+    (void)snprintf(where, sizeof where, "preview %.200s", first->host);
+    merge_add_error(m, where,
+                    "the previews of the service have too many routes, so this one and those after "
+                    "it are not served; delete some previews");
+}
+
+/* ---- routes that are written as a preview ---- */
+
+/* Returns true if @route sends some hosts to one tag of the split. */
+static bool release_is_manual_preview(const struct merge *m, const struct reg_route *route)
+{
+    bool has_tag = false;
+    for (unsigned i = 0; i < m->split.n_groups; i++) {
+        has_tag = has_tag || slice_is(route->subset, m->split.groups[i].tag);
+    }
+    return has_tag && reg_list_count(route->hosts) > 0 && route->match == ROUTE_PREFIX &&
+           !route->disabled;
+}
+
+static bool release_has_counterpart(const struct route_list *list,
+                                    const struct reg_route *preview,
+                                    const struct reg_route *route)
+{
+    for (size_t i = 0; i < list->routes.len; i++) {
+        const struct reg_route *other = &list->routes.items[i];
+        if (other->match == route->match && slice_eq(other->path, route->path) &&
+            other->auth >= route->auth && slice_eq(other->subset, preview->subset) &&
+            route_covers_hosts(other, preview)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Reports the first route of production that @preview fails to reproduce. */
+static void release_check_manual_preview(struct release *release,
+                                         const struct route_list *list,
+                                         const struct reg_route *preview)
+{
+    release->steps_left -= (int64_t)list->routes.len;
+    for (size_t i = 0; i < list->routes.len && release->steps_left > 0; i++) {
+        const struct reg_route *route = &list->routes.items[i];
+        if (route->subset.len > 0 || route->disabled || !route_paths_overlap(route, preview)) {
+            continue;
+        }
+        const bool diverts =
+            reg_route_rank(route) < reg_route_rank(preview) && routes_overlap(route, preview);
+        const bool exposes =
+            route->auth == ROUTE_AUTH_REQUIRED && preview->auth != ROUTE_AUTH_REQUIRED;
+        release->steps_left -= diverts || exposes ? (int64_t)list->routes.len : 0;
+        if ((diverts || exposes) && !release_has_counterpart(list, preview, route)) {
+            char text[ROUTE_PATH_MAX + 200];
+            (void)snprintf(text, sizeof text,
+                           "at the hosts of this route, %.*s%s %s; replace the route with "
+                           "`rollcall routes preview`",
+                           SLICE_ARGS(route->path), route->match == ROUTE_PREFIX ? "*" : "",
+                           diverts ? "does not reach its subset" : "is not protected");
+            merge_add_remark(release->merge, preview->id, preview->source, text);
+            return;
+        }
+    }
+}
+
+/* ---- the merge ---- */
+
+static bool release_is_needed(const struct merge *m)
+{
+    const size_t n_sets = m->sets.len / sizeof(struct set);
+    const bool versions_differ = n_sets > 1 && sets_of(m)[1].hash != 0; /* keys come last */
+    return m->to->rules >= FEATURE_ROUTE_RELEASES &&
+           (m->split.n_groups > 0 || m->previews.len > 0 || (versions_differ && m->has_protected));
+}
+
+bool merge_apply_release(struct merge *m)
+{
+    if (!release_is_needed(m)) {
+        return false;
+    }
+    struct release release;
+    struct route_list own[PREVIEWS_MAX] = {{.routes = {0}}};
+    struct route_list production = {.routes = {0}};
+    struct route_list derived = {.routes = {0}};
+    release_init(&release, m);
+    const size_t n_previews = release_choose_for_previews(&release, own);
+    if (m->split.n_groups > 0 || m->previews.len > 0) {
+        release_select(&release, release_production_group(&release));
+        release_select_subsets(&release);
+    }
+    release_choose(m, MERGE_TRIAL, &production);
+
+    const size_t n_chosen = production.routes.len;
+    if (!release_add_guards(&release, &production, false)) {
+        merge_add_error(m, "all instances",
+                        "the versions publish too many different routes to compare, so one may "
+                        "receive requests without its protection");
+    }
+    size_t n_served = 0;
+    while (n_served < n_previews && release_add_preview(&release, &m->previews.items[n_served],
+                                                        &own[n_served], &production, &derived)) {
+        n_served++;
+    }
+    if (n_served < m->previews.len) {
+        release_report_omitted(m, &m->previews.items[n_served]);
+    }
+    for (size_t i = 0; i < n_chosen; i++) {
+        if (release_is_manual_preview(m, &production.routes.items[i])) {
+            release_check_manual_preview(&release, &production, &production.routes.items[i]);
+        }
+    }
+
+    for (size_t i = n_chosen; i < production.routes.len; i++) {
+        merge_add_derived(m, &production.routes.items[i]);
+    }
+    for (size_t i = 0; i < derived.routes.len; i++) {
+        merge_add_derived(m, &derived.routes.items[i]);
+    }
+    merge_sort_candidates(m);
+    for (size_t i = 0; i < m->previews.len; i++) {
+        route_list_fini(&own[i]);
+    }
+    route_list_fini(&production);
+    route_list_fini(&derived);
+    release_fini(&release);
+    return true;
+}
