@@ -18,6 +18,8 @@
 #include "base/hash.h"
 #include "base/vector.h"
 #include "registry/routes/route_closure.h"
+#include "registry/routes/route_preview.h"
+#include "registry/routes/route_split.h"
 
 enum { STEPS_MAX = 20 * 1000 * 1000 };
 
@@ -34,7 +36,7 @@ struct restriction {
     int64_t *steps_left;
     VECTOR(struct reg_route) routes;      /* the previous ones, and then the added ones */
     VECTOR(struct current_route) current; /* in matching order */
-    bool has_restrictions;
+    bool has_restrictions, has_split;
     bool failed;
 };
 
@@ -43,11 +45,17 @@ struct restriction {
 /* Returns true if @a is known to match every request of @b. */
 static bool restrict_covers(const struct reg_route *a, const struct reg_route *b)
 {
-    const bool has_path = a->match == ROUTE_PREFIX
-                              ? slice_starts(route_literal_prefix(b), a->path)
-                              : a->match == b->match && slice_eq(a->path, b->path);
-    return !a->disabled && has_path && route_covers_hosts(a, b) &&
-           (a->methods == 0 || (b->methods != 0 && (b->methods & ~a->methods) == 0));
+    return !a->disabled && route_covers(a, b);
+}
+
+/* Returns true if @current leads to every instance of @previous. Only then do the restrictions of
+ * @current suffice for them. */
+static bool restrict_has_instances(const struct reg_route *current,
+                                   const struct reg_route *previous)
+{
+    return (current->subset.len == 0 || slice_eq(current->subset, previous->subset)) &&
+           (!current->is_partial ||
+            (previous->is_partial && slice_eq(current->pool, previous->pool)));
 }
 
 /* Returns true if both routes match the same requests, at the same place in the order. */
@@ -104,27 +112,6 @@ static void restrict_close(struct reg_route *route)
     route->auth = ROUTE_AUTH_REQUIRED;
 }
 
-static struct reg_list restrict_join_scopes(struct restriction *s,
-                                            struct reg_list scopes,
-                                            struct reg_list further)
-{
-    struct buf *storage = api_buf(s->r);
-    struct reg_list_builder joined;
-    struct slice scope;
-    reg_list_begin(&joined, storage);
-    for (struct rd it = reg_list_iter(scopes); reg_list_next(&it, &scope);) {
-        reg_list_add(&joined, scope);
-    }
-    for (struct rd it = reg_list_iter(further); reg_list_next(&it, &scope);) {
-        if (!reg_list_has(scopes, scope, false)) {
-            reg_list_add(&joined, scope);
-        }
-    }
-    const struct reg_list list = reg_list_end(&joined);
-    s->failed = s->failed || !buf_ok(storage);
-    return s->failed ? scopes : list;
-}
-
 /* Gives @route the restrictions of @strict. Two sets of plugins cannot be combined. */
 static void restrict_tighten(struct restriction *s,
                              struct reg_route *route,
@@ -141,7 +128,9 @@ static void restrict_tighten(struct restriction *s,
     }
     route->plugins = needs_plugins ? strict->plugins : route->plugins;
     route->auth = MAX(route->auth, strict->auth);
-    route->scopes = restrict_join_scopes(s, route->scopes, strict->scopes);
+    struct buf *storage = api_buf(s->r);
+    route->scopes = route_join_scopes(storage, route->scopes, strict->scopes);
+    s->failed = s->failed || !buf_ok(storage);
 }
 
 static bool restrict_is_unchanged(const struct restriction *s, const struct reg_route *route)
@@ -149,7 +138,7 @@ static bool restrict_is_unchanged(const struct restriction *s, const struct reg_
     for (size_t i = 0; i < s->current.len; i++) {
         const struct reg_route *other = s->current.items[i].route;
         if (restrict_is_equivalent(route, other) && route_is_as_strict(route, other) &&
-            route_is_as_strict(other, route)) {
+            route_is_as_strict(other, route) && restrict_has_instances(other, route)) {
             return true;
         }
     }
@@ -172,7 +161,10 @@ static bool restrict_compare(struct restriction *s, struct reg_route *route)
                              (cover == NULL || !is_open || restrict_may_overtake(strict, cover)) &&
                              (routes_overlap_loosely(strict, route) ||
                               (!is_open && routes_overlap_loosely(route, strict)));
-        cover = cover == NULL && restrict_covers(strict, route) ? strict : cover;
+        if (cover == NULL && restrict_covers(strict, route) &&
+            restrict_has_instances(strict, route)) {
+            cover = strict;
+        }
         if (!applies || route_is_as_strict(route, strict)) {
             continue;
         }
@@ -274,16 +266,38 @@ static void restrict_routes(struct restriction *s)
     }
 }
 
+/* Returns true if the previous @route could reach instances without a share, or with the hosts of a
+ * preview, in a way that no current route does. The current routes then lack their restrictions. */
+static bool restrict_is_withdrawn(struct restriction *s, const struct reg_route *route)
+{
+    if (route->subset.len == 0 || !(s->has_split || route_is_preview(route))) {
+        return false;
+    }
+    *s->steps_left -= (int64_t)s->current.len;
+    for (size_t i = 0; i < s->current.len && *s->steps_left > 0; i++) {
+        const struct reg_route *current = s->current.items[i].route;
+        if (slice_eq(current->subset, route->subset) && restrict_is_equivalent(current, route)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static void restrict_service(struct restriction *s,
                              const struct route_query *query,
                              struct route_swap_service *service)
 {
     struct reg_route route;
+    struct reg_kv split;
+    s->has_split = route_split_entry(s->r->reader, service->name, &split);
     for (struct rd it = rd_of(service->records); rd_left(&it) > 0 && !s->failed;) {
         s->failed = reg_route_decode(rd_bytes(&it), &route) != 0 ||
-                    (route_query_assigns(query, &route) && !vector_push(&s->routes, &route));
+                    (route_query_assigns(query, &route) && !restrict_is_withdrawn(s, &route) &&
+                     !vector_push(&s->routes, &route));
     }
-    restrict_routes(s);
+    if (s->has_restrictions) {
+        restrict_routes(s);
+    }
     struct buf *records = api_buf(s->r);
     struct buf record = BUF_INIT;
     for (size_t i = 0; i < s->routes.len && !s->failed; i++) {
@@ -352,7 +366,7 @@ bool route_restrict(struct api_req *r, struct route_swap *swap, enum restrict_mo
         s->r = r;
         s->mode = mode;
         s->steps_left = &steps_left;
-        if (s->has_restrictions && !failed) {
+        if (table != NULL && !failed) {
             restrict_service(s, &query, &swap->services[i]);
             failed = s->failed;
         }

@@ -101,10 +101,10 @@ static int read_service(struct api_req *r,
             .id = route.type == RJ_OBJECT ? swap_id(r, &route) : slice_of(NULL, 0),
             .source = ROUTE_KV,
             .rules = reg_feature_version(r->server->store)};
-        if (about.id.len == 0 || n >= ROUTES_PER_SERVICE_MAX) {
+        if (about.id.len == 0 || n >= ROUTES_STORED_MAX) {
             return err_set(e, E_INVAL,
                            "routes must be objects with an ID, at most %d for each service",
-                           (int)ROUTES_PER_SERVICE_MAX);
+                           (int)ROUTES_STORED_MAX);
         }
         to.source = swap_source(&route);
         (void)route_text(route.raw, &about, &sink); /* it is one */
