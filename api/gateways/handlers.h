@@ -30,6 +30,11 @@ void routes_policy_find(struct api_req *r, struct api_resource *res);
 void routes_policy_render(struct api_req *r, struct buf *out);
 void routes_policy_put(struct api_req *r);
 void routes_policy_delete(struct api_req *r);
+/* PUT, DELETE routes/preview/, GET routes/previews */
+void routes_preview_put(struct api_req *r);
+void routes_preview_delete(struct api_req *r);
+void routes_previews_find(struct api_req *r, struct api_resource *res);
+void routes_previews_render(struct api_req *r, struct buf *out);
 /* GET, PUT, DELETE routes/split/, GET routes/splits */
 void routes_split_find(struct api_req *r, struct api_resource *res);
 void routes_split_render(struct api_req *r, struct buf *out);

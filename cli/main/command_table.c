@@ -96,6 +96,7 @@
     X(cli_routes_policy_delete)          \
     X(cli_routes_policy_read)            \
     X(cli_routes_policy_write)           \
+    X(cli_routes_preview)                \
     X(cli_routes_release)                \
     X(cli_routes_render)                 \
     X(cli_routes_split)                  \

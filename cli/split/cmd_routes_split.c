@@ -52,14 +52,8 @@ static int split_confirm(struct cli_call *call, const json_t *split)
 {
     const struct split_values *v = call->values;
     uint64_t index = (uint64_t)object_int(split, "ModifyIndex");
-    if (split == NULL) {
-        struct cli_request *q = cli_get(call, "/v1/routes");
-        cli_param(q, "service", call->args[0]);
-        cli_param(q, "since", "0"); /* the response has the index of the last change of routes */
-        if (!cli_send(q, "Error reading the routes")) {
-            return 1;
-        }
-        index = (uint64_t)object_int(q->json, "Index");
+    if (split == NULL && !split_gateways_read_index(call, &index)) {
+        return 1;
     }
     if (split_gateways_wait(call, index, v->wait_ns) != 0 ||
         split_read(call, split_summary(call, cli_encode(call, split, 0))) == NULL) {

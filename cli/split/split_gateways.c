@@ -30,6 +30,16 @@ const char *split_gateways_late(const struct cli_request *q, uint64_t index)
     return cli_string(names);
 }
 
+bool split_gateways_read_index(struct cli_call *call, uint64_t *index)
+{
+    struct cli_request *q = cli_get(call, "/v1/routes");
+    cli_param(q, "service", call->args[0]);
+    cli_param(q, "since", "0"); /* the response has the index of the last change of routes */
+    const bool is_read = cli_send(q, "Error reading the routes");
+    *index = (uint64_t)object_int(q->json, "Index");
+    return is_read;
+}
+
 static int split_gateways_fail(const struct cli_call *call, const char *problem)
 {
     return cli_error(

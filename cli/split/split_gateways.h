@@ -14,6 +14,9 @@ bool split_gateways_are_hidden(const struct cli_request *q);
 /* Returns the names and states of the gateways in the response of @q that lack the split, or "". */
 const char *split_gateways_late(const struct cli_request *q, uint64_t index);
 
+/* Sets @index to that of the last change of routes. The command's first argument is a service that
+ * the token can read. Returns false after it has printed an error. */
+bool split_gateways_read_index(struct cli_call *call, uint64_t *index);
 /* Waits until all gateways have applied the split. Returns 0, or 1 after it has printed an error.
  */
 int split_gateways_wait(struct cli_call *call, uint64_t index, int64_t timeout_ns);

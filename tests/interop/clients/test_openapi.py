@@ -191,6 +191,7 @@ def populate(node):
         "check_id": "disk",
         "type": "agent",
         "format": "nginx",
+        "host": "preview.example.org",
         "kind": "services",
         "index": "1",
     }

@@ -248,4 +248,5 @@ class State:
         for service in self.services[:2]:  # the instances have none of these tags
             split = {"Splits": [{"Tag": "a", "Weight": 100}, {"Tag": "b", "Weight": 0}]}
             self.server.put(f"/v1/routes/split/{service}?force", split)
+            self.server.put(f"/v1/routes/preview/{service}/p.example.org?force", {"Tag": "b"})
         self.indexes.append(self.index())

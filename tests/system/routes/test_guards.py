@@ -1,0 +1,156 @@
+"""Versions with different routes: guards, and instances without a share."""
+
+import urllib.parse
+
+import pytest
+
+from tests.support.harness import until
+from tests.support.releases import finalize
+from tests.system.routes.sample_services import register
+
+
+def start(node, tag, *lines, revision=0, **fields):
+    """Register one instance of shop. Its tag is also its ID."""
+    meta = {f"routes-r{chr(97 + i)}": line for i, line in enumerate(lines)}
+    tags = [tag, *fields.pop("Tags", [])]
+    register(node, "shop", 9, {**meta, "routes-rev": str(revision)}, ID=tag, Tags=tags, **fields)
+
+
+def split(node, **shares):
+    body = {"Splits": [{"Tag": tag, "Weight": share} for tag, share in shares.items()]}
+    node.put("/v1/routes/split/shop?force", body)
+
+
+def served(node, path, host="shop.test"):
+    """Return what a client needs, and the instances that receive the request."""
+    query = urllib.parse.urlencode({"path": path, "host": host})
+    result = node.get(f"/v1/routes/match?{query}")
+    route = result["Route"]
+    if route is None or "Closed" in route:
+        return route and "closed"
+    needs = ["login"] * (route["Auth"] == "required") + sorted(route["Scopes"])
+    return " ".join([*needs, *sorted(instance["ID"] for instance in result["Instances"])])
+
+
+def errors(node):
+    return " ".join(error["Error"] for error in node.get("/v1/routes/errors"))
+
+
+PROTECTED = "/* auth=required"
+# The routes of the old and the new version, and the results of requests while both receive them.
+GUARDS = {
+    "a higher revision": ([PROTECTED], ["/* auth=none"], {"/x": "login v1 v2"}),
+    "a new public path": (
+        [PROTECTED],
+        [PROTECTED, "/public/* auth=none"],
+        {"/public/x": "login v1 v2"},
+    ),
+    "a higher priority": (
+        ["/* auth=none", "/admin/* auth=required"],
+        ["/* prio=9"],
+        {"/x": "v1 v2", "/admin/x": "login v1 v2", "/ADMIN": "login v1 v2"},
+    ),
+    "another scope": (["/* scopes=a"], ["/* scopes=b"], {"/x": "login a b v1 v2"}),
+    "a more specific host": (
+        [PROTECTED],
+        ["/* host=shop.test"],
+        {"/x": "login v1 v2"},
+    ),
+    "a regular expression": (
+        ["/* auth=none", "~/a/[0-9]+ auth=required"],
+        ["/a/* strip=/a prio=1"],
+        {"/a/1": "login v1 v2"},
+    ),
+}
+
+
+@pytest.mark.parametrize("case", GUARDS)
+def test_protection_lasts_while_its_instance_has_a_share(server, case):
+    node, (old, new, expected) = server(), GUARDS[case]
+    start(node, "v1", *old)
+    start(node, "v2", *new, revision=1)
+    assert {path: served(node, path) for path in expected} == expected
+    assert "another version of the service protects" in errors(node)
+    for shares, has_guard in ({"v1": 0, "v2": 100}, False), ({"v1": 1, "v2": 99}, True):
+        split(node, **shares)
+        assert (".guard-" in node.output("routes", "list")) == has_guard
+    node.put("/v1/agent/service/deregister/v1")
+    assert ".guard-" not in node.output("routes", "list") and errors(node) == ""
+
+
+def test_no_guard_is_added_without_need(server):
+    node = server()
+    start(node, "v1", PROTECTED, "/public/* auth=none")
+    start(node, "v2", PROTECTED, "/public/* auth=none", "/public/img/* timeout=5s", "/n/* subset=v2")
+    start(node, "crashed", PROTECTED, Check={"TTL": "1h"})
+    node.put("/v1/routes/service/shop/status", "/status")
+    results = [served(node, path) for path in ("/public/img/x", "/n/x", "/status")]
+    assert results == ["v1 v2", "v2", "v1 v2"] and errors(node) == ""
+
+    node.put("/v1/agent/check/pass/service:crashed")
+    assert served(node, "/public/img/x") == "login crashed v1 v2"
+
+
+def test_instance_without_a_share_changes_nothing(server):
+    node = server(config={"route_imports": True})
+    start(node, "v1", PROTECTED)
+    split(node, v1=100, v2=0)
+    before = node.get("/v1/routes")
+    start(node, "v2", "/* auth=none", "/a/* scopes=a", "/b auht=required", revision=1)
+    assert node.get("/v1/routes") == before
+    start(node, "v2", Tags=["urlprefix-/api"])
+    assert node.get("/v1/routes") == before
+
+    split(node, v1=90, v2=10)
+    assert served(node, "/api/x") == "v2"
+    split(node, v1=100, v2=0)
+    assert served(node, "/api/x") == "login v1"
+    node.put("/v1/agent/service/deregister/v1")
+    assert served(node, "/api/x") == "", "the route stays, without instances"
+
+
+def test_new_tag_of_an_instance_changes_the_routes(server):
+    node = server()
+    start(node, "v1", "/* auth=none")
+    start(node, "new", "/admin/* auth=required", Tags=["off"])
+    split(node, v1=90, on=10, off=0)
+    assert served(node, "/admin/x") == "v1"
+    start(node, "new", "/admin/* auth=required", Tags=["on"])
+    assert served(node, "/admin/x") == "login new v1"
+
+
+def test_subset_route_of_an_instance_without_a_share_has_its_protection(server):
+    node = server()
+    start(node, "v1", "/* auth=none", "/api/* auth=none")
+    split(node, v1=100, v2=0)
+    start(node, "v2", "/* auth=none", "/admin/* auth=required", "/* host=p.test subset=v2")
+    assert [served(node, path, "p.test") for path in ("/x", "/admin/x")] == ["v2", "login v2"]
+    assert served(node, "/admin/x") == "v1"
+    assert "/api/* does not reach its subset" in errors(node)
+
+
+def test_manual_preview_that_loses_protection_is_reported(server):
+    node = server()
+    split(node, v1=0, v2=100)
+    own = ["/* host=shop.test", "/admin/* host=shop.test auth=required", "/* host=p.test subset=v2"]
+    start(node, "v2", *own)
+    assert "/admin/* is not protected" in errors(node)
+    start(node, "v2", *own, "/admin/* host=p.test subset=v2 auth=required")
+    assert errors(node) == ""
+
+
+def test_guards_and_previews_wait_for_the_feature_version(server, binary, previous_binary):
+    node = server(binary=previous_binary)
+    start(node, "v1", PROTECTED)
+    split(node, v1=100, v2=0)
+    start(node, "v2", "/* auth=none", revision=1)
+    node.binary = str(binary)
+    preview = ("routes", "preview", "shop", "v2", "p.test")
+    assert "newer release" in node.output(*preview, status=1)
+    node.restart()
+    start(node, "v2", "/* auth=none", "/new auth=none", revision=1)
+    assert "upgrade finalize" in node.output(*preview, status=1)
+    assert served(node, "/x") == "v1", "all servers must compute the same routes"
+
+    finalize(node)
+    until("the new rules", lambda: served(node, "/x") == "login v1")
