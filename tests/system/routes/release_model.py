@@ -10,11 +10,8 @@ SERVICE = "shop"
 HOST, PREVIEW_HOST = "shop.test", "preview.test"
 TAGS = ("v1", "v2", "v3")
 PATHS = ("/*", "/api/*", "/api/admin/*", "/api/admin/keys", "/api/{id}/keys", "/docs/*", "/login")
-REQUESTS = tuple(
-    (method, path)
-    for method in ("GET", "POST")
-    for path in ("/x", "/api/x", "/api/admin/x", "/api/admin/keys", "/api/7/keys", "/docs/x", "/login")
-)
+TARGETS = ("/x", "/api/x", "/api/admin/x", "/api/admin/keys", "/api/7/keys", "/docs/x", "/login")
+REQUESTS = tuple((method, path) for method in ("GET", "POST") for path in TARGETS)
 RESTRICTIONS = ((), (), (), ("login",), ("login",), ("login", "a"), ("login", "b"))
 
 

@@ -81,7 +81,8 @@ def test_protection_lasts_while_its_instance_has_a_share(server, case):
 def test_no_guard_is_added_without_need(server):
     node = server()
     start(node, "v1", PROTECTED, "/public/* auth=none")
-    start(node, "v2", PROTECTED, "/public/* auth=none", "/public/img/* timeout=5s", "/n/* subset=v2")
+    added = ["/public/img/* timeout=5s", "/n/* subset=v2"]
+    start(node, "v2", PROTECTED, "/public/* auth=none", *added)
     start(node, "crashed", PROTECTED, Check={"TTL": "1h"})
     node.put("/v1/routes/service/shop/status", "/status")
     results = [served(node, path) for path in ("/public/img/x", "/n/x", "/status")]

@@ -1,7 +1,5 @@
 """The API and the command of previews."""
 
-import json
-
 from tests.system.routes.test_guards import errors, served, split, start
 from tests.system.routes.watcher import wait_state, watcher_factory
 
@@ -101,6 +99,6 @@ def test_preview_through_a_client_agent_with_acls(server, client_agent, tmp_path
         wait_state(node, "edge", "current")
         output = preview(agent, "-wait=30s", "shop", "green", HOST, token=token)
         assert "All gateways have applied it" in output and "shop..green" in watcher.text()
-        assert json.loads(preview(agent, "-format=json", token=other)) == []
+        assert agent.get("/v1/routes/previews", token=other) == []
         preview(agent, "-wait=30s", "-delete", "shop", HOST, token=token)
         assert "shop..green" not in watcher.text()
