@@ -14,9 +14,8 @@ enum {
     DRAINING_EXPIRY_MS = 600000
 };
 
-/* Return the time until a worker notices a write and has rebuilt its tables. "survey_ms" is the
- * time in which Kong last read all plugins, including those of other owners. */
-static json_int_t loading_time_ms(const struct admin_api *api)
+/* "survey_ms" is the time in which Kong last read all plugins, including those of other owners. */
+json_int_t kong_loading_ms(const struct admin_api *api)
 {
     const json_int_t own_ms = object_int(api->facts, "plugin_count") / REBUILD_PLUGINS_PER_MS;
     return object_int(api->facts, "polling_ms") + REBUILD_MIN_MS +
@@ -46,7 +45,7 @@ bool kong_plugins_loaded(const struct admin_api *api, const json_t *service)
     if (object_int(api->facts, "plugin_count") > REBUILD_PAGE_SIZE) {
         since_ms = MAX(since_ms, object_int(api->facts, "plugin_written_ms"));
     }
-    if (now_ms >= since_ms + loading_time_ms(api)) {
+    if (now_ms >= since_ms + kong_loading_ms(api)) {
         (void)json_object_set_new(entry, "loaded", json_true());
     }
     return json_is_true(json_object_get(entry, "loaded"));
@@ -66,7 +65,7 @@ bool kong_routes_settled(const struct admin_api *api, const json_t *service, boo
                                       "seen", now_ms, "host", object_str(service, "host"))) != 0) {
         (void)json_object_del(draining, id);
     }
-    return now_ms >= since_ms + loading_time_ms(api);
+    return now_ms >= since_ms + kong_loading_ms(api);
 }
 
 void kong_prune_delays(const struct admin_api *api)

@@ -140,16 +140,17 @@ static bool covers_route(json_t *stored, json_t *wanted)
     return same;
 }
 
-static int put_blocker(const struct admin_api *api, json_t *wanted, bool is_new, struct errmsg *e)
+int kong_put_blocker(const struct admin_api *api, json_t *route, bool is_new, struct errmsg *e)
 {
     json_t *blocker =
-        json_pack("{ss,ss,s[s+,s,s+]}", "id", object_str(wanted, "id"), "name",
-                  object_str(wanted, "name"), "tags", KONG_OWNER_TAG, api->owner,
+        json_pack("{ss,ss,s[s+,s,s+]}", "id", object_str(route, "id"), "name",
+                  object_str(route, "name"), "tags", KONG_OWNER_TAG, api->owner,
                   KONG_AUTH_TAG "required", KONG_STATE_TAG, is_new ? "new" : "blocked");
     bool ok = blocker != NULL;
     for (size_t i = 0; ok && i < ROUTE_CONDITIONS; i++) {
-        json_t *value = json_object_get(wanted, route_conditions[i].name);
-        ok = value == NULL || json_object_set(blocker, route_conditions[i].name, value) == 0;
+        json_t *value = json_object_get(route, route_conditions[i].name);
+        ok = value == NULL || json_is_null(value) ||
+             json_object_set(blocker, route_conditions[i].name, value) == 0;
     }
     int rc = ok ? kong_put_entity(api, "routes", blocker, NULL, e) : kong_no_memory(e);
     if (kong_is_conflict(rc, e)) { /* another route may have the name */
@@ -167,7 +168,7 @@ static int block_route(const struct admin_api *api, json_t *wanted, struct errms
     json_t *stored = NULL;
     int rc = admin_api_call(api, "GET", NULL, &stored, e, "/routes/%s", object_str(wanted, "id"));
     if (rc == E_NOTFOUND || (rc == 0 && kong_owns(api, stored) && !covers_route(stored, wanted))) {
-        rc = put_blocker(api, wanted, stored == NULL, e);
+        rc = kong_put_blocker(api, wanted, stored == NULL, e);
     }
     json_decref(stored);
     return rc;
@@ -197,6 +198,13 @@ static int validate_plugins(const struct admin_api *api, const json_t *wanted, s
         json_decref(plugin);
     }
     return rc;
+}
+
+int kong_prepare_route(const struct admin_api *api, json_t *route, struct errmsg *e)
+{
+    json_t *service = kong_find_wanted(api, object_str(json_object_get(route, "service"), "id"));
+    const int rc = service != NULL ? prepare_service(api, service, e) : 0;
+    return rc == E_INVAL || rc == E_NOTFOUND ? 0 : rc; /* kong_write() handles a rejection */
 }
 
 /* Write the entity of a route once its service is ready. A service without plugins only has to

@@ -1,4 +1,5 @@
-/* All writes precede all removals, so that a request always finds its old or its new route. */
+/* All writes precede all removals, so that a request always finds its old or its new route.
+ * sync_order.h describes the exceptions. */
 #include "cli/sync/reconciler.h"
 
 #include <stdio.h>
@@ -22,8 +23,8 @@ int reconciler_init(struct reconciler *r, struct errmsg *e)
     r->rejected = json_object();
     r->surplus = json_object();
     r->services = json_object();
-    const bool ok =
-        r->pending != NULL && r->rejected != NULL && r->surplus != NULL && r->services != NULL;
+    const bool ok = sync_order_init(&r->order) && r->pending != NULL && r->rejected != NULL &&
+                    r->surplus != NULL && r->services != NULL;
     return ok ? 0 : reconciler_no_memory(e);
 }
 
@@ -35,6 +36,7 @@ void reconciler_fini(struct reconciler *r)
     json_decref(r->rejected);
     json_decref(r->surplus);
     json_decref(r->services);
+    sync_order_fini(&r->order);
 }
 
 size_t reconciler_pending(const struct reconciler *r)
@@ -81,9 +83,13 @@ static bool mark_differences(struct reconciler *r, json_t *objects, const json_t
          it = json_object_iter_next(objects, it)) {
         const char *key = json_object_iter_key(it);
         const json_t *object = json_object_iter_value(it);
+        if (!sync_order_note(r, key, object)) {
+            return false;
+        }
         if (json_equal(object, json_object_get(others, key))) {
             continue;
         }
+        sync_order_invalidate(r, key);
         if (!mark_object(r, r->pending, key, object)) {
             return false;
         }
@@ -110,6 +116,10 @@ int reconciler_configure(struct reconciler *r, json_t *config, struct errmsg *e)
     json_t *objects = json_object();
     int rc =
         objects != NULL ? r->driver->split(r->api, config, objects, e) : reconciler_no_memory(e);
+    if (rc == 0 && reconciler_pending(r) + reconciler_rejected(r) == 0 &&
+        json_object_size(r->surplus) == 0) {
+        sync_order_reset(r);
+    }
     /* The new form is marked last, because its stage decides. */
     if (rc == 0 && r->wanted != NULL &&
         !(mark_differences(r, r->wanted, objects) && mark_differences(r, objects, r->wanted))) {
@@ -159,7 +169,8 @@ static int on_stored_object(void *arg, const char *key, json_t *stored, struct e
         } else if (r->driver->matches(r->api, wanted, stored)) {
             ok = json_object_set_new(scan->matching, key, json_true()) == 0;
         }
-        ok = ok && (service == NULL || count_route(r, service, wanted == NULL));
+        ok = ok && sync_order_note(r, key, stored) &&
+             (service == NULL || count_route(r, service, wanted == NULL));
     }
     if (scan->progress != NULL) {
         scan->progress(scan->arg);
@@ -176,9 +187,10 @@ int reconciler_scan(struct reconciler *r, void (*progress)(void *arg), void *arg
     for (void *it = json_object_iter(r->wanted); rc == 0 && it != NULL;
          it = json_object_iter_next(r->wanted, it)) {
         const char *key = json_object_iter_key(it);
-        if (json_object_get(scan.matching, key) == NULL &&
-            json_object_get(r->rejected, key) == NULL &&
-            !mark_object(r, r->pending, key, json_object_iter_value(it))) {
+        const bool differs = json_object_get(scan.matching, key) == NULL &&
+                             json_object_get(r->rejected, key) == NULL;
+        if (!sync_order_note(r, key, json_object_iter_value(it)) ||
+            (differs && !mark_object(r, r->pending, key, json_object_iter_value(it)))) {
             rc = reconciler_no_memory(e);
         }
     }
@@ -324,13 +336,25 @@ static int reject_object(struct reconciler *r,
     return json_object_set_new(r->rejected, key, entry) == 0 ? 0 : reconciler_no_memory(e);
 }
 
-static int reconcile_object(struct reconciler *r, const char *key, json_t *stage, struct errmsg *e)
+static int reconcile_object(struct reconciler *r,
+                            const char *key,
+                            json_t *stage,
+                            enum order_pass pass,
+                            struct errmsg *e)
 {
     json_t *stored = NULL;
     int rc = r->driver->read(r->api, key, &stored, e);
+    rc = rc == 0 ? sync_order_admit(r, key, stored, pass, e) : rc;
     if (rc == 0) {
+        const unsigned changes = r->created + r->updated + r->deleted;
         rc = json_object_get(r->wanted, key) != NULL ? reconciler_write(r, key, stored, e)
                                                      : remove_object(r, key, stored, e);
+        /* A blocker may have taken the place of a route that is rejected for the first time. */
+        const bool has_changed = rc == E_INVAL ? json_object_get(r->rejected, key) == NULL
+                                               : changes != r->created + r->updated + r->deleted;
+        if (rc == 0 || rc == E_INVAL) {
+            sync_order_done(r, key, stored, has_changed);
+        }
     }
     const bool is_new = stored == NULL;
     json_decref(stored);
@@ -340,35 +364,54 @@ static int reconcile_object(struct reconciler *r, const char *key, json_t *stage
     return rc == E_INVAL ? reject_object(r, key, stage, is_new, e) : rc;
 }
 
-/* Process and remove the entries of @set, a map of stages, in the order of the stages. */
-static int apply_set(struct reconciler *r, json_t *set, uint64_t deadline_ms, struct errmsg *e)
+/* Process and remove the entries of @set, a map of stages, that have @stage and belong to @pass.
+ * Returns E_AGAIN if later stages must wait, or at the deadline. */
+static int apply_stage(struct reconciler *r,
+                       json_t *set,
+                       enum order_pass pass,
+                       int stage,
+                       uint64_t deadline_ms,
+                       struct errmsg *e)
 {
+    const bool writing = pass == PASS_WRITE || pass == PASS_ARRIVE;
     bool deferred = false;
-    for (int step = 0; step < 2 * SYNC_STAGES && !deferred; step++) {
-        const bool writing = step < SYNC_STAGES;
-        const int stage = writing ? step : (2 * SYNC_STAGES) - 1 - step;
-        void *next = NULL;
-        for (void *it = json_object_iter(set); it != NULL; it = next) {
-            const char *key = json_object_iter_key(it);
-            next = json_object_iter_next(set, it);
-            if (json_integer_value(json_object_iter_value(it)) != stage ||
-                (json_object_get(r->wanted, key) != NULL) != writing) {
-                continue;
-            }
-            const int rc = reconcile_object(r, key, json_object_iter_value(it), e);
-            if (rc == E_AGAIN) {
-                deferred = true;
-            } else if (rc != 0) {
-                return rc;
-            } else {
-                (void)json_object_del(set, key); /* it is present */
-            }
-            if (clock_mono_ms() >= deadline_ms) {
-                return 0;
-            }
+    void *next = NULL;
+    for (void *it = json_object_iter(set); it != NULL; it = next) {
+        const char *key = json_object_iter_key(it);
+        next = json_object_iter_next(set, it);
+        if (json_integer_value(json_object_iter_value(it)) != stage ||
+            (json_object_get(r->wanted, key) != NULL) != writing ||
+            !sync_order_selects(r, key, pass)) {
+            continue;
+        }
+        const int rc = reconcile_object(r, key, json_object_iter_value(it), pass, e);
+        deferred = deferred || rc == E_AGAIN;
+        if (rc == 0) {
+            (void)json_object_del(set, key); /* it is present */
+        } else if (rc != E_AGAIN && rc != E_BUSY) {
+            return rc;
+        }
+        if (clock_mono_ms() >= deadline_ms) {
+            return E_AGAIN;
         }
     }
-    return 0;
+    return deferred ? E_AGAIN : 0;
+}
+
+/* Objects are written in ascending order of their stages, and removed in descending order. */
+static int apply_set(struct reconciler *r, json_t *set, uint64_t deadline_ms, struct errmsg *e)
+{
+    int rc = sync_order_begin(r, e);
+    for (int pass = PASS_WRITE; rc == 0 && pass <= PASS_REMOVE; pass++) {
+        if (pass == PASS_REMOVE) {
+            sync_order_end(r);
+        }
+        for (int step = 0; rc == 0 && step < SYNC_STAGES; step++) {
+            const int stage = pass == PASS_WRITE ? step : SYNC_STAGES - 1 - step;
+            rc = apply_stage(r, set, (enum order_pass)pass, stage, deadline_ms, e);
+        }
+    }
+    return rc == E_AGAIN ? 0 : rc;
 }
 
 /* Retry the rejected objects that are due at @now_ms. */
@@ -392,12 +435,13 @@ static int retry_rejected(struct reconciler *r,
     return rc;
 }
 
-/* Make the rejected removals due, because they may have waited for a rejected new object. */
+/* Make the rejected objects due that may have waited for a rejected new object. */
 static void hasten_removals(struct reconciler *r)
 {
     for (void *it = json_object_iter(r->rejected); r->may_unblock && it != NULL;
          it = json_object_iter_next(r->rejected, it)) {
-        if (json_object_get(r->wanted, json_object_iter_key(it)) == NULL) {
+        if (json_object_get(r->wanted, json_object_iter_key(it)) == NULL ||
+            json_object_get(r->order.prepared, json_object_iter_key(it)) != NULL) {
             json_t *retry_at_ms = json_object_get(json_object_iter_value(it), "retry_at_ms");
             (void)json_integer_set(retry_at_ms, 0); /* it is an integer */
         }

@@ -6,7 +6,7 @@
 #ifndef CLI_SYNC_RECONCILER_H_
 #define CLI_SYNC_RECONCILER_H_
 
-#include "cli/sync/sync_driver.h"
+#include "cli/sync/sync_order.h"
 
 struct reconciler {
     const struct sync_driver *driver;
@@ -14,13 +14,14 @@ struct reconciler {
     bool dry_run;
     unsigned created, updated, deleted; /* since the start */
     json_t *partial; /* that member of the configuration; NULL if the configuration is complete */
-    /* The other fields are private. Each is a map by key. */
+    /* The other fields are private. Only sync_order.c also uses them. The maps are by key. */
     json_t *wanted;   /* the wanted form; NULL before the first configuration */
     json_t *pending;  /* the stage */
     json_t *rejected; /* the stage, the reason and the retry schedule */
     json_t *surplus;  /* the stage of each owned object that the last scan found to be unwanted */
     json_t *services; /* by service instead: [stored routes, surplus routes] in the last scan */
     bool may_unblock; /* a new object is no longer rejected */
+    struct sync_order order;
 };
 
 /* The first three fields of @r are set, and the others are zero. Returns 0 or E_NOMEM. */

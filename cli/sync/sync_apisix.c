@@ -21,8 +21,9 @@
 enum { APISIX_ID_MAX = 64, APISIX_KEY_SIZE = APISIX_ID_MAX + 16 };
 
 /* An open route is written last and removed first, so that it never receives the requests of a
- * protected route that is missing. */
-enum apisix_stage { STAGE_UPSTREAM, STAGE_PROTECTED_ROUTE, STAGE_OPEN_ROUTE };
+ * protected route that is missing. Likewise, a fallback route exists only together with its route.
+ */
+enum apisix_stage { STAGE_UPSTREAM, STAGE_PROTECTED_ROUTE, STAGE_FALLBACK, STAGE_OPEN_ROUTE };
 
 static const char *const kinds[] = {"upstreams", "routes"};
 
@@ -40,6 +41,13 @@ static bool apisix_is_route(const char *key)
 static bool apisix_is_generated(const json_t *route)
 {
     return apisix_label(route, "rollcall_auth")[0] != '\0';
+}
+
+static bool apisix_is_fallback(const json_t *route)
+{
+    const json_t *nodes = json_object_get(json_object_get(route, "upstream"), "nodes");
+    return !apisix_is_generated(route) && nodes != NULL &&
+           json_array_size(nodes) + json_object_size(nodes) == 0;
 }
 
 /* Return the member of @response that has the name @v3, or @v2 with `admin_api_version: v2`. */
@@ -159,7 +167,9 @@ static int apisix_stage(const char *key, const json_t *object)
     if (!apisix_is_route(key)) {
         return STAGE_UPSTREAM;
     }
-    return apisix_is_open(object) ? STAGE_OPEN_ROUTE : STAGE_PROTECTED_ROUTE;
+    return apisix_is_open(object)       ? STAGE_OPEN_ROUTE
+           : apisix_is_fallback(object) ? STAGE_FALLBACK
+                                        : STAGE_PROTECTED_ROUTE;
 }
 
 static const char *apisix_service(const char *key, const json_t *stored)
@@ -513,12 +523,88 @@ static int apisix_remove(const struct admin_api *api,
     return rc;
 }
 
+/* ---- transitions (sync_order.h) ---- */
+
+/* Each worker applies the changes of routes and of upstreams separately, within milliseconds. */
+static json_int_t apisix_loading_ms(const struct admin_api *api)
+{
+    enum { LOADING_MS = 100 };
+    (void)api;
+    return LOADING_MS;
+}
+
+/* Return a new array of the scopes that @route requires, or NULL without memory. */
+static json_t *apisix_scope_list(const struct admin_api *api, const json_t *route)
+{
+    const json_t *scopes = apisix_scopes(
+        json_object_get(json_object_get(route, "plugins"), object_str(api->facts, "auth_by")));
+    json_t *list = json_is_array(scopes) ? json_deep_copy(scopes) : json_array();
+    for (const char *text = json_string_value(scopes); text != NULL && *text != '\0';) {
+        const size_t length = strcspn(text, ", ");
+        if (json_array_append_new(list, json_stringn(text, length)) != 0) {
+            json_decref(list);
+            return NULL;
+        }
+        text += length + strspn(text + length, ", ");
+    }
+    return list;
+}
+
+static json_t *apisix_describe(const struct admin_api *api, const json_t *route)
+{
+    const char *first = json_string_value(json_array_get(json_object_get(route, "uris"), 0));
+    const char *uri = first != NULL ? first : object_str(route, "uri");
+    const json_t *plugins = json_object_get(route, "plugins");
+    return json_pack("{sIss%sbsbso}", "priority", object_int(route, "priority"), "prefix", uri,
+                     strcspn(uri, ":*"), "blocker", !apisix_is_generated(route), "denies",
+                     !apisix_is_open(route) && json_object_get(plugins, "fault-injection") != NULL,
+                     "scopes", apisix_scope_list(api, route));
+}
+
+/* Each protected route has a fallback route that returns 503, so its deletion blocks it. A fallback
+ * that is not stored yet is written before the instances, or stops the transition. */
+static int apisix_block(const struct admin_api *api,
+                        const char *key,
+                        json_t *form,
+                        json_t *stored,
+                        struct errmsg *e)
+{
+    if (!apisix_is_generated(form)) {
+        return apisix_is_fallback(form) ? err_set(e, E_INVAL, "a fallback route cannot be replaced")
+                                        : 0;
+    }
+    return apisix_owns(api, stored) ? apisix_delete(api, key, e) : 0;
+}
+
+/* The fallback route gets a copy too, which blocks the requests if this route has none. */
+static int apisix_copy(const struct admin_api *api,
+                       const char *key,
+                       json_t *stored,
+                       bool blocks,
+                       struct errmsg *e)
+{
+    if (blocks) {
+        return 0;
+    }
+    json_t *copy = json_copy(stored);
+    const char *const assigned[] = {"id", "create_time", "update_time"};
+    for (size_t i = 0; i < sizeof assigned / sizeof assigned[0]; i++) {
+        (void)json_object_del(copy, assigned[i]); /* it may be absent */
+    }
+    const int rc = copy != NULL ? admin_api_call(api, "PUT", copy, NULL, e, ADMIN "%s", key)
+                                : err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
+    json_decref(copy);
+    return rc == E_NOTFOUND ? E_INVAL : rc;
+}
+
 const struct sync_driver sync_apisix = {
     .name = "apisix",
     .default_url = "http://127.0.0.1:9180",
     .key_header = "X-API-KEY",
     .open_route_stage = STAGE_OPEN_ROUTE,
     .route_conditions = (const char *const[]){"uri", "uris", "vars", "methods", "hosts", NULL},
+    .instances = "nodes",
+    .upstream_reference = "upstream_id",
     .connect = apisix_connect,
     .split = apisix_split,
     .stage = apisix_stage,
@@ -529,4 +615,8 @@ const struct sync_driver sync_apisix = {
     .read = apisix_read,
     .write = apisix_write,
     .remove = apisix_remove,
+    .loading_ms = apisix_loading_ms,
+    .describe = apisix_describe,
+    .block = apisix_block,
+    .copy = apisix_copy,
 };

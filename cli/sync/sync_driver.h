@@ -30,6 +30,8 @@ struct sync_driver {
     const char *key_header;
     int open_route_stage;
     const char *const *route_conditions; /* the fields that select requests; NULL ends the list */
+    const char *instances;               /* the field of an upstream that lists its instances */
+    const char *upstream_reference;      /* the field by which an object names its upstream */
 
     /* Check the gateway's version and mode, and choose a format of /v1/routes/render. */
     int (*connect)(struct admin_api *api, const char **format, struct errmsg *e);
@@ -57,6 +59,31 @@ struct sync_driver {
                  json_t *stored,
                  struct errmsg *e);
     int (*remove)(const struct admin_api *api, const char *key, json_t *stored, struct errmsg *e);
+
+    /* The remaining functions are for sync_order.h. */
+
+    /* Return the time after a write within which the gateway applies it to requests. */
+    json_int_t (*loading_ms)(const struct admin_api *api);
+    /* Return E_AGAIN if `write` would have to block the route @wanted for now. May be NULL. */
+    int (*prepare)(const struct admin_api *api, json_t *wanted, struct errmsg *e);
+    /* Return a new object about either form of a route, or NULL without memory. It has "priority",
+     * the literal "prefix" of the path, and optionally "scopes", "denies" for a route that returns
+     * 403, and "blocker" for one that returns 503 in place of another. */
+    json_t *(*describe)(const struct admin_api *api, const json_t *route);
+    /* Make the gateway fail the requests of @form, the wanted or the @stored form of a protected
+     * route. @stored may be NULL. */
+    int (*block)(const struct admin_api *api,
+                 const char *key,
+                 json_t *form,
+                 json_t *stored,
+                 struct errmsg *e);
+    /* Create the route @key, which serves or @blocks the requests of the protected route @stored.
+     */
+    int (*copy)(const struct admin_api *api,
+                const char *key,
+                json_t *stored,
+                bool blocks,
+                struct errmsg *e);
 };
 
 extern const struct sync_driver sync_apisix;

@@ -173,12 +173,93 @@ static int kong_remove_key(const struct admin_api *api,
     return kong_change(api, key, NULL, stored, e);
 }
 
+/* ---- transitions (sync_order.h) ---- */
+
+/* Return the literal text at the start of the path in the expression or the paths of @route. */
+static struct slice kong_path_prefix(const json_t *route)
+{
+    const char *condition = strstr(object_str(route, "expression"), "http.path ");
+    const char *path = condition != NULL
+                           ? strchr(condition, '"')
+                           : json_string_value(json_array_get(json_object_get(route, "paths"), 0));
+    path = path != NULL ? path + strspn(path, "\"^~") : "";
+    const size_t length = strcspn(path, "\"$()*+.?[\\{|");
+    const bool is_optional = length > 0 && path[length] != '\0' && strchr("*?{", path[length]);
+    return slice_of(path, is_optional ? length - 1 : length);
+}
+
+/* A service that cannot be read is assumed to deny its requests. */
+static bool kong_service_denies(const struct admin_api *api, const char *id)
+{
+    struct errmsg ignored; /* the next request reports an error that persists */
+    json_t *service = json_incref(kong_find_wanted(api, id));
+    bool denies = service == NULL && kong_read(api, &kong_services, id, &service, &ignored) != 0;
+    const json_t *plugins = json_object_get(service, "plugins");
+    for (size_t i = 0; i < json_array_size(plugins) && !denies; i++) {
+        denies = strcmp(object_str(json_array_get(plugins, i), "name"), "request-termination") == 0;
+    }
+    json_decref(service);
+    return denies;
+}
+
+static json_t *kong_describe(const struct admin_api *api, const json_t *route)
+{
+    const char *service = object_str(json_object_get(route, "service"), "id");
+    const bool has_expression = object_str(route, "expression")[0] != '\0';
+    const struct slice prefix = kong_path_prefix(route);
+    const bool is_blocker = !kong_is_id(service);
+    return json_pack("{sIss%sbsb}", "priority",
+                     object_int(route, has_expression ? "priority" : "regex_priority"), "prefix",
+                     prefix.p, prefix.len, "blocker", is_blocker, "denies",
+                     !is_blocker && kong_is_protected(route) && kong_service_denies(api, service));
+}
+
+static int kong_block(const struct admin_api *api,
+                      const char *key,
+                      json_t *form,
+                      json_t *stored,
+                      struct errmsg *e)
+{
+    (void)key;
+    if (stored != NULL && !kong_owns(api, stored)) {
+        return err_set(e, E_INVAL, "another owner has taken over this object");
+    }
+    const int rc = kong_put_blocker(api, form, stored == NULL, e);
+    return rc == E_NOTFOUND ? E_INVAL : rc;
+}
+
+/* A copy lacks the plugins of other owners, which may restrict access, so it then blocks. */
+static int kong_copy(const struct admin_api *api,
+                     const char *key,
+                     json_t *stored,
+                     bool blocks,
+                     struct errmsg *e)
+{
+    char id[KONG_ID_SIZE];
+    const char *name = strchr(key, '/') + 1;
+    json_t *copy = kong_entity_of(stored);
+    kong_derive_id(api, kong_routes.collection, name, id);
+    int rc;
+    if (json_object_set_new(copy, "id", json_string(id)) != 0 ||
+        json_object_set_new(copy, "name", json_string(name)) != 0) {
+        rc = kong_no_memory(e);
+    } else if (blocks || object_int(stored, "foreign_children") > 0) {
+        rc = kong_put_blocker(api, copy, false, e);
+    } else {
+        rc = admin_api_call(api, "PUT", copy, NULL, e, "/routes/%s", id);
+    }
+    json_decref(copy);
+    return rc == E_NOTFOUND ? E_INVAL : rc;
+}
+
 const struct sync_driver sync_kong = {
     .name = "kong",
     .default_url = "http://127.0.0.1:8001",
     .key_header = "Kong-Admin-Token",
     .open_route_stage = KONG_OPEN_ROUTE,
     .route_conditions = (const char *const[]){"expression", "paths", "methods", "hosts", NULL},
+    .instances = "targets",
+    .upstream_reference = "host",
     .connect = kong_connect,
     .split = kong_split,
     .stage = kong_stage,
@@ -189,4 +270,9 @@ const struct sync_driver sync_kong = {
     .read = kong_read_key,
     .write = kong_change,
     .remove = kong_remove_key,
+    .loading_ms = kong_loading_ms,
+    .prepare = kong_prepare_route,
+    .describe = kong_describe,
+    .block = kong_block,
+    .copy = kong_copy,
 };

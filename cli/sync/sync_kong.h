@@ -128,6 +128,8 @@ void kong_accept(const struct admin_api *api,
 
 /* ---- waiting for Kong's workers (kong_delay.c) ---- */
 
+/* Return the time until a worker notices a write and has rebuilt its tables. */
+json_int_t kong_loading_ms(const struct admin_api *api);
 /* Return true if the plugins of the stored @service have been unchanged for the loading time, since
  * the first call that saw them. */
 bool kong_plugins_loaded(const struct admin_api *api, const json_t *service);
@@ -159,5 +161,9 @@ int kong_put_children(const struct admin_api *api,
 /* Both make one attempt, and can return E_AGAIN or an error for which kong_is_conflict() holds. */
 int kong_write(const struct admin_api *api, json_t *wanted, json_t *stored, struct errmsg *e);
 int kong_remove(const struct admin_api *api, json_t *stored, struct errmsg *e);
+/* Return E_AGAIN while Kong loads the access plugins of the wanted @route. */
+int kong_prepare_route(const struct admin_api *api, json_t *route, struct errmsg *e);
+/* Write a route with the ID, the name and the conditions of @route, for which Kong returns 503. */
+int kong_put_blocker(const struct admin_api *api, json_t *route, bool is_new, struct errmsg *e);
 
 #endif

@@ -3,10 +3,13 @@
 With -s, the latency test prints the time from a registration until the proxy serves it.
 """
 
+import itertools
 import json
 import socket
 import statistics
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -232,3 +235,41 @@ def test_standalone_mode_serves_the_merged_route(server, gateway, backend, tmp_p
     node.put("/v1/agent/service/register", {**body, "Meta": {"route-x": "/web/*"}})
     expect(gateway, get("/web/x"), "web /web/x")
     assert send(gateway.port, "GET", "/gateway/status", None, {}).text == "up"
+
+
+def test_release_under_load_keeps_the_restrictions_of_both_versions(sync, apisix, backend):
+    def load():
+        while not done.is_set():
+            for path, headers in itertools.product(own_paths.values(), ({}, CREDENTIALS)):
+                response = apisix.request("GET", path, headers=headers)
+                version = response.headers.get("Served", "").partition(" ")[0] or response.status
+                seen.add((path, bool(headers), version))
+
+    def release(version):
+        routes = {"open": "/*", "own": f"{own_paths[version]}* auth=required"}
+        sync.publish("web", routes, ports[version])
+        wait_served(apisix, "/x", f"{version} /x")
+        for other in own_paths.keys() - {version}:
+            wait_served(apisix, own_paths[other], f"{version} {own_paths[other]}")
+
+    own_paths = {"blue": "/admin/", "green": "/billing/"}
+    ports = {version: backend(version).port for version in own_paths}
+    seen, done = set(), threading.Event()
+    create_consumer(apisix)
+    sync.start()
+    release("blue")
+    with ThreadPoolExecutor(2) as pool:
+        clients = [pool.submit(load) for _ in range(2)]
+        try:
+            for version in ("green", "blue") * 10:
+                release(version)
+        finally:
+            done.set()
+        assert [client.result() for client in clients] == [None, None]
+    assert {(path, version) for path, has_key, version in seen if not has_key} == {
+        ("/admin/", 401),
+        ("/admin/", "green"),
+        ("/billing/", 401),
+        ("/billing/", "blue"),
+    }
+    assert {version for _, has_key, version in seen if has_key} == {"blue", "green"}

@@ -44,11 +44,11 @@ class Scenarios:
         sync.publish("web", WEB, port=10)
         before = sync.apisix.revision()
         changes = [
-            "update upstreams/web: nodes",
             "create routes/web.admin",
-            "create routes/web.admin..",
             f"create routes/{SPELLINGS}",
+            "create routes/web.admin..",
             f"create routes/{SPELLINGS}..",
+            "update upstreams/web: nodes",
             "delete routes/old.x",
             "delete upstreams/old",
         ]

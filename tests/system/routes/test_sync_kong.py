@@ -43,16 +43,16 @@ class Scenarios:
         planned = sync.once("-dry-run").splitlines()
         assert sync.contents(times=True) == before
         made = sync.once().splitlines()
-        made[2:4] = sorted(made[2:4])  # each protected route waits for its plugin by itself
+        made[1:3] = sorted(made[1:3])  # each protected route waits for its plugin by itself
         assert planned[-1] == "Dry run: 3 to create, 2 to update, 3 to delete."
         assert [line.split()[2:] for line in planned[:-1]] == [x.split()[1:] for x in made[:-1]]
-        assert made[1].startswith("Created services/web..p")
+        assert made[0].startswith("Created services/web..p")
         # The open route no longer matches the encoded forms of the protected path.
-        assert made[4] in ("Updated routes/web.open: expression", "Updated routes/web.open: paths")
-        assert [made[0], *made[2:4], *made[5:]] == [
-            "Updated upstreams/web: targets",
+        assert made[3] in ("Updated routes/web.open: expression", "Updated routes/web.open: paths")
+        assert [*made[1:3], *made[4:]] == [
             "Created routes/web.admin",
             f"Created routes/{SPELLINGS}",
+            "Updated upstreams/web: targets",
             "Deleted routes/old.x",
             "Deleted services/old",
             "Deleted upstreams/old",
@@ -324,12 +324,16 @@ def test_protected_route_is_blocked_until_kong_has_loaded_its_plugin(sync, kong)
     sync.publish("web", WEB)
     copy = sync.start()
     sync.wait_routes("web.admin", SPELLINGS)
-    sync.publish("web", WEB, port=10)
-    copy.wait_logged("Updated upstreams/web: targets")
+    sync.publish("web", WEB, port=10, ID="web-2")
+    sync.publish("other", {"x": "/x"})
+    copy.wait_logged("Created upstreams/other")
+    assert list(sync.targets("web")) == ["127.0.0.1:9"]  # a worker may still lack the blocker
+    sync.remove("other")
     assert sync.names("routes") == {"web.admin", SPELLINGS}
     assert sync.service_plugins("web.admin") is None
     kong.node["configuration"]["db_update_frequency"] = 0
     sync.wait_routes("web.admin", SPELLINGS, "web.open")
+    copy.wait_logged("Updated upstreams/web: targets")
     assert "key-auth" in sync.service_plugins("web.admin")
     assert copy.log().count("Warning: Kong needs up to 600.0 s") == 1
 
