@@ -1,6 +1,6 @@
-/* The parameter ?trusted_proxies=: the proxies in front of a gateway whose X-Forwarded-For and
- * X-Forwarded-Proto it accepts. The value is "none", or IP addresses and CIDR ranges with commas
- * between them. */
+/* The parameter ?trusted_proxies=: the proxies in front of a gateway whose X-Forwarded-For,
+ * X-Forwarded-Proto and X-Forwarded-Host it accepts. The value is "none", or IP addresses and CIDR
+ * ranges with commas between them. */
 #ifndef API_GATEWAYS_ROUTE_PROXIES_H_
 #define API_GATEWAYS_ROUTE_PROXIES_H_
 

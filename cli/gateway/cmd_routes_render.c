@@ -58,9 +58,10 @@ static const struct flag render_flags[] = {
         STRING,
         trusted_proxies,
         "{none|addresses}",
-        "Comma-separated IP addresses or CIDR ranges of the proxies whose X-Forwarded-For and "
-        "X-Forwarded-Proto the gateway accepts. Without this flag, HAProxy forwards these headers "
-        "unchanged, and nginx, Caddy and Envoy trust no proxy. The other formats ignore it."),
+        "Comma-separated IP addresses or CIDR ranges of the proxies whose X-Forwarded-For, "
+        "X-Forwarded-Proto and X-Forwarded-Host the gateway accepts. Without this flag, HAProxy "
+        "forwards the first two unchanged, and nginx, Caddy and Envoy trust no proxy. The other "
+        "formats ignore it."),
     ROW("stream-close-delay",
         STRING,
         stream_close_delay,

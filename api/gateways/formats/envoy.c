@@ -63,7 +63,8 @@ static void envoy_put_filters(struct gateway_plan *plan,
                0) { /* otherwise Envoy appends to the client's value */
         json_emit(j,
                   "early_header_mutation_extensions:[{name:'rollcall.forwarded',"
-                  "typed_config:{@type:?,mutations:[{remove:'x-forwarded-for'}]}}]",
+                  "typed_config:{@type:?,mutations:[{remove:'x-forwarded-for'},"
+                  "{remove:'x-forwarded-host'}]}}]",
                   J(ENVOY_TYPE("extensions.http.early_header_mutation.header_mutation.v3."
                                "HeaderMutation")));
     }

@@ -243,6 +243,12 @@ void envoy_put_route_table(struct gateway_plan *plan, struct json *j, struct sli
     for (const char *const *header = reserved_headers_to_remove(plan); *header != NULL; header++) {
         json_emit(j, "?", J(*header));
     }
+    /* With trusted proxies, the generated listener removes it for all other clients. */
+    struct slice proxies = plan->options.trusted_proxies;
+    struct slice range;
+    if (!slice_is(name, ENVOY_NAME) || !route_proxies_next(&proxies, &range)) {
+        json_emit(j, "'X-Forwarded-Host'");
+    }
     json_emit(j, "],virtual_hosts:[");
     for (size_t i = 0; i < (host.checks_hosts ? 1 : n) && j->b->len < TABLE_SIZE_MAX; i++) {
         envoy_put_virtual_host(host, j, host.checks_hosts ? SLICE_LIT("*") : names[i]);

@@ -37,7 +37,7 @@ static void haproxy_add_forwarding_rules(const struct gateway_plan *plan, struct
         condition = " unless rollcall_trusted";
     }
     buf_printf(out,
-               "    http-request del-header '^x-forwarded-(for|proto)$' -m reg%s\n"
+               "    http-request del-header '^x-forwarded-(for|proto|host)$' -m reg%s\n"
                "    http-request del-header "
                "'^(forwarded$|x[-_]real[-_]ip$|x_forwarded|x-forwarded_)' -m reg\n"
                "    http-request set-header X-Forwarded-For %%[src] "
@@ -48,8 +48,8 @@ static void haproxy_add_forwarding_rules(const struct gateway_plan *plan, struct
 }
 
 /* Removes the headers that a client must not set. An upgrade to h2c would give it a tunnel to all
- * paths of the service. Without ?trusted_proxies=, the forwarding headers stay unchanged, because
- * an unknown proxy in front may have set them. */
+ * paths of the service. Without ?trusted_proxies=, the client's address and protocol stay
+ * unchanged, because an unknown proxy in front may have set them. */
 static void haproxy_add_header_rules(const struct gateway_plan *plan, struct buf *out)
 {
     buf_printf(out,
@@ -58,6 +58,8 @@ static void haproxy_add_header_rules(const struct gateway_plan *plan, struct buf
                plan->options.serves_unprotected ? "remote_user" : "remote[-_]user");
     if (plan->options.trusted_proxies.len > 0) {
         haproxy_add_forwarding_rules(plan, out);
+    } else {
+        buf_add_str(out, "    http-request del-header '^x[-_]forwarded[-_]host$' -m reg\n");
     }
 }
 

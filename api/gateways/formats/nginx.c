@@ -14,6 +14,7 @@
  *     $rollcall_scopes      the route's scopes, separated by spaces
  *     $rollcall_user        the user of auth_basic, on a protected route
  *     $rollcall_client      X-Forwarded-For; $rollcall_proto is X-Forwarded-Proto
+ *     $rollcall_site        X-Forwarded-Host
  *
  * A token of the configuration has at most 4,095 bytes, so each host gets its own line, and long
  * upstream names are shortened. All keys are regular expressions, because plain keys need a
@@ -410,6 +411,7 @@ static void nginx_add_client(const struct gateway_plan *plan, struct buf *out)
     buf_add_str(out, "}\n");
     nginx_add_forwarded("client", "$http_x_forwarded_for", "$remote_addr", out);
     nginx_add_forwarded("proto", "$http_x_forwarded_proto", "$scheme", out);
+    nginx_add_forwarded("site", "$http_x_forwarded_host", "$rollcall_host", out);
 }
 
 /* ---- the file ---- */

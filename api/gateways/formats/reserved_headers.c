@@ -3,13 +3,11 @@
 const char *const *reserved_headers_to_remove(const struct gateway_plan *plan)
 {
     enum { USER_SPELLINGS = 2 };
-    static const char *const names[] = {FORMAT_USER_HEADER,
-                                        "Remote_User",
-                                        FORMAT_SCOPES_HEADER,
-                                        "X-Rollcall_Scopes",
-                                        "X_Rollcall-Scopes",
-                                        "X_Rollcall_Scopes",
-                                        NULL};
+    static const char *const names[] = {FORMAT_USER_HEADER,   "Remote_User",
+                                        FORMAT_SCOPES_HEADER, "X-Rollcall_Scopes",
+                                        "X_Rollcall-Scopes",  "X_Rollcall_Scopes",
+                                        "X-Forwarded_Host",   "X_Forwarded-Host",
+                                        "X_Forwarded_Host",   NULL};
     return plan->options.serves_unprotected ? names + USER_SPELLINGS : names;
 }
 

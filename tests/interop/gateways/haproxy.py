@@ -49,8 +49,9 @@ class Driver(Gateway):
         text = snippet("haproxy", "# Authentication for")
         if not self.setup.auth_port:
             return with_places(text, {"password HASH": f"insecure-password {PASSWORD}"})
+        tuning = "" if self.version_is_before(3, 1) else "tune.lua.bool-sample-conversion normal"
         return (
-            f"global\n    lua-load {Path(__file__).with_name('haproxy_auth.lua')}\n"
+            f"global\n    {tuning}\n    lua-load {Path(__file__).with_name('haproxy_auth.lua')}\n"
             + text[text.index("defaults members") : text.index("    http-request")]
             + snippet("haproxy", "    http-request set-header X-Rollcall-Scopes")
             + f"    http-request lua.authenticate {self.setup.auth_port}\n"

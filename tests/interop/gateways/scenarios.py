@@ -34,6 +34,7 @@ FORGED_SCOPES = [
     {"X-Rollcall_Scopes": "forged"},
     {"Connection": "X-Rollcall-Scopes"},  # asks a proxy to remove the header
 ]
+FORWARDED_HOST_SPELLINGS = [f"X{a}Forwarded{b}Host" for a in "-_" for b in "-_"]
 LONG_STREAM_S = 65  # several gateways have default timeouts of 60 s
 OUTAGE_S = 45  # HAProxy's default is to keep DNS records for 30 s
 OLD_WORKERS_MAX = 60
@@ -160,6 +161,49 @@ def behind_tls_balancer(site):
 def bypassed_tls_balancer(site):
     """A client that connects directly is not trusted as the balancer is."""
     assert_client(site, "http")
+
+
+def assert_own_host(site, headers):
+    seen = headers.get("x-forwarded-host")
+    own = (None, "127.0.0.1", f"127.0.0.1:{site.gateway.port}")
+    assert seen in own, f"X-Forwarded-Host was {seen!r}"
+
+
+def assert_host_is_not_forged(site):
+    for name in FORWARDED_HOST_SPELLINGS:
+        assert_own_host(site, site.received("/echo/x", {name: "forged.test"}))
+        hop_by_hop = {name: "forged.test", "Connection": name}
+        if site.send("/echo/x", hop_by_hop).status != 400:  # Envoy rejects this request
+            assert_own_host(site, site.received("/echo/x", hop_by_hop))
+
+
+@scenario(in_ci=True)
+def forwarded_host(site):
+    """The service receives the request's own host in X-Forwarded-Host, or no such header."""
+    assert_host_is_not_forged(site)
+
+
+@scenario("https")
+def forwarded_host_with_https(site):
+    """The same holds if the gateway terminates TLS."""
+    assert_host_is_not_forged(site)
+
+
+@scenario("auth_service", in_ci=True)
+def forwarded_host_at_auth_service(site):
+    """The same holds for the authentication service, and for the service behind it."""
+    for name in FORWARDED_HOST_SPELLINGS:
+        assert_own_host(site, site.received("/private/x", {**LOGIN, name: "forged.test"}))
+        assert_own_host(site, site.auth.requests[-1]["headers"])
+
+
+@scenario("balancer")
+def forwarded_host_behind_balancer(site):
+    """Only a trusted balancer can set X-Forwarded-Host."""
+    sent = {**FORWARDED, "X-Forwarded-Host": "shop.test"}
+    seen = site.received("/echo/x", sent, source=BALANCER).get("x-forwarded-host")
+    assert seen == "shop.test", f"the balancer's X-Forwarded-Host became {seen!r}"
+    assert_host_is_not_forged(site)
 
 
 def assert_user(site, credentials, user, header="Remote-User"):

@@ -7,7 +7,7 @@ import pytest
 from tests.interop.gateways import gateway as guides
 from tests.interop.gateways.scenario_services import LOGIN
 from tests.interop.gateways.scenario_site import BALANCER, Site
-from tests.interop.gateways.scenarios import FORWARDED
+from tests.interop.gateways.scenarios import FORWARDED, assert_host_is_not_forged
 from tests.interop.gateways.variants import VARIANTS
 
 pytestmark = [pytest.mark.long, pytest.mark.release]
@@ -38,6 +38,8 @@ def test_previous_setup_keeps_working(variant, setup, server, tmp_path, monkeypa
         if gateway.name != "caddy":  # Caddy has always replaced these headers
             headers = site.received("/echo/x", FORWARDED, source=BALANCER)
             assert {name: headers[name.lower()] for name in FORWARDED} == FORWARDED
+        if gateway.name != "nginx":  # its server block needs a new line
+            assert_host_is_not_forged(site)
 
 
 @pytest.mark.parametrize("variant", [v for v in WITH_PREVIOUS if v.from_debian], ids=str)
