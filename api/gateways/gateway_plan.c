@@ -209,6 +209,9 @@ static bool planner_add_rule(struct planner *p, const struct route_rule *rule)
         .route = rule->route,
         .published = &p->table->routes[rule->anchor],
         .decision = route_decide(rule->route, plan->format, &plan->options),
+        /* Fabio and Traefik forward WebSockets on every route. */
+        .allows_websocket = rule->route->websocket || origin->source == ROUTE_FABIO ||
+                            origin->source == ROUTE_TRAEFIK,
         .needs_encoded_slash = rule->needs_encoded_slash};
     planner_report_route(p, rule->origin, planned.decision.is_refused);
     if (planned.decision.outcome == ROUTE_OMITTED) {

@@ -55,7 +55,8 @@ struct planned_route {
     int64_t priority;               /* only with ?layout=admin: route_priority.h */
     struct route_decision decision; /* served or denied */
     unsigned next;                  /* the next route to @upstream; `n_routes` after the last */
-    bool needs_encoded_slash;       /* as in struct route_rule */
+    bool allows_websocket;
+    bool needs_encoded_slash; /* as in struct route_rule */
 };
 
 struct gateway_plan {

@@ -449,7 +449,7 @@ static void apisix_put_route(struct gateway_plan *plan,
                              size_t prefix_len)
 {
     apisix_open_route(plan, j, i, prefix_len, false);
-    json_put_optional_bool(j, "enable_websocket", plan->routes[i].route->websocket);
+    json_put_optional_bool(j, "enable_websocket", plan->routes[i].allows_websocket);
     apisix_put_labels(plan, j, plan->routes[i].route);
     format_report_auth(plan, i);
     if (apisix_applies_scopes(plan, i)) {

@@ -91,7 +91,7 @@ static void envoy_put_action(const struct gateway_plan *plan, struct json *j, un
     if (route_moves(route)) {
         envoy_put_rewrite(plan, j, route);
     }
-    if (route->websocket) {
+    if (plan->routes[i].allows_websocket) {
         json_emit(j, "upgrade_configs:[{upgrade_type:'websocket'}]");
     }
     json_obj_end(j);

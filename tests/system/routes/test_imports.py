@@ -149,3 +149,19 @@ def test_partial_overlaps_are_separate_conflicts(plain):
     for name, methods in {"a": "GET", "b": "GET,POST", "c": "POST", "d": "POST"}.items():
         register(plain, name, 9, {"route-x": f"{methods} /x"})
     assert conflicts(plain) == [["a", "b"], ["b", "c", "d"]]
+
+
+@pytest.mark.parametrize(
+    ("tag", "is_allowed"),
+    [
+        ("urlprefix-/chat/", True),
+        ("traefik.http.routers.chat.rule=PathPrefix(`/chat/`)", True),
+        ("route:/chat/* ws", True),
+        ("route:/chat/*", False),
+    ],
+)
+def test_fabio_and_traefik_routes_allow_websockets(importing, tag, is_allowed):
+    register(importing, "chat", 9001, {}, Tags=[tag])
+    for name, setting in (("envoy", '"upgrade_configs"'), ("apisix-json", '"enable_websocket"')):
+        text = importing.request("GET", f"/v1/routes/render/{name}").text
+        assert "/chat/" in text and (setting in text) == is_allowed, name
