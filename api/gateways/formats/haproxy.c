@@ -174,10 +174,26 @@ static void haproxy_add_zone_role(const struct planned_upstream *u, unsigned i, 
     }
 }
 
+/* Since version 3.3, the default algorithm prefers the less busy of two random servers, which
+ * distorts the weights. A line here overrides the user's defaults section. Without a split, it is
+ * therefore limited to those versions and to unequal weights, and the user can disable it. */
+static void haproxy_add_algorithm(const struct planned_upstream *u, struct buf *out)
+{
+    if (u->is_split) {
+        buf_add_str(out, "    balance roundrobin\n");
+    } else if (!format_has_equal_weights(u)) {
+        buf_add_str(out,
+                    ".if version_atleast(3.3) && !defined(ROLLCALL_KEEP_BALANCE)\n"
+                    "    balance roundrobin\n"
+                    ".endif\n");
+    }
+}
+
 static void haproxy_add_servers(struct gateway_plan *plan,
                                 const struct planned_upstream *u,
                                 struct buf *out)
 {
+    haproxy_add_algorithm(u, out);
     buf_add_str(out, "    option redispatch 1\n"); /* retry at another server */
     if (!gateway_plan_lists(plan, u)) {
         buf_add_str(out, "    server-template i 32 ");

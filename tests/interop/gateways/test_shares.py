@@ -1,0 +1,87 @@
+"""Splits and weights hold where a gateway's own defaults would distort them."""
+
+import http.client
+import json
+from collections import Counter
+from contextlib import closing
+
+import pytest
+
+from tests.interop.gateways import haproxy
+from tests.interop.gateways.gateway import listens, snippet, with_places
+from tests.interop.gateways.scenario_services import TIMEOUT_S, HttpService
+from tests.interop.gateways.variants import VARIANTS
+from tests.support.harness import until
+
+pytestmark = [pytest.mark.ci, pytest.mark.release]
+
+
+def versions_of(module):
+    cases = [
+        pytest.param(v, marks=[] if v.from_debian else [pytest.mark.extra], id=str(v))
+        for v in VARIANTS
+        if v.driver is module.Driver
+    ]
+    return pytest.mark.parametrize("variant", cases)
+
+
+@pytest.fixture
+def service(request):
+    def create(name, **options):
+        created = HttpService(name, **options)
+        request.addfinalizer(created.stop)
+        return created
+
+    return create
+
+
+def register(node, tag, port, weight=1, address="127.0.0.1"):
+    body = {"Name": "web", "ID": tag, "Address": address, "Port": port, "Tags": [tag]}
+    body |= {"Weights": {"Passing": weight, "Warning": 1}, "Meta": {"route-all": "/*"}}
+    node.put("/v1/agent/service/register", body)
+
+
+def receivers(gateway, count):
+    """Send requests in sequence, and return the names of the instances that received them."""
+    names = []
+    with closing(http.client.HTTPConnection("127.0.0.1", gateway.port, TIMEOUT_S)) as connection:
+        for _ in range(count):
+            connection.request("GET", "/x")
+            response = connection.getresponse()
+            body = response.read()
+            names.append(json.loads(body)["instance"] if response.status == 200 else None)
+    return names
+
+
+@versions_of(haproxy)
+@pytest.mark.parametrize(
+    ("shares", "balance", "keeps_balance", "is_round_robin"),
+    [
+        ("split", "", False, True),
+        ("split", "balance source", True, True),
+        ("weights", "", False, True),
+        ("weights", "balance source", True, False),
+        ("equal", "balance source", False, False),
+    ],
+)
+def test_haproxy_algorithm(
+    gateway, server, service, tmp_path, shares, balance, keeps_balance, is_round_robin
+):
+    node = server()
+    register(node, "old", service("old").port, weight=3 if shares == "weights" else 1)
+    register(node, "new", service("new").port)
+    if shares == "split":
+        node.output("routes", "split", "web", "old=75", "new=25")
+    gateway.prepare(node, tmp_path / "gateway")
+    setting = "    setenv ROLLCALL_KEEP_BALANCE 1\n" if keeps_balance else ""
+    places = {"balance roundrobin": balance, "global\n": f"global\n{setting}"}
+    own = gateway.write("haproxy.cfg", with_places(snippet("haproxy", "# /etc/haproxy"), places))
+    text = node.request("GET", f"/v1/routes/render/haproxy?listen=127.0.0.1:{gateway.port}").text
+    gateway.spawn([gateway.program, "-f", own, "-f", gateway.write("routes.cfg", text)], "out.log")
+    until("HAProxy listens", lambda: listens(gateway.port))
+    names = receivers(gateway, 200)
+    if is_round_robin:
+        cycles = [Counter(names[start : start + 20]) for start in range(0, len(names), 20)]
+        assert cycles == [{"old": 15, "new": 5}] * 10
+    else:
+        assert set(names) in ({"old"}, {"new"})
