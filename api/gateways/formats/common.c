@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
+#include "base/net/ip.h"
 
 void format_report_auth(struct gateway_plan *plan, unsigned i)
 {
@@ -33,6 +34,12 @@ void format_report_balancer(struct gateway_plan *plan,
                     u->is_split && rj_member(u->settings->upstream.raw, member, &chosen) &&
                         !slice_is(slice_trim(chosen.raw, "\""), round_robin),
                     LOSSY_SPLIT);
+}
+
+void format_report_host_names(struct gateway_plan *plan, const struct planned_upstream *u)
+{
+    format_lossy_if(plan, format_has_shares(u) && format_has_host_names(u),
+                    u->is_split ? LOSSY_SPLIT : LOSSY_WEIGHT);
 }
 
 struct buf *format_route_id(const struct gateway_plan *plan, unsigned i)
@@ -180,6 +187,16 @@ size_t format_sort_hosts(struct buf *array)
     return n_distinct;
 }
 
+bool format_has_host_names(const struct planned_upstream *u)
+{
+    for (unsigned i = 0; i < u->n_backends + u->n_backups; i++) {
+        if (ip_version(u->backends[i].address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool format_has_double_slash(const struct reg_route *route)
 {
     return route->path.len > 0 && memmem(route->path.p, route->path.len, "//", 2) != NULL;
@@ -193,6 +210,11 @@ bool format_has_equal_weights(const struct planned_upstream *u)
         }
     }
     return true;
+}
+
+bool format_has_shares(const struct planned_upstream *u)
+{
+    return u->is_split ? u->n_backends > 1 : !format_has_equal_weights(u);
 }
 
 struct rj_value format_pinned_plugins(const struct reg_route *route,

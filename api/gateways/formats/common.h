@@ -66,6 +66,9 @@ void format_report_balancer(struct gateway_plan *plan,
                             const struct planned_upstream *u,
                             const char *member,
                             const char *round_robin);
+/* Reports the shares of @u, for a gateway that gives each address of a host name the whole weight.
+ */
+void format_report_host_names(struct gateway_plan *plan, const struct planned_upstream *u);
 
 /* The next three functions return the scratch buffer. */
 
@@ -104,9 +107,13 @@ void format_collect_hosts(struct buf *array, struct reg_list hosts);
  */
 size_t format_sort_hosts(struct buf *array);
 
+/* Returns true if the address of a backend or a backup of @u is a host name. */
+bool format_has_host_names(const struct planned_upstream *u);
 bool format_has_double_slash(const struct reg_route *route);
 /* Ignores the backups of @u. */
 bool format_has_equal_weights(const struct planned_upstream *u);
+/* Returns true if a split or unequal weights divide the requests among the backends of @u. */
+bool format_has_shares(const struct planned_upstream *u);
 /* Returns the plugins of a pinned route for @gateway, or an empty value. Either has the @type. */
 struct rj_value format_pinned_plugins(const struct reg_route *route,
                                       const char *gateway,

@@ -15,6 +15,12 @@ struct buf *envoy_cluster_name(const struct gateway_plan *plan, const struct pla
     return name;
 }
 
+/* The sum of @n weights must fit into 32 bits. */
+static unsigned envoy_weight(const struct route_backend *backend, unsigned n)
+{
+    return MIN(route_backend_weight(backend), UINT32_MAX / n);
+}
+
 static void envoy_put_lb_endpoints(struct json *j,
                                    const struct route_backend *backends,
                                    unsigned n,
@@ -22,14 +28,12 @@ static void envoy_put_lb_endpoints(struct json *j,
 {
     json_emit(j, "lb_endpoints:[");
     for (unsigned i = 0; i < n; i++) {
-        const unsigned weight = route_backend_weight(&backends[i]);
-        const unsigned weight_max = UINT32_MAX / n; /* the sum must fit into 32 bits */
         if (with_names || ip_version(backends[i].address) != 0) {
             json_emit(j,
                       "{endpoint:{address:{socket_address:{address:?,port_value:?}}},"
                       "load_balancing_weight:?}",
                       J(backends[i].address), J(backends[i].port),
-                      J(weight < weight_max ? weight : weight_max));
+                      J(envoy_weight(&backends[i], n)));
         }
     }
     json_arr_end(j);
@@ -46,21 +50,47 @@ void envoy_put_endpoints(struct json *j, const struct planned_upstream *u, bool 
     json_emit(j, "}]");
 }
 
+/* Envoy gives each address of a host name the weight of its endpoint. It selects a locality first,
+ * so an instance keeps its share if it is a locality of its own. */
+static bool envoy_uses_localities(const struct planned_upstream *u)
+{
+    return format_has_shares(u) && format_has_host_names(u);
+}
+
+static void envoy_put_localities(const struct gateway_plan *plan,
+                                 struct json *j,
+                                 const struct planned_upstream *u)
+{
+    const unsigned n = u->n_backends + u->n_backups;
+    json_emit(j, "endpoints:[");
+    for (unsigned i = 0; i < n; i++) {
+        buf_add_u64(format_scratch(plan), i);
+        json_emit(j, "{locality:{sub_zone:?},priority:?,load_balancing_weight:?", J(plan->scratch),
+                  J(i < u->n_backends ? 0 : 1), J(envoy_weight(&u->backends[i], n)));
+        /* The weights of the addresses must not add up to more than 32 bits. */
+        struct route_backend backend = u->backends[i];
+        backend.weight = 1;
+        envoy_put_lb_endpoints(j, &backend, 1, true);
+        json_obj_end(j);
+    }
+    json_arr_end(j);
+}
+
 static void envoy_put_load_assignment(const struct gateway_plan *plan,
                                       struct json *j,
                                       const struct planned_upstream *u)
 {
-    bool has_names = false;
-    for (unsigned i = 0; !has_names && i < u->n_backends + u->n_backups; i++) {
-        has_names = ip_version(u->backends[i].address) == 0;
-    }
-    if (has_names) {
+    if (format_has_host_names(u)) {
         json_emit(j, "type:'STRICT_DNS',dns_lookup_family:'V4_PREFERRED'");
     } else {
         json_emit(j, "type:'STATIC'");
     }
     json_emit(j, "load_assignment:{cluster_name:?", J(envoy_cluster_name(plan, u)));
-    envoy_put_endpoints(j, u, true);
+    if (envoy_uses_localities(u)) {
+        envoy_put_localities(plan, j, u);
+    } else {
+        envoy_put_endpoints(j, u, true);
+    }
     json_obj_end(j);
 }
 
@@ -102,10 +132,17 @@ void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct p
                   "consecutive_local_origin_failure:2,enforcing_consecutive_5xx:0,"
                   "enforcing_success_rate:0,enforcing_local_origin_success_rate:0,"
                   "max_ejection_percent:100,base_ejection_time:'10s'}");
-        /* By default, an ejection within a second of another takes effect a second later. */
-        json_emit(j, "common_lb_config:{update_merge_window:'0s'}");
     }
-    if (plan->options.is_inline) {
+    if (u->zoned || envoy_uses_localities(u)) {
+        /* By default, an ejection within a second of another takes effect a second later. */
+        json_emit(j, "common_lb_config:{update_merge_window:'0s'");
+        if (envoy_uses_localities(u)) {
+            json_emit(j, "locality_weighted_lb_config:{}");
+        }
+        json_obj_end(j);
+    }
+    /* The endpoint service omits host names, whose tag would then lose its share. */
+    if (plan->options.is_inline || (u->is_split && format_has_host_names(u))) {
         envoy_put_load_assignment(plan, j, u);
     } else {
         json_emit(j, "type:'EDS',eds_cluster_config:{eds_config:");

@@ -318,6 +318,7 @@ static void kong_put_upstream(struct gateway_plan *plan,
     json_emit(j, "{name:?", J(kong_upstream_name(plan, u)));
     route_settings_put(j, &u->settings->upstream, NULL);
     format_report_balancer(plan, u, "algorithm", "round-robin");
+    format_report_host_names(plan, u);
     json_emit(j, "targets:[");
     for (unsigned start = 0, end = 0; start < n; start = end) {
         uint64_t weight = 0;

@@ -202,6 +202,7 @@ static void traefik_report_lossy(struct gateway_plan *plan, unsigned i)
         /* The catalog provider queries without ?passing. */
         format_lossy_if(plan, plan->routes[i].upstream->zone.len > 0, LOSSY_ZONE);
         format_lossy_if(plan, route->scheme != ROUTE_HTTP, LOSSY_SCHEME);
+        gateway_plan_report(plan, LOSSY_WEIGHT); /* it ignores the registered weights */
     }
 }
 

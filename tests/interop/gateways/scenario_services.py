@@ -113,8 +113,8 @@ class AuthHandler(Handler):
 class HttpService(http.server.ThreadingHTTPServer):
     request_queue_size = 128
 
-    def __init__(self, name, handler=EchoHandler):
-        super().__init__(("127.0.0.1", 0), handler)
+    def __init__(self, name, handler=EchoHandler, address=("127.0.0.1", 0)):
+        super().__init__(address, handler)
         self.name, self.port = name, self.server_port
         self.requests = []
         self.events = queue.Queue()  # for the open event stream; None ends it

@@ -7,9 +7,10 @@ from contextlib import closing
 
 import pytest
 
-from tests.interop.gateways import haproxy
+from tests.interop.gateways import envoy, haproxy
 from tests.interop.gateways.gateway import listens, snippet, with_places
 from tests.interop.gateways.scenario_services import TIMEOUT_S, HttpService
+from tests.interop.gateways.test_documented_setups import envoy_config, start_envoy
 from tests.interop.gateways.variants import VARIANTS
 from tests.support.harness import until
 
@@ -85,3 +86,34 @@ def test_haproxy_algorithm(
         assert cycles == [{"old": 15, "new": 5}] * 10
     else:
         assert set(names) in ({"old"}, {"new"})
+
+
+@versions_of(envoy)
+@pytest.mark.parametrize(
+    ("is_split", "endpoints"), [(True, "inline"), (True, "discovery"), (False, "inline")]
+)
+def test_envoy_divides_the_share_of_a_host_name(
+    gateway, server, service, tmp_path, is_split, endpoints
+):
+    node, port = server(), 0
+    for address in ("127.0.1.1", "127.0.1.2", "127.0.1.3"):
+        port = service("new", address=(address, port)).port
+        node.put("/v1/agent/service/register", {"Name": "pool", "ID": address, "Address": address})
+    register(node, "old", service("old").port, weight=1 if is_split else 9)
+    register(node, "new", port, address="pool.service.consul")
+    if is_split:
+        node.output("routes", "split", "web", "old=90", "new=10")
+    gateway.prepare(node, tmp_path / "gateway")
+    resolver = {
+        "@type": "type.googleapis.com/"
+        "envoy.extensions.network.dns_resolver.cares.v3.CaresDnsResolverConfig",
+        "resolvers": [{"socket_address": {"address": "127.0.0.1", "port_value": node.dns_port}}],
+    }
+    config = with_places(envoy_config(gateway), {"{listen:": f"{{endpoints: {endpoints}, listen:"})
+    config += "typed_dns_resolver_config: "
+    config += json.dumps({"name": "envoy.network.dns_resolver.cares", "typed_config": resolver})
+    start_envoy(gateway, config)
+    until("Envoy listens", lambda: listens(gateway.port))
+    until("both instances", lambda: set(receivers(gateway, 20)) == {"old", "new"})
+    counts = Counter(receivers(gateway, 1000))
+    assert counts.keys() == {"old", "new"} and abs(counts["new"] - 100) <= 10, counts

@@ -66,7 +66,7 @@ TARGETS = {
     "apisix-yaml?endpoints=inline": (schemas.APISIX, {"auth", "address"}),
     "kong?endpoints=discovery": (schemas.KONG, {"auth", "address"}),
     "kong?endpoints=inline": (schemas.KONG, {"auth", "address"}),
-    "traefik?endpoints=discovery": (schemas.TRAEFIK, {"auth", "name", "timeout"}),
+    "traefik?endpoints=discovery": (schemas.TRAEFIK, {"auth", "name", "timeout", "weight"}),
     "traefik?endpoints=inline": (schemas.TRAEFIK, {"auth", "address"}),
     "openapi": (schemas.OPENAPI, {"regex", "hosts"}),
 }

@@ -202,3 +202,27 @@ def test_random_splits_match_the_model(node, seed, rounds, most):
         explained = node.get(f"/v1/x/explain?service={SERVICE}&as=gateway")["Instances"]
         assert {int(i["ID"]) for i in explained if i["In"]} == found.keys()
         deregister_all(node)
+
+
+def formats_that_report(node, feature, query="endpoints=inline"):
+    lossy = {name: render(node, name, query).headers.get("X-Route-Lossy", "") for name in PARSERS}
+    return {name for name, value in lossy.items() if feature in value.split(", ")}
+
+
+def test_host_names_that_can_distort_shares_are_reported(node):
+    register(node, 8001, "stable")
+    register(node, 9000, "canary", Address="canary.test")
+    assert formats_that_report(node, "weight") == set()
+    register(node, 8001, "stable", Weights={"Passing": 9, "Warning": 1})
+    assert formats_that_report(node, "weight") == {"kong", "nginx"}
+    set_split(node, stable=50, canary=50)
+    assert formats_that_report(node, "split") == {"kong", "nginx"}
+    set_split(node, stable=0, canary=100)
+    assert formats_that_report(node, "split") == set()
+
+
+def test_discovery_that_ignores_weights_is_reported(node):
+    register(node, 8001, Weights={"Passing": 9, "Warning": 1})
+    register(node, 8002)
+    expected = PARSERS.keys() - {"envoy", "nginx"}
+    assert formats_that_report(node, "weight", "endpoints=discovery") == expected
