@@ -3,6 +3,7 @@
 #include "api/gateways/gateway_plan.h"
 
 #include <jansson.h>
+#include <limits.h>
 
 #include "api/endpoints/common.h"
 #include "api/gateways/plan_backends.h"
@@ -14,6 +15,7 @@
 #include "api/gateways/rules/peers.h"
 #include "base/hash.h"
 #include "base/hash_map.h"
+#include "registry/dns_settings.h"
 #include "registry/routes/route_closure.h"
 
 struct planner {
@@ -281,6 +283,17 @@ static void plan_link_routes(struct gateway_plan *plan)
     }
 }
 
+/* Only the TC bit makes a resolver repeat its query over TCP. @dns is NULL in some tests. */
+static unsigned plan_dns_records_max(const struct dns_settings *dns)
+{
+    enum { RECORDS_IN_512_BYTES = 3 }; /* SRV records with their addresses and metadata */
+    if (dns == NULL || dns->enable_truncate == CONFIG_ON) {
+        return UINT_MAX;
+    }
+    return dns->udp_answer_limit > 0 ? (unsigned)MIN(dns->udp_answer_limit, RECORDS_IN_512_BYTES)
+                                     : RECORDS_IN_512_BYTES;
+}
+
 int gateway_plan_build(struct gateway_plan *plan,
                        struct api_req *r,
                        const struct route_table *table,
@@ -293,6 +306,7 @@ int gateway_plan_build(struct gateway_plan *plan,
         .options = *options,
         .knows_instances =
             options->is_inline || (has_policy && api_denial_any(r, ACL_NODE) == NULL),
+        .dns_records_max = plan_dns_records_max(r->server->dns_settings),
         .reader = r->reader,
         .scratch = api_buf(r),
         .request = r};

@@ -68,6 +68,8 @@ struct gateway_plan {
     unsigned n_upstreams;
     /* Every upstream has its backends, so a format can list those that discovery would miss. */
     bool knows_instances;
+    /* The number of instances that a resolver without EDNS learns. UINT_MAX if it learns all. */
+    unsigned dns_records_max;
     struct route_access access; /* only with ?partial */
     struct lossy_report lossy;
     struct reg_reader *reader;

@@ -9,6 +9,7 @@
 enum lossy_feature {
     LOSSY_ADDRESS,
     LOSSY_AUTH,
+    LOSSY_DNS_LIMIT,
     LOSSY_FALLBACK,
     LOSSY_HOSTS,
     LOSSY_LABELS,

@@ -1,5 +1,6 @@
 #include "api/gateways/formats/common.h"
 
+#include <limits.h>
 #include <openssl/sha.h>
 #include <stdlib.h>
 
@@ -22,6 +23,12 @@ void format_report_srv(struct gateway_plan *plan, const struct planned_upstream 
     route_zone_report_dns(plan, u);
     format_lossy_if(plan, !route_is_in_dns(u), LOSSY_NAME);
     format_lossy_if(plan, u->selects, LOSSY_SUBSET);
+}
+
+void format_report_dns_limit(struct gateway_plan *plan, const struct planned_upstream *u)
+{
+    const unsigned n = plan->knows_instances ? u->n_backends : UINT_MAX;
+    format_lossy_if(plan, n > plan->dns_records_max, LOSSY_DNS_LIMIT);
 }
 
 void format_report_balancer(struct gateway_plan *plan,

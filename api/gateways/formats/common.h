@@ -61,6 +61,8 @@ static inline void format_lossy_if(struct gateway_plan *plan,
 void format_report_auth(struct gateway_plan *plan, unsigned i);
 /* Reports the features that are lost when the gateway finds the instances of @u in SRV records. */
 void format_report_srv(struct gateway_plan *plan, const struct planned_upstream *u);
+/* Reports that a resolver without EDNS may learn only some instances of @u. */
+void format_report_dns_limit(struct gateway_plan *plan, const struct planned_upstream *u);
 /* Reports a split if the policy sets @member of the upstream to another value than @round_robin. */
 void format_report_balancer(struct gateway_plan *plan,
                             const struct planned_upstream *u,

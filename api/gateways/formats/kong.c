@@ -230,6 +230,7 @@ static struct buf *kong_dns_name(struct gateway_plan *plan, const struct planned
     format_lossy_if(plan, u->selects, LOSSY_SUBSET);
     format_lossy_if(plan, u->settings->upstream.type == RJ_OBJECT, LOSSY_UPSTREAM);
     format_lossy_if(plan, !format_has_equal_weights(u), LOSSY_WEIGHT);
+    format_report_dns_limit(plan, u);
     return b;
 }
 

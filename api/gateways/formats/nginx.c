@@ -158,6 +158,7 @@ static void nginx_add_discovery(struct gateway_plan *plan,
     format_add_srv_labels(out, u);
     buf_add_str(out, " resolve max_fails=0;\n");
     format_report_srv(plan, u);
+    format_report_dns_limit(plan, u);
 }
 
 static void nginx_add_upstreams(struct gateway_plan *plan, struct buf *out)

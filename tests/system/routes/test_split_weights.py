@@ -226,3 +226,13 @@ def test_discovery_that_ignores_weights_is_reported(node):
     register(node, 8002)
     expected = PARSERS.keys() - {"envoy", "nginx"}
     assert formats_that_report(node, "weight", "endpoints=discovery") == expected
+
+
+@pytest.mark.parametrize("truncates", [False, True])
+def test_resolvers_that_miss_instances_are_reported(server, truncates):
+    node = server(config={"dns_config": {"enable_truncate": True}} if truncates else {})
+    for port, expected in enumerate([{"nginx"}] * 3 + [{"nginx", "kong"}], 8001):
+        register(node, port)
+        found = formats_that_report(node, "dns_limit", "endpoints=discovery")
+        assert found == (set() if truncates else expected)
+    assert formats_that_report(node, "dns_limit") == set()
