@@ -836,6 +836,12 @@ const struct api_endpoint api_endpoints[] = {
      .write_params = "report skip-save trust-health undo=",
      .flags = API_DC | API_SPOOL | API_NO_SPACES,
      .put = snapshot_put_kv},
+    {.pattern = "/v1/snapshot/dry-run",
+     .on_client = ON_CLIENT_FORWARDED,
+     .authorize = AUTHORIZE_MANAGE,
+     .write_params = "kv-only skip-unknown trust-health health-grace= undo=",
+     .flags = API_DC | API_SPOOL | API_NO_SPACES,
+     .put = snapshot_put_dry_run},
 
     ACL_CALL("/v1/acl/bootstrap", AUTHORIZE_OPEN, .put = acl_bootstrap),
     ACL_CALL("/v1/acl/login", AUTHORIZE_OPEN, .post = acl_login),

@@ -2,10 +2,12 @@
 
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/escape.h"
+#include "base/text/shell.h"
 #include "cli/instance.h"
 
-enum { REQUEST_TIMEOUT_S = 2 }; /* a warning must not delay a command for long */
+enum { REQUEST_TIMEOUT_MS = 2000 }; /* a warning must not delay a command for long */
 
 bool split_notice_parse(struct cli_call *call, const json_t *response, struct route_split *out)
 {
@@ -17,9 +19,8 @@ bool split_notice_parse(struct cli_call *call, const json_t *response, struct ro
     return false;
 }
 
-unsigned split_notice_group(const struct route_split *split, const json_t *entry)
+unsigned split_notice_group(const struct route_split *split, const json_t *tags)
 {
-    const json_t *tags = instance_tags(entry);
     for (unsigned group = 0; group < split->n_groups; group++) {
         for (size_t i = 0; i < json_array_size(tags); i++) {
             if (strcmp(array_str(tags, i), split->groups[group].tag) == 0) {
@@ -30,16 +31,22 @@ unsigned split_notice_group(const struct route_split *split, const json_t *entry
     return split->n_groups;
 }
 
+/* Sends @q, and returns its result, or NULL. */
+static const json_t *split_notice_send(struct cli_request *q)
+{
+    q->is_auxiliary = true;
+    q->client.deadline_ms = clock_mono_ms() + REQUEST_TIMEOUT_MS;
+    q->client.warn = NULL;
+    return cli_try(q) ? q->json : NULL;
+}
+
 /* Returns the split of @service as the API shows it, or NULL. */
 static const json_t *split_notice_read(struct cli_call *call,
                                        const char *service,
                                        struct route_split *out)
 {
-    struct cli_request *q = cli_get(call, "/v1/routes/split/%s", service);
-    q->is_auxiliary = true;
-    q->client.progress_s = REQUEST_TIMEOUT_S;
-    q->client.warn = NULL;
-    return cli_try(q) && split_notice_parse(call, q->json, out) ? q->json : NULL;
+    const json_t *response = split_notice_send(cli_get(call, "/v1/routes/split/%s", service));
+    return split_notice_parse(call, response, out) ? response : NULL;
 }
 
 /* Returns true if the instances of @group receive no requests. */
@@ -52,18 +59,23 @@ static bool split_notice_is_unused(const struct route_split *split,
                                    : json_number_value(json_object_get(other, "Share")) <= 0;
 }
 
-/* Returns "the traffic split of web (v1=100 v2=0)". */
-static const char *split_notice_name(struct cli_call *call,
+/* Returns the warning that @split gives no requests to @instances. */
+static const char *split_notice_text(struct cli_call *call,
                                      const char *service,
-                                     const struct route_split *split)
+                                     const struct route_split *split,
+                                     const char *instances)
 {
-    struct buf *name = cli_buf(call);
-    buf_add_str(name, "the traffic split of ");
-    escape_add(name, slice_str(service), ESCAPE_FIELD);
-    buf_add_str(name, " (");
-    route_split_describe(name, split);
-    buf_add_char(name, ')');
-    return cli_string(name);
+    struct buf *shares = cli_buf(call);
+    struct buf *quoted = cli_buf(call);
+    route_split_describe(shares, split);
+    shell_quote_if_needed(quoted, slice_str(service));
+    return cli_sprintf(
+        call,
+        "the traffic split of %s (%s) gives no gateway requests to %s. Set new shares with `%s "
+        "routes split %s TAG=PERCENT...`. If no release is in progress, run `%s routes split "
+        "-delete %s`.",
+        service, cli_string(shares), instances, call->program, cli_string(quoted), call->program,
+        cli_string(quoted));
 }
 
 void split_notice_unused(struct cli_call *call, const char *service, const json_t *entries)
@@ -75,7 +87,8 @@ void split_notice_unused(struct cli_call *call, const char *service, const json_
     for (size_t i = 0; response != NULL && i < json_array_size(entries); i++) {
         json_t *entry = json_array_get(entries, i);
         if (instance_passes(entry) &&
-            split_notice_is_unused(&split, response, split_notice_group(&split, entry))) {
+            split_notice_is_unused(&split, response,
+                                   split_notice_group(&split, instance_tags(entry)))) {
             (void)json_array_append(unused, entry); /* fails only without memory */
         }
     }
@@ -84,9 +97,37 @@ void split_notice_unused(struct cli_call *call, const char *service, const json_
     }
     struct buf *ids = cli_buf(call);
     instance_add_ids(ids, unused);
-    (void)cli_error(
-        "Warning: %s gives no gateway requests to %s. Set new shares with `%s routes split %s "
-        "TAG=PERCENT...`. If no release is in progress, run `%s routes split -delete %s`.",
-        split_notice_name(call, service, &split), cli_string(ids), call->program, service,
-        call->program, service);
+    (void)cli_error("Warning: %s", split_notice_text(call, service, &split, cli_string(ids)));
+}
+
+void split_notice_outages(struct cli_call *call)
+{
+    const json_t *splits = split_notice_send(cli_get(call, "/v1/routes/splits"));
+    struct buf *text = cli_buf(call);
+    for (size_t i = 0; i < json_array_size(splits); i++) {
+        const char *outage = object_str(json_array_get(splits, i), "Outage");
+        if (outage[0] != '\0') {
+            escape_line(text, "Warning: %s.", outage);
+        }
+    }
+    if (text->len > 0) {
+        (void)cli_error("%.*s", (int)text->len - 1, cli_string(text));
+    }
+}
+
+const char *split_notice_own(struct cli_call *call, const char *service, const json_t *tags)
+{
+    struct route_split split;
+    const json_t *response = split_notice_read(call, service, &split);
+    return response != NULL &&
+                   split_notice_is_unused(&split, response, split_notice_group(&split, tags))
+               ? split_notice_text(call, service, &split, "this instance")
+               : NULL;
+}
+
+const char *split_notice_outage(struct cli_call *call, const char *service)
+{
+    struct route_split split;
+    const char *outage = object_str(split_notice_read(call, service, &split), "Outage");
+    return outage[0] != '\0' ? outage : NULL;
 }

@@ -11,11 +11,21 @@
 /* Parses @response, which is from /v1/routes/split/SERVICE. Returns false, and leaves @out without
  * groups, if it is NULL or the split is invalid. */
 bool split_notice_parse(struct cli_call *call, const json_t *response, struct route_split *out);
-/* Returns the position of the group of the instance @entry, as route_split_group() does. */
-unsigned split_notice_group(const struct route_split *split, const json_t *entry);
+/* Returns the position of the group of an instance with @tags, as route_split_group() does. */
+unsigned split_notice_group(const struct route_split *split, const json_t *tags);
 
 /* Warns on standard error if the split of @service gives no requests to passing instances among
  * @entries. */
 void split_notice_unused(struct cli_call *call, const char *service, const json_t *entries);
+/* Warns on standard error about each split that leaves a route without a usable instance. Call it
+ * after the command has taken instances out of lookups. */
+void split_notice_outages(struct cli_call *call);
+
+/* These return the text of a warning about @service, or NULL. The call owns it. */
+
+/* The warning says that the caller's own instance, which has @tags, receives no requests. */
+const char *split_notice_own(struct cli_call *call, const char *service, const json_t *tags);
+/* The warning says that the split leaves a route without a usable instance. */
+const char *split_notice_outage(struct cli_call *call, const char *service);
 
 #endif

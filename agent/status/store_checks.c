@@ -169,6 +169,9 @@ static void status_check_split(void *arg, struct slice service, const struct reg
         (void)split_describe_invalid(&text, service, entry); /* it is invalid */
         problem_report(FROM_STORE, CONDITION_SPLIT_UNMET, service, "%.*s",
                        SLICE_ARGS(buf_slice(&text)));
+    } else if (split_describe_outage(&text, check->reader, &split, service, check->imports)) {
+        problem_report(FROM_STORE, CONDITION_SPLIT_OUTAGE, service, "%.*s",
+                       SLICE_ARGS(buf_slice(&text)));
     } else if (split_state_of_service(check->reader, &split, service, check->imports, &state) &&
                split_state_describe_problem(&text, &split, &state)) {
         problem_report(FROM_STORE, CONDITION_SPLIT_UNMET, service,

@@ -85,6 +85,8 @@ void kv_find(struct api_req *r, struct api_resource *res);
 void kv_render(struct api_req *r, struct buf *out);
 /* PUT kv/ */
 void kv_put(struct api_req *r);
+/* Like kv_put(), for a traffic split that the caller has checked (split_guard.h). */
+void kv_put_unguarded(struct api_req *r);
 /* DELETE kv/ */
 void kv_delete(struct api_req *r);
 
@@ -157,6 +159,8 @@ void snapshot_get(struct api_req *r);
 void snapshot_put(struct api_req *r);
 /* PUT snapshot/kv: restores only the KV store. */
 void snapshot_put_kv(struct api_req *r);
+/* PUT snapshot/dry-run: returns the report of a restore, and changes nothing. */
+void snapshot_put_dry_run(struct api_req *r);
 
 /* PUT txn */
 void txn_put(struct api_req *r);

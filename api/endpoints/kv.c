@@ -7,6 +7,8 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/key_listing.h"
+#include "api/endpoints/ownership.h"
+#include "api/endpoints/split_guard.h"
 #include "api/json/render.h"
 #include "base/encoding.h"
 #include "registry/history/history_purge.h"
@@ -251,7 +253,7 @@ static bool no_key(struct api_req *r)
     return r->tail.len == 0;
 }
 
-void kv_put(struct api_req *r)
+static void kv_store(struct api_req *r, bool guards_split)
 {
     static const char *const exclusive[] = {"cas", "acquire", "release"};
     struct reg_kv_op op = {.verb = REG_KV_SET, .key = r->tail, .value = r->body};
@@ -276,7 +278,24 @@ void kv_put(struct api_req *r)
     } else if (has_cas) {
         op.verb = REG_KV_CAS;
     }
-    propose(r, &op);
+    const char *refusal = guards_split ? split_guard_refusal(r, &op) : NULL;
+    if (refusal == NULL) {
+        propose(r, &op);
+    } else if (ownership_may_lag(r)) { /* an instance may have just passed at another server */
+        ownership_await_barrier(r, kv_put);
+    } else {
+        api_reply_error(r, 409, "%s", refusal);
+    }
+}
+
+void kv_put(struct api_req *r)
+{
+    kv_store(r, true);
+}
+
+void kv_put_unguarded(struct api_req *r)
+{
+    kv_store(r, false);
 }
 
 void kv_delete(struct api_req *r)

@@ -9,6 +9,7 @@
 #include "api/endpoints/common.h"
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/ownership.h"
+#include "api/endpoints/split_guard.h"
 #include "api/endpoints/txn_catalog.h"
 #include "api/json/render.h"
 #include "registry/txn/txn_read.h"
@@ -398,6 +399,29 @@ static size_t values_max(const struct api_req *r, const struct txn *t)
     return bytes < TXN_RESULTS_MAX ? (size_t)bytes : TXN_RESULTS_MAX;
 }
 
+/* Returns true if an operation of @t would stop a service with its traffic split. It has then
+ * responded, or repeats the request on a fresh store. */
+static bool txn_refuse_split(struct api_req *r, const struct txn *t)
+{
+    for (unsigned i = 0; i < t->n; i++) {
+        const char *refusal =
+            t->ops[i].kind == REG_TXN_KV ? split_guard_refusal(r, &t->ops[i].kv) : NULL;
+        if (refusal != NULL && ownership_may_lag(r)) {
+            ownership_await_barrier(r, txn_put);
+            return true;
+        }
+        if (refusal != NULL) {
+            struct buf *body = api_buf(r);
+            struct json j = json_to(body);
+            begin_errors(&j);
+            add_error(&j, i, slice_str(refusal));
+            reply_errors(r, &j, body);
+            return true;
+        }
+    }
+    return false;
+}
+
 void txn_put(struct api_req *r)
 {
     struct decode_array ops;
@@ -413,6 +437,9 @@ void txn_put(struct api_req *r)
     }
     if (t->behind && ownership_may_lag(r)) {
         ownership_await_barrier(r, txn_put);
+        return;
+    }
+    if (txn_refuse_split(r, t)) {
         return;
     }
     handler_tell_advice(r, &t->advice);

@@ -10,6 +10,8 @@
 #include "base/text/json_emit.h"
 #include "registry/feature.h"
 
+enum { DIFFERING_ROUTES_MAX = 10 }; /* that have a warning of their own */
+
 /* ---- reads ---- */
 
 /* Returns @share as a percentage with one decimal. */
@@ -18,19 +20,97 @@ static double split_percent(double share)
     return (double)(unsigned)(share * 1000 + 0.5) / 10;
 }
 
-static void split_put_warnings(struct api_req *r,
-                               struct json *j,
-                               const struct route_split *split,
-                               const struct split_state *state,
-                               bool has_route)
+/* A split with its effect on the service as a whole, while its warnings are written. */
+struct split_view {
+    struct api_req *r;
+    struct json *j;
+    struct slice service;
+    struct route_split split;
+    struct split_state state;
+    bool has_route;
+    unsigned n_differing; /* routes with other shares than @state */
+};
+
+static void split_put_route_warning(void *arg,
+                                    const struct reg_route *route,
+                                    const struct split_state *state)
 {
-    struct buf text = BUF_INIT;
+    struct split_view *view = arg;
+    const unsigned n_groups = view->split.n_groups;
+    struct buf shares = BUF_INIT;
+    bool differs = false;
+    for (unsigned i = 0; i <= n_groups; i++) {
+        const double percent = split_percent(state->shares[i]);
+        differs = differs || percent != split_percent(view->state.shares[i]);
+        if (state->shares[i] > 0) {
+            buf_printf(&shares, "%s%g%% to %s", shares.len > 0 ? ", " : "", percent,
+                       i < n_groups ? view->split.groups[i].tag : "instances without a tag");
+        }
+    }
+    if (differs && shares.len > 0 && view->n_differing++ < DIFFERING_ROUTES_MAX) {
+        json_emit(view->j, "?",
+                  J(handler_printf(view->r,
+                                   "The route %.*s (%.*s) sends %.*s, because only some instances "
+                                   "serve it",
+                                   SLICE_ARGS(route->id), SLICE_ARGS(route->path),
+                                   SLICE_ARGS(buf_slice(&shares)))));
+    }
+    buf_fini(&shares);
+}
+
+/* Warns if most requests go to a tag in which at least half of the instances do not pass. */
+static void split_put_capacity_warning(const struct split_view *view)
+{
+    const struct route_split *split = &view->split;
+    unsigned group = 0;
+    while (group < split->n_groups && split->groups[group].percent <= SPLIT_TOTAL / 2) {
+        group++;
+    }
+    if (group == split->n_groups || view->state.counts[group] == 0) {
+        return;
+    }
+    struct reg_iter instances;
+    struct reg_service instance;
+    unsigned registered = 0;
+    reg_instances(view->r->reader, &instances, view->service);
+    while (reg_instances_next(&instances, &instance)) {
+        registered += route_split_group(split, instance.tags) == group;
+    }
+    reg_iter_end(&instances);
+    if (2 * view->state.counts[group] <= registered) {
+        json_emit(
+            view->j, "?",
+            J(handler_printf(view->r, "The tag %s has %u%%, but only %u of its %u instances %s",
+                             split->groups[group].tag, split->groups[group].percent,
+                             view->state.counts[group], registered,
+                             view->state.counts[group] == 1 ? "passes" : "pass")));
+    }
+}
+
+/* Writes the members Outage and Warnings. */
+static void split_put_warnings(struct split_view *view)
+{
+    struct api_req *r = view->r;
+    struct json *j = view->j;
+    const struct route_split *split = &view->split;
+    const struct split_state *state = &view->state;
+    const bool imports = r->server->settings.route_imports;
     const unsigned others = state->counts[split->n_groups];
-    json_emit(j, "Warnings:[");
+    struct buf text = BUF_INIT;
+    const bool has_outage = split_describe_outage(&text, r->reader, split, view->service, imports);
+    json_emit(j, "Outage:?,Warnings:[", J(&text));
+    if (has_outage) {
+        json_emit(j, "?", J(&text));
+    }
     if (!split_sees_all_nodes(r)) {
         json_emit(j, "'The shares count only the instances on nodes that the token can read'");
-    } else if (split_state_describe_problem(&text, split, state)) {
+    } else if (!has_outage && split_state_describe_problem(&text, split, state)) {
         json_emit(j, "?", J(&text));
+    }
+    split_put_capacity_warning(view);
+    split_state_each_route(r->reader, split, view->service, imports, split_put_route_warning, view);
+    if (view->n_differing > DIFFERING_ROUTES_MAX) {
+        json_emit(j, "'More routes have shares of their own'");
     }
     if (others > 0 && state->shares[split->n_groups] == 0) {
         buf_reset(&text);
@@ -45,7 +125,7 @@ static void split_put_warnings(struct api_req *r,
                    state->n_ambiguous, state->n_ambiguous == 1 ? "instance has" : "instances have");
         json_emit(j, "?", J(&text));
     }
-    if (!has_route) {
+    if (!view->has_route) {
         json_emit(j, "'The split has no effect, because the service has no route without subset='");
     }
     json_arr_end(j);
@@ -57,27 +137,28 @@ static void split_put(struct api_req *r,
                       struct slice service,
                       const struct reg_kv *entry)
 {
-    struct route_split split;
-    struct split_state state;
+    struct split_view view = {.r = r, .j = j, .service = service};
+    const struct route_split *split = &view.split;
+    const struct split_state *state = &view.state;
     struct buf error = BUF_INIT;
     json_emit(j, "{Service:?,Key:?,ModifyIndex:?,Splits:[", J(service), J(entry->key),
               J(entry->modify_index));
     if (split_describe_invalid(&error, service, entry)) {
-        json_emit(j, "],Other:{Instances:0,Share:0},Warnings:[?]}", J(&error));
+        json_emit(j, "],Other:{Instances:0,Share:0},Outage:'',Warnings:[?]}", J(&error));
         buf_fini(&error);
         return;
     }
-    (void)route_split_parse(entry->value, &split, NULL); /* it is valid */
-    const bool has_route = split_state_of_service(r->reader, &split, service,
-                                                  r->server->settings.route_imports, &state);
-    for (unsigned i = 0; i < split.n_groups; i++) {
-        json_emit(j, "{Tag:?,Weight:?,Instances:?,Share:?}", J(slice_str(split.groups[i].tag)),
-                  J(split.groups[i].percent), J(state.counts[i]),
-                  J(split_percent(state.shares[i])));
+    (void)route_split_parse(entry->value, &view.split, NULL); /* it is valid */
+    view.has_route = split_state_of_service(r->reader, split, service,
+                                            r->server->settings.route_imports, &view.state);
+    for (unsigned i = 0; i < split->n_groups; i++) {
+        json_emit(j, "{Tag:?,Weight:?,Instances:?,Share:?}", J(slice_str(split->groups[i].tag)),
+                  J(split->groups[i].percent), J(state->counts[i]),
+                  J(split_percent(state->shares[i])));
     }
-    json_emit(j, "],Other:{Instances:?,Share:?}", J(state.counts[split.n_groups]),
-              J(split_percent(state.shares[split.n_groups])));
-    split_put_warnings(r, j, &split, &state, has_route);
+    json_emit(j, "],Other:{Instances:?,Share:?}", J(state->counts[split->n_groups]),
+              J(split_percent(state->shares[split->n_groups])));
+    split_put_warnings(&view);
     json_obj_end(j);
 }
 
@@ -238,7 +319,7 @@ static void split_store(struct api_req *r)
     split_encode_version(r, &write->split, value);
     r->tail = write->key;
     r->body = buf_slice(value);
-    kv_put(r);
+    kv_put_unguarded(r);
 }
 
 void routes_split_put(struct api_req *r)

@@ -2,6 +2,9 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/route_address.h"
+#include "base/hash.h"
+#include "base/hash_map.h"
+#include "base/text/shell.h"
 
 bool split_applies_to(const struct reg_route *route)
 {
@@ -32,9 +35,9 @@ struct split_state split_state_of_route(struct reg_reader *reader,
     return state;
 }
 
-static bool split_is_plain(const struct reg_route *route)
+static bool split_affects(const struct reg_route *route, bool imports)
 {
-    return route->port.len == 0 && !route->is_partial;
+    return split_applies_to(route) && !route->disabled && (imports || !reg_route_is_import(route));
 }
 
 bool split_state_of_service(struct reg_reader *reader,
@@ -43,21 +46,119 @@ bool split_state_of_service(struct reg_reader *reader,
                             bool imports,
                             struct split_state *out)
 {
-    struct reg_route chosen = {.service = service};
+    struct reg_route all = {.service = service};
     struct reg_route route;
     struct reg_iter routes;
     bool found = false;
     reg_routes(reader, &routes, service);
-    while (!(found && split_is_plain(&chosen)) && reg_routes_next(&routes, &route)) {
-        if (split_applies_to(&route) && !route.disabled &&
-            (imports || !reg_route_is_import(&route)) && (!found || split_is_plain(&route))) {
-            chosen = route;
+    while (!(found && all.port.len == 0) && reg_routes_next(&routes, &route)) {
+        if (split_affects(&route, imports) && (!found || route.port.len == 0)) {
+            all.port = route.port;
             found = true;
         }
     }
     reg_iter_end(&routes);
-    *out = split_state_of_route(reader, split, &chosen);
+    *out = split_state_of_route(reader, split, &all);
     return found;
+}
+
+void split_state_each_route(struct reg_reader *reader,
+                            const struct route_split *split,
+                            struct slice service,
+                            bool imports,
+                            void (*visit)(void *arg,
+                                          const struct reg_route *route,
+                                          const struct split_state *state),
+                            void *arg)
+{
+    struct hash_map selections = {.len = 0};
+    struct reg_route route;
+    struct reg_iter routes;
+    reg_routes(reader, &routes, service);
+    while (reg_routes_next(&routes, &route)) {
+        const uint64_t selection = hash64(hash64(HASH64_INIT, route.port),
+                                          route.is_partial ? route.pool : slice_of(NULL, 0));
+        if (split_affects(&route, imports) && hash_map_find(&selections, selection) == NULL) {
+            (void)hash_map_put(&selections, selection, 0); /* a failure only repeats a visit */
+            const struct split_state state = split_state_of_route(reader, split, &route);
+            visit(arg, &route, &state);
+        }
+    }
+    reg_iter_end(&routes);
+    hash_map_fini(&selections);
+}
+
+/* The first route whose passing instances all have 0%. */
+struct split_outage {
+    const struct route_split *split;
+    bool is_found;
+    bool has_served_route; /* another route has a usable instance */
+    struct slice route_id;
+    unsigned group; /* the first with a passing instance of that route */
+};
+
+static void split_note_outage(void *arg,
+                              const struct reg_route *route,
+                              const struct split_state *state)
+{
+    struct split_outage *outage = arg;
+    const unsigned n_groups = outage->split->n_groups;
+    unsigned first_passing = n_groups;
+    for (unsigned i = 0; i <= n_groups; i++) {
+        if (state->shares[i] > 0) {
+            outage->has_served_route = true;
+            return;
+        }
+        first_passing = first_passing == n_groups && state->counts[i] > 0 ? i : first_passing;
+    }
+    if (first_passing < n_groups && !outage->is_found) {
+        outage->is_found = true;
+        outage->route_id = route->id;
+        outage->group = first_passing;
+    }
+}
+
+bool split_describe_outage(struct buf *out,
+                           struct reg_reader *reader,
+                           const struct route_split *split,
+                           struct slice service,
+                           bool imports)
+{
+    struct split_outage outage = {.split = split};
+    const struct acl *caller = reg_read_as(reader, NULL);
+    split_state_each_route(reader, split, service, imports, split_note_outage, &outage);
+    (void)reg_read_as(reader, caller);
+    if (!outage.is_found) {
+        return false;
+    }
+    buf_printf(out, "The split of %.*s (", SLICE_ARGS(service));
+    route_split_describe(out, split);
+    buf_add_str(out, ") leaves ");
+    if (outage.has_served_route) {
+        buf_printf(out, "the route %.*s", SLICE_ARGS(outage.route_id));
+    } else {
+        buf_add_str(out, "the service");
+    }
+    buf_printf(out,
+               " without a usable instance, because its passing instances have 0%%. To use those "
+               "of %s, %s `rollcall routes split ",
+               split->groups[outage.group].tag,
+               outage.has_served_route ? "give that tag a share with" : "run");
+    shell_quote_if_needed(out, service);
+    if (outage.has_served_route) {
+        buf_add_str(out, " TAG=PERCENT...");
+    } else {
+        struct route_split remedy = *split;
+        for (unsigned i = 0; i < split->n_groups; i++) {
+            remedy.groups[i].percent = i == outage.group ? SPLIT_TOTAL : 0;
+        }
+        buf_add_char(out, ' ');
+        route_split_describe(out, &remedy);
+    }
+    buf_add_str(out, "`. To use all, run `rollcall routes split -delete ");
+    shell_quote_if_needed(out, service);
+    buf_add_char(out, '`');
+    return true;
 }
 
 const struct split_group *split_find_empty_group(struct reg_reader *reader,

@@ -20,14 +20,33 @@ bool split_applies_to(const struct reg_route *route);
 struct split_state split_state_of_route(struct reg_reader *reader,
                                         const struct route_split *split,
                                         const struct reg_route *route);
-/* Evaluates @split for a route of @service to which it applies. Returns false if there is no such
- * route; @out then describes the instances on their default ports. @imports is the setting
- * route_imports. */
+/* Evaluates @split for all instances of @service that have the port of a route to which it applies.
+ * Returns false if there is no such route; @out then describes the instances on their default
+ * ports.
+ * @imports is the setting route_imports. */
 bool split_state_of_service(struct reg_reader *reader,
                             const struct route_split *split,
                             struct slice service,
                             bool imports,
                             struct split_state *out);
+/* Calls @visit with the state of each route of @service to which @split applies. Of the routes that
+ * select the same instances, only the first is visited. */
+void split_state_each_route(struct reg_reader *reader,
+                            const struct route_split *split,
+                            struct slice service,
+                            bool imports,
+                            void (*visit)(void *arg,
+                                          const struct reg_route *route,
+                                          const struct split_state *state),
+                            void *arg);
+/* If a route of @service has passing instances, but @split gives all of them 0%, appends sentences
+ * without a final period that name the split and the remedy, and returns true. It counts all
+ * instances, so that a token without node:read learns of an outage of its service. */
+bool split_describe_outage(struct buf *out,
+                           struct reg_reader *reader,
+                           const struct route_split *split,
+                           struct slice service,
+                           bool imports);
 /* Returns the first group above 0% that has no passing instance, or NULL. It counts all instances,
  * because a writer needs no node:read. */
 const struct split_group *split_find_empty_group(struct reg_reader *reader,

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "api/endpoints/split_guard.h"
 #include "base/hash.h"
 #include "base/text/json_emit.h"
 #include "registry/acl/acl_builtin.h"
@@ -93,45 +94,53 @@ static void put_split_text(struct buf *out, struct slice value)
 }
 
 /* An empty value means that the service has no split. */
-static void add_split(struct restore_report *report,
+static void add_split(struct report_splits *splits,
                       struct slice service,
                       struct slice current,
-                      struct slice restored)
+                      struct slice saved)
 {
     struct route_split before;
     struct route_split after;
     const bool is_same =
-        slice_eq(current, restored) ||
+        slice_eq(current, saved) ||
         (route_split_parse(current, &before, NULL) == 0 &&
-         route_split_parse(restored, &after, NULL) == 0 && route_split_is_same(&before, &after));
-    if (!is_same && report->n_splits++ < REPORT_SPLITS_MAX) {
-        buf_put_bytes(&report->splits, service);
-        put_split_text(&report->splits, current);
-        put_split_text(&report->splits, restored);
+         route_split_parse(saved, &after, NULL) == 0 && route_split_is_same(&before, &after));
+    if (!is_same && splits->count++ < REPORT_SPLITS_MAX) {
+        buf_put_bytes(&splits->listed, service);
+        put_split_text(&splits->listed, current);
+        put_split_text(&splits->listed, saved);
     }
 }
 
-void report_add_key(struct restore_report *report, struct slice row)
+bool report_add_key(struct restore_report *report, struct slice row, struct buf *kept_row)
 {
     struct reg_kv saved;
     struct reg_kv current;
     struct slice service;
     if (reg_kv_decode(row, &saved) != 0 || !route_split_is_key(saved.key, &service) ||
         !route_split_is_value(saved.value)) {
-        return;
+        return false;
     }
     (void)hash_map_put(&report->saved_splits, hash64(HASH64_INIT, saved.key), 0); /* sticky */
     reg_read_begin(report->reader);
     const bool exists = route_split_entry(report->reader, service, &current);
-    add_split(report, service, exists ? current.value : slice_of(NULL, 0), saved.value);
+    const bool is_kept = split_guard_stops_service(report->reader, service, saved.value);
+    add_split(is_kept ? &report->kept_splits : &report->changed_splits, service,
+              exists ? current.value : slice_of(NULL, 0), saved.value);
+    if (is_kept && exists && slice_eq(current.key, saved.key)) {
+        current.session =
+            slice_of(NULL, 0); /* the archive may lack it; the merge keeps its locks */
+        reg_kv_encode(kept_row, &current);
+    }
     reg_read_end(report->reader);
+    return is_kept;
 }
 
 static void add_removed_split(void *arg, struct slice service, const struct reg_kv *current)
 {
     struct restore_report *report = arg;
     if (hash_map_find(&report->saved_splits, hash64(HASH64_INIT, current->key)) == NULL) {
-        add_split(report, service, current->value, slice_of(NULL, 0));
+        add_split(&report->changed_splits, service, current->value, slice_of(NULL, 0));
     }
 }
 
@@ -169,8 +178,9 @@ int report_end(struct restore_report *report, bool find_removed)
     reg_reader_close(report->reader);
     report->reader = NULL;
     const bool complete = buf_ok(&report->kept) && buf_ok(&report->restored.listed) &&
-                          buf_ok(&report->removed.listed) && buf_ok(&report->splits) &&
-                          !report->saved_splits.failed;
+                          buf_ok(&report->removed.listed) &&
+                          buf_ok(&report->changed_splits.listed) &&
+                          buf_ok(&report->kept_splits.listed) && !report->saved_splits.failed;
     return complete ? 0 : E_NOMEM;
 }
 
@@ -185,13 +195,11 @@ static void render_tokens(struct json *j, const char *key, const struct report_t
     json_emit(j, "]}");
 }
 
-void report_render(const struct restore_report *report, struct json *j)
+static void render_splits(struct json *j, const char *key, const struct report_splits *splits)
 {
-    render_tokens(j, "TokensRestored", &report->restored);
-    render_tokens(j, "TokensRemoved", &report->removed);
-    json_put_u64(j, "InstancesLeftDeregistered", report->deregistered);
-    json_emit(j, "SplitsChanged:{Count:?,Splits:[", J(report->n_splits));
-    for (struct rd it = rd_of(buf_slice(&report->splits)); rd_left(&it) > 0;) {
+    json_key(j, key);
+    json_emit(j, "{Count:?,Splits:[", J(splits->count));
+    for (struct rd it = rd_of(buf_slice(&splits->listed)); rd_left(&it) > 0;) {
         const struct slice service = rd_bytes(&it);
         const struct slice before = rd_bytes(&it);
         json_emit(j, "{Service:?,Before:?,After:?}", J(service), J(before), J(rd_bytes(&it)));
@@ -199,11 +207,21 @@ void report_render(const struct restore_report *report, struct json *j)
     json_emit(j, "]}");
 }
 
+void report_render(const struct restore_report *report, struct json *j)
+{
+    render_tokens(j, "TokensRestored", &report->restored);
+    render_tokens(j, "TokensRemoved", &report->removed);
+    json_put_u64(j, "InstancesLeftDeregistered", report->deregistered);
+    render_splits(j, "SplitsChanged", &report->changed_splits);
+    render_splits(j, "SplitsKept", &report->kept_splits);
+}
+
 void report_fini(struct restore_report *report)
 {
     buf_fini(&report->kept);
     buf_fini(&report->restored.listed);
     buf_fini(&report->removed.listed);
-    buf_fini(&report->splits);
+    buf_fini(&report->changed_splits.listed);
+    buf_fini(&report->kept_splits.listed);
     hash_map_fini(&report->saved_splits);
 }

@@ -21,6 +21,11 @@ struct report_tokens {
     struct buf listed; /* accessor ID and description of each, as buf_put_bytes() writes them */
 };
 
+struct report_splits {
+    uint64_t count;
+    struct buf listed; /* service, current and saved split of each, by buf_put_bytes() */
+};
+
 /* Zeroed at first. */
 struct restore_report {
     struct reg_reader *reader;
@@ -31,8 +36,8 @@ struct restore_report {
     struct report_tokens removed;
     uint64_t deregistered;        /* instances that stay deregistered */
     struct hash_map saved_splits; /* the hashes of the archive's keys of traffic splits */
-    uint64_t n_splits;            /* that change; the first REPORT_SPLITS_MAX are in @splits */
-    struct buf splits;            /* service, current and restored split, by buf_put_bytes() */
+    struct report_splits changed_splits;
+    struct report_splits kept_splits; /* the saved ones would stop their services */
 };
 
 /* Starts the comparison. @is_secondary: the restore has REG_RESTORE_SECONDARY. Returns 0, E_FULL or
@@ -40,8 +45,10 @@ struct restore_report {
 int report_begin(struct restore_report *report, struct reg *store, bool is_secondary);
 /* Compares one valid row of the archive's table "acl". */
 void report_add_acl(struct restore_report *report, struct slice row);
-/* Compares one valid row of the archive's table "kv". */
-void report_add_key(struct restore_report *report, struct slice row);
+/* Compares one valid row of the archive's table "kv". Returns true if it is a traffic split that
+ * would stop its service, and must not be restored. It then appends the row of the current split to
+ * @kept_row, or nothing if there is none. */
+bool report_add_key(struct restore_report *report, struct slice row, struct buf *kept_row);
 /* Returns true, and counts the instance, if this cluster has recorded the deregistration of the
  * instance in @row, a valid row of the archive's table "services". */
 bool report_is_deregistered(struct restore_report *report, struct slice row);

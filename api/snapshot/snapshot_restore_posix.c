@@ -65,6 +65,7 @@ struct restoring {
     const struct api_server *server;
     uint8_t options; /* REG_RESTORE_* */
     bool skip_save;
+    bool is_dry_run; /* only the report is computed */
     struct reg_author by;
     int64_t undoes; /* the number of the undo copy to restore; 0: the request's body */
     struct undo_copy copy;
@@ -77,8 +78,10 @@ struct restoring {
     struct consul_import_options consul_options;
     struct acl_salts salts;       /* consul_options points to the current one */
     struct consul_import *consul; /* exists from the first reading on */
-    struct buf omitted; /* u64 position of each deregistered instance among the archive's rows */
-    struct rd next_omitted;
+    /* For each row that is not restored as saved: its u64 position among the archive's rows, and the
+     * value that replaces it, by buf_put_bytes(). An empty value omits the row. */
+    struct buf replaced;
+    struct rd next_replaced;
     uint64_t position; /* of the current row in the archive, from 1 */
     int fd;            /* borrowed, except that of an undo copy; -1: an empty body */
     uint64_t bytes;    /* of rows */
@@ -277,14 +280,24 @@ static int examine_row(struct restoring *w, unsigned table, struct slice key, st
     if (rc != 0 || (is_kv_only(w) && !reg_restore_is_kv_table(name))) {
         return rc;
     }
+    struct buf replacement = BUF_INIT;
+    bool is_replaced = false;
     if (strcmp(name, "acl") == 0) {
         report_add_acl(&w->report, value);
     } else if (strcmp(name, "kv") == 0) {
-        report_add_key(&w->report, value);
-    } else if (strcmp(name, "services") == 0 && omits_deregistered(w) &&
-               report_is_deregistered(&w->report, value)) {
-        buf_put_u64(&w->omitted, w->position);
-        return buf_ok(&w->omitted) ? 0 : E_NOMEM;
+        is_replaced = report_add_key(&w->report, value, &replacement);
+    } else if (strcmp(name, "services") == 0 && omits_deregistered(w)) {
+        is_replaced = report_is_deregistered(&w->report, value);
+    }
+    if (is_replaced) {
+        buf_put_u64(&w->replaced, w->position);
+        buf_put_bytes(&w->replaced, buf_slice(&replacement));
+    }
+    const bool has_memory = buf_ok(&replacement) && buf_ok(&w->replaced);
+    const bool is_omitted = is_replaced && replacement.len == 0;
+    buf_fini(&replacement);
+    if (!has_memory || is_omitted) {
+        return has_memory ? 0 : E_NOMEM;
     }
     w->rows++;
     w->bytes += key.len + value.len;
@@ -292,15 +305,17 @@ static int examine_row(struct restoring *w, unsigned table, struct slice key, st
     return 0;
 }
 
-/* The second reading: returns true if examine_row() left the current row out. */
-static bool is_omitted(struct restoring *w, unsigned table)
+/* The second reading: applies the decision of examine_row() to the current row. Returns false if
+ * the row is left out. */
+static bool select_row(struct restoring *w, unsigned table, struct slice *value)
 {
-    struct rd next = w->next_omitted;
+    struct rd next = w->next_replaced;
     if (rd_left(&next) > 0 && rd_u64(&next) == w->position) {
-        w->next_omitted = next;
-        return true;
+        *value = rd_bytes(&next);
+        w->next_replaced = next;
+        return value->len > 0;
     }
-    return is_kv_only(w) && !reg_restore_is_kv_table(w->header.tables[table - 1]);
+    return !is_kv_only(w) || reg_restore_is_kv_table(w->header.tables[table - 1]);
 }
 
 static int on_row(void *arg, unsigned table, struct slice key, struct slice value)
@@ -310,7 +325,7 @@ static int on_row(void *arg, unsigned table, struct slice key, struct slice valu
     if (!w->proposing) {
         return examine_row(w, table, key, value);
     }
-    if (is_omitted(w, table)) {
+    if (!select_row(w, table, &value)) {
         return 0;
     }
     if (w->piece.len > 0 && w->piece.len + key.len + value.len > PIECE_SIZE) {
@@ -368,7 +383,7 @@ static int read_archive(struct restoring *w, struct errmsg *e)
         rc = n < 0   ? err_set(e, err_from_errno(errno), "cannot read: %s", strerror(errno))
              : n > 0 ? archive_reader_feed(r, slice_of(bytes, (size_t)n), e)
                      : 0;
-        if (rc == 0) {
+        if (rc == 0 && !w->is_dry_run) {
             tell_progress(w, r);
             cut_read(w, at, &cut);
         }
@@ -502,7 +517,7 @@ static int propose_all(struct restoring *w)
     if (rc == 0) {
         w->proposing = true;
         w->position = 0;
-        w->next_omitted = rd_of(buf_slice(&w->omitted));
+        w->next_replaced = rd_of(buf_slice(&w->replaced));
         rc = read_archive(w, &ignored);
     }
     if (rc == 0 && !is_kv_only(w)) {
@@ -555,6 +570,32 @@ static void await_routes(const struct restoring *w)
     reg_reader_close(reader);
 }
 
+/* Restores the archive that examine_archive() and check_fits() have accepted. */
+static int apply_archive(struct restoring *w)
+{
+    int rc = w->skip_save ? 0 : save_current_state(w);
+    if (rc == 0) {
+        rc = propose_all(w);
+    }
+    settle_copy(w);
+    if (rc == 0 && !is_kv_only(w)) {
+        rc = count_left_critical(w);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    await_routes(w);
+    metrics_gauge_set(w->gauge, 1);
+    consul_report_log(consul_import_report(w->consul));
+    if (w->report.kept_splits.count > 0) {
+        log_warn("agent",
+                 "The restore omitted traffic splits that would have stopped their services: "
+                 "splits=%" PRIu64,
+                 w->report.kept_splits.count);
+    }
+    return 0;
+}
+
 static void restore(void *arg)
 {
     struct restoring *w = arg;
@@ -569,21 +610,10 @@ static void restore(void *arg)
     if (rc == 0) {
         rc = check_fits(w);
     }
-    if (rc == 0 && !w->skip_save) {
-        rc = save_current_state(w);
+    if (rc == 0 && !w->is_dry_run) {
+        rc = apply_archive(w);
     }
-    if (rc == 0) {
-        rc = propose_all(w);
-    }
-    settle_copy(w);
-    if (rc == 0 && !is_kv_only(w)) {
-        rc = count_left_critical(w);
-    }
-    if (rc == 0) {
-        await_routes(w);
-        metrics_gauge_set(w->gauge, 1);
-        consul_report_log(consul_import_report(w->consul));
-    } else {
+    if (rc != 0 && !w->is_dry_run) {
         log_warn("agent", "Snapshot restore failed: error=%s", w->e.text);
     }
     if (w->fd >= 0 && w->undoes != 0) {
@@ -592,7 +622,7 @@ static void restore(void *arg)
         (void)!ftruncate(w->fd, 0); /* here, as a long file takes a while to go */
     }
     w->status = rc;
-    buf_fini(&w->omitted);
+    buf_fini(&w->replaced);
     buf_fini(&w->piece);
     buf_fini(&w->header_body);
 }
@@ -638,6 +668,8 @@ static void on_restored(struct api_req *r, void *arg)
         const bool no_copy = w->status == E_NOTFOUND && w->undoes != 0;
         const int status = w->status == E_NOSPACE ? 507 : no_copy ? 404 : 500;
         api_reply_error(r, status, "%s", w->e.text[0] != '\0' ? w->e.text : err_text(w->status));
+    } else if (w->is_dry_run) {
+        reply_report(r, w, buf_slice(undo_id));
     } else if (api_flag(r, "report")) {
         api_log_change(r);
         reply_report(r, w, buf_slice(undo_id));
@@ -674,12 +706,13 @@ static bool read_undo(struct api_req *r, struct restoring *w)
     return true;
 }
 
-static void start_restore(struct api_req *r, uint8_t options)
+static void start_restore(struct api_req *r, uint8_t options, bool is_dry_run)
 {
     struct restoring *w = api_alloc(r, sizeof *w);
     w->server = r->server;
     w->fd = r->body_fd;
     w->skip_save = api_flag(r, "skip-save");
+    w->is_dry_run = is_dry_run;
     w->options = options;
     w->is_secondary = r->server->primary_datacenter != NULL && !is_kv_only(w) &&
                       reg_feature_version(r->server->store) >= FEATURE_SECONDARY_RESTORE;
@@ -698,12 +731,19 @@ static void start_restore(struct api_req *r, uint8_t options)
 
 void snapshot_put(struct api_req *r)
 {
-    start_restore(r, api_flag(r, "trust-health") ? REG_RESTORE_TRUST_HEALTH : 0);
+    start_restore(r, api_flag(r, "trust-health") ? REG_RESTORE_TRUST_HEALTH : 0, false);
 }
 
 /* This is a route and not a parameter, because an older server would ignore a parameter and restore
  * everything. */
 void snapshot_put_kv(struct api_req *r)
 {
-    start_restore(r, REG_RESTORE_KV_ONLY);
+    start_restore(r, REG_RESTORE_KV_ONLY, false);
+}
+
+/* This is a route for the same reason. */
+void snapshot_put_dry_run(struct api_req *r)
+{
+    const uint8_t health = api_flag(r, "trust-health") ? REG_RESTORE_TRUST_HEALTH : 0;
+    start_restore(r, api_flag(r, "kv-only") ? REG_RESTORE_KV_ONLY : health, true);
 }

@@ -120,6 +120,9 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "retired gateway, run `rollcall kv delete rollcall/gateways/NAME`."),
     ROW(ROUTE_REJECTED, "route_rejected", WARNING, INSTANCES, 0, 30,
         "Correct the route. GET /v1/routes/errors lists all errors."),
+    ROW(SPLIT_OUTAGE, "split_outage", CRITICAL, INSTANCES, 0, 0,
+        "Start or repair the instances that have a share, or change or delete the split with "
+        "`rollcall routes split`."),
     ROW(SPLIT_UNMET, "split_unmet", WARNING, INSTANCES, 0, 30,
         "Repair the instances, or change or delete the split with `rollcall routes split`."),
     ROW(REGISTRATION_REJECTED, "registration_rejected", WARNING, ALL_SERVICES, ON_AGENTS, 60,

@@ -6,5 +6,7 @@
 
 /* Appends @text as one quoted word. Control characters become spaces. */
 void shell_quote(struct buf *out, struct slice text);
+/* Like shell_quote(), but appends a word without special characters unchanged. */
+void shell_quote_if_needed(struct buf *out, struct slice text);
 
 #endif

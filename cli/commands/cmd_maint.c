@@ -8,6 +8,7 @@
 #include "base/escape.h"
 #include "base/text/shell.h"
 #include "cli/notice.h"
+#include "cli/split_notice.h"
 
 enum { INSTANCES_SHOWN = 20 };
 
@@ -143,7 +144,11 @@ static int maint_report(const struct cli_request *q, const char *node)
         escape_line(out, "Node maintenance is now %s%s%s", state, node != NULL ? " for " : "",
                     node != NULL ? node : "");
     }
-    return cli_flush(q->call);
+    const int status = cli_flush(q->call);
+    if (v->enable) {
+        split_notice_outages(q->call);
+    }
+    return status;
 }
 
 /* ---- through the servers ---- */

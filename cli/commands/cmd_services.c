@@ -6,6 +6,7 @@
 #include "base/escape.h"
 #include "cli/definition.h"
 #include "cli/show.h"
+#include "cli/split_notice.h"
 
 struct service_values {
     struct definition_flags definition; /* must be first */
@@ -225,7 +226,11 @@ static int deregister_run(struct cli_call *call)
         return cli_error("Error: no file is named \"%s\". To deregister an instance, use -id=ID",
                          call->args[0]);
     }
-    return for_each_definition(call, deregister_one);
+    const int status = for_each_definition(call, deregister_one);
+    if (status == 0) {
+        split_notice_outages(call);
+    }
+    return status;
 }
 
 const struct cli_command cli_services_deregister = {

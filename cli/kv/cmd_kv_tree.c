@@ -16,6 +16,7 @@
 #include "cli/kv/kv.h"
 #include "cli/show.h"
 #include "registry/kv/reserved_keys.h"
+#include "registry/routes/route_split.h"
 
 static struct slice string_of(const json_t *string)
 {
@@ -268,8 +269,9 @@ static struct cli_request *import_request(struct cli_call *call, const struct tr
     return q;
 }
 
-/* Writes one entry. Returns the exit status. */
-static int import_one(struct cli_call *call, const json_t *list, size_t at)
+/* Writes one entry. Returns the exit status. Sets *@has_skipped instead of failing if the entry is
+ * a traffic split that would stop its service. */
+static int import_one(struct cli_call *call, const json_t *list, size_t at, bool *has_skipped)
 {
     struct tree_entry t;
     struct errmsg e = {""};
@@ -283,7 +285,11 @@ static int import_one(struct cli_call *call, const json_t *list, size_t at)
     struct cli_request *q = import_request(call, &t);
     cli_param(q, "ns", t.space);
     if (!cli_send(q, "Error! Failed writing data for key %s", cli_string(t.key))) {
-        return 1;
+        struct slice service;
+        const bool is_skipped =
+            q->response.status == 409 && route_split_is_key(buf_slice(t.key), &service);
+        *has_skipped = *has_skipped || is_skipped;
+        return is_skipped ? 0 : 1;
     }
     add_key_line(&call->out, "Imported: ", t.key);
     return cli_flush(call);
@@ -337,19 +343,20 @@ static void import_warn_of_slashes(struct cli_call *call, const json_t *list)
 static int import_all(struct cli_call *call, const json_t *list)
 {
     const size_t mark = cli_mark(call);
+    bool has_skipped = false;
     for (size_t at = 0, count; at < json_array_size(list); at += count) {
         const bool written = import_batch(call, list, at, &count);
         cli_release(call, mark);
         count = MAX(count, 1);
         for (size_t i = 0; !written && i < count; i++) {
-            if (import_one(call, list, at + i) != 0) {
+            if (import_one(call, list, at + i, &has_skipped) != 0) {
                 return 1;
             }
             cli_release(call, mark);
         }
     }
     import_warn_of_slashes(call, list);
-    return 0;
+    return has_skipped ? cli_error("All keys except those traffic splits were imported.") : 0;
 }
 
 static int import_run(struct cli_call *call)
@@ -390,7 +397,8 @@ const struct cli_command cli_kv_import = {
         "Writes the entries from the output of `kv export`, whose format is compatible with "
         "Consul's. DATA is @file, - for standard input, or inline JSON. Imported keys overwrite "
         "existing keys of the same name; other keys are unchanged. The import stops at the first "
-        "entry that cannot be written.",
+        "entry that cannot be written. A traffic split that would stop its service is skipped, and "
+        "the command then fails at the end.",
     .example = "rollcall kv import @app.json",
     .flags = import_flags,
     .values_size = sizeof(struct import_values),

@@ -16,6 +16,7 @@
 #include "cli/run/run_notify.h"
 #include "cli/run/run_port.h"
 #include "cli/run/run_signals.h"
+#include "cli/run/run_split.h"
 #include "cli/run/run_stop.h"
 #include "client/client.h"
 #include "client/registration/supervision.h"
@@ -96,8 +97,10 @@ static int run_register(struct run *r, struct cli_call *call, struct errmsg *err
                                              .timeout_ms = EXIT_MAX_MS,
                                              .server_name = call->client.tls_name,
                                              .log = run_on_log};
-    const struct supervision_options supervision = {
-        .define = run_definition_complete, .arg = &r->definition, .shares_port = r->shares_port};
+    const struct supervision_options supervision = {.define = run_definition_complete,
+                                                    .arg = &r->definition,
+                                                    .on_passing = run_split_on_passing,
+                                                    .shares_port = r->shares_port};
     struct rollcall_error e;
     if (client_new_with_credentials(&options, call->client.credentials, &r->client, &e) != 0 ||
         supervision_start(r->client, &supervision, &r->stop.supervision, &e) != 0) {
@@ -165,11 +168,13 @@ static int run_execute(struct cli_call *call)
     if (run_setup(&r, call, &e) != 0) {
         return cli_error("Error: %s", e.text);
     }
-    const bool is_ready =
-        run_log_start(&e) == 0 && run_notify_start(&e) == 0 && run_register(&r, call, &e) == 0;
+    const bool is_ready = run_log_start(&e) == 0 && run_notify_start(&e) == 0 &&
+                          run_split_start(call, r.definition.service, &e) == 0 &&
+                          run_register(&r, call, &e) == 0;
     const int status = is_ready ? run_supervise(&r, call) : cli_error("Error: %s", e.text);
     run_program_fini(&r.stop.program);
     run_notify_stop();
+    run_split_stop();
     run_log_stop();
     run_program_repeat_fatal_signal(&r.stop.program, r.stop.state != RUN_RUNNING);
     return status;

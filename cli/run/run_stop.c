@@ -11,6 +11,7 @@
 #include "cli/run/run_log.h"
 #include "cli/run/run_port.h"
 #include "cli/run/run_signals.h"
+#include "cli/run/run_split.h"
 
 enum {
     /* A wrapper passes on a signal that has also reached its whole process group. */
@@ -197,6 +198,7 @@ static void run_continue_drain(struct run_stop *s)
     if (drain == SUPERVISION_DRAIN_CONFIRMED && !s->is_confirmed) {
         s->is_confirmed = true;
         run_log("rollcall run: draining for %.32s; a second signal skips the wait", s->drain);
+        run_split_on_drained();
     }
     if (drain == SUPERVISION_DRAIN_UNNECESSARY) {
         run_end_drain(s);

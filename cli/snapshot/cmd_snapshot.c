@@ -178,8 +178,10 @@ const struct cli_command cli_snapshot_save = {
 
 /* A load balancer may send an undo to any server, but only one has the copy. */
 enum { UNDO_ATTEMPTS = 32, STATUS_MISDIRECTED = 421 };
+enum { ROUTES_TIMEOUT_S = 5 };
 
 struct restore_values {
+    bool dry_run;
     bool quiet;
     bool kv_only;
     bool skip_save;
@@ -190,6 +192,9 @@ struct restore_values {
 };
 
 static const struct flag restore_flags[] = {
+    {"dry-run", FLAG_BOOL, offsetof(struct restore_values, dry_run), NULL,
+     "Verify the archive, show the tokens and traffic splits that the restore would change, and "
+     "change nothing."},
     {"health-grace", FLAG_STRING, offsetof(struct restore_values, health_grace), "duration",
      "For a Consul snapshot: how long a node keeps its saved health while no Rollcall agent has "
      "claimed it. The default is 15m, and the maximum is 24h."},
@@ -216,6 +221,7 @@ struct upload {
     uint64_t size;
     struct cli_progress progress;
     bool quiet;
+    bool is_dry_run;
     bool waiting; /* the whole file has been sent */
     int sys;      /* errno of a failed read */
 };
@@ -264,6 +270,9 @@ static double restore_read_progress(struct cli_call *call)
 static void on_idle(void *arg)
 {
     struct upload *u = arg;
+    if (u->is_dry_run) {
+        return;
+    }
     if (!u->waiting) {
         u->waiting = true;
         cli_progress_end(&u->progress);
@@ -279,32 +288,27 @@ static void on_idle(void *arg)
     }
 }
 
-/* Sends the archive @path. Returns the exit status. */
-static int restore_from(struct upload *u, struct cli_request *q, const char *path)
+static void restore_send_file(struct upload *u, struct cli_request *q)
 {
-    struct stat st;
-    u->file = cli_snapshot_open(path);
-    if (u->file == NULL || fstat(fileno(u->file), &st) != 0) {
-        return cli_error("Error opening snapshot file: %s: %s", path, strerror(errno));
+    const struct http_transfer transfer = {
+        .next = next_piece, .size = u->size, .idle = on_idle, .arg = u};
+    if (u->sent > 0 && fseek(u->file, 0, SEEK_SET) != 0) { /* after a dry run */
+        u->sys = errno;
+        return;
     }
-    u->size = (uint64_t)st.st_size;
-    q->transfer =
-        &(struct http_transfer){.next = next_piece, .size = u->size, .idle = on_idle, .arg = u};
+    u->sent = 0;
+    q->transfer = &transfer;
     cli_interrupt(NULL, "\nInterrupted: nothing was restored.\n");
-    cli_progress_begin(&u->progress, "Sending", u->quiet);
-    const bool succeeded = cli_try(q);
-    cli_progress_end(&u->progress);
-    cli_interrupt(NULL, NULL);
-    if (u->sys != 0) {
-        return cli_error("Error reading snapshot file: %s", strerror(u->sys));
-    }
-    return succeeded ? 0 : cli_error("Error restoring snapshot: %s", q->error.text);
+    cli_progress_begin(&u->progress, u->is_dry_run ? "Verifying" : "Sending", u->quiet);
+    (void)cli_try(q); /* the caller reports a failure */
+    q->transfer = NULL;
 }
 
-/* Restores the copy that the server saved before a restore. Returns the exit status. */
-static int restore_undo_copy(struct upload *u, struct cli_request *q)
+/* Asks for the copy that the server saved before a restore. */
+static void restore_send_undo(struct upload *u, struct cli_request *q)
 {
-    q->transfer = &(struct http_transfer){.idle = on_idle, .arg = u};
+    const struct http_transfer transfer = {.idle = on_idle, .arg = u};
+    q->transfer = &transfer;
     u->quiet = true; /* the size of the copy is not known here */
     cli_progress_begin(&u->progress, "Restoring", u->quiet);
     for (unsigned attempt = 0; attempt < UNDO_ATTEMPTS; attempt++) {
@@ -312,24 +316,66 @@ static int restore_undo_copy(struct upload *u, struct cli_request *q)
             break;
         }
     }
-    cli_progress_end(&u->progress);
-    cli_interrupt(NULL, NULL);
-    return q->rc == 0 ? 0 : cli_error("Error undoing the restore: %s", q->error.text);
+    q->transfer = NULL;
 }
 
-static void add_splits(struct buf *out, const json_t *splits)
+/* Sends the restore or its dry run, and returns the request with its result. */
+static struct cli_request *restore_send(struct upload *u, bool is_dry_run)
+{
+    const struct restore_values *v = u->call->values;
+    struct cli_request *q = cli_request(u->call, "PUT",
+                                        is_dry_run   ? "/v1/snapshot/dry-run"
+                                        : v->kv_only ? "/v1/snapshot/kv"
+                                                     : "/v1/snapshot");
+    cli_param(q, "undo", v->undo);
+    cli_param(q, "health-grace", v->health_grace);
+    cli_param_if(q, is_dry_run && v->kv_only, "kv-only");
+    cli_param_if(q, !is_dry_run && v->skip_save, "skip-save");
+    cli_param_if(q, v->skip_unknown, "skip-unknown");
+    cli_param_if(q, v->trust_health, "trust-health");
+    cli_param_if(q, !is_dry_run, "report");
+    u->is_dry_run = is_dry_run;
+    if (v->undo != NULL) {
+        restore_send_undo(u, q);
+    } else {
+        restore_send_file(u, q);
+    }
+    cli_progress_end(&u->progress);
+    cli_interrupt(NULL, NULL);
+    return q;
+}
+
+static const char *split_or_none(const json_t *split, const char *key)
+{
+    return object_str(split, key)[0] != '\0' ? object_str(split, key) : "no split";
+}
+
+static void add_split_list(struct buf *out, const char *heading, const json_t *splits, bool is_kept)
 {
     const json_t *listed = json_object_get(splits, "Splits");
-    if (object_int(splits, "Count") > 0) {
-        buf_printf(out, "Traffic splits changed (%lld):\n", object_int(splits, "Count"));
+    const long long count = object_int(splits, "Count");
+    if (count > 0) {
+        buf_printf(out, "%s (%lld):\n", heading, count);
     }
     for (size_t i = 0; i < json_array_size(listed); i++) {
         const json_t *split = json_array_get(listed, i);
-        const char *before = object_str(split, "Before");
-        const char *after = object_str(split, "After");
-        escape_line(out, "  %s: from %s to %s", object_str(split, "Service"),
-                    before[0] != '\0' ? before : "no split", after[0] != '\0' ? after : "no split");
+        escape_line(out, is_kept ? "  %s: keeps %s instead of %s" : "  %s: from %s to %s",
+                    object_str(split, "Service"), split_or_none(split, "Before"),
+                    split_or_none(split, "After"));
     }
+    if (count > (long long)json_array_size(listed)) {
+        buf_printf(out, "  and %lld more\n", count - (long long)json_array_size(listed));
+    }
+}
+
+static void add_splits(struct buf *out, const json_t *report, bool is_dry_run)
+{
+    add_split_list(out, is_dry_run ? "Traffic splits to change" : "Traffic splits changed",
+                   json_object_get(report, "SplitsChanged"), false);
+    add_split_list(out,
+                   is_dry_run ? "Traffic splits to skip, because they use no passing instance"
+                              : "Traffic splits skipped, because they use no passing instance",
+                   json_object_get(report, "SplitsKept"), true);
 }
 
 static void add_tokens(struct buf *out, const char *heading, const json_t *tokens)
@@ -378,7 +424,7 @@ static int print_report(struct cli_call *call, const json_t *report)
     buf_add_str(&call->out, "Restored snapshot\n");
     add_tokens(&call->out, "Tokens restored", json_object_get(report, "TokensRestored"));
     add_tokens(&call->out, "Tokens removed", json_object_get(report, "TokensRemoved"));
-    add_splits(&call->out, json_object_get(report, "SplitsChanged"));
+    add_splits(&call->out, report, false);
     cli_consul_report_add(&call->out, json_object_get(report, "Consul"));
     const int status = cli_flush(call);
     if (json_object_get(report, "InstancesLeftCritical") != NULL) {
@@ -396,6 +442,59 @@ static int print_report(struct cli_call *call, const json_t *report)
     return status;
 }
 
+static int print_dry_run(struct cli_call *call, const json_t *report)
+{
+    add_tokens(&call->out, "Tokens to restore", json_object_get(report, "TokensRestored"));
+    add_tokens(&call->out, "Tokens to remove", json_object_get(report, "TokensRemoved"));
+    add_splits(&call->out, report, true);
+    buf_add_str(&call->out, call->out.len == 0 ? "No token or traffic split would change.\n" : "");
+    cli_consul_report_add(&call->out, json_object_get(report, "Consul"));
+    buf_add_str(&call->out, "Dry run: nothing was restored\n");
+    return cli_flush(call);
+}
+
+/* Returns false if the cluster has no route, so that no split can affect a running service. */
+static bool restore_may_affect_routes(struct cli_call *call)
+{
+    struct cli_request *q = cli_get(call, "/v1/routes");
+    q->is_auxiliary = true;
+    q->client.warn = NULL; /* the restore reports a failed server */
+    q->client.progress_s = ROUTES_TIMEOUT_S;
+    return cli_try(q) && (json_array_size(q->json) > 0 || q->response.rights.missing[0] != '\0' ||
+                          q->response.rights.filtered[0] != '\0');
+}
+
+/* Prints the changes of splits before they are made. A failure is left to the restore itself, which
+ * also works with a server that has no dry run. */
+static void restore_announce_splits(struct upload *u)
+{
+    struct buf *text = cli_buf(u->call);
+    add_splits(text, cli_json(restore_send(u, true)), true);
+    if (text->len > 0) {
+        (void)cli_error("%.*s", (int)text->len - 1, cli_string(text));
+    }
+}
+
+/* Returns the exit status. */
+static int restore_perform(struct upload *u)
+{
+    const struct restore_values *v = u->call->values;
+    if (!v->dry_run && restore_may_affect_routes(u->call)) {
+        restore_announce_splits(u);
+    }
+    struct cli_request *q = u->sys == 0 ? restore_send(u, v->dry_run) : NULL;
+    if (q == NULL || u->sys != 0) {
+        return cli_error("Error reading snapshot file: %s", strerror(u->sys));
+    }
+    if (q->rc != 0) {
+        const bool is_older = v->dry_run && q->response.status == 404 && v->undo == NULL;
+        return cli_error(
+            "Error %s: %s%s", v->undo != NULL ? "undoing the restore" : "restoring snapshot",
+            q->error.text, is_older ? ". -dry-run needs a newer release of the servers." : "");
+    }
+    return v->dry_run ? print_dry_run(u->call, cli_json(q)) : print_report(u->call, cli_json(q));
+}
+
 static int restore_run(struct cli_call *call)
 {
     const struct restore_values *v = call->values;
@@ -409,21 +508,23 @@ static int restore_run(struct cli_call *call)
         return call->n_args == 0 ? cli_usage_error(call, SNAPSHOT_FILE_MISSING)
                                  : cli_usage_error(call, SNAPSHOT_FILE_EXTRA, call->n_args);
     }
-    struct cli_request *q =
-        cli_request(call, "PUT", v->kv_only ? "/v1/snapshot/kv" : "/v1/snapshot");
-    cli_param(q, "undo", v->undo);
-    cli_param(q, "health-grace", v->health_grace);
-    cli_param_if(q, v->skip_save, "skip-save");
-    cli_param_if(q, v->skip_unknown, "skip-unknown");
-    cli_param_if(q, v->trust_health, "trust-health");
-    cli_param_if(q, true, "report");
     struct upload u = {.call = call, .quiet = v->quiet};
-    const int status =
-        v->undo != NULL ? restore_undo_copy(&u, q) : restore_from(&u, q, call->args[0]);
+    if (v->undo != NULL) {
+        return restore_perform(&u);
+    }
+    struct stat st;
+    int status;
+    u.file = cli_snapshot_open(call->args[0]);
+    if (u.file == NULL || fstat(fileno(u.file), &st) != 0) {
+        status = cli_error("Error opening snapshot file: %s: %s", call->args[0], strerror(errno));
+    } else {
+        u.size = (uint64_t)st.st_size;
+        status = restore_perform(&u);
+    }
     if (u.file != NULL) {
         (void)fclose(u.file); /* only read from */
     }
-    return status == 0 ? print_report(call, cli_json(q)) : status;
+    return status;
 }
 
 const struct cli_command cli_snapshot_restore = {
@@ -439,9 +540,14 @@ const struct cli_command cli_snapshot_restore = {
         "The server "
         "saves the current state first, and the command prints how to undo the restore.\n"
         "\n"
+        "The command first lists the traffic splits that will change. It skips a saved split that "
+        "would leave a running service without a usable instance.\n"
+        "\n"
         "FILE can also be a Consul snapshot. Its instances keep their saved health, and the "
         "command lists the data that it dropped.",
-    .example = "rollcall snapshot restore backup.snap",
+    .example =
+        "rollcall snapshot restore -dry-run backup.snap\n"
+        "rollcall snapshot restore backup.snap",
     .flags = restore_flags,
     .values_size = sizeof(struct restore_values),
     .api = CLI_QUERY_API,

@@ -5,6 +5,7 @@
 
 #include <string.h>
 
+#include "base/escape.h"
 #include "cli/instance.h"
 #include "cli/interrupt.h"
 #include "cli/split/split_gateways.h"
@@ -80,7 +81,7 @@ static const json_t *completion_read_others(struct completion *c)
     json_t *others = cli_own(c->call, json_array());
     for (size_t i = 0; i < json_array_size(entries); i++) {
         json_t *entry = json_array_get(entries, i);
-        if (split_notice_group(&c->split, entry) != c->group &&
+        if (split_notice_group(&c->split, instance_tags(entry)) != c->group &&
             json_array_append(others, entry) != 0) {
             (void)cli_error("Error: %s", err_text(E_NOMEM));
             return NULL;
@@ -110,6 +111,12 @@ static enum completion_step completion_begin(struct completion *c, struct split_
     }
     c->index = (uint64_t)object_int(current->json, "ModifyIndex");
     (void)cli_error("The split of %s is %s.", c->service, split_summary(call, body));
+    const json_t *warnings = json_object_get(current->json, "Warnings");
+    for (size_t i = 0; i < json_array_size(warnings); i++) {
+        struct buf *text = cli_buf(call);
+        escape_add(text, slice_str(array_str(warnings, i)), ESCAPE_FIELD);
+        (void)cli_error("Warning: %s.", cli_string(text));
+    }
     return STEP_WAITING;
 }
 

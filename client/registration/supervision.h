@@ -20,6 +20,9 @@ struct supervision_options {
      * succeeds. */
     json_t *(*define)(void *arg, const char *own_address, const char *node_address);
     void *arg;
+    /* Runs on the library's thread when the checks begin to pass. It must not block. May be NULL.
+     */
+    void (*on_passing)(void);
     bool shares_port; /* another process listened on the port before the program started */
 };
 

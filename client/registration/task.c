@@ -262,6 +262,9 @@ static bool registration_answered(struct task *t, const struct answer *a, uint64
                   placement_binds(&r->placement, event.server, address);
     const struct registration_action action = registration_complete(r, &event, now_ms);
     registration_log(r, action.notice, a);
+    if (action.notice == NOTICE_PASSING && r->on_passing != NULL) {
+        r->on_passing();
+    }
     if (t->closing && event.result == RESULT_REFUSED) {
         t->completion.result.code = refused(a, &t->completion.result.error);
     }

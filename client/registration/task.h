@@ -24,6 +24,7 @@ struct rollcall_registration {
     /* For `rollcall run`; see struct supervision_options. */
     json_t *(*define)(void *arg, const char *own_address, const char *node_address);
     void *define_arg;
+    void (*on_passing)(void);
 };
 
 /* Passes @r to the loop of r->client. @r is from calloc(), and has its policy and instance. The

@@ -261,7 +261,8 @@ static bool authorize_is_setup(const struct request *r)
     const bool is_migration =
         slice_starts(slice_str(r->pub.endpoint->pattern), SLICE_LIT("/v1/operator/migration"));
     const bool is_restore =
-        r->pub.method == API_PUT && strcmp(r->pub.endpoint->pattern, "/v1/snapshot") == 0;
+        r->pub.method == API_PUT && (strcmp(r->pub.endpoint->pattern, "/v1/snapshot") == 0 ||
+                                     strcmp(r->pub.endpoint->pattern, "/v1/snapshot/dry-run") == 0);
     if (secret == NULL || (!is_migration && !is_restore) || r->pub.token.len != strlen(secret) ||
         CRYPTO_memcmp(secret, r->pub.token.p, r->pub.token.len) != 0) {
         return false;

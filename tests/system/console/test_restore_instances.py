@@ -209,7 +209,7 @@ def test_writes_reject_unknown_parameters_and_respect_false(server):
         assert status_of(node, "PUT", f"{DEREGISTER}?{query}", body) == 400
     assert "Removed" in node.put(f"{DEREGISTER}?dry-run=false&dc=dc1&pretty&note=n&token=", body)
 
-    own = ("/v1/x/", "/v1/routes/service/", "/v1/routes/gateways/", "/v1/snapshot/kv")
+    own = ("/v1/x/", "/v1/routes/service/", "/v1/routes/gateways/", "/v1/snapshot/")
     for path, operations in node.get("/v1/openapi.json")["paths"].items():
         if not path.startswith(own) or path == "/v1/x/permissions":  # its PUT writes nothing
             continue

@@ -196,9 +196,12 @@ def test_status_reports_a_split_that_is_not_met(server):
     node = with_canary(server())
     set_split(node, stable=100, canary=0)
     node.put("/v1/agent/service/deregister/8001")
-    assert "none of them receives" in wait_problem(node, "split_unmet", Subject=SERVICE)["Cause"]
+    cause = wait_problem(node, "split_outage", Subject=SERVICE)["Cause"]
+    assert "`rollcall routes split orders stable=0 canary=100`" in cause
     assert "none of them receives" in node.output("explain", "-as=gateway", SERVICE)
     assert "applies only to gateways" in node.output("explain", SERVICE)
+    set_split(node, stable=50, canary=50)
+    assert "No instance passes in stable" in wait_problem(node, "split_unmet")["Cause"]
     set_split(node, stable=0, canary=100)
     wait_healthy(node)
 

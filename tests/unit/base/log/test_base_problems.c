@@ -89,8 +89,9 @@ static void an_encoding_that_is_too_small_marks_the_condition_as_cut(void **stat
     struct buf encoded = BUF_INIT;
     report_many(FROM_HOST, CONDITION_TASK_FAILING, PROBLEMS_PER_CONDITION);
     assert_false(find(CONDITION_TASK_FAILING).is_cut);
-    problems_encode(&encoded, PROBLEMS_PER_CONDITION, 4096);
-    assert_in_range(encoded.len, 1, 4096);
+    const size_t size_max = (64 * CONDITION_COUNT) + 1024; /* the first part is reserved */
+    problems_encode(&encoded, PROBLEMS_PER_CONDITION, size_max);
+    assert_in_range(encoded.len, 1, size_max);
     problems_end_round(FROM_HOST);
     problems_end_round(FROM_HOST);
 

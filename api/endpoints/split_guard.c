@@ -1,0 +1,82 @@
+#include "api/endpoints/split_guard.h"
+
+#include "api/endpoints/common.h"
+#include "registry/feature.h"
+#include "registry/kv/reserved_keys.h"
+#include "registry/routes/route_split.h"
+
+static bool split_guard_has_route(struct reg_reader *reader, struct slice service)
+{
+    struct reg_iter routes;
+    struct reg_route route;
+    bool found = false;
+    reg_routes(reader, &routes, service);
+    while (!found && reg_routes_next(&routes, &route)) {
+        found = route.subset.len == 0 && !route.disabled;
+    }
+    reg_iter_end(&routes);
+    return found;
+}
+
+static bool split_guard_passes(struct reg_reader *reader, const struct reg_service *instance)
+{
+    struct reg_iter checks;
+    reg_host_checks(reader, &checks, instance);
+    if (reg_checks_bar(&checks, true)) {
+        return false;
+    }
+    reg_instance_checks(reader, &checks, instance->node, instance->id);
+    return !reg_checks_bar(&checks, true);
+}
+
+/* Returns true if a passing instance of @service receives requests under @split. Only 0% excludes
+ * one, because the instances without a tag of the split stand in for empty groups. */
+static bool split_guard_has_usable(struct reg_reader *reader,
+                                   struct slice service,
+                                   const struct route_split *split)
+{
+    struct reg_iter instances;
+    struct reg_service instance;
+    bool found = false;
+    reg_instances(reader, &instances, service);
+    while (!found && reg_instances_next(&instances, &instance)) {
+        found = instance.port > 0 && !route_split_bars(split, instance.tags) &&
+                split_guard_passes(reader, &instance);
+    }
+    reg_iter_end(&instances);
+    return found;
+}
+
+bool split_guard_stops_service(struct reg_reader *reader, struct slice service, struct slice value)
+{
+    struct route_split current;
+    struct route_split proposed;
+    if (reg_reader_feature_version(reader) < FEATURE_ROUTE_SPLITS ||
+        route_split_parse(value, &proposed, NULL) != 0) {
+        return false;
+    }
+    const struct acl *caller = reg_read_as(reader, NULL);
+    (void)route_split_find(reader, service, &current); /* without groups, it excludes nothing */
+    const bool stops = split_guard_has_route(reader, service) &&
+                       !split_guard_has_usable(reader, service, &proposed) &&
+                       split_guard_has_usable(reader, service, &current);
+    (void)reg_read_as(reader, caller);
+    return stops;
+}
+
+const char *split_guard_refusal(struct api_req *r, const struct reg_kv_op *op)
+{
+    struct slice service;
+    if (!kv_sets_value(op) || !route_split_is_key(op->key, &service)) {
+        return NULL;
+    }
+    reg_read_begin(r->reader);
+    const bool stops = split_guard_stops_service(r->reader, service, op->value);
+    reg_read_end(r->reader);
+    return stops ? handler_printf(r,
+                                  "The split gives 0%% to all passing instances of %.*s, so its "
+                                  "gateway requests would fail. To store it anyway, use `rollcall "
+                                  "routes split -force`",
+                                  SLICE_ARGS(service))
+                 : NULL;
+}

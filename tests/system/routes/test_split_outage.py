@@ -1,0 +1,184 @@
+"""No operation lets a split stop a running service unnoticed."""
+
+import base64
+import json
+
+import pytest
+
+from tests.support.harness import until
+from tests.system.cli.running import WRITE_RULE, start, wait_listed  # noqa: F401
+from tests.system.routes.split_weights import (
+    KEY,
+    SERVICE,
+    SPLIT,
+    document,
+    register,
+    set_split,
+    weights,
+)
+from tests.system.status.problems import wait_healthy, wait_problem
+
+OUTAGE = "The split of orders (blue=100 green=0) leaves the service without a usable instance"
+REMEDY = "`rollcall routes split orders blue=0 green=100`"
+FAILING = {"Check": {"TTL": "1h", "Status": "critical"}}
+
+
+def with_blue_and_green(node):
+    register(node, 8001, "blue")
+    register(node, 9001, "green")
+    set_split(node, blue=100, green=0)
+    return node
+
+
+def switch_to_green(node):
+    set_split(node, blue=0, green=100)
+    node.put("/v1/agent/service/deregister/8001")
+
+
+@pytest.mark.parametrize(
+    ("save_flags", "restore_flags"),
+    [([], []), ([], ["-kv-only"]), (["-history"], [])],
+    ids=["plain", "kv-only", "history"],
+)
+@pytest.mark.parametrize("current", ["blue=0 green=100", "no split"])
+def test_restore_skips_a_split_that_stops_a_service(
+    server, tmp_path, save_flags, restore_flags, current
+):
+    node = with_blue_and_green(server())
+    node.put("/v1/kv/routes/z", "saved")
+    node.output("snapshot", "save", *save_flags, tmp_path / "backup")
+    switch_to_green(node)
+    node.put("/v1/kv/routes/z", "changed")
+    if current == "no split":
+        node.request("DELETE", SPLIT)
+    before = node.request("GET", SPLIT).text
+
+    output = node.output("snapshot", "restore", *restore_flags, tmp_path / "backup")
+    assert "splits to skip" in output and "splits skipped" in output
+    assert output.count(f"orders: keeps {current} instead of blue=100 green=0") == 2
+    assert node.request("GET", SPLIT).text == before
+    assert weights(node) == {9001: 1}
+    assert node.request("GET", "/v1/kv/routes/z?raw").text == "saved"
+    node.restart()
+    assert weights(node) == {9001: 1}
+    set_split(node, green=100)
+    assert "green=100" in node.output("routes", "split", "-history", SERVICE)
+
+
+def test_restore_endpoint_skips_such_a_split_too(server):
+    node = with_blue_and_green(server())
+    archive = node.request("GET", "/v1/snapshot").body
+    switch_to_green(node)
+    response = node.request("PUT", "/v1/snapshot", archive)
+    assert (response.status, response.text) == (200, "")
+    assert weights(node) == {9001: 1}
+
+
+def test_dry_run_shows_the_changes_through_a_client_agent(server, client_agent, tmp_path):
+    node = with_blue_and_green(server(acl=True))
+    agent = client_agent(node, acl=True)
+    node.output("snapshot", "save", tmp_path / "backup")
+    dry_run = ("snapshot", "restore", "-dry-run", tmp_path / "backup")
+    set_split(node, blue=100, green=0)
+    assert "No token or traffic split would change" in agent.output(*dry_run, token=node.token)
+
+    set_split(node, blue=0, green=100)
+    token = node.create_token('acl = "read"')
+    output = agent.output(*dry_run, token=node.token)
+    assert "orders: from blue=0 green=100 to blue=100 green=0" in output
+    assert "Tokens to remove (1)" in output and "nothing was restored" in output
+    assert weights(node) == {9001: 1}
+    assert node.request("GET", "/v1/acl/token/self", token=token).status == 200
+    assert "Restored a snapshot" not in node.log()
+
+
+def test_kv_writes_refuse_a_split_that_stops_a_service(server, tmp_path):
+    node = with_blue_and_green(server())
+    node.put("/v1/kv/routes/z", "saved")
+    (tmp_path / "export").write_text(node.output("kv", "export", "routes/"))
+    switch_to_green(node)
+    node.put("/v1/kv/routes/z", "changed")
+
+    value = json.dumps(document(blue=100, green=0))
+    operation = {"Verb": "set", "Key": KEY, "Value": base64.b64encode(value.encode()).decode()}
+    for path, body in ((f"/v1/kv/{KEY}", value), ("/v1/txn", [{"KV": operation}])):
+        response = node.request("PUT", path, body)
+        assert response.status == 409 and "routes split -force" in response.text
+    assert KEY in node.output("kv", "import", f"@{tmp_path / 'export'}", status=1)
+    assert node.request("GET", "/v1/kv/routes/z?raw").text == "saved"
+    assert weights(node) == {9001: 1}
+
+    assert node.put(f"/v1/kv/{KEY}", document(blue=90, green=10)) is True
+    assert OUTAGE in node.output("routes", "split", "-force", SERVICE, "blue=100", "green=0")
+    assert node.put(f"/v1/kv/{KEY}", value) is True
+
+
+def test_maintenance_and_deregistration_warn(server):
+    node = with_blue_and_green(server())
+    register(node, 8002, "blue")
+    assert "Warning" not in node.output("services", "deregister", "-id=8002")
+    output = node.output("maint", "-enable", "-service=8001")
+    assert OUTAGE in output and REMEDY in output
+    assert "Warning" not in node.output("maint", "-disable", "-service=8001")
+    assert OUTAGE in node.output("services", "deregister", "-id=8001")
+
+
+def test_run_warns_about_a_forgotten_split(server, client_agent, start):  # noqa: F811
+    node = server(acl=True)
+    agent = client_agent(node, acl=True)
+    token = node.create_token(WRITE_RULE)
+    old = start(agent, "-tag=v3", "-route=/*", "-drain=0s", token=token)
+    wait_listed(node)
+    node.output("routes", "split", "web", "v2=0", "v3=100")
+    new = start(agent, "-tag=v2", "-route=/*", token=token)
+    new.wait_logged("split of web (v2=0 v3=100) gives no gateway requests to this instance")
+    assert "routes split -delete web" in new.log()
+    until("two instances", lambda: len(node.get("/v1/health/service/web?passing")) == 2)
+    old.signal()
+    old.wait()
+    assert "`rollcall routes split web v2=100 v3=0`" in old.log()
+    assert "to this instance" not in old.log()
+
+
+def with_admin_port_of_green(node):
+    with_blue_and_green(node)
+    ports = [{"Name": "http", "Port": 9001, "Default": True}, {"Name": "admin", "Port": 9002}]
+    register(node, 9001, "green", Port=0, Ports=ports)
+    node.put(f"/v1/routes/service/{SERVICE}/z", "/admin/* port=admin")
+    return node
+
+
+def test_every_route_is_examined(server):
+    node = with_admin_port_of_green(server())
+    assert "leaves the route z without a usable instance" in node.get(SPLIT)["Outage"]
+    output = node.output("routes", "split", SERVICE, "blue=90", "green=10")
+    assert "The route z (/admin/) sends 100% to green" in output
+    assert node.get(SPLIT)["Outage"] == ""
+
+
+def test_imported_route_of_the_canary_is_shown(server):
+    node = server(config={"route_imports": True})
+    register(node, 8001, "v1", "urlprefix-/", Meta={})
+    register(node, 9001, "v2", "urlprefix-/", "urlprefix-/api", Meta={})
+    output = node.output("routes", "split", SERVICE, "v1=90", "v2=10")
+    assert "(/api) sends 100% to v2" in output and "(/) sends" not in output
+
+
+def test_switch_to_few_passing_instances_warns(server):
+    node = with_blue_and_green(server())
+    for port in (9002, 9003):
+        register(node, port, "green", **FAILING)
+    assert "Warning" not in node.output("routes", "split", SERVICE, "blue=90", "green=10")
+    warning = "The tag green has 100%, but only 1 of its 3 instances passes"
+    assert warning in node.output("routes", "split", SERVICE, "blue=0", "green=100")
+    complete = ("routes", "split", "-complete", "-wait=1ms", SERVICE, "green")
+    assert warning in node.output(*complete, status=1)
+
+
+@pytest.mark.long
+def test_outage_is_a_critical_condition(server):
+    node = with_admin_port_of_green(server())
+    problem = wait_problem(node, "split_outage", Subject=SERVICE, Severity="critical")
+    assert "leaves the route z" in problem["Cause"]
+    set_split(node, blue=90, green=10)
+    wait_healthy(node)
