@@ -16,7 +16,7 @@ struct sort_key {
     unsigned position;
 };
 
-static int order_compare(const void *a, const void *b)
+static int sort_key_compare(const void *a, const void *b)
 {
     const struct sort_key *x = a;
     const struct sort_key *y = b;
@@ -79,7 +79,7 @@ bool route_order_sort(const struct reg_route *routes, unsigned n, unsigned *orde
         keys[i] = (struct sort_key){rank << CHAR_BIT | route_hosts_rank(route), service,
                                     route_strictness(route), i};
     }
-    qsort(keys, n, sizeof *keys, order_compare);
+    qsort(keys, n, sizeof *keys, sort_key_compare);
     for (unsigned i = 1; i < n; i++) {
         const struct sort_key moved = keys[i];
         const unsigned to = moved.strictness > 0 ? order_find_tie_position(routes, keys, i) : i;
