@@ -146,10 +146,11 @@ static void status_check_routes(struct reg_reader *reader, bool imports)
         }
         found++;
         previous = error.service;
+        const bool is_valid = slice_starts(error.where, SLICE_LIT("route "));
         problem_report(FROM_STORE, CONDITION_ROUTE_REJECTED, error.service,
-                       "A route%s%.*s was rejected (%.*s): %s", error.service.len > 0 ? " of " : "",
-                       SLICE_ARGS(error.service), SLICE_ARGS(error.where),
-                       route_message(error.text).text);
+                       "A route%s%.*s %s (%.*s): %s", error.service.len > 0 ? " of " : "",
+                       SLICE_ARGS(error.service), is_valid ? "needs attention" : "was rejected",
+                       SLICE_ARGS(error.where), route_message(error.text).text);
     }
     reg_iter_end(&it);
 }

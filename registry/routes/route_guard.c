@@ -97,9 +97,9 @@ static bool guard_precedes(const struct reg_route *a, const struct reg_route *b)
 /* ---- one guard ---- */
 
 /* Returns the guard that applies @protection to @route. Its texts are valid until the next call. */
-static struct reg_route guard_of(struct guard_search *s,
-                                 const struct reg_route *route,
-                                 const struct reg_route *protection)
+static struct reg_route guard_derive(struct guard_search *s,
+                                     const struct reg_route *route,
+                                     const struct reg_route *protection)
 {
     struct reg_route guard = *route;
     guard.auth = ROUTE_AUTH_REQUIRED;
@@ -206,7 +206,7 @@ static void guard_add_if_needed(struct guard_search *s,
         !slice_eq(gateway, guard_gateway(route))) {
         return;
     }
-    const struct reg_route guard = guard_of(s, route, protection);
+    const struct reg_route guard = guard_derive(s, route, protection);
     if (guard_is_exempt(s, &guard, route, protection) || guard_is_shadowed(s, &guard, route) ||
         !guard_is_in_pool(s, route)) {
         return;
