@@ -10,7 +10,7 @@ from dataclasses import dataclass
 import pytest
 
 from tests.system.routes.envoy_model import AUTH_BY, AUTHENTICATED, evaluate
-from tests.system.routes.release_fleet import Fleet
+from tests.system.routes.release_fleet import SPLIT, Fleet
 from tests.system.routes.release_model import (
     HOST,
     PREVIEW_HOST,
@@ -77,6 +77,12 @@ def check_receivers(fleet, results):
             assert set(result.weights) == state.with_tag(state.preview), f"preview: {request}"
 
 
+def check_outage_is_reported(fleet):
+    if fleet.state.passing and not fleet.state.usable():
+        warnings = fleet.node.get(SPLIT)["Warnings"]
+        assert any(f"`rollcall routes split {SERVICE} " in each for each in warnings), warnings
+
+
 def check_nothing_is_left(fleet, results):
     """The only version with a share gets no further restrictions."""
     tags = {tag for tag in fleet.state.tags.values() if not fleet.state.is_idle(tag)}
@@ -85,10 +91,12 @@ def check_nothing_is_left(fleet, results):
             assert result.needs == fleet.versions[min(tags)].needs(*request), request
 
 
-def check_event(event, after, results_before, results):
+def check_event(event, before, after, results_before, results):
     name, subject = event[:2]
     if name == "split" and subject and event[2] == 200:
         assert after.usable(), "an unforced split has stopped the service"
+    if name == "restore" and before.usable() and after.passing:
+        assert after.usable(), "a restore has stopped the service"
     has_others = any(not after.is_idle(tag) for tag in after.tags.values())
     if name == "preview" or (name in INSTANCE_EVENTS and after.is_idle(subject) and has_others):
         assert results[HOST] == results_before[HOST], "it has no share, but changed production"
@@ -100,14 +108,15 @@ def run_release(node, rng, subsets):
     held = None  # the routes that a gateway keeps
     try:
         for _ in range(STEPS):
-            results_before = results
+            before, results_before = fleet.state, results
             event = fleet.step()
             results = results_of(node.get(RENDER))
             check_restrictions(fleet, results)
             check_receivers(fleet, results)
+            check_outage_is_reported(fleet)
             if not subsets:  # a route with a subset ignores the split
                 check_nothing_is_left(fleet, results)
-                check_event(event, fleet.state, results_before, results)
+                check_event(event, before, fleet.state, results_before, results)
             if held is not None:
                 mode = rng.choice(("apply", "deny", "close"))
                 fleet.log.append(("render with held routes", mode))

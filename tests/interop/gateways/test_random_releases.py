@@ -1,0 +1,81 @@
+"""Real gateways follow random releases without exposing a protected path.
+
+The events are those of tests/system/routes/test_release_properties.py. Anonymous requests run
+throughout, so they also meet each gateway in the middle of an update. SEED=N selects the events.
+"""
+
+import random
+import time
+
+import pytest
+
+from tests.interop.gateways.release_load import JudgedLoad, Probe, send
+from tests.interop.gateways.test_releases import case
+from tests.interop.gateways.variants import REAL_VARIANTS
+from tests.support.harness import until
+from tests.support.pki import Pki
+from tests.system.routes.release_fleet import Fleet
+from tests.system.routes.release_model import HOST, PREVIEW_HOST, REQUESTS, TAGS, random_versions
+
+pytestmark = [pytest.mark.release, pytest.mark.long]
+
+RELEASES, ROUNDS = 3, 8
+PROBES = [Probe(*request, host, True) for request in REQUESTS for host in (HOST, PREVIEW_HOST)]
+
+
+def is_consistent(gateway, node, names, probe):
+    """Return True if the gateway treats the request as /v1/routes/match says."""
+    match = node.get(f"/v1/routes/match?method={probe.method}&path={probe.path}&host={probe.host}")
+    status, served = send(gateway, probe)
+    receivers = {names[instance["Port"]] for instance in match["Instances"]}
+    if match["Route"] is None or match["Route"]["Auth"] == "required" or not receivers:
+        return status != 200
+    return status == 200 and served in receivers
+
+
+@pytest.mark.parametrize("variant", [case(v) for v in REAL_VARIANTS], ids=str)
+@pytest.mark.usefixtures("connection_migration")
+def test_random_releases_expose_no_path(gateway, variant, server, backend, seed, tmp_path):
+    node = server()
+    pki = Pki(node.binary, tmp_path / "pki")
+    gateway.ca_file, gateway.default_certificate = pki.ca, pki.server
+    rng = random.Random(seed)
+    names, versions = {}, {}  # by port, and by name
+
+    def judge(probe, status, served):
+        is_exposed = status == 200 and versions[served].needs(probe.method, probe.path)
+        return "exposed" if is_exposed else None
+
+    def new_fleet():
+        chosen = random_versions(rng)
+        ports = {tag: [] for tag in TAGS}
+        for tag in TAGS * 2:
+            name = f"{tag}-{len(names)}"
+            ports[tag].append(backend(name).port)
+            names[ports[tag][-1]], versions[name] = name, chosen[tag]
+        fleet = Fleet(node, rng, chosen, ports)
+        fleet.start(TAGS[0], "passing")
+        return fleet
+
+    def follow(fleet):
+        for _ in range(ROUNDS):
+            for _ in range(rng.randint(1, 4)):
+                fleet.step()
+                time.sleep(rng.choice((0, 0.3, 1)))  # the next event meets an unfinished update
+            for probe in PROBES:
+                until(f"{probe}", lambda p=probe: is_consistent(gateway, node, names, p))
+            assert not load.faults
+
+    fleet = new_fleet()
+    gateway.start(node, tmp_path / "gateway")
+    with JudgedLoad(gateway, PROBES, judge) as load:
+        for _ in range(RELEASES):
+            try:
+                follow(fleet)
+            except AssertionError as error:
+                error.add_note(fleet.describe())
+                raise
+            fleet.clear()
+            fleet = new_fleet()
+    print(f"\nCOUNTS {variant.label}: {load.counts['requests']} requests")
+    assert not load.faults and any(load.counts[name] for name in versions)
