@@ -1,5 +1,5 @@
 /* The list is read after the configuration, so the configuration has no change that the list lacks.
- * A change between the two requests raises the index, and ends the next blocking query. */
+ * It is cached until its index changes, or the feed invalidates it. */
 #include "cli/gateway/gateway_routes.h"
 
 #include <stdio.h>
@@ -109,7 +109,7 @@ static int routes_read_latest(struct gateway_routes *r, struct errmsg *e)
         q = routes_request(r, 0);
         rc = cli_perform(q, e);
     }
-    if (rc == 0 && (uint64_t)object_int(q->json, "Index") != r->latest_index) {
+    if (rc != 0 || (uint64_t)object_int(q->json, "Index") != r->latest_index) {
         routes_replace(&r->latest, json_object_get(q->json, "Upserted"));
         r->latest_index = (uint64_t)object_int(q->json, "Index");
     }
@@ -142,7 +142,7 @@ int gateway_routes_select(struct gateway_routes *r, struct errmsg *e)
     r->is_rejected = false;
     const int rc = routes_read_latest(r, e);
     if (rc != 0 || !gateway_routes_are_new(r)) {
-        r->hold.index = 0;
+        r->hold.index = rc != 0 ? r->hold.index : 0;
         return rc;
     }
     r->is_rejected = r->rejected_index == r->latest_index && clock_mono_ms() < r->retry_ms;
@@ -176,7 +176,11 @@ void gateway_routes_reject(struct gateway_routes *r)
 
 int gateway_routes_accept(struct gateway_routes *r, struct errmsg *e)
 {
-    if (gateway_routes_are_withheld(r) || r->latest == NULL) {
+    if (gateway_routes_are_withheld(r)) {
+        return 0;
+    }
+    if (r->latest == NULL) { /* the gateway has routes that could not be listed */
+        routes_replace(&r->previous, NULL);
         return 0;
     }
     r->previous_index = r->latest_index;

@@ -142,7 +142,7 @@ static void watch_apply(struct gateway_watch *w, struct route_feed *feed, struct
     struct errmsg e = {.text = ""};
     enum apply_result result = watch_write(w, text, &e);
     if (result == APPLY_PENDING) {
-        if (route_feed_accept(feed, false, &e) != 0 && watch_note_error(w, &e)) {
+        if (route_feed_accept(feed, &e) != 0 && watch_note_error(w, &e)) {
             (void)cli_error("Error saving the list of routes: %s", e.text);
         }
         result = watch_reload(w, &e);

@@ -156,9 +156,11 @@ int inventory_check(struct inventory *inventory,
         }
         inventory->index = next.index;
         inventory->hash = next.hash;
+        inventory->was_refreshed = false;
         return 0;
     }
     const int rc = inventory_refresh(inventory, &next, e);
+    inventory->was_refreshed = next.was_refreshed = true;
     /* The cause may have ended only after this rendering, so the loss applies once more. */
     inventory->recovering =
         rc == 0 && next.loss < inventory->loss && !changed && !inventory->recovering;

@@ -20,6 +20,7 @@ struct inventory {
     struct errmsg reason; /* of the loss, with the remedy */
     uint64_t fingerprint; /* of the lost names */
     uint64_t refresh_ms;  /* when the names must be read again; 0 if they are current */
+    bool was_refreshed;   /* the last check has read them */
     /* Private. */
     json_t *services, *nodes; /* sets of names, including the lost ones */
     uint64_t index, hash;     /* of the previous rendering */

@@ -15,6 +15,8 @@
 #include "cli/gateway/gateway_names.h"
 #include "cli/gateway/own_config.h"
 
+enum { REREADS_MAX = 2 }; /* routes that keep changing must still reach the gateway */
+
 int route_feed_open(struct route_feed *feed,
                     const struct route_feed_options *options,
                     struct errmsg *e)
@@ -65,6 +67,7 @@ static void feed_fail_read(struct route_feed *feed)
 {
     const struct http_client *client = &feed->options.call->client;
     feed->index = 0;
+    gateway_routes_invalidate(&feed->routes); /* the token or the cluster may have changed */
     backoff_fail(&feed->read);
     if (feed->options.changes_server) {
         const unsigned next = (http_failover_current(client).address + 1) % client->to->n;
@@ -250,6 +253,9 @@ static int feed_select(struct route_feed *feed, struct errmsg *e)
     if (!may_hold && feed->options.file == NULL) {
         return 0;
     }
+    if (feed->inventory.was_refreshed) {
+        gateway_routes_invalidate(&feed->routes); /* a permission changes no index */
+    }
     int rc = feed_must_resume(feed) ? gateway_routes_resume(&feed->routes, e) : 0;
     rc = rc != 0 ? rc : gateway_routes_select(&feed->routes, e);
     return may_hold ? rc : 0; /* without -share, the latest routes need no list */
@@ -261,10 +267,6 @@ static int feed_read_and_select(struct route_feed *feed,
                                 struct route_update *out,
                                 struct errmsg *e)
 {
-    /* A restored permission changes the list of routes, but not its index. */
-    if (feed->options.accepts_partial && (feed->is_partial || feed->read.pause_ms > 0)) {
-        gateway_routes_invalidate(&feed->routes);
-    }
     const int rc = feed_query(feed, query, wait_ms, out, e);
     out->step = rc == 0 ? FEED_SELECT : FEED_READ;
     return rc != 0 ? rc : feed_select(feed, e);
@@ -288,6 +290,10 @@ int route_feed_next(struct route_feed *feed,
         (void)poll(NULL, 0, (int)feed->options.batch_ms); /* waking early is harmless */
         rc = feed_read_and_select(feed, query, 0, out, e);
     }
+    /* A list that is newer than the configuration would record routes that the gateway lacks. */
+    for (int i = 0; rc == 0 && i < REREADS_MAX && feed->routes.latest_index > feed->index; i++) {
+        rc = feed_read_and_select(feed, query, 0, out, e);
+    }
     if (rc == 0 && gateway_routes_are_withheld(&feed->routes)) {
         rc = feed_render_previous(feed, query, out, e);
     }
@@ -301,9 +307,8 @@ int route_feed_next(struct route_feed *feed,
 
 /* ---- results ---- */
 
-int route_feed_accept(struct route_feed *feed, bool is_partial, struct errmsg *e)
+int route_feed_accept(struct route_feed *feed, struct errmsg *e)
 {
-    feed->is_partial = is_partial;
     feed->has_accepted = true;
     backoff_reset(&feed->read);
     if (feed->result == APPLY_FAILED) {

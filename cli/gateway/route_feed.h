@@ -72,7 +72,7 @@ struct route_feed {
     /* Private. */
     struct gateway_report report;
     uint64_t report_ms; /* a late report would make the gateway appear outdated */
-    bool has_accepted, is_partial;
+    bool has_accepted;
     enum apply_result result;
     struct buf reason; /* of the result */
 };
@@ -94,8 +94,8 @@ int route_feed_next(struct route_feed *feed,
                     struct route_update *out,
                     struct errmsg *e);
 /* Records that the updater has stored the configuration, whose routes become the previous ones.
- * @is_partial is true if it lacks lost objects. Returns an error if the routes cannot be saved. */
-int route_feed_accept(struct route_feed *feed, bool is_partial, struct errmsg *e);
+ * Returns an error if the routes cannot be saved. */
+int route_feed_accept(struct route_feed *feed, struct errmsg *e);
 /* Records the result, and derives the report and the next attempt from it. Copies @reason. */
 void route_feed_done(struct route_feed *feed, enum apply_result result, struct slice reason);
 /* Sends the report if it is due. */

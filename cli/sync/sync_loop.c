@@ -177,7 +177,7 @@ static int sync_fetch(struct sync *s, uint64_t wait_ms, struct errmsg *e)
     int rc = route_feed_next(&s->feed, query, wait_ms, &update, e);
     rc = rc != 0 ? rc : sync_adopt(s, update.text, e);
     if (rc == 0) {
-        rc = route_feed_accept(&s->feed, s->reconciler.partial != NULL, e);
+        rc = route_feed_accept(&s->feed, e);
     } else if (update.step == FEED_MERGE) {
         route_feed_done(&s->feed, APPLY_INVALID, slice_str(e->text));
         route_feed_report(&s->feed);

@@ -16,17 +16,21 @@ pytestmark = pytest.mark.ci
 class ProxyHandler(Handler):
     """Forwards a request to the node. on_rendering() sees a configuration before the command."""
 
+    def read_body(self):
+        self.body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
+        return len(self.body)
+
     def respond(self, request):
-        if self.command != "GET":
+        if self.command == "PUT":
             self.reply(200, {}, b"true")  # a status report
             return
-        response = self.server.node.request("GET", self.path, timeout_s=120)
+        response = self.server.node.request(self.command, self.path, self.body, timeout_s=120)
         if self.path.startswith("/v1/routes/render/nginx"):
             self.server.on_rendering(response.text)
         headers = {name: value for name, value in response.headers.items() if name[:2] == "X-"}
         self.reply(response.status, headers, response.body)
 
-    do_PUT = Handler.serve
+    do_PUT = do_POST = Handler.serve
 
 
 @pytest.fixture
@@ -125,3 +129,22 @@ def test_response_without_a_change_does_not_start_the_pause_of_a_reload(node, wa
         "more requests from the unaffected watcher",
         lambda: responses["affected"] >= 3 and responses["unaffected"] > 3 * responses["affected"],
     )
+
+
+def test_route_that_arrives_after_a_configuration_is_not_taken_as_applied(node, watch, proxy):
+    """Otherwise its rejection would leave no previous routes, and stop the updates of instances."""
+
+    def publish_before_the_list(text):
+        if ":7001" in text and "/bad" not in text:
+            proxy.renderings += 1
+            if proxy.renderings == 2:  # the request after the pause for new routes
+                publish(node, "/bad", "other")
+
+    proxy.renderings, proxy.on_rendering = 0, publish_before_the_list
+    publish(node, "/kept")
+    watcher = watch("edge", proxy.flag, "-check=! grep -q bad {}", target="nginx", service=None)
+    watcher.wait_text("/kept")
+    publish(node, "/kept; /more", port=7001)
+    watcher.wait_logged("The new routes failed the check")
+    publish(node, "/kept; /more", port=7002)
+    watcher.wait_text(":7002")
