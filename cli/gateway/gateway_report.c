@@ -26,12 +26,14 @@ void gateway_report_init(struct gateway_report *r,
 
 void gateway_report_fini(struct gateway_report *r)
 {
-    buf_fini(&r->reason);
+    for (int kind = 0; kind < REPORT_PROBLEMS; kind++) {
+        buf_fini(&r->problems[kind].reason);
+    }
 }
 
-void gateway_report_set_current(struct gateway_report *r, uint64_t index, bool changed)
+void gateway_report_set_index(struct gateway_report *r, uint64_t index, bool changed)
 {
-    if (r->state != REPORT_CURRENT || r->index == 0) {
+    if (r->index == 0 && index != 0) {
         r->change = REPORT_NEW_STATE;
     } else if (changed || index != r->index) {
         /* The servers compare the index with their own, even if the configuration is the same. */
@@ -40,28 +42,39 @@ void gateway_report_set_current(struct gateway_report *r, uint64_t index, bool c
     if (changed || r->index == 0) {
         r->since_ns = clock_wall_ns();
     }
-    if (r->state == REPORT_REFUSED) {
-        r->due_ms[REPORT_NEW_STATE] = 0; /* the token may have regained the permission to report */
-    }
     r->index = index;
-    r->state = REPORT_CURRENT;
 }
 
 void gateway_report_set_problem(struct gateway_report *r,
-                                enum report_state state,
+                                enum report_problem_kind kind,
                                 uint64_t index,
                                 struct slice reason)
 {
-    if (r->state != state || !slice_eq(reason, buf_slice(&r->reason))) {
+    struct report_problem *problem = &r->problems[kind];
+    /* A release applies to the reported index of the hold. */
+    if (!problem->is_active || !slice_eq(reason, buf_slice(&problem->reason)) ||
+        (kind == REPORT_WAITING && index != problem->index)) {
         r->change = REPORT_NEW_STATE;
     }
-    if (r->state != state) {
-        r->problem_since_ns = clock_wall_ns();
+    if (!problem->is_active) {
+        problem->since_ns = clock_wall_ns();
     }
-    r->state = state;
-    r->problem_index = index;
-    buf_reset(&r->reason);
-    buf_add_slice(&r->reason, reason);
+    problem->is_active = true;
+    problem->index = index;
+    buf_reset(&problem->reason);
+    buf_add_slice(&problem->reason, reason);
+}
+
+void gateway_report_end_problem(struct gateway_report *r, enum report_problem_kind kind)
+{
+    if (!r->problems[kind].is_active) {
+        return;
+    }
+    r->problems[kind].is_active = false;
+    r->change = REPORT_NEW_STATE;
+    if (kind == REPORT_REFUSED) {
+        r->due_ms[REPORT_NEW_STATE] = 0; /* the token may have regained the permission to report */
+    }
 }
 
 /* ---- sending ---- */
@@ -73,10 +86,13 @@ static void report_encode(const struct gateway_report *r, struct buf *out)
     if (r->index != 0) {
         json_emit(&j, "Since:?", J_DATE(r->since_ns));
     }
-    if (r->state != REPORT_CURRENT) {
-        const char *member = r->state == REPORT_REFUSED ? "Refused" : "Waiting";
-        json_emit(&j, "?:{Index:?,Since:?,Error:?}", J(member), J(r->problem_index),
-                  J_DATE(r->problem_since_ns), J(buf_slice(&r->reason)));
+    for (int kind = 0; kind < REPORT_PROBLEMS; kind++) {
+        const struct report_problem *problem = &r->problems[kind];
+        const char *member = kind == REPORT_REFUSED ? "Refused" : "Waiting";
+        if (problem->is_active) {
+            json_emit(&j, "?:{Index:?,Since:?,Error:?}", J(member), J(problem->index),
+                      J_DATE(problem->since_ns), J(buf_slice(&problem->reason)));
+        }
     }
     json_obj_end(&j);
 }
@@ -109,7 +125,8 @@ uint64_t gateway_report_send(struct gateway_report *r)
 {
     static const unsigned gaps_s[REPORT_CHANGES] = {
         [REPORT_NO_CHANGE] = REPORT_PERIOD_S, [REPORT_NEW_INDEX] = REPORT_GAP_S};
-    if (r->index == 0 && r->state == REPORT_CURRENT) {
+    if (r->index == 0 && !r->problems[REPORT_REFUSED].is_active &&
+        !r->problems[REPORT_WAITING].is_active) {
         return UINT64_MAX; /* nothing is known yet */
     }
     if (clock_mono_ms() >= r->due_ms[r->change]) {

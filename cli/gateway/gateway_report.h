@@ -11,7 +11,17 @@
 
 enum { REPORT_GAP_S = 10, REPORT_PERIOD_S = 300, REPORT_NAME_SIZE = 129 };
 
-enum report_state { REPORT_CURRENT, REPORT_REFUSED, REPORT_WAITING };
+/* The reasons why a gateway lacks the latest configuration. Both can apply, to different services.
+ */
+enum report_problem_kind { REPORT_REFUSED, REPORT_WAITING, REPORT_PROBLEMS };
+
+struct report_problem {
+    bool is_active;
+    uint64_t index;
+    int64_t since_ns;
+    struct buf reason;
+};
+
 /* The most urgent change since the last report. */
 enum report_change { REPORT_NO_CHANGE, REPORT_NEW_INDEX, REPORT_NEW_STATE, REPORT_CHANGES };
 
@@ -22,12 +32,9 @@ struct gateway_report {
     bool lists_instances; /* the reported indexes include those of instances */
     /* Read-only. */
     uint64_t index; /* of the configuration that the gateway runs; 0: unknown */
-    enum report_state state;
+    struct report_problem problems[REPORT_PROBLEMS];
     /* Private. */
     int64_t since_ns;
-    uint64_t problem_index; /* these three apply unless the state is REPORT_CURRENT */
-    int64_t problem_since_ns;
-    struct buf reason;
     enum report_change change;
     uint64_t due_ms[REPORT_CHANGES]; /* the earliest time of a report for each kind of change */
 };
@@ -40,12 +47,13 @@ void gateway_report_init(struct gateway_report *r,
 void gateway_report_fini(struct gateway_report *r);
 
 /* Records that the gateway runs @index. @changed is true if its configuration has changed. */
-void gateway_report_set_current(struct gateway_report *r, uint64_t index, bool changed);
+void gateway_report_set_index(struct gateway_report *r, uint64_t index, bool changed);
 /* Records that the gateway lacks the configuration of @index. Copies @reason. */
 void gateway_report_set_problem(struct gateway_report *r,
-                                enum report_state state,
+                                enum report_problem_kind kind,
                                 uint64_t index,
                                 struct slice reason);
+void gateway_report_end_problem(struct gateway_report *r, enum report_problem_kind kind);
 /* Sends the report if it is due. Returns the time of the next call, at least 1 s from now. */
 uint64_t gateway_report_send(struct gateway_report *r);
 

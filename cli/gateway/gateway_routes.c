@@ -64,7 +64,7 @@ static int routes_resume_from(struct gateway_routes *r, const json_t *report, st
     }
     if (status == 200) {
         routes_replace(&r->previous, json_object_get(q->json, "Upserted"));
-        r->hold.index = (uint64_t)object_int(waiting, "Index");
+        route_hold_start(&r->hold, (uint64_t)object_int(waiting, "Index"));
         (void)snprintf(r->hold.reason, sizeof r->hold.reason, "%s", object_str(waiting, "Error"));
     }
     return status == 0 ? rc : 0;
@@ -89,6 +89,8 @@ void gateway_routes_fini(struct gateway_routes *r)
     buf_fini(&r->path);
     json_decref(r->previous);
     json_decref(r->latest);
+    json_decref(r->held);
+    route_selection_fini(&r->selection);
 }
 
 /* ---- selecting ---- */
@@ -117,78 +119,109 @@ static int routes_read_latest(struct gateway_routes *r, struct errmsg *e)
     return rc;
 }
 
+/* Returns true if there is a large loss that the current hold is not about. */
+static bool routes_have_new_loss(const struct gateway_routes *r)
+{
+    json_t *large = r->selection.large;
+    if (r->hold.index == 0 || r->held == NULL) { /* a resumed hold has only its reason */
+        return r->hold.index == 0 || strcmp(r->selection.largest.text, r->hold.reason) != 0;
+    }
+    for (void *it = json_object_iter(large); it != NULL; it = json_object_iter_next(large, it)) {
+        if (!json_equal(json_object_iter_value(it),
+                        json_object_get(r->held, json_object_iter_key(it)))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static int routes_check_hold(struct gateway_routes *r, struct errmsg *e)
 {
     struct route_hold *hold = &r->hold;
-    struct route_loss loss = {.percent = 0};
-    if (hold->policy.percent > 0 && route_loss(r->previous, r->latest, &loss) != 0) {
-        return routes_no_memory(e);
-    }
-    if (loss.percent <= hold->policy.percent) {
+    if (json_object_size(r->selection.large) == 0) {
         hold->index = 0;
+        hold->is_active = false;
+        routes_replace(&r->held, NULL);
         return 0;
     }
-    if (hold->index == 0 || strcmp(loss.text, hold->reason) != 0) {
-        hold->index = r->latest_index; /* no other gateway has run this change yet */
-        hold->proven_ms = 0;
-        memcpy(hold->reason, loss.text, sizeof hold->reason);
+    if (routes_have_new_loss(r)) {
+        route_hold_start(hold, r->latest_index);
     }
+    routes_replace(&r->held, r->selection.large);
+    memcpy(hold->reason, r->selection.largest.text, sizeof hold->reason);
     return route_hold_check(hold, r->call, e);
 }
 
 int gateway_routes_select(struct gateway_routes *r, struct errmsg *e)
 {
-    r->hold.is_active = false;
-    r->is_rejected = false;
-    const int rc = routes_read_latest(r, e);
-    if (rc != 0 || !gateway_routes_are_new(r)) {
-        r->hold.index = rc != 0 ? r->hold.index : 0;
-        return rc;
+    struct route_selection *selection = &r->selection;
+    if (clock_mono_ms() >= r->retry_ms) {
+        route_selection_retry(selection);
     }
-    r->is_rejected = r->rejected_index == r->latest_index && clock_mono_ms() < r->retry_ms;
-    return r->is_rejected ? 0 : routes_check_hold(r, e);
+    int rc = routes_read_latest(r, e);
+    if (rc == 0 &&
+        !route_selection_compare(selection, r->previous, r->latest, r->hold.policy.percent)) {
+        rc = routes_no_memory(e);
+    }
+    rc = rc != 0 ? rc : routes_check_hold(r, e);
+    if (rc == 0 && !route_selection_decide(selection, r->hold.is_active)) {
+        rc = routes_no_memory(e);
+    }
+    if (rc != 0) {
+        route_selection_fini(selection);
+    }
+    return rc;
 }
 
 bool gateway_routes_are_withheld(const struct gateway_routes *r)
 {
-    return r->hold.is_active || r->is_rejected;
+    return json_object_size(r->selection.withheld) > 0;
 }
 
-bool gateway_routes_are_new(const struct gateway_routes *r)
+int gateway_routes_encode(const struct gateway_routes *r, struct cli_request *q, struct errmsg *e)
 {
-    return !gateway_routes_are_withheld(r) && r->previous != NULL && r->latest != NULL &&
-           !route_lists_same(r->previous, r->latest);
-}
-
-int gateway_routes_encode(const struct gateway_routes *r, struct buf *body)
-{
-    return route_lists_differ(r->previous, r->latest, body);
+    static const char *const forms[] = {
+        [RESTRICTIONS_APPLY] = NULL, [RESTRICTIONS_DENY] = "deny", [RESTRICTIONS_CLOSE] = "close"};
+    json_t *withheld = r->selection.withheld;
+    json_t *body = cli_own(r->call, json_array());
+    for (void *it = json_object_iter(withheld); it != NULL;
+         it = json_object_iter_next(withheld, it)) {
+        if (json_array_append_new(body, json_pack("{sssO}", "Service", json_object_iter_key(it),
+                                                  "Routes", json_object_iter_value(it))) != 0) {
+            return routes_no_memory(e);
+        }
+    }
+    q->body = slice_str(cli_encode(r->call, body, JSON_COMPACT));
+    cli_param(q, "restrictions", forms[r->selection.restrictions]);
+    return 0;
 }
 
 /* ---- results ---- */
 
-void gateway_routes_reject(struct gateway_routes *r)
+bool gateway_routes_reject(struct gateway_routes *r)
 {
-    r->is_rejected = true;
-    r->rejected_index = r->latest_index;
-    r->retry_ms = clock_mono_ms() + RETRY_REJECTED_MS;
+    if (route_selection_has_new(&r->selection) || clock_mono_ms() >= r->retry_ms) {
+        r->retry_ms = clock_mono_ms() + RETRY_REJECTED_MS;
+    }
+    return route_selection_reject(&r->selection);
 }
 
 int gateway_routes_accept(struct gateway_routes *r, struct errmsg *e)
 {
-    if (gateway_routes_are_withheld(r)) {
-        return 0;
+    const bool is_new = r->previous == NULL || route_selection_has_new(&r->selection);
+    route_selection_accept(&r->selection);
+    if (!gateway_routes_are_withheld(r)) {
+        routes_replace(&r->previous, r->latest); /* NULL if the routes could not be listed */
+        r->previous_index = r->latest_index;
+    } else if (is_new) {
+        json_t *list = route_selection_list(&r->selection, r->latest);
+        if (list == NULL) {
+            return routes_no_memory(e);
+        }
+        routes_replace(&r->previous, list);
+        json_decref(list);
     }
-    if (r->latest == NULL) { /* the gateway has routes that could not be listed */
-        routes_replace(&r->previous, NULL);
-        return 0;
-    }
-    r->previous_index = r->latest_index;
-    if (r->previous != NULL && !gateway_routes_are_new(r)) {
-        return 0;
-    }
-    routes_replace(&r->previous, r->latest);
-    if (r->file.path == NULL) {
+    if (!is_new || r->previous == NULL || r->file.path == NULL) {
         return 0;
     }
     char *text = json_dumps(r->previous, JSON_COMPACT);

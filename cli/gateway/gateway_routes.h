@@ -1,25 +1,27 @@
-/* Selects the routes of a gateway, for route_feed.c: the latest ones, or the previous ones.
+/* The latest and the previous routes of a gateway, for route_feed.c.
  *
- * The previous routes stay while a hold is active, or while the gateway rejects the latest ones.
- * The server then combines them with the current instances. One thread. */
+ * route_selection.h decides which services keep their previous routes. The server combines these
+ * with the current instances and restrictions. One thread. */
 #ifndef CLI_GATEWAY_GATEWAY_ROUTES_H_
 #define CLI_GATEWAY_GATEWAY_ROUTES_H_
 
 #include "cli/gateway/gateway_file.h"
 #include "cli/gateway/route_hold.h"
+#include "cli/gateway/route_selection.h"
 
 struct gateway_routes {
     struct cli_call *call;
     const char *service, *gateway; /* the filters of the configuration; borrowed, may be NULL */
     struct route_hold hold;
     /* Read-only. */
-    bool is_rejected;        /* the previous routes are selected because of a rejection */
+    struct route_selection selection;
     uint64_t latest_index;   /* 0 if the list must be read again */
-    uint64_t previous_index; /* 0 if it is unknown */
+    uint64_t previous_index; /* of the last list from which nothing was withheld, or 0 */
     /* Private. */
     json_t *latest;
-    json_t *previous; /* NULL if they are unknown */
-    uint64_t rejected_index, retry_ms;
+    json_t *previous;  /* NULL if they are unknown */
+    json_t *held;      /* the large losses that the hold is about */
+    uint64_t retry_ms; /* when rejected routes are tried again */
     struct buf path;
     struct gateway_file file;
 };
@@ -34,17 +36,15 @@ void gateway_routes_fini(struct gateway_routes *r);
 
 /* Makes the next selection read the whole list, although its index may be the same. */
 void gateway_routes_invalidate(struct gateway_routes *r);
-/* Reads the latest routes, and sets `hold.is_active` and `is_rejected`. */
+/* Reads the latest routes, and sets `hold` and `selection`. */
 int gateway_routes_select(struct gateway_routes *r, struct errmsg *e);
-/* Returns true if the previous routes are selected. */
+/* Returns true if a service keeps its previous routes. */
 bool gateway_routes_are_withheld(const struct gateway_routes *r);
-/* Returns true if the selected routes are known to differ from the previous ones. */
-bool gateway_routes_are_new(const struct gateway_routes *r);
-/* Appends the body of POST /v1/routes/render/ for the previous routes. Returns 0 or E_NOMEM. */
-int gateway_routes_encode(const struct gateway_routes *r, struct buf *body);
+/* Adds the withheld routes to @q, a POST /v1/routes/render/. Returns 0 or E_NOMEM. */
+int gateway_routes_encode(const struct gateway_routes *r, struct cli_request *q, struct errmsg *e);
 
-/* Selects the previous routes for a minute, or until the latest ones change. */
-void gateway_routes_reject(struct gateway_routes *r);
+/* See route_selection_reject(). A rejection lasts a minute, or until the routes change. */
+bool gateway_routes_reject(struct gateway_routes *r);
 /* Makes the selected routes the previous ones, even if they cannot be saved. */
 int gateway_routes_accept(struct gateway_routes *r, struct errmsg *e);
 

@@ -112,7 +112,7 @@ static enum apply_result watch_reload(struct gateway_watch *w, struct errmsg *e)
     if (watch_note_error(w, e)) {
         (void)cli_error("Error reloading the gateway: %s", e->text);
     }
-    return APPLY_RELOAD_FAILED;
+    return APPLY_FAILED;
 }
 
 int gateway_watch_once(struct gateway_watch *w)
@@ -195,7 +195,7 @@ int gateway_watch_forever(struct gateway_watch *w)
         size_t pause_ms = 0;
         w->was_idle = true;
         route_feed_report(&feed);
-        do { /* at most twice, because the previous routes have no fallback */
+        do { /* route_selection_reject() limits the repetitions */
             pause_ms = watch_update(w, &feed);
             cli_release(w->feed.call, mark);
         } while (feed.needs_previous);

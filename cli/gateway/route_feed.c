@@ -40,7 +40,7 @@ void route_feed_close(struct route_feed *feed)
     gateway_report_fini(&feed->report);
     inventory_fini(&feed->inventory);
     gateway_routes_fini(&feed->routes);
-    buf_fini(&feed->reason);
+    buf_fini(&feed->rejection);
 }
 
 void route_feed_set_format(struct route_feed *feed, const char *format)
@@ -94,7 +94,9 @@ void route_feed_hold_removals(struct route_feed *feed, const char *reason)
 {
     struct route_hold *hold = &feed->removals;
     hold->is_active = reason != NULL;
-    hold->index = hold->index != 0 ? hold->index : feed->routes.latest_index;
+    if (hold->index == 0) {
+        route_hold_start(hold, feed->routes.latest_index);
+    }
     (void)snprintf(hold->reason, sizeof hold->reason, "%s", reason != NULL ? reason : "");
 }
 
@@ -115,63 +117,55 @@ void route_feed_report(struct route_feed *feed)
     }
 }
 
-/* Reports a lost permission, unless that would replace a hold. */
+/* Reports a lost permission, unless that would replace a hold in the stored report. */
 static void feed_report_denial(struct route_feed *feed, const struct errmsg *e)
 {
     struct gateway_report *report = &feed->report;
-    if (report->state != REPORT_WAITING && !feed_must_resume(feed)) {
+    if (!feed_must_resume(feed)) {
         gateway_report_set_problem(report, REPORT_REFUSED, report->index, slice_str(e->text));
         route_feed_report(feed);
     }
 }
 
-static void feed_report_hold(struct route_feed *feed, const struct route_hold *hold)
+/* Reports the active hold, if there is one. A release and a restart depend on it. */
+static void feed_report_hold(struct route_feed *feed)
 {
     struct gateway_report *report = &feed->report;
-    if (report->state != REPORT_WAITING && feed->options.file == NULL) {
+    const struct route_hold *hold = feed_active_hold(feed);
+    if (hold == NULL) {
+        return;
+    }
+    if (!report->problems[REPORT_WAITING].is_active && feed->options.file == NULL) {
         (void)cli_error(
             "Holding back a change, because %s. To apply it, run: rollcall routes release %s",
             hold->reason, report->name);
         /* The next process reads the previous routes at this index. */
         const uint64_t index = hold == &feed->removals ? 0 : feed->routes.previous_index;
-        gateway_report_set_current(report, index, false);
+        gateway_report_set_index(report, index, false);
     }
     gateway_report_set_problem(report, REPORT_WAITING, hold->index, slice_str(hold->reason));
 }
 
-static void feed_derive_report(struct route_feed *feed)
+/* Reports a configuration that the gateway has applied, apart from the objects in @missing. */
+static void feed_report_applied(struct route_feed *feed, bool changed, const struct slice *missing)
 {
     struct gateway_report *report = &feed->report;
-    const struct route_hold *hold = feed_active_hold(feed);
-    const struct slice reason = buf_slice(&feed->reason);
-    switch (feed->result) {
-        case APPLY_DONE:
-        case APPLY_UNCHANGED:
-            if (hold == NULL && !feed->routes.is_rejected) {
-                gateway_report_set_current(report, feed->index, feed->result == APPLY_DONE);
-            }
-            break;
-        case APPLY_PENDING:
-            break;
-        case APPLY_PARTIAL:
-        case APPLY_FAILED:
-            if (hold != NULL) {
-                break; /* a release and a restart depend on the state `waiting` */
-            }
-            if (feed->result == APPLY_PARTIAL && report->state != REPORT_REFUSED) {
-                /* Other copies recognize a release by the index. */
-                gateway_report_set_current(report, feed->index, false);
-            }
-            gateway_report_set_problem(report, REPORT_REFUSED, feed->index, reason);
-            break;
-        case APPLY_REJECTED:
-        case APPLY_INVALID:
-        case APPLY_RELOAD_FAILED:
-            gateway_report_set_problem(report, REPORT_REFUSED, feed->index, reason);
-            return;
+    const bool is_held = feed_active_hold(feed) != NULL;
+    const bool is_rejected = feed->routes.selection.is_rejected;
+    /* Despite missing objects, other copies must recognize a release by the index. */
+    const bool has_new_index = missing == NULL || report->problems[REPORT_WAITING].is_active ||
+                               !report->problems[REPORT_REFUSED].is_active;
+    if (!is_held && !is_rejected && has_new_index) {
+        gateway_report_set_index(report, feed->index, changed);
     }
-    if (hold != NULL) {
-        feed_report_hold(feed, hold);
+    if (!is_held) {
+        gateway_report_end_problem(report, REPORT_WAITING);
+    }
+    if (is_rejected || missing != NULL) {
+        gateway_report_set_problem(report, REPORT_REFUSED, feed->index,
+                                   is_rejected ? buf_slice(&feed->rejection) : *missing);
+    } else {
+        gateway_report_end_problem(report, REPORT_REFUSED);
     }
 }
 
@@ -193,6 +187,9 @@ int route_feed_render(struct cli_request *q, const char *file, size_t *n_names, 
 /* Shortens @wait_ms to the feed's next task. */
 static uint64_t feed_wait_ms(const struct route_feed *feed, uint64_t wait_ms)
 {
+    if (feed->routes.selection.has_untried && feed->apply.pause_ms == 0) {
+        return 0;
+    }
     const uint64_t now_ms = clock_mono_ms();
     const uint64_t limits_ms[] = {
         feed->apply.pause_ms,
@@ -238,13 +235,9 @@ static int feed_render_previous(struct route_feed *feed,
                                 struct errmsg *e)
 {
     struct cli_request *q = cli_request_like(query, "POST");
-    struct buf *body = cli_buf(q->call);
-    if (gateway_routes_encode(&feed->routes, body) != 0) {
-        return err_set(e, E_NOMEM, "%s", err_text(E_NOMEM));
-    }
-    q->body = buf_slice(body);
     out->text = &q->response.body;
-    return route_feed_render(q, feed->options.file, &out->n_names, e);
+    const int rc = gateway_routes_encode(&feed->routes, q, e);
+    return rc != 0 ? rc : route_feed_render(q, feed->options.file, &out->n_names, e);
 }
 
 static int feed_select(struct route_feed *feed, struct errmsg *e)
@@ -286,7 +279,7 @@ int route_feed_next(struct route_feed *feed,
         rc = feed_read_and_select(feed, query, feed_wait_ms(feed, wait_ms), out, e);
     }
     if (rc == 0 && feed->options.batch_ms > 0 && feed->has_accepted && feed->apply.pause_ms == 0 &&
-        gateway_routes_are_new(&feed->routes)) {
+        route_selection_has_new(&feed->routes.selection)) {
         (void)poll(NULL, 0, (int)feed->options.batch_ms); /* waking early is harmless */
         rc = feed_read_and_select(feed, query, 0, out, e);
     }
@@ -311,30 +304,38 @@ int route_feed_accept(struct route_feed *feed, struct errmsg *e)
 {
     feed->has_accepted = true;
     backoff_reset(&feed->read);
-    if (feed->result == APPLY_FAILED) {
-        feed_derive_report(feed); /* a hold can begin or end while the gateway is down */
-    }
+    feed_report_hold(feed);
     return gateway_routes_accept(&feed->routes, e);
 }
 
 void route_feed_done(struct route_feed *feed, enum apply_result result, struct slice reason)
 {
-    if (result == APPLY_INVALID) { /* the gateway's own state is unaffected */
-        gateway_report_set_problem(&feed->report, REPORT_REFUSED, feed->index, reason);
-        feed_fail_read(feed);
-        return;
+    switch (result) {
+        case APPLY_DONE:
+        case APPLY_UNCHANGED:
+        case APPLY_PARTIAL:
+            feed_report_applied(feed, result == APPLY_DONE,
+                                result == APPLY_PARTIAL ? &reason : NULL);
+            backoff_reset(&feed->apply);
+            break;
+        case APPLY_PENDING:
+            backoff_reset(&feed->apply);
+            break;
+        case APPLY_REJECTED:
+            buf_reset(&feed->rejection);
+            buf_add_slice(&feed->rejection, reason);
+            gateway_report_set_problem(&feed->report, REPORT_REFUSED, feed->index, reason);
+            backoff_reset(&feed->apply);
+            feed->needs_previous = gateway_routes_reject(&feed->routes);
+            break;
+        case APPLY_INVALID:
+            gateway_report_set_problem(&feed->report, REPORT_REFUSED, feed->index, reason);
+            feed_fail_read(feed);
+            break;
+        case APPLY_FAILED:
+            gateway_report_set_problem(&feed->report, REPORT_REFUSED, feed->index, reason);
+            backoff_fail(&feed->apply);
+            break;
     }
-    feed->result = result;
-    buf_reset(&feed->reason);
-    buf_add_slice(&feed->reason, reason);
-    feed_derive_report(feed);
-    if (result == APPLY_FAILED || result == APPLY_RELOAD_FAILED) {
-        backoff_fail(&feed->apply);
-    } else {
-        backoff_reset(&feed->apply);
-    }
-    if (result == APPLY_REJECTED && gateway_routes_are_new(&feed->routes)) {
-        gateway_routes_reject(&feed->routes);
-        feed->needs_previous = true;
-    }
+    feed_report_hold(feed);
 }

@@ -50,14 +50,13 @@ struct route_update {
 };
 
 enum apply_result {
-    APPLY_DONE,          /* the gateway has the configuration now */
-    APPLY_UNCHANGED,     /* it had the configuration already */
-    APPLY_PENDING,       /* the update is in progress */
-    APPLY_PARTIAL,       /* it has the configuration, except for some objects */
-    APPLY_REJECTED,      /* its check rejected the configuration; the previous routes come next */
-    APPLY_INVALID,       /* the configuration is unusable, and is read again after a pause */
-    APPLY_FAILED,        /* the configuration could not be written */
-    APPLY_RELOAD_FAILED, /* the file is written, but the gateway has not loaded it */
+    APPLY_DONE,      /* the gateway has the configuration now */
+    APPLY_UNCHANGED, /* it had the configuration already */
+    APPLY_PENDING,   /* the update is in progress */
+    APPLY_PARTIAL,   /* it has the configuration, except for some objects */
+    APPLY_REJECTED,  /* its check rejected the configuration; the previous routes come next */
+    APPLY_INVALID,   /* the configuration is unusable, and is read again after a pause */
+    APPLY_FAILED,    /* the configuration could not be written or loaded */
 };
 
 struct route_feed {
@@ -73,8 +72,7 @@ struct route_feed {
     struct gateway_report report;
     uint64_t report_ms; /* a late report would make the gateway appear outdated */
     bool has_accepted;
-    enum apply_result result;
-    struct buf reason; /* of the result */
+    struct buf rejection; /* the reason of the last one */
 };
 
 /* Call route_feed_close() even after an error. */

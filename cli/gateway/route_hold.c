@@ -19,8 +19,19 @@ static bool hold_is_released_by(const struct route_hold *hold, const json_t *rep
             object_int(report, "Index") >= (long long)hold->index);
 }
 
+void route_hold_start(struct route_hold *hold, uint64_t index)
+{
+    hold->index = index;
+    hold->has_ended = false;
+    hold->proven_ms = 0;
+}
+
 int route_hold_check(struct route_hold *hold, struct cli_call *call, struct errmsg *e)
 {
+    if (hold->has_ended) { /* the report may have lost the release since */
+        hold->is_active = false;
+        return 0;
+    }
     const size_t mark = cli_mark(call);
     struct cli_request *q = cli_get(call, "/v1/routes/gateways");
     const int rc = cli_perform(q, e);
@@ -35,5 +46,6 @@ int route_hold_check(struct route_hold *hold, struct cli_call *call, struct errm
     hold->proven_ms = !proven ? 0 : hold->proven_ms == 0 ? now_ms : hold->proven_ms;
     hold->is_active =
         !released && !(proven && now_ms - hold->proven_ms >= hold->policy.after_s * 1000ULL);
+    hold->has_ended = !hold->is_active;
     return rc;
 }

@@ -17,9 +17,12 @@ struct route_hold {
     bool is_active;
     uint64_t index; /* of the change; 0: there is none */
     char reason[ROUTE_LOSS_TEXT_SIZE];
+    bool has_ended;     /* for the change of this index */
     uint64_t proven_ms; /* since when another gateway runs the change; 0: none does */
 };
 
+/* Starts a hold for the change of @index, in place of an earlier one. */
+void route_hold_start(struct route_hold *hold, uint64_t index);
 /* Reads the reports of all gateways, and sets `is_active`. After an error, the hold is active. */
 int route_hold_check(struct route_hold *hold, struct cli_call *call, struct errmsg *e);
 

@@ -20,6 +20,7 @@ struct loss_list {
     struct buf ends; /* size_t: behind each record */
     struct reg_route *routes;
     bool *changed; /* not so in the other list */
+    bool *moved;   /* it matches other requests there, or is absent */
     unsigned n;
 };
 
@@ -54,6 +55,20 @@ static bool has_all_of(const json_t *a, const json_t *b)
 static bool route_same(const json_t *a, const json_t *b)
 {
     return has_all_of(a, b) && has_all_of(b, a);
+}
+
+static bool route_has_same_requests(const json_t *a, const json_t *b)
+{
+    static const char *const keys[] = {"Path",     "Match",   "Hosts",         "Methods",
+                                             "Priority", "Enabled", "ImportPriority"};
+    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
+        const json_t *x = json_object_get(a, keys[i]);
+        const json_t *y = json_object_get(b, keys[i]);
+        if (x != y && !json_equal(x, y)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 /* Its place in a map: no id has a blank, and no service a NUL. */
@@ -119,6 +134,7 @@ static void loss_list_free(struct loss_list *l)
     buf_fini(&l->ends);
     free(l->routes);
     free(l->changed);
+    free(l->moved);
 }
 
 /* @others: the routes of the other list, by routes_map(). */
@@ -127,13 +143,15 @@ static bool loss_list_read(struct loss_list *l, const json_t *routes, const json
     struct buf key = BUF_INIT;
     const unsigned n = (unsigned)json_array_size(routes);
     *l = (struct loss_list){.routes = calloc(n + 1, sizeof *l->routes),
-                            .changed = calloc(n + 1, sizeof *l->changed)};
-    bool good = l->routes != NULL && l->changed != NULL;
+                            .changed = calloc(n + 1, sizeof *l->changed),
+                            .moved = calloc(n + 1, sizeof *l->moved)};
+    bool good = l->routes != NULL && l->changed != NULL && l->moved != NULL;
     for (unsigned i = 0; good && i < n; i++) {
         const json_t *route = json_array_get(routes, i);
         good = route_key(route, &key) && loss_list_add(l, route);
         const json_t *other = good ? json_object_get(others, key.p) : NULL;
         l->changed[i] = other == NULL || !route_same(route, other);
+        l->moved[i] = other == NULL || !route_has_same_requests(route, other);
     }
     buf_fini(&key);
     const size_t *ends = (const size_t *)(const void *)l->ends.p;
@@ -218,6 +236,37 @@ static const struct reg_route *heir_of(const struct loss_list *now,
     return NULL;
 }
 
+/* Records in @services that the route @old has lost its requests to @heir, which may be NULL. Later
+ * routes are included, because they receive the requests if @heir is withheld. */
+static bool loss_note_takers(json_t *services,
+                             const struct loss_list *now,
+                             const struct reg_route *old,
+                             const struct reg_route *heir,
+                             struct buf *text)
+{
+    const struct slice name = old->service;
+    if (json_object_getn(services, name.p, name.len) == NULL &&
+        json_object_setn_new(services, name.p, name.len, json_pack("{s{}}", "takers")) != 0) {
+        return false;
+    }
+    json_t *takers = json_object_get(json_object_getn(services, name.p, name.len), "takers");
+    const struct request q = request_of_route(old, text);
+    bool stays = false; /* a later route of the service matches too, so the takers precede it */
+    unsigned end = heir != NULL ? (unsigned)(heir - now->routes) : now->n;
+    const unsigned first = end;
+    for (; end < now->n && !stays; end++) {
+        stays = slice_eq(now->routes[end].service, name) && loss_takes(&now->routes[end], &q);
+    }
+    for (unsigned i = first; i < end; i++) {
+        const struct reg_route *r = &now->routes[i];
+        if ((now->moved[i] || (stays && now->changed[i])) && loss_takes(r, &q) &&
+            json_object_setn_new(takers, r->service.p, r->service.len, json_true()) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* ---- counting ---- */
 
 struct tally {
@@ -233,7 +282,7 @@ static int by_service(const void *a, const void *b)
     return slice_cmp(x->service, y->service);
 }
 
-static void loss_judge(struct tally *t, unsigned n, struct route_loss *out)
+static bool loss_judge(struct tally *t, unsigned n, struct route_loss *out, json_t *services)
 {
     for (unsigned i = 0; i < n;) {
         struct tally sum = {.service = t[i].service};
@@ -242,26 +291,33 @@ static void loss_judge(struct tally *t, unsigned n, struct route_loss *out)
             sum.lost += t[i].lost;
             sum.to = sum.to.len == 0 ? t[i].to : sum.to;
         }
-        const unsigned percent = sum.lost * 100 / sum.routes;
-        if (percent > out->percent) {
-            out->percent = percent;
-            (void)snprintf(out->text, sizeof out->text, "%.*s loses %u of its %u routes%s%.*s",
-                           sum.service.len > 80 ? 80 : (int)sum.service.len, sum.service.p,
-                           sum.lost, sum.routes, sum.to.len > 0 ? ", the first to " : "",
-                           sum.to.len > 80 ? 80 : (int)sum.to.len,
-                           sum.to.len > 0 ? sum.to.p : ""); /* fits */
+        struct route_loss loss = {.percent = sum.lost * 100 / sum.routes};
+        (void)snprintf(loss.text, sizeof loss.text, "%.*s loses %u of its %u routes%s%.*s",
+                       sum.service.len > 80 ? 80 : (int)sum.service.len, sum.service.p, sum.lost,
+                       sum.routes, sum.to.len > 0 ? ", the first to " : "",
+                       sum.to.len > 80 ? 80 : (int)sum.to.len,
+                       sum.to.len > 0 ? sum.to.p : ""); /* fits */
+        *out = loss.percent > out->percent ? loss : *out;
+        json_t *entry = json_object_getn(services, sum.service.p, sum.service.len);
+        if (entry != NULL &&
+            (json_object_set_new(entry, "percent", json_integer(loss.percent)) != 0 ||
+             json_object_set_new(entry, "text", json_string_nocheck(loss.text)) != 0)) {
+            return false;
         }
     }
+    return true;
 }
 
 static int loss_count(const struct loss_list *was,
                       const struct loss_list *now,
-                      struct route_loss *out)
+                      struct route_loss *out,
+                      json_t *services)
 {
     struct buf text = BUF_INIT;
     struct tally *tallies = calloc(was->n + 1, sizeof *tallies);
     unsigned n = 0;
-    for (unsigned i = 0; tallies != NULL && i < was->n; i++) {
+    bool good = tallies != NULL;
+    for (unsigned i = 0; good && i < was->n; i++) {
         const struct reg_route *old = &was->routes[i];
         if (old->disabled) {
             continue;
@@ -272,17 +328,18 @@ static int loss_count(const struct loss_list *was,
             (struct tally){.service = old->service,
                            .lost = lost,
                            .to = lost && heir != NULL ? heir->service : slice_of(NULL, 0)};
+        good = !lost || services == NULL || loss_note_takers(services, now, old, heir, &text);
     }
-    if (n > 0) {
+    if (good && n > 0) {
         qsort(tallies, n, sizeof *tallies, by_service);
-        loss_judge(tallies, n, out);
+        good = loss_judge(tallies, n, out, services);
     }
     buf_fini(&text);
     free(tallies);
-    return tallies == NULL ? E_NOMEM : 0;
+    return good ? 0 : E_NOMEM;
 }
 
-int route_loss(const json_t *before, const json_t *now, struct route_loss *out)
+int route_loss(const json_t *before, const json_t *now, struct route_loss *out, json_t *services)
 {
     struct loss_list was = {.n = 0};
     struct loss_list is = {.n = 0};
@@ -291,7 +348,7 @@ int route_loss(const json_t *before, const json_t *now, struct route_loss *out)
     *out = (struct route_loss){.percent = 0};
     const bool good = was_map != NULL && is_map != NULL && loss_list_read(&was, before, is_map) &&
                       loss_list_read(&is, now, was_map);
-    const int rc = good ? loss_count(&was, &is, out) : E_NOMEM;
+    const int rc = good ? loss_count(&was, &is, out, services) : E_NOMEM;
     loss_list_free(&was);
     loss_list_free(&is);
     json_decref(was_map);
@@ -335,28 +392,18 @@ static bool note(json_t *to, const json_t *list, const json_t *others)
     return good;
 }
 
-int route_lists_differ(const json_t *before, const json_t *now, struct buf *body)
+json_t *route_lists_differ(const json_t *list, const json_t *other)
 {
-    json_t *was_map = routes_map(before);
-    json_t *is_map = routes_map(now);
+    json_t *list_map = routes_map(list);
+    json_t *other_map = routes_map(other);
     json_t *services = json_object();
-    json_t *out = json_array();
-    bool good = was_map != NULL && is_map != NULL && services != NULL && out != NULL &&
-                note(services, before, is_map) && note(services, now, was_map) &&
-                note(services, before, NULL);
-    const char *service;
-    json_t *routes;
-    json_object_foreach(services, service, routes)
-    {
-        good = good && json_array_append_new(
-                           out, json_pack("{s:s,s:O}", "Service", service, "Routes", routes)) == 0;
+    if (list_map == NULL || other_map == NULL || services == NULL ||
+        !note(services, list, other_map) || !note(services, other, list_map) ||
+        !note(services, list, NULL)) {
+        json_decref(services);
+        services = NULL;
     }
-    char *text = good ? json_dumps(out, JSON_COMPACT) : NULL;
-    buf_add_str(body, text != NULL ? text : "");
-    free(text);
-    json_decref(out);
-    json_decref(services);
-    json_decref(was_map);
-    json_decref(is_map);
-    return text != NULL && buf_ok(body) ? 0 : E_NOMEM;
+    json_decref(list_map);
+    json_decref(other_map);
+    return services;
 }

@@ -7,8 +7,7 @@
 #define CLI_ROUTE_LOSS_H_
 
 #include <jansson.h>
-
-#include "base/buf.h"
+#include <stdbool.h>
 
 enum { ROUTE_LOSS_TEXT_SIZE = 256 };
 
@@ -19,10 +18,12 @@ struct route_loss {
 
 /* Both as GET /v1/routes shows them: @before is what a gateway runs. Do they say the same to it? */
 bool route_lists_same(const json_t *before, const json_t *now);
-/* 0; E_NOMEM. */
-int route_loss(const json_t *before, const json_t *now, struct route_loss *out);
-/* Append, as the body that POST /v1/routes/render/ takes, the routes that the services had for
- * which the two differ. */
-int route_lists_differ(const json_t *before, const json_t *now, struct buf *body);
+/* Estimates the largest loss. Unless @services is NULL, adds an entry for each service that loses
+ * requests: {"percent": N, "text": TEXT, "takers": {SERVICE: true}}. A taker has added or moved a
+ * route that could receive them. Returns 0 or E_NOMEM. */
+int route_loss(const json_t *before, const json_t *now, struct route_loss *out, json_t *services);
+/* Returns an object with each service whose routes differ, and its routes in @list. The caller owns
+ * it. Returns NULL without memory. */
+json_t *route_lists_differ(const json_t *list, const json_t *other);
 
 #endif

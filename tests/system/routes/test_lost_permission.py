@@ -263,7 +263,7 @@ def test_sync_with_share_reports_the_loss_and_recovers(node, tmp_path, rules):
         grant.update("policy", Rules="")
         publish(node, "other", "10.0.0.6")
         running.wait_logged("Permission denied")
-        wait_state(node, "edge", "refused" if "node" in rules else "waiting")
+        wait_state(node, "edge", "refused")
         grant.update("policy")
         wait_state(node, "edge", "current")
         assert fake.revision() == before

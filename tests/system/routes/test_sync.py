@@ -268,7 +268,8 @@ class Scenarios:
         wait_state(sync.node, "apisix", settled)
         held = sync.routes()
         sync.publish("web", {"a": "/moved/*", "e": "/e/*"}, port=10)
-        wait_state(sync.node, "apisix", "waiting")
+        holding = "refused" if rejection else "waiting"
+        until("the hold", lambda: wait_state(sync.node, "apisix", holding)["Waiting"])
         sync.wait_ports("web", 10)
         assert "is held back" in sync.once("-share=30%", status=1)
         first.kill()

@@ -7,6 +7,7 @@ import pytest
 
 from tests.support.harness import until
 from tests.system.routes.fake_apisix import FakeApisix
+from tests.system.routes.sample_services import register
 from tests.system.routes.syncer import Syncer
 from tests.system.routes.test_lost_permission import Grant
 from tests.system.routes.test_missing_routes import ALL
@@ -73,3 +74,96 @@ def test_service_of_a_new_permission_keeps_its_routes(node, start, kind, flags, 
     wait_state(node, "edge", state)
     gateway.wait_text("7002")
     assert "/billing" in gateway.text() and "/bad" not in gateway.text()
+
+
+@pytest.mark.parametrize(("kind", "flags", "state"), CASES.values(), ids=CASES)
+def test_other_services_get_their_new_routes(node, start, kind, flags, state):
+    publish(node, "/reports/*", "reports")
+    publish(node, "/*", "web")
+    gateway = start(kind, *flags)
+    publish(node, "/bad", "reports")
+    wait_state(node, "edge", state)
+    publish(node, "/* ws; /second/*", "web")
+    publish(node, "/third", "third")
+    for path in ("/second", "/third"):
+        gateway.wait_text(path)
+    gateway.process.kill()
+    gateway.process.start()
+    publish(node, "/reports/*", "unrelated", 7003)  # it would take the withheld route's requests
+    publish(node, "/third", "third", 7004)
+    gateway.wait_text("7004")
+    assert all(path in gateway.text() for path in ("/reports", "/second"))
+    assert "/bad" not in gateway.text() and "7003" not in gateway.text()
+    wait_state(node, "edge", state)
+
+
+def test_only_the_rejected_services_of_a_batch_are_withheld(node, start):
+    names = [f"service{i}" for i in range(6)]
+    for name in names:
+        publish(node, f"/{name}/old", name)
+    gateway = start("file", CHECK)
+    gateway.process.kill()
+    for i, name in enumerate(names):
+        publish(node, f"/{name}/{'bad' if i in (0, 4) else 'new'}", name)
+    gateway.process.start()
+    for i in (1, 2, 3, 5):
+        gateway.wait_text(f"/service{i}/new")
+    assert "/service0/old" in gateway.text() and "/service4/old" in gateway.text()
+    wait_state(node, "edge", "refused")
+
+
+def test_route_stays_with_its_service_while_its_new_owner_is_rejected(node, start):
+    publish(node, "/a; /moved", "old")
+    gateway = start("file", CHECK)
+    gateway.process.kill()
+    publish(node, "/a", "old")
+    publish(node, "/moved; /bad", "new")
+    publish(node, "/last", "z")
+    gateway.process.start()
+    gateway.wait_text("/last")
+    assert "/moved" in gateway.text()
+
+
+def test_hold_can_be_released_while_another_service_is_rejected(node, start):
+    publish(node, "/old", "held")
+    gateway = start("file", CHECK, *SHARE)
+    publish(node, "/new", "held")
+    wait_state(node, "edge", "waiting")
+    publish(node, "/bad", "rejected")
+    assert wait_state(node, "edge", "refused")["Waiting"]["Error"] == "held loses 1 of its 1 routes"
+    node.output("routes", "release", "edge")
+    gateway.wait_text("/new")
+    assert "/bad" not in gateway.text()
+
+
+@pytest.mark.parametrize("kind", ["file", "sync"])
+def test_restriction_of_a_held_service_does_not_wait(node, start, kind):
+    publish(node, "/app/*; /one; /two", "web")
+    gateway = start(kind, *SHARE)
+    publish(node, "/app/*; /app/admin/* auth=required", "web", 7001)
+    wait_state(node, "edge", "waiting")
+    gateway.wait_text("7001")
+    gateway.wait_text("/app/admin/")
+    assert "/two" in gateway.text()
+
+
+def test_rejected_restriction_closes_its_path(node, start):
+    publish(node, "/app/*", "web")
+    gateway = start("file", CHECK, target="traefik")
+    publish(node, "/app/*; /app/bad/* auth=required", "web", 7001)
+    publish(node, "/other", "other", 7002)
+    gateway.wait_text("7002")
+    assert "rollcall-denied" in json.loads(gateway.text())["http"]["routers"]["web.x"]["middlewares"]
+    wait_state(node, "edge", "refused")
+
+
+@pytest.mark.parametrize("kind", ["file", "sync"])
+def test_rollback_does_not_wait_for_the_routes_of_the_canary(node, start, kind):
+    for port, tag, routes in ((7001, "v1", "/x"), (7002, "v2", "/x; /a; /b; /c")):
+        register(node, "web", port, {"route-x": routes}, ID=tag, Tags=[tag])
+    node.output("routes", "split", "web", "v1=90", "v2=10")
+    gateway = start(kind, *SHARE)
+    assert "7002" in gateway.text()
+    node.output("routes", "split", "web", "v1=100", "v2=0")
+    until("the rollback", lambda: "7002" not in gateway.text())
+    assert "7001" in gateway.text()

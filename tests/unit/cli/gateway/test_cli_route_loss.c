@@ -83,7 +83,7 @@ static void a_route_is_lost_when_others_take_its_requests(void **state)
         json_t *before = list(rows[i].before);
         json_t *now = list(rows[i].now);
         print_message("%s\n", rows[i].name);
-        assert_int_equal(route_loss(before, now, &loss), 0);
+        assert_int_equal(route_loss(before, now, &loss, NULL), 0);
         assert_string_equal(loss.text, rows[i].text);
         assert_int_equal(loss.percent, rows[i].percent);
         json_decref(before);
@@ -94,22 +94,17 @@ static void a_route_is_lost_when_others_take_its_requests(void **state)
 static void what_differs_is_sent_as_it_was(void **state)
 {
     (void)state;
-    struct buf body = BUF_INIT;
     json_t *before = list(A "," B "," D);
     json_t *now = list(A "," D "," ROUTE("new", "x", "/x", "exact"));
-    json_t *wanted = json_loads("[{\"Service\":\"web\",\"Routes\":[" A "," B
-                                "]},{\"Service\":\"new\",\"Routes\":[]}]",
-                                0, NULL);
+    json_t *wanted = json_loads("{\"web\":[" A "," B "],\"new\":[]}", 0, NULL);
     assert_true(route_lists_same(before, before));
     assert_false(route_lists_same(before, now));
-    assert_int_equal(route_lists_differ(before, now, &body), 0);
-    json_t *got = json_loadb(body.p, body.len, 0, NULL);
+    json_t *got = route_lists_differ(before, now);
     assert_true(json_equal(got, wanted));
     json_decref(got);
     json_decref(wanted);
     json_decref(before);
     json_decref(now);
-    buf_fini(&body);
 }
 
 int main(void)
