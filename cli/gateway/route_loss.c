@@ -10,6 +10,7 @@
 #include "api/gateways/route_table.h"
 #include "base/err.h"
 #include "cli/object.h"
+#include "registry/routes/route_preview.h"
 #include "registry/routes/route_text.h"
 
 enum { STEPS = 32768 /* for an expression and a path, as in the server */ };
@@ -319,7 +320,7 @@ static int loss_count(const struct loss_list *was,
     bool good = tallies != NULL;
     for (unsigned i = 0; good && i < was->n; i++) {
         const struct reg_route *old = &was->routes[i];
-        if (old->disabled) {
+        if (old->disabled || route_is_preview(old)) { /* only an operator removes a preview */
             continue;
         }
         const struct reg_route *heir = heir_of(now, old, was->changed[i], &text);

@@ -167,3 +167,12 @@ def test_rollback_does_not_wait_for_the_routes_of_the_canary(node, start, kind):
     node.output("routes", "split", "web", "v1=100", "v2=0")
     until("the rollback", lambda: "7002" not in gateway.text())
     assert "7001" in gateway.text()
+
+
+def test_removal_of_a_preview_is_not_held(node, start):
+    register(node, "web", 7001, {"route-x": "/* host=shop.test"}, Tags=["green"])
+    node.output("routes", "preview", "web", "green", "preview.test")
+    gateway = start("file", *SHARE)
+    assert "preview" in gateway.text()
+    node.output("routes", "preview", "-delete", "web")
+    until("the removal", lambda: "preview" not in gateway.text())
