@@ -104,7 +104,7 @@ static const struct flag render_flags[] = {
         watch,
         NULL,
         "Keep running. When the configuration changes, rewrite the file and run COMMAND, at most "
-        "once per second."),
+        "once per second. A change of a traffic split does not wait for that second."),
     ROW("share",
         STRING,
         share,

@@ -10,7 +10,14 @@
 #include "base/text/json_emit.h"
 #include "base/vector.h"
 
-enum { RETRY_S = 30, RETRY_REJECTED_S = 3600 };
+enum { RETRY_MAX_S = 30, RETRY_REJECTED_S = 3600 };
+
+/* A token bucket for each kind of change. Constant changes of instances cannot use up the budget
+ * for splits. The manual has these numbers. */
+static const struct {
+    uint64_t interval_ms, burst;
+} budgets[REPORT_CHANGES] =
+    {[REPORT_NO_CHANGE] = {300000, 1}, [REPORT_ROUTINE] = {10000, 3}, [REPORT_URGENT] = {2000, 10}};
 
 void gateway_report_init(struct gateway_report *r,
                          struct cli_call *call,
@@ -33,16 +40,17 @@ void gateway_report_fini(struct gateway_report *r)
 
 void gateway_report_set_index(struct gateway_report *r, uint64_t index, bool changed)
 {
-    if (r->index == 0 && index != 0) {
-        r->change = REPORT_NEW_STATE;
+    if ((r->index == 0 && index != 0) || r->has_new_split) {
+        r->change = REPORT_URGENT;
     } else if (changed || index != r->index) {
         /* The servers compare the index with their own, even if the configuration is the same. */
-        r->change = MAX(r->change, REPORT_NEW_INDEX);
+        r->change = MAX(r->change, REPORT_ROUTINE);
     }
     if (changed || r->index == 0) {
         r->since_ns = clock_wall_ns();
     }
     r->index = index;
+    r->has_new_split = false;
 }
 
 void gateway_report_set_problem(struct gateway_report *r,
@@ -52,9 +60,10 @@ void gateway_report_set_problem(struct gateway_report *r,
 {
     struct report_problem *problem = &r->problems[kind];
     /* A release applies to the reported index of the hold. */
-    if (!problem->is_active || !slice_eq(reason, buf_slice(&problem->reason)) ||
-        (kind == REPORT_WAITING && index != problem->index)) {
-        r->change = REPORT_NEW_STATE;
+    if (!problem->is_active || (kind == REPORT_WAITING && index != problem->index)) {
+        r->change = REPORT_URGENT;
+    } else if (!slice_eq(reason, buf_slice(&problem->reason))) {
+        r->change = MAX(r->change, REPORT_ROUTINE); /* a check may print the time */
     }
     if (!problem->is_active) {
         problem->since_ns = clock_wall_ns();
@@ -71,10 +80,15 @@ void gateway_report_end_problem(struct gateway_report *r, enum report_problem_ki
         return;
     }
     r->problems[kind].is_active = false;
-    r->change = REPORT_NEW_STATE;
+    r->change = REPORT_URGENT;
     if (kind == REPORT_REFUSED) {
-        r->due_ms[REPORT_NEW_STATE] = 0; /* the token may have regained the permission to report */
+        r->retry_ms = 0; /* the token may have regained the permission to report */
     }
+}
+
+void gateway_report_expect_split(struct gateway_report *r)
+{
+    r->has_new_split = true;
 }
 
 /* ---- sending ---- */
@@ -100,6 +114,7 @@ static void report_encode(const struct gateway_report *r, struct buf *out)
 /* Returns 0 if the report was accepted, and otherwise the seconds until the next attempt. */
 static unsigned report_upload(const struct gateway_report *r)
 {
+    const unsigned retry_s = MIN(MAX(2 * r->retry_s, 1U), (unsigned)RETRY_MAX_S);
     struct buf *body = cli_buf(r->call);
     report_encode(r, body);
     struct cli_request *q = cli_request(r->call, "PUT", "/v1/routes/gateways/%s", r->name);
@@ -110,7 +125,7 @@ static unsigned report_upload(const struct gateway_report *r)
                             ? "X-Rollcall-Each-Index: true\r\nX-Rollcall-Instances: true\r\n"
                             : "X-Rollcall-Each-Index: true\r\n";
     if (!cli_try(q)) {
-        return RETRY_S; /* the next request for the routes prints the error */
+        return retry_s; /* the next request for the routes prints the error */
     }
     const int status = q->response.status;
     if (status != 200 && status != 404 && status != 409 && status < 500) {
@@ -118,27 +133,34 @@ static unsigned report_upload(const struct gateway_report *r)
                         cli_string(&q->response.body),
                         status == 403 ? "; -gateway selects another name" : "");
     }
-    return status == 200 ? 0 : status >= 500 || status == 409 ? RETRY_S : RETRY_REJECTED_S;
+    return status == 200 ? 0 : status >= 500 || status == 409 ? retry_s : RETRY_REJECTED_S;
+}
+
+static uint64_t report_due_ms(const struct gateway_report *r)
+{
+    const uint64_t credit_ms = (budgets[r->change].burst - 1) * budgets[r->change].interval_ms;
+    const uint64_t full_ms = r->full_ms[r->change];
+    return MAX(full_ms > credit_ms ? full_ms - credit_ms : 0, r->retry_ms);
 }
 
 uint64_t gateway_report_send(struct gateway_report *r)
 {
-    static const unsigned gaps_s[REPORT_CHANGES] = {
-        [REPORT_NO_CHANGE] = REPORT_PERIOD_S, [REPORT_NEW_INDEX] = REPORT_GAP_S};
     if (r->index == 0 && !r->problems[REPORT_REFUSED].is_active &&
         !r->problems[REPORT_WAITING].is_active) {
         return UINT64_MAX; /* nothing is known yet */
     }
-    if (clock_mono_ms() >= r->due_ms[r->change]) {
-        const size_t mark = cli_mark(r->call);
-        const unsigned retry_s = report_upload(r);
-        cli_release(r->call, mark);
-        for (int change = 0; change < REPORT_CHANGES; change++) {
-            r->due_ms[change] =
-                clock_mono_ms() + ((retry_s > 0 ? retry_s : gaps_s[change]) * 1000ULL);
-        }
-        r->change = retry_s > 0 ? r->change : REPORT_NO_CHANGE;
+    if (clock_mono_ms() < report_due_ms(r)) {
+        return report_due_ms(r);
     }
-    const uint64_t earliest_ms = clock_mono_ms() + 1000;
-    return MAX(r->due_ms[r->change], earliest_ms);
+    const size_t mark = cli_mark(r->call);
+    r->retry_s = report_upload(r);
+    cli_release(r->call, mark);
+    const uint64_t now_ms = clock_mono_ms();
+    r->retry_ms = now_ms + (r->retry_s * 1000ULL);
+    if (r->retry_s == 0) {
+        r->full_ms[r->change] = MAX(r->full_ms[r->change], now_ms) + budgets[r->change].interval_ms;
+        r->full_ms[REPORT_NO_CHANGE] = now_ms + budgets[REPORT_NO_CHANGE].interval_ms;
+        r->change = REPORT_NO_CHANGE;
+    }
+    return report_due_ms(r);
 }

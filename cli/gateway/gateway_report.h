@@ -1,15 +1,14 @@
 /* The status report of a gateway, which `rollcall routes gateways` shows. Only route_feed.c sets
  * it.
  *
- * A report is sent at once when its state or reason changes, at most every REPORT_GAP_S when only
- * its index changes, and otherwise every REPORT_PERIOD_S. A failed report does not affect the
- * gateway. One thread. */
+ * Each report is a write to the cluster, so its rate is limited (gateway_report.c). Within the
+ * limit, a change is reported at once. A failed report does not affect the gateway. One thread. */
 #ifndef CLI_GATEWAY_GATEWAY_REPORT_H_
 #define CLI_GATEWAY_GATEWAY_REPORT_H_
 
 #include "cli/request.h"
 
-enum { REPORT_GAP_S = 10, REPORT_PERIOD_S = 300, REPORT_NAME_SIZE = 129 };
+enum { REPORT_NAME_SIZE = 129 };
 
 /* The reasons why a gateway lacks the latest configuration. Both can apply, to different services.
  */
@@ -23,7 +22,12 @@ struct report_problem {
 };
 
 /* The most urgent change since the last report. */
-enum report_change { REPORT_NO_CHANGE, REPORT_NEW_INDEX, REPORT_NEW_STATE, REPORT_CHANGES };
+enum report_change {
+    REPORT_NO_CHANGE,
+    REPORT_ROUTINE, /* another index or reason */
+    REPORT_URGENT,  /* another state, or a new split */
+    REPORT_CHANGES
+};
 
 struct gateway_report {
     struct cli_call *call;
@@ -36,7 +40,10 @@ struct gateway_report {
     /* Private. */
     int64_t since_ns;
     enum report_change change;
-    uint64_t due_ms[REPORT_CHANGES]; /* the earliest time of a report for each kind of change */
+    bool has_new_split;               /* in the next index */
+    uint64_t full_ms[REPORT_CHANGES]; /* when the budget for each kind of change is full again */
+    unsigned retry_s;                 /* after the last failure; 0 after a success */
+    uint64_t retry_ms;
 };
 
 /* @name NULL selects the host name. */
@@ -54,7 +61,9 @@ void gateway_report_set_problem(struct gateway_report *r,
                                 uint64_t index,
                                 struct slice reason);
 void gateway_report_end_problem(struct gateway_report *r, enum report_problem_kind kind);
-/* Sends the report if it is due. Returns the time of the next call, at least 1 s from now. */
+/* Makes the report of the next index urgent, because a command may wait for it. */
+void gateway_report_expect_split(struct gateway_report *r);
+/* Sends the report if it is due. Returns the time of the next call. */
 uint64_t gateway_report_send(struct gateway_report *r);
 
 #endif

@@ -2,8 +2,6 @@
  * gateway. */
 #include "cli/gateway/gateway_watch.h"
 
-#include <poll.h>
-
 #include "base/clock.h"
 #include "base/vector.h"
 #include "cli/child_posix.h"
@@ -194,11 +192,11 @@ int gateway_watch_forever(struct gateway_watch *w)
     for (;;) {
         size_t pause_ms = 0;
         w->was_idle = true;
-        route_feed_report(&feed);
         do { /* route_selection_reject() limits the repetitions */
             pause_ms = watch_update(w, &feed);
             cli_release(w->feed.call, mark);
         } while (feed.needs_previous);
-        (void)poll(NULL, 0, (int)pause_ms); /* waking early is harmless */
+        route_feed_report(&feed);
+        route_feed_pause(&feed, (unsigned)pause_ms);
     }
 }

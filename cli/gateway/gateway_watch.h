@@ -2,7 +2,7 @@
  * writes the file, and runs the command that reloads the gateway.
  *
  * The first change after a quiet second applies at once. The changes of the second after an update
- * are batched. gateway_watch.c lists the pauses. One thread. */
+ * are batched, except for splits. gateway_watch.c lists the pauses. One thread. */
 #ifndef CLI_GATEWAY_GATEWAY_WATCH_H_
 #define CLI_GATEWAY_GATEWAY_WATCH_H_
 

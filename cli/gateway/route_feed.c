@@ -15,7 +15,10 @@
 #include "cli/gateway/gateway_names.h"
 #include "cli/gateway/own_config.h"
 
-enum { REREADS_MAX = 2 }; /* routes that keep changing must still reach the gateway */
+enum {
+    REREADS_MAX = 2,  /* routes that keep changing must still reach the gateway */
+    WAIT_MIN_MS = 250 /* while a report is due */
+};
 
 int route_feed_open(struct route_feed *feed,
                     const struct route_feed_options *options,
@@ -29,6 +32,7 @@ int route_feed_open(struct route_feed *feed,
         .apply = o->apply_retry,
         .inventory = {.call = o->call, .service = o->service, .gateway = o->gateway},
         .routes = {.call = o->call, .service = o->service, .gateway = o->gateway, .hold = hold},
+        .splits = {.call = o->call, .service = o->service},
         .removals = hold};
     gateway_report_init(&feed->report, o->call, o->format, o->gateway);
     feed->report.lists_instances = o->lists_instances;
@@ -187,7 +191,9 @@ int route_feed_render(struct cli_request *q, const char *file, size_t *n_names, 
 /* Shortens @wait_ms to the feed's next task. */
 static uint64_t feed_wait_ms(const struct route_feed *feed, uint64_t wait_ms)
 {
-    if (feed->routes.selection.has_untried && feed->apply.pause_ms == 0) {
+    /* A repeated read can have a split that has not been noticed. */
+    if (feed->has_new_split || feed->index != feed->splits_index ||
+        (feed->routes.selection.has_untried && feed->apply.pause_ms == 0)) {
         return 0;
     }
     const uint64_t now_ms = clock_mono_ms();
@@ -195,7 +201,7 @@ static uint64_t feed_wait_ms(const struct route_feed *feed, uint64_t wait_ms)
         feed->apply.pause_ms,
         feed_active_hold(feed) != NULL ? feed->options.hold_poll_ms : 0,
         feed->inventory.refresh_ms != 0 ? INVENTORY_DELAY_S * 1000 : 0,
-        feed->report_ms > now_ms + 1000 ? feed->report_ms - now_ms : 1000,
+        feed->report_ms > now_ms + WAIT_MIN_MS ? feed->report_ms - now_ms : WAIT_MIN_MS,
     };
     for (size_t i = 0; i < sizeof limits_ms / sizeof limits_ms[0]; i++) {
         wait_ms = limits_ms[i] != 0 ? MIN(wait_ms, limits_ms[i]) : wait_ms;
@@ -265,21 +271,24 @@ static int feed_read_and_select(struct route_feed *feed,
     return rc != 0 ? rc : feed_select(feed, e);
 }
 
-int route_feed_next(struct route_feed *feed,
-                    const struct cli_request *query,
-                    uint64_t wait_ms,
-                    struct route_update *out,
-                    struct errmsg *e)
+/* Reads the latest configuration, and repeats that if it may be outdated already. */
+static int feed_read_latest(struct route_feed *feed,
+                            const struct cli_request *query,
+                            uint64_t wait_ms,
+                            struct route_update *out,
+                            struct errmsg *e)
 {
-    int rc = 0;
-    if (feed->needs_previous) {
-        feed->needs_previous = false;
-        *out = (struct route_update){.step = FEED_SELECT};
-    } else {
-        rc = feed_read_and_select(feed, query, feed_wait_ms(feed, wait_ms), out, e);
+    int rc = feed_read_and_select(feed, query, feed_wait_ms(feed, wait_ms), out, e);
+    if (rc != 0) {
+        return rc;
     }
-    if (rc == 0 && feed->options.batch_ms > 0 && feed->has_accepted && feed->apply.pause_ms == 0 &&
-        route_selection_has_new(&feed->routes.selection)) {
+    const bool may_have_split = !feed->options.is_once && feed->index != feed->splits_index;
+    feed->splits_index = feed->index;
+    if (may_have_split && split_watch_check(&feed->splits)) {
+        feed->has_new_split = true;
+        rc = feed_read_and_select(feed, query, 0, out, e);
+    } else if (!feed->has_new_split && feed->options.batch_ms > 0 && feed->has_accepted &&
+               feed->apply.pause_ms == 0 && route_selection_has_new(&feed->routes.selection)) {
         (void)poll(NULL, 0, (int)feed->options.batch_ms); /* waking early is harmless */
         rc = feed_read_and_select(feed, query, 0, out, e);
     }
@@ -287,6 +296,18 @@ int route_feed_next(struct route_feed *feed,
     for (int i = 0; rc == 0 && i < REREADS_MAX && feed->routes.latest_index > feed->index; i++) {
         rc = feed_read_and_select(feed, query, 0, out, e);
     }
+    return rc;
+}
+
+int route_feed_next(struct route_feed *feed,
+                    const struct cli_request *query,
+                    uint64_t wait_ms,
+                    struct route_update *out,
+                    struct errmsg *e)
+{
+    *out = (struct route_update){.step = FEED_SELECT};
+    int rc = feed->needs_previous ? 0 : feed_read_latest(feed, query, wait_ms, out, e);
+    feed->needs_previous = false;
     if (rc == 0 && gateway_routes_are_withheld(&feed->routes)) {
         rc = feed_render_previous(feed, query, out, e);
     }
@@ -294,8 +315,21 @@ int route_feed_next(struct route_feed *feed,
         feed_fail_read(feed);
         return rc;
     }
+    if (feed->has_new_split) {
+        gateway_report_expect_split(&feed->report);
+        feed->has_new_split = false;
+    }
     out->step = FEED_MERGE;
     return own_config_merge(feed->options.own_file, out->text, e);
+}
+
+void route_feed_pause(struct route_feed *feed, unsigned pause_ms)
+{
+    if (feed->index == 0 || feed->apply.pause_ms > 0) {
+        (void)poll(NULL, 0, (int)pause_ms); /* waking early is harmless */
+    } else if (split_watch_wait(&feed->splits, pause_ms)) {
+        feed->has_new_split = true;
+    }
 }
 
 /* ---- results ---- */

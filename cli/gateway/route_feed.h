@@ -12,6 +12,7 @@
 #include "cli/gateway/gateway_report.h"
 #include "cli/gateway/gateway_routes.h"
 #include "cli/gateway/inventory.h"
+#include "cli/gateway/split_watch.h"
 
 /* The pause doubles with each failure. */
 struct backoff {
@@ -71,6 +72,9 @@ struct route_feed {
     /* Private. */
     struct gateway_report report;
     uint64_t report_ms; /* a late report would make the gateway appear outdated */
+    struct split_watch splits;
+    uint64_t splits_index; /* of the configuration after which the splits were checked */
+    bool has_new_split;    /* the updater has yet to get it */
     bool has_accepted;
     struct buf rejection; /* the reason of the last one */
 };
@@ -98,6 +102,8 @@ int route_feed_accept(struct route_feed *feed, struct errmsg *e);
 void route_feed_done(struct route_feed *feed, enum apply_result result, struct slice reason);
 /* Sends the report if it is due. */
 void route_feed_report(struct route_feed *feed);
+/* Waits for @pause_ms. A change of a split ends the pause, unless an attempt has just failed. */
+void route_feed_pause(struct route_feed *feed, unsigned pause_ms);
 
 /* Holds back removals that the updater has found without knowing the previous routes. A @reason of
  * NULL ends the hold. */

@@ -271,11 +271,35 @@ static void sync_update(struct sync *s, uint64_t wait_ms)
     }
 }
 
+/* Pass the state of a working gateway to the feed. */
+static void sync_pass_result(struct sync *s)
+{
+    const struct reconciler *r = &s->reconciler;
+    const unsigned changes = r->created + r->updated + r->deleted;
+    enum apply_result result = APPLY_PARTIAL;
+    const char *reason = "";
+    if (!s->scanned || reconciler_pending(r) > 0) {
+        result = APPLY_PENDING;
+    } else if (r->partial != NULL) {
+        reason = object_str(r->partial, "reason");
+    } else if (reconciler_rejected(r) > 0) {
+        reason = reconciler_rejection(r);
+    } else {
+        result = changes != s->changes_reported ? APPLY_DONE : APPLY_UNCHANGED;
+        s->changes_reported = changes;
+    }
+    route_feed_done(&s->feed, result, slice_str(reason));
+}
+
 static void on_scan_progress(void *arg)
 {
     struct sync *s = arg;
     if (clock_mono_ms() >= MAX(s->progress_at_ms, s->feed.read.until_ms)) {
         sync_update(s, 0);
+        if (s->feed.index != 0 && !s->gateway_failed) { /* a scan can take long */
+            sync_pass_result(s);
+            route_feed_report(&s->feed);
+        }
         s->progress_at_ms = clock_mono_ms() + BATCH_MS;
     }
 }
@@ -301,26 +325,6 @@ static void sync_scan(struct sync *s)
     /* Scans use at most a tenth of the time. */
     const uint64_t end_ms = clock_mono_ms();
     s->scan_at_ms = end_ms + MAX(s->options->scan_interval_s * 1000ULL, 9 * (end_ms - start_ms));
-}
-
-/* Pass the state of a working gateway to the feed. */
-static void sync_pass_result(struct sync *s)
-{
-    const struct reconciler *r = &s->reconciler;
-    const unsigned changes = r->created + r->updated + r->deleted;
-    enum apply_result result = APPLY_PARTIAL;
-    const char *reason = "";
-    if (!s->scanned || reconciler_pending(r) > 0) {
-        result = APPLY_PENDING;
-    } else if (r->partial != NULL) {
-        reason = object_str(r->partial, "reason");
-    } else if (reconciler_rejected(r) > 0) {
-        reason = reconciler_rejection(r);
-    } else {
-        result = changes != s->changes_reported ? APPLY_DONE : APPLY_UNCHANGED;
-        s->changes_reported = changes;
-    }
-    route_feed_done(&s->feed, result, slice_str(reason));
 }
 
 /* Return how long the next blocking query may wait. */

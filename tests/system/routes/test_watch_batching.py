@@ -24,6 +24,7 @@ class ProxyHandler(Handler):
         if self.command == "PUT":
             self.reply(200, {}, b"true")  # a status report
             return
+        self.server.on_request(self.path)
         response = self.server.node.request(self.command, self.path, self.body, timeout_s=120)
         if self.path.startswith("/v1/routes/render/nginx"):
             self.server.on_rendering(response.text)
@@ -47,6 +48,7 @@ def watch(node, tmp_path):
 def proxy(node):
     created = HttpService("proxy", ProxyHandler)
     created.node, created.flag = node, f"-http-addr=127.0.0.1:{created.port}"
+    created.on_request = created.on_rendering = lambda _text: None
     yield created
     created.stop()
 
@@ -148,3 +150,22 @@ def test_route_that_arrives_after_a_configuration_is_not_taken_as_applied(node, 
     watcher.wait_logged("The new routes failed the check")
     publish(node, "/kept; /more", port=7002)
     watcher.wait_text(":7002")
+
+
+def test_split_ends_the_pause_after_an_update(node, watch, proxy):
+    """The split changes while the command waits for splits, which it does only in that pause."""
+
+    def change_split(path):
+        if "/splits?index" in path and not proxy.is_split:
+            proxy.is_split = True
+            node.output("routes", "split", "web", "v1=100", "v2=0")
+
+    for port, tag in ((7001, "v1"), (7002, "v2")):
+        register(node, "web", port, {"route-x": "/web"}, ID=tag, Tags=[tag])
+    proxy.is_split, proxy.on_request = False, change_split
+    watcher = watch("edge", proxy.flag, target="nginx", service=None)
+    watcher.wait_text(":7001")
+    until("the split", lambda: ":7002" not in watcher.text())
+    paths = [request["path"] for request in proxy.requests]
+    after = paths[next(i for i, path in enumerate(paths) if "/splits?index" in path) + 1]
+    assert "/render/nginx" in after and "wait=" not in after

@@ -40,13 +40,14 @@ def node(server):
     return server(acl=True)
 
 
-@pytest.fixture
-def start(node, tmp_path):
+def gateway_factory(node, tmp_path):
+    """Yield a function that starts an updater, and waits until its gateway is current."""
     with contextlib.ExitStack() as stack:
 
         def run(kind, *flags, token=..., target="nginx"):
             if kind == "sync":
-                sync = stack.enter_context(Syncer(node, stack.enter_context(FakeApisix()), tmp_path))
+                apisix = stack.enter_context(FakeApisix())
+                sync = stack.enter_context(Syncer(node, apisix, tmp_path))
                 process = sync.start("-gateway=edge", *flags, token=token)
                 gateway = Gateway(process, lambda: json.dumps(sync.contents()))
             else:
@@ -59,6 +60,11 @@ def start(node, tmp_path):
             return gateway
 
         yield run
+
+
+@pytest.fixture
+def start(node, tmp_path):
+    yield from gateway_factory(node, tmp_path)
 
 
 @pytest.mark.parametrize(("kind", "flags", "state"), CASES.values(), ids=CASES)
@@ -153,7 +159,8 @@ def test_rejected_restriction_closes_its_path(node, start):
     publish(node, "/app/*; /app/bad/* auth=required", "web", 7001)
     publish(node, "/other", "other", 7002)
     gateway.wait_text("7002")
-    assert "rollcall-denied" in json.loads(gateway.text())["http"]["routers"]["web.x"]["middlewares"]
+    routers = json.loads(gateway.text())["http"]["routers"]
+    assert "rollcall-denied" in routers["web.x"]["middlewares"]
     wait_state(node, "edge", "refused")
 
 
