@@ -155,11 +155,11 @@ static void watch_apply(struct gateway_watch *w, struct route_feed *feed, struct
 }
 
 /* Applies the feed's next configuration, and returns the pause that should follow. */
-static size_t watch_update(struct gateway_watch *w, struct route_feed *feed)
+static size_t watch_update(struct gateway_watch *w, struct route_feed *feed, bool blocks)
 {
     struct route_update update;
     struct errmsg e;
-    const int rc = route_feed_next(feed, w->query, WAIT_MS, &update, &e);
+    const int rc = route_feed_next(feed, w->query, blocks ? WAIT_MS : 0, &update, &e);
     if (update.step != FEED_READ && update.latest != NULL) {
         gateway_limits_print(&w->limits, update.latest);
     }
@@ -173,7 +173,7 @@ static size_t watch_update(struct gateway_watch *w, struct route_feed *feed)
     watch_apply(w, feed, update.text);
     const size_t idle_ms =
         PAUSE_IDLE_MS + (w->written.len / IDLE_BYTES_PER_MS) + (update.n_names * IDLE_MS_PER_NAME);
-    return w->was_idle ? MIN(idle_ms, (size_t)PAUSE_UPDATE_MS) : PAUSE_UPDATE_MS;
+    return !w->was_idle ? PAUSE_UPDATE_MS : blocks ? MIN(idle_ms, (size_t)PAUSE_UPDATE_MS) : 0;
 }
 
 int gateway_watch_forever(struct gateway_watch *w)
@@ -191,9 +191,11 @@ int gateway_watch_forever(struct gateway_watch *w)
     const size_t mark = cli_mark(w->feed.call);
     for (;;) {
         size_t pause_ms = 0;
+        /* A permission that changed during the long pause would not end a blocking query. */
+        const bool blocks = w->was_idle || feed.apply.pause_ms > 0;
         w->was_idle = true;
         do { /* route_selection_reject() limits the repetitions */
-            pause_ms = watch_update(w, &feed);
+            pause_ms = watch_update(w, &feed, blocks);
             cli_release(w->feed.call, mark);
         } while (feed.needs_previous);
         route_feed_report(&feed);
