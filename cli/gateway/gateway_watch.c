@@ -11,7 +11,9 @@
 enum {
     WAIT_MS = 60000, /* for a change, and until a rejected configuration is checked again */
     HOLD_POLL_MS = 5000,
-    REPEATS_PER_MESSAGE = 60
+    REPEATS_PER_MESSAGE = 60,
+    INSPECTION_MS = 5000,
+    REPAIRS_MAX = 3 /* in a row, so that two programs do not reload the gateway forever */
 };
 
 /* The pauses between two requests for the configuration. */
@@ -67,6 +69,26 @@ static void watch_reject(struct gateway_watch *w, struct buf *text, const struct
     }
 }
 
+static void watch_note_write(struct gateway_watch *w)
+{
+    w->state = FILE_WRITTEN;
+    gateway_drift_note_file(&w->inspection.drift);
+}
+
+static void watch_note_reload(struct gateway_watch *w)
+{
+    struct watch_inspection *inspection = &w->inspection;
+    w->state = FILE_LOADED;
+    inspection->found = DRIFT_NONE;
+    if (!gateway_drift_note_reload(&inspection->drift) && inspection->must_warn) {
+        (void)cli_error(
+            "Warning: cannot read Caddy's configuration, so its loss after a reload or a restart "
+            "will go unnoticed. COMMAND needs a URL such as "
+            "http://127.0.0.1:2019/config/apps/http/servers/rollcall.");
+    }
+    inspection->must_warn = false;
+}
+
 /* Validates and writes @text, unless the file has it. Returns APPLY_PENDING on success. */
 static enum apply_result watch_write(struct gateway_watch *w, struct buf *text, struct errmsg *e)
 {
@@ -83,7 +105,7 @@ static enum apply_result watch_write(struct gateway_watch *w, struct buf *text, 
     w->was_idle = false;
     if (gateway_file_put(&w->file, buf_slice(text), e) == 0) {
         watch_move_text(&w->written, text);
-        w->state = FILE_WRITTEN;
+        watch_note_write(w);
         return APPLY_PENDING;
     }
     if (w->file.refused) {
@@ -99,11 +121,12 @@ static enum apply_result watch_reload(struct gateway_watch *w, struct errmsg *e)
 {
     const struct child c = {.args = w->command, .n_args = w->n_command, .input = -1};
     if (w->state == FILE_LOADED) {
-        return APPLY_UNCHANGED;
+        *e = w->inspection.reason;
+        return w->inspection.found == DRIFT_NONE ? APPLY_UNCHANGED : APPLY_FAILED;
     }
     w->was_idle = false;
     if (w->n_command == 0 || child_run(&c, w->file.limit_s, NULL, e) == 0) {
-        w->state = FILE_LOADED;
+        watch_note_reload(w);
         return APPLY_DONE;
     }
     err_prefix(e, "\"%s\" failed", w->command[0]);
@@ -117,6 +140,7 @@ int gateway_watch_once(struct gateway_watch *w)
 {
     struct cli_request *q = cli_request_like(w->query, "GET");
     struct errmsg e;
+    w->inspection.drift.path = w->file.path;
     if (route_feed_render(q, w->file.path, NULL, &e) != 0) {
         return cli_error("Error rendering routes: %s", e.text);
     }
@@ -131,6 +155,70 @@ int gateway_watch_once(struct gateway_watch *w)
     buf_fini(&w->rejected);
     buf_fini(&w->rejection);
     return done ? 0 : 1;
+}
+
+/* ---- a lost configuration ---- */
+
+static bool watch_can_repair(const struct watch_inspection *inspection)
+{
+    return (inspection->found == DRIFT_FILE || inspection->found == DRIFT_UNLOADED) &&
+           inspection->repairs < REPAIRS_MAX;
+}
+
+/* Inspects the gateway if that is due. Returns true if watch_repair() has work. */
+static bool watch_inspect(void *arg)
+{
+    struct gateway_watch *w = arg;
+    struct watch_inspection *inspection = &w->inspection;
+    if (w->state != FILE_UNKNOWN && clock_mono_ms() >= inspection->due_ms) {
+        const enum drift_kind previous = inspection->found;
+        inspection->found =
+            gateway_drift_check(&inspection->drift, w->state == FILE_LOADED, &inspection->reason);
+        inspection->repairs = inspection->found == DRIFT_NONE ? 0 : inspection->repairs;
+        inspection->needs_action = inspection->found != previous || watch_can_repair(inspection);
+        inspection->due_ms = clock_mono_ms() + INSPECTION_MS;
+    }
+    return inspection->needs_action;
+}
+
+/* Writes the last configuration again. The path may no longer be the same symbolic link. */
+static int watch_rewrite(struct gateway_watch *w, struct errmsg *e)
+{
+    gateway_file_close(&w->file);
+    int rc = gateway_file_open(&w->file, e);
+    rc = rc != 0 ? rc : gateway_file_put(&w->file, buf_slice(&w->written), e);
+    if (rc != 0) {
+        err_prefix(e, "%s, and cannot be replaced", w->inspection.reason.text);
+        w->inspection.reason = *e;
+    }
+    return rc;
+}
+
+/* Restores the last configuration, which needs no server, or else reports its loss. */
+static void watch_repair(struct gateway_watch *w, struct route_feed *feed)
+{
+    struct watch_inspection *inspection = &w->inspection;
+    struct errmsg e = inspection->reason;
+    inspection->needs_action = false;
+    if (inspection->found == DRIFT_NONE) {
+        return; /* the next update reports the recovery */
+    }
+    const bool repairs = watch_can_repair(inspection);
+    if (repairs && (inspection->found != DRIFT_FILE || watch_rewrite(w, &e) == 0)) {
+        (void)cli_error("Restoring the routes, because %s", inspection->reason.text);
+        inspection->repairs++;
+        watch_note_write(w);
+        if (watch_reload(w, &e) == APPLY_DONE) {
+            return;
+        }
+    } else if (watch_note_error(w, &e)) {
+        (void)cli_error("Error restoring the routes: %s%s", e.text,
+                        repairs || inspection->found == DRIFT_UNREACHABLE
+                            ? ""
+                            : ", again after each repair. Stop that program, and restart this one");
+    }
+    route_feed_done(feed, APPLY_FAILED, slice_str(e.text));
+    route_feed_report(feed);
 }
 
 /* ---- the loop ---- */
@@ -160,6 +248,9 @@ static size_t watch_update(struct gateway_watch *w, struct route_feed *feed, boo
     struct route_update update;
     struct errmsg e;
     const int rc = route_feed_next(feed, w->query, blocks ? WAIT_MS : 0, &update, &e);
+    if (rc == E_CANCELED) {
+        return 0;
+    }
     if (update.step != FEED_READ && update.latest != NULL) {
         gateway_limits_print(&w->limits, update.latest);
     }
@@ -181,6 +272,8 @@ int gateway_watch_forever(struct gateway_watch *w)
     struct route_feed feed;
     struct errmsg e;
     w->feed.file = w->file.path;
+    w->feed.is_canceled = watch_inspect;
+    w->feed.cancel_arg = w;
     w->feed.batch_ms = PAUSE_ROUTES_MS;
     w->feed.hold_poll_ms = HOLD_POLL_MS;
     w->feed.apply_retry = (struct backoff){.min_ms = PAUSE_UPDATE_MS, .max_ms = WAIT_MS};
@@ -188,11 +281,20 @@ int gateway_watch_forever(struct gateway_watch *w)
         route_feed_close(&feed);
         return cli_error("Error reading the gateway's current routes: %s", e.text);
     }
+    w->inspection.drift.path = w->file.path;
+    if (strcmp(w->feed.format, "caddy") == 0 && w->n_command > 0) {
+        gateway_drift_find_caddy(&w->inspection.drift, w->command, w->n_command);
+        w->inspection.must_warn = true;
+    }
     const size_t mark = cli_mark(w->feed.call);
     for (;;) {
         size_t pause_ms = 0;
+        const bool has_drifted = watch_inspect(w);
+        if (has_drifted) {
+            watch_repair(w, &feed);
+        }
         /* A permission that changed during the long pause would not end a blocking query. */
-        const bool blocks = w->was_idle || feed.apply.pause_ms > 0;
+        const bool blocks = !has_drifted && (w->was_idle || feed.apply.pause_ms > 0);
         w->was_idle = true;
         do { /* route_selection_reject() limits the repetitions */
             pause_ms = watch_update(w, &feed, blocks);

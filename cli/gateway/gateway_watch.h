@@ -1,11 +1,13 @@
 /* Applies the configurations of a feed (route_feed.h) to a gateway that reads a file: validates and
- * writes the file, and runs the command that reloads the gateway.
+ * writes the file, and runs the command that reloads the gateway. Repeats that if the gateway loses
+ * the configuration.
  *
  * The first change after a quiet second applies at once. The changes of the second after an update
  * are batched, except for splits. gateway_watch.c lists the pauses. One thread. */
 #ifndef CLI_GATEWAY_GATEWAY_WATCH_H_
 #define CLI_GATEWAY_GATEWAY_WATCH_H_
 
+#include "cli/gateway/gateway_drift.h"
 #include "cli/gateway/gateway_limits.h"
 #include "cli/gateway/route_feed.h"
 
@@ -18,6 +20,15 @@ struct gateway_watch {
     struct gateway_file file;        /* open */
     struct gateway_limits limits;
     /* Private. */
+    struct watch_inspection {
+        struct gateway_drift drift;
+        uint64_t due_ms;
+        enum drift_kind found; /* by the last inspection, and not repaired since */
+        struct errmsg reason;
+        bool needs_action;
+        unsigned repairs; /* since an inspection has found nothing */
+        bool must_warn;   /* if Caddy cannot be observed */
+    } inspection;
     enum { FILE_UNKNOWN, FILE_WRITTEN, FILE_LOADED } state;
     struct buf written;   /* the contents of the file */
     struct buf rejected;  /* the last configuration that failed the check */

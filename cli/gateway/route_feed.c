@@ -218,9 +218,14 @@ static int feed_query(struct route_feed *feed,
     struct cli_request *q = cli_request_like(query, "GET");
     if (feed->index > 0 && wait_ms > 0) {
         cli_param_wait(q, feed->index, cli_sprintf(q->call, "%" PRIu64 "ms", wait_ms));
+        q->client.is_canceled = feed->options.is_canceled;
+        q->client.cancel_arg = feed->options.cancel_arg;
     }
     *out = (struct route_update){.text = &q->response.body, .latest = &q->response};
     int rc = route_feed_render(q, feed->options.file, &out->n_names, e);
+    if (rc == E_CANCELED) {
+        return rc;
+    }
     if (rc == 0 && !feed->options.is_once) {
         rc = inventory_check(&feed->inventory, &q->response, e);
     }
@@ -312,7 +317,9 @@ int route_feed_next(struct route_feed *feed,
         rc = feed_render_previous(feed, query, out, e);
     }
     if (rc != 0) {
-        feed_fail_read(feed);
+        if (rc != E_CANCELED) {
+            feed_fail_read(feed);
+        }
         return rc;
     }
     if (feed->has_new_split) {

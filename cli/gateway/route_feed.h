@@ -37,6 +37,9 @@ struct route_feed_options {
     bool is_once;          /* there is no inventory and no report */
     unsigned batch_ms;     /* new routes wait this long for the first status of their instance */
     unsigned hold_poll_ms; /* a release does not end the blocking query */
+    /* Called each second during a blocking query, which it can end with E_CANCELED. */
+    bool (*is_canceled)(void *arg);
+    void *cancel_arg;
     struct backoff read_retry, apply_retry; /* with the limits set */
 };
 
