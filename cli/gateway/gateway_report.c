@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "api/gateways/reports/gateway_report.h"
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/text/json_emit.h"
@@ -36,6 +37,7 @@ void gateway_report_fini(struct gateway_report *r)
     for (int kind = 0; kind < REPORT_PROBLEMS; kind++) {
         buf_fini(&r->problems[kind].reason);
     }
+    buf_fini(&r->applied);
 }
 
 void gateway_report_set_index(struct gateway_report *r, uint64_t index, bool changed)
@@ -51,6 +53,31 @@ void gateway_report_set_index(struct gateway_report *r, uint64_t index, bool cha
     }
     r->index = index;
     r->has_new_split = false;
+}
+
+void gateway_report_set_applied(struct gateway_report *r, uint64_t index, json_t *withheld)
+{
+    struct buf value = {.max = GATEWAY_APPLIED_MAX};
+    bool is_valid = index != 0;
+    buf_add_u64(&value, index);
+    for (void *it = json_object_iter(withheld); it != NULL;
+         it = json_object_iter_next(withheld, it)) {
+        const char *service = json_object_iter_key(it);
+        for (const char *c = service; *c != '\0'; c++) { /* the header has no escapes */
+            is_valid = is_valid && (unsigned char)*c > ' ' && *c != ',' && *c != '\x7f';
+        }
+        buf_printf(&value, ",%s", service);
+    }
+    if (!is_valid || !buf_ok(&value)) {
+        buf_fini(&value); /* an incomplete list would confirm a withheld service */
+        value = (struct buf)BUF_INIT;
+    }
+    if (!slice_eq(buf_slice(&value), buf_slice(&r->applied))) {
+        r->change = MAX(r->change, r->has_new_split ? REPORT_URGENT : REPORT_ROUTINE);
+        r->has_new_split = false;
+    }
+    buf_fini(&r->applied);
+    r->applied = value;
 }
 
 void gateway_report_set_problem(struct gateway_report *r,
@@ -121,9 +148,13 @@ static unsigned report_upload(const struct gateway_report *r)
     q->body = slice_str(cli_string(body));
     q->any_status = true;
     /* Earlier servers ignore a header, but would reject a new parameter or field. */
-    q->client.headers = r->lists_instances
-                            ? "X-Rollcall-Each-Index: true\r\nX-Rollcall-Instances: true\r\n"
-                            : "X-Rollcall-Each-Index: true\r\n";
+    struct buf *headers = cli_buf(r->call);
+    buf_add_str(headers, "X-Rollcall-Each-Index: true\r\n");
+    buf_add_str(headers, r->lists_instances ? "X-Rollcall-Instances: true\r\n" : "");
+    if (r->applied.len > 0) {
+        buf_printf(headers, "X-Rollcall-Applied: %.*s\r\n", SLICE_ARGS(r->applied));
+    }
+    q->client.headers = cli_string(headers);
     if (!cli_try(q)) {
         return retry_s; /* the next request for the routes prints the error */
     }

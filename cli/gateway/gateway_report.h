@@ -39,6 +39,7 @@ struct gateway_report {
     struct report_problem problems[REPORT_PROBLEMS];
     /* Private. */
     int64_t since_ns;
+    struct buf applied; /* the value of X-Rollcall-Applied, or empty */
     enum report_change change;
     bool has_new_split;               /* in the next index */
     uint64_t full_ms[REPORT_CHANGES]; /* when the budget for each kind of change is full again */
@@ -55,6 +56,10 @@ void gateway_report_fini(struct gateway_report *r);
 
 /* Records that the gateway runs @index. @changed is true if its configuration has changed. */
 void gateway_report_set_index(struct gateway_report *r, uint64_t index, bool changed);
+/* Records that the gateway has the instances and splits of @index despite a problem, and the routes
+ * too, except those of the services that are the keys of @withheld. An @index of 0 withdraws that.
+ */
+void gateway_report_set_applied(struct gateway_report *r, uint64_t index, json_t *withheld);
 /* Records that the gateway lacks the configuration of @index. Copies @reason. */
 void gateway_report_set_problem(struct gateway_report *r,
                                 enum report_problem_kind kind,

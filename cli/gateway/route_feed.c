@@ -173,6 +173,17 @@ static void feed_report_applied(struct route_feed *feed, bool changed, const str
     }
 }
 
+/* Reports how far the services without a problem have come. A hold of removals can keep instances
+ * that have lost their share. */
+static void feed_report_progress(struct route_feed *feed, enum apply_result result)
+{
+    const bool has_problem =
+        result == APPLY_PARTIAL_ROUTES || gateway_routes_are_withheld(&feed->routes);
+    const bool has_instances = result != APPLY_PARTIAL && !feed->removals.is_active;
+    gateway_report_set_applied(&feed->report, has_problem && has_instances ? feed->index : 0,
+                               feed->routes.selection.withheld);
+}
+
 /* ---- reading ---- */
 
 int route_feed_render(struct cli_request *q, const char *file, size_t *n_names, struct errmsg *e)
@@ -355,8 +366,10 @@ void route_feed_done(struct route_feed *feed, enum apply_result result, struct s
         case APPLY_DONE:
         case APPLY_UNCHANGED:
         case APPLY_PARTIAL:
+        case APPLY_PARTIAL_ROUTES:
             feed_report_applied(feed, result == APPLY_DONE,
-                                result == APPLY_PARTIAL ? &reason : NULL);
+                                result == APPLY_DONE || result == APPLY_UNCHANGED ? NULL : &reason);
+            feed_report_progress(feed, result);
             backoff_reset(&feed->apply);
             break;
         case APPLY_PENDING:

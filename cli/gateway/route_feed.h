@@ -54,13 +54,14 @@ struct route_update {
 };
 
 enum apply_result {
-    APPLY_DONE,      /* the gateway has the configuration now */
-    APPLY_UNCHANGED, /* it had the configuration already */
-    APPLY_PENDING,   /* the update is in progress */
-    APPLY_PARTIAL,   /* it has the configuration, except for some objects */
-    APPLY_REJECTED,  /* its check rejected the configuration; the previous routes come next */
-    APPLY_INVALID,   /* the configuration is unusable, and is read again after a pause */
-    APPLY_FAILED,    /* the configuration could not be written or loaded */
+    APPLY_DONE,           /* the gateway has the configuration now */
+    APPLY_UNCHANGED,      /* it had the configuration already */
+    APPLY_PENDING,        /* the update is in progress */
+    APPLY_PARTIAL,        /* it has the configuration, except for some objects */
+    APPLY_PARTIAL_ROUTES, /* likewise, but none of those objects lists instances */
+    APPLY_REJECTED,       /* its check rejected the configuration; the previous routes come next */
+    APPLY_INVALID,        /* the configuration is unusable, and is read again after a pause */
+    APPLY_FAILED,         /* the configuration could not be written or loaded */
 };
 
 struct route_feed {

@@ -1,6 +1,7 @@
 #include "cli/split/split_gateways.h"
 
 #include <string.h>
+#include <strings.h>
 
 #include "cli/wait.h"
 
@@ -16,13 +17,30 @@ bool split_gateways_are_hidden(const struct cli_request *q)
     return strcmp(q->response.rights.filtered, "true") == 0;
 }
 
+/* Returns true if @gateway runs the state of @service at @index or later. A gateway that withholds
+ * the routes of some services keeps its Index, and reports the progress of the others in Applied.
+ */
+static bool split_gateways_has_applied(const json_t *gateway, const char *service, uint64_t index)
+{
+    const json_t *applied = json_object_get(gateway, "Applied");
+    const json_t *withheld = json_object_get(applied, "Except");
+    bool has_service = (uint64_t)object_int(applied, "Index") >= index;
+    for (size_t i = 0; has_service && i < json_array_size(withheld); i++) {
+        has_service = strcasecmp(array_str(withheld, i), service) != 0;
+    }
+    /* A gateway that has rejected some instances can report their index nevertheless. */
+    const bool has_instances =
+        json_is_object(applied) || !json_is_object(json_object_get(gateway, "Refused"));
+    return has_service || (has_instances && (uint64_t)object_int(gateway, "Index") >= index);
+}
+
 const char *split_gateways_late(const struct cli_request *q, uint64_t index)
 {
     struct buf *names = cli_buf(q->call);
     for (size_t i = 0; i < json_array_size(q->json); i++) {
         const json_t *gateway = json_array_get(q->json, i);
         const char *state = object_str(gateway, "State");
-        if ((uint64_t)object_int(gateway, "Index") < index) {
+        if (!split_gateways_has_applied(gateway, q->call->args[0], index)) {
             buf_printf(names, "%s%s (%s)", names->len > 0 ? ", " : "", object_str(gateway, "Name"),
                        strcmp(state, "current") == 0 ? "updating" : state);
         }

@@ -1,5 +1,5 @@
 /* Decides from their reports whether the gateways have applied a split. @index is the index at
- * which the split was stored or deleted. */
+ * which the split was stored or deleted. The service is the command's first argument. */
 #ifndef CLI_SPLIT_SPLIT_GATEWAYS_H_
 #define CLI_SPLIT_SPLIT_GATEWAYS_H_
 

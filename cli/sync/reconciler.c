@@ -54,6 +54,18 @@ const char *reconciler_rejection(const struct reconciler *r)
     return object_str(json_object_iter_value(json_object_iter(r->rejected)), "reason");
 }
 
+bool reconciler_has_all_instances(const struct reconciler *r)
+{
+    for (void *it = json_object_iter(r->rejected); it != NULL;
+         it = json_object_iter_next(r->rejected, it)) {
+        const json_t *wanted = json_object_get(r->wanted, json_object_iter_key(it));
+        if (wanted == NULL || json_object_get(wanted, r->driver->instances) != NULL) {
+            return false;
+        }
+    }
+    return true;
+}
+
 uint64_t reconciler_retry_at_ms(const struct reconciler *r)
 {
     uint64_t first_ms = UINT64_MAX;

@@ -54,6 +54,8 @@ size_t reconciler_pending(const struct reconciler *r);
 size_t reconciler_rejected(const struct reconciler *r);
 /* Return the key and the reason of the oldest rejection, which must exist. The text is borrowed. */
 const char *reconciler_rejection(const struct reconciler *r);
+/* Return true if each rejected object is a wanted one that lists no instances. */
+bool reconciler_has_all_instances(const struct reconciler *r);
 /* Return the time of the next retry, or UINT64_MAX if no object is rejected. */
 uint64_t reconciler_retry_at_ms(const struct reconciler *r);
 

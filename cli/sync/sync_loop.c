@@ -283,6 +283,7 @@ static void sync_pass_result(struct sync *s)
     } else if (r->partial != NULL) {
         reason = object_str(r->partial, "reason");
     } else if (reconciler_rejected(r) > 0) {
+        result = reconciler_has_all_instances(r) ? APPLY_PARTIAL_ROUTES : APPLY_PARTIAL;
         reason = reconciler_rejection(r);
     } else {
         result = changes != s->changes_reported ? APPLY_DONE : APPLY_UNCHANGED;

@@ -11,10 +11,11 @@
 
 static const int64_t s_ms = 1000;
 
-const char *const report_members[REPORT_MEMBERS] = {"Format",  "Index",   "Since",   "Seen",
-                                                    "Refused", "Waiting", "Released"};
+const char *const report_members[REPORT_MEMBERS] = {
+    "Format", "Index", "Since", "Seen", "Refused", "Waiting", "Released", "Applied"};
 static const enum rj_type report_types[REPORT_MEMBERS] = {
-    RJ_STRING, RJ_NUMBER, RJ_STRING, RJ_STRING, RJ_OBJECT, RJ_OBJECT, RJ_NUMBER};
+    RJ_STRING, RJ_NUMBER, RJ_STRING, RJ_STRING, RJ_OBJECT, RJ_OBJECT, RJ_NUMBER,
+    RJ_OBJECT};
 
 struct slice gateway_record_member(struct slice o, enum report_member m)
 {

@@ -18,6 +18,7 @@ enum report_member {
     REPORT_REFUSED,
     REPORT_WAITING,
     REPORT_RELEASED,
+    REPORT_APPLIED,
     REPORT_MEMBERS
 };
 extern const char *const report_members[REPORT_MEMBERS];

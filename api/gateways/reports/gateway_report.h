@@ -11,6 +11,7 @@ enum {
     GATEWAYS_MAX = 1024,            /* of which there is a report */
     GATEWAY_NAME_MAX = 128,         /* bytes */
     GATEWAY_ERROR_MAX = 2000,       /* bytes of a reason; what is longer is cut */
+    GATEWAY_APPLIED_MAX = 2048,     /* bytes of the header X-Rollcall-Applied */
     GATEWAY_OUTDATED_S = 15,        /* a gateway reports new routes within 10 s */
     GATEWAY_PERIOD_S = 5 * 60,      /* between the reports of an idle gateway */
     GATEWAY_SILENT_S = 15 * 60,     /* they report every 5 minutes, and when something changed */

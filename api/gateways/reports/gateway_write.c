@@ -23,6 +23,7 @@ struct report_in {
     struct slice since;
     const struct newer_in *refused;
     const struct newer_in *waiting;
+    struct slice applied; /* the value of that member, or empty */
     bool each_index;
     bool lists_instances;
 };
@@ -45,6 +46,7 @@ static const struct decode_field report_fields[] = {
     DECODE_SKIP("State"),
     DECODE_SKIP("Seen"),
     DECODE_SKIP("Released"),
+    DECODE_SKIP("Applied"),
 };
 static const struct decode_object report_object = {
     "GatewayReport", sizeof(struct report_in),
@@ -118,6 +120,10 @@ static void encode_report(struct buf *out,
     }
     put_newer(&j, REPORT_REFUSED, in->refused, was.raw[REPORT_REFUSED], now_ns);
     put_newer(&j, REPORT_WAITING, in->waiting, was.raw[REPORT_WAITING], now_ns);
+    if (in->applied.len > 0) {
+        json_key(&j, report_members[REPORT_APPLIED]);
+        json_raw(&j, in->applied);
+    }
     if (has_indexes && in->waiting != NULL &&
         since_at(was.raw[REPORT_WAITING], in->waiting->index).len > 0) {
         json_emit(&j, "?:?", J(REPORT_WAITING_INDEX), J(was.waiting_index));
@@ -249,6 +255,35 @@ static void store_report(struct api_req *r)
     }
 }
 
+/* Converts the header X-Rollcall-Applied, "INDEX[,SERVICE...]", to the member Applied. Returns false
+ * if it is invalid. */
+static bool report_read_applied(struct api_req *r, struct report_in *in)
+{
+    struct slice rest = api_header(r, "X-Rollcall-Applied");
+    if (rest.len == 0 || reg_feature_version(r->server->store) < FEATURE_ROUTE_RELEASES) {
+        return true;
+    }
+    uint64_t index;
+    const struct slice digits = slice_digits(rest);
+    if (rest.len > GATEWAY_APPLIED_MAX || !slice_to_u64(digits, INT64_MAX, &index)) {
+        return false;
+    }
+    struct buf *member = api_buf(r);
+    struct json j = json_to(member);
+    json_emit(&j, "{Index:?,Except:[", J(index));
+    for (size_t at = digits.len, end = 0; at < rest.len; at = end) {
+        const char *next = memchr(rest.p + at + 1, ',', rest.len - at - 1);
+        end = next != NULL ? (size_t)(next - rest.p) : rest.len;
+        if (rest.p[at] != ',') {
+            return false;
+        }
+        json_str(&j, slice_of(rest.p + at + 1, end - at - 1));
+    }
+    json_emit(&j, "]}");
+    in->applied = buf_slice(member);
+    return buf_ok(member);
+}
+
 void routes_gateway_put(struct api_req *r)
 {
     struct errmsg e;
@@ -266,6 +301,12 @@ void routes_gateway_put(struct api_req *r)
         return;
     } else if (route_check_name(in->format, "Format", 32, &e) != 0) {
         api_reply_error(r, 400, "Invalid report: %s", e.text);
+        return;
+    } else if (!report_read_applied(r, in)) {
+        api_reply_error(r, 400,
+                        "Invalid report: X-Rollcall-Applied must be INDEX[,SERVICE...], in at most "
+                        "%d bytes",
+                        GATEWAY_APPLIED_MAX);
         return;
     } else {
         in->each_index = slice_is(api_header(r, "X-Rollcall-Each-Index"), "true");
