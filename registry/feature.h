@@ -121,6 +121,7 @@ enum {
     FEATURE_ALIAS_TOKENS = 15,   /* an alias check stores the hash of its token's secret */
     FEATURE_LOG_AGES = 15,       /* the log clock measures ages and maintenance (core/age.h) */
     FEATURE_SERVER_CHECKS = 15,  /* servers compare keyrings, and repeat handshakes on request */
+    FEATURE_ENVOY_ORDER = 15,    /* Envoy's clusters name their restrictions, and are reported */
     FEATURE_DRAIN_YIELDS = 15,   /* a drain does not change an operator's maintenance */
     FEATURE_ROUTE_RELEASES = 15, /* routes follow the split, and have guards and previews */
     FEATURE_OWNER_CONFIRMATION =

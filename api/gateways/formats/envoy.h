@@ -5,6 +5,7 @@
 
 #include "api/gateways/formats/common.h"
 #include "api/gateways/formats/reserved_headers.h"
+#include "base/hash_map.h"
 
 /* The name of the listener, of the route table, and of the cluster in Envoy's bootstrap file that
  * leads to Rollcall. */
@@ -19,21 +20,33 @@
 #define ENVOY_LISTENER ENVOY_TYPE("config.listener.v3.Listener")
 #define ENVOY_ROUTE_TABLE ENVOY_TYPE("config.route.v3.RouteConfiguration")
 
-/* Returns the name of the cluster of @u, in the scratch buffer. It ends in "@rollcall", so that no
- * service can get a route to a cluster of the bootstrap file. */
+/* Returns the name of the cluster of @u, in the scratch buffer. It contains "@rollcall", so that no
+ * service can get a route to a cluster of the bootstrap file. It ends in u->text (envoy_names.h).
+ */
 struct buf *envoy_cluster_name(const struct gateway_plan *plan, const struct planned_upstream *u);
 /* Writes a ConfigSource that polls Rollcall. */
 void envoy_put_config_source(struct json *j);
 
-/* @running is the index of the version that Envoy has, or 0 if Envoy is starting. */
+/* Each version has this part once FEATURE_ENVOY_ORDER is active. */
+#define ENVOY_ORDERED "-ordered"
+
+/* One request of an Envoy. */
+struct envoy_poll {
+    struct api_req *r;
+    struct slice version;         /* that Envoy has; empty if it is starting */
+    uint64_t running;             /* the index in that version, or 0 */
+    uint64_t running_routes;      /* the index of its routes according to its report, or 0 */
+    const bool *lost_places;      /* see route_access.h; may be NULL */
+    struct hash_map restrictions; /* of the current routes (envoy_names.h) */
+};
 
 /* Writes the clusters of the current routes, and of the routes that Envoy may still run. Envoy
- * keeps the clusters of the @lost places (route_access.h) unchanged. @lost may be NULL. */
-void envoy_render_cluster_update(struct api_req *r,
+ * keeps the clusters of the lost places unchanged. */
+void envoy_render_cluster_update(const struct envoy_poll *poll,
                                  struct gateway_plan *plan,
-                                 uint64_t running,
-                                 const bool *lost,
                                  struct buf *out);
+/* Appends a text that changes when the retention of such clusters ends. Envoy has @current. */
+void envoy_add_cluster_version(struct api_req *r, struct slice current, struct buf *version);
 
 enum envoy_route_step {
     ENVOY_UPDATE,     /* Envoy accepts the routes once it has their clusters */

@@ -12,6 +12,7 @@ struct buf *envoy_cluster_name(const struct gateway_plan *plan, const struct pla
     struct buf *name = format_scratch(plan);
     buf_add_slice(name, u->name);
     buf_add_slice(name, SLICE_LIT("@rollcall"));
+    buf_add_slice(name, u->text);
     return name;
 }
 

@@ -9,6 +9,7 @@
 
 #include "api/endpoints/common.h"
 #include "api/gateways/formats/envoy.h"
+#include "api/gateways/formats/envoy_names.h"
 #include "api/gateways/formats/handlers.h"
 #include "api/gateways/reports/gateway_write.h"
 #include "api/gateways/route_render.h"
@@ -144,29 +145,39 @@ static uint64_t discovery_running_index(const struct api_req *r)
     return has_dash ? slice_to_u64_or(slice_digits(version), UINT64_MAX, 0) : 0;
 }
 
-/* The member `user` of a resource type's format. */
-struct discovery_poll {
-    struct api_req *r;
-    const bool *lost_places;
-};
+/* Returns the member `user` of a resource type's format, after it has named the clusters. */
+static const struct envoy_poll *discovery_begin(struct gateway_plan *plan)
+{
+    const struct envoy_poll *poll = plan->format->user;
+    envoy_name_clusters(poll->r, plan, route_table(poll->r), &poll->restrictions);
+    return poll;
+}
 
 static void discovery_render_clusters(struct gateway_plan *plan, struct buf *out)
 {
-    const struct discovery_poll *poll = plan->format->user;
-    envoy_render_cluster_update(poll->r, plan, discovery_running_index(poll->r), poll->lost_places,
-                                out);
+    envoy_render_cluster_update(discovery_begin(plan), plan, out);
+}
+
+/* Returns true if @name is the cluster of @u for other restrictions. Without a response for it,
+ * Envoy keeps its endpoints. */
+static bool discovery_is_replaced(const struct planned_upstream *u, struct slice name)
+{
+    const struct slice suffix = slice_from(name, u->name.len);
+    return slice_starts(suffix, SLICE_LIT("@" ENVOY_NAME)) &&
+           !slice_eq(slice_from(suffix, strlen("@" ENVOY_NAME)), u->text);
 }
 
 static void discovery_render_endpoints(struct gateway_plan *plan, struct buf *out)
 {
     struct json j = json_to(out);
-    const struct discovery_poll *poll = plan->format->user;
+    const struct envoy_poll *poll = discovery_begin(plan);
     struct slice name;
     const bool wants_all = !api_param(poll->r, RESOURCE_PARAM, &name);
     const struct resource_names resources = resource_names_of(poll->r);
     for (unsigned i = 0; i < plan->n_upstreams; i++) {
         const struct planned_upstream *u = plan->upstreams[i];
-        if (wants_all || resource_names_find(poll->r, &resources, u->name, &name)) {
+        if (wants_all || (resource_names_find(poll->r, &resources, u->name, &name) &&
+                          !discovery_is_replaced(u, name))) {
             json_emit(&j, "{@type:?,cluster_name:?", J(ENVOY_ENDPOINTS),
                       wants_all ? J(envoy_cluster_name(plan, u)) : J(name));
             envoy_put_endpoints(&j, u, false);
@@ -186,7 +197,7 @@ static void discovery_render_listener(struct gateway_plan *plan, struct buf *out
 static void discovery_put_routes(struct gateway_plan *plan, bool waits, struct buf *out)
 {
     struct json j = json_to(out);
-    const struct discovery_poll *poll = plan->format->user;
+    const struct envoy_poll *poll = discovery_begin(plan);
     struct slice name = SLICE_LIT(ENVOY_NAME);
     (void)api_param(poll->r, RESOURCE_PARAM, &name);
     json_emit(&j, "{@type:?", J(ENVOY_ROUTE_TABLE));
@@ -197,8 +208,8 @@ static void discovery_put_routes(struct gateway_plan *plan, bool waits, struct b
 /* A starting Envoy loads its clusters first. */
 static void discovery_render_routes(struct gateway_plan *plan, struct buf *out)
 {
-    const struct discovery_poll *poll = plan->format->user;
-    discovery_put_routes(plan, discovery_running_index(poll->r) > 0, out);
+    const struct envoy_poll *poll = plan->format->user;
+    discovery_put_routes(plan, poll->running > 0, out);
 }
 
 static void discovery_render_overdue_routes(struct gateway_plan *plan, struct buf *out)
@@ -333,6 +344,8 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
     buf_add_u64(b, res.index);
     buf_add_char(b, '-');
     buf_add_str(b, r->server->revision);
+    const bool is_ordered = reg_reader_feature_version(r->reader) >= FEATURE_ENVOY_ORDER;
+    buf_add_str(b, is_ordered ? ENVOY_ORDERED : "");
     buf_add_str(b, has_peers ? "-shared" : ""); /* the index can stay when the last peer leaves */
     struct reg_kv split;
     if (is_for_one && route_split_entry(r->reader, service, &split)) {
@@ -342,6 +355,9 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
     if (resource_type_has_instances(type) &&
         zone.len > 0) { /* another server may assume another zone */
         buf_printf(b, "-%016llx", (unsigned long long)hash64(0, zone));
+    }
+    if (type->format.render == discovery_render_clusters) {
+        envoy_add_cluster_version(r, api_value(r, "version"), b);
     }
     return buf_slice(b);
 }
@@ -401,13 +417,18 @@ static void discovery_render(struct api_req *r, struct buf *out)
                                            : ENVOY_UPDATE;
     format.render = step == ENVOY_FORCE ? discovery_render_overdue_routes : format.render;
     format.checks_scopes = discovery_lacks_scopes_filter(r, type) ? format_checks_no_scopes : NULL;
-    struct discovery_poll poll = {r, access.lost_places};
+    struct envoy_poll poll = {r, current, running, .lost_places = access.lost_places};
+    if (format.render == discovery_render_clusters) {
+        poll.running_routes = gateway_poll_routes_index(r, api_value(r, NODE_PARAM));
+    }
+    envoy_hash_restrictions(r, route_table(r), &poll.restrictions);
     format.user = &poll;
     json_emit(&j, "{version_info:?,type_url:?,resources:[", J(version), J(type->type_url));
     if (step != ENVOY_START_WAIT) {
         route_render(r, &format, route_table(r), out);
     }
     json_emit(&j, "]}");
+    hash_map_fini(&poll.restrictions);
 }
 
 static void discovery_reply(struct api_req *r)

@@ -4,187 +4,478 @@
  * routes therefore wait for their clusters, and a cluster stays after its last route is gone. Both
  * rules read history, because each poll can reach another server.
  *
+ * A change of restrictions gives a cluster another name (envoy_names.h). The cluster with the
+ * previous name gets no further instances. It keeps those that it had before the change.
+ *
  * Envoy removes each cluster that a response omits. If it rejects a cluster, it keeps the previous
  * form, applies the others, and polls with its previous version. An invalid placeholder therefore
- * keeps a cluster that the token can no longer read. */
+ * keeps a cluster that the token can no longer read, or whose history a restore has discarded. */
 #include <inttypes.h>
 
 #include "api/endpoints/common.h"
 #include "api/gateways/formats/envoy.h"
+#include "api/gateways/formats/envoy_names.h"
 #include "api/gateways/reports/gateway_record.h"
 #include "base/clock.h"
 #include "base/hash.h"
-#include "base/hash_map.h"
 #include "base/vector.h"
 #include "registry/core/age.h"
 #include "registry/core/history_read.h"
+#include "registry/routes/route_split.h"
+#include "registry/snapshot/snapshot.h"
 
 enum {
     UPDATE_S = 5,
     WAIT_S = 15,
     RETENTION_MS = 30000, /* longer than the sum of both */
-    REPLACED_ROUTES_MAX = 20000,
+    REPLACED_ROUTES_MAX = 50000,
 };
 
-struct replaced_routes {
+/* The part of a version that follows the activation of FEATURE_ENVOY_ORDER. It has the time. */
+#define PLAIN_NAMES "-plain"
+
+/* ---- the changes of routes ---- */
+
+struct route_change {
+    uint64_t index;
+    struct slice service;
+};
+
+struct route_changes {
     struct api_req *r;
     uint64_t since;
-    struct buf *records, *scratch;
-    unsigned n;
-    struct slice service, id; /* the route that is being read */
-    uint64_t index;           /* the change that replaced its next version; 0: there is none */
+    VECTOR(struct route_change) list;
+    bool failed;
+    struct reg_route_gone at; /* the route that is being read, and the change of its next version */
 };
 
-static void replaced_routes_read(void *arg)
+static void route_changes_read_previous(void *arg)
 {
-    struct replaced_routes *list = arg;
+    struct route_changes *changes = arg;
+    struct reg_reader *reader = changes->r->reader;
     struct reg_route route;
-    if (!reg_read_is_historical(list->r->reader) ||
-        !reg_route_find(list->r->reader, list->service, list->id, &route)) {
-        list->index = 0;
-        return;
-    }
-    if (route_is_active(list->r, &route)) {
-        list->scratch->len = 0;
-        reg_route_encode(list->scratch, &route);
-        buf_put_bytes(list->records, buf_slice(list->scratch));
-    }
-    list->index = route.modify_index;
-    list->n++;
+    const bool exists = reg_read_is_historical(reader) &&
+                        reg_route_find(reader, changes->at.service, changes->at.id, &route);
+    changes->at.index = exists ? MIN(route.modify_index, changes->at.index - 1) : 0;
 }
 
-static void replaced_routes_add(struct replaced_routes *list, const struct reg_route_gone *change)
+/* Adds @last, and the earlier changes of its route. */
+static void route_changes_add(struct route_changes *changes, struct reg_route_gone last)
 {
-    list->service = change->service;
-    list->id = change->id;
-    list->index = change->service.len > 0 ? change->index : 0;
-    while (list->index > list->since && list->n < REPLACED_ROUTES_MAX) {
-        reg_read_earlier(list->r->reader, list->index - 1, replaced_routes_read, list);
+    changes->at = last;
+    while (last.service.len > 0 && changes->at.index > changes->since &&
+           changes->list.len < REPLACED_ROUTES_MAX && !changes->failed) {
+        const struct route_change change = {changes->at.index, api_copy(changes->r, last.service)};
+        changes->failed = !vector_push(&changes->list, &change);
+        reg_read_earlier(changes->r->reader, change.index - 1, route_changes_read_previous,
+                         changes);
     }
 }
 
-static void replaced_routes_add_restored(struct replaced_routes *list)
+static int route_change_order(const void *a, const void *b)
 {
-    reg_routes_before_restore(list->r->reader, list->scratch);
-    for (struct rd it = rd_of(buf_slice(list->scratch)); rd_left(&it) > 0;) {
-        const struct slice record = rd_bytes(&it);
-        struct reg_route route;
-        if (reg_route_decode(record, &route) == 0 && route_is_active(list->r, &route)) {
-            buf_put_bytes(list->records, record);
-        }
-    }
+    const struct route_change *x = a;
+    const struct route_change *y = b;
+    return x->index != y->index ? (x->index < y->index) - (x->index > y->index)
+                                : slice_cmp(x->service, y->service);
 }
 
-/* Returns a new table of the route versions that ended after the index @since, or NULL. */
-static const struct route_table *replaced_routes_table(struct api_req *r, uint64_t since)
+/* Lists the changes after `since`, starting with the newest one. */
+static void route_changes_find(struct route_changes *changes)
 {
-    struct replaced_routes list = {r, since, api_buf(r), .scratch = api_buf(r)};
-    const struct route_table *current = route_table(r);
-    struct reg_route_gone change;
+    struct reg_reader *reader = changes->r->reader;
+    const struct route_table *current = route_table(changes->r);
+    struct reg_route_gone gone;
     struct reg_iter it;
-    replaced_routes_add_restored(&list);
+    const struct acl *caller = reg_read_as(reader, NULL); /* like every table, it is unfiltered */
     for (unsigned i = 0; current != NULL && i < current->n; i++) {
         const struct reg_route *route = &current->routes[i];
-        change = (struct reg_route_gone){route->modify_index, route->service, route->id};
-        replaced_routes_add(&list, &change);
+        route_changes_add(changes,
+                          (struct reg_route_gone){route->modify_index, route->service, route->id});
     }
-    const struct acl *caller =
-        reg_read_as(r->reader, NULL); /* like every table, it is unfiltered */
-    reg_routes_gone(r->reader, &it);
-    while (reg_routes_gone_next(&it, &change)) {
-        replaced_routes_add(&list, &change);
+    reg_routes_gone(reader, &it);
+    while (reg_routes_gone_next(&it, &gone)) {
+        route_changes_add(changes, gone);
     }
     reg_iter_end(&it);
-    (void)reg_read_as(r->reader, caller);
-    struct route_swap_service all = {.records = buf_slice(list.records)};
-    const struct route_swap swap = {&all, 1, .replaces_all = true};
-    return buf_ok(list.records) && buf_ok(list.scratch) ? route_table_new(r, &swap) : NULL;
+    (void)reg_read_as(reader, caller);
+    if (changes->list.len > 1) {
+        qsort(changes->list.items, changes->list.len, sizeof *changes->list.items,
+              route_change_order);
+    }
 }
 
+/* ---- the list of clusters ---- */
+
 struct cluster_list {
+    struct api_req *r;
+    struct gateway_plan *current;
+    const struct hash_map *restrictions; /* of the current routes */
+    bool has_lost;
+    uint64_t recent; /* the changes after this index are within the retention time */
     struct json json;
     struct hash_map names; /* for each written cluster, whether it is a placeholder */
+    bool failed;
 };
+
+static uint64_t cluster_key(const struct planned_upstream *u)
+{
+    return hash64(hash64(HASH64_INIT, u->name), u->text);
+}
+
+static void cluster_list_add_placeholder(struct cluster_list *list,
+                                         const struct planned_upstream *u,
+                                         const char *type)
+{
+    if (hash_map_find(&list->names, cluster_key(u)) == NULL) {
+        (void)hash_map_put(&list->names, cluster_key(u), true); /* see `failed` */
+        json_emit(&list->json, "{@type:?,name:?,cluster_type:{name:?}}", J(ENVOY_CLUSTER),
+                  J(envoy_cluster_name(list->current, u)), J(type));
+    }
+}
 
 /* Adds a placeholder for each of the @lost places of @table. @lost may be NULL. */
 static void cluster_list_add_lost(struct cluster_list *list,
-                                  struct gateway_plan *plan,
                                   const struct route_table *table,
+                                  const struct hash_map *restrictions,
                                   const bool *lost)
 {
     for (unsigned i = 0; lost != NULL && i < table->n; i++) {
-        if (!lost[table->places[i]]) {
-            continue;
-        }
-        struct buf *name = gateway_plan_buf(plan);
-        route_upstream_name(name, &table->routes[i], table->place_variants[i]);
-        const struct planned_upstream u = {.name = buf_slice(name)};
-        if (hash_map_put(&list->names, hash64(HASH64_INIT, u.name), true)) {
-            json_emit(&list->json,
-                      "{@type:?,name:?,cluster_type:{name:'rollcall.permission_lost'}}",
-                      J(ENVOY_CLUSTER), J(envoy_cluster_name(plan, &u)));
+        if (lost[table->places[i]]) {
+            struct buf *name = api_buf(list->r);
+            route_upstream_name(name, &table->routes[i], table->place_variants[i]);
+            const struct planned_upstream u = {
+                .name = buf_slice(name),
+                .text = envoy_name_suffix(list->r, envoy_restrictions_of(restrictions, table, i))};
+            cluster_list_add_placeholder(list, &u, "rollcall.permission_lost");
         }
     }
 }
 
-static void cluster_list_add(struct cluster_list *list, struct gateway_plan *plan, bool is_current)
+static void cluster_list_add(struct cluster_list *list,
+                             struct gateway_plan *plan,
+                             const struct planned_upstream *u)
 {
-    for (unsigned i = 0; i < plan->n_upstreams; i++) {
-        const struct planned_upstream *u = plan->upstreams[i];
-        const uint64_t hash = hash64(HASH64_INIT, u->name);
-        const uint64_t *is_lost = hash_map_find(&list->names, hash);
-        if (is_lost == NULL ? is_current || u->n_backends > 0 : is_current && !*is_lost) {
-            (void)hash_map_put(&list->names, hash, false); /* a failure is checked at the end */
-            json_emit(&list->json, "{@type:?", J(ENVOY_CLUSTER));
-            envoy_put_cluster(plan, &list->json, u);
-            json_obj_end(&list->json);
-        }
+    if (hash_map_find(&list->names, cluster_key(u)) == NULL &&
+        (plan == list->current || u->n_backends > 0)) {
+        (void)hash_map_put(&list->names, cluster_key(u), false); /* see `failed` */
+        json_emit(&list->json, "{@type:?", J(ENVOY_CLUSTER));
+        envoy_put_cluster(plan, &list->json, u);
+        json_obj_end(&list->json);
     }
 }
 
-/* Adds the clusters of the replaced routes in @table, with their current instances. X-Route-Lossy
- * describes only the current routes. Returns false if memory is exhausted. */
-static bool cluster_list_add_retained(struct cluster_list *list,
-                                      struct api_req *r,
-                                      const struct gateway_plan *current,
-                                      const struct route_table *table)
+/* ---- the clusters of replaced routes ---- */
+
+/* The routes before one change. */
+struct replaced {
+    struct cluster_list *list;
+    struct route_change change; /* its index is 0 for the routes before a restore */
+    struct buf records;
+    bool has_imports; /* other services may share the routes, so the table has all services */
+    const struct route_table *table;
+    struct gateway_plan earlier; /* with the instances before the change */
+    bool has_earlier;
+};
+
+static void replaced_add_route(struct replaced *old, const struct reg_route *route)
+{
+    struct buf record = BUF_INIT;
+    if (route_is_active(old->list->r, route)) {
+        reg_route_encode(&record, route);
+        buf_put_bytes(&old->records, buf_slice(&record));
+        old->records.failed = old->records.failed || !buf_ok(&record);
+        old->has_imports = old->has_imports || route->pool.len > 0;
+    }
+    buf_fini(&record);
+}
+
+static void replaced_read_routes(void *arg)
+{
+    struct replaced *old = arg;
+    struct reg_reader *reader = old->list->r->reader;
+    struct reg_iter it;
+    struct reg_route route;
+    const struct acl *caller = reg_read_as(reader, NULL);
+    old->records.len = 0;
+    reg_routes(reader, &it, old->change.service);
+    while (reg_routes_next(&it, &route)) {
+        replaced_add_route(old, &route);
+    }
+    reg_iter_end(&it);
+    (void)reg_read_as(reader, caller);
+}
+
+static void replaced_build_table(struct replaced *old)
+{
+    struct route_swap_service all = {.records = buf_slice(&old->records)};
+    const struct route_swap swap = {&all, 1, .replaces_all = true};
+    const bool needs_all = old->has_imports && old->change.index > 0;
+    if (old->records.len > 0 || needs_all) {
+        old->table = route_table_new(old->list->r, needs_all ? NULL : &swap);
+        old->list->failed = old->list->failed || old->table == NULL;
+    }
+    old->list->failed = old->list->failed || !buf_ok(&old->records);
+}
+
+static void replaced_read_table(void *arg)
+{
+    struct replaced *old = arg;
+    if (reg_read_is_historical(old->list->r->reader)) {
+        replaced_read_routes(old);
+        replaced_build_table(old);
+    }
+}
+
+/* The endpoint service has only the clusters of current routes, so this plan lists its instances.
+ * X-Route-Lossy describes only the current routes too. */
+static bool replaced_build_plan(struct replaced *old, struct gateway_plan *plan)
 {
     static const struct route_format format = {.name = ""};
-    struct render_options options = current->options;
-    struct gateway_plan plan;
-    options.is_inline = true; /* the endpoint service has only the clusters of current routes */
-    const int rc = gateway_plan_build(&plan, r, table, &format, &options);
-    if (rc == 0) {
-        cluster_list_add(list, &plan, false);
-    }
-    gateway_plan_fini(&plan);
-    return rc == 0 && buf_ok(plan.scratch);
+    struct render_options options = old->list->current->options;
+    options.is_inline = true;
+    const bool ok = gateway_plan_build(plan, old->list->r, old->table, &format, &options) == 0;
+    old->list->failed = old->list->failed || !ok;
+    return ok;
 }
 
-void envoy_render_cluster_update(struct api_req *r,
+static void replaced_read_instances(void *arg)
+{
+    struct replaced *old = arg;
+    old->has_earlier = true;
+    if (!replaced_build_plan(old, &old->earlier)) {
+        old->earlier.n_upstreams = 0;
+    }
+}
+
+enum instance_fate { INSTANCE_GONE, INSTANCE_FAILING, INSTANCE_STAYS };
+
+/* An instance that has registered since the change may need the new restrictions. If it has made
+ * the change itself and has passed ever since, Envoy has it already, and it stays for a short time.
+ */
+static enum instance_fate replaced_find_instance(const struct replaced *old,
+                                                 const struct route_backend *backend)
+{
+    struct reg_reader *reader = old->list->r->reader;
+    const uint64_t index = old->change.index;
+    const bool is_recent = index > old->list->recent;
+    struct reg_service instance;
+    struct reg_check check;
+    struct reg_iter it;
+    if (!reg_service_find(reader, backend->node, backend->id, &instance) ||
+        instance.create_index >= index || instance.modify_index > index) {
+        return INSTANCE_GONE;
+    }
+    bool is_steady = is_recent;
+    reg_instance_checks(reader, &it, instance.node, instance.id);
+    while (reg_checks_next(&it, &check)) {
+        is_steady = is_steady && check.modify_index <= index;
+    }
+    reg_iter_end(&it);
+    if (instance.modify_index == index && !is_steady) {
+        return INSTANCE_GONE;
+    }
+    reg_host_checks(reader, &it, &instance);
+    bool passes = !reg_checks_bar(&it, true);
+    reg_instance_checks(reader, &it, instance.node, instance.id);
+    passes = !reg_checks_bar(&it, true) && passes;
+    return passes ? INSTANCE_STAYS
+                  : (is_recent && instance.modify_index < index ? INSTANCE_FAILING : INSTANCE_GONE);
+}
+
+/* Reduces @u to the instances that still pass. If there are none, the failing ones stay for a short
+ * time, because they may only be draining. The instances of another datacenter are current. */
+static void replaced_filter(const struct replaced *old, struct planned_upstream *u)
+{
+    const unsigned total = u->n_backends + u->n_backups;
+    struct route_backend *kept = api_alloc(old->list->r, (total + 1) * sizeof *kept);
+    unsigned n = 0;
+    unsigned n_primary = 0;
+    for (int fate = INSTANCE_STAYS; n == 0 && fate > INSTANCE_GONE; fate--) {
+        for (unsigned i = 0; i < total; i++) {
+            if (u->falls_back || (int)replaced_find_instance(old, &u->backends[i]) == fate) {
+                kept[n++] = u->backends[i];
+                n_primary += i < u->n_backends;
+            }
+        }
+    }
+    u->backends = kept;
+    u->n_backends = n_primary > 0 ? n_primary : n;
+    u->n_backups = n - u->n_backends;
+}
+
+/* Adds the cluster of @plan at @position, without the instances that have come since the change. */
+static void replaced_add_closed(struct replaced *old, struct gateway_plan *plan, unsigned position)
+{
+    struct cluster_list *list = old->list;
+    const struct planned_upstream *u = plan->upstreams[position];
+    if (old->change.index == 0) {
+        if (reg_restored_index(list->r->reader) > list->recent) {
+            cluster_list_add_placeholder(list, u, "rollcall.restored");
+        }
+        return;
+    }
+    if (!old->has_earlier) {
+        reg_read_earlier(list->r->reader, old->change.index - 1, replaced_read_instances, old);
+    }
+    for (unsigned i = 0; i < old->earlier.n_upstreams; i++) {
+        if (old->earlier.upstreams[i]->position == u->position) {
+            struct planned_upstream earlier = *old->earlier.upstreams[i];
+            earlier.text = u->text;
+            replaced_filter(old, &earlier);
+            cluster_list_add(list, plan, &earlier);
+        }
+    }
+}
+
+/* A subset can have instances at 0% of a split, whose restrictions the current routes may lack. */
+static bool replaced_suits_current_instances(const struct replaced *old,
+                                             const struct hash_map *restrictions,
+                                             const struct planned_upstream *u)
+{
+    struct reg_kv split;
+    return envoy_restrictions_of(restrictions, old->table, u->position) ==
+               envoy_restrictions_of(old->list->restrictions, old->table, u->position) &&
+           (u->subset.len == 0 || !route_split_entry(old->list->r->reader, u->service, &split));
+}
+
+/* Adds the clusters of old->table, and frees the members of @old. */
+static void replaced_finish(struct replaced *old)
+{
+    struct cluster_list *list = old->list;
+    struct hash_map restrictions = {0};
+    struct gateway_plan plan = {.format = NULL};
+    envoy_hash_restrictions(list->r, old->table, &restrictions);
+    if (old->table != NULL && replaced_build_plan(old, &plan)) {
+        envoy_name_clusters(list->r, &plan, old->table, &restrictions);
+        if (list->has_lost) {
+            cluster_list_add_lost(list, old->table, &restrictions,
+                                  route_access_check(list->r, old->table, true).lost_places);
+        }
+        for (unsigned i = 0; i < plan.n_upstreams; i++) {
+            if (replaced_suits_current_instances(old, &restrictions, plan.upstreams[i])) {
+                cluster_list_add(list, &plan, plan.upstreams[i]);
+            } else if (hash_map_find(&list->names, cluster_key(plan.upstreams[i])) == NULL) {
+                replaced_add_closed(old, &plan, i);
+            }
+        }
+        list->failed = list->failed || !buf_ok(plan.scratch);
+    }
+    gateway_plan_fini(&plan);
+    gateway_plan_fini(&old->earlier);
+    hash_map_fini(&restrictions);
+    route_table_free(old->table);
+    buf_fini(&old->records);
+}
+
+static void cluster_list_add_replaced(struct cluster_list *list, uint64_t since)
+{
+    struct reg_reader *reader = list->r->reader;
+    struct route_changes changes = {list->r, .since = since};
+    route_changes_find(&changes);
+    size_t n_routes = 0;
+    for (size_t i = 0; i < changes.list.len && n_routes < REPLACED_ROUTES_MAX; i++) {
+        struct replaced old = {list, .change = changes.list.items[i]};
+        if (i > 0 && route_change_order(&old.change, &changes.list.items[i - 1]) == 0) {
+            continue;
+        }
+        if (list->r->server->settings.route_imports) { /* the service may have become a peer */
+            reg_read_earlier(reader, old.change.index, replaced_read_routes, &old);
+        }
+        reg_read_earlier(reader, old.change.index - 1, replaced_read_table, &old);
+        n_routes += old.table != NULL ? old.table->n : 0;
+        replaced_finish(&old);
+    }
+    list->failed = list->failed || changes.failed;
+    vector_fini(&changes.list);
+}
+
+static void cluster_list_add_restored(struct cluster_list *list)
+{
+    struct replaced old = {.list = list};
+    struct buf *records = api_buf(list->r);
+    struct reg_route route;
+    reg_routes_before_restore(list->r->reader, records);
+    for (struct rd it = rd_of(buf_slice(records)); rd_left(&it) > 0;) {
+        if (reg_route_decode(rd_bytes(&it), &route) == 0) {
+            replaced_add_route(&old, &route);
+        }
+    }
+    list->failed = list->failed || !buf_ok(records);
+    replaced_build_table(&old);
+    replaced_finish(&old);
+}
+
+/* ---- responses ---- */
+
+static uint64_t update_now_s(struct api_req *r)
+{
+    return (uint64_t)reg_now(r->reader, clock_wall_ns()).clock_ms / 1000;
+}
+
+/* Returns the time at which Envoy, which has the version @current, first polled after the
+ * activation. Returns 0 if its routes no longer name clusters without a hash. */
+static uint64_t update_plain_since_s(struct api_req *r, struct slice current)
+{
+    if (current.len == 0 || reg_reader_feature_version(r->reader) < FEATURE_ENVOY_ORDER) {
+        return 0;
+    }
+    const uint64_t now_s = update_now_s(r);
+    if (memmem(current.p, current.len, ENVOY_ORDERED, strlen(ENVOY_ORDERED)) == NULL) {
+        return now_s;
+    }
+    const char *mark = memmem(current.p, current.len, PLAIN_NAMES, strlen(PLAIN_NAMES));
+    const size_t at = mark != NULL ? (size_t)(mark - current.p) + strlen(PLAIN_NAMES) : current.len;
+    const uint64_t start_s = slice_to_u64_or(slice_from(current, at), UINT64_MAX, 0);
+    return MAX(now_s, start_s) - MIN(now_s, start_s) < RETENTION_MS / 1000 ? start_s : 0;
+}
+
+void envoy_add_cluster_version(struct api_req *r, struct slice current, struct buf *version)
+{
+    const uint64_t plain_since_s = update_plain_since_s(r, current);
+    if (reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0)) >
+        reg_index_before(r->reader, RETENTION_MS, clock_wall_ns())) {
+        buf_add_str(version, "-recent");
+    }
+    if (plain_since_s > 0) {
+        buf_printf(version, PLAIN_NAMES "%" PRIu64, plain_since_s);
+    }
+}
+
+void envoy_render_cluster_update(const struct envoy_poll *poll,
                                  struct gateway_plan *plan,
-                                 uint64_t running,
-                                 const bool *lost,
                                  struct buf *out)
 {
-    struct cluster_list list = {.json = json_to(out)};
+    struct api_req *r = poll->r;
+    struct cluster_list list = {
+        .r = r,
+        .current = plan,
+        .restrictions = &poll->restrictions,
+        .has_lost = poll->lost_places != NULL,
+        .recent = reg_index_before(r->reader, RETENTION_MS, clock_wall_ns()),
+        .json = json_to(out)};
     /* A lost permission can stop the route updates, so the retention does not end meanwhile. */
-    const uint64_t recent =
-        lost != NULL ? reg_index_at(r->reader, reg_time_of(r->reader, running) - RETENTION_MS)
-                     : reg_index_before(r->reader, RETENTION_MS, clock_wall_ns());
-    const uint64_t since = running < recent ? running : recent;
-    cluster_list_add_lost(&list, plan, route_table(r), lost);
-    cluster_list_add(&list, plan, true);
-    if (running > 0 && since < reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))) {
-        const struct route_table *table = replaced_routes_table(r, since);
-        if (lost != NULL) {
-            cluster_list_add_lost(&list, plan, table,
-                                  route_access_check(r, table, true).lost_places);
+    uint64_t since =
+        list.has_lost
+            ? reg_index_at(r->reader, reg_time_of(r->reader, poll->running) - RETENTION_MS)
+            : list.recent;
+    since = MIN(since, poll->running);
+    since = poll->running_routes > 0 ? MIN(since, poll->running_routes) : since;
+    cluster_list_add_lost(&list, route_table(r), list.restrictions, poll->lost_places);
+    const bool has_plain_names = update_plain_since_s(r, poll->version) > 0;
+    for (unsigned i = 0; i < plan->n_upstreams; i++) {
+        cluster_list_add(&list, plan, plan->upstreams[i]);
+        if (has_plain_names) {
+            struct planned_upstream plain = *plan->upstreams[i];
+            plain.text.len = 0;
+            cluster_list_add(&list, plan, &plain);
         }
-        out->failed = !cluster_list_add_retained(&list, r, plan, table) || out->failed;
-        route_table_free(table);
     }
-    out->failed = out->failed || list.names.failed;
+    if (poll->running > 0 && since < reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))) {
+        cluster_list_add_replaced(&list, since);
+        cluster_list_add_restored(&list);
+    }
+    out->failed = out->failed || list.failed || list.names.failed;
     hash_map_fini(&list.names);
 }
 
@@ -208,7 +499,7 @@ enum envoy_route_step envoy_next_route_step(struct api_req *r,
     if (running == 0 || route_access_check(r, route_table(r), true).denial != NULL) {
         return ENVOY_UPDATE; /* without the permission, a missing cluster cannot arrive */
     }
-    const uint64_t now_s = (uint64_t)reg_now(r->reader, clock_wall_ns()).clock_ms / 1000;
+    const uint64_t now_s = update_now_s(r);
     const char *waiting = handler_printf(r, "%" PRIu64 "-waiting-", running);
     if (slice_starts(current, slice_str(waiting))) {
         const uint64_t start_s =

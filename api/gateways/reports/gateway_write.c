@@ -328,6 +328,30 @@ static bool poll_is_news(const struct gateway_record *was, uint64_t index)
     return was->age_ms > (changed ? POLL_GAP_S : GATEWAY_PERIOD_S) * INT64_C(1000);
 }
 
+/* Reads the report of @name, inside a read transaction. Returns false if there is none. */
+static bool poll_find_report(struct api_req *r, struct slice name, struct gateway_record *out)
+{
+    struct reg_kv e;
+    struct errmsg ignored;
+    struct buf *key = api_buf(r);
+    buf_add_str(key, GATEWAY_PREFIX);
+    buf_add_slice(key, name);
+    const struct acl *as = reg_read_as(r->reader, NULL);
+    const bool found = route_check_name(name, "", GATEWAY_NAME_MAX, &ignored) == 0 &&
+                       reg_kv_find(r->reader, buf_slice(key), &e) && gateway_record_read(&e, out);
+    if (found) {
+        gateway_record_measure(r->reader, out, clock_wall_ns());
+    }
+    (void)reg_read_as(r->reader, as);
+    return found;
+}
+
+uint64_t gateway_poll_routes_index(struct api_req *r, struct slice name)
+{
+    struct gateway_record report;
+    return poll_find_report(r, name, &report) ? gateway_record_index(&report) : 0;
+}
+
 struct poll_continuation {
     api_call_fn then;
     void *user; /* the request's filter, which the response still needs */
@@ -345,26 +369,16 @@ static void on_noted(struct api_req *r, int status, const struct reg_result *res
 void gateway_poll_note(struct api_req *r, const struct gateway_poll *p, api_call_fn then)
 {
     struct gateway_record was;
-    struct reg_kv e;
     const struct report_in in = {.format = p->format, .index = p->runs, .each_index = true};
     struct errmsg ignored;
-    struct buf *key = api_buf(r);
     struct buf *cmd = api_buf(r);
-    buf_add_str(key, GATEWAY_PREFIX);
-    buf_add_slice(key, p->name);
     if (route_check_name(p->name, "", GATEWAY_NAME_MAX, &ignored) != 0 ||
         !acl_may(r->acl, ACL_SERVICE, p->name, ACL_WRITE)) {
         then(r);
         return;
     }
     reg_read_begin(r->reader);
-    const struct acl *as = reg_read_as(r->reader, NULL);
-    bool due = !reg_kv_find(r->reader, buf_slice(key), &e) || !gateway_record_read(&e, &was);
-    if (!due) {
-        gateway_record_measure(r->reader, &was, clock_wall_ns());
-        due = poll_is_news(&was, p->runs);
-    }
-    (void)reg_read_as(r->reader, as);
+    const bool due = !poll_find_report(r, p->name, &was) || poll_is_news(&was, p->runs);
     reg_read_end(r->reader);
     if (!due || report_command(r, p->name, &in, cmd).status != 0 || !api_has_capacity(r, cmd)) {
         then(r);

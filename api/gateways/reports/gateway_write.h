@@ -14,5 +14,7 @@ struct gateway_poll {
  * That waits for a write: so only where the gateway can do without the answer. The store is fresh;
  * outside of a bracket of the reader. */
 void gateway_poll_note(struct api_req *r, const struct gateway_poll *p, api_call_fn then);
+/* Returns the index of the routes in the report of @name, or 0. Inside a read transaction. */
+uint64_t gateway_poll_routes_index(struct api_req *r, struct slice name);
 
 #endif

@@ -1,12 +1,13 @@
 """A route moves between healthy instances, and no request fails."""
 
+import functools
 import os
 
 import pytest
 
 from tests.interop.gateways.play import plain
 from tests.interop.gateways.test_zones import running, variants
-from tests.interop.gateways.variants import REAL_VARIANTS, get
+from tests.interop.gateways.variants import REAL_VARIANTS, expect, get
 from tests.support.harness import until
 from tests.system.routes.test_envoy_discovery import RESTORES, register_services, save_snapshot
 from tests.system.routes.watcher import wait_state
@@ -14,6 +15,7 @@ from tests.system.routes.watcher import wait_state
 pytestmark = [pytest.mark.release, pytest.mark.extra]
 
 REGISTER = "/v1/agent/service/register"
+COLORS = ("blue", "green")
 ROUTE = "/v1/routes/service/web/web"
 
 
@@ -66,6 +68,32 @@ def test_envoy_with_a_rejected_cluster_is_outdated_but_updated(
         wait_state(node, "edge-1", "outdated")
         node.put("/v1/agent/service/deregister/tls")
         wait_state(node, "edge-1", "current")
+
+
+@variants(v for v in REAL_VARIANTS if v.driver.name in ("envoy", "traefik"))
+def test_split_exchanges_protected_paths_with_the_instances(variant, server, backend, tmp_path):
+    def give_all_to(color):
+        splits = [{"Tag": each, "Weight": 100 if each == color else 0} for each in COLORS]
+        node.put("/v1/routes/split/web", {"Splits": splits})
+
+    def is_served_by(color):
+        results = {each: plain(gateway.port, get(f"/{each}/x"), {}) for each in COLORS}
+        for owner, result in results.items():
+            assert result == 401 or str(result).split()[0] in set(COLORS) - {owner}, results
+        return all(results[each] == f"{color} /{each}/x" for each in COLORS if each != color)
+
+    variant.require()
+    node = server()
+    for color in COLORS:
+        meta = {"route-all": "/*", "route-own": f"/{color}/* auth=required"}
+        body = {"Name": "web", "ID": color, "Tags": [color], "Address": "127.0.0.1", "Meta": meta}
+        node.put(REGISTER, {**body, "Port": backend(color).port})
+    give_all_to("green")
+    with running(variant, node, tmp_path) as gateway:
+        expect(gateway, get("/x"), "green /x")
+        for color in COLORS * 5:
+            give_all_to(color)
+            until(color, functools.partial(is_served_by, color))
 
 
 @pytest.mark.parametrize("kind", RESTORES)

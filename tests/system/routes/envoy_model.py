@@ -1,4 +1,4 @@
-"""Evaluates a route table of Envoy, to show where a request goes and what it needs there."""
+"""A model of Envoy, which shows where a request goes and what it needs there."""
 
 import re
 from dataclasses import dataclass, field
@@ -54,3 +54,79 @@ def evaluate(table, path, method="GET", host="example.org"):
                 break
             return Outcome(route["route"]["cluster"], needs_of(route), ".-" in route["name"])
     return Outcome(None)
+
+
+def ports_of(assignment):
+    return sorted(
+        each["endpoint"]["address"]["socket_address"]["port_value"]
+        for group in assignment["endpoints"]
+        for each in group["lb_endpoints"]
+    )
+
+
+class Envoy:
+    """Polls one type of resource at a time, when the test tells it to."""
+
+    KINDS = ("clusters", "endpoints", "routes")
+
+    def __init__(self, node, name="edge", **parameters):
+        self.node, self.versions, self.rejects = node, {}, set()
+        self.identity = {"id": name, "metadata": {"rollcall": {"auth_by": AUTH_BY, **parameters}}}
+        self.clusters, self.table = {}, None  # the ports of each cluster, and the routes
+        self.discovered = set()  # the clusters that poll their endpoints
+        self.settle()
+
+    def fetch(self, kind, key, names=()):
+        body = {"version_info": self.versions.get(key, ""), "resource_names": list(names)}
+        body["node"] = self.identity
+        response = self.node.request("POST", f"/v3/discovery:{kind}", body)
+        assert response.status in (200, 304), response.text
+        return response.json() if response.status == 200 and kind not in self.rejects else None
+
+    def poll_endpoints(self, names=None):
+        for name in names or self.discovered:
+            if response := self.fetch("endpoints", name, [name]):
+                self.versions[name] = response["version_info"]
+                for assignment in response["resources"]:
+                    self.clusters[name] = ports_of(assignment)
+
+    def poll_clusters(self):
+        if not (response := self.fetch("clusters", "clusters")):
+            return
+        resources = {each["name"]: each for each in response["resources"]}
+        assert len(resources) == len(response["resources"])
+        self.clusters = {name: self.clusters[name] for name in self.clusters.keys() & resources}
+        before, self.discovered = self.discovered, set()
+        for name, cluster in resources.items():
+            if "load_assignment" in cluster:
+                self.clusters[name] = ports_of(cluster["load_assignment"])
+            elif cluster.get("type") == "EDS":
+                self.discovered.add(name)
+        for name in self.discovered - before:
+            self.versions.pop(name, None)
+            self.poll_endpoints([name])
+        if not any("cluster_type" in cluster for cluster in resources.values()):
+            self.versions["clusters"] = response["version_info"]
+
+    def poll_routes(self):
+        if not (response := self.fetch("routes", "routes", ["rollcall"])):
+            return
+        for table in response["resources"]:
+            named = set(re.findall(r"'cluster': '([^']*)'", str(table)))
+            if table.get("validate_clusters") and not named <= self.clusters.keys():
+                return
+            self.table = table
+        self.versions["routes"] = response["version_info"]
+
+    def poll(self, kind):
+        getattr(self, f"poll_{kind}")()
+
+    def settle(self):
+        """Fetch all resources, and confirm them."""
+        for kind in self.KINDS * 3:
+            self.poll(kind)
+
+    def send(self, path):
+        """Return the ports that can receive the request, and what the request needs."""
+        outcome = evaluate(self.table, path)
+        return self.clusters.get(outcome.cluster, []), outcome.needs

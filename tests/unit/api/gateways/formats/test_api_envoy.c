@@ -136,7 +136,7 @@ static void a_protected_route_is_closed_until_something_authenticates(void **sta
     const char *body =
         discover("routes", "{\"node\":{\"metadata\":{\"rollcall\":{\"auth_by\":\"sso\"}}}}");
     assert_null(strstr(body, "{\"status\":403}"));
-    assert_non_null(strstr(body, "\"cluster\":\"web@rollcall\""));
+    assert_non_null(strstr(body, "\"cluster\":\"web@rollcall."));
     assert_non_null(strstr(
         discover("listeners", "{\"node\":{\"metadata\":{\"rollcall\":{\"auth_by\":\"sso\"}}}}"),
         "\"cluster\":\"sso\""));

@@ -1,0 +1,174 @@
+"""In each order of Envoy's polls, an instance gets requests only with its own restrictions."""
+
+import itertools
+import random
+
+import pytest
+
+from tests.support.harness import until
+from tests.system.routes.envoy_model import AUTHENTICATED, Envoy
+from tests.system.routes.sample_services import register
+
+BLUE, GREEN, OTHER = 9001, 9002, 9003
+OPEN, AUTH = frozenset(), frozenset([AUTHENTICATED])
+PATHS = ("/", "/admin/x", "/billing/x", "/public/x")
+# The routes of each version, and what it needs on each path.
+VERSIONS = {
+    "open": ("/*", {}),
+    "admin": ("/*; /admin/* auth=required", {"/admin/x": AUTH}),
+    "billing": ("/*; /billing/* auth=required", {"/billing/x": AUTH}),
+    "scopes": ("/*; /admin/* scopes=a", {"/admin/x": AUTH | {"a"}}),
+    "all": ("/* auth=required", dict.fromkeys(PATHS, AUTH)),
+    "public": ("/* auth=required; /public/*", dict.fromkeys(PATHS[:3], AUTH)),
+}
+MODES = ("inline", "discovery")
+
+
+def start(node, version, port, status="passing"):
+    check = {"CheckID": str(port), "TTL": "1h", "Status": status}
+    meta = {"routes": VERSIONS[version][0].replace("/*", "/* timeout=9s")}
+    assert register(node, "web", port, meta, ID=str(port), Tags=[version], Check=check) == ""
+
+
+def stop(node, port):
+    node.put(f"/v1/agent/service/deregister/{port}")
+
+
+def give_all_to(node, version, versions):
+    splits = [{"Tag": each, "Weight": 100 if each == version else 0} for each in versions]
+    node.put("/v1/routes/split/web", {"Splits": splits})
+
+
+def assert_served_safely(envoy, versions):
+    """`versions` has the version of each port."""
+    for path in PATHS:
+        ports, needs = envoy.send(path)
+        assert ports, path
+        for port in ports:
+            assert needs >= VERSIONS[versions[port]][1].get(path, OPEN), (path, versions[port])
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_new_instance_waits_for_its_protected_route(server, mode):
+    node = server()
+    start(node, "open", BLUE)
+    envoy = Envoy(node, endpoints=mode)
+    start(node, "admin", GREEN)
+    for kind in ("endpoints", "clusters", "endpoints"):
+        envoy.poll(kind)
+        assert envoy.send("/admin/x") == ([BLUE], OPEN)
+    envoy.poll("routes")
+    assert envoy.send("/admin/x") == ([BLUE, GREEN], AUTH)
+    stop(node, GREEN)
+    envoy.poll("routes")
+    assert_served_safely(envoy, {BLUE: "open", GREEN: "admin"})
+    envoy.settle()
+    assert envoy.send("/admin/x") == ([BLUE], OPEN)
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("mode", MODES)
+def test_split_changes_restrictions_and_instances_in_any_order_of_polls(cluster, seed, mode):
+    rng, nodes = random.Random(seed), cluster()
+    versions = dict(enumerate(VERSIONS, BLUE))
+    for port, version in versions.items():
+        start(nodes[0], version, port)
+    give_all_to(nodes[0], "open", VERSIONS)
+    envoy = Envoy(nodes[0], endpoints=mode)
+    for _ in range(40):
+        port, version = rng.choice(list(versions.items()))
+        give_all_to(nodes[0], version, VERSIONS)
+        for _ in range(rng.randrange(5)):
+            envoy.node = rng.choice(nodes)
+            envoy.poll(rng.choice(Envoy.KINDS))
+            assert_served_safely(envoy, versions)
+    envoy.settle()
+    assert envoy.send("/")[0] == [port]
+
+
+def test_rejected_routes_keep_only_the_previous_instances_that_pass(server):
+    node = server()
+    for port in (BLUE, OTHER):
+        start(node, "open", port)
+    envoy = Envoy(node)
+    envoy.rejects.add("routes")
+    start(node, "admin", GREEN)
+    node.put(f"/v1/agent/check/fail/{OTHER}")
+    envoy.settle()
+    assert envoy.send("/admin/x") == ([BLUE], OPEN)
+    node.put(f"/v1/agent/service/maintenance/{BLUE}?enable=true")
+    stop(node, OTHER)
+    envoy.settle()
+    assert envoy.send("/admin/x") == ([BLUE], OPEN)  # it may be draining, and no other remains
+    stop(node, BLUE)
+    start(node, "admin", BLUE)
+    envoy.settle()
+    assert envoy.send("/admin/x")[0] == []
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_instance_that_registers_again_stays_only_if_it_keeps_passing(server, restarts):
+    node = server()
+    start(node, "open", BLUE)
+    envoy = Envoy(node)
+    start(node, "admin", BLUE)
+    if restarts:
+        node.put(f"/v1/agent/check/fail/{BLUE}")
+        node.put(f"/v1/agent/check/pass/{BLUE}")
+    envoy.poll("clusters")
+    assert envoy.send("/")[0] == ([] if restarts else [BLUE])
+
+
+def test_open_route_keeps_the_name_of_the_cluster(server):
+    node = server()
+    start(node, "admin", BLUE)
+    envoy = Envoy(node)
+    before = set(envoy.clusters)
+    node.put("/v1/routes/service/web/other", {"Path": "/other"})
+    envoy.settle()
+    assert set(envoy.clusters) == before
+
+
+def test_shared_route_waits_for_the_restrictions_of_each_service(server):
+    node = server(config={"route_imports": True})
+    register(node, "a", BLUE, {}, Tags=["urlprefix-/"])
+    envoy = Envoy(node)
+    register(node, "b", GREEN, {}, Tags=["urlprefix-/", "urlprefix-/admin/ auth=staff"])
+    envoy.poll("clusters")
+    assert envoy.send("/admin/x") == ([BLUE], OPEN)
+    envoy.poll("routes")
+    assert (envoy.send("/"), envoy.send("/admin/x")) == (([BLUE, GREEN], OPEN), ([GREEN], AUTH))
+
+
+@pytest.mark.ci
+@pytest.mark.parametrize("query", ["", "?history"])
+def test_restore_keeps_the_instances_of_the_running_routes(server, query):
+    node, versions = server(), {BLUE: "billing", GREEN: "admin"}
+    for port, version in versions.items():
+        start(node, version, port)
+    give_all_to(node, "billing", versions.values())
+    archive = node.request("GET", f"/v1/snapshot{query}").body
+    give_all_to(node, "admin", versions.values())
+    envoy = Envoy(node)
+    node.put("/v1/snapshot", archive)
+    until("the routes", lambda: node.request("GET", "/v1/routes").status == 200)
+    for kind in itertools.chain(Envoy.KINDS, Envoy.KINDS):
+        envoy.poll(kind)
+        assert_served_safely(envoy, versions)
+    assert envoy.send("/billing/x") == ([BLUE], AUTH)
+
+
+def test_clusters_keep_their_plain_names_for_a_time_after_an_upgrade(server):
+    node = server()
+    start(node, "admin", BLUE)
+    envoy = Envoy(node)
+    [name] = envoy.clusters
+    envoy.versions["clusters"] = envoy.versions["clusters"].partition("-")[0] + "-0.3.0"
+    for port in (GREEN, OTHER):
+        start(node, "admin", port)
+        envoy.poll("clusters")
+        assert envoy.clusters["web@rollcall"] == envoy.clusters[name]
+    version, _, start_s = envoy.versions["clusters"].rpartition("-plain")
+    envoy.versions["clusters"] = f"{version}-plain{int(start_s) - 30}"
+    envoy.poll("clusters")
+    assert list(envoy.clusters) == [name]
