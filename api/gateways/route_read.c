@@ -358,7 +358,8 @@ static void put_ignored_path_lists(struct api_req *r, struct json *j)
     struct slice previous = none;
     reg_routes(r->reader, &it, none);
     while (reg_routes_next(&it, &route)) {
-        if (route.source == ROUTE_PATH_LIST && !slice_eq(route.service, previous)) {
+        if (route.source == ROUTE_PATH_LIST && !slice_eq(route.service, previous) &&
+            memmem(route.id.p, route.id.len, ROUTE_GUARD_ID, strlen(ROUTE_GUARD_ID)) == NULL) {
             previous = api_copy(r, route.service);
             put_error(j, route.service, path_list_location(r, previous),
                       "paths without methods or options are ignored; to publish them, rename the "

@@ -31,8 +31,12 @@ static bool checks_write(struct reg *r, struct check_change change)
     if (before != NULL && checks_is_failing(before) != checks_is_failing(after)) {
         warmup_note(r, check->node, check->service_id);
     }
-    if (checks_is_failing(before) &&
-        (!checks_is_failing(after) || !slice_eq(before->service_id, check->service_id))) {
+    /* Gateways that use DNS also send requests to an instance with a warning. */
+    const bool starts_warning = r->feature_version >= FEATURE_ROUTE_RELEASES && before != NULL &&
+                                after != NULL && reg_status_of(before->status) == REG_CRITICAL &&
+                                reg_status_of(after->status) != REG_CRITICAL;
+    if (checks_is_failing(before) && (!checks_is_failing(after) || starts_warning ||
+                                      !slice_eq(before->service_id, check->service_id))) {
         routes_note_recovery(r, before->node, before->service_id);
     }
     if (after == NULL || reg_status_of(after->status) == REG_CRITICAL) {

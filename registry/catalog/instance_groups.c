@@ -35,7 +35,7 @@ void instance_groups_free(struct instance_groups *groups)
     }
 }
 
-static void groups_summarize(void *arg, const struct reg_service *instance, uint64_t values[2])
+static void groups_summarize(void *arg, const struct reg_service *instance, uint64_t values[3])
 {
     (void)arg;
     const uint64_t mesh = hash64_pair(instance->kind, instance->connect);

@@ -1,5 +1,5 @@
-/* An array in memory with two numbers for each instance, of one service or of all services. Only
- * registry/ may use this header.
+/* An array in memory with up to three numbers for each instance, of one service or of all services.
+ * Only registry/ may use this header.
  *
  * An aggregate over many instances reads this array instead of their records. An update reads only
  * the records that changed (instance_log.h). The caller serializes access to an index. */
@@ -10,7 +10,7 @@
 #include "registry/core/state.h"
 
 struct instance_row {
-    uint64_t values[2];
+    uint64_t values[3];
     struct instance_key *key;
 };
 
@@ -27,7 +27,7 @@ struct instance_source {
     struct slice prefix; /* of one service in T_BY_NAME, or empty; the same for each update */
     size_t rows_max;
     /* Computes the values of an instance, from its record alone. */
-    void (*summarize)(void *arg, const struct reg_service *instance, uint64_t values[2]);
+    void (*summarize)(void *arg, const struct reg_service *instance, uint64_t values[3]);
     void *arg;
 };
 

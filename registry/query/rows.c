@@ -299,18 +299,24 @@ void rows_instance_check_ids(struct reg *r,
     collect(r, T_BY_INSTANCE, &k, out, pick_indexed_check_id);
 }
 
-bool rows_instance_passes(struct reg *r, struct slice node, struct slice id)
+enum reg_status rows_instance_status(struct reg *r, struct slice node, struct slice id)
 {
     struct buf ids = BUF_INIT;
     struct reg_check c;
-    bool pass = true;
+    enum reg_status worst = REG_PASSING;
     rows_instance_check_ids(r, node, id, &ids);
-    for (struct rd it = rd_of(buf_slice(&ids)); pass && rd_left(&it) > 0;) {
-        pass =
-            rows_find_check(r, node, rd_bytes(&it), &c) && reg_status_of(c.status) == REG_PASSING;
+    for (struct rd it = rd_of(buf_slice(&ids)); worst != REG_CRITICAL && rd_left(&it) > 0;) {
+        const enum reg_status status =
+            rows_find_check(r, node, rd_bytes(&it), &c) ? reg_status_of(c.status) : REG_CRITICAL;
+        worst = status != REG_PASSING ? status : worst;
     }
     buf_fini(&ids);
-    return pass;
+    return worst;
+}
+
+bool rows_instance_passes(struct reg *r, struct slice node, struct slice id)
+{
+    return rows_instance_status(r, node, id) == REG_PASSING;
 }
 
 void rows_first_instance_check_ids(struct reg *r,

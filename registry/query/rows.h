@@ -14,6 +14,8 @@ bool rows_find_service(struct reg *r, struct slice node, struct slice id, struct
 bool rows_find_check(struct reg *r, struct slice node, struct slice id, struct reg_check *out);
 /* Returns true if all checks of the instance @id pass. It ignores the checks of the node. */
 bool rows_instance_passes(struct reg *r, struct slice node, struct slice id);
+/* Returns the worst status among those checks. */
+enum reg_status rows_instance_status(struct reg *r, struct slice node, struct slice id);
 /* These work in any transaction, including a reader's. */
 bool rows_get_node(struct tx *tx, struct slice name, struct reg_node *out);
 bool rows_get_node_by_id(struct tx *tx, struct slice id, struct reg_node *out);

@@ -50,6 +50,8 @@ enum route_source {
     ROUTE_SOURCES
 };
 
+/* Follows the ID of the weaker route in the ID of a guard (route_guard.h). */
+#define ROUTE_GUARD_ID ".guard-"
 /* The key of the gateway policy (api/gateways/gateway_policy.h). */
 #define ROUTE_POLICY_KEY "routes/_policy"
 /* The prefix of the keys with the reports of gateways (api/gateways/reports/gateway_record.h). */

@@ -22,6 +22,7 @@ enum {
 struct group_members {
     uint32_t count;
     bool passes;     /* all own checks of one instance pass */
+    bool is_live;    /* no own check of one instance is critical */
     uint64_t newest; /* the highest CreateIndex */
 };
 

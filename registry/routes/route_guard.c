@@ -9,10 +9,16 @@
 
 #include "base/hash.h"
 #include "registry/routes/route_closure.h"
+#include "registry/routes/route_guard_order.h"
 #include "registry/routes/route_merge_private.h"
 #include "registry/routes/route_overlap.h"
 
-enum { STEPS_PER_US = 32 };
+enum {
+    STEPS_PER_US = 16,
+    GUARD_SCOPES_MAX = 32,
+    REMARKS_MAX = 4, /* they leave room for the errors of invalid routes */
+    ALL_METHODS = (1 << ROUTE_VERBS) - 1
+};
 
 struct guard_search {
     const struct guard_input *input;
@@ -21,15 +27,15 @@ struct guard_search {
     struct hash_map served_effects; /* guard_effect() of each route before the guards */
     struct hash_map pinned_ids;
     VECTOR(uint64_t) effects; /* of each served route */
-    struct buf hosts, scopes, id;
+    unsigned n_remarks;
+    struct buf hosts, other_hosts, path, scopes, id; /* of one guard */
     /* The current publisher. */
     const struct publisher *publisher;
     struct hash_map own_effects;
     VECTOR(struct reg_route) protections; /* the @n_missing that are not served come first */
     size_t n_missing;
+    bool has_one_host_list; /* all of its routes have the same hosts */
 };
-
-/* ---- comparisons ---- */
 
 /* Returns a hash of all that decides which requests @route serves, and with which restrictions. */
 static uint64_t guard_effect(const struct reg_route *route)
@@ -44,116 +50,89 @@ static uint64_t guard_effect(const struct reg_route *route)
                              (uint64_t)(uint32_t)route->priority << 32);
 }
 
-/* Returns true if @a requires the authentication and the scopes of @b. */
-static bool guard_is_as_strict(const struct reg_route *a, const struct reg_route *b)
+/* Returns @route as gateways get it. Only a preview replaces its hosts. */
+static struct reg_route guard_view(const struct guard_search *s, const struct reg_route *route)
 {
-    struct slice scope;
-    for (struct rd it = reg_list_iter(b->scopes); reg_list_next(&it, &scope);) {
-        if (!reg_list_has(a->scopes, scope, false)) {
-            return false;
-        }
-    }
-    return a->auth == ROUTE_AUTH_REQUIRED || b->auth != ROUTE_AUTH_REQUIRED;
-}
-
-static struct slice guard_gateway(const struct reg_route *route)
-{
-    struct slice name = {NULL, 0};
-    return reg_map_get(route->labels, "gateway", &name) ? name : slice_of(NULL, 0);
-}
-
-/* Returns true if each gateway that serves @b also serves @a. */
-static bool guard_accompanies(const struct reg_route *a, const struct reg_route *b)
-{
-    const struct slice gateway = guard_gateway(a);
-    return !a->disabled && (!reg_route_is_import(a) || reg_route_is_import(b)) &&
-           (gateway.len == 0 || slice_eq(gateway, guard_gateway(b)));
-}
-
-/* Returns true if @route is a regular expression that precedes the weaker prefix @broad, which
- * would otherwise hide it (api/gateways/rules/protection.c). */
-static bool guard_is_promoted(const struct reg_route *route, const struct reg_route *broad)
-{
-    return route->match == ROUTE_REGEX && broad->match == ROUTE_PREFIX &&
-           route->priority == broad->priority && route_covers(broad, route) &&
-           !guard_is_as_strict(broad, route);
-}
-
-/* Returns true if @a comes before @b in the matching order, whatever their IDs. */
-static bool guard_precedes(const struct reg_route *a, const struct reg_route *b)
-{
-    if (guard_is_promoted(a, b) || guard_is_promoted(b, a)) {
-        return a->match == ROUTE_REGEX;
-    }
-    if (reg_route_rank(a) != reg_route_rank(b)) {
-        return reg_route_rank(a) < reg_route_rank(b);
-    }
-    if (route_hosts_rank(a) != route_hosts_rank(b)) {
-        return route_hosts_rank(a) < route_hosts_rank(b);
-    }
-    return guard_is_as_strict(a, b) && !guard_is_as_strict(b, a);
+    struct reg_route view = *route;
+    view.hosts = s->input->ignores_hosts ? (struct reg_list){{NULL, 0}} : view.hosts;
+    return view;
 }
 
 /* ---- one guard ---- */
 
-/* Returns the guard that applies @protection to @route. Its texts are valid until the next call. */
+/* Returns the guard of @route for the requests of @requests, with the restrictions of that route.
+ * It has no ID yet, and its texts are valid until the next call. */
 static struct reg_route guard_derive(struct guard_search *s,
                                      const struct reg_route *route,
-                                     const struct reg_route *protection)
+                                     const struct reg_route *requests)
 {
     struct reg_route guard = *route;
     guard.auth = ROUTE_AUTH_REQUIRED;
-    guard.scopes = route_join_scopes(&s->scopes, route->scopes, protection->scopes);
-    guard.hosts = route_common_hosts(&s->hosts, route, protection);
-    guard.methods = route_common_methods(route->methods, protection->methods);
-    guard.source = reg_route_is_import(protection) && !reg_route_is_import(route)
-                       ? protection->source
-                       : route->source;
+    guard.scopes = route_join_scopes(&s->scopes, route->scopes, requests->scopes);
+    guard.hosts = route_common_hosts(&s->hosts, route, requests);
+    guard.methods = route_common_methods(route->methods, requests->methods);
+    if (reg_route_is_import(requests) && !reg_route_is_import(route)) {
+        /* The guard is an import too. As a base path, it would follow the route. */
+        guard.source = requests->source == ROUTE_BASE_PATH ? ROUTE_PATH_LIST : requests->source;
+    } else if (route->source == ROUTE_KV) {
+        guard.source = ROUTE_BODY;
+    }
+    guard_narrow_path(&guard, requests, route, &s->path);
     must_have(&s->scopes);
     must_have(&s->hosts);
-
-    struct reg_route narrow = guard;
-    narrow.match = protection->match;
-    narrow.path = protection->path;
-    if (!slice_starts(route_literal_prefix(&narrow), route->strip) ||
-        (narrow.path.len > route->strip.len && narrow.path.p[route->strip.len] != '/')) {
-        narrow.strip = protection->strip;
-        narrow.rewrite = protection->rewrite;
-    }
-    if (!route_covers_path(protection, route) && guard_precedes(&narrow, route)) {
-        guard = narrow;
-    }
-    buf_reset(&s->id);
-    buf_printf(&s->id, "%.*s.guard-%012llx", SLICE_ARGS(route->id),
-               (unsigned long long)(hash64_mix(guard_effect(&guard)) >> 16));
-    must_have(&s->id);
-    guard.id = buf_slice(&s->id);
+    must_have(&s->path);
     return guard;
 }
 
-static struct reg_route guard_published(const struct guard_search *s, size_t position)
+/* Removes the hosts of @own from @guard, unless it matches every host. */
+static void guard_remove_hosts(struct guard_search *s,
+                               struct reg_route *guard,
+                               const struct reg_route *own)
 {
-    struct reg_route route = s->publisher->routes[position];
-    route.hosts = s->input->ignores_hosts ? (struct reg_list){{NULL, 0}} : route.hosts;
-    return route;
-}
-
-/* Returns true if the publisher itself exempts the requests of @guard or @route from @protection.
- * A closed route has no exemptions, because its place in the order is uncertain. */
-static bool guard_is_exempt(struct guard_search *s,
-                            const struct reg_route *guard,
-                            const struct reg_route *route,
-                            const struct reg_route *protection)
-{
-    *s->input->steps_left -= (int64_t)s->publisher->n_routes;
-    for (size_t i = 0; i < s->publisher->n_routes && protection->closure != ROUTE_CLOSES_OWN; i++) {
-        const struct reg_route own = guard_published(s, i);
-        if ((route_covers(&own, guard) || route_covers(&own, route)) &&
-            guard_accompanies(&own, guard) && guard_precedes(&own, protection)) {
-            return true;
+    struct buf storage = BUF_INIT;
+    struct reg_list_builder rest;
+    struct slice host;
+    reg_list_begin(&rest, &storage);
+    for (struct rd it = reg_list_iter(guard->hosts); reg_list_next(&it, &host);) {
+        if (!reg_list_has(own->hosts, host, false)) {
+            reg_list_add(&rest, host);
         }
     }
-    return false;
+    guard->hosts = reg_list_end(&rest);
+    must_have(&storage);
+    buf_fini(&s->other_hosts);
+    s->other_hosts = storage;
+}
+
+/* Removes the requests that the publisher itself exempts from @published, its protected route.
+ * Returns false if none remain. A closed route without a certain order has no exemptions. */
+static bool guard_remove_exempt(struct guard_search *s,
+                                struct reg_route *guard,
+                                const struct reg_route *route,
+                                const struct reg_route *published)
+{
+    const struct reg_route protection = guard_view(s, published);
+    *s->input->steps_left -= (int64_t)s->publisher->n_routes;
+    for (size_t i = 0; i < s->publisher->n_routes && protection.closure != ROUTE_CLOSES_OWN; i++) {
+        const struct reg_route own = guard_view(s, &s->publisher->routes[i]);
+        if (!(route_covers_path(&own, guard) || route_covers_path(&own, route)) ||
+            !guard_accompanies(&own, guard) || !guard_precedes(&own, &protection) ||
+            (s->input->ignores_hosts && !route_covers_hosts(&s->publisher->routes[i], published))) {
+            continue;
+        }
+        const uint16_t methods = guard->methods != 0 ? guard->methods : ALL_METHODS;
+        const bool has_methods =
+            own.methods == 0 || (guard->methods != 0 && (methods & ~own.methods) == 0);
+        if (route_covers_hosts(&own, guard)) {
+            guard->methods = methods & (uint16_t)~own.methods;
+            if (has_methods || guard->methods == 0) {
+                return false;
+            }
+        } else if (has_methods) {
+            guard_remove_hosts(s, guard, &own);
+        }
+    }
+    return true;
 }
 
 /* Returns true if another served route receives the requests of @guard before @route does. */
@@ -163,19 +142,27 @@ static bool guard_is_shadowed(struct guard_search *s,
 {
     *s->input->steps_left -= (int64_t)s->served->routes.len;
     for (size_t i = 0; i < s->served->routes.len; i++) {
-        const struct reg_route *other = &s->served->routes.items[i];
-        if (route_covers(other, guard) && guard_accompanies(other, guard) &&
-            guard_precedes(other, route)) {
+        const struct reg_route other = guard_view(s, &s->served->routes.items[i]);
+        if (route_covers(&other, guard) && guard_accompanies(&other, guard) &&
+            guard_precedes(&other, route)) {
             return true;
         }
     }
     return false;
 }
 
-/* Returns the instances of the publisher to which @route can send requests. */
+/* Returns the instances of the publisher to which @route can send requests. A partial route of
+ * Fabio reaches only the instances that have a route to the same pool. */
 static struct group_members guard_receivers(struct guard_search *s, const struct reg_route *route)
 {
     struct route_groups *groups = s->input->groups;
+    bool is_in_pool = !route->is_partial || route->source != ROUTE_FABIO;
+    for (size_t i = 0; i < s->publisher->n_routes && !is_in_pool; i++) {
+        is_in_pool = slice_eq(s->publisher->routes[i].pool, route->pool);
+    }
+    if (!is_in_pool) {
+        return (struct group_members){.count = 0};
+    }
     if (route->subset.len > 0) {
         return route_groups_get(groups, s->publisher->hash, route_group_of_tag(route->subset));
     }
@@ -183,49 +170,105 @@ static struct group_members guard_receivers(struct guard_search *s, const struct
     const struct group_members reserve =
         route_groups_get(groups, s->publisher->hash, GROUP_RESERVE);
     return (struct group_members){.count = share.count + reserve.count,
-                                  .passes = share.passes || reserve.passes};
+                                  .is_live = share.is_live || reserve.is_live};
 }
 
-/* A partial route reaches the instances that have a route to the same pool. */
-static bool guard_is_in_pool(const struct guard_search *s, const struct reg_route *route)
+/* Gives @guard its ID, and closes it if a route cannot have that many scopes. */
+static void guard_finish(struct guard_search *s, struct reg_route *guard)
 {
-    bool is_member = !route->is_partial || route->source != ROUTE_FABIO;
-    for (size_t i = 0; i < s->publisher->n_routes && !is_member; i++) {
-        is_member = slice_eq(s->publisher->routes[i].pool, route->pool);
+    if (reg_list_count(guard->scopes) > GUARD_SCOPES_MAX) {
+        struct reg_list_builder scopes;
+        buf_reset(&s->scopes);
+        reg_list_begin(&scopes, &s->scopes);
+        reg_list_add(&scopes, SLICE_LIT(ROUTE_SCOPE_CLOSED));
+        guard->scopes = reg_list_end(&scopes);
+        guard->closure = ROUTE_CLOSES_PATH;
     }
-    return is_member;
+    buf_reset(&s->id);
+    buf_printf(&s->id, "%.*s" ROUTE_GUARD_ID "%012llx", SLICE_ARGS(guard->id),
+               (unsigned long long)(hash64_mix(guard_effect(guard)) >> 16));
+    must_have(&s->scopes);
+    must_have(&s->id);
+    guard->id = buf_slice(&s->id);
 }
 
-/* A guard is added once one of the instances passes, and stays until they are deregistered. */
-static void guard_add_if_needed(struct guard_search *s,
-                                const struct reg_route *route,
-                                const struct reg_route *protection)
+/* A guard can list only known methods. If it spares some, the route at @position is replaced with
+ * a copy that has no unknown ones, so that those reach the protected route. */
+static void guard_limit_methods(struct guard_search *s, size_t position)
 {
-    const struct slice gateway = guard_gateway(protection);
-    if (gateway.len > 0 && guard_gateway(route).len > 0 &&
-        !slice_eq(gateway, guard_gateway(route))) {
-        return;
-    }
-    const struct reg_route guard = guard_derive(s, route, protection);
-    if (guard_is_exempt(s, &guard, route, protection) || guard_is_shadowed(s, &guard, route) ||
-        !guard_is_in_pool(s, route)) {
-        return;
-    }
-    const struct group_members receivers = guard_receivers(s, route);
-    if (receivers.count == 0) {
-        return;
-    }
-    const struct reg_route *added = route_list_add(s->served, &guard);
-    if (!receivers.passes && !merge_is_stored(s->input->merge, added->id)) {
-        route_list_pop(s->served);
-        return;
-    }
+    struct reg_route copy = s->served->routes.items[position];
+    copy.methods = ALL_METHODS;
+    s->served->routes.items[position].disabled = true;
+    (void)route_list_add(s->served, &copy);
+}
+
+static void guard_report(struct guard_search *s,
+                         const struct reg_route *route,
+                         const struct reg_route *protection,
+                         uint8_t source)
+{
     char text[ROUTE_PATH_MAX + 200];
     (void)snprintf(text, sizeof text,
                    "another version of the service protects %.*s%s, so that protection applies "
                    "while its instances can receive the requests",
                    SLICE_ARGS(protection->path), protection->match == ROUTE_PREFIX ? "*" : "");
-    merge_add_remark(s->input->merge, route->id, added->source, text);
+    if (s->n_remarks++ < REMARKS_MAX) {
+        merge_add_remark(s->input->merge, route->id, source, text);
+    }
+}
+
+/* Applies the @published protection to the @requests that the route at @position would receive. A
+ * guard is added once one of the instances is not critical, and stays until they are deregistered.
+ */
+static void guard_add_if_needed(struct guard_search *s,
+                                size_t position,
+                                const struct reg_route *published,
+                                const struct reg_route *requests)
+{
+    const struct reg_route route = guard_view(s, &s->served->routes.items[position]);
+    if (route.disabled || !guard_overlaps(&route, requests)) {
+        return;
+    }
+    const struct group_members receivers = guard_receivers(s, &route);
+    if (receivers.count == 0) {
+        return;
+    }
+    struct reg_route guard = guard_derive(s, &route, requests);
+    const bool had_all_methods = guard.methods == 0;
+    if (guard_is_shadowed(s, &guard, &route) ||
+        !guard_remove_exempt(s, &guard, &route, published)) {
+        return;
+    }
+    const bool is_known = guard_is_shadowed(s, &guard, &route);
+    if (!is_known) {
+        guard_finish(s, &guard);
+        const struct reg_route *added = route_list_add(s->served, &guard);
+        if (!receivers.is_live && !merge_is_stored(s->input->merge, added->id)) {
+            route_list_pop(s->served);
+            return;
+        }
+        guard_report(s, &route, published, guard.source);
+    }
+    if (had_all_methods && guard.methods != 0) {
+        guard_limit_methods(s, position);
+    }
+}
+
+/* A protected prefix also protects its path without the final slash, which a parameter can match.
+ */
+static void guard_compare_pair(struct guard_search *s,
+                               size_t position,
+                               const struct reg_route *published)
+{
+    const struct reg_route route = guard_view(s, &s->served->routes.items[position]);
+    struct reg_route requests = guard_view(s, published);
+    guard_add_if_needed(s, position, published, &requests);
+    if (route.match == ROUTE_TEMPLATE && requests.match == ROUTE_PREFIX && requests.path.len > 1 &&
+        requests.path.p[requests.path.len - 1] == '/') {
+        requests.match = ROUTE_EXACT;
+        requests.path.len--;
+        guard_add_if_needed(s, position, published, &requests);
+    }
 }
 
 /* ---- all guards ---- */
@@ -241,10 +284,13 @@ static void guard_select_publisher(struct guard_search *s, const struct publishe
 {
     s->publisher = publisher;
     s->protections.len = s->n_missing = 0;
+    s->has_one_host_list = true;
     hash_map_clear(&s->own_effects);
     *s->input->steps_left -= (int64_t)publisher->n_routes;
     for (size_t i = 0; i < publisher->n_routes; i++) {
-        const struct reg_route route = guard_published(s, i);
+        const struct reg_route route = publisher->routes[i];
+        s->has_one_host_list =
+            s->has_one_host_list && slice_eq(route.hosts.raw, publisher->routes[0].hosts.raw);
         const uint64_t effect = guard_effect(&route);
         const bool is_served = hash_map_find(&s->served_effects, effect) != NULL;
         (void)hash_map_put(&s->own_effects, effect, true); /* it may be known */
@@ -267,20 +313,23 @@ static bool guard_is_within_limits(const struct guard_search *s)
     return *s->input->steps_left > 0 && s->served->routes.len < s->length_max;
 }
 
-/* If the publisher has both routes, and both are served, their order is the one that it chose. */
+/* If the publisher has both routes, and both are served, their order is the one that it chose. A
+ * preview can join routes that had different hosts, also pinned ones. */
 static void guard_compare_route(struct guard_search *s, size_t position)
 {
     const struct reg_route route = s->served->routes.items[position];
-    const bool is_own = hash_map_find(&s->own_effects, s->effects.items[position]) != NULL;
+    const bool joins_hosts = s->input->ignores_hosts;
+    const bool is_own = hash_map_find(&s->own_effects, s->effects.items[position]) != NULL &&
+                        (!joins_hosts || s->has_one_host_list);
     const size_t n = is_own ? s->n_missing : s->protections.len;
     *s->input->steps_left -= 1 + (int64_t)n;
-    if (route.disabled || route.closure != ROUTE_NOT_CLOSED || route.source == ROUTE_KV) {
-        return;
-    }
-    for (size_t i = 0; i < n && guard_is_within_limits(s); i++) {
+    for (size_t i = 0; i < n && route.closure == ROUTE_NOT_CLOSED && guard_is_within_limits(s);
+         i++) {
         const struct reg_route *protection = &s->protections.items[i];
-        if (routes_overlap(&route, protection) && !guard_is_as_strict(&route, protection)) {
-            guard_add_if_needed(s, &route, protection);
+        const bool overrides =
+            route.source == ROUTE_KV && (!joins_hosts || route_covers_hosts(&route, protection));
+        if (!overrides && !guard_is_as_strict(&route, protection)) {
+            guard_compare_pair(s, position, protection);
         }
     }
 }
@@ -325,6 +374,8 @@ bool route_guards_add(struct route_list *served, const struct guard_input *input
     vector_fini(&s.effects);
     vector_fini(&s.protections);
     buf_fini(&s.hosts);
+    buf_fini(&s.other_hosts);
+    buf_fini(&s.path);
     buf_fini(&s.scopes);
     buf_fini(&s.id);
     return guard_is_within_limits(&s);

@@ -30,8 +30,9 @@ struct guard_input {
 
 enum { GUARD_STEPS_MAX = 4000000 };
 
-/* Appends the guards for @served to that list. Returns false if it has reached a limit, so that
- * some guards may be missing. */
+/* Appends the guards for @served to that list. It can also disable a route, and append a
+ * replacement with the same ID. Returns false if it has reached a limit, so that some guards may be
+ * missing. */
 bool route_guards_add(struct route_list *served, const struct guard_input *input);
 
 #endif

@@ -439,7 +439,7 @@ static void write_route(struct route_target *to,
     bool content = old.len == 0 || !reg_route_same_content(buf_slice(&row), old);
     if (old.len > 0) {
         stored_must(reg_route_decode(old, &was), "route");
-        if (now->source != ROUTE_KV) {
+        if (now->source != ROUTE_KV || (to->rules >= FEATURE_ROUTE_RELEASES && route_is_preview(now))) {
             now->create_index = was.create_index;
             now->modify_index = content ? now->modify_index : was.modify_index;
         }

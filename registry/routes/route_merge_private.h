@@ -105,6 +105,8 @@ bool merge_apply_release(struct merge *m);
 void merge_add_protection(struct merge *m);
 /* Fills @out with the winner of the @n candidates at @c. Returns false if the route has to wait. */
 bool merge_choose(struct merge *m, const struct candidate *c, size_t n, struct reg_route *out);
+/* Returns the route that closes the open routes of a service that exceeds a limit. */
+struct reg_route merge_limit_route(const struct merge *m);
 /* Returns true if the route @id is stored. */
 bool merge_is_stored(struct merge *m, struct slice id);
 /* Adds an error about the valid route @id, which has @source. */

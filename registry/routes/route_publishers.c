@@ -1,6 +1,7 @@
 /* Keeps an instance_index for each of the large services whose routes were merged last. */
 #include "registry/routes/route_publishers.h"
 
+#include "base/hash.h"
 #include "registry/recent_log.h"
 #include "registry/routes/route_publish.h"
 #include "registry/routes/routes_private.h"
@@ -8,11 +9,19 @@
 /* A merge reads at most 65,536 instances (READ_MAX in route_merge.c). */
 enum { INDEXED_MIN = 64, INDEXED_MAX = 65536 };
 
-static void publishers_summarize(void *arg, const struct reg_service *instance, uint64_t values[2])
+void route_publishers_summarize(const struct reg_service *instance,
+                                uint8_t rules,
+                                uint64_t values[3])
+{
+    values[PUBLISHED_HASH] = route_published(instance, rules);
+    values[PUBLISHED_INDEX] = instance->create_index;
+    values[PUBLISHED_TAGS] = hash64(0, instance->tags.raw);
+}
+
+static void publishers_summarize(void *arg, const struct reg_service *instance, uint64_t values[3])
 {
     const struct publishing_service *service = arg;
-    values[PUBLISHED_HASH] = route_published(instance, service->rules);
-    values[PUBLISHED_INDEX] = instance->create_index;
+    route_publishers_summarize(instance, service->rules, values);
 }
 
 static void publishers_release(struct publishing_service *service)

@@ -9,8 +9,8 @@
 #include "registry/query/instance_index.h"
 
 enum { ROUTE_PUBLISHERS_SERVICES = 32 };
-/* The values of a row: route_published(), and the instance's CreateIndex. */
-enum { PUBLISHED_HASH, PUBLISHED_INDEX };
+/* The values of a row: route_published(), the instance's CreateIndex, and a hash of its tags. */
+enum { PUBLISHED_HASH, PUBLISHED_INDEX, PUBLISHED_TAGS };
 
 /* A struct of zeros is empty. The fields are private. */
 struct route_publishers {
@@ -22,6 +22,10 @@ struct route_publishers {
     } services[ROUTE_PUBLISHERS_SERVICES];
 };
 
+/* Computes the values of a row under the feature version @rules. */
+void route_publishers_summarize(const struct reg_service *instance,
+                                uint8_t rules,
+                                uint64_t values[3]);
 /* Returns the current index of the service with this prefix in T_BY_NAME, or NULL if it has none.
  * The index is valid until the next call. */
 const struct instance_index *route_publishers_find(struct reg *r, struct slice prefix);

@@ -181,6 +181,19 @@ static bool release_add_guards(struct release *release, struct route_list *list,
                                                         .steps_left = &release->steps_left});
 }
 
+/* Appends a closed route for a service whose guards may be incomplete. */
+static void release_close_open_routes(struct merge *m, struct route_list *list)
+{
+    struct reg_route closed = merge_limit_route(m);
+    closed.service = list->routes.items[0].service;
+    closed.priority = ROUTE_PRIORITY_MAX;
+    closed.create_index = closed.modify_index = m->to->index;
+    (void)route_list_add(list, &closed);
+    merge_add_error(m, "all instances",
+                    "the versions publish too many different routes to compare, so the open routes "
+                    "are closed; remove a version, or give it 0% of a split");
+}
+
 /* ---- previews ---- */
 
 static uint64_t release_hash_requests(const struct reg_route *route)
@@ -189,7 +202,7 @@ static uint64_t release_hash_requests(const struct reg_route *route)
     return hash ^ hash64_mix((uint64_t)route->methods << 8 | route->match);
 }
 
-/* Appends the copy of @route for @preview, without its host yet. */
+/* Appends the copy of @route for @preview. It keeps its hosts until it has its guards. */
 static void release_copy_route(struct route_list *out,
                                const struct route_preview *preview,
                                const struct reg_route *route,
@@ -202,7 +215,6 @@ static void release_copy_route(struct route_list *out,
     buf_add_str(&id, is_borrowed ? ".production" : "");
     must_have(&id);
     copy.id = buf_slice(&id);
-    copy.hosts = (struct reg_list){{NULL, 0}};
     copy.subset = slice_str(preview->tag);
     copy.is_partial = route->is_partial && !is_borrowed;
     (void)route_list_add(out, &copy);
@@ -265,6 +277,8 @@ static bool release_add_preview(struct release *release,
                       derived->routes.len + copies.routes.len <= PREVIEW_ROUTES_MAX;
     for (size_t i = 0; fits && i < copies.routes.len; i++) {
         copies.routes.items[i].hosts = host;
+        copies.routes.items[i].create_index = release->merge->to->index;
+        copies.routes.items[i].modify_index = release->merge->to->index;
         (void)route_list_add(derived, &copies.routes.items[i]);
     }
     route_list_fini(&copies);
@@ -383,10 +397,8 @@ bool merge_apply_release(struct merge *m)
     release_choose(m, MERGE_TRIAL, &production);
 
     const size_t n_chosen = production.routes.len;
-    if (!release_add_guards(&release, &production, false)) {
-        merge_add_error(m, "all instances",
-                        "the versions publish too many different routes to compare, so one may "
-                        "receive requests without its protection");
+    if (n_chosen > 0 && !release_add_guards(&release, &production, false)) {
+        release_close_open_routes(m, &production);
     }
     size_t n_served = 0;
     while (n_served < n_previews && release_add_preview(&release, &m->previews.items[n_served],

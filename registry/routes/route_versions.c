@@ -309,6 +309,17 @@ static void keep_protected_versions(struct merge *m)
     }
 }
 
+struct reg_route merge_limit_route(const struct merge *m)
+{
+    return (struct reg_route){.id = SLICE_LIT("+limit.closed"),
+                              .match = ROUTE_PREFIX,
+                              .auth = ROUTE_AUTH_REQUIRED,
+                              .disabled = true,
+                              .path = SLICE_LIT("/"),
+                              .closure = ROUTE_CLOSES_OWN,
+                              .source = m->protected_source};
+}
+
 /* The routes beyond the limit can be protected ones, so the open routes of the service are closed.
  * The ID of that closed route sorts first, which keeps it within the limit. */
 static void close_if_too_many(struct merge *m)
@@ -318,13 +329,8 @@ static void close_if_too_many(struct merge *m)
         return;
     }
     merge_add_set(m, &(struct set){.count = m->n_instances});
-    merge_add_candidate(m, &(struct reg_route){.id = SLICE_LIT("+limit.closed"),
-                                               .match = ROUTE_PREFIX,
-                                               .auth = ROUTE_AUTH_REQUIRED,
-                                               .disabled = true,
-                                               .path = SLICE_LIT("/"),
-                                               .closure = ROUTE_CLOSES_OWN,
-                                               .source = m->protected_source});
+    const struct reg_route closed = merge_limit_route(m);
+    merge_add_candidate(m, &closed);
     merge_sort_candidates(m);
 }
 

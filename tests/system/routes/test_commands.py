@@ -36,7 +36,7 @@ def listed_ids(output):
         ("/o/*", {"route-b": "~/o/[0-9]+ auth=required"}, "/o/1", ["b", "a"]),
         # These closed routes leave the requests to the valid route.
         ("/o auth=required", {"route-a": "/o auth=required timout=3s"}, "/o", ["a", "a.closed"]),
-        ("/o/login", {"route-b": "/o/* auht=required"}, "/o/login", ["a", "b.closed"]),
+        ("/o/in", {"route-a": "/o/in", "route-b": "/o/* auht=yes"}, "/o/in", ["a", "b.closed"]),
     ],
 )
 def test_list_starts_with_the_route_that_matches(node, old, new, path, order):

@@ -21,9 +21,10 @@ def split(node, **shares):
     node.put("/v1/routes/split/shop?force", body)
 
 
-def served(node, path, host="shop.test"):
-    """Return what a client needs, and the instances that receive the request."""
-    query = urllib.parse.urlencode({"path": path, "host": host})
+def served(node, request, host="shop.test"):
+    """Return what a client needs for "[METHOD] PATH [HOST]", and the instances that receive it."""
+    method, path, host, *_ = [*["GET"] * request.startswith("/"), *request.split(), host]
+    query = urllib.parse.urlencode({"method": method, "path": path, "host": host})
     result = node.get(f"/v1/routes/match?{query}")
     route = result["Route"]
     if route is None or "Closed" in route:
@@ -55,6 +56,27 @@ GUARDS = {
         [PROTECTED],
         ["/* host=shop.test"],
         {"/x": "login v1 v2"},
+    ),
+    "further methods": (
+        [PROTECTED, "GET /public/*"],
+        [PROTECTED, "/public/* auth=none"],
+        {"/public/x": "v1 v2", "POST /public/x": "login v1 v2"},
+    ),
+    "a further host": (
+        [PROTECTED, "/public/* host=shop.test"],
+        [PROTECTED, "/public/* host=shop.test,new.test"],
+        {"/public/x": "v1 v2", "GET /public/x new.test": "login v1 v2"},
+    ),
+    "a parameter": (
+        ["/* auth=none", "/admin/* auth=required"],
+        ["/* auth=none", "GET /{lang}/about", "GET /{page}"],
+        {"/en/about": "v1 v2", "/en": "v1 v2"}
+        | dict.fromkeys(["/admin/about", "/admin"], "login v1 v2"),
+    ),
+    "alternatives": (
+        ["/* auth=none", "~/(admin|ops)/.* auth=required"],
+        ["/* auth=none", "/static/* timeout=5s", "/ops/a/* timeout=5s"],
+        {"/static/x": "v1 v2", "/ops/a/x": "login v1 v2"},
     ),
     "a regular expression": (
         ["/* auth=none", "~/a/[0-9]+ auth=required"],
@@ -90,6 +112,49 @@ def test_no_guard_is_added_without_need(server):
 
     node.put("/v1/agent/check/pass/service:crashed")
     assert served(node, "/public/img/x") == "login crashed v1 v2"
+
+
+def test_guard_for_a_base_path_and_for_an_instance_with_a_warning(server):
+    node = server(config={"route_imports": True})
+    start(node, "v2", "/api/* auth=none")
+    meta = {"base_path": "/api", "auth_required": "true"}
+    register(node, "shop", 9, meta, ID="v1", Check={"TTL": "1h"})
+    assert served(node, "/api/x") == "v2"
+    node.put("/v1/agent/check/warn/service:v1")
+    assert served(node, "/api/x") == "login v2", "DNS lists v1 for gateways with discovery"
+
+
+def test_guard_takes_no_request_of_another_service(server):
+    node = server()
+    register(node, "blog", 9, {"route-a": "/blog/* prio=5"})
+    start(node, "v1", "/{tenant}/admin auth=required")
+    start(node, "v2", "/shop/* prio=10")
+    assert (served(node, "/blog/admin"), served(node, "/shop/admin")) == ("blog", "login v1 v2")
+
+
+def test_limits_of_guards_close_routes(server):
+    node = server()
+    for tag in ("v1", "v2"):
+        start(node, tag, f"/* scopes={','.join(f'{tag}-{i}' for i in range(20))}")
+    assert served(node, "/x") == "closed"
+    held = [{"Service": "shop", "Routes": node.get("/v1/routes")}]
+    assert node.request("POST", "/v1/routes/render/nginx", held).status == 200
+
+    start(node, "v1", Routes=[f"/{{a}}/p{i} auth=required" for i in range(40)])
+    start(node, "v2", Routes=[f"/o{i}/{{b}} prio=9" for i in range(40)])
+    assert served(node, "/o39/x") == "closed" and "too many different routes" in errors(node)
+    split(node, v1=0, v2=100)
+    assert served(node, "/o39/p39") == "v2"
+
+
+def test_split_of_a_large_service_uses_its_index(server):
+    node = server()
+    split(node, v1=100, v2=0)
+    for i in range(80):
+        start(node, f"i{i}", PROTECTED if i == 79 else "/* auth=none", Tags=[f"v{1 + i % 2}"])
+    assert not served(node, "/x").startswith("login")
+    start(node, "i79", PROTECTED, Tags=["v1"])
+    assert served(node, "/x").startswith("login")
 
 
 def test_instance_without_a_share_changes_nothing(server):

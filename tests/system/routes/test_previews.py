@@ -48,6 +48,20 @@ def test_preview_of_imported_routes_and_of_a_tag_without_routes(server):
     assert served(node, "/admin/x", "plain.test") == "login plain"
 
 
+def test_preview_does_not_open_a_path_that_is_open_at_another_host(server):
+    node = server()
+    own = ["/* host=shop.test auth=required", "/login host=shop.test", "/admin/* host=intra.test"]
+    start(node, "green", *own)
+    node.put("/v1/routes/service/shop/a", "/debug host=intra.test")
+    node.put("/v1/routes/service/shop/b", "/status host=shop.test")
+    index = node.get("/v1/routes?since=0")["Index"]
+    preview(node, "shop", "green", HOST)
+    results = [served(node, path, HOST) for path in ("/admin/x", "/debug", "/login", "/status")]
+    assert results == ["login green", "login green", "green", "green"]
+    changed = node.get(f"/v1/routes?since={index}")["Upserted"]
+    assert changed == [route for route in node.get("/v1/routes") if route["Hosts"] == [HOST]]
+
+
 def test_mistakes_are_refused(server):
     node = server()
     start(node, "blue", "/* host=shop.test")
