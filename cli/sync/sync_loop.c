@@ -198,7 +198,9 @@ static int sync_prune(struct sync *s, struct errmsg *e)
         route_feed_hold_removals(&s->feed, large ? reason : NULL);
     }
     s->scanned = true;
-    return s->feed.removals.is_active ? 0 : reconciler_prune(&s->reconciler, e);
+    return s->feed.removals.is_active || s->reconciler.partial != NULL
+               ? sync_order_prune_exposing(&s->reconciler, e)
+               : reconciler_prune(&s->reconciler, e);
 }
 
 /* Process all pending objects, including those that the driver defers. */

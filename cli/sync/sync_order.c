@@ -433,6 +433,40 @@ static int order_survey(struct reconciler *r,
     return rc;
 }
 
+int sync_order_prune_exposing(struct reconciler *r, struct errmsg *e)
+{
+    json_t *surveys = json_object(); /* by group */
+    int rc = 0;
+    for (void *it = json_object_iter(r->surplus); rc == 0 && it != NULL;
+         it = json_object_iter_next(r->surplus, it)) {
+        const char *key = json_object_iter_key(it);
+        const struct group group = order_group(key);
+        if (!order_is_route(key) || json_object_get(r->order.restricted, group.name) == NULL ||
+            json_object_get(r->wanted, key) != NULL || json_object_get(r->rejected, key) != NULL) {
+            continue;
+        }
+        if (json_object_get(surveys, group.name) == NULL) {
+            rc = json_object_set_new(surveys, group.name, json_object()) == 0
+                     ? order_survey(r, group.name, json_object_get(surveys, group.name), e)
+                     : order_no_memory(e);
+        }
+        json_t *stored = NULL;
+        rc = rc != 0 ? rc : r->driver->read(r->api, key, &stored, e);
+        json_t *route = order_describe(r, key, stored);
+        const json_t *wanted = json_object_get(json_object_get(surveys, group.name), "after");
+        if (rc == 0 && stored != NULL &&
+            (route == NULL ||
+             (route_change_exposes(route, wanted) &&
+              json_object_set(r->pending, key, json_object_iter_value(it)) != 0))) {
+            rc = order_no_memory(e);
+        }
+        json_decref(route);
+        json_decref(stored);
+    }
+    json_decref(surveys);
+    return rc;
+}
+
 /* The copy is an unwanted route, so step 4 or the next scan removes it. */
 static int order_copy(struct reconciler *r,
                       const char *key,

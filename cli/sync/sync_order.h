@@ -45,6 +45,10 @@ void sync_order_reset(struct reconciler *r);
 /* Records that the wanted form of @key has changed. */
 void sync_order_invalidate(struct reconciler *r, const char *key);
 
+/* Marks the surplus routes as pending that could serve a request with fewer restrictions than the
+ * wanted routes of their service. Their removal must not wait like that of the others. */
+int sync_order_prune_exposing(struct reconciler *r, struct errmsg *e);
+
 /* Starts and ends transitions, before a series of passes. Returns 0 or E_NOMEM. */
 int sync_order_begin(struct reconciler *r, struct errmsg *e);
 /* Returns true if @key is to be read in @pass. Otherwise it stays pending. */

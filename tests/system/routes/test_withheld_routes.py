@@ -183,3 +183,14 @@ def test_removal_of_a_preview_is_not_held(node, start):
     assert "preview" in gateway.text()
     node.output("routes", "preview", "-delete", "web")
     until("the removal", lambda: "preview" not in gateway.text())
+
+
+def test_held_removals_do_not_expose_a_new_instance(node, start):
+    publish(node, "/admin/users/*; /one; /two", "web")
+    gateway = start("sync", *SHARE)
+    gateway.process.kill()
+    register(node, "web", 7001, {"route-y": "/admin/* auth=required"})
+    gateway.process.start()
+    wait_state(node, "edge", "waiting")
+    gateway.wait_text("7001")
+    assert "/admin/users/" not in gateway.text() and "/two" in gateway.text()
