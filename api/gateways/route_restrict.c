@@ -106,8 +106,15 @@ static bool restrict_is_applied(struct restriction *s,
 
 /* ---- changes of a previous route ---- */
 
-static void restrict_close(struct reg_route *route)
+/* The scope keeps a protected route of the same rank from preceding or replacing @route. */
+static void restrict_close(struct restriction *s, struct reg_route *route)
 {
+    struct buf *storage = api_buf(s->r);
+    struct reg_list_builder scopes;
+    reg_list_begin(&scopes, storage);
+    reg_list_add(&scopes, SLICE_LIT(ROUTE_SCOPE_CLOSED));
+    route->scopes = reg_list_end(&scopes);
+    s->failed = s->failed || !buf_ok(storage);
     route->closure = ROUTE_CLOSES_PATH;
     route->auth = ROUTE_AUTH_REQUIRED;
 }
@@ -123,7 +130,7 @@ static void restrict_tighten(struct restriction *s,
     if (s->mode != RESTRICT_APPLY || strict->closure != ROUTE_NOT_CLOSED ||
         (needs_plugins && route_has_foreign_restriction(route, NULL)) ||
         reg_list_count(route->scopes) + reg_list_count(strict->scopes) > SCOPES_MAX) {
-        restrict_close(route);
+        restrict_close(s, route);
         return;
     }
     route->plugins = needs_plugins ? strict->plugins : route->plugins;
@@ -180,7 +187,7 @@ static bool restrict_compare(struct restriction *s, struct reg_route *route)
         }
     }
     if (*s->steps_left <= 0) {
-        restrict_close(route);
+        restrict_close(s, route);
     }
     return false;
 }
@@ -197,20 +204,11 @@ static struct reg_route restrict_denial(struct restriction *s, const struct reg_
                                .priority = route->priority,
                                .path = route->path,
                                .hosts = route->hosts,
-                               .scopes = route->scopes,
                                .labels = route->labels,
                                .pool = route->pool,
                                .import_priority = route->import_priority,
                                .source = route->source};
-    restrict_close(&denial);
-    if (route_has_foreign_restriction(route, NULL)) {
-        struct buf *storage = api_buf(s->r);
-        struct reg_list_builder scopes;
-        reg_list_begin(&scopes, storage);
-        reg_list_add(&scopes, SLICE_LIT(ROUTE_SCOPE_CLOSED));
-        denial.scopes = reg_list_end(&scopes);
-        s->failed = s->failed || !buf_ok(storage);
-    }
+    restrict_close(s, &denial);
     if (route->match == ROUTE_REGEX) {
         denial.match = ROUTE_PREFIX;
         denial.path.len = route_fixed_part(route);
