@@ -3,13 +3,13 @@
 
 #include "base/net/ip.h"
 
-void envoy_put_config_source(struct json *j)
+void envoy_put_config_source(struct json *j, const char *delay)
 {
     json_emit(j,
               "{resource_api_version:'V3',api_config_source:{api_type:'REST',"
-              "transport_api_version:'V3',cluster_names:[?],refresh_delay:'1s',"
+              "transport_api_version:'V3',cluster_names:[?],refresh_delay:?,"
               "request_timeout:'10s'}}",
-              J(ENVOY_NAME));
+              J(ENVOY_NAME), J(delay));
 }
 
 /* @listen is "ADDRESS:PORT", or ":PORT" for all addresses. An IPv6 address has brackets. */
@@ -47,7 +47,7 @@ static void envoy_put_auth_filters(const struct gateway_plan *plan, struct json 
 /* Writes the filters for the connections of trusted proxies, or for those of other clients. */
 static void envoy_put_filters(struct gateway_plan *plan,
                               struct json *j,
-                              bool has_routes,
+                              const char *delay,
                               bool is_proxy)
 {
     json_emit(j,
@@ -71,16 +71,16 @@ static void envoy_put_filters(struct gateway_plan *plan,
     /* By default, Envoy rejects HTTP/1.0, which nginx uses as a load balancer. It also rejects the
      * offer "Upgrade: TLS/1.2", which Apache HttpClient sends. */
     json_emit(j, "http_protocol_options:{accept_http_10:true");
-    if (!has_routes) { /* in a bootstrap file, a version without this field would not start */
+    if (delay != NULL) { /* in a bootstrap file, a version without this field would not start */
         json_emit(j, "ignore_http_11_upgrade:[{prefix:'TLS/'}]");
     }
     json_obj_end(j);
-    if (has_routes) {
+    if (delay == NULL) {
         json_emit(j, "route_config:{");
         envoy_put_route_table(plan, j, SLICE_LIT(ENVOY_NAME), false);
     } else {
         json_emit(j, "rds:{route_config_name:?,config_source:", J(ENVOY_NAME));
-        envoy_put_config_source(j);
+        envoy_put_config_source(j, delay);
     }
     json_emit(j, "},http_filters:[");
     if (plan->options.auth_by.len > 0) {
@@ -103,21 +103,21 @@ static void envoy_put_range(struct json *j, struct slice range)
     json_emit(j, "{address_prefix:?,prefix_len:?}", J(address), J(bits));
 }
 
-void envoy_put_listener(struct gateway_plan *plan, struct json *j, bool has_routes)
+void envoy_put_listener(struct gateway_plan *plan, struct json *j, const char *delay)
 {
     struct slice proxies = plan->options.trusted_proxies;
     struct slice range;
     json_emit(j, "name:?", J(ENVOY_NAME));
     envoy_put_listen_address(j, plan->options.listen);
     json_emit(j, "filter_chains:[{");
-    envoy_put_filters(plan, j, has_routes, false);
+    envoy_put_filters(plan, j, delay, false);
     if (route_proxies_next(&proxies, &range)) {
         json_emit(j, "},{filter_chain_match:{source_prefix_ranges:[");
         do {
             envoy_put_range(j, range);
         } while (route_proxies_next(&proxies, &range));
         json_emit(j, "]}");
-        envoy_put_filters(plan, j, has_routes, true);
+        envoy_put_filters(plan, j, delay, true);
     }
     json_emit(j, "}]");
 }
@@ -126,7 +126,7 @@ void envoy_render(struct gateway_plan *plan, struct buf *out)
 {
     struct json j = json_to(out);
     json_emit(&j, "{static_resources:{listeners:[{");
-    envoy_put_listener(plan, &j, true);
+    envoy_put_listener(plan, &j, NULL);
     json_emit(&j, "}],clusters:[");
     for (unsigned i = 0; i < plan->n_upstreams; i++) {
         json_obj(&j);

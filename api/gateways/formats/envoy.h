@@ -24,8 +24,8 @@
  * service can get a route to a cluster of the bootstrap file. It ends in u->text (envoy_names.h).
  */
 struct buf *envoy_cluster_name(const struct gateway_plan *plan, const struct planned_upstream *u);
-/* Writes a ConfigSource that polls Rollcall. */
-void envoy_put_config_source(struct json *j);
+/* Writes a ConfigSource that polls Rollcall. @delay is a duration such as "1s". */
+void envoy_put_config_source(struct json *j, const char *delay);
 
 /* Each version has this part once FEATURE_ENVOY_ORDER is active. */
 #define ENVOY_ORDERED "-ordered"
@@ -47,6 +47,9 @@ void envoy_render_cluster_update(const struct envoy_poll *poll,
                                  struct buf *out);
 /* Appends a text that changes when the retention of such clusters ends. Envoy has @current. */
 void envoy_add_cluster_version(struct api_req *r, struct slice current, struct buf *version);
+/* Returns the delay with which the listener polls for routes. Envoy has the listener @current.
+ * Unless @version is NULL, appends a text that changes with the delay. */
+const char *envoy_route_delay(struct api_req *r, struct slice current, struct buf *version);
 
 enum envoy_route_step {
     ENVOY_UPDATE,     /* Envoy accepts the routes once it has their clusters */
@@ -61,8 +64,8 @@ enum envoy_route_step envoy_next_route_step(struct api_req *r,
 
 /* The next functions write members of the open object. */
 
-/* Without @has_routes, the listener polls for the route table. */
-void envoy_put_listener(struct gateway_plan *plan, struct json *j, bool has_routes);
+/* The listener polls for the route table with @delay, or contains the table if that is NULL. */
+void envoy_put_listener(struct gateway_plan *plan, struct json *j, const char *delay);
 /* With @waits, Envoy rejects the routes until it has all their clusters. */
 void envoy_put_route_table(struct gateway_plan *plan,
                            struct json *j,

@@ -147,7 +147,7 @@ void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct p
         envoy_put_load_assignment(plan, j, u);
     } else {
         json_emit(j, "type:'EDS',eds_cluster_config:{eds_config:");
-        envoy_put_config_source(j);
+        envoy_put_config_source(j, "1s");
         json_obj_end(j);
     }
     /* Node.js closes an idle connection after 5 seconds, so Envoy closes it earlier. */

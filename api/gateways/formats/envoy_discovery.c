@@ -188,9 +188,10 @@ static void discovery_render_endpoints(struct gateway_plan *plan, struct buf *ou
 
 static void discovery_render_listener(struct gateway_plan *plan, struct buf *out)
 {
+    const struct envoy_poll *poll = plan->format->user;
     struct json j = json_to(out);
     json_emit(&j, "{@type:?", J(ENVOY_LISTENER));
-    envoy_put_listener(plan, &j, false);
+    envoy_put_listener(plan, &j, envoy_route_delay(poll->r, poll->version, NULL));
     json_obj_end(&j);
 }
 
@@ -358,6 +359,8 @@ static struct slice discovery_version_of(struct api_req *r, const struct resourc
     }
     if (type->format.render == discovery_render_clusters) {
         envoy_add_cluster_version(r, api_value(r, "version"), b);
+    } else if (type->format.render == discovery_render_listener) {
+        (void)envoy_route_delay(r, api_value(r, "version"), b);
     }
     return buf_slice(b);
 }
@@ -446,14 +449,22 @@ static bool discovery_misses_splits(struct api_req *r)
             route_access_check(r, route_table(r), true).denial != NULL);
 }
 
-/* A poll for routes also reports the version that the gateway runs (gateway_write.h). */
+/* A poll for routes or clusters also reports the version that the gateway runs (gateway_write.h).
+ * Instances can change between all polls, so the version of the clusters need not be current. */
 static void discovery_respond(struct api_req *r)
 {
     const struct resource_type *type = resource_type_of(r);
-    struct gateway_poll poll = {.format = SLICE_LIT("envoy")};
+    struct gateway_poll poll = {.format = SLICE_LIT("envoy"),
+                                .is_for_clusters = type->format.render == discovery_render_clusters,
+                                .runs = discovery_running_index(r)};
     struct slice current = {NULL, 0};
-    if (type->format.render != discovery_render_routes || !api_param(r, NODE_PARAM, &poll.name)) {
+    if ((type->format.render != discovery_render_routes && !poll.is_for_clusters) ||
+        !api_param(r, NODE_PARAM, &poll.name)) {
         discovery_reply(r);
+        return;
+    }
+    if (poll.is_for_clusters) {
+        gateway_poll_note(r, &poll, discovery_reply);
         return;
     }
     (void)api_param(r, "version", &current);
@@ -465,7 +476,6 @@ static void discovery_respond(struct api_req *r)
         discovery_reply(r); /* Envoy waits for a second at most, and a write may take longer */
         return;
     }
-    poll.runs = discovery_running_index(r);
     gateway_poll_note(r, &poll, discovery_reply);
 }
 

@@ -442,6 +442,18 @@ void envoy_add_cluster_version(struct api_req *r, struct slice current, struct b
     }
 }
 
+/* Envoy confirms routes with its next poll, after up to twice the delay. A listener with another
+ * delay loads its routes without waiting for their clusters, so it follows the change of names. */
+const char *envoy_route_delay(struct api_req *r, struct slice current, struct buf *version)
+{
+    const uint64_t plain_since_s = update_plain_since_s(r, current);
+    if (plain_since_s > 0 && version != NULL) {
+        buf_printf(version, PLAIN_NAMES "%" PRIu64, plain_since_s);
+    }
+    const bool is_active = reg_reader_feature_version(r->reader) >= FEATURE_ENVOY_ORDER;
+    return is_active && plain_since_s == 0 ? "0.4s" : "1s";
+}
+
 void envoy_render_cluster_update(const struct envoy_poll *poll,
                                  struct gateway_plan *plan,
                                  struct buf *out)

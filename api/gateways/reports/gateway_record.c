@@ -8,6 +8,7 @@
 #include "registry/history/history.h"
 #include "registry/routes/due_instances.h"
 #include "registry/routes/route_split.h"
+#include "registry/snapshot/snapshot.h"
 
 static const int64_t s_ms = 1000;
 
@@ -48,6 +49,14 @@ bool gateway_record_read(const struct reg_kv *e, struct gateway_record *out)
     struct rj_value flag;
     out->reports_each_index = rj_member(e->value, REPORT_EACH_INDEX, &flag);
     out->lists_instances = rj_member(e->value, REPORT_INSTANCES, &flag);
+    struct rj_value routes;
+    struct rj_value clusters;
+    out->is_polled = rj_member(e->value, REPORT_ROUTES_INDEX, &routes) &&
+                     rj_member(e->value, REPORT_CLUSTERS_INDEX, &clusters);
+    if (out->is_polled) {
+        out->polled = (struct polled_indexes){slice_to_u64_or(routes.raw, UINT64_MAX, 0),
+                                              slice_to_u64_or(clusters.raw, UINT64_MAX, 0)};
+    }
     return out->name.len > 0 && out->raw[REPORT_FORMAT].len > 0 && out->raw[REPORT_INDEX].len > 0 &&
            out->raw[REPORT_SINCE].len > 0 &&
            gateway_record_date(out->raw[REPORT_SEEN], &out->seen_ns);
@@ -91,9 +100,8 @@ static void last_route_change_note_split(void *arg, struct slice service, const 
     last->index = MAX(last->index, key->modify_index <= last->limit ? key->modify_index : 0);
 }
 
-static void last_route_change_find(void *arg)
+static void last_route_change_note_routes(struct last_route_change *last)
 {
-    struct last_route_change *last = arg;
     struct reg_iter it;
     struct reg_route route;
     struct reg_route_gone gone;
@@ -107,7 +115,23 @@ static void last_route_change_find(void *arg)
         last->index = gone.index <= last->limit ? MAX(last->index, gone.index) : last->index;
     }
     reg_iter_end(&it);
+}
+
+static void last_route_change_find(void *arg)
+{
+    struct last_route_change *last = arg;
+    last_route_change_note_routes(last);
     route_splits_each(last->reader, last_route_change_note_split, last);
+}
+
+uint64_t gateway_last_route_change(struct reg_reader *rd)
+{
+    const uint64_t newest = reg_index(rd, REG_W_ROUTES, slice_of(NULL, 0));
+    struct last_route_change last = {rd, UINT64_MAX, MAX(reg_restored_index(rd), 1)};
+    const struct acl *as = reg_read_as(rd, NULL);
+    last_route_change_note_routes(&last);
+    (void)reg_read_as(rd, as);
+    return reg_read_cut(rd) ? newest : MIN(last.index, newest);
 }
 
 uint64_t gateway_due_index(struct reg_reader *rd, int age_s, int64_t now_ns)
@@ -131,12 +155,13 @@ struct gateway_due gateway_due_of(struct reg_reader *rd, int64_t now_ns)
                                 due_instances_index()};
 }
 
-/* Other programs report an index without an effect on them only with their periodic report. */
+/* Other programs report an index without an effect on them only with their periodic report. A
+ * recent report of Envoy shows no progress, because it can be about the other type of resource. */
 static bool is_outdated(const struct gateway_record *p, struct gateway_due due)
 {
     const uint64_t due_index = MAX(due.routes, p->lists_instances ? due.instances : 0);
     const int64_t allowed_s = GATEWAY_OUTDATED_S + (p->reports_each_index ? 0 : GATEWAY_PERIOD_S);
-    return gateway_record_index(p) < due_index && p->age_ms > allowed_s * s_ms;
+    return gateway_record_index(p) < due_index && (p->is_polled || p->age_ms > allowed_s * s_ms);
 }
 
 enum gateway_state gateway_record_state(const struct gateway_record *p, struct gateway_due due)

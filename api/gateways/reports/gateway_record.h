@@ -27,6 +27,13 @@ extern const char *const report_members[REPORT_MEMBERS];
 /* These are not shown either. Without them, the key's ModifyIndex applies. */
 #define REPORT_SEEN_INDEX "SeenIndex"       /* of the gateway's last report */
 #define REPORT_WAITING_INDEX "WaitingIndex" /* of its first report of the change that waits */
+/* The indexes of the two versions that a polling Envoy has confirmed; not shown. */
+#define REPORT_ROUTES_INDEX "RoutesIndex"
+#define REPORT_CLUSTERS_INDEX "ClustersIndex"
+
+struct polled_indexes {
+    uint64_t routes, clusters;
+};
 
 /* Views of the key and its value. */
 struct gateway_record {
@@ -37,6 +44,8 @@ struct gateway_record {
     int64_t age_ms; /* of the report; see gateway_record_measure() */
     bool reports_each_index;
     bool lists_instances; /* its index includes those of the services that have routes */
+    bool is_polled;       /* it has the next member */
+    struct polled_indexes polled;
 };
 
 /* The indexes that a gateway should have reported by now. */
@@ -64,6 +73,8 @@ bool gateway_record_forgotten(const struct gateway_record *p);
 uint64_t gateway_record_index(const struct gateway_record *p);
 /* Returns the index of the last route change that is at least @age_s old. */
 uint64_t gateway_due_index(struct reg_reader *rd, int age_s, int64_t now_ns);
+/* Returns the index of the last change of the routes themselves, which a split is not. */
+uint64_t gateway_last_route_change(struct reg_reader *rd);
 /* Returns the changes of routes and instances that every gateway should have reported by now. */
 struct gateway_due gateway_due_of(struct reg_reader *rd, int64_t now_ns);
 enum gateway_state gateway_record_state(const struct gateway_record *p, struct gateway_due due);

@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/date.h"
 #include "base/text/json_emit.h"
+#include "base/vector.h"
 #include "registry/routes/route_check.h"
 
 /* ---- what is written ---- */
@@ -26,6 +27,8 @@ struct report_in {
     struct slice applied; /* the value of that member, or empty */
     bool each_index;
     bool lists_instances;
+    const struct polled_indexes *polled; /* or NULL */
+    uint64_t replaces;                   /* the ModifyIndex that the key must have; 0: any */
 };
 
 static const struct decode_field newer_fields[] = {
@@ -117,6 +120,10 @@ static void encode_report(struct buf *out,
     }
     if (in->lists_instances) {
         json_emit(&j, "?:?", J(REPORT_INSTANCES), J_BOOL(true));
+    }
+    if (in->polled != NULL) {
+        json_emit(&j, "?:?,?:?", J(REPORT_ROUTES_INDEX), J(in->polled->routes),
+                  J(REPORT_CLUSTERS_INDEX), J(in->polled->clusters));
     }
     put_newer(&j, REPORT_REFUSED, in->refused, was.raw[REPORT_REFUSED], now_ns);
     put_newer(&j, REPORT_WAITING, in->waiting, was.raw[REPORT_WAITING], now_ns);
@@ -227,6 +234,10 @@ static struct refusal report_command(struct api_req *r,
     ops[0] = (struct reg_txn_op){
         .kind = REG_TXN_KV,
         .kv = {.verb = REG_KV_SET, .key = buf_slice(key), .value = buf_slice(value)}};
+    if (in != NULL && in->replaces != 0) {
+        ops[0].kv.verb = REG_KV_CAS;
+        ops[0].kv.index = in->replaces;
+    }
     reg_command_txn(cmd, &(struct reg_txn){.ops = ops, .n = n_ops});
     cmd->failed = cmd->failed || !buf_ok(key) || !buf_ok(value);
     return (struct refusal){0, NULL};
@@ -349,43 +360,105 @@ static bool poll_find_report(struct api_req *r, struct slice name, struct gatewa
 uint64_t gateway_poll_routes_index(struct api_req *r, struct slice name)
 {
     struct gateway_record report;
-    return poll_find_report(r, name, &report) ? gateway_record_index(&report) : 0;
+    if (!poll_find_report(r, name, &report)) {
+        return 0;
+    }
+    return report.is_polled ? report.polled.routes : gateway_record_index(&report);
+}
+
+/* Applies @p to @indexes, which are those of the report @was. Returns true if that is news.
+ *
+ * A change of routes or splits is stored at once, because a command may wait for it. An Envoy
+ * without clusters is starting, and may never get its routes. Only polls for routes create a
+ * report and keep it from becoming silent. */
+static bool poll_update(struct api_req *r,
+                        const struct gateway_poll *p,
+                        const struct gateway_record *was,
+                        struct polled_indexes *indexes)
+{
+    if (!p->is_for_clusters) {
+        const bool has_changed = indexes->routes != p->runs;
+        indexes->routes = p->runs;
+        return has_changed || was->age_ms > GATEWAY_PERIOD_S * INT64_C(1000);
+    }
+    const uint64_t before = indexes->clusters;
+    *indexes = (struct polled_indexes){p->runs > 0 ? indexes->routes : 0, p->runs};
+    return was->is_polled && before != p->runs &&
+           (p->runs == 0 || before < reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0)) ||
+            was->age_ms > POLL_GAP_S * INT64_C(1000));
+}
+
+/* Fills @in for the poll @p, inside a read transaction. Returns false if there is no news. The
+ * clusters have the instances and their weights, so a split alone needs no newer routes. */
+static bool poll_make_report(struct api_req *r, const struct gateway_poll *p, struct report_in *in)
+{
+    struct gateway_record was;
+    const bool is_known = poll_find_report(r, p->name, &was);
+    *in = (struct report_in){.format = p->format, .index = p->runs, .each_index = true};
+    if (reg_reader_feature_version(r->reader) < FEATURE_ENVOY_ORDER) {
+        return !p->is_for_clusters && (!is_known || poll_is_news(&was, p->runs));
+    }
+    was = is_known ? was : (struct gateway_record){.is_polled = false};
+    struct polled_indexes *indexes = api_alloc(r, sizeof *indexes);
+    *indexes = was.polled;
+    if (!poll_update(r, p, &was, indexes)) {
+        return false;
+    }
+    const bool has_routes = indexes->routes >= gateway_last_route_change(r->reader);
+    in->index = has_routes ? indexes->clusters : MIN(indexes->routes, indexes->clusters);
+    in->lists_instances = true;
+    in->polled = indexes;
+    in->replaces = was.is_polled ? was.seen_index : 0;
+    return true;
 }
 
 struct poll_continuation {
+    struct gateway_poll poll;
     api_call_fn then;
     void *user; /* the request's filter, which the response still needs */
+    unsigned attempts_left;
 };
 
+static void on_noted(struct api_req *r, int status, const struct reg_result *result);
+
+static void poll_store(struct api_req *r, struct poll_continuation *kept)
+{
+    struct report_in in;
+    struct buf *cmd = api_buf(r);
+    reg_read_begin(r->reader);
+    const bool due = poll_make_report(r, &kept->poll, &in);
+    reg_read_end(r->reader);
+    if (!due || report_command(r, kept->poll.name, &in, cmd).status != 0 ||
+        !api_has_capacity(r, cmd)) {
+        kept->then(r);
+        return;
+    }
+    r->user = kept;
+    api_propose(r, cmd, on_noted);
+}
+
+/* The polls for routes and for clusters can change the report at the same time. After any other
+ * failure, the gateway gets its response without a report. */
 static void on_noted(struct api_req *r, int status, const struct reg_result *result)
 {
-    const struct poll_continuation *kept = r->user;
-    (void)status; /* the gateway gets its answer all the same */
-    (void)result;
+    struct poll_continuation *kept = r->user;
     r->user = kept->user;
-    kept->then(r);
+    if (status == 0 && result->status == 0 && !result->ok && --kept->attempts_left > 0) {
+        poll_store(r, kept);
+    } else {
+        kept->then(r);
+    }
 }
 
 void gateway_poll_note(struct api_req *r, const struct gateway_poll *p, api_call_fn then)
 {
-    struct gateway_record was;
-    const struct report_in in = {.format = p->format, .index = p->runs, .each_index = true};
     struct errmsg ignored;
-    struct buf *cmd = api_buf(r);
     if (route_check_name(p->name, "", GATEWAY_NAME_MAX, &ignored) != 0 ||
         !acl_may(r->acl, ACL_SERVICE, p->name, ACL_WRITE)) {
         then(r);
         return;
     }
-    reg_read_begin(r->reader);
-    const bool due = !poll_find_report(r, p->name, &was) || poll_is_news(&was, p->runs);
-    reg_read_end(r->reader);
-    if (!due || report_command(r, p->name, &in, cmd).status != 0 || !api_has_capacity(r, cmd)) {
-        then(r);
-        return;
-    }
     struct poll_continuation *kept = api_alloc(r, sizeof *kept);
-    *kept = (struct poll_continuation){then, r->user};
-    r->user = kept;
-    api_propose(r, cmd, on_noted);
+    *kept = (struct poll_continuation){*p, then, r->user, .attempts_left = 2};
+    poll_store(r, kept);
 }

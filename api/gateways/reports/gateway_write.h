@@ -7,7 +7,8 @@
 struct gateway_poll {
     struct slice name;
     struct slice format;
-    uint64_t runs; /* the index of the routes that it says it has */
+    bool is_for_clusters; /* otherwise it is for routes */
+    uint64_t runs;        /* the index in the version that it has; 0 if it has none */
 };
 
 /* Keep a report of @p, if the caller may report for that name and there is news, then run @then.

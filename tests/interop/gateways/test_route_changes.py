@@ -96,6 +96,23 @@ def test_split_exchanges_protected_paths_with_the_instances(variant, server, bac
             until(color, functools.partial(is_served_by, color))
 
 
+@pytest.mark.parametrize("protects", [False, True])
+@variants(v for v in REAL_VARIANTS if v.driver.name == "envoy")
+def test_split_waits_until_envoy_has_applied_it(variant, protects, server, backend, tmp_path):
+    variant.require()
+    node = server()
+    for color in COLORS:
+        meta = {"route-all": "/*"} | ({"route-own": f"/{color} auth=required"} if protects else {})
+        body = {"Name": "web", "ID": color, "Tags": [color], "Address": "127.0.0.1", "Meta": meta}
+        node.put(REGISTER, {**body, "Port": backend(color).port})
+    with running(variant, node, tmp_path) as gateway:
+        wait_state(node, "edge-1", "current")
+        for color in COLORS * 4:
+            shares = [f"{each}={100 if each == color else 0}" for each in COLORS]
+            node.output("routes", "split", "-wait=30s", "web", *shares)
+            assert {plain(gateway.port, get("/x"), {}) for _ in range(5)} == {f"{color} /x"}
+
+
 @pytest.mark.parametrize("kind", RESTORES)
 @variants(v for v in REAL_VARIANTS if v.driver.name == "envoy")
 def test_envoy_follows_a_restore_without_a_failed_request(variant, kind, server, backend, tmp_path):

@@ -2,6 +2,7 @@
 
 import itertools
 import random
+import re
 
 import pytest
 
@@ -172,3 +173,15 @@ def test_clusters_keep_their_plain_names_for_a_time_after_an_upgrade(server):
     envoy.versions["clusters"] = f"{version}-plain{int(start_s) - 30}"
     envoy.poll("clusters")
     assert list(envoy.clusters) == [name]
+
+
+def test_listener_changes_only_after_the_names_of_the_clusters(server):
+    def poll(version):
+        response = node.call("POST", "/v3/discovery:listeners", {"version_info": version})
+        return response["version_info"], re.findall(r"'refresh_delay': '(.*?)'", str(response))
+
+    node = server()
+    version, delays = poll("1-0.3.0")
+    assert delays == ["1s"]
+    version, _, start_s = version.rpartition("-plain")
+    assert poll(f"{version}-plain{int(start_s) - 30}") == poll("") == (version, ["0.4s"])

@@ -159,13 +159,14 @@ def test_large_change_is_delayed_until_a_timeout_or_a_release(node, watch):
 
 
 def test_envoy_status_follows_from_its_discovery_requests(node):
-    def poll(version):
-        body = {"version_info": version, "node": {"id": "envoy-1"}, "resource_names": ["rollcall"]}
-        response = node.request("POST", "/v3/discovery:routes", body)
+    def poll(version, kind="routes", name="envoy-1"):
+        body = {"version_info": version, "node": {"id": name}, "resource_names": ["rollcall"]}
+        response = node.request("POST", f"/v3/discovery:{kind}", body)
         return response.json()["version_info"] if response.status == 200 else version
 
     def is_current(version):
         poll(version)
+        poll(poll("", "clusters", "starting"), "clusters")
         gateways = node.get("/v1/routes/gateways")
         return [each["State"] for each in gateways if each["Name"] == "envoy-1"] == ["current"]
 
