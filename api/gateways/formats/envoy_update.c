@@ -147,7 +147,7 @@ static void cluster_list_add_lost(struct cluster_list *list,
             const struct planned_upstream u = {
                 .name = buf_slice(name),
                 .text = envoy_name_suffix(list->r, envoy_restrictions_of(restrictions, table, i))};
-            cluster_list_add_placeholder(list, &u, "rollcall.permission_lost");
+            cluster_list_add_placeholder(list, &u, ENVOY_NAME ".permission_lost");
         }
     }
 }
@@ -311,7 +311,7 @@ static void replaced_add_closed(struct replaced *old, struct gateway_plan *plan,
     const struct planned_upstream *u = plan->upstreams[position];
     if (old->change.index == 0) {
         if (reg_restored_index(list->r->reader) > list->recent) {
-            cluster_list_add_placeholder(list, u, "rollcall.restored");
+            cluster_list_add_placeholder(list, u, ENVOY_NAME ".restored");
         }
         return;
     }
