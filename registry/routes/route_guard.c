@@ -104,6 +104,22 @@ static void guard_remove_hosts(struct guard_search *s,
     s->other_hosts = storage;
 }
 
+/* Returns the route in whose place the publisher's own order has @protection. That is the first
+ * prefix that would hide a regular expression, or else @protection itself. */
+static struct reg_route guard_find_anchor(const struct guard_search *s,
+                                          const struct reg_route *protection)
+{
+    struct reg_route anchor = *protection;
+    for (size_t i = 0; i < s->publisher->n_routes && protection->match == ROUTE_REGEX; i++) {
+        const struct reg_route own = guard_view(s, &s->publisher->routes[i]);
+        if (!own.disabled && guard_is_promoted(protection, &own) &&
+            reg_route_rank(&own) < reg_route_rank(&anchor)) {
+            anchor = own;
+        }
+    }
+    return anchor;
+}
+
 /* Removes the requests that the publisher itself exempts from @published, its protected route.
  * Returns false if none remain. A closed route without a certain order has no exemptions. */
 static bool guard_remove_exempt(struct guard_search *s,
@@ -112,11 +128,13 @@ static bool guard_remove_exempt(struct guard_search *s,
                                 const struct reg_route *published)
 {
     const struct reg_route protection = guard_view(s, published);
+    const struct reg_route anchor = guard_find_anchor(s, &protection);
     *s->input->steps_left -= (int64_t)s->publisher->n_routes;
     for (size_t i = 0; i < s->publisher->n_routes && protection.closure != ROUTE_CLOSES_OWN; i++) {
         const struct reg_route own = guard_view(s, &s->publisher->routes[i]);
         if (!(route_covers_path(&own, guard) || route_covers_path(&own, route)) ||
             !guard_accompanies(&own, guard) || !guard_precedes(&own, &protection) ||
+            !guard_precedes(&own, &anchor) ||
             (s->input->ignores_hosts && !route_covers_hosts(&s->publisher->routes[i], published))) {
             continue;
         }
@@ -143,7 +161,11 @@ static bool guard_is_shadowed(struct guard_search *s,
     *s->input->steps_left -= (int64_t)s->served->routes.len;
     for (size_t i = 0; i < s->served->routes.len; i++) {
         const struct reg_route other = guard_view(s, &s->served->routes.items[i]);
-        if (route_covers(&other, guard) && guard_accompanies(&other, guard) &&
+        /* A prefix can promote an expression past a broader one. */
+        const bool has_fixed_order = route->match != ROUTE_REGEX || other.match != ROUTE_REGEX ||
+                                     other.priority > route->priority ||
+                                     route_covers(route, &other);
+        if (has_fixed_order && route_covers(&other, guard) && guard_accompanies(&other, guard) &&
             guard_precedes(&other, route)) {
             return true;
         }

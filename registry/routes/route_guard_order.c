@@ -29,13 +29,11 @@ bool guard_accompanies(const struct reg_route *a, const struct reg_route *b)
            (gateway.len == 0 || slice_eq(gateway, guard_gateway(b)));
 }
 
-/* Returns true if @route is a regular expression that precedes the weaker prefix @broad, which
- * would otherwise hide it (api/gateways/rules/protection.c). */
-static bool guard_is_promoted(const struct reg_route *route, const struct reg_route *broad)
+bool guard_is_promoted(const struct reg_route *route, const struct reg_route *broad)
 {
     return route->match == ROUTE_REGEX && broad->match == ROUTE_PREFIX &&
            route->priority == broad->priority && route_covers(broad, route) &&
-           !guard_is_as_strict(broad, route);
+           !guard_is_as_strict(broad, route) && guard_is_as_strict(route, broad);
 }
 
 bool guard_precedes(const struct reg_route *a, const struct reg_route *b)

@@ -7,6 +7,9 @@
 
 /* Returns true if @a requires the authentication and the scopes of @b. */
 bool guard_is_as_strict(const struct reg_route *a, const struct reg_route *b);
+/* Returns true if @route is a regular expression that precedes the weaker prefix @broad, which
+ * would otherwise hide it (api/gateways/rules/protection.c). */
+bool guard_is_promoted(const struct reg_route *route, const struct reg_route *broad);
 /* Returns true if @a comes before @b in the matching order, whatever their IDs. */
 bool guard_precedes(const struct reg_route *a, const struct reg_route *b);
 /* Returns true if each gateway that serves @b also serves @a. */

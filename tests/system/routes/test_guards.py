@@ -78,6 +78,11 @@ GUARDS = {
         ["/* auth=none", "/static/* timeout=5s", "/ops/a/* timeout=5s"],
         {"/static/x": "v1 v2", "/ops/a/x": "login v1 v2"},
     ),
+    "an expression behind a prefix with another scope": (
+        ["~/api/.* scopes=b"],
+        ["/api/* scopes=a"],
+        {"/api/x": "login a b v1 v2"},
+    ),
     "a regular expression": (
         ["/* auth=none", "~/a/[0-9]+ auth=required"],
         ["/a/* strip=/a prio=1"],
