@@ -4,7 +4,7 @@
 #include "cli/object.h"
 
 #define EACH_SERVICE(it, set) \
-    for (void *it = json_object_iter(set); (it) != NULL; (it) = json_object_iter_next(set, it))
+    for (void *(it) = json_object_iter(set); (it) != NULL; (it) = json_object_iter_next(set, it))
 
 static bool set_has(const json_t *set, const char *service)
 {

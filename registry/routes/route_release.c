@@ -202,6 +202,12 @@ static uint64_t release_hash_requests(const struct reg_route *route)
     return hash ^ hash64_mix((uint64_t)route->methods << 8 | route->match);
 }
 
+/* Returns the priority of @route as a number from 0 on. */
+static uint64_t release_priority(const struct reg_route *route)
+{
+    return (uint64_t)((int64_t)route->priority + ROUTE_PRIORITY_MAX);
+}
+
 /* Appends the copy of @route for @preview. It keeps its hosts until it has its guards. */
 static void release_copy_route(struct route_list *out,
                                const struct route_preview *preview,
@@ -230,11 +236,11 @@ static void release_copy_routes(struct route_list *out,
                                 const struct route_list *production,
                                 struct reg_list host)
 {
-    struct hash_map priorities = {.len = 0}; /* the highest one for some requests, from 0 on */
+    struct hash_map priorities = {.len = 0}; /* the highest one for some requests */
     bool publishes = false;
     for (size_t i = 0; i < own->routes.len; i++) {
         const struct reg_route *route = &own->routes.items[i];
-        const uint64_t priority = (uint64_t)(route->priority + ROUTE_PRIORITY_MAX);
+        const uint64_t priority = release_priority(route);
         const uint64_t *known = hash_map_find(&priorities, release_hash_requests(route));
         release_copy_route(out, preview, route, false);
         publishes = publishes || route->source != ROUTE_KV;
@@ -246,8 +252,7 @@ static void release_copy_routes(struct route_list *out,
     for (size_t i = 0; i < production->routes.len; i++) {
         const struct reg_route *route = &production->routes.items[i];
         const uint64_t *known = hash_map_find(&priorities, release_hash_requests(route));
-        const bool is_replaced =
-            known != NULL && *known >= (uint64_t)(route->priority + ROUTE_PRIORITY_MAX);
+        const bool is_replaced = known != NULL && *known >= release_priority(route);
         const bool matches_host = route_covers_hosts(route, &(struct reg_route){.hosts = host});
         const bool serves = !route->disabled && route->closure == ROUTE_NOT_CLOSED;
         if (!is_replaced && route->source != ROUTE_KV && (!publishes || (serves && matches_host))) {
