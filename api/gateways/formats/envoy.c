@@ -130,7 +130,7 @@ void envoy_render(struct gateway_plan *plan, struct buf *out)
     json_emit(&j, "}],clusters:[");
     for (unsigned i = 0; i < plan->n_upstreams; i++) {
         json_obj(&j);
-        envoy_put_cluster(plan, &j, plan->upstreams[i]);
+        envoy_put_cluster(plan, &j, plan->upstreams[i], false);
         json_obj_end(&j);
     }
     json_emit(&j, "]}}");

@@ -71,7 +71,11 @@ void envoy_put_route_table(struct gateway_plan *plan,
                            struct json *j,
                            struct slice name,
                            bool waits);
-void envoy_put_cluster(struct gateway_plan *plan, struct json *j, const struct planned_upstream *u);
+/* An alias is a second name for a cluster that has a hash (envoy_names.h). */
+void envoy_put_cluster(struct gateway_plan *plan,
+                       struct json *j,
+                       const struct planned_upstream *u,
+                       bool is_alias);
 /* Without @with_names, instances whose address is a host name are omitted. */
 void envoy_put_endpoints(struct json *j, const struct planned_upstream *u, bool with_names);
 

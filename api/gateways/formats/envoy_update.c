@@ -112,9 +112,11 @@ struct cluster_list {
     struct gateway_plan *current;
     const struct hash_map *restrictions; /* of the current routes */
     bool has_lost;
+    bool adds_aliases;
     uint64_t recent; /* the changes after this index are within the retention time */
     struct json json;
-    struct hash_map names; /* for each written cluster, whether it is a placeholder */
+    struct hash_map names;    /* for each written cluster, whether it is a placeholder */
+    struct hash_map replaced; /* the clusters of replaced routes, also those that are not written */
     bool failed;
 };
 
@@ -160,7 +162,7 @@ static void cluster_list_add(struct cluster_list *list,
         (plan == list->current || u->n_backends > 0)) {
         (void)hash_map_put(&list->names, cluster_key(u), false); /* see `failed` */
         json_emit(&list->json, "{@type:?", J(ENVOY_CLUSTER));
-        envoy_put_cluster(plan, &list->json, u);
+        envoy_put_cluster(plan, &list->json, u, list->adds_aliases);
         json_obj_end(&list->json);
     }
 }
@@ -353,6 +355,7 @@ static void replaced_finish(struct replaced *old)
                                   route_access_check(list->r, old->table, true).lost_places);
         }
         for (unsigned i = 0; i < plan.n_upstreams; i++) {
+            (void)hash_map_put(&list->replaced, cluster_key(plan.upstreams[i]), true);
             if (replaced_suits_current_instances(old, &restrictions, plan.upstreams[i])) {
                 cluster_list_add(list, &plan, plan.upstreams[i]);
             } else if (hash_map_find(&list->names, cluster_key(plan.upstreams[i])) == NULL) {
@@ -404,6 +407,49 @@ static void cluster_list_add_restored(struct cluster_list *list)
     list->failed = list->failed || !buf_ok(records);
     replaced_build_table(&old);
     replaced_finish(&old);
+}
+
+/* ---- clusters for a user's own routes ---- */
+
+struct history_probe {
+    struct reg_reader *reader;
+    bool is_readable;
+};
+
+static void probe_history(void *arg)
+{
+    struct history_probe *probe = arg;
+    probe->is_readable = reg_read_is_historical(probe->reader);
+}
+
+/* Returns true if the replaced routes include all generated routes that Envoy may have. */
+static bool knows_running_routes(const struct envoy_poll *poll)
+{
+    struct history_probe probe = {poll->r->reader, .is_readable = false};
+    if (poll->running == 0 ||
+        poll->running_routes >= reg_index(probe.reader, REG_W_ROUTES, slice_of(NULL, 0))) {
+        return true;
+    }
+    if (poll->running_routes > 0) {
+        reg_read_earlier(probe.reader, poll->running_routes, probe_history, &probe);
+    }
+    return probe.is_readable;
+}
+
+/* Adds the current clusters under their names without a hash, which a user's own routes and filters
+ * can have. It skips a name that a replaced route has, because that route lacks the restrictions.
+ */
+static void cluster_list_add_plain(struct cluster_list *list)
+{
+    list->adds_aliases = true;
+    for (unsigned i = 0; i < list->current->n_upstreams; i++) {
+        struct planned_upstream plain = *list->current->upstreams[i];
+        plain.text.len = 0;
+        if (hash_map_find(&list->replaced, cluster_key(&plain)) == NULL) {
+            cluster_list_add(list, list->current, &plain);
+        }
+    }
+    list->adds_aliases = false;
 }
 
 /* ---- responses ---- */
@@ -474,20 +520,21 @@ void envoy_render_cluster_update(const struct envoy_poll *poll,
     since = MIN(since, poll->running);
     since = poll->running_routes > 0 ? MIN(since, poll->running_routes) : since;
     cluster_list_add_lost(&list, route_table(r), list.restrictions, poll->lost_places);
-    const bool has_plain_names = update_plain_since_s(r, poll->version) > 0;
     for (unsigned i = 0; i < plan->n_upstreams; i++) {
         cluster_list_add(&list, plan, plan->upstreams[i]);
-        if (has_plain_names) {
-            struct planned_upstream plain = *plan->upstreams[i];
-            plain.text.len = 0;
-            cluster_list_add(&list, plan, &plain);
-        }
+    }
+    if (update_plain_since_s(r, poll->version) > 0) {
+        cluster_list_add_plain(&list);
     }
     if (poll->running > 0 && since < reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0))) {
         cluster_list_add_replaced(&list, since);
         cluster_list_add_restored(&list);
     }
-    out->failed = out->failed || list.failed || list.names.failed;
+    if (knows_running_routes(poll)) {
+        cluster_list_add_plain(&list);
+    }
+    out->failed = out->failed || list.failed || list.names.failed || list.replaced.failed;
+    hash_map_fini(&list.replaced);
     hash_map_fini(&list.names);
 }
 

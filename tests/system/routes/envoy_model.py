@@ -74,6 +74,7 @@ class Envoy:
         self.identity = {"id": name, "metadata": {"rollcall": {"auth_by": AUTH_BY, **parameters}}}
         self.clusters, self.table = {}, None  # the ports of each cluster, and the routes
         self.discovered = set()  # the clusters that poll their endpoints
+        self.service_names = {}  # with which they poll
         self.settle()
 
     def fetch(self, kind, key, names=()):
@@ -85,7 +86,7 @@ class Envoy:
 
     def poll_endpoints(self, names=None):
         for name in names or self.discovered:
-            if response := self.fetch("endpoints", name, [name]):
+            if response := self.fetch("endpoints", name, [self.service_names[name]]):
                 self.versions[name] = response["version_info"]
                 for assignment in response["resources"]:
                     self.clusters[name] = ports_of(assignment)
@@ -102,6 +103,7 @@ class Envoy:
                 self.clusters[name] = ports_of(cluster["load_assignment"])
             elif cluster.get("type") == "EDS":
                 self.discovered.add(name)
+                self.service_names[name] = cluster["eds_cluster_config"].get("service_name", name)
         for name in self.discovered - before:
             self.versions.pop(name, None)
             self.poll_endpoints([name])

@@ -130,6 +130,19 @@ def test_open_route_keeps_the_name_of_the_cluster(server):
     assert set(envoy.clusters) == before
 
 
+@pytest.mark.parametrize("mode", MODES)
+def test_own_routes_keep_the_cluster_without_a_hash(server, mode):
+    node = server()
+    start(node, "admin", BLUE)
+    envoy = Envoy(node, endpoints=mode)
+    assert "web@rollcall" in envoy.clusters
+    start(node, "billing", GREEN)
+    for kind in Envoy.KINDS * 3:
+        envoy.poll(kind)
+        assert "web@rollcall" in envoy.clusters
+    assert envoy.clusters["web@rollcall"] == [BLUE, GREEN]
+
+
 def test_shared_route_waits_for_the_restrictions_of_each_service(server):
     node = server(config={"route_imports": True})
     register(node, "a", BLUE, {}, Tags=["urlprefix-/"])
@@ -162,8 +175,8 @@ def test_restore_keeps_the_instances_of_the_running_routes(server, query):
 def test_clusters_keep_their_plain_names_for_a_time_after_an_upgrade(server):
     node = server()
     start(node, "admin", BLUE)
-    envoy = Envoy(node)
-    [name] = envoy.clusters
+    envoy = Envoy(node, name="")  # it cannot report
+    [name] = envoy.clusters.keys() - {"web@rollcall"}
     envoy.versions["clusters"] = envoy.versions["clusters"].partition("-")[0] + "-0.3.0"
     for port in (GREEN, OTHER):
         start(node, "admin", port)
