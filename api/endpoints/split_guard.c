@@ -64,6 +64,15 @@ bool split_guard_stops_service(struct reg_reader *reader, struct slice service, 
     return stops;
 }
 
+/* Returns true if @op is a check-and-set that the state machine will reject. A higher index than
+ * the key's can be current, because this server may lag. */
+static bool split_guard_is_outdated(struct reg_reader *reader, const struct reg_kv_op *op)
+{
+    struct reg_kv entry;
+    return op->verb == REG_KV_CAS && reg_kv_find(reader, op->key, &entry) &&
+           op->index < entry.modify_index;
+}
+
 const char *split_guard_refusal(struct api_req *r, const struct reg_kv_op *op)
 {
     struct slice service;
@@ -71,7 +80,8 @@ const char *split_guard_refusal(struct api_req *r, const struct reg_kv_op *op)
         return NULL;
     }
     reg_read_begin(r->reader);
-    const bool stops = split_guard_stops_service(r->reader, service, op->value);
+    const bool stops = !split_guard_is_outdated(r->reader, op) &&
+                       split_guard_stops_service(r->reader, service, op->value);
     reg_read_end(r->reader);
     return stops ? handler_printf(r,
                                   "The split gives 0%% to all passing instances of %.*s, so its "

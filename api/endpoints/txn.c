@@ -404,8 +404,12 @@ static size_t values_max(const struct api_req *r, const struct txn *t)
 static bool txn_refuse_split(struct api_req *r, const struct txn *t)
 {
     for (unsigned i = 0; i < t->n; i++) {
-        const char *refusal =
-            t->ops[i].kind == REG_TXN_KV ? split_guard_refusal(r, &t->ops[i].kv) : NULL;
+        if (t->ops[i].kind != REG_TXN_KV) {
+            return false; /* it may register or repair the instances that the split needs */
+        }
+    }
+    for (unsigned i = 0; i < t->n; i++) {
+        const char *refusal = split_guard_refusal(r, &t->ops[i].kv);
         if (refusal != NULL && ownership_may_lag(r)) {
             ownership_await_barrier(r, txn_put);
             return true;
