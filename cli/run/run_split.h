@@ -14,7 +14,8 @@ int run_split_start(const struct cli_call *call, const json_t *service, struct e
 void run_split_on_passing(void);
 void run_split_on_drained(void);
 
-/* Waits up to a second for a pending warning. Call it once, before run_log_stop(). */
+/* Waits up to a second for the warning about a drain, and cancels any other request. Call it once,
+ * before run_log_stop(). */
 void run_split_stop(void);
 
 #endif
