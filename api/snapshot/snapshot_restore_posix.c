@@ -599,10 +599,12 @@ static int apply_archive(struct restoring *w)
 static void restore(void *arg)
 {
     struct restoring *w = arg;
-    w->gauge = metrics_declare(&(struct metric_spec){
-        .kind = METRIC_GAUGE,
-        .name = "rollcall.snapshot.restored_share",
-        .help = "Progress of the last snapshot restore sent to this server, from 0 to 1."});
+    if (!w->is_dry_run) {
+        w->gauge = metrics_declare(&(struct metric_spec){
+            .kind = METRIC_GAUGE,
+            .name = "rollcall.snapshot.restored_share",
+            .help = "Progress of the last snapshot restore sent to this server, from 0 to 1."});
+    }
     int rc = w->undoes == 0 ? 0 : undo_copy_open(w->server, w->undoes, &w->fd, &w->e);
     if (rc == 0) {
         rc = examine_archive(w);

@@ -475,6 +475,17 @@ static void restore_announce_splits(struct upload *u)
     }
 }
 
+/* Returns true if the dry run @q has failed because the server does not know its path. Such a
+ * server rejects a large body first, so the request is then repeated without one. */
+static bool restore_path_is_unknown(const struct cli_request *q)
+{
+    if (q->response.status != 413) {
+        return q->response.status == 404;
+    }
+    struct cli_request *empty = cli_request_like(q, "PUT");
+    return !cli_try(empty) && empty->response.status == 404;
+}
+
 /* Returns the exit status. */
 static int restore_perform(struct upload *u)
 {
@@ -487,7 +498,7 @@ static int restore_perform(struct upload *u)
         return cli_error("Error reading snapshot file: %s", strerror(u->sys));
     }
     if (q->rc != 0) {
-        const bool is_older = v->dry_run && q->response.status == 404 && v->undo == NULL;
+        const bool is_older = v->dry_run && v->undo == NULL && restore_path_is_unknown(q);
         return cli_error(
             "Error %s: %s%s", v->undo != NULL ? "undoing the restore" : "restoring snapshot",
             q->error.text, is_older ? ". -dry-run needs a newer release of the servers." : "");
@@ -514,7 +525,7 @@ static int restore_run(struct cli_call *call)
     }
     struct stat st;
     int status;
-    u.file = cli_snapshot_open(call->args[0]);
+    u.file = cli_snapshot_open_seekable(call->args[0]);
     if (u.file == NULL || fstat(fileno(u.file), &st) != 0) {
         status = cli_error("Error opening snapshot file: %s: %s", call->args[0], strerror(errno));
     } else {

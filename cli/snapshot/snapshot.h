@@ -45,6 +45,8 @@ bool cli_snapshot_has_history(const char *path);
 /* Opens the archive @path, or a seekable copy of standard input for "-". The caller closes it.
  * Returns NULL and sets errno after an error. */
 FILE *cli_snapshot_open(const char *path);
+/* Like cli_snapshot_open(), but also copies a pipe that @path names, such as /dev/stdin. */
+FILE *cli_snapshot_open_seekable(const char *path);
 
 /* The number and the size of the rows that have one name. */
 struct snapshot_size {

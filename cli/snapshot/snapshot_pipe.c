@@ -18,12 +18,25 @@ static int copy_all(FILE *to, FILE *from)
     char piece[64 * 1024];
     size_t n;
     errno = 0;
-    while ((n = fread(piece, 1, sizeof piece, from)) > 0) {
+    while (!feof(from) && !ferror(from) && (n = fread(piece, 1, sizeof piece, from)) > 0) {
         if (fwrite(piece, 1, n, to) != n) {
             return errno;
         }
     }
     return ferror(from) || fflush(to) != 0 || fseek(to, 0, SEEK_SET) != 0 ? errno : 0;
+}
+
+/* Returns a temporary copy of @from, or NULL with errno set. */
+static FILE *open_copy(FILE *from)
+{
+    FILE *f = tmpfile();
+    int sys = f == NULL ? errno : copy_all(f, from);
+    if (f != NULL && sys != 0) {
+        (void)fclose(f); /* the copy is incomplete */
+        f = NULL;
+    }
+    errno = sys;
+    return f;
 }
 
 FILE *cli_snapshot_open(const char *path)
@@ -35,14 +48,21 @@ FILE *cli_snapshot_open(const char *path)
     if (fstat(STDIN_FILENO, &st) == 0 && S_ISREG(st.st_mode) && ftell(stdin) == 0) {
         return stdin;
     }
-    FILE *f = tmpfile();
-    int sys = f == NULL ? errno : copy_all(f, stdin);
-    if (f != NULL && sys != 0) {
-        (void)fclose(f); /* the copy is incomplete */
-        f = NULL;
+    return open_copy(stdin);
+}
+
+FILE *cli_snapshot_open_seekable(const char *path)
+{
+    struct stat st;
+    FILE *f = cli_snapshot_open(path);
+    if (f == NULL || fstat(fileno(f), &st) != 0 || !S_ISFIFO(st.st_mode)) {
+        return f;
     }
+    FILE *copy = open_copy(f);
+    const int sys = errno;
+    (void)fclose(f); /* only read from */
     errno = sys;
-    return f;
+    return copy;
 }
 
 static int on_header(void *arg, const struct state_header *h, struct slice body)

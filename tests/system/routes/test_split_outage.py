@@ -2,10 +2,17 @@
 
 import base64
 import json
+import os
+import select
+import socket
+import socketserver
+import threading
 
 import pytest
 
-from tests.support.harness import until
+from tests.support.balancer import balancer
+from tests.support.harness import TIMEOUT_S, until
+from tests.support.ports import free_ports
 from tests.system.cli.running import WRITE_RULE, start, wait_listed  # noqa: F401
 from tests.system.routes.split_weights import (
     KEY,
@@ -90,6 +97,58 @@ def test_dry_run_shows_the_changes_through_a_client_agent(server, client_agent, 
     assert weights(node) == {9001: 1}
     assert node.request("GET", "/v1/acl/token/self", token=token).status == 200
     assert "Restored a snapshot" not in node.log()
+    assert "restored_share" not in node.request("GET", "/v1/agent/metrics").text
+
+
+@pytest.mark.parametrize("path", ["-", "/dev/stdin"])
+def test_restore_announces_splits_from_a_pipe(server, path):
+    node = with_blue_and_green(server())
+    archive = node.request("GET", "/v1/snapshot").body
+    set_split(node, blue=0, green=100)
+    output = node.output("snapshot", "restore", path, stdin=archive)
+    assert "splits to change" in output and "splits changed" in output
+    assert weights(node) == {8001: 1}
+
+
+@pytest.mark.ci
+def test_restore_at_a_server_without_the_dry_run(server, binary, previous_binary, tmp_path):
+    node = with_blue_and_green(server(binary=previous_binary))
+    node.put("/v1/kv/large", os.urandom(400_000))
+    node.output("snapshot", "save", tmp_path / "backup")
+    set_split(node, blue=0, green=100)
+    node.binary = str(binary)  # for the commands
+    output = node.output("snapshot", "restore", "-dry-run", tmp_path / "backup", status=1)
+    assert "needs a newer release" in output
+    assert weights(node) == {9001: 1}
+    assert "Restored snapshot" in node.output("snapshot", "restore", tmp_path / "backup")
+    assert weights(node) == {8001: 1}
+
+
+@pytest.mark.ci
+def test_previous_release_applies_a_skipped_split(cluster, previous_binary, tmp_path):
+    old, new = servers = cluster(size=2, start=False)
+    old.binary = str(previous_binary)
+    servers.start()
+    until("splits", lambda: new.request("PUT", SPLIT + "?force", document(blue=100)).status == 200)
+    with_blue_and_green(new).output("snapshot", "save", tmp_path / "backup")
+    switch_to_green(new)
+    assert "splits skipped" in new.output("snapshot", "restore", tmp_path / "backup")
+    path = f"/v1/kv/{KEY}?stale"
+    until("the restore", lambda: "Restored a snapshot" in old.log())
+    assert old.get(path) == new.get(path)
+    until("the routes", lambda: weights(old) == {9001: 1})
+
+
+def test_nginx_of_the_guide_keeps_a_dry_run_off_its_disk(server, tmp_path):
+    node, (port,) = server(), free_ports(1)
+    node.put("/v1/kv/large", os.urandom(400_000))
+    node.output("snapshot", "save", tmp_path / "backup")
+    flags = (f"-http-addr=127.0.0.1:{port}", "-dry-run")
+    with balancer("nginx", [node] * 3, "127.0.0.1", port, tmp_path):
+        (tmp_path / "body").rmdir()
+        (tmp_path / "body").touch()  # nginx now fails if it buffers a request
+        output = node.output("snapshot", "restore", *flags, tmp_path / "backup")
+    assert "nothing was restored" in output
 
 
 def test_kv_writes_refuse_a_split_that_stops_a_service(server, tmp_path):
@@ -111,6 +170,32 @@ def test_kv_writes_refuse_a_split_that_stops_a_service(server, tmp_path):
     assert node.put(f"/v1/kv/{KEY}", document(blue=90, green=10)) is True
     assert OUTAGE in node.output("routes", "split", "-force", SERVICE, "blue=100", "green=0")
     assert node.put(f"/v1/kv/{KEY}", value) is True
+
+
+def test_outdated_check_and_set_fails_as_for_any_key(server):
+    node = with_blue_and_green(server())
+    outdated = node.get(SPLIT)["ModifyIndex"]
+    switch_to_green(node)
+    blue = document(blue=100, green=0)
+    for index in (0, outdated):
+        assert node.put(f"/v1/kv/{KEY}?cas={index}", blue) is False
+    current = node.get(SPLIT)["ModifyIndex"]
+    assert node.request("PUT", f"/v1/kv/{KEY}?cas={current}", blue).status == 409
+    assert weights(node) == {9001: 1}
+
+
+def test_transaction_registers_an_instance_and_switches_to_it(server):
+    node = with_blue_and_green(server())
+    switch_to_green(node)
+    node.put("/v1/catalog/register", {"Node": "other", "Address": "127.0.0.1"})
+    instance = {"ID": "8002", "Service": SERVICE, "Port": 8002, "Tags": ["blue"]}
+    value = base64.b64encode(json.dumps(document(blue=100, green=0)).encode()).decode()
+    operations = [
+        {"KV": {"Verb": "set", "Key": KEY, "Value": value}},
+        {"Service": {"Verb": "set", "Node": "other", "Service": instance}},
+    ]
+    node.put("/v1/txn", operations)
+    assert node.get(SPLIT)["Splits"][0]["Share"] == 100
 
 
 def test_maintenance_and_deregistration_warn(server):
@@ -138,6 +223,31 @@ def test_run_warns_about_a_forgotten_split(server, client_agent, start):  # noqa
     old.wait()
     assert "`rollcall routes split web v2=100 v3=0`" in old.log()
     assert "to this instance" not in old.log()
+
+
+def test_run_stops_while_its_read_of_the_split_hangs(server, start):  # noqa: F811
+    node, is_hanging = server(), threading.Event()
+
+    class Relay(socketserver.BaseRequestHandler):
+        def handle(self):
+            with socket.create_connection(node.http_address.split(":")) as upstream:
+                peers = {self.request: upstream, upstream: self.request}
+                while data := (source := select.select(list(peers), [], [])[0][0]).recv(65536):
+                    if data.startswith(b"GET /v1/routes/split/"):
+                        is_hanging.set()
+                    else:
+                        peers[source].sendall(data)
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Relay) as relay:
+        relay.daemon_threads = True
+        threading.Thread(target=relay.serve_forever, daemon=True).start()
+        run = start(node, f"-http-addr=127.0.0.1:{relay.server_address[1]}", "-drain=0s")
+        assert is_hanging.wait(TIMEOUT_S)
+        run.signal()
+        run.wait()
+        relay.shutdown()
+    assert run.signals() == ["SIGTERM"]
+    assert node.get("/v1/health/service/web") == []
 
 
 def with_admin_port_of_green(node):
