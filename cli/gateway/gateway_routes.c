@@ -178,6 +178,36 @@ bool gateway_routes_are_withheld(const struct gateway_routes *r)
     return json_object_size(r->selection.withheld) > 0;
 }
 
+/* Returns a new copy of @routes without the members that the server ignores or assumes, or NULL.
+ * A whole route has about 25 JSON values, and the server limits their number in a request. */
+static json_t *routes_shorten(const json_t *routes)
+{
+    static const char *const ignored[] = {"Service", "Pinned", "Instances", "CreateIndex",
+                                          "ModifyIndex"};
+    json_t *defaults = json_loads(
+        "{\"Methods\":[],\"Hosts\":[],\"Auth\":\"none\",\"Scopes\":[],\"Priority\":0,\"Strip\":"
+        "\"\","
+        "\"Rewrite\":\"\",\"TimeoutMS\":0,\"Websocket\":false,\"Scheme\":\"http\",\"Subset\":\"\","
+        "\"Labels\":{},\"Enabled\":true,\"Revision\":0}",
+        0, NULL);
+    json_t *copy = json_deep_copy(routes);
+    for (size_t i = 0; i < json_array_size(copy); i++) {
+        json_t *route = json_array_get(copy, i);
+        for (size_t k = 0; k < sizeof ignored / sizeof ignored[0]; k++) {
+            (void)json_object_del(route, ignored[k]); /* it may be absent */
+        }
+        for (void *it = json_object_iter(defaults); it != NULL;
+             it = json_object_iter_next(defaults, it)) {
+            const char *key = json_object_iter_key(it);
+            if (json_equal(json_object_get(route, key), json_object_iter_value(it))) {
+                (void)json_object_del(route, key); /* it is present */
+            }
+        }
+    }
+    json_decref(defaults);
+    return copy;
+}
+
 int gateway_routes_encode(const struct gateway_routes *r, struct cli_request *q, struct errmsg *e)
 {
     static const char *const forms[] = {
@@ -186,8 +216,9 @@ int gateway_routes_encode(const struct gateway_routes *r, struct cli_request *q,
     json_t *body = cli_own(r->call, json_array());
     for (void *it = json_object_iter(withheld); it != NULL;
          it = json_object_iter_next(withheld, it)) {
-        if (json_array_append_new(body, json_pack("{sssO}", "Service", json_object_iter_key(it),
-                                                  "Routes", json_object_iter_value(it))) != 0) {
+        json_t *entry = json_pack("{ssso}", "Service", json_object_iter_key(it), "Routes",
+                                  routes_shorten(json_object_iter_value(it)));
+        if (json_array_append_new(body, entry) != 0) {
             return routes_no_memory(e);
         }
     }
@@ -210,6 +241,9 @@ int gateway_routes_accept(struct gateway_routes *r, struct errmsg *e)
 {
     const bool is_new = r->previous == NULL || route_selection_has_new(&r->selection);
     route_selection_accept(&r->selection);
+    if (r->hold.has_ended && !gateway_routes_are_withheld(r)) {
+        r->hold.index = 0; /* the next loss needs its own hold, even if it has the same text */
+    }
     if (!gateway_routes_are_withheld(r)) {
         routes_replace(&r->previous, r->latest); /* NULL if the routes could not be listed */
         r->previous_index = r->latest_index;

@@ -17,15 +17,15 @@ struct inventory {
     const char *service, *gateway; /* the filters of the rendering; borrowed, may be NULL */
     /* The results of inventory_check(), initially zero. */
     enum inventory_loss loss;
-    struct errmsg reason; /* of the loss, with the remedy */
-    uint64_t fingerprint; /* of the lost names */
-    uint64_t refresh_ms;  /* when the names must be read again; 0 if they are current */
-    bool was_refreshed;   /* the last check has read them */
-    /* Private. */
+    struct errmsg reason;     /* of the loss, with the remedy */
+    uint64_t fingerprint;     /* of the lost names */
+    uint64_t refresh_ms;      /* when the names must be read again; 0 if they are current */
+    bool was_refreshed;       /* the last check has read them */
     json_t *services, *nodes; /* sets of names, including the lost ones */
-    uint64_t index, hash;     /* of the previous rendering */
-    bool filtered;            /* ACLs hid a part of that rendering */
-    bool recovering;          /* the previous check found that the cause of the loss is gone */
+    /* Private. */
+    uint64_t index, hash; /* of the previous rendering */
+    bool filtered;        /* ACLs hid a part of that rendering */
+    bool recovering;      /* the previous check found that the cause of the loss is gone */
 };
 
 /* Sets @inventory->loss to what the gateway would lose by applying @rendering. Returns an error if

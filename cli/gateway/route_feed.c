@@ -173,15 +173,12 @@ static void feed_report_applied(struct route_feed *feed, bool changed, const str
     }
 }
 
-/* Reports how far the services without a problem have come. A hold of removals can keep instances
- * that have lost their share. */
-static void feed_report_progress(struct route_feed *feed, enum apply_result result)
+/* Reports that all services are up to date, except for the keys of @late. Reports no progress if
+ * there are none. A hold of removals can keep instances that have lost their share. */
+static void feed_report_progress(struct route_feed *feed, json_t *late)
 {
-    const bool has_problem =
-        result == APPLY_PARTIAL_ROUTES || gateway_routes_are_withheld(&feed->routes);
-    const bool has_instances = result != APPLY_PARTIAL && !feed->removals.is_active;
-    gateway_report_set_applied(&feed->report, has_problem && has_instances ? feed->index : 0,
-                               feed->routes.selection.withheld);
+    const bool is_known = json_object_size(late) > 0 && !feed->removals.is_active;
+    gateway_report_set_applied(&feed->report, is_known ? feed->index : 0, late);
 }
 
 /* ---- reading ---- */
@@ -258,8 +255,16 @@ static int feed_render_previous(struct route_feed *feed,
 {
     struct cli_request *q = cli_request_like(query, "POST");
     out->text = &q->response.body;
-    const int rc = gateway_routes_encode(&feed->routes, q, e);
-    return rc != 0 ? rc : route_feed_render(q, feed->options.file, &out->n_names, e);
+    int rc = gateway_routes_encode(&feed->routes, q, e);
+    rc = rc != 0 ? rc : route_feed_render(q, feed->options.file, &out->n_names, e);
+    if (q->response.status == 400 || q->response.status == 413) {
+        /* The gateway gets no updates now, and only a reported hold can be released. */
+        err_prefix(e, "the server cannot render the previous routes");
+        feed_report_hold(feed);
+        gateway_report_set_problem(&feed->report, REPORT_REFUSED, feed->index, slice_str(e->text));
+        route_feed_report(feed);
+    }
+    return rc;
 }
 
 static int feed_select(struct route_feed *feed, struct errmsg *e)
@@ -365,11 +370,8 @@ void route_feed_done(struct route_feed *feed, enum apply_result result, struct s
     switch (result) {
         case APPLY_DONE:
         case APPLY_UNCHANGED:
-        case APPLY_PARTIAL:
-        case APPLY_PARTIAL_ROUTES:
-            feed_report_applied(feed, result == APPLY_DONE,
-                                result == APPLY_DONE || result == APPLY_UNCHANGED ? NULL : &reason);
-            feed_report_progress(feed, result);
+            feed_report_applied(feed, result == APPLY_DONE, NULL);
+            feed_report_progress(feed, feed->routes.selection.withheld);
             backoff_reset(&feed->apply);
             break;
         case APPLY_PENDING:
@@ -391,5 +393,15 @@ void route_feed_done(struct route_feed *feed, enum apply_result result, struct s
             backoff_fail(&feed->apply);
             break;
     }
+    feed_report_hold(feed);
+}
+
+void route_feed_done_partly(struct route_feed *feed, json_t *services, struct slice reason)
+{
+    json_t *withheld = feed->routes.selection.withheld;
+    const bool is_complete = withheld == NULL || json_object_update(services, withheld) == 0;
+    feed_report_applied(feed, false, &reason);
+    feed_report_progress(feed, is_complete ? services : NULL);
+    backoff_reset(&feed->apply);
     feed_report_hold(feed);
 }

@@ -54,14 +54,12 @@ struct route_update {
 };
 
 enum apply_result {
-    APPLY_DONE,           /* the gateway has the configuration now */
-    APPLY_UNCHANGED,      /* it had the configuration already */
-    APPLY_PENDING,        /* the update is in progress */
-    APPLY_PARTIAL,        /* it has the configuration, except for some objects */
-    APPLY_PARTIAL_ROUTES, /* likewise, but none of those objects lists instances */
-    APPLY_REJECTED,       /* its check rejected the configuration; the previous routes come next */
-    APPLY_INVALID,        /* the configuration is unusable, and is read again after a pause */
-    APPLY_FAILED,         /* the configuration could not be written or loaded */
+    APPLY_DONE,      /* the gateway has the configuration now */
+    APPLY_UNCHANGED, /* it had the configuration already */
+    APPLY_PENDING,   /* the update is in progress */
+    APPLY_REJECTED,  /* its check rejected the configuration; the previous routes come next */
+    APPLY_INVALID,   /* the configuration is unusable, and is read again after a pause */
+    APPLY_FAILED,    /* the configuration could not be written or loaded */
 };
 
 struct route_feed {
@@ -104,6 +102,10 @@ int route_feed_next(struct route_feed *feed,
 int route_feed_accept(struct route_feed *feed, struct errmsg *e);
 /* Records the result, and derives the report and the next attempt from it. Copies @reason. */
 void route_feed_done(struct route_feed *feed, enum apply_result result, struct slice reason);
+/* Records that the gateway has the configuration, except for some objects. The keys of @services
+ * are the services of those objects, and the function can add others. Pass NULL if they are
+ * unknown, or if one of the objects lists instances. */
+void route_feed_done_partly(struct route_feed *feed, json_t *services, struct slice reason);
 /* Sends the report if it is due. */
 void route_feed_report(struct route_feed *feed);
 /* Waits for @pause_ms. A change of a split ends the pause, unless an attempt has just failed. */

@@ -28,10 +28,9 @@ static bool split_gateways_has_applied(const json_t *gateway, const char *servic
     for (size_t i = 0; has_service && i < json_array_size(withheld); i++) {
         has_service = strcasecmp(array_str(withheld, i), service) != 0;
     }
-    /* A gateway that has rejected some instances can report their index nevertheless. */
-    const bool has_instances =
-        json_is_object(applied) || !json_is_object(json_object_get(gateway, "Refused"));
-    return has_service || (has_instances && (uint64_t)object_int(gateway, "Index") >= index);
+    /* A gateway that has rejected some objects can report their index nevertheless. */
+    const bool is_refused = json_is_object(json_object_get(gateway, "Refused"));
+    return has_service || (!is_refused && (uint64_t)object_int(gateway, "Index") >= index);
 }
 
 const char *split_gateways_late(const struct cli_request *q, uint64_t index)

@@ -278,20 +278,21 @@ static void sync_pass_result(struct sync *s)
 {
     const struct reconciler *r = &s->reconciler;
     const unsigned changes = r->created + r->updated + r->deleted;
-    enum apply_result result = APPLY_PARTIAL;
-    const char *reason = "";
     if (!s->scanned || reconciler_pending(r) > 0) {
-        result = APPLY_PENDING;
+        route_feed_done(&s->feed, APPLY_PENDING, slice_str(""));
     } else if (r->partial != NULL) {
-        reason = object_str(r->partial, "reason");
+        route_feed_done_partly(&s->feed, NULL, slice_str(object_str(r->partial, "reason")));
     } else if (reconciler_rejected(r) > 0) {
-        result = reconciler_has_all_instances(r) ? APPLY_PARTIAL_ROUTES : APPLY_PARTIAL;
-        reason = reconciler_rejection(r);
+        json_t *services = reconciler_has_all_instances(r)
+                               ? sync_order_rejected_services(r, s->feed.inventory.services)
+                               : NULL;
+        route_feed_done_partly(&s->feed, services, slice_str(reconciler_rejection(r)));
+        json_decref(services);
     } else {
-        result = changes != s->changes_reported ? APPLY_DONE : APPLY_UNCHANGED;
+        route_feed_done(&s->feed, changes != s->changes_reported ? APPLY_DONE : APPLY_UNCHANGED,
+                        slice_str(""));
         s->changes_reported = changes;
     }
-    route_feed_done(&s->feed, result, slice_str(reason));
 }
 
 static void on_scan_progress(void *arg)

@@ -10,6 +10,7 @@
 
 #include <stdio.h>
 
+#include "api/gateways/route_name.h"
 #include "base/clock.h"
 #include "cli/object.h"
 #include "cli/sync/reconciler.h"
@@ -130,6 +131,33 @@ void sync_order_invalidate(struct reconciler *r, const char *key)
         (void)json_object_clear(transition);
         order_forget(r, order_group(key).name);
     }
+}
+
+json_t *sync_order_rejected_services(const struct reconciler *r, json_t *known)
+{
+    json_t *services = json_object();
+    struct buf key = BUF_INIT;
+    bool ok = services != NULL;
+    for (void *it = json_object_iter(r->rejected); ok && it != NULL;
+         it = json_object_iter_next(r->rejected, it)) {
+        const struct group group = order_group(json_object_iter_key(it));
+        ok = json_object_set(services, group.name, json_true()) == 0;
+    }
+    for (void *it = json_object_iter(known); ok && it != NULL;
+         it = json_object_iter_next(known, it)) {
+        const char *service = json_object_iter_key(it);
+        buf_reset(&key);
+        buf_add_str(&key, "routes/");
+        route_service_name(&key, slice_str(service));
+        buf_add_char(&key, '\0');
+        ok = buf_ok(&key) && (json_object_get(services, order_group(key.p).name) == NULL ||
+                              json_object_set(services, service, json_true()) == 0);
+    }
+    buf_fini(&key);
+    if (!ok) {
+        json_decref(services);
+    }
+    return ok ? services : NULL;
 }
 
 /* ---- loading times ---- */

@@ -49,6 +49,10 @@ void sync_order_invalidate(struct reconciler *r, const char *key);
  * wanted routes of their service. Their removal must not wait like that of the others. */
 int sync_order_prune_exposing(struct reconciler *r, struct errmsg *e);
 
+/* Returns a new set of the services that may have a rejected object, or NULL. A key can have an
+ * escaped or shortened name, which is looked up in the set @known. */
+json_t *sync_order_rejected_services(const struct reconciler *r, json_t *known);
+
 /* Starts and ends transitions, before a series of passes. Returns 0 or E_NOMEM. */
 int sync_order_begin(struct reconciler *r, struct errmsg *e);
 /* Returns true if @key is to be read in @pass. Otherwise it stays pending. */

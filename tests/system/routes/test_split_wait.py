@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.system.routes.sample_services import register as register_routes
 from tests.system.routes.split_weights import SERVICE, SPLIT, register, set_split
 from tests.system.routes.test_withheld_routes import CASES, gateway_factory
 from tests.system.routes.watcher import publish, wait_state
@@ -54,6 +55,20 @@ def test_a_route_that_an_admin_api_rejects_does_not_delay_a_split(node, start):
     assert "9001" in gateway.text() and "8001" not in gateway.text()
 
 
+@pytest.mark.parametrize("service", ["reports", "Reports.eu", "reports-" + "x" * 70])
+def test_a_rejected_route_of_the_canary_fails_the_wait(node, start, service):
+    for port, tag, routes in ((7001, "v1", "/reports"), (7002, "v2", "/reports; /new label.a=b")):
+        register_routes(node, service, port, {"route-x": routes}, ID=tag, Tags=[tag])
+    split(node, service, "v1=100", "v2=0")
+    rule = {"Label": "a:b", "APISIX": {"Plugins": {"no-such-plugin": {}}}}
+    node.put("/v1/routes/policy", {"Rules": [rule]})
+    start("sync")
+    split(node, service, "v1=50", "v2=50")
+    wait_state(node, "edge", "refused")
+    assert "edge (refused)" in split(node, "-wait=1s", service, status=1)
+    assert "All gateways" in split(node, "-wait=30s", SERVICE, "v1=0", "v2=100")
+
+
 def test_reported_progress_through_a_client_agent(node, client_agent):
     agent = client_agent(node, acl=True)
     set_split(node, v1=0, v2=100)
@@ -68,6 +83,7 @@ def test_reported_progress_through_a_client_agent(node, client_agent):
         (f"{index}", 1, 0),
         (f"{index},billing,web", 1, 0),
         (f"{index},billing,Orders", 1, 1),
+        (f"{index},orders", index, 1),
         (f"{index - 1}", 1, 1),
         (None, index, 1),
     ]:

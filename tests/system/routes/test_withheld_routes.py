@@ -194,3 +194,67 @@ def test_held_removals_do_not_expose_a_new_instance(node, start):
     wait_state(node, "edge", "waiting")
     gateway.wait_text("7001")
     assert "/admin/users/" not in gateway.text() and "/two" in gateway.text()
+
+
+def publish_many(node, n_services, options=""):
+    """Register services with 1,000 routes each, and return their names."""
+    names = [f"large{i}" for i in range(n_services)]
+    for name in names:
+        register(node, name, 7000, {}, Routes=[f"/{name}/{k}{options}" for k in range(1000)])
+    return names
+
+
+def test_hold_of_thousands_of_routes_gets_instance_updates(node, start):
+    names = publish_many(node, 6)
+    gateway = start("file", *SHARE, target="traefik")
+    for name in names:
+        publish(node, f"/{name}/new", name, 7001)
+    publish(node, "/last", "last", 7002)
+    gateway.wait_text(":7002")
+    assert all(f"/{name}/999" in gateway.text() for name in names)
+    assert ":7001" in gateway.text() and "/new" not in gateway.text()
+
+
+def test_hold_that_exceeds_the_request_limit_can_be_released(node, start):
+    names = publish_many(node, 2, "".join(f" label.l{i}=x" for i in range(15)))
+    gateway = start("file", *SHARE, target="traefik")
+    gateway.process.kill()
+    for name in names:
+        publish(node, f"/{name}/new", name, 7001)
+    gateway.process.start()
+    assert "previous routes" in wait_state(node, "edge", "refused")["Refused"]["Error"]
+    node.output("routes", "release", "edge")
+    gateway.wait_text("/large1/new")
+    wait_state(node, "edge", "current")
+
+
+def test_hold_keeps_the_options_of_the_previous_routes(node, start):
+    routes = [
+        "/plain",
+        "GET /a/* host=a.test auth=required scopes=s prio=3 strip=/a rewrite=/b timeout=3s ws",
+        "/b/{id} auth=optional scheme=https verify=none label.k=v",
+        "~/c/[0-9]+ scheme=grpc subset=v1",
+        "/off enabled=false",
+    ]
+    register(node, "web", 7001, {}, Routes=routes, Tags=["v1"])
+    gateway = start("file", *SHARE, target="traefik")
+    before = gateway.text()
+    register(node, "web", 7002, {}, Routes=["/new"], Tags=["v1"])
+    gateway.wait_text("7002")
+    assert gateway.text() == before.replace("7001", "7002")
+
+
+def test_release_does_not_cover_the_next_change(node, start, tmp_path):
+    publish(node, "/first", "web")
+    gate = tmp_path / "gate"
+    check = f"-check=while [ -e {gate} ]; do echo {{}} > {gate}.seen; sleep 0.05; done"
+    gateway = start("file", *SHARE, check)
+    publish(node, "/second", "web")
+    wait_state(node, "edge", "waiting")
+    gate.touch()
+    node.output("routes", "release", "edge")
+    until("the check of the released routes", gate.with_suffix(".seen").exists)
+    publish(node, "/third", "web", 7003)
+    gate.unlink()
+    gateway.wait_text("7003")
+    assert "/second" in gateway.text() and "/third" not in gateway.text()
