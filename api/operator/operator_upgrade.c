@@ -48,6 +48,9 @@ static const struct {
     {FEATURE_SAVED_TTLS, "TTL checks that expire despite repeated restarts and moves"},
     {FEATURE_OWNER_CONFIRMATION, "Failed checks that pass again only while their own program runs"},
     {FEATURE_ALIAS_TOKENS, "Alias checks on servers that show the outputs their token may read"},
+    {FEATURE_ROUTE_RELEASES, "Previews, and routes that keep the protection of each version"},
+    {FEATURE_ROUTE_RELEASES, "Instances with 0% of a split that publish no routes"},
+    {FEATURE_ENVOY_ORDER, "Envoy clusters that follow the protected routes of their service"},
     {FEATURE_SERVER_CHECKS, "Correction of outdated keyrings, even on a majority of the servers"},
     {FEATURE_LOG_AGES, "Timed maintenance and ages that do not depend on the servers' clocks"},
 };

@@ -177,10 +177,29 @@ static int split_undo(struct cli_call *call)
             "to a tag, give it 0%%. To use all passing instances, run the command with -delete.",
             call->args[0]);
     }
+    if (current->json == NULL) {
+        (void)cli_error(
+            "Warning: the latest change deleted the split, so -undo stores it again. That does not "
+            "roll back a completed release.");
+    }
     struct split_write write = v->write;
     write.cas = write.cas != NULL ? write.cas : split_index(call, current->json);
     write.note = write.note != NULL ? cli_sprintf(call, "undo: %s", write.note) : "undo";
     return split_change(call, previous, &write);
+}
+
+/* Names the previews that a completed release leaves. A failed request causes no warning. */
+static void split_warn_of_previews(struct cli_call *call)
+{
+    struct cli_request *q = cli_get(call, "/v1/routes/previews");
+    q->is_auxiliary = true;
+    cli_param(q, "service", call->args[0]);
+    const size_t count = cli_try(q) ? json_array_size(q->json) : 0;
+    if (count > 0) {
+        (void)cli_error("Warning: %s still has %zu %s. `%s routes preview -delete %s` removes %s.",
+                        call->args[0], count, count == 1 ? "preview" : "previews", call->program,
+                        call->args[0], count == 1 ? "it" : "them");
+    }
 }
 
 /* Returns 0, or 1 after it has printed an error about the flags and arguments. */
@@ -234,6 +253,7 @@ static int split_run(struct cli_call *call)
         if (split_complete(call, &v->write, v->wait_ns) != 0) {
             return 1;
         }
+        split_warn_of_previews(call);
         return cli_format_is_json(v->format)
                    ? cli_println("null")
                    : cli_println("The release of %s is complete, and %s has no split.",

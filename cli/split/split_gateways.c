@@ -50,6 +50,7 @@ const char *split_gateways_late(const struct cli_request *q, uint64_t index)
 bool split_gateways_read_index(struct cli_call *call, uint64_t *index)
 {
     struct cli_request *q = cli_get(call, "/v1/routes");
+    q->is_auxiliary = true;
     cli_param(q, "service", call->args[0]);
     cli_param(q, "since", "0"); /* the response has the index of the last change of routes */
     const bool is_read = cli_send(q, "Error reading the routes");
@@ -60,7 +61,7 @@ bool split_gateways_read_index(struct cli_call *call, uint64_t *index)
 static int split_gateways_fail(const struct cli_call *call, const char *problem)
 {
     return cli_error(
-        "Error: the split is stored, but -wait has failed: %s. See `%s routes gateways`.", problem,
+        "Error: the change is stored, but -wait has failed: %s. See `%s routes gateways`.", problem,
         call->program);
 }
 

@@ -62,6 +62,15 @@ def test_preview_does_not_open_a_path_that_is_open_at_another_host(server):
     assert changed == [route for route in node.get("/v1/routes") if route["Hosts"] == [HOST]]
 
 
+def test_completion_names_a_remaining_preview(server):
+    node = server()
+    start(node, "green", "/* auth=none")
+    split(node, blue=0, green=100)
+    preview(node, "shop", "green", HOST)
+    assert "still has 1 preview" in node.output("routes", "split", "-complete", "shop", "green")
+    assert "does not roll back" in node.output("routes", "split", "-undo", "shop")
+
+
 def test_mistakes_are_refused(server):
     node = server()
     start(node, "blue", "/* host=shop.test")
