@@ -210,6 +210,7 @@ def test_manual_preview_that_loses_protection_is_reported(server):
     assert errors(node) == ""
 
 
+@pytest.mark.ci
 def test_guards_and_previews_wait_for_the_feature_version(server, binary, previous_binary):
     node = server(binary=previous_binary)
     start(node, "v1", PROTECTED)
