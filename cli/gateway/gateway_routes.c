@@ -135,9 +135,29 @@ static bool routes_have_new_loss(const struct gateway_routes *r)
     return false;
 }
 
+/* A split decides whose routes are served, so its weights and its routes must change together. An
+ * operator has chosen that change. A server that lacks splits lists none. */
+static void routes_exempt_new_splits(struct gateway_routes *r)
+{
+    if (json_object_size(r->selection.large) == 0 || r->accepted_index == 0) {
+        return;
+    }
+    const size_t mark = cli_mark(r->call);
+    struct cli_request *q = cli_get(r->call, "/v1/routes/splits");
+    const size_t n_splits = cli_try(q) ? json_array_size(q->json) : 0;
+    for (size_t i = 0; i < n_splits; i++) {
+        const json_t *split = json_array_get(q->json, i);
+        if ((uint64_t)object_int(split, "ModifyIndex") > r->accepted_index) {
+            route_selection_exempt(&r->selection, object_str(split, "Service"));
+        }
+    }
+    cli_release(r->call, mark);
+}
+
 static int routes_check_hold(struct gateway_routes *r, struct errmsg *e)
 {
     struct route_hold *hold = &r->hold;
+    routes_exempt_new_splits(r);
     if (json_object_size(r->selection.large) == 0) {
         hold->index = 0;
         hold->is_active = false;
@@ -241,6 +261,7 @@ int gateway_routes_accept(struct gateway_routes *r, struct errmsg *e)
 {
     const bool is_new = r->previous == NULL || route_selection_has_new(&r->selection);
     route_selection_accept(&r->selection);
+    r->accepted_index = r->latest_index;
     if (r->hold.has_ended && !gateway_routes_are_withheld(r)) {
         r->hold.index = 0; /* the next loss needs its own hold, even if it has the same text */
     }

@@ -19,9 +19,10 @@ struct gateway_routes {
     uint64_t previous_index; /* of the last list from which nothing was withheld, or 0 */
     /* Private. */
     json_t *latest;
-    json_t *previous;  /* NULL if they are unknown */
-    json_t *held;      /* the large losses that the hold is about */
-    uint64_t retry_ms; /* when rejected routes are tried again */
+    json_t *previous;        /* NULL if they are unknown */
+    json_t *held;            /* the large losses that the hold is about */
+    uint64_t accepted_index; /* of the list in the last accepted round, or 0 */
+    uint64_t retry_ms;       /* when rejected routes are tried again */
     struct buf path;
     struct gateway_file file;
 };

@@ -84,6 +84,16 @@ bool route_selection_compare(struct route_selection *s,
     return ok;
 }
 
+void route_selection_exempt(struct route_selection *s, const char *service)
+{
+    EACH_SERVICE(it, s->losses) {
+        const char *loser = json_object_iter_key(it);
+        if (slice_ieq(slice_str(loser), slice_str(service))) {
+            (void)json_object_del(s->large, loser); /* it may be absent */
+        }
+    }
+}
+
 /* Adds the services that exchange requests with those in @set. Each pass but the last adds one. */
 static bool selection_add_partners(const struct route_selection *s, json_t *set)
 {

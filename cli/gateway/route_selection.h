@@ -37,6 +37,8 @@ bool route_selection_compare(struct route_selection *s,
                              const json_t *previous,
                              const json_t *latest,
                              unsigned percent);
+/* Makes the loss of @service, in any letter case, not large in this round. */
+void route_selection_exempt(struct route_selection *s, const char *service);
 /* Selects the withheld services of this round. @holds is true if the large losses must wait. */
 bool route_selection_decide(struct route_selection *s, bool holds);
 /* Returns true if a changed service gets its latest routes. */

@@ -38,8 +38,9 @@ def test_another_withheld_service_does_not_delay_a_split(node, start, kind, flag
     assert "All gateways" in split(node, "-wait=30s", SERVICE, "v1=0", "v2=100")
     assert "9001" in gateway.text() and "8001" not in gateway.text()
     assert wait_state(node, "edge", state)["Applied"]["Except"] == ["reports"]
-    late = split(node, "-wait=2s", "-force", "reports", "v1=100", status=1)
-    assert f"edge ({state})" in late
+    if state == "refused":  # a split would end the hold of its own service
+        late = split(node, "-wait=2s", "-force", "reports", "v1=100", status=1)
+        assert "edge (refused)" in late
 
     publish(node, "/reports/*", "reports")
     assert wait_state(node, "edge", "current")["Applied"] is None

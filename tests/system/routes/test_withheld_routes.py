@@ -166,14 +166,17 @@ def test_rejected_restriction_closes_its_path(node, start):
 
 @pytest.mark.parametrize("kind", ["file", "sync"])
 def test_rollback_does_not_wait_for_the_routes_of_the_canary(node, start, kind):
-    for port, tag, routes in ((7001, "v1", "/x"), (7002, "v2", "/x; /a; /b; /c")):
+    for port, tag, routes in ((7001, "v1", "/x"), (7002, "v2", "/x; /canary; /b; /c")):
         register(node, "web", port, {"route-x": routes}, ID=tag, Tags=[tag])
     node.output("routes", "split", "web", "v1=90", "v2=10")
     gateway = start(kind, *SHARE)
     assert "7002" in gateway.text()
-    node.output("routes", "split", "web", "v1=100", "v2=0")
-    until("the rollback", lambda: "7002" not in gateway.text())
-    assert "7001" in gateway.text()
+    node.output("routes", "split", "-wait=30s", "web", "v1=100", "v2=0")
+    assert "7001" in gateway.text() and "7002" not in gateway.text()
+    assert "/canary" not in gateway.text()
+
+    register(node, "web", 7001, {"route-x": "/moved"}, ID="v1", Tags=["v1"])
+    wait_state(node, "edge", "waiting")  # the split does not excuse a later change
 
 
 def test_removal_of_a_preview_is_not_held(node, start):
