@@ -1,11 +1,14 @@
 """Versions with different routes: guards, and instances without a share."""
 
+import random
 import urllib.parse
 
 import pytest
 
 from tests.support.harness import until
 from tests.support.releases import finalize
+from tests.system.routes.release_fleet import Fleet
+from tests.system.routes.release_model import TAGS, random_versions
 from tests.system.routes.sample_services import register
 
 
@@ -226,3 +229,25 @@ def test_guards_and_previews_wait_for_the_feature_version(server, binary, previo
 
     finalize(node)
     until("the new rules", lambda: served(node, "/x") == "login v1")
+
+
+@pytest.mark.ci
+def test_both_releases_merge_equally_until_finalized(cluster, binary, previous_binary, seed):
+    def routes_of(node):
+        return [node.get(f"/v1/routes{path}?stale") for path in ("", "/errors")]
+
+    nodes = cluster(binary=previous_binary)
+    nodes[2].binary = str(binary)
+    nodes[2].restart()
+    nodes.leader()
+    ports = {tag: range(8010 + 10 * i, 8012 + 10 * i) for i, tag in enumerate(TAGS)}
+    rng = random.Random(seed)
+    for _ in range(8):
+        fleet = Fleet(nodes[2], rng, random_versions(rng, subsets=True), ports)
+        fleet.start()
+        for _ in range(25):
+            fleet.state = fleet.read()
+            rng.choice([fleet.start, fleet.change_split, fleet.maintain, fleet.change_check])()
+            until("equal routes", lambda: routes_of(nodes[0]) == routes_of(nodes[2]))
+        fleet.state = fleet.read()
+        fleet.clear()
