@@ -30,12 +30,16 @@ void envoy_put_config_source(struct json *j, const char *delay);
 /* Each version has this part once FEATURE_ENVOY_ORDER is active. */
 #define ENVOY_ORDERED "-ordered"
 
+/* A version of the clusters has this part if Envoy had no earlier routes than those of its index.
+ */
+#define ENVOY_CONFIRMED "-confirmed"
+
 /* One request of an Envoy. */
 struct envoy_poll {
     struct api_req *r;
     struct slice version;         /* that Envoy has; empty if it is starting */
     uint64_t running;             /* the index in that version, or 0 */
-    uint64_t running_routes;      /* the index of its routes according to its report, or 0 */
+    uint64_t running_routes;      /* the lowest index that its routes can have; 0 if unknown */
     const bool *lost_places;      /* see route_access.h; may be NULL */
     struct hash_map restrictions; /* of the current routes (envoy_names.h) */
 };
@@ -45,8 +49,9 @@ struct envoy_poll {
 void envoy_render_cluster_update(const struct envoy_poll *poll,
                                  struct gateway_plan *plan,
                                  struct buf *out);
-/* Appends a text that changes when the retention of such clusters ends. Envoy has @current. */
-void envoy_add_cluster_version(struct api_req *r, struct slice current, struct buf *version);
+/* Appends a text that changes when the retention of such clusters ends, and when Envoy confirms the
+ * current routes. */
+void envoy_add_cluster_version(const struct envoy_poll *poll, struct buf *version);
 /* Returns the delay with which the listener polls for routes. Envoy has the listener @current.
  * Unless @version is NULL, appends a text that changes with the delay. */
 const char *envoy_route_delay(struct api_req *r, struct slice current, struct buf *version);

@@ -476,15 +476,19 @@ static uint64_t update_plain_since_s(struct api_req *r, struct slice current)
     return MAX(now_s, start_s) - MIN(now_s, start_s) < RETENTION_MS / 1000 ? start_s : 0;
 }
 
-void envoy_add_cluster_version(struct api_req *r, struct slice current, struct buf *version)
+void envoy_add_cluster_version(const struct envoy_poll *poll, struct buf *version)
 {
-    const uint64_t plain_since_s = update_plain_since_s(r, current);
-    if (reg_index(r->reader, REG_W_ROUTES, slice_of(NULL, 0)) >
-        reg_index_before(r->reader, RETENTION_MS, clock_wall_ns())) {
+    struct reg_reader *reader = poll->r->reader;
+    const uint64_t plain_since_s = update_plain_since_s(poll->r, poll->version);
+    const uint64_t routes = reg_index(reader, REG_W_ROUTES, slice_of(NULL, 0));
+    if (routes > reg_index_before(reader, RETENTION_MS, clock_wall_ns())) {
         buf_add_str(version, "-recent");
     }
     if (plain_since_s > 0) {
         buf_printf(version, PLAIN_NAMES "%" PRIu64, plain_since_s);
+    } else if (reg_reader_feature_version(reader) >= FEATURE_ENVOY_ORDER &&
+               (poll->running == 0 || poll->running_routes >= routes)) {
+        buf_add_str(version, ENVOY_CONFIRMED);
     }
 }
 

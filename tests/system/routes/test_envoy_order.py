@@ -143,6 +143,45 @@ def test_own_routes_keep_the_cluster_without_a_hash(server, mode):
     assert envoy.clusters["web@rollcall"] == [BLUE, GREEN]
 
 
+@pytest.mark.parametrize("mode", MODES)
+def test_own_routes_keep_their_cluster_while_envoy_starts(server, mode):
+    node = server()
+    start(node, "admin", BLUE)
+    envoy = Envoy(node, endpoints=mode)
+    envoy.versions.clear()
+    envoy.poll("clusters")
+    for port in (GREEN, OTHER):
+        start(node, "admin", port)
+        envoy.poll("clusters")
+        envoy.poll("endpoints")
+        assert port in envoy.clusters["web@rollcall"]
+
+
+def test_confirmation_of_the_routes_updates_the_cluster_without_a_hash(server):
+    node = server()
+    start(node, "admin", BLUE)
+    envoy = Envoy(node)
+    envoy.versions.clear()
+    envoy.poll("clusters")
+    for version, port in (("billing", GREEN), ("billing", OTHER)):
+        start(node, version, port)
+        envoy.poll("clusters")
+    assert "web@rollcall" not in envoy.clusters  # Envoy may have loaded any routes meanwhile
+    envoy.settle()
+    assert envoy.clusters["web@rollcall"] == [BLUE, GREEN, OTHER]
+
+
+def test_envoy_without_a_report_gets_no_new_instance_for_its_open_routes(server):
+    node = server()
+    start(node, "open", BLUE)
+    envoy = Envoy(node, name="")
+    envoy.rejects.add("routes")
+    for port in (GREEN, OTHER):
+        start(node, "admin", port)
+        envoy.settle()
+        assert envoy.send("/admin/x") == ([BLUE], OPEN)
+
+
 def test_shared_route_waits_for_the_restrictions_of_each_service(server):
     node = server(config={"route_imports": True})
     register(node, "a", BLUE, {}, Tags=["urlprefix-/"])
