@@ -24,6 +24,10 @@ static const struct limit known_limits[] = {
      .gateways = {"caddy"},
      .text = "Any change closes all WebSockets: at once in Caddy 2.6, and after "
              "-stream-close-delay in later versions."},
+    {.name = "closed_at_reload",
+     .gateways = {"caddy"},
+     .text = "Each change is a reload, at which Caddy can close a connection that it has just "
+             "accepted. That is rare in Caddy 2.6, and more frequent in 2.11."},
     {.name = "body_retry",
      .gateways = {"caddy"},
      .text = "Before Caddy 2.11.2, a request with a body fails if the first instance refuses the "
