@@ -50,12 +50,14 @@ def watcher_factory(server, parent):
         watchers[-1].start()
         return watchers[-1]
 
-    yield start
-    with contextlib.ExitStack() as cleanup:
-        cleanup.callback(deregister_all, server)
-        for watcher in watchers:
-            cleanup.callback(watcher.close)
-            cleanup.callback(watcher.stop)
+    try:
+        yield start
+    finally:  # a test that loops over this generator closes it when it fails
+        with contextlib.ExitStack() as cleanup:
+            cleanup.callback(deregister_all, server)
+            for watcher in watchers:
+                cleanup.callback(watcher.close)
+                cleanup.callback(watcher.stop)
 
 
 def deregister_all(server):
