@@ -1,0 +1,37 @@
+/* The first step of the instance selection (selection.h): ACLs and health.
+ *
+ * The reader's permissions hide instances and nodes. The health of an instance comes from its own
+ * checks and from those of its node. Call these functions inside a read transaction. */
+#ifndef REGISTRY_SELECTION_CANDIDATE_H_
+#define REGISTRY_SELECTION_CANDIDATE_H_
+
+#include "registry/selection/selection.h"
+
+/* Reads a node and its checks once for a run of instances on that node. Initialize it with zeros
+ * and the reader. */
+struct candidate_reader {
+    struct reg_reader *rd;
+    /* Private. */
+    bool has_node;
+    bool is_owned; /* the cluster owns the instance, so only the node's liveness applies */
+    struct reg_node node;
+    enum reg_status node_status;
+};
+
+struct candidate {
+    const struct reg_node *node; /* valid until the next read; NULL if it is hidden */
+    enum reg_status status;      /* the worst of its checks */
+    struct selection_member member;
+};
+
+/* Reads the health of @instance. Returns false if its node is hidden, or if its health excludes it:
+ * a critical check always does, and with @only_passing any check that does not pass. @out describes
+ * an unhealthy instance too. The zone of the member stays empty; see candidate_read_zone(). */
+bool candidate_read(struct candidate_reader *reader,
+                    const struct reg_service *instance,
+                    bool only_passing,
+                    struct candidate *out);
+/* Sets the zone of @candidate, which only a zone-aware service needs. */
+void candidate_read_zone(struct candidate *candidate, const struct reg_service *instance);
+
+#endif

@@ -1,0 +1,81 @@
+/* While members are added, `serving` sums those in the caller's zone, and `backup` the others. If
+ * that zone is not preferred in a group, selector_finish() merges its two tiers. */
+#include "registry/selection/selection.h"
+
+#include <sys/param.h>
+
+static const struct route_split no_split = {.n_groups = 0};
+
+static uint64_t selection_member_weight(const struct selection_member *member)
+{
+    return (uint64_t)MAX(member->weight, 0) * member->warmup_step;
+}
+
+void selector_init(struct selector *selector, const struct route_split *split, struct slice zone)
+{
+    *selector =
+        (struct selector){.result = {.split = split != NULL ? split : &no_split, .zone = zone}};
+}
+
+void selector_add(struct selector *selector, const struct selection_member *member)
+{
+    struct selection *result = &selector->result;
+    const unsigned position = route_split_group(result->split, member->tags);
+    struct selection_group *group = &result->groups[position];
+    struct selection_tier *tier =
+        slice_eq(member->zone, result->zone) ? &group->serving : &group->backup;
+    tier->count++;
+    tier->weight += selection_member_weight(member);
+    if (result->zone.len > 0) {
+        zone_tally_add(&selector->tallies[position], member->zone, member->weight,
+                       member->warmup_step);
+    }
+}
+
+void selector_finish(struct selector *selector, struct selection *out)
+{
+    unsigned counts[SELECTION_GROUPS];
+    double shares[SELECTION_GROUPS];
+    *out = selector->result;
+    for (unsigned i = 0; i <= out->split->n_groups; i++) {
+        struct selection_group *group = &out->groups[i];
+        counts[i] = group->serving.count + group->backup.count;
+        group->zone = zone_tally_finish(&selector->tallies[i], out->zone);
+        if (!group->zone.preferred) {
+            group->serving.count = counts[i];
+            group->serving.weight += group->backup.weight;
+            group->backup = (struct selection_tier){.count = 0};
+        }
+    }
+    route_split_shares(out->split, counts, shares);
+    for (unsigned i = 0; i <= out->split->n_groups; i++) {
+        out->groups[i].share = shares[i];
+    }
+}
+
+struct selection_place selection_place(const struct selection *selection,
+                                       const struct selection_member *member)
+{
+    const unsigned position = route_split_group(selection->split, member->tags);
+    const struct selection_group *group = &selection->groups[position];
+    if (group->share <= 0) {
+        return (struct selection_place){SELECTION_NO_SHARE, position, 0};
+    }
+    const bool is_backup = group->zone.preferred && !slice_eq(member->zone, selection->zone);
+    const struct selection_tier *tier = is_backup ? &group->backup : &group->serving;
+    const double fraction = tier->weight > 0
+                                ? (double)selection_member_weight(member) / (double)tier->weight
+                                : 1.0 / MAX(tier->count, 1U);
+    return (struct selection_place){is_backup ? SELECTION_BACKUP : SELECTION_SERVING, position,
+                                    group->share * fraction};
+}
+
+bool selection_is_empty(const struct selection *selection)
+{
+    for (unsigned i = 0; i <= selection->split->n_groups; i++) {
+        if (selection->groups[i].share > 0) {
+            return false;
+        }
+    }
+    return true;
+}
