@@ -50,6 +50,7 @@ static const struct {
     {FEATURE_ALIAS_TOKENS, "Alias checks on servers that show the outputs their token may read"},
     {FEATURE_ROUTE_RELEASES, "Previews, and routes that keep the protection of each version"},
     {FEATURE_ROUTE_RELEASES, "Instances with 0% of a split that publish no routes"},
+    {FEATURE_SPLIT_LOOKUPS, "Traffic splits for DNS, health queries and the C library"},
     {FEATURE_ENVOY_ORDER, "Envoy clusters that follow the protected routes of their service"},
     {FEATURE_SERVER_CHECKS, "Correction of outdated keyrings, even on a majority of the servers"},
     {FEATURE_LOG_AGES, "Timed maintenance and ages that do not depend on the servers' clocks"},

@@ -43,6 +43,7 @@ static void put(struct reg *r, const struct reg_kv *e)
     reg_kv_encode(&r->scratch, e);
     stored_must(buf_ok(&r->scratch) ? 0 : E_NOMEM, "record");
     struct slice key = e->key;
+    routes_note_value(r, key, e->value); /* it may write, which invalidates the value */
     tx_put(r->tx, T_KV, key_slice(&k), buf_slice(&r->scratch));
     announce(r, key);
 }
@@ -176,6 +177,7 @@ static void take_out(struct reg *r,
     struct key k;
     char order[TOMB_ORDER_SIZE];
     key_kv(&k, key);
+    routes_note_value(r, key, none);
     (void)tx_del(r->tx, T_KV, key_slice(&k)); /* it was found */
     buf_reset(&r->scratch);
     kv_tomb_encode(&r->scratch, index, key);

@@ -169,6 +169,32 @@ void routes_note_key(struct reg *r, struct slice key)
     }
 }
 
+static bool split_is_for_lookups(struct slice value)
+{
+    struct route_split split;
+    return route_split_parse(value, &split, NULL) == 0 && split.for_lookups;
+}
+
+void routes_note_value(struct reg *r, struct slice key, struct slice value)
+{
+    struct slice service;
+    if (r->feature_version < FEATURE_SPLIT_LOOKUPS || !route_split_is_key(key, &service)) {
+        return;
+    }
+    struct key row;
+    struct slice record;
+    struct reg_kv old = {.value = none};
+    key_kv(&row, key);
+    if (tx_get(r->tx, T_KV, key_slice(&row), &record)) { /* also below a range tombstone */
+        stored_must(reg_kv_decode(record, &old), "key");
+    }
+    /* A service without instances has no index, and no result that a split can change. */
+    if ((split_is_for_lookups(old.value) || split_is_for_lookups(value)) &&
+        rows_any_instance(r, service)) {
+        index_bump(r, REG_W_SERVICE, service);
+    }
+}
+
 static unsigned settle(struct reg *r)
 {
     struct route_target to = {.tx = r->tx,

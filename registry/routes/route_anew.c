@@ -236,6 +236,10 @@ void routes_read_again(struct reg *r, uint8_t before)
         index_bump(r, REG_W_ROUTES, none); /* the key of a split was a rejected route until now */
         index_bump(r, REG_W_ROUTE_USE, none);
     }
+    if (before >= FEATURE_ROUTE_SPLITS && before < FEATURE_SPLIT_LOOKUPS &&
+        r->feature_version >= FEATURE_SPLIT_LOOKUPS) {
+        r->all_changed = true; /* a stored split can already have the member Lookups */
+    }
     if (before < FEATURE_METADATA_ROUTES && r->feature_version >= FEATURE_METADATA_ROUTES) {
         /* An instance with a base path has published nothing so far, so all tables are read. */
         const uint64_t rows = tx_count(r->tx, T_SERVICES) + tx_count(r->tx, T_ROUTES) +

@@ -79,9 +79,11 @@ int route_split_parse(struct slice text, struct route_split *out, struct errmsg 
     struct rj_value entry;
     unsigned total = 0;
     out->n_groups = 0;
+    out->for_lookups = false;
     if (!rj_parse(text, &root) || !split_member(&root, "Splits", &list) || list.type != RJ_ARRAY) {
         return err_set(e, E_INVAL, "expected JSON such as " SPLIT_EXAMPLE);
     }
+    out->for_lookups = split_member(&root, "Lookups", &entry) && slice_is(entry.raw, "true");
     for (struct rj_iter entries = rj_iter(&list); rj_next(&entries, NULL, &entry);) {
         const int rc = split_add_group(out, &entry, e);
         if (rc != 0) {
@@ -102,7 +104,11 @@ void route_split_encode(struct buf *out, const struct route_split *split)
         json_emit(&j, "{Tag:?,Weight:?}", J(slice_str(split->groups[i].tag)),
                   J(split->groups[i].percent));
     }
-    json_emit(&j, "]}");
+    json_emit(&j, "]");
+    if (split->for_lookups) {
+        json_emit(&j, "Lookups:true");
+    }
+    json_emit(&j, "}");
 }
 
 void route_split_describe(struct buf *out, const struct route_split *split)
@@ -115,7 +121,7 @@ void route_split_describe(struct buf *out, const struct route_split *split)
 
 bool route_split_is_same(const struct route_split *a, const struct route_split *b)
 {
-    bool is_same = a->n_groups == b->n_groups;
+    bool is_same = a->n_groups == b->n_groups && a->for_lookups == b->for_lookups;
     for (unsigned i = 0; is_same && i < a->n_groups; i++) {
         is_same = a->groups[i].percent == b->groups[i].percent &&
                   strcmp(a->groups[i].tag, b->groups[i].tag) == 0;
@@ -198,10 +204,23 @@ bool route_split_find(struct reg_reader *reader, struct slice service, struct ro
     struct reg_kv entry;
     if (route_split_entry(reader, service, &entry) &&
         route_split_parse(entry.value, out, NULL) == 0) {
+        out->for_lookups =
+            out->for_lookups && reg_reader_feature_version(reader) >= FEATURE_SPLIT_LOOKUPS;
         return true;
     }
     out->n_groups = 0;
+    out->for_lookups = false;
     return false;
+}
+
+bool route_split_find_for_lookups(struct reg_reader *reader,
+                                  struct slice service,
+                                  struct route_split *out)
+{
+    if (!route_split_find(reader, service, out) || !out->for_lookups) {
+        out->n_groups = 0;
+    }
+    return out->for_lookups;
 }
 
 void route_splits_each(struct reg_reader *reader,

@@ -4,10 +4,12 @@
  *
  *     {"Splits":[{"Tag":"stable","Weight":95},{"Tag":"canary","Weight":5}]}
  *
+ * With the member `"Lookups": true`, the split also applies to DNS and to health queries.
+ *
  * "_split" is also a valid ID of a pinned route, so only a value with the member "Splits" is a
  * split. The state machine does not refuse an invalid one. The merge serves the routes of the
  * instances with a share (route_release.c), so the parser's results are replicated state.
- * api/gateways/split_weights.h computes the weights.
+ * registry/selection/ applies a split to the instances.
  *
  * Functions that take a reader run inside a read transaction. They ignore the caller's permissions
  * for keys, and find no split before FEATURE_ROUTE_SPLITS. */
@@ -23,6 +25,7 @@ enum { SPLIT_GROUPS_MAX = 8, SPLIT_TOTAL = 100 };
 
 /* The instances without any of the tags form one more group, at the position @n_groups. */
 struct route_split {
+    bool for_lookups; /* it has an effect only from FEATURE_SPLIT_LOOKUPS on */
     unsigned n_groups;
     struct split_group {
         char tag[ROUTE_ID_MAX + 1];
@@ -30,13 +33,14 @@ struct route_split {
     } groups[SPLIT_GROUPS_MAX];
 };
 
-/* Returns 0, or E_INVAL with the reason in @e. */
+/* Returns 0, or E_INVAL with the reason in @e. Any value of Lookups except `true` means false,
+ * because earlier releases accept such a split. */
 int route_split_parse(struct slice text, struct route_split *out, struct errmsg *e);
 /* Appends the stored form of @split. */
 void route_split_encode(struct buf *out, const struct route_split *split);
-/* Appends @split as the command line accepts it: "stable=95 canary=5". */
+/* Appends the tags of @split as the command line accepts them: "stable=95 canary=5". */
 void route_split_describe(struct buf *out, const struct route_split *split);
-/* Returns true if @a and @b have the same tags and percentages, in the same order. */
+/* Returns true if @a and @b have the same stored form. */
 bool route_split_is_same(const struct route_split *a, const struct route_split *b);
 /* Returns the position of the first group whose tag is in @tags, or `n_groups`. */
 unsigned route_split_group(const struct route_split *split, struct reg_list tags);
@@ -61,6 +65,10 @@ bool route_split_is_value(struct slice value);
 bool route_split_entry(struct reg_reader *reader, struct slice service, struct reg_kv *out);
 /* Returns true if @service has a valid split. Otherwise @out has no groups. */
 bool route_split_find(struct reg_reader *reader, struct slice service, struct route_split *out);
+/* Like route_split_find(), but only for a split that applies to lookups. */
+bool route_split_find_for_lookups(struct reg_reader *reader,
+                                  struct slice service,
+                                  struct route_split *out);
 /* Calls @visit for each stored split. The reader has the caller's filter during these calls. */
 void route_splits_each(struct reg_reader *reader,
                        void (*visit)(void *arg, struct slice service, const struct reg_kv *entry),

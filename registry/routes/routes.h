@@ -23,6 +23,9 @@ void routes_note_service(struct reg *r,
 void routes_note_recovery(struct reg *r, struct slice node, struct slice id);
 /* A KV key came, changed or went, and the table already shows it. */
 void routes_note_key(struct reg *r, struct slice key);
+/* The KV key @key is about to get @value, which is empty for a deletion. If that changes a split
+ * for lookups, this raises the index of its service. */
+void routes_note_value(struct reg *r, struct slice key, struct slice value);
 /* Merge what was noted. */
 void routes_settle(struct reg *r);
 /* The same while rows are swept, which concern one service after another: not the last one alone,
