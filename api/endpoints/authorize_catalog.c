@@ -2,6 +2,7 @@
  * to requests, and adds the rules for transactions and for the agent's IDs. */
 #include "api/endpoints/authorize_catalog.h"
 
+#include "api/endpoints/split_guard.h"
 #include "registry/acl/acl_alias.h"
 #include "registry/catalog/catalog_acl.h"
 #include "registry/catalog/owned.h"
@@ -87,8 +88,17 @@ const char *authorize_split_value(struct api_req *r, const struct reg_kv_op *op)
     struct route_verdict verdict;
     struct errmsg e;
     const uint8_t version = reg_feature_version(r->server->store);
-    if (!kv_sets_value(op) || version < FEATURE_ROUTE_SPLITS ||
-        !route_split_is_key(op->key, &service) || route_split_parse(op->value, &split, &e) == 0) {
+    if (!kv_sets_value(op) || !route_split_is_key(op->key, &service)) {
+        return NULL;
+    }
+    if (route_split_parse(op->value, &split, &e) == 0) {
+        if (route_split_option(op->value) == SPLIT_OPTION_INVALID) {
+            return SPLIT_LOOKUPS_INVALID;
+        }
+        return split.for_lookups && version < FEATURE_SPLIT_LOOKUPS ? SPLIT_LOOKUPS_TOO_EARLY
+                                                                    : NULL;
+    }
+    if (version < FEATURE_ROUTE_SPLITS) {
         return NULL;
     }
     const struct route_sink sink = handler_judge_routes(&verdict);

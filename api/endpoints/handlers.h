@@ -85,8 +85,6 @@ void kv_find(struct api_req *r, struct api_resource *res);
 void kv_render(struct api_req *r, struct buf *out);
 /* PUT kv/ */
 void kv_put(struct api_req *r);
-/* Like kv_put(), for a traffic split that the caller has checked (split_guard.h). */
-void kv_put_unguarded(struct api_req *r);
 /* DELETE kv/ */
 void kv_delete(struct api_req *r);
 

@@ -253,7 +253,7 @@ static bool no_key(struct api_req *r)
     return r->tail.len == 0;
 }
 
-static void kv_store(struct api_req *r, bool guards_split)
+void kv_put(struct api_req *r)
 {
     static const char *const exclusive[] = {"cas", "acquire", "release"};
     struct reg_kv_op op = {.verb = REG_KV_SET, .key = r->tail, .value = r->body};
@@ -278,7 +278,7 @@ static void kv_store(struct api_req *r, bool guards_split)
     } else if (has_cas) {
         op.verb = REG_KV_CAS;
     }
-    const char *refusal = guards_split ? split_guard_refusal(r, &op) : NULL;
+    const char *refusal = split_guard_refusal(r, &op);
     if (refusal == NULL) {
         propose(r, &op);
     } else if (ownership_may_lag(r)) { /* an instance may have just passed at another server */
@@ -286,16 +286,6 @@ static void kv_store(struct api_req *r, bool guards_split)
     } else {
         api_reply_error(r, 409, "%s", refusal);
     }
-}
-
-void kv_put(struct api_req *r)
-{
-    kv_store(r, true);
-}
-
-void kv_put_unguarded(struct api_req *r)
-{
-    kv_store(r, false);
 }
 
 void kv_delete(struct api_req *r)

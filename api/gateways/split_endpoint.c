@@ -1,18 +1,10 @@
-/* /v1/routes/split/SERVICE and /v1/routes/splits. A split is the value of a key, so it is
- * replicated, saved and recorded in history like any key. */
-#include <inttypes.h>
-
+/* Reads of /v1/routes/split/SERVICE and /v1/routes/splits. split_write.c has the writes. */
 #include "api/endpoints/common.h"
-#include "api/endpoints/handlers.h"
 #include "api/gateways/handlers.h"
 #include "api/gateways/split_state.h"
-#include "base/text.h"
 #include "base/text/json_emit.h"
-#include "registry/feature.h"
 
 enum { DIFFERING_ROUTES_MAX = 10 }; /* that have a warning of their own */
-
-/* ---- reads ---- */
 
 /* Returns @share as a percentage with one decimal. */
 static double split_percent(double share)
@@ -125,7 +117,7 @@ static void split_put_warnings(struct split_view *view)
                    state->n_ambiguous, state->n_ambiguous == 1 ? "instance has" : "instances have");
         json_emit(j, "?", J(&text));
     }
-    if (!view->has_route) {
+    if (!view->has_route && !split->for_lookups) {
         json_emit(j, "'The split has no effect, because the service has no route without subset='");
     }
     json_arr_end(j);
@@ -144,11 +136,12 @@ static void split_put(struct api_req *r,
     json_emit(j, "{Service:?,Key:?,ModifyIndex:?,Splits:[", J(service), J(entry->key),
               J(entry->modify_index));
     if (split_describe_invalid(&error, service, entry)) {
-        json_emit(j, "],Other:{Instances:0,Share:0},Outage:'',Warnings:[?]}", J(&error));
+        json_emit(j, "],Other:{Instances:0,Share:0},Lookups:false,Outage:'',Warnings:[?]}",
+                  J(&error));
         buf_fini(&error);
         return;
     }
-    (void)route_split_parse(entry->value, &view.split, NULL); /* it is valid */
+    (void)split_parse_effective(r->reader, entry->value, &view.split); /* it is valid */
     view.has_route = split_state_of_service(r->reader, split, service,
                                             r->server->settings.route_imports, &view.state);
     for (unsigned i = 0; i < split->n_groups; i++) {
@@ -156,8 +149,8 @@ static void split_put(struct api_req *r,
                   J(split->groups[i].percent), J(state->counts[i]),
                   J(split_percent(state->shares[i])));
     }
-    json_emit(j, "],Other:{Instances:?,Share:?}", J(state->counts[split->n_groups]),
-              J(split_percent(state->shares[split->n_groups])));
+    json_emit(j, "],Other:{Instances:?,Share:?},Lookups:?", J(state->counts[split->n_groups]),
+              J(split_percent(state->shares[split->n_groups])), J_BOOL(split->for_lookups));
     split_put_warnings(&view);
     json_obj_end(j);
 }
@@ -231,119 +224,4 @@ static void split_list_error(void *arg, struct slice service, const struct reg_k
 void routes_put_split_errors(struct api_req *r, struct json *j)
 {
     route_splits_each(r->reader, split_list_error, &(struct split_listing){r, j});
-}
-
-/* ---- writes ---- */
-
-/* Returns the key of the service in the path, or an empty slice after it has sent an error. */
-static struct slice split_writable_key(struct api_req *r)
-{
-    struct buf *key = api_buf(r);
-    struct slice service;
-    route_split_key(key, r->tail);
-    if (!route_split_is_key(buf_slice(key), &service)) {
-        api_reply_error(r, 400, "Invalid service name: a name with \"/\" cannot have a split");
-        return slice_of(NULL, 0);
-    }
-    const bool is_allowed = api_allowed(r, ACL_SERVICE, r->tail, ACL_WRITE) &&
-                            api_allowed(r, ACL_KEY, buf_slice(key), ACL_WRITE);
-    return is_allowed ? buf_slice(key) : slice_of(NULL, 0);
-}
-
-struct split_write {
-    struct slice key;
-    struct route_split split;
-};
-
-static bool split_key_has_route(struct api_req *r, struct slice key)
-{
-    struct reg_kv entry;
-    reg_read_begin(r->reader);
-    const bool has_route =
-        reg_kv_find(r->reader, key, &entry) && !route_split_is_value(entry.value);
-    reg_read_end(r->reader);
-    return has_route;
-}
-
-/* Appends the value to store for @split. The KV store ignores a write of the current value, but a
- * repeated split must get a new ModifyIndex: an operator repeats a rollback to make the
- * check-and-set of a pipeline fail. The member Repeats makes the value differ. */
-static void split_encode_version(struct api_req *r,
-                                 const struct route_split *split,
-                                 struct buf *out)
-{
-    struct reg_kv entry;
-    struct route_split current;
-    reg_read_begin(r->reader);
-    const bool is_repeated = route_split_entry(r->reader, r->tail, &entry) &&
-                             route_split_parse(entry.value, &current, NULL) == 0 &&
-                             route_split_is_same(split, &current);
-    reg_read_end(r->reader);
-    route_split_encode(out, split);
-    if (is_repeated && buf_ok(out)) {
-        out->len--; /* reopens the object */
-        buf_printf(out, ",\"Repeats\":%" PRIu64 "}", entry.modify_index);
-    }
-}
-
-static void split_store(struct api_req *r)
-{
-    const struct split_write *write = r->user;
-    bool is_forced = api_flag(r, "force");
-    if (api_value(r, "force").len > 0 && !handler_bool(api_value(r, "force"), &is_forced)) {
-        api_reply_error(r, 400, "Invalid value for ?force: must be true or false");
-        return;
-    }
-    if (reg_feature_version(r->server->store) < FEATURE_ROUTE_SPLITS) {
-        api_reply_error(r, 503, "A split cannot be set yet: " FEATURE_HINT);
-        return;
-    }
-    if (split_key_has_route(r, write->key)) {
-        api_reply_error(r, 400, "The key %.*s holds a pinned route. Give that route another ID",
-                        SLICE_ARGS(write->key));
-        return;
-    }
-    reg_read_begin(r->reader);
-    const struct split_group *empty = split_find_empty_group(r->reader, &write->split, r->tail,
-                                                             r->server->settings.route_imports);
-    reg_read_end(r->reader);
-    if (empty != NULL && !is_forced) {
-        api_reply_error(r, 409,
-                        "No passing instance of %.*s would receive the %u%% of the tag %s. Check "
-                        "the names and their case, or wait for an instance. An instance counts "
-                        "only for its first tag in the split",
-                        SLICE_ARGS(r->tail), empty->percent, empty->tag);
-        return;
-    }
-    struct buf *value = api_buf(r);
-    split_encode_version(r, &write->split, value);
-    r->tail = write->key;
-    r->body = buf_slice(value);
-    kv_put_unguarded(r);
-}
-
-void routes_split_put(struct api_req *r)
-{
-    struct split_write *write = r->user = api_alloc(r, sizeof *write);
-    struct errmsg e;
-    write->key = split_writable_key(r);
-    if (write->key.len == 0) {
-        return;
-    }
-    struct buf *text = api_buf(r);
-    buf_add_slice(text, r->body);
-    text_to_utf8(text);
-    if (route_split_parse(buf_slice(text), &write->split, &e) != 0) {
-        api_reply_error(r, 400, "Invalid split: %s", e.text);
-        return;
-    }
-    api_await_fresh(r, false, split_store);
-}
-
-void routes_split_delete(struct api_req *r)
-{
-    r->tail = split_writable_key(r);
-    if (r->tail.len > 0) {
-        kv_delete(r);
-    }
 }

@@ -14,6 +14,11 @@ struct split_state {
     unsigned n_ambiguous; /* passing instances that have several tags of the split */
 };
 
+/* Parses the stored @value, and returns true if it is valid. `for_lookups` is false while the
+ * cluster's feature version ignores the option. */
+bool split_parse_effective(const struct reg_reader *reader,
+                           struct slice value,
+                           struct route_split *out);
 /* Returns true if a split of its service applies to @route. */
 bool split_applies_to(const struct reg_route *route);
 /* Evaluates @split for the instances of @route. */

@@ -85,7 +85,7 @@ static void put_split_text(struct buf *out, struct slice value)
     struct route_split split;
     struct buf text = BUF_INIT;
     if (route_split_parse(value, &split, NULL) == 0) {
-        route_split_describe(&text, &split);
+        route_split_describe_stored(&text, &split);
     } else if (value.len > 0) {
         buf_add_str(&text, "invalid");
     }

@@ -12,7 +12,7 @@
 struct split_values {
     struct split_write write;
     bool completes, deletes, history, undo;
-    const char *format, *wait;
+    const char *format, *wait, *lookups;
     int64_t wait_ns; /* from @wait */
 };
 
@@ -30,10 +30,13 @@ static const struct flag split_flags[] = {
      "Output format: pretty (default) or json."},
     {"history", FLAG_BOOL, offsetof(struct split_values, history), NULL,
      "List the earlier splits of the service, with their authors."},
+    {"lookups", FLAG_BOOL_TEXT, offsetof(struct split_values, lookups), NULL,
+     "Apply the split also to DNS, to health queries with `?passing` and to the C library. Later "
+     "changes keep this option until you give -lookups=false."},
     {"note", FLAG_STRING, offsetof(struct split_values, write.note), "text",
      "Reason for the change, shown by -history."},
     {"undo", FLAG_BOOL, offsetof(struct split_values, undo), NULL,
-     "Return to the split from before the latest change. A second -undo reverses the first."},
+     "Return to the percentages from before the latest change. A second -undo reverses the first."},
     {"wait", FLAG_STRING, offsetof(struct split_values, wait), "duration",
      "Wait until all gateways have reported the split, and fail after this time. With -complete, "
      "it limits the whole command, and the default is " SPLIT_COMPLETE_WAIT "."},
@@ -62,17 +65,12 @@ static int split_confirm(struct cli_call *call, const json_t *split)
     return cli_format_is_json(v->format) ? 0 : cli_println("All gateways have applied it.");
 }
 
-/* Prints the split. @written is the summary of what this command has stored, or NULL. */
-static int split_show(struct cli_call *call, const char *written)
+/* Prints the response @q of split_read(), unless it is NULL, and implements -wait. */
+static int split_show(struct cli_call *call, const struct cli_request *q)
 {
     const struct split_values *v = call->values;
-    const struct cli_request *q = split_read(call, written);
     if (q == NULL) {
         return 1;
-    }
-    if (q->json == NULL && written == NULL) {
-        return cli_error("%s has no split, so all of its passing instances receive requests.",
-                         call->args[0]);
     }
     int status;
     if (q->json != NULL) {
@@ -82,10 +80,19 @@ static int split_show(struct cli_call *call, const char *written)
     } else {
         status = cli_println("The split is deleted. All passing instances receive requests.");
     }
-    if (status == 0 && v->wait_ns > 0) {
-        return split_confirm(call, q->json);
+    return status == 0 && v->wait_ns > 0 ? split_confirm(call, q->json) : status;
+}
+
+static int split_get(struct cli_call *call)
+{
+    const struct split_values *v = call->values;
+    const struct cli_request *q = split_read(call, NULL);
+    if (q != NULL && q->json == NULL) {
+        return cli_error("%s has no split, so all of its passing instances receive requests.",
+                         call->args[0]);
     }
-    if (status == 0 && written == NULL) {
+    const int status = split_show(call, q);
+    if (q != NULL && status == 0 && v->wait_ns == 0) {
         split_gateways_warn(call, (uint64_t)object_int(q->json, "ModifyIndex"));
     }
     return status;
@@ -93,8 +100,8 @@ static int split_show(struct cli_call *call, const char *written)
 
 /* ---- changes ---- */
 
-/* Returns the body for the arguments TAG=PERCENT, or NULL after it has printed an error. */
-static const char *split_body(struct cli_call *call)
+/* Returns the groups of the arguments TAG=PERCENT, or NULL after it has printed an error. */
+static json_t *split_groups(struct cli_call *call)
 {
     json_t *groups = cli_own(call, json_array());
     for (int i = 1; i < call->n_args; i++) {
@@ -118,20 +125,14 @@ static const char *split_body(struct cli_call *call)
             return NULL;
         }
     }
-    return cli_encode(call, cli_own(call, json_pack("{s:O}", "Splits", groups)), JSON_COMPACT);
-}
-
-/* Stores @body, or deletes the split if it is NULL, and prints the result. */
-static int split_change(struct cli_call *call, const char *body, const struct split_write *write)
-{
-    return split_send(call, body, write) ? split_show(call, split_summary(call, body)) : 1;
+    return groups;
 }
 
 static int split_set(struct cli_call *call)
 {
     const struct split_values *v = call->values;
-    const char *body = split_body(call);
-    return body == NULL ? 1 : split_change(call, body, &v->write);
+    json_t *groups = split_groups(call);
+    return groups == NULL ? 1 : split_show(call, split_store(call, groups, &v->write));
 }
 
 static int split_delete(struct cli_call *call)
@@ -141,26 +142,31 @@ static int split_delete(struct cli_call *call)
     if (current != NULL && current->json == NULL) { /* a mistyped name must not be a success */
         return cli_error("Error deleting the split: %s has none", call->args[0]);
     }
-    return current == NULL ? 1 : split_change(call, NULL, &v->write);
+    if (current == NULL || !split_remove(call, &v->write)) {
+        return 1;
+    }
+    return split_show(call, split_read(call, ""));
 }
 
 /* Returns the first value in @versions that is not the same split as the newest one. Returns NULL
  * if there is none, or if that version is a deletion. */
 static const char *split_previous(struct cli_call *call, const json_t *versions)
 {
-    const char *newest = split_summary(call, object_str(json_array_get(versions, 0), "Value"));
+    const char *newest = object_str(json_array_get(versions, 0), "Value");
+    const bool has_lookups = route_split_option(slice_str(newest)) == SPLIT_OPTION_TRUE;
     for (size_t i = 1; i < json_array_size(versions); i++) {
         const char *value =
             json_string_value(json_object_get(json_array_get(versions, i), "Value"));
-        if (value == NULL || strcmp(split_summary(call, value), newest) != 0) {
+        if (value == NULL || strcmp(split_summary(call, value), split_summary(call, newest)) != 0 ||
+            (route_split_option(slice_str(value)) == SPLIT_OPTION_TRUE) != has_lookups) {
             return value;
         }
     }
     return NULL;
 }
 
-/* Writes the previous version again. Unlike `kv undo`, it never deletes the split, because that
- * would raise the share of a canary. */
+/* Writes the previous percentages again. Unlike `kv undo`, it never deletes the split or changes
+ * the option -lookups, because that could raise the share of a canary. */
 static int split_undo(struct cli_call *call)
 {
     const struct split_values *v = call->values;
@@ -177,15 +183,36 @@ static int split_undo(struct cli_call *call)
             "to a tag, give it 0%%. To use all passing instances, run the command with -delete.",
             call->args[0]);
     }
+    struct route_split split;
+    struct errmsg e;
+    if (route_split_parse(slice_str(previous), &split, &e) != 0) {
+        return cli_error("Error: the previous split is invalid: %s", e.text);
+    }
+    if (strcmp(split_summary(call, previous),
+               split_summary(call, cli_encode(call, current->json, 0))) == 0) {
+        return cli_error(
+            "Error: the latest change affected only -lookups, which -undo keeps. To reverse it, "
+            "run the command with -lookups=%s. To roll back a release, give the percentages.",
+            split.for_lookups ? "true" : "false");
+    }
+    struct split_write write = v->write;
     if (current->json == NULL) {
         (void)cli_error(
             "Warning: the latest change deleted the split, so -undo stores it again. That does not "
             "roll back a completed release.");
+        if (split.for_lookups && write.lookups == SPLIT_OPTION_ABSENT) {
+            write.lookups = SPLIT_OPTION_TRUE;
+        }
     }
-    struct split_write write = v->write;
+    json_t *groups = cli_own(call, json_array());
+    for (unsigned i = 0; i < split.n_groups; i++) {
+        /* The server refuses a split that lacks a share. */
+        (void)json_array_append_new(groups, json_pack("{s:s,s:i}", "Tag", split.groups[i].tag,
+                                                      "Weight", (int)split.groups[i].percent));
+    }
     write.cas = write.cas != NULL ? write.cas : split_index(call, current->json);
     write.note = write.note != NULL ? cli_sprintf(call, "undo: %s", write.note) : "undo";
-    return split_change(call, previous, &write);
+    return split_show(call, split_store(call, groups, &write));
 }
 
 /* Names the previews that a completed release leaves. A failed request causes no warning. */
@@ -207,7 +234,7 @@ static int split_check_usage(struct cli_call *call)
 {
     const struct split_values *v = call->values;
     const bool sets = call->n_args > 1 && !v->completes;
-    const bool stores = sets || v->completes || v->undo;
+    const bool stores = sets || v->completes || v->undo || v->lookups != NULL;
     uint64_t index;
     if (v->write.cas != NULL && !slice_to_u64(slice_str(v->write.cas), UINT64_MAX, &index)) {
         return cli_usage_error(call, "-cas must be a ModifyIndex, not \"%s\"", v->write.cas);
@@ -222,7 +249,10 @@ static int split_check_usage(struct cli_call *call)
     if (v->completes && (call->client.stale || call->client.at != NULL)) {
         return cli_usage_error(call, "-complete needs the current state, so omit -stale and -at");
     }
-    if (call->n_args == 0 && (v->deletes || v->history || v->undo || v->wait != NULL)) {
+    if (v->lookups != NULL && (v->deletes || v->history)) {
+        return cli_usage_error(call, "-lookups cannot be combined with -delete or -history");
+    }
+    if (call->n_args == 0 && (stores || v->deletes || v->history || v->wait != NULL)) {
         return cli_usage_error(call, "Missing SERVICE argument");
     }
     if (call->n_args > 0 && strchr(call->args[0], '=') != NULL) {
@@ -234,11 +264,27 @@ static int split_check_usage(struct cli_call *call)
     return 0;
 }
 
+/* Returns false after it has printed an error. */
+static bool split_parse_lookups(struct cli_call *call, struct split_values *v)
+{
+    bool is_on;
+    if (v->lookups == NULL) {
+        return true;
+    }
+    if (flags_parse_bool(v->lookups, &is_on) != 0) {
+        (void)cli_usage_error(call, "-lookups must be true or false, not \"%s\"", v->lookups);
+        return false;
+    }
+    v->write.lookups = is_on ? SPLIT_OPTION_TRUE : SPLIT_OPTION_FALSE;
+    return true;
+}
+
 static int split_run(struct cli_call *call)
 {
     struct split_values *v = call->values;
     const char *wait = v->wait == NULL && v->completes ? SPLIT_COMPLETE_WAIT : v->wait;
     if (!cli_format_check(v->format) || split_check_usage(call) != 0 ||
+        !split_parse_lookups(call, v) ||
         (wait != NULL && !cli_wait_parse(call, "-wait", wait, &v->wait_ns))) {
         return 1;
     }
@@ -265,19 +311,25 @@ static int split_run(struct cli_call *call)
     if (call->n_args > 1) {
         return split_set(call);
     }
-    return v->deletes ? split_delete(call) : split_show(call, NULL);
+    if (v->lookups != NULL) {
+        return split_show(call, split_store(call, NULL, &v->write));
+    }
+    return v->deletes ? split_delete(call) : split_get(call);
 }
 
 const struct cli_command cli_routes_split = {
     .name = "routes split",
     .args = "[options] [SERVICE [TAG=PERCENT... | TAG]]",
     .max_args = CLI_UNLIMITED,
-    .synopsis = "Divide a service's gateway requests among tags",
+    .synopsis = "Divide a service's requests among tags",
     .help =
         "Sets the percentage of a service's requests that gateways send to the instances of each "
         "tag, for canary and blue-green releases. The percentages add up to 100, and hold however "
-        "many instances each tag has. Instances without one of the tags receive no requests. DNS, "
-        "/v1/health and routes with subset= ignore the split.\n\n"
+        "many instances each tag has. Instances without one of the tags receive no requests. "
+        "Routes with subset= ignore the split.\n\n"
+        "With -lookups, the split also applies to DNS, to /v1/health/service with `?passing` and "
+        "to the C library, and the service needs no route. Lookups with a tag or a filter ignore "
+        "it. -lookups without percentages changes only this option.\n\n"
         "With only SERVICE, the command shows the requested and the effective shares. Without "
         "arguments, it shows all splits.\n\n"
         "-complete SERVICE TAG ends a canary or blue-green release. Stop the other instances "
@@ -287,6 +339,8 @@ const struct cli_command cli_routes_split = {
     .example =
         "rollcall routes split -force web stable=95 canary=5\n"
         "rollcall routes split web\n"
+        "# Apply the split also to DNS and health queries\n"
+        "rollcall routes split -lookups web\n"
         "# Roll back\n"
         "rollcall routes split -force -note='errors in the canary' web stable=100 canary=0\n"
         "rollcall routes split -history web\n"

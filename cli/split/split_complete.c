@@ -31,7 +31,7 @@ enum completion_step { STEP_WAITING, STEP_DONE, STEP_FAILED };
 
 /* Derives the final split from @current. The other tags stay at 0%, because instances without a tag
  * of the split would receive the requests if those of the new version failed. */
-static const char *completion_plan(struct completion *c, const json_t *current)
+static json_t *completion_plan(struct completion *c, const json_t *current)
 {
     struct cli_call *call = c->call;
     struct route_split before;
@@ -55,7 +55,7 @@ static const char *completion_plan(struct completion *c, const json_t *current)
         (void)cli_error("Error: cannot give 100%% to the tag \"%s\": %s", c->tag, e.text);
         return NULL;
     }
-    return body;
+    return groups;
 }
 
 /* Prints why @wait has failed. */
@@ -95,8 +95,8 @@ static enum completion_step completion_begin(struct completion *c, struct split_
 {
     struct cli_call *call = c->call;
     const struct cli_request *current = split_read(call, NULL);
-    const char *body = current != NULL ? completion_plan(c, current->json) : NULL;
-    const json_t *others = body != NULL ? completion_read_others(c) : NULL;
+    json_t *groups = current != NULL ? completion_plan(c, current->json) : NULL;
+    const json_t *others = groups != NULL ? completion_read_others(c) : NULL;
     if (others == NULL) {
         return STEP_FAILED;
     }
@@ -105,12 +105,13 @@ static enum completion_step completion_begin(struct completion *c, struct split_
         return STEP_DONE;
     }
     write.cas = write.cas != NULL ? write.cas : split_index(call, current->json);
-    current = split_send(call, body, &write) ? split_read(call, split_summary(call, body)) : NULL;
+    current = split_store(call, groups, &write);
     if (current == NULL) {
         return STEP_FAILED;
     }
     c->index = (uint64_t)object_int(current->json, "ModifyIndex");
-    (void)cli_error("The split of %s is %s.", c->service, split_summary(call, body));
+    (void)cli_error("The split of %s is %s.", c->service,
+                    split_summary(call, cli_encode(call, current->json, 0)));
     const json_t *warnings = json_object_get(current->json, "Warnings");
     for (size_t i = 0; i < json_array_size(warnings); i++) {
         struct buf *text = cli_buf(call);
@@ -180,7 +181,7 @@ static enum completion_step completion_delete(struct completion *c, const char *
     const struct split_write write = {
         .cas = split_index(c->call, c->stored.result->json),
         .note = note != NULL ? note : cli_sprintf(c->call, "release of %s completed", c->tag)};
-    return split_send(c->call, NULL, &write) ? STEP_DONE : STEP_FAILED;
+    return split_remove(c->call, &write) ? STEP_DONE : STEP_FAILED;
 }
 
 static enum completion_step completion_advance(struct completion *c, const char *note)

@@ -38,6 +38,10 @@ void split_pretty(struct buf *out, const json_t *root)
         for (size_t k = first; k < json_array_size(rows); k++) {
             object_set_str(json_array_get(rows, k), "Service", object_str(split, "Service"));
         }
+        if (object_bool(split, "Lookups")) {
+            escape_line(&warnings, "The split of %s also applies to lookups.",
+                        object_str(split, "Service"));
+        }
         for (size_t k = 0; k < json_array_size(notes); k++) {
             escape_line(&warnings, "Warning for %s: %s.", object_str(split, "Service"),
                         array_str(notes, k));
@@ -60,7 +64,7 @@ static void split_cell_version(struct table *t, const json_t *version)
     if (!json_is_string(json_object_get(version, "Value"))) {
         buf_add_str(&text, object_bool(version, "Purged") ? "(purged)" : "(deleted)");
     } else if (route_split_parse(slice_str(object_str(version, "Value")), &split, NULL) == 0) {
-        route_split_describe(&text, &split);
+        route_split_describe_stored(&text, &split);
     } else {
         buf_add_str(&text, "(invalid)");
     }

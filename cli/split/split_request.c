@@ -2,9 +2,8 @@
 
 #include <string.h>
 
-#include "registry/routes/route_split.h"
-
 #define OLD_RELEASE_HINT ". Splits need a newer release of the servers."
+#define LOOKUPS_HINT "-lookups needs release 0.4.0 on all servers, and a finalized upgrade."
 
 const char *split_summary(struct cli_call *call, const char *text)
 {
@@ -46,7 +45,8 @@ const struct cli_request *split_read(struct cli_call *call, const char *expected
     return q;
 }
 
-bool split_send(struct cli_call *call, const char *body, const struct split_write *write)
+/* Sends @body, or deletes the split if it is NULL. Returns false after it has printed an error. */
+static bool split_send(struct cli_call *call, const char *body, const struct split_write *write)
 {
     struct cli_request *q =
         cli_request(call, body == NULL ? "DELETE" : "PUT", "/v1/routes/split/%s", call->args[0]);
@@ -55,7 +55,9 @@ bool split_send(struct cli_call *call, const char *body, const struct split_writ
     cli_param(q, "note", write->note);
     cli_param_if(q, write->force, "force");
     if (!cli_try(q)) {
-        const char *hint = q->response.status == 409   ? ". -force stores the split anyway."
+        const bool can_force =
+            q->response.status == 409 && strstr(q->error.text, "follows Consul") == NULL;
+        const char *hint = can_force                   ? ". -force stores the split anyway."
                            : q->response.status == 404 ? OLD_RELEASE_HINT
                                                        : "";
         (void)cli_error("Error changing the split: %s%s", q->error.text, hint);
@@ -66,4 +68,57 @@ bool split_send(struct cli_call *call, const char *body, const struct split_writ
         return false;
     }
     return true;
+}
+
+/* Returns false after it has printed an error if the stored split shows that the server does not
+ * know the member Lookups. Such a server would ignore it, and store the percentages. */
+static bool split_server_knows_lookups(struct cli_call *call)
+{
+    const struct cli_request *current = split_read(call, NULL);
+    if (current != NULL && current->json != NULL &&
+        json_object_get(current->json, "Lookups") == NULL) {
+        (void)cli_error("Error: the split is unchanged, because " LOOKUPS_HINT);
+        return false;
+    }
+    return current != NULL;
+}
+
+const struct cli_request *split_store(struct cli_call *call,
+                                      json_t *groups,
+                                      const struct split_write *write)
+{
+    const bool has_option = write->lookups != SPLIT_OPTION_ABSENT;
+    const bool lookups = write->lookups == SPLIT_OPTION_TRUE;
+    json_t *members = cli_own(call, json_pack("{s:O*,s:O*}", "Splits", groups, "Lookups",
+                                              has_option ? json_boolean(lookups) : NULL));
+    const char *body = cli_encode(call, members, JSON_COMPACT);
+    if (body == NULL) {
+        (void)cli_error("Error: %s", err_text(E_NOMEM));
+        return NULL;
+    }
+    if (((lookups || groups == NULL) && !split_server_knows_lookups(call)) ||
+        !split_send(call, body, write)) {
+        return NULL;
+    }
+    const struct cli_request *q =
+        split_read(call, groups != NULL ? split_summary(call, body) : NULL);
+    if (q == NULL || !has_option ||
+        (q->json != NULL && object_bool(q->json, "Lookups") == lookups)) {
+        return q;
+    }
+    if (q->json == NULL) {
+        (void)split_report_conflict(call, NULL);
+    } else if (lookups) {
+        (void)cli_error(
+            "Error: the split is stored, but applies only to gateways. Either another client has "
+            "changed it, or the server has ignored the option: " LOOKUPS_HINT);
+    } else {
+        (void)cli_error("Error: another client has meanwhile turned -lookups on.");
+    }
+    return NULL;
+}
+
+bool split_remove(struct cli_call *call, const struct split_write *write)
+{
+    return split_send(call, NULL, write);
 }

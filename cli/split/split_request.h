@@ -3,11 +3,13 @@
 #define CLI_SPLIT_SPLIT_REQUEST_H_
 
 #include "cli/request.h"
+#include "registry/routes/route_split.h"
 
 /* The options of a write. The strings can be NULL. */
 struct split_write {
     const char *cas, *note;
     bool force;
+    enum split_option lookups; /* SPLIT_OPTION_ABSENT keeps the stored value */
 };
 
 /* Returns the split in the JSON @text as "stable=95 canary=5", or "" if @text is NULL or invalid.
@@ -22,7 +24,12 @@ const struct cli_request *split_read(struct cli_call *call, const char *expected
 /* Prints that another client has stored @found, or has deleted the split if that is NULL. Returns
  * 1. */
 int split_report_conflict(struct cli_call *call, const json_t *found);
-/* Stores @body, or deletes the split if it is NULL. Returns false after it has printed an error. */
-bool split_send(struct cli_call *call, const char *body, const struct split_write *write);
+/* Stores the tags and weights in the array @groups, or keeps the stored ones if it is NULL. Returns
+ * the stored split as split_read() does, or NULL after it has printed an error. */
+const struct cli_request *split_store(struct cli_call *call,
+                                      json_t *groups,
+                                      const struct split_write *write);
+/* Deletes the split. Returns false after it has printed an error. */
+bool split_remove(struct cli_call *call, const struct split_write *write);
 
 #endif

@@ -96,6 +96,19 @@ int route_split_parse(struct slice text, struct route_split *out, struct errmsg 
                : err_set(e, E_INVAL, "the percentages must add up to 100, not to %u", total);
 }
 
+enum split_option route_split_option(struct slice text)
+{
+    struct rj_value root;
+    struct rj_value value;
+    if (!rj_parse(text, &root) || !split_member(&root, "Lookups", &value)) {
+        return SPLIT_OPTION_ABSENT;
+    }
+    if (value.type != RJ_BOOL) {
+        return SPLIT_OPTION_INVALID;
+    }
+    return slice_is(value.raw, "true") ? SPLIT_OPTION_TRUE : SPLIT_OPTION_FALSE;
+}
+
 void route_split_encode(struct buf *out, const struct route_split *split)
 {
     struct json j = json_to(out);
@@ -117,6 +130,12 @@ void route_split_describe(struct buf *out, const struct route_split *split)
         buf_printf(out, "%s%s=%u", i > 0 ? " " : "", split->groups[i].tag,
                    split->groups[i].percent);
     }
+}
+
+void route_split_describe_stored(struct buf *out, const struct route_split *split)
+{
+    route_split_describe(out, split);
+    buf_add_str(out, split->for_lookups ? " (lookups)" : "");
 }
 
 bool route_split_is_same(const struct route_split *a, const struct route_split *b)

@@ -36,10 +36,20 @@ struct route_split {
 /* Returns 0, or E_INVAL with the reason in @e. Any value of Lookups except `true` means false,
  * because earlier releases accept such a split. */
 int route_split_parse(struct slice text, struct route_split *out, struct errmsg *e);
+/* The member Lookups as a client has written it, for the checks of a write. */
+enum split_option {
+    SPLIT_OPTION_ABSENT,
+    SPLIT_OPTION_FALSE,
+    SPLIT_OPTION_TRUE,
+    SPLIT_OPTION_INVALID /* not a Boolean */
+};
+enum split_option route_split_option(struct slice text);
 /* Appends the stored form of @split. */
 void route_split_encode(struct buf *out, const struct route_split *split);
 /* Appends the tags of @split as the command line accepts them: "stable=95 canary=5". */
 void route_split_describe(struct buf *out, const struct route_split *split);
+/* Like route_split_describe(), with the option, for history and reports: "v2=100 (lookups)". */
+void route_split_describe_stored(struct buf *out, const struct route_split *split);
 /* Returns true if @a and @b have the same stored form. */
 bool route_split_is_same(const struct route_split *a, const struct route_split *b);
 /* Returns the position of the first group whose tag is in @tags, or `n_groups`. */

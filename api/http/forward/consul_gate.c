@@ -405,7 +405,11 @@ static void gated_decide(struct gated *g)
     const bool is_read = g->route == CONSUL_ROUTE_READ;
     const bool is_unavailable = g->route == CONSUL_ROUTE_UNAVAILABLE;
     gated_enter(g, GATED_DECIDING);
-    if (is_unavailable && rules->reads_from_consul) {
+    if (rules->reads_from_consul && consul_route_sets_lookups(g->request)) {
+        gated_reject(g, 409,
+                     "A split cannot apply to lookups while Rollcall follows Consul, because "
+                     "Consul's agents would ignore it. Omit Lookups until the take-over");
+    } else if (is_unavailable && rules->reads_from_consul) {
         gated_reject(
             g, 409,
             "This request is unavailable while Rollcall follows Consul, because Consul "

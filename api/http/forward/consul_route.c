@@ -1,7 +1,9 @@
 #include "api/http/forward/consul_route.h"
 
+#include "base/encoding.h"
 #include "base/text/json_member.h"
 #include "registry/operator/migration.h"
+#include "registry/routes/route_split.h"
 
 static bool route_is_below(const struct request *r, const char *prefix)
 {
@@ -103,8 +105,9 @@ enum consul_route consul_route_of(struct request *r)
     const bool lists_consuls_data =
         route_is_below(r, "/v1/x/kv-") || route_is_below(r, "/v1/x/list/sessions");
     const bool writes_consuls_data =
-        !is_read && (route_is_below(r, "/v1/snapshot") || route_is_below(r, "/v1/routes/policy") ||
-                     route_is_below(r, "/v1/routes/service/"));
+        !is_read &&
+        (route_is_below(r, "/v1/snapshot") || route_is_below(r, "/v1/routes/policy") ||
+         route_is_below(r, "/v1/routes/service/") || route_is_below(r, "/v1/routes/split/"));
     return lists_consuls_data || writes_consuls_data ? CONSUL_ROUTE_UNAVAILABLE : CONSUL_ROUTE_NONE;
 }
 
@@ -147,6 +150,48 @@ bool consul_route_changes_mirror(const struct request *r)
            route_is_below(r, "/v1/acl/role") || route_is_below(r, "/v1/acl/log") ||
            route_is_below(r, "/v1/query") || route_is_below(r, "/v1/catalog/") ||
            route_is_below(r, "/v1/kv/routes/");
+}
+
+static bool route_value_sets_lookups(struct slice value)
+{
+    const enum split_option option = route_split_option(value);
+    return option == SPLIT_OPTION_TRUE || option == SPLIT_OPTION_INVALID;
+}
+
+static bool route_txn_op_sets_lookups(struct request *r, const json_t *op)
+{
+    const json_t *fields = json_member(op, "KV");
+    const char *key = json_string_value(json_member(fields, "Key"));
+    const char *encoded = json_string_value(json_member(fields, "Value"));
+    struct slice service;
+    if (key == NULL || encoded == NULL || !route_split_is_key(slice_str(key), &service)) {
+        return false;
+    }
+    char *value = api_alloc(&r->pub, strlen(encoded) + 1);
+    size_t size;
+    return base64_decode(slice_str(encoded), value, &size) &&
+           route_value_sets_lookups(slice_of(value, size));
+}
+
+bool consul_route_sets_lookups(struct request *r)
+{
+    struct slice service;
+    if (r->pub.method != API_PUT) {
+        return false;
+    }
+    if (!slice_is(r->pub.path, "/v1/txn")) {
+        const bool is_split =
+            route_is_below(r, "/v1/routes/split/") ||
+            (route_is_below(r, "/v1/kv/") && route_split_is_key(r->pub.tail, &service));
+        return is_split && route_value_sets_lookups(r->pub.body);
+    }
+    json_t *operations = route_parse_body(r);
+    bool sets = false;
+    for (size_t i = 0; !sets && i < json_array_size(operations) && i < REG_TXN_OPS_MAX; i++) {
+        sets = route_txn_op_sets_lookups(r, json_array_get(operations, i));
+    }
+    json_decref(operations);
+    return sets;
 }
 
 bool consul_route_creates_token(const struct request *r)

@@ -20,6 +20,8 @@ enum consul_route consul_route_of(struct request *r);
 /* Returns true if @r changes data that Rollcall reads from the mirror: the catalog, the keys below
  * routes/, ACL objects or prepared queries. */
 bool consul_route_changes_mirror(const struct request *r);
+/* Returns true if @r writes a traffic split with a member Lookups that is not false. */
+bool consul_route_sets_lookups(struct request *r);
 /* Returns true if the response to @r contains a new token. */
 bool consul_route_creates_token(const struct request *r);
 

@@ -24,6 +24,7 @@ from tests.system.migration.following import (
     wait_status,
 )
 from tests.system.migration.test_snapshots import comparable
+from tests.system.routes.test_split_option import writes
 from tests.system.status.problems import wait_problem, wait_resolved
 
 pytestmark = [pytest.mark.ci, pytest.mark.consuls(*ALL_CONSULS)]
@@ -53,6 +54,14 @@ def metric(node, name):
 
 def index_of(side):
     return int(side.request("GET", "/v1/health/service/orders").headers["X-Consul-Index"])
+
+
+def test_a_split_cannot_apply_to_lookups(node):
+    split = {"Splits": [{"Tag": "v1", "Weight": 100}]}
+    for path, body in writes(split | {"Lookups": True}):
+        response = node.request("PUT", path, body)
+        assert response.status == 409 and "cannot apply to lookups" in response.text
+    assert [node.request("PUT", *write).status for write in writes(split)] == [409, 200, 200]
 
 
 def test_lookups_equal_those_of_consul(node, consul):
