@@ -171,6 +171,7 @@ int reg_cache_init(struct reg *r, const struct reg_node *local_node, struct errm
         cache_clear(r);
         cache_store_meta(r);
     }
+    cache_splits_discard_outdated(r);
     cache_log_address_change(r, local_node);
     cache_write_local_node(r, local_node);
     cache_names_switch_indexes(r);
@@ -263,7 +264,7 @@ int reg_cache_apply_update(struct reg *r,
         return rc;
     }
     r->feature_version = MIN(update->rules, (uint8_t)FEATURE_VERSION);
-    (void)feature_version_store(r); /* the previous version does not matter */
+    cache_splits_note_version(r, feature_version_store(r));
     /* Each connection starts with the local node. Its index is lower if writes were lost. */
     const bool starts_connection = update->status == REG_UPDATE_COMPLETE &&
                                    update->kind == REG_CACHE_NODE &&

@@ -14,6 +14,7 @@
 #include "registry/cache/record_key.h"
 #include "registry/catalog/write/rows.h"
 #include "registry/core/index.h"
+#include "registry/query/rows.h"
 
 /* ---- the stored records of a name ---- */
 
@@ -324,6 +325,7 @@ int cache_catalog_apply(struct reg *r,
         buf_fini(&removed);
         return E_NOMEM;
     }
+    const bool keeps_index = cache_name_has_index(r, update);
     cache_name_apply(r, update); /* from here on, the name needs its records */
     for (struct rd in = rd_of(update->items); reg_update_next(&in, &item);) {
         if (!item.removed) {
@@ -334,6 +336,11 @@ int cache_catalog_apply(struct reg *r,
     cache_hand_over_checks(&drop, buf_slice(&removed));
     cache_release_records(r, buf_slice(&removed));
     buf_fini(&removed);
+    /* The servers raise no index for the agent's upgrade, and only later for a lazy delete. */
+    if (update->kind == REG_CACHE_SERVICE && cache_split_apply(r, update) && keeps_index &&
+        rows_any_instance(r, update->name)) {
+        cache_name_advance_index(r, update->name);
+    }
     return 0;
 }
 
@@ -375,5 +382,8 @@ void cache_catalog_drop(struct reg *r,
         }
     }
     cache_release_records(r, buf_slice(&keys));
+    if (kind == REG_CACHE_SERVICE) {
+        cache_split_remove(r, name);
+    }
     buf_fini(&keys);
 }

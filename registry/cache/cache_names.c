@@ -6,7 +6,8 @@
  *                                 u8 unconfirmed
  *
  * The row keeps the servers' indexes of a service. The index tables hold the indexes that readers
- * see, which differ only after a local command that no update follows. */
+ * see, which differ only after a local command that no update follows, or after a change of the
+ * split that has no index of its own. */
 #include "base/codec.h"
 #include "registry/acl/acl_object.h"
 #include "registry/cache/cache_private.h"
@@ -22,7 +23,7 @@ struct cache_name {
     uint64_t hash;         /* of the last update; 0: the next subscription requests all records */
     uint64_t index;        /* of a service: the servers' index of REG_W_SERVICE */
     uint64_t checks_index; /* and that of REG_W_SERVICE_CHECKS */
-    bool unconfirmed;      /* a local command has changed the service, and @index has not moved */
+    bool unconfirmed;      /* the service has changed on this agent, and @index has not moved */
 };
 
 static struct slice cache_name_key(struct key *key, unsigned kind, struct slice name)
@@ -199,8 +200,13 @@ static void cache_name_switch_indexes(struct reg *r, struct cache_name *name)
         return;
     }
     if (r->cache->connected) {
-        cache_show_index(r, REG_W_SERVICE, name->name, name->index);
+        /* While disconnected, only cache_name_advance_index() sets `unconfirmed`. */
+        cache_show_index(r, REG_W_SERVICE, name->name, name->index + (name->unconfirmed ? 1 : 0));
         cache_show_index(r, REG_W_SERVICE_CHECKS, name->name, name->checks_index);
+        if (name->unconfirmed) {
+            name->unconfirmed = false;
+            cache_name_store(r, name);
+        }
     } else if (name->unconfirmed) {
         /* No server will announce this change now. */
         cache_show_index(r, REG_W_SERVICE, name->name, r->state.index);
@@ -238,6 +244,22 @@ void reg_cache_announce_local(struct reg *r, uint64_t index)
     }
     buf_fini(&rows);
     reg_commit(r);
+}
+
+bool cache_name_has_index(struct reg *r, const struct reg_update *update)
+{
+    struct cache_name name;
+    return cache_name_find(r->tx, update->kind, update->name, &name) && name.index == update->index;
+}
+
+void cache_name_advance_index(struct reg *r, struct slice service)
+{
+    struct cache_name name;
+    cache_show_index(r, REG_W_SERVICE, service, index_stored(r->tx, REG_W_SERVICE, service) + 1);
+    if (!r->cache->connected && cache_name_find(r->tx, REG_CACHE_SERVICE, service, &name)) {
+        name.unconfirmed = true; /* so that the index stays ahead after the reconnect */
+        cache_name_store(r, &name);
+    }
 }
 
 /* ---- names ---- */

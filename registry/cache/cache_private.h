@@ -27,6 +27,10 @@ bool cache_is_owned(const struct reg *r, struct slice node, uint8_t origin);
 bool cache_has_name(struct reg *r, enum reg_cache_kind kind, struct slice name);
 /* Stores the row, and the indexes of a service. Notifies the readers of a new name. */
 void cache_name_apply(struct reg *r, const struct reg_update *update);
+/* Returns whether the service of @update is cached, and already has the update's index. */
+bool cache_name_has_index(struct reg *r, const struct reg_update *update);
+/* Advances the index of a cached @service whose lookups have changed without the servers' index. */
+void cache_name_advance_index(struct reg *r, struct slice service);
 /* Removes the row and the indexes, and notifies the readers. */
 void cache_name_remove(struct reg *r, enum reg_cache_kind kind, struct slice name);
 void cache_name_forget_hash(struct reg *r, enum reg_cache_kind kind, struct slice name);
@@ -69,6 +73,16 @@ void cache_catalog_drop(struct reg *r,
                         struct slice name,
                         reg_cache_name_fn *resubscribe,
                         void *arg);
+
+/* ---- cache_split.c: the split for lookups of a service ---- */
+
+/* Stores or removes the split as the update of a service says. Returns true if it has changed. */
+bool cache_split_apply(struct reg *r, const struct reg_update *update);
+void cache_split_remove(struct reg *r, struct slice service);
+/* Removes all splits and hashes if the last run may have missed a split. Call it at the start. */
+void cache_splits_discard_outdated(struct reg *r);
+/* Notifies the readers if the change from the feature version @previous turns splits on or off. */
+void cache_splits_note_version(struct reg *r, uint8_t previous);
 
 /* ---- cache_acl.c: the records of a token or of REG_CACHE_SYSTEM ---- */
 

@@ -11,6 +11,7 @@
 #include "registry/cache/record_key.h"
 #include "registry/catalog/agent_marks.h"
 #include "registry/catalog/warmup.h"
+#include "registry/routes/route_split.h"
 
 struct reading {
     const struct reg_export *previous;
@@ -177,6 +178,28 @@ static void export_detached_checks(struct reading *reading, struct slice service
     reg_iter_end(&it);
 }
 
+/* Exports the split of @service if it applies to lookups, and otherwise its removal. Without such a
+ * split, the hash equals that of a server of 0.3.0. */
+static void export_split(struct reading *reading, struct slice service)
+{
+    const uint64_t key = hash64_mix(REG_EXTRA_SPLIT);
+    struct reg_update_item item = {.type = REG_ITEM_OTHER, .extra = {.type = REG_EXTRA_SPLIT}};
+    struct route_split split;
+    if (route_split_find_for_lookups(reading->rd, service, &split)) {
+        buf_reset(&reading->scratch);
+        route_split_encode(&reading->scratch, &split);
+        reading->failed = reading->failed || !buf_ok(&reading->scratch);
+        item.extra.body = buf_slice(&reading->scratch);
+        const uint64_t version = hash64(HASH64_INIT, item.extra.body);
+        (void)export_emit(reading, &item, key, version); /* a service has one split */
+        reading->next.hash += export_combine(key, version);
+    } else if (reading->changes != NULL &&
+               hash_map_find(&reading->previous->versions, key) != NULL) {
+        item.removed = true;
+        reg_update_put_item(reading->changes, &item);
+    }
+}
+
 static void export_service(struct reading *reading, struct slice name)
 {
     struct reg_iter it;
@@ -197,6 +220,7 @@ static void export_service(struct reading *reading, struct slice name)
     }
     reg_iter_end(&it);
     export_detached_checks(reading, name);
+    export_split(reading, name);
     reading->next.index = reg_index(reading->rd, REG_W_SERVICE, name);
     reading->next.checks_index = reg_index(reading->rd, REG_W_SERVICE_CHECKS, name);
     reading->next.hash += export_combine(reading->next.index, 0);

@@ -12,10 +12,14 @@
 #include "registry/acl/acl_object.h"
 #include "registry/catalog/warmup.h"
 #include "registry/codec.h"
+#include "registry/feature.h"
 #include "registry/ports.h"
+#include "registry/routes/route_split.h"
 
 /* A cache counts on from the highest index that it has received, which must leave room for that. */
 #define UPDATE_INDEX_MAX (UINT64_C(1) << 62)
+
+enum { UPDATE_SPLIT_MAX = 4096 }; /* bytes; more than route_split_encode() writes */
 
 bool reg_cache_name_valid(enum reg_cache_kind kind, struct slice name)
 {
@@ -238,10 +242,29 @@ static int update_check_extra(const struct reg_update *update, uint8_t type, str
     return 0;
 }
 
+static int update_check_split(const struct reg_update *update, const struct reg_update_item *item)
+{
+    const struct slice body = item->extra.body;
+    if (update->kind != REG_CACHE_SERVICE || body.len > UPDATE_SPLIT_MAX) {
+        return E_PROTO;
+    }
+    if (item->removed) {
+        return body.len == 0 ? 0 : E_PROTO;
+    }
+    struct route_split split;
+    if (route_split_parse(body, &split, NULL) != 0) {
+        return E_UNSUPPORTED; /* a later release may allow more */
+    }
+    return split.for_lookups && update->rules >= FEATURE_SPLIT_LOOKUPS ? 0 : E_PROTO;
+}
+
 static int update_check_item(const struct reg_update *update, const struct reg_update_item *item)
 {
     if (item->removed && update->status != REG_UPDATE_CHANGES) {
         return E_PROTO;
+    }
+    if (item->type == REG_ITEM_OTHER && item->extra.type == REG_EXTRA_SPLIT) {
+        return update_check_split(update, item);
     }
     if (item->type == REG_ITEM_OTHER) {
         return update_check_extra(update, item->extra.type, item->extra.body);

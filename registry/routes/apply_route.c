@@ -188,10 +188,14 @@ void routes_note_value(struct reg *r, struct slice key, struct slice value)
     if (tx_get(r->tx, T_KV, key_slice(&row), &record)) { /* also below a range tombstone */
         stored_must(reg_kv_decode(record, &old), "key");
     }
-    /* A service without instances has no index, and no result that a split can change. */
-    if ((split_is_for_lookups(old.value) || split_is_for_lookups(value)) &&
-        rows_any_instance(r, service)) {
+    if (!split_is_for_lookups(old.value) && !split_is_for_lookups(value)) {
+        return;
+    }
+    if (rows_any_instance(r, service)) {
         index_bump(r, REG_W_SERVICE, service);
+    } else {
+        /* The service has no index. A client agent needs the split for its local instances. */
+        index_notify(r, REG_W_SERVICE, service);
     }
 }
 

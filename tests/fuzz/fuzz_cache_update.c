@@ -1,5 +1,6 @@
 /* The messages of subscriptions, applied to the cache of a client agent. No update may end the
- * process, or create, change or remove a check that the agent runs.
+ * process, or create, change or remove a check that the agent runs. The cache's only keys are valid
+ * splits of cached services.
  *
  * An input is a sequence of u8 action, u32 length and payload. */
 #include <assert.h>
@@ -7,6 +8,7 @@
 #include "registry/cache/cache.h"
 #include "registry/cache/export.h"
 #include "registry/catalog/agent_marks.h"
+#include "registry/routes/route_split.h"
 #include "tests/fuzz/quiet.h"
 #include "tests/support/store.h"
 
@@ -47,6 +49,26 @@ static void assert_one_probe(struct reg_reader *rd)
     reg_iter_end(&it);
     reg_read_end(rd);
     assert(own == 1);
+}
+
+static void assert_only_splits(struct reg_reader *rd)
+{
+    struct reg_iter it;
+    struct reg_kv entry;
+    reg_read_begin(rd);
+    for (reg_kvs(rd, &it, SLICE_LIT(""), SLICE_LIT("")); reg_kvs_next(&it, &entry);) {
+        const size_t start = strlen("routes/");
+        const size_t others = start + strlen("/" ROUTE_SPLIT_ID);
+        struct route_split split;
+        const int rc = route_split_parse(entry.value, &split, NULL);
+        assert(rc == 0);
+        assert(split.for_lookups);
+        assert(entry.key.len > others);
+        assert(reg_cache_contains(rd, REG_CACHE_SERVICE,
+                                  slice_of(entry.key.p + start, entry.key.len - others)));
+    }
+    reg_iter_end(&it);
+    reg_read_end(rd);
 }
 
 /* Reads a name as a server does. That follows every index row of its records. */
@@ -106,6 +128,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         act(&store, action, rd_bytes(&in));
     }
     assert_one_probe(store.rd);
+    assert_only_splits(store.rd);
     test_store_close(&store);
     return 0;
 }

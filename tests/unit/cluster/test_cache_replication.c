@@ -5,14 +5,15 @@
 #include "base/log/log.h"
 #include "base/vector.h"
 #include "registry/catalog/warmup.h"
-#include "tests/unit/cluster/cache_fixture.h"
+#include "registry/snapshot/snapshot.h"
+#include "tests/unit/cluster/cache_splits.h"
 
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 #define PICK(array) slice_str((array)[below(COUNT(array))])
 
 enum { STEPS = 400, SERVICES = 3 };
 
-static const char *const services[SERVICES] = {"web", "db", "mq"};
+static const char *const services[SERVICES] = {"Web", "db", "mq"};
 static const char *const nodes[] = {"n1", "n2", "N2", "n3", LOCAL_NODE};
 static const char *const ids[] = {"i1", "i2", "i3"};
 static const char *const check_ids[] = {"c1", "c2", "c3", "c4"};
@@ -26,6 +27,15 @@ static struct subscriber *neighbor; /* another agent, which makes the server rea
 /* Whether two subscriptions can have the same instance: the history then has subscriptions to
  * nodes, local services, and renamed instances. */
 static bool shares_instances;
+/* Whether the history has traffic splits. Without shared instances, it then also has restores. */
+static bool has_splits;
+
+/* The last snapshot of the server, as the arguments of a restore. */
+static struct {
+    struct buf header;
+    struct buf rows;
+    uint64_t n_rows;
+} snapshot;
 
 /* A reader of one service on the agent, as a response cache and a blocking query are. */
 static struct observer {
@@ -74,8 +84,10 @@ static void render_service(struct reg_reader *rd, struct slice name, struct buf 
     struct reg_iter instances;
     struct reg_iter it;
     struct reg_update_item item = {.type = REG_ITEM_SERVICE};
+    bool any = false;
     reg_instances(rd, &instances, name);
     while (reg_instances_next(&instances, &item.service)) {
+        any = true;
         item.warmup_step = (uint8_t)reg_warmup_step(rd, &item.service);
         reg_update_put_item(out, &item);
         render_node_record(rd, item.service.node, out);
@@ -87,6 +99,9 @@ static void render_service(struct reg_reader *rd, struct slice name, struct buf 
     reg_iter_end(&instances);
     reg_service_checks(rd, &it, name);
     render_checks(&it, out);
+    if (any) { /* otherwise the split changes no result, and no index */
+        render_split(rd, name, out);
+    }
 }
 
 static void render_node(struct reg_reader *rd, struct slice name, struct buf *out)
@@ -202,6 +217,21 @@ static void compare_index(const char *service, enum reg_watch_kind own, enum reg
            "another index", service);
 }
 
+static void compare_split(const char *name)
+{
+    struct test_store *const stores[] = {&F.server, &F.agent};
+    struct buf splits[] = {BUF_INIT, BUF_INIT};
+    for (size_t i = 0; i < COUNT(stores); i++) {
+        reg_read_begin(stores[i]->rd);
+        render_split(stores[i]->rd, slice_str(name), &splits[i]);
+        reg_read_end(stores[i]->rd);
+    }
+    const bool is_same = slice_eq(buf_slice(&splits[0]), buf_slice(&splits[1]));
+    buf_fini(&splits[0]);
+    buf_fini(&splits[1]);
+    expect(is_same, "another split", name);
+}
+
 static void compare_service(const char *name)
 {
     expect(
@@ -232,6 +262,15 @@ static void settle(void)
 static void compare(void)
 {
     settle();
+    for (size_t i = 0; i < SERVICES; i++) {
+        if (is_cached(REG_CACHE_SERVICE, services[i])) {
+            compare_split(services[i]);
+        }
+    }
+    if (has_splits) {
+        collect_garbage(); /* the server's index follows a lazy delete only now */
+        settle();
+    }
     for (size_t i = 0; i < SERVICES; i++) {
         if (is_cached(REG_CACHE_SERVICE, services[i])) {
             compare_service(services[i]);
@@ -329,6 +368,87 @@ static void change_locally(void)
     apply_on_server(&command);
 }
 
+static void change_split(void)
+{
+    static const char *const keys[] = {"routes/web/_split", "routes/db/_split",
+                                       "routes/Web/_split"};
+    static const char *const prefixes[] = {"", "routes/", "routes/web/"};
+    static const char *const values[] = {SPLIT_FOR_LOOKUPS(95, 5),  SPLIT_FOR_LOOKUPS(100, 0),
+                                         SPLIT_FOR_LOOKUPS(0, 100), SPLIT_FOR_LOOKUPS(95, 6),
+                                         SPLIT_FOR_GATEWAYS(95, 5), "/pinned"};
+    const size_t choice = below(12);
+    if (choice == 0) {
+        delete_keys(REG_KV_DELETE, PICK(keys));
+    } else if (choice == 1) {
+        delete_keys(REG_KV_DELETE_TREE, PICK(prefixes));
+    } else if (choice < 4) {
+        delete_keys_lazily(prefixes[below(COUNT(prefixes))]);
+    } else {
+        const char *key = keys[below(COUNT(keys))];
+        (void)test_put(&F.server, key, values[below(COUNT(values))]);
+    }
+}
+
+static int on_snapshot_header(void *arg, const struct state_header *header, struct slice body)
+{
+    (void)arg;
+    (void)header;
+    buf_add_slice(&snapshot.header, body);
+    return 0;
+}
+
+static int on_snapshot_row(void *arg, unsigned table, struct slice key, struct slice value)
+{
+    (void)arg;
+    state_row_encode(&snapshot.rows, table, key, value);
+    snapshot.n_rows++;
+    return 0;
+}
+
+static int feed_archive(void *reader, struct slice bytes)
+{
+    return archive_reader_feed(reader, bytes, NULL);
+}
+
+static void discard_snapshot(void)
+{
+    buf_fini(&snapshot.header);
+    buf_fini(&snapshot.rows);
+    snapshot.n_rows = 0;
+}
+
+static void save_snapshot(void)
+{
+    static const struct state_visitor visitor = {on_snapshot_header, on_snapshot_row, NULL};
+    const struct reg_snapshot_by by = {"id", "127.0.0.1:8300", 0};
+    const struct archive_sink sink = {feed_archive, archive_reader_new(&visitor, UINT32_MAX)};
+    struct archive_meta meta;
+    uint64_t unused;
+    assert_int_equal(reg_snapshot_write(F.server.reg, &sink, &by, &unused, NULL), 0);
+    assert_int_equal(archive_reader_end(sink.arg, &meta, &unused, NULL), 0);
+    archive_reader_free(sink.arg);
+}
+
+static void apply_restore(enum reg_command_type type, uint64_t count, struct slice bytes)
+{
+    struct buf command = BUF_INIT;
+    reg_command_restore(&command, type, &(struct reg_restore){1, count, bytes});
+    assert_int_equal(test_store_apply(&F.server, &command, now_ns).status, 0);
+    buf_fini(&command);
+}
+
+static void save_or_restore(void)
+{
+    if (snapshot.n_rows == 0) {
+        save_snapshot();
+        return;
+    }
+    apply_restore(REG_CMD_RESTORE_BEGIN, snapshot.n_rows, buf_slice(&snapshot.header));
+    apply_restore(REG_CMD_RESTORE_ROWS, 0, buf_slice(&snapshot.rows));
+    apply_restore(REG_CMD_RESTORE_END, snapshot.n_rows, slice_of(NULL, 0));
+    discard_snapshot();
+}
+
 static void pick_name(enum reg_cache_kind *kind, const char **name)
 {
     *kind = shares_instances && below(3) == 0 ? REG_CACHE_NODE : REG_CACHE_SERVICE;
@@ -405,6 +525,10 @@ static void step(void)
         stop_observers();
         restart_agent(LOCAL_NODE, true);
         start_observers();
+    } else if (choice < 600 && has_splits) {
+        change_split();
+    } else if (choice < 615 && has_splits && !shares_instances) {
+        save_or_restore();
     } else if (F.subscriber != NULL) {
         act_on_connection();
     } else if (below(5) == 0) {
@@ -437,6 +561,7 @@ static void expect_only_local_records(void)
     }
     compare();
     expect(counts_of(&F.agent).nodes == 1, "leftover nodes", "all");
+    expect(counts_of(&F.agent).kvs == 0, "leftover splits", "all");
     struct reg_iter it;
     struct reg_check check;
     struct reg_service service;
@@ -457,6 +582,7 @@ static void run_history(void)
     static const struct subscriber_output silent = {ignore_update, no_backlog};
     random_state = hash64_mix(seed);
     shares_instances = seed % 2 == 0;
+    has_splits = seed % 3 != 1;
     now_ns = 0;
     (void)fixture_setup(NULL);
     neighbor = subscriber_new(F.publisher, &(struct agent_hello){0}, &silent, NULL);
@@ -468,6 +594,7 @@ static void run_history(void)
     expect_only_local_records();
     stop_observers();
     subscriber_free(neighbor);
+    discard_snapshot();
     (void)fixture_teardown(NULL);
 }
 
