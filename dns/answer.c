@@ -7,7 +7,7 @@
  *
  * Units are chosen by a Fisher-Yates shuffle of the plan's `order`, which stops when the message is
  * full. From whatever permutation it starts, each choice is equally likely, so `order` is never
- * reset. */
+ * reset. With a traffic split, one group is drawn first, and units move only within their group. */
 #include "dns/answer.h"
 
 #include <assert.h>
@@ -29,7 +29,9 @@ enum {
 
 static const struct dns_unit *unit_at(const struct answer *answer, uint32_t i)
 {
-    return &answer->plan->units[answer->plan->order[i]];
+    const struct dns_plan *plan = answer->plan;
+    const uint32_t place = answer->first + i;
+    return &plan->units[plan->order[place < plan->n_units ? place : place - plan->n_units]];
 }
 
 /* The target of a unit's last answer: its additional records are about that name. */
@@ -86,7 +88,7 @@ static uint32_t units_limit(const struct answer *answer)
     uint32_t limit = plan->units_limit != 0 ? plan->units_limit : DNS_ANSWERS_MAX;
     uint32_t a_limit = (uint32_t)answer->renderer->zone->options.settings.a_record_limit;
     if (a_limit != 0 && a_limit < limit && plan->n_units != 0) {
-        uint16_t type = plan->rrs[plan->units[0].first].type;
+        uint16_t type = plan->rrs[unit_at(answer, 0)->first].type;
         limit = type == DNS_TYPE_A || type == DNS_TYPE_AAAA ? a_limit : limit;
     }
     assert(limit <= DNS_ANSWERS_MAX); /* target_at has a place for each */
@@ -130,6 +132,70 @@ static void units_put(struct answer *answer, unsigned *count)
         }
     }
     answer->chosen = i;
+}
+
+/* ---- traffic splits ---- */
+
+static uint32_t group_start(const struct dns_groups *groups, unsigned group)
+{
+    return group > 0 ? groups->end[group - 1] : 0;
+}
+
+/* Draws a group by its share. The plan has at least one unit. */
+static unsigned group_draw(struct answer *answer)
+{
+    const uint16_t *shares = answer->plan->groups.share;
+    uint32_t total = 0;
+    for (unsigned i = 0; i < SELECTION_GROUPS; i++) {
+        total += shares[i];
+    }
+    assert(total > 0);
+    uint32_t point = (uint32_t)rng_below(&answer->renderer->rng, total);
+    unsigned group = 0;
+    while (point >= shares[group]) {
+        point -= shares[group++];
+    }
+    return group;
+}
+
+/* Writes the units of @group in random order, until the message has @limit units or is full. */
+static void group_put(struct answer *answer, unsigned group, uint32_t limit)
+{
+    struct dns_plan *plan = answer->plan;
+    const uint32_t end = plan->groups.end[group];
+    for (uint32_t i = group_start(&plan->groups, group);
+         i < end && answer->chosen < limit && !answer->cut; i++) {
+        if (end - i > 1) {
+            order_swap(plan->order, i, i + (uint32_t)rng_below(&answer->renderer->rng, end - i));
+        }
+        answer->chosen += unit_put(answer, answer->chosen, &answer->n_answers) ? 1 : 0;
+    }
+}
+
+/* Writes one group. The other groups of an SRV plan follow only if all of them fit, because the
+ * weights of a part would not express the shares. */
+static void groups_put(struct answer *answer)
+{
+    enum { SRV_SIZE_MIN = 21 };
+    const struct dns_plan *plan = answer->plan;
+    const unsigned drawn = group_draw(answer);
+    answer->first = group_start(&plan->groups, drawn);
+    /* A name with a CNAME has no other record (RFC 1034 3.6.2). */
+    const bool is_alias = plan->rrs[unit_at(answer, 0)->first].type == DNS_TYPE_CNAME;
+    group_put(answer, drawn, is_alias ? 1 : units_limit(answer));
+    if (!plan->groups.offers_all || answer->chosen == plan->n_units) {
+        return;
+    }
+    const struct answer one_group = *answer;
+    answer->cut = answer->cut || plan->n_units > answer->answers_max ||
+                  plan->n_units > answer->out.max / SRV_SIZE_MIN;
+    for (unsigned i = 1; i < SELECTION_GROUPS && !answer->cut; i++) {
+        group_put(answer, (drawn + i) % SELECTION_GROUPS, plan->n_units);
+    }
+    if (answer->cut) {
+        *answer = one_group;
+        answer->cut = true;
+    }
 }
 
 /* ---- aliases to other zones ---- */
@@ -336,7 +402,9 @@ static uint16_t answer_flags(const struct dns_query *query, enum dns_rcode rcode
 static void sections_put(struct answer *answer)
 {
     bool lead_fits = run_put(answer, DNS_RUN_LEAD, &answer->n_answers);
-    if (!answer->plan->units_in_authority) {
+    if (answer->plan->groups.is_split && answer->plan->n_units > 0) {
+        groups_put(answer);
+    } else if (!answer->plan->units_in_authority) {
         units_put(answer, &answer->n_answers);
     }
     answer_host_put(answer);

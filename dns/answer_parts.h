@@ -19,7 +19,8 @@ struct answer {
     unsigned n_answers;
     unsigned n_authority;
     unsigned n_additional;
-    uint32_t chosen; /* units in the message: the first ones of the plan's order */
+    uint32_t first;  /* the place in the plan's order of the first unit in the message */
+    uint32_t chosen; /* units in the message, from there on; the order wraps around */
 };
 
 /* The target of the record before: where it stands in the message (0: too far for a compression

@@ -1,5 +1,5 @@
-/* Instances come in the order of their nodes, so the node and its checks are read once for a run of
- * instances on it.
+/* Without a split and a preferred zone, one pass reads the instances. Otherwise
+ * instance_selection.c reads them once before.
  *
  * Aliases are host names in our own domain. They are followed ALIAS_DEPTH_MAX deep, and yield at
  * most CHASED_MAX records in a plan, so that a web of aliases cannot blow an answer up. */
@@ -79,8 +79,8 @@ void instances_begin(struct lookup *lookup,
                      struct slice tag)
 {
     lookup_dep_add(lookup, REG_W_SERVICE, name);
-    *is = (struct instances){.lookup = lookup, .service = name, .tag = tag};
-    lookup->node_known = false;
+    *is = (struct instances){
+        .lookup = lookup, .service = name, .tag = tag, .candidates.rd = lookup->rd};
     reg_instances(lookup->rd, &is->it, name);
 }
 
@@ -140,47 +140,10 @@ static uint16_t rank_of(const struct lookup *lookup, struct slice name)
     return tenths < UINT16_MAX ? (uint16_t)tenths : UINT16_MAX;
 }
 
-/* What the node's checks say to its instances. */
-static void node_health_read(struct lookup *lookup, struct slice name)
+uint16_t instances_address_type(const struct dns_ask *ask)
 {
-    for (int owned = 0; owned < 2; owned++) {
-        struct reg_iter it;
-        const struct reg_service any = {
-            .node = name, .origin = owned == 1 ? REG_ORIGIN_CLUSTER : REG_ORIGIN_CATALOG};
-        lookup->node_health[owned] = (struct dns_health){.critical = false};
-        reg_lookup_checks(lookup->rd, &it, &any, true);
-        dns_health_add(&lookup->node_health[owned], &it);
-    }
-}
-
-/* Read the instance's node, unless it is the one read last. */
-static bool node_read(struct lookup *lookup, struct slice name)
-{
-    if (lookup->node_known && slice_eq(lookup->node_name, name)) {
-        return true;
-    }
-    lookup->node_known = reg_node_find(lookup->rd, name, &lookup->node);
-    if (lookup->node_known) {
-        lookup->node_name = name;
-        lookup->rank = rank_of(lookup, name);
-        node_health_read(lookup, name);
-    }
-    return lookup->node_known;
-}
-
-/* A prepared query may take what DNS would call critical: it then weighs as if it were well. */
-static int prepared_weight(const struct lookup *lookup,
-                           const struct reg_prepared *prepared,
-                           const struct reg_service *service,
-                           const struct dns_health *health)
-{
-    struct reg_node node;
-    if (!reg_prepared_takes(lookup->rd, prepared, service, &node)) {
-        return -1;
-    }
-    struct dns_health well = {.critical = false};
-    int weight = dns_health_weight(health, service, false);
-    return weight >= 0 ? weight : dns_health_weight(&well, service, false);
+    /* As from Consul, plain clients that ask for texts get the addresses. */
+    return ask->plain && ask->type == DNS_TYPE_TXT ? DNS_TYPE_ANY : ask->type;
 }
 
 static bool instances_read_record(struct instances *is, struct reg_service *out)
@@ -198,7 +161,30 @@ static bool instances_read_record(struct instances *is, struct reg_service *out)
     return false;
 }
 
-static bool instances_next_in_any_zone(struct instances *is, struct instance *out)
+/* A prepared query has its own rule for health. It may select an instance that DNS calls critical,
+ * which then has its passing weight. */
+static bool instances_admit(struct instances *is, struct instance *in)
+{
+    struct lookup *lookup = is->lookup;
+    struct candidate candidate;
+    struct reg_node node;
+    const bool is_healthy = candidate_read(&is->candidates, &in->service,
+                                           lookup->zone->options.settings.only_passing, &candidate);
+    if (candidate.node == NULL ||
+        !(is->prepared != NULL ? reg_prepared_takes(lookup->rd, is->prepared, &in->service, &node)
+                               : is_healthy)) {
+        return false;
+    }
+    if (is->basis.zone.is_aware) {
+        candidate_read_zone(&candidate, &in->service);
+    }
+    in->node = *candidate.node;
+    in->member = candidate.member;
+    in->member.weight = MIN(MAX(in->member.weight, 0), UINT16_MAX);
+    return true;
+}
+
+bool instances_next_candidate(struct instances *is, struct instance *out)
 {
     struct lookup *lookup = is->lookup;
     while (!lookup->cut && instances_read_record(is, &out->service)) {
@@ -207,70 +193,14 @@ static bool instances_next_in_any_zone(struct instances *is, struct instance *ou
             break;
         }
         lookup->instances_left--;
-        if (!tag_has(is, &out->service) || !port_has(is, &out->service) ||
-            !node_read(lookup, out->service.node)) {
-            continue;
-        }
-        struct dns_health health = lookup->node_health[out->service.origin == REG_ORIGIN_CLUSTER];
-        struct reg_iter checks;
-        reg_lookup_checks(lookup->rd, &checks, &out->service, false);
-        dns_health_add(&health, &checks);
-        out->weight = is->prepared != NULL
-                          ? prepared_weight(lookup, is->prepared, &out->service, &health)
-                          : dns_health_weight(&health, &out->service,
-                                              lookup->zone->options.settings.only_passing);
-        out->full_weight = out->weight;
-        if (out->weight > 0 && is->basis.warm_factor > 0) {
-            const int step = (int)reg_warmup_step(lookup->rd, &out->service);
-            const int64_t part =
-                (int64_t)out->weight * is->basis.warm_factor * step / WARMUP_STEPS;
-            out->weight = part > UINT16_MAX ? UINT16_MAX : part > 0 ? (int)part : 1;
-        }
-        if (out->weight >= 0) {
-            out->node = lookup->node;
+        if (tag_has(is, &out->service) && port_has(is, &out->service) && instances_admit(is, out)) {
             return true;
         }
     }
     return false;
 }
 
-/* ---- availability zones ---- */
-
-/* Applies the zone rule to the instances that can answer the question, so that a preferred zone
- * never empties a response. As in the response, host names count for an address question only if
- * no instance has an address. */
-static struct zone_decision instances_apply_zone_rule(const struct instances *is)
-{
-    struct lookup *lookup = is->lookup;
-    const struct dns_ask *ask = lookup->ask;
-    const bool by_family = ask->type == DNS_TYPE_A || ask->type == DNS_TYPE_AAAA;
-    const unsigned instances_left = lookup->instances_left;
-    struct zone_tally records = {.failed = false};
-    struct zone_tally aliases = {.failed = false};
-    struct instances all = *is;
-    struct instance in;
-    reg_instances(lookup->rd, &all.it, is->service);
-    while (ask->caller_zone.len > 0 && instances_next_in_any_zone(&all, &in)) {
-        struct dns_place places[DNS_PLACES_MAX];
-        const unsigned n = dns_places_service(&in.service, &in.node, ask->type, ask->full, places);
-        const bool is_alias = places[0].kind == DNS_PLACE_HOST && ask->type != DNS_TYPE_SRV;
-        bool usable = !by_family && places[0].kind != DNS_PLACE_NONE;
-        for (unsigned i = 0; i < n && !usable; i++) {
-            usable = dns_place_fits(&places[i], ask->type);
-        }
-        if (usable) {
-            zone_tally_add_instance(is_alias ? &aliases : &records, lookup->rd, &in.service,
-                                    &in.node, in.full_weight);
-        }
-    }
-    reg_iter_end(&all.it);
-    lookup->instances_left = instances_left; /* the same instances are read again */
-    lookup->node_known = false;
-    const bool has_records = records.members.len > 0 || records.failed;
-    const struct zone_decision of_records = zone_decide(&records, ask->caller_zone);
-    const struct zone_decision of_aliases = zone_decide(&aliases, ask->caller_zone);
-    return has_records ? of_records : of_aliases;
-}
+/* ---- splits and availability zones ---- */
 
 static enum zone_setting instances_zone_setting(const struct instances *is)
 {
@@ -292,7 +222,8 @@ bool instances_limit_to(struct instances *is, struct slice keys, const struct dn
     is->basis = *basis;
     is->only_keys = true;
     is->keys = rd_of(keys);
-    if (!instances_keep_warm_factor(is, keys)) {
+    is->selection = selection_without_split(lookup->ask->caller_zone, basis->zone.share);
+    if (is->split.n_groups > 0 || !instances_keep_warm_factor(is, keys)) {
         return false;
     }
     if (!basis->zone.is_aware) {
@@ -305,20 +236,66 @@ bool instances_limit_to(struct instances *is, struct slice keys, const struct dn
     return holds;
 }
 
-bool instances_next(struct instances *is, struct instance *out)
+static void instances_decide(struct instances *is)
 {
     const struct dns_ask *ask = is->lookup->ask;
-    if (!is->has_basis) { /* not in instances_begin(): callers narrow the selection after it */
-        is->has_basis = true;
-        is->basis.zone_key = ask->zone_key;
+    const bool is_split = is->split.n_groups > 0;
+    is->has_basis = true;
+    is->basis.zone_key = ask->zone_key;
+    if (!is_split) {
         instances_decide_warm_factor(is);
-        if (instances_zone_setting(is) == ZONE_SETTING_ON) {
-            is->basis.zone = instances_apply_zone_rule(is);
-        }
     }
-    while (instances_next_in_any_zone(is, out)) {
-        if (!is->basis.zone.share.preferred ||
-            slice_eq(zone_of_instance(&out->service, &out->node), ask->caller_zone)) {
+    is->basis.zone.is_aware = instances_zone_setting(is) == ZONE_SETTING_ON;
+    const struct slice zone = is->basis.zone.is_aware ? ask->caller_zone : slice_of(NULL, 0);
+    if (is_split || zone.len > 0) {
+        instances_select(is, zone);
+    } else {
+        is->selection = selection_without_split(zone, (struct zone_share){.preferred = false});
+    }
+    if (is->basis.zone.is_aware) {
+        is->basis.zone = zone_decide(is->selection.groups[0].zone, zone);
+    }
+}
+
+/* With a split, the largest portion gets the largest weight, because HAProxy uses only the upper
+ * byte of a weight. */
+static int instances_srv_weight(const struct instances *is,
+                                const struct selection_member *member,
+                                double portion)
+{
+    if (is->split.n_groups > 0) {
+        const double exact = portion > 0 ? portion / is->portion_max * UINT16_MAX : 0;
+        return exact > 0 ? (int)MIN(MAX(exact + 0.5, 1), UINT16_MAX) : 0;
+    }
+    if (member->weight == 0 || is->basis.warm_factor == 0) {
+        return member->weight;
+    }
+    const int64_t part =
+        (int64_t)member->weight * is->basis.warm_factor * member->warmup_step / WARMUP_STEPS;
+    return (int)MIN(MAX(part, 1), UINT16_MAX);
+}
+
+static uint16_t instances_node_rank(struct instances *is, struct slice node)
+{
+    if (!slice_eq(node, is->ranked_node)) {
+        is->ranked_node = node;
+        is->node_rank = rank_of(is->lookup, node);
+    }
+    return is->node_rank;
+}
+
+bool instances_next(struct instances *is, struct instance *out)
+{
+    if (!is->has_basis) { /* not in instances_begin(): callers narrow the selection after it */
+        instances_decide(is);
+    }
+    while (instances_next_candidate(is, out)) {
+        const struct selection_place place = selection_place(&is->selection, &out->member);
+        if (place.role == SELECTION_SERVING) {
+            out->group = place.group;
+            out->weight = instances_srv_weight(is, &out->member, place.portion);
+            is->lookup->rank = is->split.n_groups > 0 ? (uint16_t)place.group
+                                                      : instances_node_rank(is, out->service.node);
             lookup_translate(is->lookup, &out->node, &out->service);
             return true;
         }
@@ -401,7 +378,6 @@ static void chase_service(struct lookup *lookup,
         }
     }
     reg_iter_end(&is.it);
-    lookup->node_known = false;
     if (dns_plan_rrs(lookup->builder) == from && alias.len != 0) {
         chased_alias(lookup, part, alias, depth);
     }

@@ -3,12 +3,14 @@
 #define DNS_INSTANCES_H_
 
 #include "dns/lookup_parts.h"
+#include "registry/selection/candidate.h"
 
 struct instance {
     struct reg_service service; /* views into the map, until the bracket ends */
     struct reg_node node;
-    int weight;
-    int full_weight; /* without the effect of warm-up */
+    struct selection_member member;
+    unsigned group; /* of the split; 0 without one */
+    int weight;     /* of its SRV record */
 };
 
 /* Iterates over the healthy instances of a service that have a tag, if one is given. Close with
@@ -27,12 +29,27 @@ struct instances {
     struct rd keys;
     bool has_basis;
     struct dns_basis basis;
+    struct route_split split; /* without groups unless the caller sets one */
+    /* These are set by the first call of instances_next(). */
+    struct selection selection;
+    bool has_share;     /* an instance would serve a question for another address family */
+    double portion_max; /* of the serving instances */
+    /* Private. */
+    struct candidate_reader candidates;
+    struct slice ranked_node;
+    uint16_t node_rank;
 };
 void instances_begin(struct lookup *lookup,
                      struct instances *is,
                      struct slice name,
                      struct slice tag);
 bool instances_next(struct instances *is, struct instance *out);
+/* Returns the type of the addresses that answer @ask. */
+uint16_t instances_address_type(const struct dns_ask *ask);
+/* Like instances_next(), but before the split and the zone rule. It sets no group and no weight. */
+bool instances_next_candidate(struct instances *is, struct instance *out);
+/* Sets the selection of @is for a caller in @zone, which can be empty. */
+void instances_select(struct instances *is, struct slice zone);
 /* Returns the hash that identifies @instance in the plan of the lookup. */
 uint64_t instances_hash(const struct lookup *lookup, const struct reg_service *instance);
 /* Limits the iteration to the instances in @keys, which is borrowed. Call it before
@@ -51,8 +68,7 @@ bool instances_node_below(struct lookup *lookup, struct slice name);
 
 enum { ALIAS_DEPTH_MAX = 3 }; /* aliases behind aliases, as in Consul */
 
-/* If @host is a name in our own domain, add the records that it leads to to the last unit. The node
- * that the look-up read last is forgotten. */
+/* If @host is a name in our own domain, add the records that it leads to to the last unit. */
 void alias_chase(struct lookup *lookup, enum dns_part part, struct slice host, unsigned depth);
 /* Add a unit with a CNAME to @host and, unless the question is for the CNAME, the records that it
  * leads to. */

@@ -75,8 +75,8 @@ static struct dns_member srv_member(const struct lookup *lookup,
     const struct slice labels = buf_ok(&builder->text) && target->len > 0
                                     ? slice_of(builder->text.p + target->at, target->len)
                                     : slice_of(NULL, 0);
-    const uint64_t node =
-        dns_plan_hash(builder, (uint64_t)srv->u.srv.port << 8 | target->suffix, in->node.name);
+    const uint64_t numbers = (uint64_t)in->group << 24 | (uint64_t)srv->u.srv.port << 8;
+    const uint64_t node = dns_plan_hash(builder, numbers | target->suffix, in->node.name);
     uint64_t details = srv->u.srv.weight;
     for (unsigned i = 0; i < n_places; i++) {
         details = place_hash(lookup, details << 2, &places[i]);
@@ -139,48 +139,56 @@ static void asked_begin(struct lookup *lookup, struct instances *is)
                     prepared != NULL ? slice_of(NULL, 0) : lookup->ask->tag);
     is->prepared = prepared;
     is->port = lookup->ask->type == DNS_TYPE_SRV ? lookup->ask->port : slice_of(NULL, 0);
+    if (prepared == NULL && is->tag.len == 0) {
+        (void)route_split_find_for_lookups(lookup->rd, is->service, &is->split); /* or no groups */
+    }
 }
 
-/* No instance has an IP address, but some have host names: answer with a CNAME to one of these. A
- * name with a CNAME has no other record (RFC 1034 3.6.2), so never with two, nor beside
- * addresses. */
-static void plan_aliases(struct lookup *lookup)
+/* The bits of @groups are the groups in which no instance has an IP address, but some have host
+ * names. Such a group answers with a CNAME to one of these. A name with a CNAME has no other record
+ * (RFC 1034 3.6.2), so never with two, nor beside addresses. */
+static void plan_aliases(struct lookup *lookup, unsigned groups)
 {
     struct instances is;
     struct instance in;
-    lookup->builder->head.units_limit = 1;
+    uint32_t n_units[SELECTION_GROUPS] = {0};
+    lookup->builder->head.units_limit = lookup->builder->head.groups.is_split ? 0 : 1;
     lookup->builder->inexact = true;
     lookup->builder->head.alias_ttl = true; /* as Consul, for services only */
     asked_begin(lookup, &is);
-    while (dns_plan_units(lookup->builder) < ALIASES_MAX && instances_next(&is, &in)) {
+    while (groups != 0 && instances_next(&is, &in)) {
         struct dns_place places[DNS_PLACES_MAX];
         (void)dns_places_service(&in.service, &in.node, lookup->ask->type, lookup->ask->full,
                                  places); /* a host name is the only one */
-        if (places[0].kind == DNS_PLACE_HOST) {
+        if (places[0].kind == DNS_PLACE_HOST && (groups & 1U << in.group) != 0) {
+            const uint32_t before = dns_plan_units(lookup->builder);
             alias_unit_add(lookup, places[0].host);
+            n_units[in.group] += dns_plan_units(lookup->builder) - before;
+            groups &= n_units[in.group] < ALIASES_MAX ? ~0U : ~(1U << in.group);
         }
     }
     reg_iter_end(&is.it);
 }
 
-/* Add a unit for each address of the instance that was asked for. False when the plan is full. */
-static bool address_units(struct lookup *lookup, const struct instance *in, unsigned *n_aliases)
+/* Add a unit for each address of the instance that was asked for. For a host name, it sets the bit
+ * of the instance's group in *@aliases instead. False when the plan is full. */
+static bool address_units(struct lookup *lookup, const struct instance *in, unsigned *aliases)
 {
     const struct dns_ask *ask = lookup->ask;
     struct dns_place places[DNS_PLACES_MAX];
-    /* As from Consul, plain clients that ask for texts get the addresses. */
-    uint16_t type = ask->plain && ask->type == DNS_TYPE_TXT ? DNS_TYPE_ANY : ask->type;
+    const uint16_t type = instances_address_type(ask);
     unsigned n = dns_places_service(&in->service, &in->node, type, ask->full, places);
     bool room = true;
     if (places[0].kind == DNS_PLACE_HOST) {
-        ++*n_aliases;
+        *aliases |= 1U << in->group;
         return true;
     }
     for (unsigned i = 0; room && i < n; i++) {
         if (dns_place_fits(&places[i], type)) {
             struct dns_rr rr = lookup_rr_address(lookup, &places[i], DNS_REF_QUESTION);
-            const struct dns_member member = {.instance = instances_hash(lookup, &in->service),
-                                              .identity = place_hash(lookup, 0, &places[i])};
+            const struct dns_member member = {
+                .instance = instances_hash(lookup, &in->service),
+                .identity = place_hash(lookup, (uint64_t)in->group << 8, &places[i])};
             room = dns_plan_member_add(lookup->builder, &member, &rr) != DNS_MEMBER_NO_ROOM;
         }
     }
@@ -202,10 +210,10 @@ static bool lookup_note_demand(struct lookup *lookup, struct slice name)
     return exists;
 }
 
-static bool instance_units(struct lookup *lookup, const struct instance *in, unsigned *n_aliases)
+static bool instance_units(struct lookup *lookup, const struct instance *in, unsigned *aliases)
 {
     return lookup->ask->type == DNS_TYPE_SRV ? srv_unit(lookup, in)
-                                             : address_units(lookup, in, n_aliases);
+                                             : address_units(lookup, in, aliases);
 }
 
 /* Returns true if the dependencies so far, such as a prepared query and its token, are those of the
@@ -230,10 +238,10 @@ static void update_instances(struct lookup *lookup, struct instances *is, struct
         dns_plan_member_remove(editor, dns_plan_hash(editor, 0, rd_bytes(&list)));
     }
     struct instance in;
-    unsigned n_aliases = 0;
+    unsigned aliases = 0;
     while (instances_next(is, &in)) {
         if (!dns_plan_has_member(editor, instances_hash(lookup, &in.service))) {
-            (void)instance_units(lookup, &in, &n_aliases); /* dns_plan_edited() reports a failure */
+            (void)instance_units(lookup, &in, &aliases); /* dns_plan_edited() reports a failure */
         }
     }
 }
@@ -298,24 +306,30 @@ static void plan_service(struct lookup *lookup)
     lookup->builder->head.shuffle = true;
     lookup->builder->head.ranked = lookup->near != NULL;
     unsigned n_healthy = 0;
-    unsigned n_aliases = 0;
+    unsigned with_aliases = 0; /* one bit for each group */
+    unsigned with_units = 0;
     bool room = true;
     struct instances is;
     struct instance in;
     asked_begin(lookup, &is);
     while (room && instances_next(&is, &in)) {
         n_healthy++;
-        room = instance_units(lookup, &in, &n_aliases);
+        const uint32_t before = dns_plan_units(lookup->builder);
+        room = instance_units(lookup, &in, &with_aliases);
+        with_units |= dns_plan_units(lookup->builder) > before ? 1U << in.group : 0;
     }
     reg_iter_end(&is.it);
     lookup->builder->basis = is.basis;
     lookup->builder->edits_left = instances_left - lookup->instances_left;
-    if (n_healthy == 0) {
+    if (n_healthy == 0 && !is.has_share) {
         plan_no_instance(lookup, is.below);
         return;
     }
-    if (dns_plan_units(lookup->builder) == 0 && n_aliases != 0) {
-        plan_aliases(lookup);
+    if (is.split.n_groups > 0) {
+        dns_plan_set_groups(lookup->builder, &is.selection, ask->type == DNS_TYPE_SRV);
+    }
+    if ((with_aliases & ~with_units) != 0) {
+        plan_aliases(lookup, with_aliases & ~with_units);
     }
     if (dns_plan_units(lookup->builder) == 0) {
         lookup_negative(lookup, DNS_RCODE_NOERROR);

@@ -25,12 +25,7 @@ struct lookup {
     unsigned instances_left;             /* that may be looked at */
     bool cut;                            /* there were more */
     const struct reg_coord_set *near;    /* instances are ranked by their distance; NULL: not */
-    uint16_t rank;                       /* of the node read last */
-    /* The node read last, its name as asked for; valid inside the bracket. */
-    bool node_known;
-    struct slice node_name;
-    struct reg_node node;
-    struct dns_health node_health[2]; /* [1]: for what the cluster owns, reg_host_checks() */
+    uint16_t rank;                       /* of the instance read last */
     uint64_t subject;                 /* for the plan: the service that was asked for */
     struct buf node_addresses;        /* lookup_translate() */
     struct buf instance_addresses;

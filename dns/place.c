@@ -129,39 +129,3 @@ unsigned dns_places_service(const struct reg_service *service,
     return places_join(place_service(service, node, DNS_TYPE_A, asked),
                        place_service(service, node, DNS_TYPE_AAAA, asked), out);
 }
-
-void dns_health_add(struct dns_health *health, struct reg_iter *it)
-{
-    struct reg_check rec;
-    while (reg_checks_next(it, &rec)) {
-        switch (reg_status_of(rec.status)) {
-            case REG_PASSING:
-                break;
-            case REG_WARNING:
-                health->warning = true;
-                break;
-            case REG_CRITICAL:
-                health->critical = true;
-                break;
-            case REG_STATUS_OTHER:
-                health->other = true;
-                break;
-        }
-    }
-    reg_iter_end(it);
-}
-
-int dns_health_weight(const struct dns_health *health,
-                      const struct reg_service *service,
-                      bool only_passing)
-{
-    if ((health->critical && reg_status_bars(REG_CRITICAL, only_passing)) ||
-        (health->warning && reg_status_bars(REG_WARNING, only_passing)) ||
-        (health->other && reg_status_bars(REG_STATUS_OTHER, only_passing))) {
-        return -1;
-    }
-    int32_t w = health->other     ? 1
-                : health->warning ? service->weight_warning
-                                  : service->weight_passing;
-    return w < 0 ? 0 : w > UINT16_MAX ? UINT16_MAX : w;
-}

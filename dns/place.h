@@ -1,7 +1,6 @@
 /* Places: where an instance or node is found, as far as DNS is concerned. Header for dns/ only.
  *
- * Chooses among plain and tagged addresses, tells IP addresses from host names, and sums up checks.
- * Pure but for reading checks. */
+ * Chooses among plain and tagged addresses, and tells IP addresses from host names. Pure. */
 #ifndef DNS_PLACE_H_
 #define DNS_PLACE_H_
 
@@ -37,18 +36,5 @@ unsigned dns_places_service(const struct reg_service *service,
                             struct dns_place out[DNS_PLACES_MAX]);
 /* The address of the other family beside the plain one among @tagged; DNS_PLACE_NONE: none. */
 struct dns_place dns_place_tagged(struct reg_list tagged, uint16_t type);
-
-/* Which statuses occur among some checks. */
-struct dns_health {
-    bool critical;
-    bool warning;
-    bool other;
-};
-/* Add what the checks say that @it yields, and end it. */
-void dns_health_add(struct dns_health *health, struct reg_iter *it);
-/* The SRV weight of @service in this health, or -1 when it is not to be handed out. */
-int dns_health_weight(const struct dns_health *health,
-                      const struct reg_service *service,
-                      bool only_passing);
 
 #endif

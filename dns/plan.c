@@ -135,6 +135,19 @@ void dns_plan_unit_more(struct dns_plan_builder *builder,
     buf_add(&builder->rrs, rr, sizeof(*rr));
 }
 
+void dns_plan_set_groups(struct dns_plan_builder *builder,
+                         const struct selection *selection,
+                         bool offers_all)
+{
+    struct dns_groups *groups = &builder->head.groups;
+    *groups = (struct dns_groups){.is_split = true, .offers_all = offers_all};
+    for (unsigned i = 0; i <= selection->split->n_groups; i++) {
+        groups->share[i] = (uint16_t)(selection->groups[i].share * UINT16_MAX);
+    }
+    builder->head.ranked = true;
+    builder->inexact = true;
+}
+
 uint32_t dns_plan_units(const struct dns_plan_builder *builder)
 {
     return (uint32_t)(builder->units.len / sizeof(struct dns_unit));
@@ -245,6 +258,20 @@ static int plan_unit_cmp(const void *a, const void *b, void *arg)
     return dns_plan_rank(plan, *(const uint16_t *)a) - dns_plan_rank(plan, *(const uint16_t *)b);
 }
 
+/* Finds the groups in the sorted `order`. */
+static void plan_find_group_ends(struct dns_plan *plan)
+{
+    uint32_t end = 0;
+    for (unsigned group = 0; group < SELECTION_GROUPS; group++) {
+        const uint32_t start = end;
+        while (end < plan->n_units && dns_plan_rank(plan, plan->order[end]) == group) {
+            end++;
+        }
+        plan->groups.end[group] = (uint16_t)end;
+        plan->groups.share[group] = end > start ? plan->groups.share[group] : 0;
+    }
+}
+
 struct dns_plan *dns_plan_end(struct dns_plan_builder *builder)
 {
     if (!plan_builder_ok(builder)) {
@@ -276,6 +303,9 @@ struct dns_plan *dns_plan_end(struct dns_plan_builder *builder)
     p += order_size;
     if (plan->ranked) {
         qsort_r(plan->order, n_units, sizeof(uint16_t), plan_unit_cmp, plan);
+    }
+    if (plan->groups.is_split) {
+        plan_find_group_ends(plan);
     }
     plan->text = (const uint8_t *)p;
     plan->text_len = builder->text.len;

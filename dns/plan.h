@@ -16,6 +16,7 @@
 #include "base/buf.h"
 #include "base/hash_map.h"
 #include "dns/name.h"
+#include "registry/selection/selection.h"
 #include "registry/zones/zone_decision.h"
 
 enum {
@@ -78,6 +79,14 @@ struct dns_run {
     uint32_t n;
 };
 
+/* The groups of a traffic split. The rank of a unit is its group. */
+struct dns_groups {
+    bool is_split;
+    bool offers_all; /* a response has all groups if they fit, because its weights divide requests */
+    uint16_t share[SELECTION_GROUPS]; /* relative to the others; 0 for a group without units */
+    uint16_t end[SELECTION_GROUPS];   /* the place in `order` after its last unit */
+};
+
 struct dns_plan {
     uint8_t rcode;
     bool denied;             /* the token for DNS may see nothing of the kind: REFUSED */
@@ -92,6 +101,7 @@ struct dns_plan {
     uint64_t cached_service; /* on a client agent, the key for reg_cache_port.used(); 0: none */
     uint32_t units_limit;    /* at most so many units in one answer; 0 = no limit */
     uint32_t n_units;
+    struct dns_groups groups;
     struct dns_run run[DNS_RUN_COUNT];
     const struct dns_rr *rrs;
     const struct dns_unit *units;
@@ -163,6 +173,11 @@ bool dns_plan_unit_add(struct dns_plan_builder *builder, const struct dns_rr *an
 void dns_plan_unit_more(struct dns_plan_builder *builder,
                         enum dns_part part,
                         const struct dns_rr *rr);
+
+/* Gives each response the units of one group, which is drawn by the shares of @selection. */
+void dns_plan_set_groups(struct dns_plan_builder *builder,
+                         const struct selection *selection,
+                         bool offers_all);
 
 uint32_t dns_plan_units(const struct dns_plan_builder *builder);
 size_t dns_plan_text_len(const struct dns_plan_builder *builder);

@@ -8,6 +8,7 @@
 #include "api/json/filter/filter_types.h"
 #include "api/json/render.h"
 #include "registry/catalog/warmup.h"
+#include "registry/selection/candidate.h"
 #include "registry/wan_address.h"
 #include "registry/zones/zone.h"
 #include "registry/zones/zone_decision.h"
@@ -268,15 +269,13 @@ static void render_instance(struct api_req *r,
     json_obj_end(j);
 }
 
-/* Returns true if the query selects @s, whose node is in @row. */
+/* Returns true if the parameters of the query select @s, whose node is in @row. */
 static bool health_selects(struct api_req *r,
                            const struct filter *f,
                            const struct row_node *row,
-                           const struct reg_service *s,
-                           enum health_need need)
+                           const struct reg_service *s)
 {
-    return row->passes && handler_tags(r, s->tags) && instance_meets(r, row, s, need) &&
-           (f == NULL || instance_matches(r, f, row, s));
+    return row->passes && handler_tags(r, s->tags) && (f == NULL || instance_matches(r, f, row, s));
 }
 
 struct health_list {
@@ -284,26 +283,51 @@ struct health_list {
     const struct filter *f;
     struct row_node row;
     enum health_need need;
-    struct slice zone; /* the preferred one, or empty */
+    struct route_split split; /* without groups unless it applies to the query */
+    struct selection selection;
     struct near near;
 };
 
-/* The passing instances decide, with or without ?passing. */
-static struct zone_decision health_list_tally(struct health_list *list, struct slice zone)
+/* Sets the selection from the instances that the query and their health admit. */
+static void health_list_select(struct health_list *list, struct slice zone, bool only_passing)
 {
     struct api_req *r = list->r;
-    struct zone_tally tally = {.failed = false};
+    struct candidate_reader candidates = {.rd = r->reader};
+    struct selector selector;
+    struct candidate candidate;
     struct reg_iter it;
     struct reg_service s;
+    selector_init(&selector, &list->split, zone);
     reg_instances(r->reader, &it, r->tail);
-    while (zone.len > 0 && reg_instances_next(&it, &s)) {
+    while (reg_instances_next(&it, &s)) {
         row_node(r, &list->row, &s);
-        if (health_selects(r, list->f, &list->row, &s, NEED_PASSING)) {
-            zone_tally_add_instance(&tally, r->reader, &s, &list->row.node.node, s.weight_passing);
+        if (candidate_read(&candidates, &s, only_passing, &candidate) &&
+            health_selects(r, list->f, &list->row, &s)) {
+            candidate_read_zone(&candidate, &s);
+            selector_add(&selector, &candidate.member);
         }
     }
     reg_iter_end(&it);
-    return zone_decide(&tally, zone);
+    selector_finish(&selector, &list->selection);
+}
+
+/* The passing instances decide, with or without ?passing. With ?balance, those with a warning
+ * decide about the shares if no passing instance has one. */
+static struct zone_decision health_list_decide_all(struct health_list *list)
+{
+    const struct slice no_zone = {NULL, 0};
+    const bool is_split = list->split.n_groups > 0;
+    const bool is_aware = zone_service_is_aware(list->r->reader, list->r->tail);
+    const struct slice zone = is_aware ? api_caller_zone(list->r) : no_zone;
+    struct zone_share share = {.preferred = false};
+    if (is_split || zone.len > 0) {
+        health_list_select(list, zone, true);
+        share = list->selection.groups[0].zone;
+    }
+    if (is_split && list->need == NEED_NOT_CRITICAL && selection_is_empty(&list->selection)) {
+        health_list_select(list, no_zone, false);
+    }
+    return is_aware ? zone_decide(share, zone) : (struct zone_decision){.is_aware = false};
 }
 
 static bool health_list_decide(void *arg, struct zone_decision *decision, const struct buf *changed)
@@ -313,30 +337,35 @@ static bool health_list_decide(void *arg, struct zone_decision *decision, const 
     const struct zone_decision old = *decision;
     if (changed == NULL || !old.is_aware ||
         !zone_decision_holds(decision, r->reader, api_caller_zone(r), buf_slice(changed))) {
-        *decision = zone_service_is_aware(r->reader, r->tail)
-                        ? health_list_tally(list, api_caller_zone(r))
-                        : (struct zone_decision){.is_aware = false};
+        *decision = health_list_decide_all(list);
     }
     const bool preferred = decision->share.preferred;
-    list->zone = preferred ? api_caller_zone(r) : slice_of(NULL, 0);
+    if (list->split.n_groups == 0) {
+        const struct slice zone = preferred ? api_caller_zone(r) : slice_of(NULL, 0);
+        list->selection = selection_without_split(zone, decision->share);
+    }
     return preferred == old.share.preferred && (!preferred || decision->zone_hash == old.zone_hash);
 }
 
-/* Renders @instance if it is outside the preferred zone (@remote), or if it is not. */
+/* Renders @instance if the selection gives it @role. */
 static void health_list_add(struct health_list *list,
                             struct json *j,
                             const struct reg_service *instance,
-                            bool remote)
+                            enum selection_role role)
 {
     struct row_node *row = &list->row;
     struct reg_service s = *instance;
+    struct selection_member member = {.tags = s.tags};
     row_node(list->r, row, &s);
-    const bool is_remote = row->passes && list->zone.len > 0 &&
-                           !slice_eq(zone_of_instance(&s, &row->node.node), list->zone);
-    if (is_remote != remote || !health_selects(list->r, list->f, row, &s, list->need)) {
+    if (row->passes && list->selection.zone.len > 0) {
+        member.zone = zone_of_instance(&s, &row->node.node);
+    }
+    if (!row->passes || selection_place(&list->selection, &member).role != role ||
+        !instance_meets(list->r, row, &s, list->need) ||
+        !health_selects(list->r, list->f, row, &s)) {
         return;
     }
-    list->near.remote = remote;
+    list->near.remote = role == SELECTION_BACKUP;
     near_row(&list->near, j->b, s.node);
     if (row->translates) {
         wan_address_of_instance(&s);
@@ -347,12 +376,25 @@ static void health_list_add(struct health_list *list,
 
 static void health_list_render(void *list, struct json *j, const struct reg_service *s)
 {
-    health_list_add(list, j, s, false);
+    health_list_add(list, j, s, SELECTION_SERVING);
 }
 
 static void health_list_render_remote(void *list, struct json *j, const struct reg_service *s)
 {
-    health_list_add(list, j, s, true);
+    health_list_add(list, j, s, SELECTION_BACKUP);
+}
+
+/* Loads the split for a query that asks for the serving instances without choosing among them. */
+static void health_list_find_split(struct health_list *list)
+{
+    struct api_req *r = list->r;
+    if (list->need == NEED_NOTHING || list->f != NULL || api_flag(r, "tag") || handler_of_peer(r) ||
+        !route_split_find_for_lookups(r->reader, r->tail, &list->split)) {
+        return;
+    }
+    struct buf *shares = api_buf(r);
+    route_split_describe(shares, &list->split);
+    api_set_header(r, "X-Rollcall-Split", buf_slice(shares));
 }
 
 void health_service_render(struct api_req *r, struct buf *out)
@@ -366,10 +408,12 @@ void health_service_render(struct api_req *r, struct buf *out)
     (void)wants_passing(r, &passing); /* the request was already validated */
     list.row.balances = api_flag(r, "balance");
     list.need = !passing ? NEED_NOTHING : list.row.balances ? NEED_NOT_CRITICAL : NEED_PASSING;
+    health_list_find_split(&list);
     /* Without ?passing, all zones are listed: operators and reconcilers need every instance. */
     const struct api_instance_list source = {r->tail, health_list_render, &list, health_list_decide,
                                              passing ? NULL : health_list_render_remote};
-    near_render_instances(&list.near, r, &source, list.row.translates, out);
+    const bool renders_all = list.row.translates || list.split.n_groups > 0;
+    near_render_instances(&list.near, r, &source, renders_all, out);
     buf_fini(&list.row.tagged);
     buf_fini(&list.row.object);
     buf_fini(&list.row.checks);

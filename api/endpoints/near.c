@@ -93,11 +93,11 @@ void near_end(struct near *n, struct buf *out)
 void near_render_instances(struct near *n,
                            struct api_req *r,
                            const struct api_instance_list *list,
-                           bool by_caller,
+                           bool renders_all,
                            struct buf *out)
 {
     const bool foreign = handler_of_peer(r);
-    if (!n->active && !by_caller && !foreign) {
+    if (!n->active && !renders_all && !foreign) {
         api_render_instances(r, list, out);
         return;
     }

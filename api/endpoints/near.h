@@ -26,11 +26,12 @@ void near_row(struct near *n, const struct buf *out, struct slice node);
 void near_end(struct near *n, struct buf *out);
 
 /* Writes the array for @list, whose `render` calls near_row(), and ends @n. A service of a peer has
- * no instances. Set @by_caller if the elements depend on the caller's address. */
+ * no instances. Set @renders_all if an element depends on the caller's address or on other
+ * instances, so that no earlier list can be updated. */
 void near_render_instances(struct near *n,
                            struct api_req *r,
                            const struct api_instance_list *list,
-                           bool by_caller,
+                           bool renders_all,
                            struct buf *out);
 
 #endif

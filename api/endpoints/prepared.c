@@ -14,14 +14,13 @@
 #include "base/encoding.h"
 #include "base/rand.h"
 #include "registry/acl/acl_grant.h"
-#include "registry/catalog/condition.h"
 #include "registry/catalog/coord.h"
 #include "registry/prepared/prepared_run.h"
 #include "registry/prepared/prepared_token.h"
 #include "registry/query/visibility.h"
+#include "registry/selection/candidate.h"
 #include "registry/wan_address.h"
 #include "registry/zones/zone.h"
-#include "registry/zones/zone_rule.h"
 
 /* ---- which of the three ---- */
 
@@ -258,22 +257,25 @@ static struct slice query_preferred_zone(struct api_req *r, const struct reg_pre
     if (zone.len == 0) {
         return none;
     }
-    struct zone_tally tally = {.failed = false};
+    struct candidate_reader candidates = {.rd = r->reader};
+    struct candidate candidate;
+    struct selector selector;
+    struct selection selection;
     struct reg_iter it;
     struct reg_service s;
     struct reg_node n;
+    selector_init(&selector, NULL, zone);
     reg_instances(r->reader, &it, q->service);
     while (reg_instances_next(&it, &s)) {
-        if (reg_prepared_takes(r->reader, q, &s, &n)) {
-            struct reg_condition condition;
-            reg_condition(r->reader, &s, &condition);
-            const bool warning = condition.state == REG_IS_WARNING;
-            zone_tally_add_instance(&tally, r->reader, &s, &n,
-                                    warning ? s.weight_warning : s.weight_passing);
+        (void)candidate_read(&candidates, &s, false, &candidate); /* the query judges its health */
+        if (candidate.node != NULL && reg_prepared_takes(r->reader, q, &s, &n)) {
+            candidate_read_zone(&candidate, &s);
+            selector_add(&selector, &candidate.member);
         }
     }
     reg_iter_end(&it);
-    return zone_tally_finish(&tally, zone).preferred ? zone : none;
+    selector_finish(&selector, &selection);
+    return selection.groups[0].zone.preferred ? zone : none;
 }
 
 /* The rows that @q takes, shuffled. The caller frees @rows. */

@@ -42,7 +42,7 @@ static unsigned preview_count_routes(struct api_req *r, struct slice service, co
 static unsigned preview_count_instances(struct api_req *r, struct slice service, const char *tag)
 {
     const struct reg_route route = {.service = service, .subset = slice_str(tag)};
-    struct route_backends walk = {.rd = NULL};
+    struct route_backends walk = {.with_zones = false};
     struct route_backend backend;
     unsigned count = 0;
     route_backends_begin(&walk, r->reader, &route);

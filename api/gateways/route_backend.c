@@ -1,31 +1,14 @@
-/* The checks of a node are looked at once for all of its instances, which follow each other; once
- * more where what the cluster owns and the rest take turns. */
 #include "api/gateways/route_backend.h"
 
 #include "registry/catalog/warmup.h"
 #include "registry/ports.h"
 #include "registry/routes/route_pool.h"
-#include "registry/zones/zone.h"
-
-static bool backend_node_passes(struct reg_reader *rd, const struct reg_service *s)
-{
-    struct reg_iter it;
-    reg_host_checks(rd, &it, s);
-    return !reg_checks_bar(&it, true);
-}
-
-static bool backend_instance_passes(struct reg_reader *rd, const struct reg_service *s)
-{
-    struct reg_iter it;
-    reg_instance_checks(rd, &it, s->node, s->id);
-    return !reg_checks_bar(&it, true);
-}
 
 void route_backends_begin(struct route_backends *b,
                           struct reg_reader *rd,
                           const struct reg_route *route)
 {
-    b->rd = rd;
+    b->candidates.rd = rd;
     b->route = route;
     reg_instances(rd, &b->it, route->service);
 }
@@ -34,36 +17,29 @@ bool route_backends_next(struct route_backends *b, struct route_backend *out)
 {
     const struct reg_route *route = b->route;
     struct reg_service s;
+    struct candidate candidate;
     while (reg_instances_next(&b->it, &s)) {
-        bool owned = s.origin == REG_ORIGIN_CLUSTER;
-        if (!slice_eq(s.node, b->node) || owned != b->node_owned) {
-            struct reg_node n;
-            b->node = s.node;
-            b->node_owned = owned;
-            bool known = reg_node_find(b->rd, s.node, &n); /* else its checks are hidden as well */
-            b->node_record = known ? n : (struct reg_node){.name = {NULL, 0}};
-            b->node_passing = known && backend_node_passes(b->rd, &s);
-        }
-        if (!b->node_passing ||
-            (route->subset.len > 0 && !reg_list_has(s.tags, route->subset, false)) ||
+        if ((route->subset.len > 0 && !reg_list_has(s.tags, route->subset, false)) ||
             (route->port.len > 0 && !reg_ports_find(&s, route->port, &s.port)) ||
             (route->is_partial && !route_pool_has(route->pool, &s)) ||
-            !backend_instance_passes(b->rd, &s)) {
+            !candidate_read(&b->candidates, &s, true, &candidate)) {
             continue;
         }
-        const int64_t warmup_ns = reg_warmup_ns(&s);
+        if (b->with_zones) {
+            candidate_read_zone(&candidate, &s);
+        }
         *out = (struct route_backend){
             .id = s.id,
             .node = s.node,
-            .address = s.address.len > 0 ? s.address : b->node_record.address,
+            .address = s.address.len > 0 ? s.address : candidate.node->address,
             .at_node = s.address.len == 0,
             .port = s.port,
-            .weight = s.weight_passing,
-            .full_weight = s.weight_passing,
-            .warmup_ms = (uint32_t)(warmup_ns / 1000000),
-            .warm_step = warmup_ns > 0 ? reg_warmup_step(b->rd, &s) : WARMUP_STEPS,
+            .weight = candidate.member.weight,
+            .full_weight = candidate.member.weight,
+            .warmup_ms = (uint32_t)(reg_warmup_ns(&s) / 1000000),
+            .warm_step = candidate.member.warmup_step,
             .tags = s.tags,
-            .zone = b->with_zones ? zone_of_instance(&s, &b->node_record) : slice_of(NULL, 0)};
+            .zone = candidate.member.zone};
         return true;
     }
     return false;
@@ -93,4 +69,24 @@ void route_backends_end(struct route_backends *b)
 unsigned route_backend_weight(const struct route_backend *b)
 {
     return b->weight > 0 ? (unsigned)b->weight : 1;
+}
+
+struct selection_member route_backend_member(const struct route_backend *b)
+{
+    return (struct selection_member){b->tags, b->zone, MAX(b->full_weight, 1), b->warm_step};
+}
+
+void route_backends_select(const struct route_backend *list,
+                           unsigned n,
+                           const struct route_split *split,
+                           struct slice zone,
+                           struct selection *out)
+{
+    struct selector selector;
+    selector_init(&selector, split, zone);
+    for (unsigned i = 0; i < n; i++) {
+        const struct selection_member member = route_backend_member(&list[i]);
+        selector_add(&selector, &member);
+    }
+    selector_finish(&selector, out);
 }

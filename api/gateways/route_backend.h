@@ -5,6 +5,7 @@
 
 #include "api/http/endpoint.h"
 #include "registry/routes/route.h"
+#include "registry/selection/candidate.h"
 
 struct route_backend {
     struct slice id;
@@ -25,14 +26,10 @@ struct route_backend {
  * route_backends_end(). @b is zeroed before its first walk; within the bracket another one may
  * follow, which knows the last node still. */
 struct route_backends {
-    struct reg_reader *rd;
+    struct candidate_reader candidates;
     struct reg_iter it;
     const struct reg_route *route;
-    bool with_zones;   /* set by the caller */
-    struct slice node; /* of the last instance ... */
-    struct reg_node node_record; /* zeros if the node is not visible */
-    bool node_passing; /* ... and its own checks, as far as they count ... */
-    bool node_owned;   /* ... for what the cluster owns, or for the rest: reg_host_checks() */
+    bool with_zones; /* set by the caller */
 };
 void route_backends_begin(struct route_backends *b,
                           struct reg_reader *rd,
@@ -45,5 +42,13 @@ unsigned route_backend_weight(const struct route_backend *b);
 /* If one of the @n instances of a service is warming up, give each the weight that it has now: as
  * most weights are 1, those of all grow, so that a part of one can be told. */
 void route_backends_warm(struct route_backend *b, unsigned n);
+
+struct selection_member route_backend_member(const struct route_backend *b);
+/* Selects among the @n instances of @list, with the arguments of selector_init(). */
+void route_backends_select(const struct route_backend *list,
+                           unsigned n,
+                           const struct route_split *split,
+                           struct slice zone,
+                           struct selection *out);
 
 #endif

@@ -211,7 +211,7 @@ static void put_instances(struct api_req *r,
                           const struct route_table *t,
                           unsigned position)
 {
-    struct route_backends b = {.rd = NULL};
+    struct route_backends b = {.with_zones = false};
     struct route_backend i;
     unsigned n_peers = 0;
     do {

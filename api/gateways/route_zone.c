@@ -2,7 +2,6 @@
 #include "api/gateways/route_zone.h"
 
 #include "registry/zones/zone.h"
-#include "registry/zones/zone_rule.h"
 
 bool route_zone_is_possible(const struct api_req *r)
 {
@@ -18,22 +17,20 @@ bool route_zone_applies(struct api_req *r, struct slice service)
 
 void route_zone_split(struct planned_upstream *u, struct route_backend *list)
 {
-    const struct slice zone = u->zone;
     const unsigned count = u->n_backends;
-    struct zone_tally tally = {.failed = false};
-    for (unsigned i = 0; i < count; i++) {
-        zone_tally_add(&tally, list[i].zone, list[i].full_weight, list[i].warm_step);
-    }
-    if (!zone_tally_finish(&tally, zone).preferred || count < 2) {
+    struct selection selection;
+    route_backends_select(list, count, NULL, u->zone, &selection);
+    if (selection.groups[0].backup.count == 0) {
         return;
     }
     struct route_backend *backups = calloc(count, sizeof *backups);
     if (backups == NULL) {
-        return; /* as in zone_tally_finish(), all zones are used */
+        return; /* as in selector_finish(), all zones are used */
     }
     u->n_backends = 0;
     for (unsigned i = 0; i < count; i++) {
-        if (slice_eq(list[i].zone, zone)) {
+        const struct selection_member member = route_backend_member(&list[i]);
+        if (selection_place(&selection, &member).role == SELECTION_SERVING) {
             list[u->n_backends++] = list[i];
         } else {
             backups[u->n_backups++] = list[i];

@@ -27,7 +27,7 @@ struct split_state split_state_of_route(struct reg_reader *reader,
                                         const struct reg_route *route)
 {
     struct split_state state = {.counts = {0}};
-    struct route_backends walk = {.rd = NULL};
+    struct route_backends walk = {.with_zones = false};
     struct route_backend backend;
     route_backends_begin(&walk, reader, route);
     while (route_backends_next(&walk, &backend)) {

@@ -6,8 +6,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "registry/zones/zone_rule.h"
-
 enum {
     LARGE_WEIGHT_MAX = 50000, /* below Kong's limit */
     FIXED_SUM = 10000,
@@ -34,76 +32,31 @@ struct tier {
 
 /* ---- portions ---- */
 
-/* Divides @amount among the members of @tier from the position @first on. */
-static void split_divide(struct tier *tier, unsigned first, double amount)
-{
-    double sum = 0;
-    for (unsigned i = first; i < tier->n; i++) {
-        sum += route_backend_weight(&tier->members[i].backend);
-    }
-    for (unsigned i = first; i < tier->n; i++) {
-        tier->members[i].portion = amount * route_backend_weight(&tier->members[i].backend) / sum;
-    }
-}
-
-/* Moves the members of @primary from the position @first on to @backups, if they are outside a
- * preferred @zone. */
-static void split_prefer_zone(struct tier *primary,
-                              unsigned first,
-                              struct tier *backups,
-                              struct slice zone)
-{
-    struct zone_tally tally = {.failed = false};
-    const unsigned end = primary->n;
-    for (unsigned i = first; i < end; i++) {
-        const struct route_backend *backend = &primary->members[i].backend;
-        zone_tally_add(&tally, backend->zone, backend->full_weight, backend->warm_step);
-    }
-    if (!zone_tally_finish(&tally, zone).preferred) {
-        return;
-    }
-    primary->n = first;
-    for (unsigned i = first; i < end; i++) {
-        struct tier *tier = slice_eq(primary->members[i].backend.zone, zone) ? primary : backups;
-        tier->members[tier->n++] = primary->members[i];
-    }
-}
-
 /* Adds the instances of @part to the two @tiers. Relative to other parts, it keeps the weight of
- * its instances that receive requests. */
+ * its instances that have a share. */
 static void split_add_part(struct tier tiers[2],
                            const struct route_backend *list,
                            const struct split_part *part,
                            unsigned first_group,
                            struct slice zone)
 {
-    unsigned counts[SPLIT_GROUPS_MAX + 1] = {0};
-    double weights[SPLIT_GROUPS_MAX + 1] = {0};
-    double shares[SPLIT_GROUPS_MAX + 1];
+    struct selection selection;
     double total = 0;
+    route_backends_select(list, part->n_backends, &part->split, zone, &selection);
     for (unsigned i = 0; i < part->n_backends; i++) {
         const unsigned group = route_split_group(&part->split, list[i].tags);
-        counts[group]++;
-        weights[group] += route_backend_weight(&list[i]);
-    }
-    route_split_shares(&part->split, counts, shares);
-    for (unsigned group = 0; group <= part->split.n_groups; group++) {
-        total += shares[group] > 0 ? weights[group] : 0;
+        total += selection.groups[group].share > 0 ? route_backend_weight(&list[i]) : 0;
     }
     for (unsigned group = 0; group <= part->split.n_groups; group++) {
-        const unsigned first = tiers[0].n;
-        const unsigned first_backup = tiers[1].n;
-        for (unsigned i = 0; shares[group] > 0 && i < part->n_backends; i++) {
-            if (route_split_group(&part->split, list[i].tags) == group) {
-                tiers[0].members[tiers[0].n++] =
-                    (struct member){.backend = list[i], .group = first_group + group};
+        for (unsigned i = 0; selection.groups[group].share > 0 && i < part->n_backends; i++) {
+            const struct selection_member member = route_backend_member(&list[i]);
+            const struct selection_place place = selection_place(&selection, &member);
+            if (place.group == group) {
+                struct tier *tier = &tiers[place.role == SELECTION_SERVING ? 0 : 1];
+                tier->members[tier->n++] =
+                    (struct member){list[i], place.portion * total, first_group + group};
             }
         }
-        if (zone.len > 0) {
-            split_prefer_zone(&tiers[0], first, &tiers[1], zone);
-        }
-        split_divide(&tiers[0], first, shares[group] * total);
-        split_divide(&tiers[1], first_backup, shares[group] * total);
     }
 }
 

@@ -53,6 +53,12 @@ void selector_finish(struct selector *selector, struct selection *out)
     }
 }
 
+struct selection selection_without_split(struct slice zone, struct zone_share share)
+{
+    return (struct selection){
+        .split = &no_split, .zone = zone, .groups[0] = {.share = 1, .zone = share}};
+}
+
 struct selection_place selection_place(const struct selection *selection,
                                        const struct selection_member *member)
 {

@@ -56,6 +56,10 @@ void selector_add(struct selector *selector, const struct selection_member *memb
 /* Decides, and frees the selector's memory. If memory was exhausted, no zone is preferred. */
 void selector_finish(struct selector *selector, struct selection *out);
 
+/* Returns the selection without a split in which the zone rule gave @share for a caller in @zone.
+ * It gives roles without a pass over the instances, but no portions. */
+struct selection selection_without_split(struct slice zone, struct zone_share share);
+
 enum selection_role {
     SELECTION_SERVING,
     SELECTION_BACKUP,  /* its group has a share, but the caller's zone is preferred */
@@ -65,7 +69,8 @@ enum selection_role {
 struct selection_place {
     enum selection_role role;
     unsigned group;
-    /* The member's fraction of all requests. That of a backup applies if the caller's zone fails. */
+    /* The member's fraction of all requests. That of a backup applies if the caller's zone fails.
+     */
     double portion;
 };
 

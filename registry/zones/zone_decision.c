@@ -7,9 +7,9 @@
 #include "registry/query/visibility.h"
 #include "registry/zones/zone.h"
 
-struct zone_decision zone_decide(struct zone_tally *tally, struct slice zone)
+struct zone_decision zone_decide(struct zone_share share, struct slice zone)
 {
-    return (struct zone_decision){true, hash64(HASH64_INIT, zone), zone_tally_finish(tally, zone)};
+    return (struct zone_decision){true, hash64(HASH64_INIT, zone), share};
 }
 
 static bool zone_change_opts_in(struct reg_reader *rd, struct slice key)

@@ -14,9 +14,9 @@ struct zone_decision {
     struct zone_share share;
 };
 
-/* Returns the decision of a zone-aware service for a caller in @zone, and finishes @tally. If @zone
- * is empty, the tally needs no members. */
-struct zone_decision zone_decide(struct zone_tally *tally, struct slice zone);
+/* Returns the decision of a zone-aware service, where the rule gave @share for a caller in @zone.
+ */
+struct zone_decision zone_decide(struct zone_share share, struct slice zone);
 
 /* Returns true if @decision, which is zone-aware, is still right for a caller in @zone. @keys is
  * the list of reg_changed_instances() since the previous call. Call it inside a read transaction.

@@ -2,8 +2,8 @@
  * steps, so that the rule needs no fractions. */
 #include "registry/zones/zone_rule.h"
 
-#include "registry/catalog/warmup.h"
-#include "registry/zones/zone.h"
+#include <stdlib.h>
+#include <sys/param.h>
 
 enum { CHANGES_MAX = 4096, COUNTED_ZONES = 16 };
 
@@ -77,15 +77,6 @@ void zone_tally_add(struct zone_tally *tally,
     if (!vector_push(&tally->members, &member)) {
         tally->failed = true;
     }
-}
-
-void zone_tally_add_instance(struct zone_tally *tally,
-                             struct reg_reader *rd,
-                             const struct reg_service *service,
-                             const struct reg_node *node,
-                             int32_t weight)
-{
-    zone_tally_add(tally, zone_of_instance(service, node), weight, reg_warmup_step(rd, service));
 }
 
 struct zone_share zone_tally_finish(struct zone_tally *tally, struct slice zone)

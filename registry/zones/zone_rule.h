@@ -46,12 +46,6 @@ void zone_tally_add(struct zone_tally *tally,
                     struct slice zone,
                     int32_t weight,
                     unsigned warmup_step);
-/* Like zone_tally_add(), but looks up the zone and the warm-up step. */
-void zone_tally_add_instance(struct zone_tally *tally,
-                             struct reg_reader *rd,
-                             const struct reg_service *service,
-                             const struct reg_node *node,
-                             int32_t weight);
 /* Applies the rule and frees the members. If memory was exhausted, no zone is preferred. */
 struct zone_share zone_tally_finish(struct zone_tally *tally, struct slice zone);
 

@@ -137,6 +137,29 @@ static void updated_plans_equal_new_ones(void **state)
     }
 }
 
+/* Only SRV responses are compared, because an address response has one random group. */
+static void cached_plans_follow_splits(void **state)
+{
+    static const char *const splits[] = {
+        "{\"Splits\":[{\"Tag\":\"blue\",\"Weight\":100}],\"Lookups\":true}",
+        "{\"Splits\":[{\"Tag\":\"blue\",\"Weight\":100}]}",
+        "{\"Splits\":[{\"Tag\":\"blue\",\"Weight\":0},{\"Tag\":\"x\",\"Weight\":100}],"
+        "\"Lookups\":true}",
+        "{\"Splits\":[{\"Tag\":\"i7\",\"Weight\":5},{\"Tag\":\"blue\",\"Weight\":95}],"
+        "\"Lookups\":true}",
+        "{\"Splits\":[],\"Lookups\":true}"};
+    struct world *w = *state;
+    for (unsigned round = 0; round < ROUNDS / 2; round++) {
+        if (churn_pick(&w->churn, 4) == 0) {
+            const char *split = splits[churn_pick(&w->churn, sizeof splits / sizeof splits[0])];
+            assert_int_equal(test_put(&w->churn.store, "routes/web/_split", split).status, 0);
+        } else {
+            churn_step(&w->churn);
+        }
+        assert_same_response(w, &queries[1], false);
+    }
+}
+
 static void register_plain(struct world *w, const char *id, int port, const char *status)
 {
     const struct reg_result result =
@@ -268,6 +291,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(updated_plans_equal_new_ones, setup, teardown),
+        cmocka_unit_test_setup_teardown(cached_plans_follow_splits, setup, teardown),
         cmocka_unit_test_setup_teardown(an_update_reads_only_the_changed_instances, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(updated_plans_follow_zones_and_warm_up, setup, teardown),

@@ -1,0 +1,94 @@
+/* Applies the instance selection (registry/selection/) to a DNS question.
+ *
+ * A group of the split serves a question only with instances that can answer it, so that neither a
+ * share nor a preferred zone empties a response. Host names answer an address question only in a
+ * group without an address of that family, because a CNAME cannot stand beside other records.
+ *
+ * The family never gives a share to a group that has none in other questions. Otherwise an instance
+ * outside the split would receive all AAAA lookups, if the others have only IPv4 addresses. */
+#include "base/vector.h"
+#include "dns/instances.h"
+
+enum answer_kind { ANSWERS_NOT, ANSWERS_WITH_RECORD, ANSWERS_WITH_ALIAS };
+
+struct dns_candidate {
+    struct selection_member member;
+    unsigned group;
+    enum answer_kind kind;
+};
+
+struct dns_candidates {
+    VECTOR(struct dns_candidate) list;
+    bool has_records[SELECTION_GROUPS];
+};
+
+static enum answer_kind instance_answer_kind(const struct dns_ask *ask, const struct instance *in)
+{
+    struct dns_place places[DNS_PLACES_MAX];
+    const uint16_t type = instances_address_type(ask);
+    const unsigned n = dns_places_service(&in->service, &in->node, type, ask->full, places);
+    if (places[0].kind == DNS_PLACE_HOST && type != DNS_TYPE_SRV) {
+        return ANSWERS_WITH_ALIAS;
+    }
+    for (unsigned i = 0; i < n; i++) {
+        if (dns_place_fits(&places[i], type)) {
+            return ANSWERS_WITH_RECORD;
+        }
+    }
+    return ANSWERS_NOT;
+}
+
+/* Reads the healthy instances without advancing @is. */
+static void candidates_collect(const struct instances *is, struct dns_candidates *out)
+{
+    struct lookup *lookup = is->lookup;
+    const unsigned instances_left = lookup->instances_left;
+    struct instances all = *is;
+    struct instance in;
+    reg_instances(lookup->rd, &all.it, is->service);
+    while (instances_next_candidate(&all, &in)) {
+        const struct dns_candidate candidate = {in.member,
+                                                route_split_group(&is->split, in.member.tags),
+                                                instance_answer_kind(lookup->ask, &in)};
+        out->has_records[candidate.group] |= candidate.kind == ANSWERS_WITH_RECORD;
+        lookup->cut = lookup->cut || !vector_push(&out->list, &candidate);
+    }
+    reg_iter_end(&all.it);
+    lookup->instances_left = instances_left; /* the same instances are read again */
+}
+
+void instances_select(struct instances *is, struct slice zone)
+{
+    struct dns_candidates candidates = {.has_records = {false}};
+    candidates_collect(is, &candidates);
+    const struct dns_candidate *list = candidates.list.items;
+    const size_t count = candidates.list.len;
+
+    struct selector selector;
+    struct selection any_family;
+    selector_init(&selector, &is->split, slice_of(NULL, 0));
+    for (size_t i = 0; i < count; i++) {
+        selector_add(&selector, &list[i].member);
+    }
+    selector_finish(&selector, &any_family);
+    is->has_share = !selection_is_empty(&any_family);
+
+    selector_init(&selector, &is->split, zone);
+    for (size_t i = 0; i < count; i++) {
+        const unsigned group = list[i].group;
+        const enum answer_kind wanted =
+            candidates.has_records[group] ? ANSWERS_WITH_RECORD : ANSWERS_WITH_ALIAS;
+        if (list[i].kind == wanted && any_family.groups[group].share > 0) {
+            selector_add(&selector, &list[i].member);
+        }
+    }
+    selector_finish(&selector, &is->selection);
+
+    for (size_t i = 0; i < count; i++) {
+        const struct selection_place place = selection_place(&is->selection, &list[i].member);
+        if (place.role == SELECTION_SERVING && list[i].kind != ANSWERS_NOT) {
+            is->portion_max = MAX(is->portion_max, place.portion);
+        }
+    }
+    vector_fini(&candidates.list);
+}
