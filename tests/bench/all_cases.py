@@ -7,8 +7,8 @@ from tests.bench.cases import CASES
 __all__ = ["CASES"]
 
 TOPICS = (
-    "peers production delays silent baseline sizing growth churn dns blocking checks cluster "
-    "feed history held https disk large routes agents forwarding kubernetes library"
+    "peers production delays silent baseline sizing growth churn dns splits blocking checks "
+    "cluster feed history held https disk large routes agents forwarding kubernetes library"
 )
 
 for topic in TOPICS.split():
