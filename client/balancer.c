@@ -15,6 +15,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/divisor.h"
+
 __extension__ typedef unsigned __int128 u128;
 
 #define NEVER UINT64_MAX
@@ -53,16 +55,6 @@ struct balancer {
 
 /* ---- the line ---- */
 
-static uint64_t common_divisor(uint64_t a, uint64_t b)
-{
-    while (b != 0) {
-        const uint64_t rest = a % b;
-        a = b;
-        b = rest;
-    }
-    return a;
-}
-
 static const struct backend *balancer_find_fallback(const struct balancer *b)
 {
     const struct backend *last = NULL;
@@ -89,7 +81,7 @@ static void balancer_rebuild(struct balancer *b)
     b->wants_early_trial = b->wants_early_trial && b->fallback != NULL;
     uint64_t common = 0;
     for (size_t i = 0; i < b->n_backends; i++) {
-        common = common_divisor(balancer_weight(b, &b->backends[i]), common);
+        common = greatest_common_divisor(balancer_weight(b, &b->backends[i]), common);
     }
     b->total = 0;
     for (size_t i = 0; common > 0 && i < b->n_backends; i++) {
@@ -100,7 +92,7 @@ static void balancer_rebuild(struct balancer *b)
         return;
     }
     b->step = (uint64_t)((u128)b->total * 618 / 1000);
-    while (common_divisor(b->step, b->total) > 1) {
+    while (greatest_common_divisor(b->step, b->total) > 1) {
         b->step++;
     }
     b->point = (uint64_t)((u128)(b->picks % b->total) * b->step % b->total);

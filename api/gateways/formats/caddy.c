@@ -4,6 +4,7 @@
  * api/gateways/route_path.h does. The last route returns 404, because Caddy's default is 200. */
 #include "api/gateways/formats/common.h"
 #include "api/gateways/formats/reserved_headers.h"
+#include "base/divisor.h"
 
 /* Limits the list of one route, although each instance gets at least one entry. */
 enum { UPSTREAMS_MAX = 256 };
@@ -148,16 +149,6 @@ static void caddy_put_transport(struct gateway_plan *plan, struct json *j, unsig
         json_emit(j, "response_header_timeout:?", J((int64_t)route->timeout_ms * 1000000));
     }
     json_obj_end(j);
-}
-
-static uint64_t greatest_common_divisor(uint64_t a, uint64_t b)
-{
-    while (b != 0) {
-        const uint64_t rest = a % b;
-        a = b;
-        b = rest;
-    }
-    return a;
 }
 
 /* Caddy's retries can choose the failed instance again, and it has no backup upstreams. A route
