@@ -28,6 +28,8 @@ static int answer_on_header(struct http_response *response, struct slice name, s
         (void)snprintf(a->warnings, sizeof a->warnings, "%.*s", SLICE_ARGS(value));
     } else if (slice_ieq(name, SLICE_LIT("X-Route-Errors"))) {
         (void)snprintf(a->route_errors, sizeof a->route_errors, "%.*s", SLICE_ARGS(value));
+    } else if (slice_ieq(name, SLICE_LIT("X-Rollcall-Split")) && value.len < sizeof a->split) {
+        (void)snprintf(a->split, sizeof a->split, "%.*s", SLICE_ARGS(value));
     }
     return 0;
 }

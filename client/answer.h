@@ -6,6 +6,7 @@
 #define CLIENT_ANSWER_H_
 
 #include "base/net/http_response.h"
+#include "client/traffic_split.h"
 
 enum { ANSWER_MAX = 16 * 1024 * 1024 }; /* bytes of a body */
 
@@ -15,6 +16,8 @@ struct answer {
     char warnings[400];     /* X-Definition-Warnings; cut to fit */
     char route_errors[300]; /* X-Route-Errors; cut to fit */
     char missing[128];      /* the rule that the token lacks; cut to fit */
+    /* X-Rollcall-Split; empty if it is missing or too long */
+    char split[TRAFFIC_SPLIT_TEXT_MAX + 1];
 };
 
 /* Prepares @a for a response. Call answer_fini() before doing so again. */

@@ -1,7 +1,7 @@
-/* The weights of the instances in use lie end to end on a line of length `total`. Each pick
- * advances by about 0.618 of that length. The step is coprime to the length, so `total` picks visit
- * each point once, and consecutive picks are far apart. The line is rebuilt when the list changes,
- * and when an instance is paused or resumed.
+/* The percentages of the groups in use lie on one line (round_robin.h), and the weights of each
+ * group's instances on a line of its own. The lines are rebuilt when the list changes, and when an
+ * instance is paused or resumed. Their numbers of turns outlast that, so frequent updates favor no
+ * group and no instance.
  *
  * A normal pick returns an entry of the immutable list. A trial returns an allocated copy with a
  * serial number, by which its report is told apart from the late reports of earlier calls.
@@ -16,8 +16,9 @@
 #include <unistd.h>
 
 #include "base/divisor.h"
-
-__extension__ typedef unsigned __int128 u128;
+#include "base/hash.h"
+#include "client/round_robin.h"
+#include "client/traffic_split.h"
 
 #define NEVER UINT64_MAX
 
@@ -33,8 +34,14 @@ struct backend {
     uint64_t key;
     const struct instance_entry *entry;
     uint64_t weight;
-    uint64_t end; /* of its part of the line */
+    uint64_t end; /* of its part of its group's line */
     struct breaker breaker;
+};
+
+struct backend_group {
+    size_t first, count; /* its range of the backends */
+    uint64_t end;        /* of its part of the line of the groups */
+    struct round_robin order;
 };
 
 struct balancer {
@@ -43,17 +50,17 @@ struct balancer {
     uint64_t (*clock_ms)(void);
     pthread_mutex_t lock;     /* guards the remaining members */
     struct instances *list;   /* NULL before the first update, and after balancer_close() */
-    struct backend *backends; /* sorted by key, without duplicates */
+    struct backend *backends; /* those with a share, sorted by group and key, without duplicates */
     size_t n_backends;
-    uint64_t total, step, point;
-    uint64_t picks;
+    struct backend_group groups[TRAFFIC_SPLIT_GROUPS];
+    struct round_robin group_order;
     uint64_t serial;
     uint64_t trial_at_ms;           /* no trial is due before this time */
     const struct backend *fallback; /* receives the calls if all are paused; otherwise NULL */
     bool wants_early_trial;
 };
 
-/* ---- the line ---- */
+/* ---- the lines ---- */
 
 static const struct backend *balancer_find_fallback(const struct balancer *b)
 {
@@ -75,44 +82,64 @@ static uint64_t balancer_weight(const struct balancer *b, const struct backend *
     return backend->breaker.pause_ms == 0 || backend == b->fallback ? backend->weight : 0;
 }
 
+/* Rebuilds the line of @group. Returns the group's weight, or 0 if it has no instance in use. */
+static uint64_t balancer_rebuild_group(struct balancer *b, struct backend_group *group)
+{
+    const size_t end = group->first + group->count;
+    uint64_t common = 0;
+    uint64_t total = 0;
+    for (size_t i = group->first; i < end; i++) {
+        common = greatest_common_divisor(balancer_weight(b, &b->backends[i]), common);
+    }
+    for (size_t i = group->first; common > 0 && i < end; i++) {
+        total += balancer_weight(b, &b->backends[i]) / common;
+        b->backends[i].end = total;
+    }
+    round_robin_resize(&group->order, total);
+    if (total == 0) {
+        return 0;
+    }
+    /* The instances without a tag of the split have no percentage, and never share the line. */
+    const unsigned percent = b->backends[group->first].entry->percent;
+    return percent > 0 ? percent : 1;
+}
+
 static void balancer_rebuild(struct balancer *b)
 {
     b->fallback = balancer_find_fallback(b);
     b->wants_early_trial = b->wants_early_trial && b->fallback != NULL;
+    uint64_t weights[TRAFFIC_SPLIT_GROUPS];
     uint64_t common = 0;
-    for (size_t i = 0; i < b->n_backends; i++) {
-        common = greatest_common_divisor(balancer_weight(b, &b->backends[i]), common);
+    uint64_t total = 0;
+    for (unsigned i = 0; i < TRAFFIC_SPLIT_GROUPS; i++) {
+        weights[i] = balancer_rebuild_group(b, &b->groups[i]);
+        common = greatest_common_divisor(weights[i], common);
     }
-    b->total = 0;
-    for (size_t i = 0; common > 0 && i < b->n_backends; i++) {
-        b->total += balancer_weight(b, &b->backends[i]) / common;
-        b->backends[i].end = b->total;
+    for (unsigned i = 0; common > 0 && i < TRAFFIC_SPLIT_GROUPS; i++) {
+        total += weights[i] / common;
+        b->groups[i].end = total;
     }
-    if (b->total == 0) {
-        return;
-    }
-    b->step = (uint64_t)((u128)b->total * 618 / 1000);
-    while (greatest_common_divisor(b->step, b->total) > 1) {
-        b->step++;
-    }
-    b->point = (uint64_t)((u128)(b->picks % b->total) * b->step % b->total);
+    round_robin_resize(&b->group_order, total);
 }
 
 static const struct instance_entry *balancer_advance(struct balancer *b)
 {
-    size_t low = 0;
-    size_t high = b->n_backends - 1;
+    const uint64_t group_point = round_robin_next(&b->group_order);
+    struct backend_group *group = b->groups;
+    while (group->end <= group_point) {
+        group++;
+    }
+    const uint64_t point = round_robin_next(&group->order);
+    size_t low = group->first;
+    size_t high = group->first + group->count - 1;
     while (low < high) {
         const size_t middle = (low + high) / 2;
-        if (b->backends[middle].end > b->point) {
+        if (b->backends[middle].end > point) {
             high = middle;
         } else {
             low = middle + 1;
         }
     }
-    b->picks++;
-    b->point += b->step;
-    b->point -= b->point >= b->total ? b->total : 0;
     return b->backends[low].entry;
 }
 
@@ -180,19 +207,34 @@ const struct rollcall_instance *balancer_pick(struct balancer *b)
 
 enum outcome { OUTCOME_SUCCESS, OUTCOME_FAILURE, OUTCOME_UNKNOWN };
 
-static int backend_compare(const void *a, const void *b)
+static int backend_compare_keys(const void *a, const void *b)
 {
     const uint64_t left = ((const struct backend *)a)->key;
     const uint64_t right = ((const struct backend *)b)->key;
     return (left > right) - (left < right);
 }
 
-static struct backend *balancer_find(const struct balancer *b, uint64_t key)
+static int backend_compare(const void *a, const void *b)
 {
-    const struct backend wanted = {.key = key};
-    return b->n_backends > 0
-               ? bsearch(&wanted, b->backends, b->n_backends, sizeof wanted, backend_compare)
-               : NULL;
+    const int left = ((const struct backend *)a)->entry->group;
+    const int right = ((const struct backend *)b)->entry->group;
+    return left != right ? left - right : backend_compare_keys(a, b);
+}
+
+/* Returns the backend of @entry, or NULL. @entry can belong to another list, with another split, so
+ * the search only begins in its group. */
+static struct backend *balancer_find(const struct balancer *b, const struct instance_entry *entry)
+{
+    const struct backend wanted = {.key = entry->key};
+    struct backend *found = NULL;
+    for (unsigned i = 0; found == NULL && i < TRAFFIC_SPLIT_GROUPS; i++) {
+        const struct backend_group *group = &b->groups[(entry->group + i) % TRAFFIC_SPLIT_GROUPS];
+        if (group->count > 0) {
+            found = bsearch(&wanted, &b->backends[group->first], group->count, sizeof wanted,
+                            backend_compare_keys);
+        }
+    }
+    return found;
 }
 
 static void balancer_end_trial(struct balancer *b, struct breaker *breaker, enum outcome outcome)
@@ -238,7 +280,7 @@ static void balancer_record(const struct instance_entry *entry, enum outcome out
         return; /* a forked child may have inherited a locked mutex */
     }
     (void)pthread_mutex_lock(&b->lock);
-    struct backend *backend = balancer_find(b, entry->key);
+    struct backend *backend = balancer_find(b, entry);
     if (backend != NULL) {
         balancer_apply(b, backend, entry->trial, outcome);
     }
@@ -277,6 +319,18 @@ static void balancer_unref(void *arg)
     }
 }
 
+static void balancer_locate_groups(struct balancer *b)
+{
+    size_t next = 0;
+    for (unsigned i = 0; i < TRAFFIC_SPLIT_GROUPS; i++) {
+        b->groups[i].first = next;
+        while (next < b->n_backends && b->backends[next].entry->group == i) {
+            next++;
+        }
+        b->groups[i].count = next - b->groups[i].first;
+    }
+}
+
 /* Takes over @list and @backends. */
 static void balancer_replace(struct balancer *b,
                              struct instances *list,
@@ -285,7 +339,7 @@ static void balancer_replace(struct balancer *b,
 {
     (void)pthread_mutex_lock(&b->lock);
     for (size_t i = 0; b->trial_at_ms != NEVER && i < n_backends; i++) {
-        const struct backend *old = balancer_find(b, backends[i].key);
+        const struct backend *old = balancer_find(b, backends[i].entry);
         if (old != NULL) {
             backends[i].breaker = old->breaker;
         }
@@ -295,6 +349,7 @@ static void balancer_replace(struct balancer *b,
     b->list = list;
     b->backends = backends;
     b->n_backends = n_backends;
+    balancer_locate_groups(b);
     balancer_rebuild(b);
     (void)pthread_mutex_unlock(&b->lock);
     free(old_backends);
@@ -308,15 +363,19 @@ bool balancer_update(struct balancer *b, struct instances *list)
     if (backends == NULL) {
         return false;
     }
+    size_t count = 0;
     for (size_t i = 0; i < public->count; i++) {
         const struct instance_entry *entry = instances_entry_of(public->all[i]);
-        backends[i] = (struct backend){.key = entry->key, .entry = entry, .weight = entry->weight};
+        if (entry->has_share) {
+            backends[count++] =
+                (struct backend){.key = entry->key, .entry = entry, .weight = entry->weight};
+        }
     }
-    qsort(backends, public->count, sizeof *backends, backend_compare);
+    qsort(backends, count, sizeof *backends, backend_compare);
     /* After a failover between Consul agents, one instance is registered on two nodes. */
     size_t n = 0;
-    for (size_t i = 0; i < public->count; i++) {
-        if (n > 0 && backends[n - 1].key == backends[i].key) {
+    for (size_t i = 0; i < count; i++) {
+        if (n > 0 && backend_compare(&backends[n - 1], &backends[i]) == 0) {
             backends[n - 1].weight += backends[i].weight;
         } else {
             backends[n++] = backends[i];
@@ -343,7 +402,11 @@ struct balancer *balancer_new(uint64_t seed, uint64_t (*clock_ms)(void))
         atomic_init(&b->refs, 1);
         b->pid = getpid();
         b->clock_ms = clock_ms;
-        b->picks = seed >> 1;
+        b->group_order.turns = seed >> 1;
+        /* With equal numbers of turns, the first pick's group would also determine its instance. */
+        for (unsigned i = 0; i < TRAFFIC_SPLIT_GROUPS; i++) {
+            b->groups[i].order.turns = hash64(i, slice_of((const char *)&seed, sizeof seed)) >> 1;
+        }
         b->trial_at_ms = NEVER;
         (void)pthread_mutex_init(&b->lock, NULL); /* cannot fail with default attributes */
     }

@@ -1,8 +1,13 @@
 /* Selects the instance for each call of a discovery, and avoids instances whose calls fail.
  *
- * The selection is a weighted round robin. A reported failure pauses the instance. After the pause,
- * one pick is a trial. A successful trial resumes the instance, and a failed trial doubles the
- * pause. Other results for a paused instance are ignored, because those calls began earlier.
+ * One weighted round robin selects a group of the traffic split, and another one selects an
+ * instance of that group. Without a split, there is one group. An instance without a share is never
+ * picked.
+ *
+ * A reported failure pauses the instance. After the pause, one pick is a trial. A successful trial
+ * resumes the instance, and a failed trial doubles the pause. Other results for a paused instance
+ * are ignored, because those calls began earlier. Its group keeps its share until all instances of
+ * the group are paused. The other groups then divide that share.
  *
  * If all instances are paused, the one that was paused last receives the calls. Each of its
  * failures lets the next pick try another instance early.
@@ -39,7 +44,7 @@ bool balancer_update(struct balancer *b, struct instances *list);
 /* Returns a new reference to the current list, or NULL before the first update. */
 struct instances *balancer_list(struct balancer *b);
 
-/* Returns the next instance, or NULL if there is none. Release it with rollcall_release(), which
+/* Returns the next instance, or NULL if none has a share. Release it with rollcall_release(), which
  * this module implements together with rollcall_report_call(). */
 const struct rollcall_instance *balancer_pick(struct balancer *b);
 

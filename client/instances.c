@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "client/traffic_split.h"
 
 enum { FULL_PERCENT = 100 };
 
@@ -21,7 +22,7 @@ struct instances {
     const struct rollcall_instance **all;
     void *owner;
     void (*release_owner)(void *owner);
-    uint64_t hash; /* of all that the user sees */
+    uint64_t hash; /* of all that the user sees, and of the split */
     bool failed;   /* while it is made: memory has run out */
 };
 
@@ -198,6 +199,27 @@ static struct instances *make(const json_t *root)
     return s;
 }
 
+/* Puts each instance in its group. As in route_split_shares(), a group with 0% has no share, and
+ * the instances without a tag of the split have one only if all groups above 0% are empty. */
+static void instances_apply_split(struct instances *s, const struct traffic_split *split)
+{
+    bool has_tagged_share = false;
+    for (size_t i = 0; i < s->public.count; i++) {
+        struct instance_entry *item = &s->items[i];
+        item->group = (uint8_t)traffic_split_group(split, item->public.tags);
+        item->percent = item->group < split->n_tags ? (uint8_t)split->percents[item->group] : 0;
+        has_tagged_share = has_tagged_share || item->percent > 0;
+    }
+    for (size_t i = 0; i < s->public.count; i++) {
+        struct instance_entry *item = &s->items[i];
+        item->has_share = has_tagged_share ? item->percent > 0 : item->group == split->n_tags;
+    }
+    for (unsigned i = 0; i < split->n_tags; i++) {
+        s->hash = hash64(s->hash, split->tags[i]);
+        s->hash = hash64(s->hash, slice_of((const char *)&split->percents[i], sizeof(unsigned)));
+    }
+}
+
 static bool looks_right(const json_t *root)
 {
     size_t i;
@@ -211,11 +233,15 @@ static bool looks_right(const json_t *root)
     return json_is_array(root);
 }
 
-struct instances *instances_decode(struct slice body)
+struct instances *instances_decode(struct slice body, struct slice split)
 {
     json_t *root = json_loadb(body.p, body.len, JSON_ALLOW_NUL, NULL);
     struct instances *s = looks_right(root) ? make(root) : NULL;
     json_decref(root);
+    if (s != NULL) {
+        const struct traffic_split parsed = traffic_split_parse(split);
+        instances_apply_split(s, &parsed);
+    }
     return s;
 }
 

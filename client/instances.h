@@ -18,12 +18,16 @@ struct instance_entry {
     struct instances *list;
     uint64_t key;    /* a hash of the ID, the address and the port */
     uint32_t weight; /* the public weight, multiplied by the percentage of its warm-up */
+    uint8_t group;   /* in the traffic split; 0 without a split */
+    uint8_t percent; /* of its group in the split; 0 if it has no tag of the split */
+    bool has_share;  /* it may be picked */
     uint64_t trial;  /* 0, except in the copies that client/balancer.c allocates */
 };
 
-/* Decodes the body of /v1/health/service/:name. Returns a list with one reference, or NULL if the
+/* Decodes the body of /v1/health/service/:name. @split is the value of the header X-Rollcall-Split,
+ * and is ignored if it is empty or malformed. Returns a list with one reference, or NULL if the
  * body is invalid or memory is exhausted. */
-struct instances *instances_decode(struct slice body);
+struct instances *instances_decode(struct slice body, struct slice split);
 
 /* Adds a reference, and returns @s. */
 struct instances *instances_ref(struct instances *s);
@@ -40,7 +44,7 @@ const struct rollcall_instances *instances_public(const struct instances *s);
 struct instances *instances_of(const struct rollcall_instances *p);
 struct instance_entry *instances_entry_of(const struct rollcall_instance *i);
 
-/* Returns true if the program sees no difference between the lists. */
+/* Returns true if the program sees no difference between the lists, and their splits are equal. */
 bool instances_equal(const struct instances *a, const struct instances *b);
 
 #endif

@@ -90,7 +90,8 @@ enum rollcall_code {
     /* A server refused the request, for example for a missing permission. The message contains
      * its response. */
     ROLLCALL_EREFUSED = -6,
-    /* The key does not exist, or the service has no healthy instance. */
+    /* The key does not exist, or the service has no healthy instance, or its split gives none a
+       share. */
     ROLLCALL_ENOTFOUND = -7,
     /* Another client has changed the key or holds the lock. */
     ROLLCALL_ECONFLICT = -8,
@@ -265,8 +266,8 @@ struct rollcall_registration;
  * not block. The library then sends the heartbeats, and registers the instance again if the
  * registry loses it. @r may be NULL. rollcall_deregister() or rollcall_free() frees *@r.
  *
- * If several processes on a host register one ID, the latest owns the instance. The others neither update nor
- * deregister it. They register it again if it disappears or its TTL expires.
+ * If several processes on a host register one ID, the latest owns the instance. The others neither
+ * update nor deregister it. They register it again if it disappears or its TTL expires.
  *
  * ROLLCALL_EINVAL: a field or a route is invalid. */
 ROLLCALL_API int rollcall_register(struct rollcall *c,
@@ -291,8 +292,8 @@ ROLLCALL_API void rollcall_report(struct rollcall_registration *r,
                                   const char *note);
 
 /* Makes the TTL check depend on the program's own loop. After the first call, the program must
- * call this function at least three times per TTL, or the check becomes critical within the TTL. The
- * next call restores the status. Does not block, and normally only reads a clock.
+ * call this function at least three times per TTL, or the check becomes critical within the TTL.
+ * The next call restores the status. Does not block, and normally only reads a clock.
  *
  * ROLLCALL_EINVAL: the instance has no TTL check. */
 ROLLCALL_API int rollcall_heartbeat(struct rollcall_registration *r, struct rollcall_error *e);
@@ -311,8 +312,8 @@ ROLLCALL_API void rollcall_drain(struct rollcall_registration *r, uint32_t drain
  * block and is allowed in a callback.
  *
  * ROLLCALL_ETIMEOUT: the drain continues. After any other result, the program should stop.
- * ROLLCALL_EUNKNOWN, ROLLCALL_EREFUSED: the time is up, but no server has confirmed the removal from
- * lookups. */
+ * ROLLCALL_EUNKNOWN, ROLLCALL_EREFUSED: the time is up, but no server has confirmed the removal
+ * from lookups. */
 ROLLCALL_API int rollcall_drained(struct rollcall_registration *r,
                                   uint32_t wait_ms,
                                   struct rollcall_error *e);
@@ -323,7 +324,8 @@ ROLLCALL_API int rollcall_drained(struct rollcall_registration *r,
  * survives a restart. */
 ROLLCALL_API void rollcall_deregister(struct rollcall_registration *r);
 
-/* The asynchronous form of rollcall_deregister(). After a return value of 0, the caller must not use
+/* The asynchronous form of rollcall_deregister(). After a return value of 0, the caller must not
+ * use
  * @r. The result's code is ROLLCALL_ETIMEOUT or ROLLCALL_EREFUSED if the instance could not be
  * deregistered. If rollcall_free() cancels the call, it still deregisters the instance. */
 ROLLCALL_API int rollcall_deregister_async(struct rollcall_registration *r,
@@ -348,7 +350,8 @@ struct rollcall_instance {
 ROLLCALL_API uint16_t rollcall_port(const struct rollcall_instance *i, const char *name);
 
 /* An immutable snapshot of the healthy instances of a service: those whose checks all pass. If
- * there are none, Rollcall returns the instances with a warning instead. Consul does not. */
+ * there are none, Rollcall returns the instances with a warning instead. Consul does not. A traffic
+ * split for lookups omits the instances without a share. */
 struct rollcall_instances {
     size_t count;
     const struct rollcall_instance *const *all; /* in the order of the server's response */
@@ -357,11 +360,12 @@ struct rollcall_instances {
 struct rollcall_discovery;
 
 /* Starts to track the healthy instances of the service @name. If @tag is not NULL, only instances
- * with that tag are included. Does not block. Changes arrive within milliseconds. While no server
- * responds, the last known instances remain in use.
+ * with that tag are included, and no traffic split applies. Does not block. Changes arrive within
+ * milliseconds. While no server responds, the last known instances and split remain in use.
  *
- * @changed may be NULL. It is called after the first response and after each change, and borrows
- * @now until it returns. rollcall_forget() or rollcall_free() frees *@d. */
+ * @changed may be NULL. It is called after the first response and after each change of the
+ * instances or the split, and borrows @now until it returns. rollcall_forget() or rollcall_free()
+ * frees *@d. */
 ROLLCALL_API int rollcall_discover(struct rollcall *c,
                                    const char *name,
                                    const char *tag,
@@ -384,6 +388,9 @@ ROLLCALL_API int rollcall_discovered(struct rollcall_discovery *d,
 /* Selects an instance of @d by weighted round robin. An instance has a reduced weight during its
  * warm-up, and is avoided after a failed call (see rollcall_report_call()). *@i stays valid until
  * rollcall_release(), even after the instance is deregistered or the client is freed.
+ *
+ * If the service has a traffic split for lookups, the pick first selects a tag of the split by its
+ * percentage, and then an instance with that tag.
  *
  * Blocks until the first response has arrived, but only until timeout_ms after the first call that
  * waited for @d. Later calls never block. In a callback, it works like rollcall_try_pick().
@@ -408,6 +415,9 @@ ROLLCALL_API int rollcall_try_pick(struct rollcall_discovery *d,
  * After a failure, picks avoid the instance for 500 ms, so a retry gets another one. One pick then
  * returns it as a trial. If the trial succeeds, the instance gets its share again. If the trial
  * fails, the pause doubles, up to 30 s. Results of earlier calls do not change the pause.
+ *
+ * In a traffic split, the other instances with the same tag receive the share of an avoided one. If
+ * all of them are avoided, the other tags above 0% do.
  *
  * Picks never avoid the last remaining instance. Lists include avoided instances. A trial has its
  * own pointer, so compare instances by their fields. */

@@ -1,5 +1,5 @@
 /* What librollcall reads from servers: HTTP answers, the same in one piece and in two, and in their
- * bodies instances and keys; then the user's routes. */
+ * bodies instances and keys; traffic splits; then the user's routes. */
 #include <assert.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -16,9 +16,29 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static void read_instances(struct slice body)
+/* Each input is also the header X-Rollcall-Split of this list. */
+#define TAGGED_INSTANCES                                   \
+    "[{\"Service\":{\"ID\":\"1\",\"Tags\":[\"a\"]}},"      \
+    "{\"Service\":{\"ID\":\"1\",\"Tags\":[\"b\"]}},"       \
+    "{\"Service\":{\"ID\":\"2\",\"Tags\":[\"b\",\"a\"]}}," \
+    "{\"Service\":{\"ID\":\"3\",\"Tags\":[\"c\"]}}]"
+
+/* Returns true if the split in @text lets any instance of @list be picked. */
+static bool can_pick(const struct rollcall_instances *list, struct slice text)
 {
-    struct instances *s = instances_decode(body);
+    const struct traffic_split split = traffic_split_parse(text);
+    for (size_t i = 0; i < list->count; i++) {
+        const unsigned group = traffic_split_group(&split, list->all[i]->tags);
+        if (group == split.n_tags || split.percents[group] > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void read_instances(struct slice body, struct slice split)
+{
+    struct instances *s = instances_decode(body, split);
     if (s == NULL) {
         return;
     }
@@ -28,7 +48,8 @@ static void read_instances(struct slice body)
     assert(is_updated);
     for (unsigned i = 0; i < 100; i++) {
         const struct rollcall_instance *one = balancer_pick(b);
-        assert((one == NULL) == (p->count == 0));
+        assert((one == NULL) == !can_pick(p, split));
+        assert(one == NULL || instances_entry_of(one)->has_share);
         assert(one == NULL || instances_entry_of(one)->list == s);
         rollcall_report_call(one, i % 3 == 0);
         rollcall_release(one);
@@ -108,11 +129,13 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (whole.http.complete) {
         assert(whole.http.status == parts.http.status && whole.index == parts.index);
         assert(slice_eq(buf_slice(&whole.http.body), buf_slice(&parts.http.body)));
-        read_instances(buf_slice(&whole.http.body));
+        assert(strcmp(whole.split, parts.split) == 0);
+        read_instances(buf_slice(&whole.http.body), slice_str(whole.split));
         read_values(buf_slice(&whole.http.body));
     }
     answer_fini(&whole);
     answer_fini(&parts);
+    read_instances(SLICE_LIT(TAGGED_INSTANCES), bytes);
     compare_routes(bytes);
     return 0;
 }

@@ -20,7 +20,7 @@ static uint64_t read_clock(void)
 
 static void update_with_body(struct balancer *b, struct buf *body)
 {
-    struct instances *list = instances_decode(buf_slice(body));
+    struct instances *list = instances_decode(buf_slice(body), SLICE_LIT(""));
     assert_non_null(list);
     assert_true(balancer_update(b, list));
     instances_unref(list);

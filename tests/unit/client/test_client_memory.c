@@ -115,7 +115,7 @@ static void read_instances(void)
         "[{\"Node\":{\"Address\":\"10.0.0.1\"},\"Service\":{\"ID\":\"a\",\"Address\":\"\",\"Port\":"
         "80,"
         "\"Tags\":[\"x\",\"y\"],\"Meta\":{\"k\":\"v\",\"l\":\"w\"}}},{\"Service\":{\"ID\":\"b\"}}]";
-    struct instances *s = instances_decode(slice_str(body));
+    struct instances *s = instances_decode(slice_str(body), SLICE_LIT(""));
     if (s != NULL) {
         const struct rollcall_instance *a = instances_public(s)->all[0];
         assert_string_equal(a->address, "10.0.0.1");

@@ -26,7 +26,7 @@ static const char two[] =
 static void instances_are_read_with_address_tags_and_meta(void **state)
 {
     (void)state;
-    struct instances *s = instances_decode(slice_str(two));
+    struct instances *s = instances_decode(slice_str(two), SLICE_LIT(""));
     assert_non_null(s);
     const struct rollcall_instances *p = instances_public(s);
     assert_int_equal(p->count, 2);
@@ -60,7 +60,7 @@ static void what_is_no_list_of_instances_is_refused(void **state)
                                       "[1]",   "[null]",  "[{}]",         "[{\"Service\":{}}]",
                                       "\"a\"", "[[[[[[[", "<html></html>"};
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
-        if (instances_decode(slice_str(bad[i])) != NULL) {
+        if (instances_decode(slice_str(bad[i]), SLICE_LIT("")) != NULL) {
             fail_msg("%s", bad[i]);
         }
     }
@@ -71,11 +71,11 @@ static void sets_are_equal_when_the_user_sees_the_same(void **state)
     (void)state;
     char other[sizeof two];
     memcpy(other, two, sizeof two);
-    struct instances *a = instances_decode(slice_str(two));
-    struct instances *b = instances_decode(slice_str(other));
+    struct instances *a = instances_decode(slice_str(two), SLICE_LIT(""));
+    struct instances *b = instances_decode(slice_str(other), SLICE_LIT(""));
     memcpy(strstr(other, "\"v\""), "\"w\"", 3);
-    struct instances *c = instances_decode(slice_str(other));
-    struct instances *none = instances_decode(SLICE_LIT("[]"));
+    struct instances *c = instances_decode(slice_str(other), SLICE_LIT(""));
+    struct instances *none = instances_decode(SLICE_LIT("[]"), SLICE_LIT(""));
     assert_true(instances_equal(a, b));
     assert_false(instances_equal(a, c));
     assert_false(instances_equal(a, none));
@@ -94,8 +94,10 @@ static void instances_with_a_warning_serve_only_if_none_passes(void **state)
 {
     (void)state;
     struct instances *mixed = instances_decode(
-        SLICE_LIT("[" WITH_CHECK("a", "warning") "," WITH_CHECK("b", "passing") "]"));
-    struct instances *sole = instances_decode(SLICE_LIT("[" WITH_CHECK("a", "warning") "]"));
+        SLICE_LIT("[" WITH_CHECK("a", "warning") "," WITH_CHECK("b", "passing") "]"),
+        SLICE_LIT(""));
+    struct instances *sole =
+        instances_decode(SLICE_LIT("[" WITH_CHECK("a", "warning") "]"), SLICE_LIT(""));
     assert_int_equal(instances_public(mixed)->count, 1);
     assert_string_equal(instances_public(mixed)->all[0]->id, "b");
     assert_int_equal(instances_public(mixed)->all[0]->weight, 7);
