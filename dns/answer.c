@@ -200,10 +200,18 @@ static void groups_put(struct answer *answer)
 
 /* ---- aliases to other zones ---- */
 
+/* Returns true if the response to @query has the addresses of a CNAME's target. As in Consul, a
+ * plain client also gets them for types such as TXT. */
+static bool answer_resolves_alias(const struct dns_query *query)
+{
+    return query->type == DNS_TYPE_A || query->type == DNS_TYPE_AAAA ||
+           query->type == DNS_TYPE_ANY || (!query->dnssec && query->type != DNS_TYPE_CNAME);
+}
+
 /* The last alias of the only unit that was chosen, if it leads out of our domain. */
 static const struct dns_rr *answer_alias_out(const struct answer *answer)
 {
-    if (answer->chosen != 1 || answer->cut || answer->query->type == DNS_TYPE_CNAME) {
+    if (answer->chosen != 1 || answer->cut || !answer_resolves_alias(answer->query)) {
         return NULL;
     }
     const struct dns_unit *unit = unit_at(answer, 0);
@@ -223,10 +231,14 @@ static void answer_wanted_put(struct answer *answer, size_t len, uint32_t ttl_ma
         renderer->wanted_len = len;
         return;
     }
-    unsigned max = answer->query->edns ? host->n : PLAIN_HOST_RECORDS_MAX;
-    for (unsigned i = 0; i < host->n && i < max &&
-                         rr_put_host(answer, &host->rr[i], answer->now - host->at, ttl_max);
-         i++) {
+    const unsigned max = answer->query->edns ? host->n : PLAIN_HOST_RECORDS_MAX;
+    bool has_address = false;
+    for (unsigned i = 0; i < host->n && (i < max || !has_address); i++) {
+        if (!rr_put_host(answer, &host->rr[i], answer->now - host->at, ttl_max)) {
+            answer->needs_tcp = !has_address;
+            return;
+        }
+        has_address = host->rr[i].type != DNS_TYPE_CNAME;
         answer->n_answers++;
     }
 }
@@ -301,7 +313,8 @@ static size_t opt_size(const struct dns_zone *zone,
     return !query->edns ? 0u : DNS_OPT_SIZE + ecs + nsid + ede;
 }
 
-/* RFC 6891 6.1.2. The size is echoed as in Consul; the server's name is the node's (RFC 5001). */
+/* RFC 6891 6.1.2. The size is echoed as in Consul, and the DO bit as RFC 3225 requires. The
+ * server's name is the node's (RFC 5001). */
 static void opt_put(const struct dns_zone *zone,
                     const struct dns_query *query,
                     const struct dns_plan *plan,
@@ -310,7 +323,8 @@ static void opt_put(const struct dns_zone *zone,
     dns_out_bytes(out, "", 1);
     dns_out_u16(out, DNS_TYPE_OPT);
     dns_out_u16(out, query->edns_size);
-    dns_out_u32(out, 0);
+    dns_out_u32(out, (query->edns_version != 0 ? (uint32_t)DNS_RCODE_BADVERS >> 4 << 24 : 0) |
+                         (query->dnssec ? DNS_OPT_FLAG_DO : 0));
     dns_out_u16(out, (uint16_t)(opt_size(zone, query, plan) - DNS_OPT_SIZE));
     if (query->ecs_len != 0) {
         dns_out_u16(out, DNS_OPTION_ECS);
@@ -422,7 +436,7 @@ static void sections_put(struct answer *answer)
 static bool answer_is_truncated(const struct answer *answer, enum dns_transport transport)
 {
     if (!answer->cut || answer->n_answers == 0) {
-        return answer->cut;
+        return answer->cut || answer->needs_tcp;
     }
     switch (answer->renderer->zone->options.settings.enable_truncate) {
         case CONFIG_OFF:
@@ -436,6 +450,35 @@ static bool answer_is_truncated(const struct answer *answer, enum dns_transport 
     return answer->query->type == DNS_TYPE_SRV && transport == DNS_UDP && answer->query->dnssec;
 }
 
+/* No records but OPT, and @flags beside the usual ones. */
+static size_t answer_bare(const struct dns_zone *zone,
+                          const struct dns_query *query,
+                          enum dns_rcode rcode,
+                          uint16_t flags,
+                          uint8_t *out)
+{
+    size_t n = dns_answer_refuse(query, rcode, true, out);
+    out[2] |= (uint8_t)(flags >> 8);
+    out[3] |= (uint8_t)(flags & 0xff);
+    if (query->edns) {
+        struct dns_out o = {.p = out, .len = n, .max = UDP_PLAIN_MAX};
+        opt_put(zone, query, NULL, &o);
+        n = o.full ? n : o.len;
+        dns_poke_u16(out + 10, o.full ? 0 : 1);
+    }
+    return n;
+}
+
+/* With QNAME minimization (RFC 9156), Unbound sends A queries for service.consul and for the full
+ * name before it sends the client's type. If the full name has a CNAME, Unbound follows it, and
+ * never requests the SRV records. Consul's NXDOMAIN for service.consul prevents that, because
+ * Unbound then stops minimizing, but with strict minimization the lookup fails. After REFUSED,
+ * Unbound also stops by default, and continues with the next label in strict mode. */
+static bool answer_stops_minimization(const struct dns_query *query, const struct dns_plan *plan)
+{
+    return plan->stops_minimization && (query->flags & DNS_FLAG_RD) == 0;
+}
+
 size_t dns_answer_render(struct dns_renderer *renderer,
                          const struct dns_query *query,
                          enum dns_transport transport,
@@ -443,6 +486,10 @@ size_t dns_answer_render(struct dns_renderer *renderer,
                          uint32_t now,
                          uint8_t *out)
 {
+    if (answer_stops_minimization(query, plan)) {
+        renderer->wanted_len = 0;
+        return answer_bare(renderer->zone, query, DNS_RCODE_REFUSED, 0, out);
+    }
     const struct dns_options *options = &renderer->zone->options;
     struct answer answer = {.renderer = renderer,
                             .query = query,
@@ -469,28 +516,16 @@ size_t dns_answer_render(struct dns_renderer *renderer,
     return answer.out.len;
 }
 
-/* No records but OPT, and @flags beside the usual ones. */
-static size_t answer_bare(const struct dns_zone *zone,
-                          const struct dns_query *query,
-                          enum dns_rcode rcode,
-                          uint16_t flags,
-                          uint8_t *out)
-{
-    size_t n = dns_answer_refuse(query, rcode, true, out);
-    out[2] |= (uint8_t)(flags >> 8);
-    out[3] |= (uint8_t)(flags & 0xff);
-    if (query->edns) {
-        struct dns_out o = {.p = out, .len = n, .max = UDP_PLAIN_MAX};
-        opt_put(zone, query, NULL, &o);
-        n = o.full ? n : o.len;
-        dns_poke_u16(out + 10, o.full ? 0 : 1);
-    }
-    return n;
-}
-
 size_t dns_answer_failed(const struct dns_zone *zone, const struct dns_query *query, uint8_t *out)
 {
     return answer_bare(zone, query, DNS_RCODE_SERVFAIL, DNS_FLAG_RA, out);
+}
+
+size_t dns_answer_bad_version(const struct dns_zone *zone,
+                              const struct dns_query *query,
+                              uint8_t *out)
+{
+    return answer_bare(zone, query, DNS_RCODE_NOERROR, 0, out); /* opt_put() adds the upper bits */
 }
 
 size_t dns_answer_by_tcp(const struct dns_zone *zone, const struct dns_query *query, uint8_t *out)
@@ -560,7 +595,7 @@ size_t dns_answer_complete(struct dns_renderer *renderer,
     }
     dns_poke_u16(response + 2, reply_flags(response) | DNS_FLAG_RA);
     const size_t end = answer_find_last_alias(response, len, &last);
-    if (end == 0 || query->type == DNS_TYPE_CNAME) {
+    if (end == 0 || !answer_resolves_alias(query)) {
         return len;
     }
     size_t at = last.data_at;
@@ -579,6 +614,9 @@ size_t dns_answer_complete(struct dns_renderer *renderer,
     memmove(response + answer.out.len, response + answer.out.max, rest);
     const unsigned n_answers = (unsigned)(response[6] << 8 | response[7]) + answer.n_answers;
     dns_poke_u16(response + 6, (uint16_t)n_answers);
+    if (answer.needs_tcp) {
+        dns_poke_u16(response + 2, reply_flags(response) | DNS_FLAG_TC);
+    }
     return answer.out.len + rest;
 }
 

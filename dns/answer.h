@@ -60,6 +60,11 @@ size_t dns_answer_refuse(const struct dns_query *query,
 /* SERVFAIL, because no recursor knew. With an OPT record if the client sent one. */
 size_t dns_answer_failed(const struct dns_zone *zone, const struct dns_query *query, uint8_t *out);
 
+/* Writes BADVERS for a @query with the verdict DNS_VERDICT_BADVERS (RFC 6891 6.1.3). */
+size_t dns_answer_bad_version(const struct dns_zone *zone,
+                              const struct dns_query *query,
+                              uint8_t *out);
+
 /* A truncated answer without records: the client asks again over TCP. No longer than the query. */
 size_t dns_answer_by_tcp(const struct dns_zone *zone, const struct dns_query *query, uint8_t *out);
 

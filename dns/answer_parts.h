@@ -12,6 +12,7 @@ struct answer {
     uint32_t now;
     bool compress;
     bool cut;                             /* answers were left out for want of room */
+    bool needs_tcp;                       /* no address of a CNAME's target did fit */
     uint8_t domain;                       /* what DNS_SUFFIX_ZONE stands for ... */
     uint16_t domain_at;                   /* ... and where the question has it; 0: nowhere */
     uint16_t suffix_at[DNS_SUFFIX_COUNT]; /* offset of the first occurrence, 0: none yet */

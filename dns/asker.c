@@ -95,6 +95,19 @@ static bool asker_send_remote(struct dns_asker *asker)
     return is_sent;
 }
 
+/* Sends the responder's pending message to the recursors. Returns what dns_relay_ask() does. */
+static int asker_relay(struct dns_asker *asker, enum dns_transport transport)
+{
+    uint8_t msg[DNS_UPSTREAM_QUERY_MAX];
+    size_t n = dns_respond_upstream(asker->responder, &asker->request, msg, sizeof(msg));
+    asker->relay_transport = transport;
+    asker->req.cb = on_reply;
+    if (n == 0) {
+        return E_TOOBIG;
+    }
+    return dns_relay_ask(asker->relay, &asker->req, transport, &asker->from, msg, n);
+}
+
 /* Begin a round. Returns what dns_relay_ask(), dns_confirm_wait() or the forwarder does. */
 static int asker_ask(struct dns_asker *asker)
 {
@@ -111,15 +124,9 @@ static int asker_ask(struct dns_asker *asker)
         asker->wait.done = on_confirmed;
         return dns_confirm_wait(asker->responder->confirm, &asker->wait);
     }
-    uint8_t msg[DNS_UPSTREAM_QUERY_MAX];
-    size_t n = dns_respond_upstream(asker->responder, &asker->request, msg, sizeof(msg));
     asker->up = asker->responder->upstream;
     asker->rounds++;
-    asker->req.cb = on_reply;
-    if (n == 0) {
-        return E_TOOBIG;
-    }
-    return dns_relay_ask(asker->relay, &asker->req, asker->request.transport, &asker->from, msg, n);
+    return asker_relay(asker, asker->request.transport);
 }
 
 /* Returns true if a reverse lookup that the servers do not answer can go to a recursor. */
@@ -222,6 +229,12 @@ static size_t asker_answer_or_ask(struct dns_asker *asker,
     struct dns_responder *responder = asker->responder;
     if (!asker->up.host) {
         return dns_respond_relayed(responder, &asker->request, reply, n, out);
+    }
+    if (asker->relay_transport == DNS_UDP && dns_reply_needs_tcp(reply, n, asker->up.type)) {
+        responder->upstream = asker->up;
+        if (asker_relay(asker, DNS_TCP) == 0) {
+            return 0;
+        }
     }
     dns_respond_heard(responder, &asker->up, reply, n, asker->request.now);
     return asker_answer_again(asker, out);

@@ -33,6 +33,7 @@ struct dns_asker {
     struct dns_remote remote;        /* in place of @req, while up.remote is set */
     struct dns_upstream up;
     unsigned rounds;
+    enum dns_transport relay_transport; /* of the pending message to the recursors */
     unsigned fetches;
     uint8_t forwarded[DNS_ASKER_FORWARDED_MAX];
 };

@@ -324,14 +324,17 @@ static void chased_add_one(struct lookup *lookup,
     }
 }
 
-/* Add those of @n addresses that were asked for. As from Consul, plain clients get them all. */
+/* Adds the addresses of the requested family. As in Consul, a plain client that requests a type
+ * such as TXT gets both families. */
 static void chased_add(struct lookup *lookup,
                        enum dns_part part,
                        const struct dns_place *places,
                        unsigned n,
                        uint32_t from)
 {
-    const uint16_t type = lookup->ask->plain ? DNS_TYPE_ANY : lookup->ask->type;
+    const struct dns_ask *ask = lookup->ask;
+    const bool by_family = ask->type == DNS_TYPE_A || ask->type == DNS_TYPE_AAAA;
+    const uint16_t type = ask->plain && !by_family ? DNS_TYPE_ANY : ask->type;
     for (unsigned i = 0; i < n; i++) {
         if (dns_place_fits(&places[i], type)) {
             chased_add_one(lookup, part, &places[i], from);
@@ -447,6 +450,9 @@ void alias_chase(struct lookup *lookup, enum dns_part part, struct slice host, u
 
 void alias_unit_add(struct lookup *lookup, struct slice host)
 {
+    if (lookup->ask->is_rfc2782 && !lookup->ask->plain) {
+        return; /* a resolver would follow the CNAME in place of the name's SRV records */
+    }
     struct dns_rr rr = lookup_rr(lookup, DNS_TYPE_CNAME, DNS_REF_QUESTION);
     if (lookup_host_ref(lookup, host, &rr.u.target) && dns_plan_unit_add(lookup->builder, &rr) &&
         lookup->ask->type != DNS_TYPE_CNAME) {

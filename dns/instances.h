@@ -71,7 +71,7 @@ enum { ALIAS_DEPTH_MAX = 3 }; /* aliases behind aliases, as in Consul */
 /* If @host is a name in our own domain, add the records that it leads to to the last unit. */
 void alias_chase(struct lookup *lookup, enum dns_part part, struct slice host, unsigned depth);
 /* Add a unit with a CNAME to @host and, unless the question is for the CNAME, the records that it
- * leads to. */
+ * leads to. Adds nothing for a resolver's query for an RFC 2782 name. */
 void alias_unit_add(struct lookup *lookup, struct slice host);
 
 #endif

@@ -649,6 +649,8 @@ static void lookup_plan(struct lookup *lookup)
             break;
         case DNS_ASK_EMPTY:
             lookup_absent(lookup, true);
+            lookup->builder->head.stops_minimization =
+                lookup->ask->has_aliases && !lookup->ask->plain && lookup->ask->type == DNS_TYPE_A;
             break;
         case DNS_ASK_BLANK:
             lookup_no_data(lookup);

@@ -294,11 +294,13 @@ static bool ask_qualifiers(struct dns_ask *ask,
 static enum dns_ask_kind ask_service(struct dns_ask *ask, const struct labels *labels, unsigned n)
 {
     if (n == 0) {
+        ask->has_aliases = true;
         return DNS_ASK_EMPTY;
     }
     struct slice first = labels_at(labels, 0);
     struct slice second = n == 2 ? labels_at(labels, 1) : slice_of(NULL, 0);
     if (n == 2 && first.p[0] == '_' && second.p[0] == '_') {
+        ask->is_rfc2782 = true;
         ask->name = slice_of(first.p + 1, first.len - 1);
         ask->tag = slice_of(second.p + 1, second.len - 1);
         if (slice_is(ask->tag, "tcp")) {
@@ -317,8 +319,10 @@ static enum dns_ask_kind ask_query(struct dns_ask *ask, const struct labels *lab
     bool rfc2782 =
         n >= 2 && labels_at(labels, 0).p[0] == '_' && labels_at(labels, n - 1).p[0] == '_';
     if (n == 0) {
+        ask->has_aliases = true;
         return DNS_ASK_EMPTY;
     }
+    ask->is_rfc2782 = rfc2782;
     ask->name = labels_join(labels, 0, rfc2782 ? n - 1 : n);
     if (rfc2782) {
         ask->name = slice_of(ask->name.p + 1, ask->name.len - 1);
@@ -326,13 +330,15 @@ static enum dns_ask_kind ask_query(struct dns_ask *ask, const struct labels *lab
     return ask->name.len == 0 ? DNS_ASK_NONE : DNS_ASK_QUERY;
 }
 
-/* No word tells a form: the name of the domain, of our datacenter in it, or "dc" above that. */
+/* Classifies a name without the keyword of a form. It exists if it has only qualifiers, of which
+ * the first may lack its value: "dc1.consul", "admin.port.consul" and "port.dc1.dc.consul". */
 static enum dns_ask_kind ask_above_forms(struct dns_ask *ask,
                                          const struct dns_zone *zone,
                                          const struct labels *labels)
 {
-    bool above = (ask_qualifiers(ask, zone, labels, 0) && ask->port.len == 0) ||
-                 (labels->n == 1 && slice_is(labels_at(labels, 0), "dc"));
+    const bool lacks_value = labels->n % 2 == 1 && (slice_is(labels_at(labels, 0), "dc") ||
+                                                    slice_is(labels_at(labels, 0), "port"));
+    const bool above = ask_qualifiers(ask, zone, labels, lacks_value ? 1 : 0);
     ask->apex = above ? 0 : labels_offset(labels, labels->n);
     return above ? DNS_ASK_EMPTY : DNS_ASK_NONE;
 }
@@ -352,6 +358,7 @@ static enum dns_ask_kind ask_below(struct dns_ask *ask,
         }
         if (slice_is(word, "node")) {
             ask->name = labels_join(labels, 0, i);
+            ask->has_aliases = i == 0;
             return !ask_qualifiers(ask, zone, labels, i + 1) ? DNS_ASK_NONE
                    : i == 0                                  ? DNS_ASK_EMPTY
                                                              : DNS_ASK_NODE;
@@ -405,6 +412,8 @@ void dns_ask_parse(struct dns_ask *ask, const struct dns_zone *zone)
     ask->tag = slice_of(NULL, 0);
     ask->port = slice_of(NULL, 0);
     ask->full = slice_of(NULL, 0);
+    ask->is_rfc2782 = false;
+    ask->has_aliases = false;
     ask->addr_len = 0;
     struct labels labels;
     size_t left;

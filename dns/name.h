@@ -97,6 +97,8 @@ struct dns_ask {
     struct slice tag;
     struct slice port; /* the name of one of several: <service>.service.<port>.port */
     struct slice full; /* the whole name, lower case, dotted, without a dot at the end */
+    bool is_rfc2782;   /* the name of an SRV record, such as _web._tcp.service.consul */
+    bool has_aliases;  /* the parent of a form whose names can be CNAMEs, such as service.consul */
     struct slice datacenter; /* another one that the name may belong to; the kind is NONE then */
     const struct reg_prepared *definition; /* of a failover: it is run in place of @name */
     bool translates;                       /* the records have the WAN addresses */

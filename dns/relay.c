@@ -172,10 +172,13 @@ static bool exchange_ask_next(struct exchange *exchange)
     return false;
 }
 
+/* BADCOOKIE is passed on, because the client repeats its query with the cookie in that response
+ * (RFC 7873 5.3). */
 static bool reply_is_good(const uint8_t *reply, size_t n)
 {
     return n >= DNS_HEADER_SIZE && (dns_reply_rcode(reply) == DNS_RCODE_NOERROR ||
-                                    dns_reply_rcode(reply) == DNS_RCODE_NXDOMAIN);
+                                    dns_reply_rcode(reply) == DNS_RCODE_NXDOMAIN ||
+                                    dns_reply_extended_rcode(reply, n) == DNS_RCODE_BADCOOKIE);
 }
 
 static void on_attempt(void *arg, const uint8_t *reply, size_t n)

@@ -2,8 +2,8 @@
  * Header for dns/ only.
  *
  * Tries the recursors in the order of the strategy, over the client's transport. It goes on to the
- * next when one cannot be reached, does not answer in time, or answers with anything but NOERROR
- * and NXDOMAIN (docs/internals/consul.md 5.4).
+ * next when one cannot be reached, does not answer in time, or answers with anything but NOERROR,
+ * NXDOMAIN and BADCOOKIE (docs/internals/consul.md 5.4).
  *
  * Requests with the very same message share one question. So a question that comes back to us while
  * we wait for its answer is not passed on again: a loop of forwarders cannot grow.

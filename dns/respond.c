@@ -656,6 +656,9 @@ enum dns_outcome dns_respond(struct dns_responder *responder,
     switch (dns_query_parse(request->msg, request->n, &query)) {
         case DNS_VERDICT_ANSWER:
             return respond_query_timed(responder, request, &query, out, len);
+        case DNS_VERDICT_BADVERS:
+            *len = dns_answer_bad_version(&responder->zone, &query, out);
+            return DNS_ANSWERED;
         case DNS_VERDICT_FORMERR:
             responder->stats.malformed++;
             *len = dns_answer_refuse(&query, DNS_RCODE_FORMERR, false, out);

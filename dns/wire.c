@@ -111,7 +111,7 @@ static bool record_parse(struct in *in, bool additional, struct dns_query *query
     bool at_root = in->at == owner_at + 1;
     uint16_t type = in_u16(in);
     uint16_t class = in_u16(in);
-    (void)in_u16(in); /* the TTL; of OPT the version ... */
+    uint8_t version = (uint8_t)in_u16(in); /* OPT has its version and flags in place of a TTL */
     uint16_t flags = in_u16(in);
     uint16_t len = in_u16(in);
     const uint8_t *data = in_raw(in, len);
@@ -127,7 +127,8 @@ static bool record_parse(struct in *in, bool additional, struct dns_query *query
     query->edns = true;
     query->edns_size = class;
     query->dnssec = (flags & DNS_OPT_FLAG_DO) != 0;
-    return opt_parse(query, data, len);
+    query->edns_version = version;
+    return version != 0 || opt_parse(query, data, len);
 }
 
 static bool question_parse(struct in *in, struct dns_query *query)
@@ -173,7 +174,7 @@ enum dns_verdict dns_query_parse(const uint8_t *p, size_t n, struct dns_query *q
         }
     }
     query->len = in.at;
-    return DNS_VERDICT_ANSWER;
+    return query->edns_version == 0 ? DNS_VERDICT_ANSWER : DNS_VERDICT_BADVERS;
 }
 
 /* ---- answers of other servers ---- */
@@ -230,6 +231,34 @@ size_t dns_name_decode(const uint8_t *msg, size_t n, size_t *at, uint8_t out[DNS
 enum dns_rcode dns_reply_rcode(const uint8_t *reply)
 {
     return (enum dns_rcode)(reply[3] & 15);
+}
+
+unsigned dns_reply_extended_rcode(const uint8_t *reply, size_t n)
+{
+    struct dns_records it;
+    struct dns_record record;
+    if (dns_records_begin(&it, reply, n)) {
+        struct in counts = {reply, 8, n, false};
+        it.left += in_u16(&counts); /* the authority section */
+        it.left += in_u16(&counts); /* the additional section */
+        while (dns_records_next(&it, &record)) {
+            if (record.type == DNS_TYPE_OPT) {
+                return record.ttl >> 24 << 4 | dns_reply_rcode(reply);
+            }
+        }
+    }
+    return dns_reply_rcode(reply);
+}
+
+bool dns_reply_needs_tcp(const uint8_t *reply, size_t n, uint16_t type)
+{
+    struct dns_records it;
+    struct dns_record record;
+    bool needs_tcp = dns_records_begin(&it, reply, n) && (reply[2] & DNS_FLAG_TC >> 8) != 0;
+    while (needs_tcp && dns_records_next(&it, &record)) {
+        needs_tcp = record.type != type;
+    }
+    return needs_tcp;
 }
 
 bool dns_reply_matches(const uint8_t *query, size_t n_query, const uint8_t *reply, size_t n)

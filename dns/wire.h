@@ -53,6 +53,9 @@ enum dns_rcode {
     DNS_RCODE_REFUSED = 5
 };
 
+/* Extended response codes. The OPT record has their upper eight bits (RFC 6891 6.1.3). */
+enum { DNS_RCODE_BADVERS = 16, DNS_RCODE_BADCOOKIE = 23 };
+
 /* Header flags, as bits of its second 16-bit word. */
 enum {
     DNS_FLAG_QR = 0x8000,
@@ -73,6 +76,7 @@ struct dns_query {
     uint16_t type;
     uint16_t class;
     bool edns;
+    uint8_t edns_version;
     uint16_t edns_size;
     bool dnssec;     /* asks for signatures (DO, RFC 3225), as resolvers do that judge answers */
     bool nsid;       /* asks which server this is (RFC 5001) */
@@ -85,6 +89,7 @@ struct dns_query {
 enum dns_verdict {
     DNS_VERDICT_ANSWER,  /* a question to answer */
     DNS_VERDICT_DROP,    /* no header, or itself an answer: stay silent */
+    DNS_VERDICT_BADVERS, /* an EDNS version other than 0; its options are not parsed */
     DNS_VERDICT_FORMERR, /* only id and flags of @q are set */
     DNS_VERDICT_NOTIMP   /* opcode other than QUERY; only id and flags are set */
 };
@@ -105,6 +110,10 @@ size_t dns_name_len(const uint8_t *p, size_t max);
 bool dns_reply_matches(const uint8_t *query, size_t n_query, const uint8_t *reply, size_t n);
 /* Its response code; @n is at least DNS_HEADER_SIZE. */
 enum dns_rcode dns_reply_rcode(const uint8_t *reply);
+/* Returns the response code including the bits in the OPT record. @n is at least DNS_HEADER_SIZE. */
+unsigned dns_reply_extended_rcode(const uint8_t *reply, size_t n);
+/* Returns true if @reply has the TC bit and no answer record of @type. */
+bool dns_reply_needs_tcp(const uint8_t *reply, size_t n, uint16_t type);
 
 /* Read the name at *@at of the message of @n bytes at @msg, following compression pointers, into
  * @out, and move *@at behind it. A pointer must lead to an earlier place, so this ends. Returns the

@@ -277,12 +277,12 @@ def test_address_names_use_the_queried_domain(server):
     assert (str(records.name), records[0].address) == ("0a000009.addr.other.", "10.0.0.9")
 
 
-@row("AAAA query for a service whose address is a name in the domain")
+@row("A or AAAA query for a CNAME within the domain")
 def test_aaaa_answer_has_no_a_record(node):
     node.put(REGISTER, {"Name": "named", "Address": f"{node.name}.node.consul"})
-    assert node.host not in answer_text(
-        node.query("named.service.consul", "AAAA", want_dnssec=True)
-    )
+    for do_bit in (False, True):
+        response = node.query("named.service.consul", "AAAA", want_dnssec=do_bit)
+        assert node.host not in answer_text(response)
 
 
 @row("TC bit")

@@ -357,11 +357,19 @@ static void names_above_others_exist(void **state)
         {"dc.consul", A, NODATA_AT("dc.consul"), 0, 0},
         {"dc1.dc.consul", A, NODATA_AT("dc1.dc.consul"), 0, 0},
         {"dc9.consul", A, NX_AT("consul"), 0, 0},
-        {"service.consul", A, NODATA, 0, 0},
-        {"SERVICE.dc1.consul", A, NODATA_AT("SERVICE.dc1.consul"), 0, 0},
+        {"port.consul", A, NODATA_AT("port.consul"), 0, 0},
+        {"admin.port.consul", A, NODATA_AT("admin.port.consul"), 0, 0},
+        {"port.dc1.dc.consul", A, NODATA_AT("port.dc1.dc.consul"), 0, 0},
+        {"admin.port.dc1.dc.consul", A, NODATA_AT("admin.port.dc1.dc.consul"), 0, 0},
+        {"dc.admin.port.consul", A, NODATA_AT("dc.admin.port.consul"), 0, 0},
+        {"dc1.dc.admin.port.consul", A, NODATA_AT("dc1.dc.admin.port.consul"), 0, 0},
+        {"port.dc9.dc.consul", A, NX_AT("consul"), 0, 0},
+        {"x.admin.port.consul", A, NX_AT("consul"), 0, 0},
+        {"service.consul", AAAA, NODATA, 0, 0},
+        {"SERVICE.dc1.consul", AAAA, NODATA_AT("SERVICE.dc1.consul"), 0, 0},
         {"service.dc9.consul", A, NX_AT("service.dc9.consul"), 0, 0},
-        {"node.consul", A, NODATA_AT("node.consul"), 0, 0},
-        {"query.consul", A, NODATA_AT("query.consul"), 0, 0},
+        {"node.consul", AAAA, NODATA_AT("node.consul"), 0, 0},
+        {"query.consul", AAAA, NODATA_AT("query.consul"), 0, 0},
         {"addr.consul", A, NODATA_AT("addr.consul"), 0, 0},
         {"_tcp.service.consul", A, NODATA, 0, 0},
         {"_tcp.consul", A, NODATA_AT("consul"), 0, 0},
@@ -378,6 +386,38 @@ static void names_above_others_exist(void **state)
     ASK_ALL(w, asks);
     (void)test_deregister(&w->store, "host.example.test", NULL, NULL);
     ask_one(w, "test.node.consul", A, NX_AT("node.consul"));
+    world_free(w);
+}
+
+/* Unbound would otherwise send an A query in place of an SRV query, and follow its CNAME. */
+static void minimized_query_above_aliases_is_refused(void **state)
+{
+    (void)state;
+    struct world *w = world_of_web();
+    const struct ask resolver[] = {
+        {"service.consul", A, "REFUSED qr\n", 0, 0},
+        {"service.admin.port.dc1.dc.consul", A, "REFUSED qr\n", 0, 0},
+        {"query.consul", A, "REFUSED qr\n", 0, 0},
+        {"node.dc1.consul", A, "REFUSED qr\n", 0, 0},
+        {"service.consul", A, "NOERROR qr aa rd\n" SOA_AT("service.consul"), RD, 0},
+    };
+    ASK_ALL(w, resolver);
+    world_free(w);
+}
+
+static void rfc2782_name_has_no_alias_for_resolvers(void **state)
+{
+    (void)state;
+    struct world *w = world_new(&defaults);
+    node_put(w, "n1", "10.0.0.1", NULL, NULL);
+    service_put(w, &(struct service){.node = "n1", .id = "w", .name = "web", .address = "a.test"});
+    ask_one(w, "_web._tcp.service.consul", A, NODATA);
+    ask_one(w, "_web._tcp.service.consul", SRV,
+            "NOERROR qr aa\n= _web._tcp.service.consul. 0 SRV 1 1 0 a.test.\n");
+    const struct ask plain[] = {{"_web._tcp.service.consul", A,
+                                 "NOERROR qr aa\n= _web._tcp.service.consul. 0 CNAME a.test.\n", 0,
+                                 0}};
+    ASK_ALL_PLAIN(w, plain);
     world_free(w);
 }
 
@@ -427,7 +467,7 @@ static void applications_get_the_answers_of_consul(void **state)
         {"1.0.0.10.in-addr.arpa", SOA,
          "NOERROR qr aa\n= 1.0.0.10.in-addr.arpa. 0 PTR n1.node.dc1.consul.\n" SOA_AT("consul"), 0,
          0},
-        {"alias.service.consul", AAAA,
+        {"alias.service.consul", TXT,
          "NOERROR qr aa\n= alias.service.consul. 0 CNAME host.example.test.node.consul.\n"
          "= host.example.test.node.consul. 0 A 10.0.0.9\n",
          0, 0},
@@ -1224,6 +1264,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_service_is_found_by_each_form_of_its_name),
         cmocka_unit_test(names_above_others_exist),
+        cmocka_unit_test(minimized_query_above_aliases_is_refused),
+        cmocka_unit_test(rfc2782_name_has_no_alias_for_resolvers),
         cmocka_unit_test(applications_get_the_answers_of_consul),
         cmocka_unit_test(names_outside_of_the_zone_are_refused),
         cmocka_unit_test(the_zone_tells_its_authority_and_servers),

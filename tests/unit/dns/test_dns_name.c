@@ -50,7 +50,7 @@ static void a_port_is_named_behind_the_word(void **state)
         {"web.service.a.port.b.port.consul", DNS_ASK_NONE, "a"},
         {"web.service.port.consul", DNS_ASK_NONE, ""},
         {"q.query.admin.port.consul", DNS_ASK_NONE, "admin"},
-        {"admin.port.consul", DNS_ASK_NONE, "admin"},
+        {"admin.port.consul", DNS_ASK_EMPTY, "admin"},
     };
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         struct dns_ask ask;
