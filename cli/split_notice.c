@@ -71,11 +71,12 @@ static const char *split_notice_text(struct cli_call *call,
     shell_quote_if_needed(quoted, slice_str(service));
     return cli_sprintf(
         call,
-        "the traffic split of %s (%s) gives no gateway requests to %s. Set new shares with `%s "
+        "the traffic split of %s (%s) %s %s. Set new shares with `%s "
         "routes split %s TAG=PERCENT...`. If no release is in progress, run `%s routes split "
         "-delete %s`.",
-        service, cli_string(shares), instances, call->program, cli_string(quoted), call->program,
-        cli_string(quoted));
+        service, cli_string(shares),
+        split->for_lookups ? "gives no requests or lookups to" : "gives no gateway requests to",
+        instances, call->program, cli_string(quoted), call->program, cli_string(quoted));
 }
 
 void split_notice_unused(struct cli_call *call, const char *service, const json_t *entries)

@@ -1,5 +1,5 @@
 /* Relates a traffic split to the instances of its service, as /v1/health/service returns them
- * (instance.h), and warns about passing instances that receive no gateway requests.
+ * (instance.h), and warns about passing instances that receive no requests.
  *
  * A warning never changes the exit status. It is omitted if the split cannot be read. */
 #ifndef CLI_SPLIT_NOTICE_H_
@@ -17,15 +17,15 @@ unsigned split_notice_group(const struct route_split *split, const json_t *tags)
 /* Warns on standard error if the split of @service gives no requests to passing instances among
  * @entries. */
 void split_notice_unused(struct cli_call *call, const char *service, const json_t *entries);
-/* Warns on standard error about each split that leaves a route without a usable instance. Call it
- * after the command has taken instances out of lookups. */
+/* Warns on standard error about each split that leaves a route or the lookups without a usable
+ * instance. Call it after the command has taken instances out of lookups. */
 void split_notice_outages(struct cli_call *call);
 
 /* These return the text of a warning about @service, or NULL. The call owns it. */
 
 /* The warning says that the caller's own instance, which has @tags, receives no requests. */
 const char *split_notice_own(struct cli_call *call, const char *service, const json_t *tags);
-/* The warning says that the split leaves a route without a usable instance. */
+/* The warning says that the split leaves a route or the lookups without a usable instance. */
 const char *split_notice_outage(struct cli_call *call, const char *service);
 
 #endif

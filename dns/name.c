@@ -12,6 +12,7 @@
 #include <assert.h>
 
 #include "base/encoding.h"
+#include "registry/dns_ttl.h"
 
 /* ---- the zone ---- */
 
@@ -110,25 +111,7 @@ enum dns_suffix_id dns_zone_domain(const struct dns_zone *zone,
 
 uint32_t dns_zone_service_ttl(const struct dns_zone *zone, struct slice service)
 {
-    uint32_t ttl = 0;
-    size_t best = 0; /* 1 + length of the longest prefix so far */
-    for (unsigned i = 0; i < zone->options.settings.service_ttl.n; i++) {
-        struct slice name = slice_str(zone->options.settings.service_ttl.items[i].name);
-        bool prefix = name.len != 0 && name.p[name.len - 1] == '*';
-        if (!prefix) {
-            if (slice_ieq(name, service)) {
-                return dns_ttl_seconds(zone->options.settings.service_ttl.items[i].ns);
-            }
-            continue;
-        }
-        size_t n = name.len - 1;
-        if (n <= service.len && n + 1 > best &&
-            slice_ieq(slice_of(name.p, n), slice_of(service.p, n))) {
-            best = n + 1;
-            ttl = dns_ttl_seconds(zone->options.settings.service_ttl.items[i].ns);
-        }
-    }
-    return ttl;
+    return dns_ttl_seconds(dns_service_ttl_ns(&zone->options.settings.service_ttl, service));
 }
 
 /* ---- questions ---- */

@@ -166,18 +166,23 @@ static void status_check_split(void *arg, struct slice service, const struct reg
     struct route_split split;
     struct split_state state;
     struct buf text = BUF_INIT;
-    if (route_split_parse(entry->value, &split, NULL) != 0) {
+    if (!split_parse_effective(check->reader, entry->value, &split)) {
         (void)split_describe_invalid(&text, service, entry); /* it is invalid */
         problem_report(FROM_STORE, CONDITION_SPLIT_UNMET, service, "%.*s",
                        SLICE_ARGS(buf_slice(&text)));
     } else if (split_describe_outage(&text, check->reader, &split, service, check->imports)) {
         problem_report(FROM_STORE, CONDITION_SPLIT_OUTAGE, service, "%.*s",
                        SLICE_ARGS(buf_slice(&text)));
-    } else if (split_state_of_service(check->reader, &split, service, check->imports, &state) &&
-               split_state_describe_problem(&text, &split, &state)) {
-        problem_report(FROM_STORE, CONDITION_SPLIT_UNMET, service,
-                       "The split of %.*s is not met. %.*s", SLICE_ARGS(service),
-                       SLICE_ARGS(buf_slice(&text)));
+    } else {
+        if (split_state_of_service(check->reader, &split, service, check->imports, &state)) {
+            (void)split_state_describe_problem(&text, &split, &state); /* else it adds nothing */
+        }
+        split_add_lookups_problem(&text, check->reader, &split, service);
+        if (text.len > 0) {
+            problem_report(FROM_STORE, CONDITION_SPLIT_UNMET, service,
+                           "The split of %.*s is not met. %.*s", SLICE_ARGS(service),
+                           SLICE_ARGS(buf_slice(&text)));
+        }
     }
     buf_fini(&text);
 }

@@ -11,11 +11,14 @@
 #define SPLIT_LOOKUPS_TOO_EARLY "A split cannot apply to lookups yet: " FEATURE_HINT
 
 /* Returns true if @value is a split that gives no requests to any passing instance of @service,
- * while one of them receives requests now. It counts all instances, whatever the reader's
- * permissions. Call it inside a read transaction. */
+ * while one of them receives requests now, from a gateway or through lookups. It counts all
+ * instances, whatever the reader's permissions. Call it inside a read transaction. */
 bool split_guard_stops_service(struct reg_reader *reader, struct slice service, struct slice value);
 
 /* Returns why @op is refused, or NULL. The request owns the text. Authorize @op first. */
 const char *split_guard_refusal(struct api_req *r, const struct reg_kv_op *op);
+/* Like split_guard_refusal(), with only the check that does not depend on the instances: @op must
+ * not turn the option Lookups off by omitting it. */
+const char *split_guard_option_refusal(struct api_req *r, const struct reg_kv_op *op);
 
 #endif

@@ -403,13 +403,16 @@ static size_t values_max(const struct api_req *r, const struct txn *t)
  * responded, or repeats the request on a fresh store. */
 static bool txn_refuse_split(struct api_req *r, const struct txn *t)
 {
+    bool has_catalog_op = false; /* it may register or repair the instances that a split needs */
     for (unsigned i = 0; i < t->n; i++) {
-        if (t->ops[i].kind != REG_TXN_KV) {
-            return false; /* it may register or repair the instances that the split needs */
-        }
+        has_catalog_op = has_catalog_op || t->ops[i].kind != REG_TXN_KV;
     }
     for (unsigned i = 0; i < t->n; i++) {
-        const char *refusal = split_guard_refusal(r, &t->ops[i].kv);
+        if (t->ops[i].kind != REG_TXN_KV) {
+            continue;
+        }
+        const char *refusal = has_catalog_op ? split_guard_option_refusal(r, &t->ops[i].kv)
+                                             : split_guard_refusal(r, &t->ops[i].kv);
         if (refusal != NULL && ownership_may_lag(r)) {
             ownership_await_barrier(r, txn_put);
             return true;

@@ -3,6 +3,9 @@
 #include "api/gateways/handlers.h"
 #include "api/gateways/split_state.h"
 #include "base/text/json_emit.h"
+#include "registry/dns_settings.h"
+#include "registry/dns_ttl.h"
+#include "registry/routes/route_publish.h"
 
 enum { DIFFERING_ROUTES_MAX = 10 }; /* that have a warning of their own */
 
@@ -23,31 +26,82 @@ struct split_view {
     unsigned n_differing; /* routes with other shares than @state */
 };
 
+static const char *split_group_name(const struct route_split *split, unsigned group)
+{
+    return group < split->n_groups ? split->groups[group].tag : "instances without a tag";
+}
+
+/* Returns the shares of @state as text, or NULL if they are empty or those of the whole service. */
+static const char *split_other_shares(const struct split_view *view,
+                                      const struct split_state *state)
+{
+    struct buf shares = BUF_INIT;
+    bool differs = false;
+    for (unsigned i = 0; i <= view->split.n_groups; i++) {
+        const double percent = split_percent(state->shares[i]);
+        differs = differs || percent != split_percent(view->state.shares[i]);
+        if (state->shares[i] > 0) {
+            buf_printf(&shares, "%s%g%% to %s", shares.len > 0 ? ", " : "", percent,
+                       split_group_name(&view->split, i));
+        }
+    }
+    const char *text = differs && shares.len > 0
+                           ? handler_printf(view->r, "%.*s", SLICE_ARGS(buf_slice(&shares)))
+                           : NULL;
+    buf_fini(&shares);
+    return text;
+}
+
 static void split_put_route_warning(void *arg,
                                     const struct reg_route *route,
                                     const struct split_state *state)
 {
     struct split_view *view = arg;
-    const unsigned n_groups = view->split.n_groups;
-    struct buf shares = BUF_INIT;
-    bool differs = false;
-    for (unsigned i = 0; i <= n_groups; i++) {
-        const double percent = split_percent(state->shares[i]);
-        differs = differs || percent != split_percent(view->state.shares[i]);
-        if (state->shares[i] > 0) {
-            buf_printf(&shares, "%s%g%% to %s", shares.len > 0 ? ", " : "", percent,
-                       i < n_groups ? view->split.groups[i].tag : "instances without a tag");
-        }
-    }
-    if (differs && shares.len > 0 && view->n_differing++ < DIFFERING_ROUTES_MAX) {
+    const char *shares = split_other_shares(view, state);
+    if (shares != NULL && view->n_differing++ < DIFFERING_ROUTES_MAX) {
         json_emit(view->j, "?",
                   J(handler_printf(view->r,
-                                   "The route %.*s (%.*s) sends %.*s, because only some instances "
+                                   "The route %.*s (%.*s) sends %s, because only some instances "
                                    "serve it",
-                                   SLICE_ARGS(route->id), SLICE_ARGS(route->path),
-                                   SLICE_ARGS(buf_slice(&shares)))));
+                                   SLICE_ARGS(route->id), SLICE_ARGS(route->path), shares)));
     }
-    buf_fini(&shares);
+}
+
+/* Warns where lookups do not follow the shares of the response, or follow a change late. */
+static void split_put_lookups_warnings(const struct split_view *view)
+{
+    struct api_req *r = view->r;
+    const struct route_split *split = &view->split;
+    const struct split_state state = split_state_of_lookups(r->reader, split, view->service);
+    const char *shares = split_other_shares(view, &state);
+    if (shares != NULL) {
+        json_emit(view->j, "?",
+                  J(handler_printf(r,
+                                   "Lookups give %s, because they also return the instances that "
+                                   "no route can use",
+                                   shares)));
+    }
+    const struct split_overlap overlap =
+        split_lookups_find_overlap(r->reader, split, view->service, state.shares);
+    if (overlap.address.len > 0) {
+        json_emit(view->j, "?",
+                  J(handler_printf(r,
+                                   "The address %.*s belongs to both %s and %s, so A and AAAA "
+                                   "records cannot separate them. Use SRV records or health "
+                                   "queries, or give each version its own addresses",
+                                   SLICE_ARGS(overlap.address),
+                                   split_group_name(split, overlap.groups[0]),
+                                   split_group_name(split, overlap.groups[1]))));
+    }
+    const struct config_ttls *ttls = r->user;
+    const long long ttl_s = ttls != NULL ? dns_service_ttl_ns(ttls, view->service) / 1000000000 : 0;
+    if (ttl_s > 0) {
+        json_emit(view->j, "?",
+                  J(handler_printf(r,
+                                   "dns_config.service_ttl lets resolvers cache the service for "
+                                   "%lld s, which delays a rollback by that time",
+                                   ttl_s)));
+    }
 }
 
 /* Warns if most requests go to a tag in which at least half of the instances do not pass. */
@@ -96,8 +150,12 @@ static void split_put_warnings(struct split_view *view)
     }
     if (!split_sees_all_nodes(r)) {
         json_emit(j, "'The shares count only the instances on nodes that the token can read'");
-    } else if (!has_outage && split_state_describe_problem(&text, split, state)) {
-        json_emit(j, "?", J(&text));
+    } else if (!has_outage) {
+        (void)split_state_describe_problem(&text, split, state); /* else it adds nothing */
+        split_add_lookups_problem(&text, r->reader, split, view->service);
+        if (text.len > 0) {
+            json_emit(j, "?", J(&text));
+        }
     }
     split_put_capacity_warning(view);
     split_state_each_route(r->reader, split, view->service, imports, split_put_route_warning, view);
@@ -117,11 +175,35 @@ static void split_put_warnings(struct split_view *view)
                    state->n_ambiguous, state->n_ambiguous == 1 ? "instance has" : "instances have");
         json_emit(j, "?", J(&text));
     }
-    if (!view->has_route && !split->for_lookups) {
-        json_emit(j, "'The split has no effect, because the service has no route without subset='");
+    if (split->for_lookups) {
+        split_put_lookups_warnings(view);
+    } else if (!view->has_route) {
+        json_emit(j,
+                  "'The split has no effect, because the service has no route without subset=. "
+                  "To apply it to DNS and health queries, use -lookups'");
     }
     json_arr_end(j);
     buf_fini(&text);
+}
+
+/* Returns true if @service has a route, or an instance whose routes the split can have withdrawn.
+ */
+static bool split_concerns_gateways(struct reg_reader *reader, struct slice service)
+{
+    struct reg_iter it;
+    struct reg_route route;
+    struct reg_service instance;
+    const struct acl *caller = reg_read_as(reader, NULL);
+    reg_routes(reader, &it, service);
+    bool found = reg_routes_next(&it, &route);
+    reg_iter_end(&it);
+    reg_instances(reader, &it, service);
+    while (!found && reg_instances_next(&it, &instance)) {
+        found = route_published(&instance, reg_reader_feature_version(reader)) != 0;
+    }
+    reg_iter_end(&it);
+    (void)reg_read_as(reader, caller);
+    return found;
 }
 
 static void split_put(struct api_req *r,
@@ -133,8 +215,8 @@ static void split_put(struct api_req *r,
     const struct route_split *split = &view.split;
     const struct split_state *state = &view.state;
     struct buf error = BUF_INIT;
-    json_emit(j, "{Service:?,Key:?,ModifyIndex:?,Splits:[", J(service), J(entry->key),
-              J(entry->modify_index));
+    json_emit(j, "{Service:?,Key:?,ModifyIndex:?,HasRoutes:?,Splits:[", J(service), J(entry->key),
+              J(entry->modify_index), J_BOOL(split_concerns_gateways(r->reader, service)));
     if (split_describe_invalid(&error, service, entry)) {
         json_emit(j, "],Other:{Instances:0,Share:0},Lookups:false,Outage:'',Warnings:[?]}",
                   J(&error));
@@ -155,12 +237,29 @@ static void split_put(struct api_req *r,
     json_obj_end(j);
 }
 
+/* Copies dns_config.service_ttl to r->user. The read may continue on a thread, which a reload does
+ * not pause before it frees the settings. */
+static void split_copy_ttls(struct api_req *r)
+{
+    if (r->user != NULL || api_is_long_read(r)) {
+        return;
+    }
+    const struct config_ttls *ttls = &r->server->dns_settings->service_ttl;
+    struct config_ttls *copy = r->user = api_alloc(r, sizeof *copy);
+    copy->items = api_alloc(r, (ttls->n + 1) * sizeof *copy->items);
+    for (; copy->n < ttls->n; copy->n++) {
+        const struct config_ttl *ttl = &ttls->items[copy->n];
+        copy->items[copy->n] = (struct config_ttl){handler_printf(r, "%s", ttl->name), ttl->ns};
+    }
+}
+
 void routes_split_find(struct api_req *r, struct api_resource *res)
 {
     struct reg_kv entry;
     if (!api_find_allowed(res, api_denial(r, ACL_SERVICE, r->tail, ACL_READ))) {
         return;
     }
+    split_copy_ttls(r);
     handler_depend(r, res, REG_W_ROUTE_USE, slice_of(NULL, 0));
     handler_depend(r, res, REG_W_SERVICE, r->tail);
     if (!route_split_entry(r->reader, r->tail, &entry)) {
@@ -181,6 +280,7 @@ void routes_split_render(struct api_req *r, struct buf *out)
 
 void routes_splits_find(struct api_req *r, struct api_resource *res)
 {
+    split_copy_ttls(r);
     handler_depend(r, res, REG_W_ROUTE_USE, slice_of(NULL, 0));
     handler_depend(r, res, REG_W_INSTANCES, slice_of(NULL, 0));
     handler_depend(r, res, REG_W_CHECKS, slice_of(NULL, 0));

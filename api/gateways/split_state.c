@@ -5,17 +5,6 @@
 #include "base/hash.h"
 #include "base/hash_map.h"
 #include "base/text/shell.h"
-#include "registry/feature.h"
-
-bool split_parse_effective(const struct reg_reader *reader,
-                           struct slice value,
-                           struct route_split *out)
-{
-    const bool is_valid = route_split_parse(value, out, NULL) == 0;
-    out->for_lookups =
-        out->for_lookups && reg_reader_feature_version(reader) >= FEATURE_SPLIT_LOOKUPS;
-    return is_valid;
-}
 
 bool split_applies_to(const struct reg_route *route)
 {
@@ -33,15 +22,22 @@ struct split_state split_state_of_route(struct reg_reader *reader,
     while (route_backends_next(&walk, &backend)) {
         if (route_backend_is_reachable(&backend)) {
             const unsigned group = route_split_group(split, backend.tags);
-            bool has_later_tag = false;
-            for (unsigned i = group + 1; i < split->n_groups && !has_later_tag; i++) {
-                has_later_tag = reg_list_has(backend.tags, slice_str(split->groups[i].tag), false);
-            }
             state.counts[group]++;
-            state.n_ambiguous += has_later_tag;
+            state.n_ambiguous += split_has_later_tag(split, group, backend.tags);
         }
     }
     route_backends_end(&walk);
+    route_split_shares(split, state.counts, state.shares);
+    return state;
+}
+
+struct split_state split_state_of_lookups(struct reg_reader *reader,
+                                          const struct route_split *split,
+                                          struct slice service)
+{
+    const struct split_lookups lookups = split_lookups_count(reader, split, service);
+    struct split_state state = {.n_ambiguous = lookups.n_ambiguous};
+    memcpy(state.counts, lookups.passing, sizeof state.counts);
     route_split_shares(split, state.counts, state.shares);
     return state;
 }
@@ -69,7 +65,8 @@ bool split_state_of_service(struct reg_reader *reader,
         }
     }
     reg_iter_end(&routes);
-    *out = split_state_of_route(reader, split, &all);
+    *out = !found && split->for_lookups ? split_state_of_lookups(reader, split, service)
+                                        : split_state_of_route(reader, split, &all);
     return found;
 }
 
@@ -99,13 +96,15 @@ void split_state_each_route(struct reg_reader *reader,
     hash_map_fini(&selections);
 }
 
-/* The first route whose passing instances all have 0%. */
+/* The first route whose passing instances all have 0%, or such lookups. */
 struct split_outage {
     const struct route_split *split;
     bool is_found;
     bool has_served_route; /* another route has a usable instance */
     struct slice route_id;
-    unsigned group; /* the first with a passing instance of that route */
+    unsigned group;             /* the first with a passing instance of that route */
+    const char *lookups_effect; /* NULL if lookups return instances */
+    bool has_only_warnings;     /* no instance passes, and @group has one with a warning */
 };
 
 static void split_note_outage(void *arg,
@@ -129,6 +128,32 @@ static void split_note_outage(void *arg,
     }
 }
 
+static void split_note_lookups_outage(struct split_outage *outage,
+                                      const struct split_lookups *lookups)
+{
+    const struct route_split *split = outage->split;
+    const bool dns_serves = split_lookups_serve(split, lookups->not_critical);
+    unsigned passing = split->n_groups;
+    unsigned not_critical = split->n_groups;
+    for (unsigned i = split->n_groups; i-- > 0;) {
+        passing = lookups->passing[i] > 0 ? i : passing;
+        not_critical = lookups->not_critical[i] > 0 ? i : not_critical;
+    }
+    const bool has_passing = passing < split->n_groups;
+    if (split_lookups_serve(split, lookups->passing) || not_critical == split->n_groups ||
+        (!has_passing && dns_serves)) {
+        return;
+    }
+    outage->lookups_effect = dns_serves ? "health queries return no passing instance, and DNS "
+                                          "returns at most instances with a warning"
+                                        : "DNS and health queries return no instance";
+    outage->has_only_warnings = !has_passing;
+    if (!outage->is_found) {
+        outage->is_found = true;
+        outage->group = has_passing ? passing : not_critical;
+    }
+}
+
 bool split_describe_outage(struct buf *out,
                            struct reg_reader *reader,
                            const struct route_split *split,
@@ -138,6 +163,10 @@ bool split_describe_outage(struct buf *out,
     struct split_outage outage = {.split = split};
     const struct acl *caller = reg_read_as(reader, NULL);
     split_state_each_route(reader, split, service, imports, split_note_outage, &outage);
+    if (split->for_lookups) {
+        const struct split_lookups lookups = split_lookups_count(reader, split, service);
+        split_note_lookups_outage(&outage, &lookups);
+    }
     (void)reg_read_as(reader, caller);
     if (!outage.is_found) {
         return false;
@@ -150,11 +179,15 @@ bool split_describe_outage(struct buf *out,
     } else {
         buf_add_str(out, "the service");
     }
-    buf_printf(out,
-               " without a usable instance, because its passing instances have 0%%. To use those "
-               "of %s, %s `rollcall routes split ",
+    buf_printf(out, " without a usable instance, because its %s instances have 0%%. ",
+               outage.has_only_warnings ? "remaining" : "passing");
+    if (outage.lookups_effect != NULL) {
+        buf_printf(out, "Lookups are affected: %s. ", outage.lookups_effect);
+    }
+    buf_printf(out, "To use those of %s, %s `rollcall routes split %s",
                split->groups[outage.group].tag,
-               outage.has_served_route ? "give that tag a share with" : "run");
+               outage.has_served_route ? "give that tag a share with" : "run",
+               outage.has_only_warnings ? "-force " : "");
     shell_quote_if_needed(out, service);
     if (outage.has_served_route) {
         buf_add_str(out, " TAG=PERCENT...");
@@ -219,6 +252,36 @@ bool split_state_describe_problem(struct buf *out,
     return true;
 }
 
+void split_add_lookups_problem(struct buf *out,
+                               struct reg_reader *reader,
+                               const struct route_split *split,
+                               struct slice service)
+{
+    if (!split->for_lookups) {
+        return;
+    }
+    const struct split_state state = split_state_of_lookups(reader, split, service);
+    struct buf unused = BUF_INIT; /* the problem of the gateways already names the tags */
+    const bool has_problem =
+        split_state_describe_problem(out->len == 0 ? out : &unused, split, &state);
+    buf_fini(&unused);
+    if (!has_problem) {
+        return;
+    }
+    buf_add_str(out, ". Lookups are affected");
+    const struct split_lookups lookups = split_lookups_count(reader, split, service);
+    for (unsigned i = 0; i < split->n_groups; i++) {
+        if (split->groups[i].percent > 0 && lookups.passing[i] == 0 &&
+            lookups.not_critical[i] > 0) {
+            buf_printf(out,
+                       ", but DNS still returns the instances of %s that have a warning, unless "
+                       "dns_config.only_passing is set",
+                       split->groups[i].tag);
+            return;
+        }
+    }
+}
+
 bool split_describe_invalid(struct buf *out, struct slice service, const struct reg_kv *entry)
 {
     struct route_split split;
@@ -226,9 +289,13 @@ bool split_describe_invalid(struct buf *out, struct slice service, const struct 
     if (route_split_parse(entry->value, &split, &e) == 0) {
         return false;
     }
-    buf_printf(
-        out, "The split of %.*s is invalid: %s. Replace or delete it with `rollcall routes split`",
-        SLICE_ARGS(service), e.text);
+    buf_printf(out,
+               "The split of %.*s is invalid: %s. %sReplace or delete it with `rollcall routes "
+               "split`",
+               SLICE_ARGS(service), e.text,
+               route_split_option(entry->value) == SPLIT_OPTION_TRUE
+                   ? "Lookups ignore it, and return all instances. "
+                   : "");
     return true;
 }
 

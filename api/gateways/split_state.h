@@ -4,6 +4,7 @@
 #ifndef API_GATEWAYS_SPLIT_STATE_H_
 #define API_GATEWAYS_SPLIT_STATE_H_
 
+#include "api/endpoints/split_lookups.h"
 #include "api/gateways/route_query.h"
 #include "registry/routes/route_split.h"
 
@@ -14,21 +15,20 @@ struct split_state {
     unsigned n_ambiguous; /* passing instances that have several tags of the split */
 };
 
-/* Parses the stored @value, and returns true if it is valid. `for_lookups` is false while the
- * cluster's feature version ignores the option. */
-bool split_parse_effective(const struct reg_reader *reader,
-                           struct slice value,
-                           struct route_split *out);
 /* Returns true if a split of its service applies to @route. */
 bool split_applies_to(const struct reg_route *route);
 /* Evaluates @split for the instances of @route. */
 struct split_state split_state_of_route(struct reg_reader *reader,
                                         const struct route_split *split,
                                         const struct reg_route *route);
+/* Evaluates @split for the instances that a health query with ?passing considers. */
+struct split_state split_state_of_lookups(struct reg_reader *reader,
+                                          const struct route_split *split,
+                                          struct slice service);
 /* Evaluates @split for all instances of @service that have the port of a route to which it applies.
- * Returns false if there is no such route; @out then describes the instances on their default
- * ports.
- * @imports is the setting route_imports. */
+ * Returns false if there is no such route; @out then describes the lookups if @split applies to
+ * them, and otherwise the instances on their default ports. @imports is the setting route_imports.
+ */
 bool split_state_of_service(struct reg_reader *reader,
                             const struct route_split *split,
                             struct slice service,
@@ -44,9 +44,9 @@ void split_state_each_route(struct reg_reader *reader,
                                           const struct reg_route *route,
                                           const struct split_state *state),
                             void *arg);
-/* If a route of @service has passing instances, but @split gives all of them 0%, appends sentences
- * without a final period that name the split and the remedy, and returns true. It counts all
- * instances, so that a token without node:read learns of an outage of its service. */
+/* If a route or a lookup of @service has instances, but @split gives all of them 0%, appends
+ * sentences without a final period that name the split and the remedy, and returns true. It counts
+ * all instances, so that a token without node:read learns of an outage of its service. */
 bool split_describe_outage(struct buf *out,
                            struct reg_reader *reader,
                            const struct route_split *split,
@@ -63,6 +63,12 @@ const struct split_group *split_find_empty_group(struct reg_reader *reader,
 bool split_state_describe_problem(struct buf *out,
                                   const struct route_split *split,
                                   const struct split_state *state);
+/* Continues @out, which is empty or has the problem of the gateways, if @split applies to lookups
+ * and their shares are not the requested ones. */
+void split_add_lookups_problem(struct buf *out,
+                               struct reg_reader *reader,
+                               const struct route_split *split,
+                               struct slice service);
 /* If the stored split @entry is invalid, appends a sentence without a final period, and returns
  * true. */
 bool split_describe_invalid(struct buf *out, struct slice service, const struct reg_kv *entry);

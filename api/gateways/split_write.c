@@ -95,6 +95,7 @@ static const char *split_refusal(struct api_req *r, const struct split_write *wr
         write->keeps_shares ? NULL
                             : split_find_empty_group(r->reader, &write->split, r->tail,
                                                      r->server->settings.route_imports);
+    const bool stops_lookups = split_lookups_would_stop(r->reader, r->tail, &write->split);
     reg_read_end(r->reader);
     if (empty != NULL) {
         return handler_printf(r,
@@ -102,6 +103,12 @@ static const char *split_refusal(struct api_req *r, const struct split_write *wr
                               "Check the names and their case, or wait for an instance. An "
                               "instance counts only for its first tag in the split",
                               SLICE_ARGS(r->tail), empty->percent, empty->tag);
+    }
+    if (stops_lookups) {
+        return handler_printf(r,
+                              "The split gives 0%% to all passing instances of %.*s, so its "
+                              "lookups would be empty. Set new percentages too",
+                              SLICE_ARGS(r->tail));
     }
     return NULL;
 }

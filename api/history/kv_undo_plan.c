@@ -79,7 +79,7 @@ static bool block_unmet_split(const struct comparison *c, const struct reg_kv *t
     struct route_split split;
     if (!route_split_is_key(target->key, &service) ||
         reg_reader_feature_version(c->now) < FEATURE_ROUTE_SPLITS ||
-        route_split_parse(target->value, &split, NULL) != 0) {
+        !split_parse_effective(c->now, target->value, &split)) {
         return false;
     }
     const struct split_group *empty =
@@ -95,6 +95,55 @@ static bool block_unmet_split(const struct comparison *c, const struct reg_kv *t
                              empty->tag);
     }
     return empty != NULL;
+}
+
+/* Parses the split in @entry, which can be NULL. @out has no groups if there is no valid one. */
+static void read_split(const struct comparison *c,
+                       const struct reg_kv *entry,
+                       struct route_split *out)
+{
+    struct slice service;
+    if (entry == NULL || !route_split_is_key(entry->key, &service) ||
+        !split_parse_effective(c->now, entry->value, out)) {
+        out->n_groups = 0;
+        out->for_lookups = false;
+    }
+}
+
+/* Blocks a rollback to other percentages that would also stop applying the split to lookups. They
+ * would then return a canary more often than before. Returns true if it has blocked @key. */
+static bool block_lost_lookups(struct kv_undo *undo,
+                               struct slice key,
+                               const struct route_split *before,
+                               const struct route_split *after)
+{
+    if (!before->for_lookups || after->for_lookups || after->n_groups == 0) {
+        return false;
+    }
+    struct route_split with_option = *after;
+    with_option.for_lookups = true;
+    if (route_split_is_same(before, &with_option)) {
+        return false;
+    }
+    if (undo->skip_blocked) {
+        list_key(&undo->skipped, key, "Reason", "split_lookups");
+    } else {
+        stepped_write_refuse(&undo->write, 409,
+                             "The earlier split in %.*s does not apply to lookups, so they would "
+                             "return all instances again. Roll back with `rollcall routes split`, "
+                             "or use -force or -skip-blocked (API: ?force, ?skip-blocked)",
+                             (int)MIN(key.len, KEY_SHOWN_MAX), key.p);
+    }
+    return true;
+}
+
+static void put_split(struct json *j, const char *field, const struct route_split *split)
+{
+    struct buf text = BUF_INIT;
+    route_split_describe_stored(&text, split);
+    json_key(j, field);
+    json_emit(j, "?", J(&text));
+    buf_fini(&text);
 }
 
 static void refuse_modified_key(struct kv_undo *undo, struct slice key)
@@ -122,7 +171,12 @@ static void plan_key(const struct comparison *c,
         block_key(undo, key, action);
         return;
     }
-    if (target != NULL && !undo->force && block_unmet_split(c, target)) {
+    struct route_split before;
+    struct route_split after;
+    read_split(c, current, &before);
+    read_split(c, target, &after);
+    if (target != NULL && !undo->force &&
+        (block_unmet_split(c, target) || block_lost_lookups(undo, key, &before, &after))) {
         return;
     }
     if (current != NULL && current->modify_index > undo->cas) {
@@ -140,7 +194,12 @@ static void plan_key(const struct comparison *c,
         undo->write.growth -= (int64_t)(key.len + current->value.len);
     }
     write_plan_add(&undo->write.plan, &op, 1, 1);
-    list_key(&undo->keys, key, "Act", verbs[action]);
+    json_emit(&undo->keys, "{Key:?,Act:?", J(key), J(verbs[action]));
+    if (before.for_lookups || after.for_lookups) {
+        put_split(&undo->keys, "SplitBefore", &before);
+        put_split(&undo->keys, "SplitAfter", &after);
+    }
+    json_obj_end(&undo->keys);
 }
 
 /* Plans the current keys that sort before @target, and then @target. NULL plans all that remain. */

@@ -306,7 +306,7 @@ const struct cli_command cli_catalog_wait = {
         "Waits until at least -count instances of SERVICE pass all their checks, or with -gone "
         "until none is registered. -tag, -id and -port select the instances. The command keeps "
         "waiting while a server or the leader is unavailable. It warns if a traffic split gives "
-        "the passing instances no gateway requests.\n\n"
+        "the passing instances no requests.\n\n"
         "After a timeout, it lists the failing checks, or the instances that do not match, and "
         "exits with 2. After an error, it exits with 1. With ACLs, the token needs service:read "
         "for SERVICE and node:read for its nodes.",

@@ -20,7 +20,8 @@ static const struct flag undo_flags[] = {
      "Print the changes without applying them."},
     {"force", FLAG_BOOL, offsetof(struct undo_flags, force), NULL,
      "Also revert keys that a session has locked, and traffic splits that would give a share to a "
-     "tag without a passing instance. With -index, also revert the later changes to the key."},
+     "tag without a passing instance, or would stop applying to lookups. With -index, also revert "
+     "the later changes to the key."},
     {"index", FLAG_STRING, offsetof(struct undo_flags, index), "index",
      "Index of the change to revert, as shown by `kv history`. The default is the latest change."},
     {"note", FLAG_STRING, offsetof(struct undo_flags, note), "text",
@@ -28,7 +29,7 @@ static const struct flag undo_flags[] = {
     {"recurse", FLAG_BOOL, offsetof(struct undo_flags, recurse), NULL,
      "Revert all keys that start with the prefix. Requires -to."},
     {"skip-blocked", FLAG_BOOL, offsetof(struct undo_flags, skip_blocked), NULL,
-     "Leave locked keys, keys with a purged value and traffic splits that lack instances "
+     "Leave locked keys, keys with a purged value and traffic splits that need -force "
      "unchanged, and revert the other keys."},
     {"to", FLAG_STRING, offsetof(struct undo_flags, to), "time",
      "Revert to the state at this point: a time such as 14:03, an offset such as -10m, or an "
@@ -74,6 +75,12 @@ static void add_key_changes(struct buf *out, const json_t *response, size_t max)
     for (size_t i = 0; i < json_array_size(keys) && i < max; i++) {
         const json_t *key = json_array_get(keys, i);
         escape_line(out, "%s %s", object_str(key, "Act"), object_str(key, "Key"));
+        const char *before = object_str(key, "SplitBefore");
+        const char *after = object_str(key, "SplitAfter");
+        if (before[0] != '\0' || after[0] != '\0') {
+            escape_line(out, "  from %s to %s", before[0] != '\0' ? before : "no split",
+                        after[0] != '\0' ? after : "no split");
+        }
     }
     if (json_array_size(keys) > max) {
         buf_printf(out, "... and %zu more; -dry-run lists all\n", json_array_size(keys) - max);

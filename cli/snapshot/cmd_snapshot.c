@@ -453,15 +453,21 @@ static int print_dry_run(struct cli_call *call, const json_t *report)
     return cli_flush(call);
 }
 
-/* Returns false if the cluster has no route, so that no split can affect a running service. */
-static bool restore_may_affect_routes(struct cli_call *call)
+/* Returns true if the list that @q requests may have entries. */
+static bool restore_finds_entries(struct cli_request *q)
 {
-    struct cli_request *q = cli_get(call, "/v1/routes");
     q->is_auxiliary = true;
     q->client.warn = NULL; /* the restore reports a failed server */
     q->client.progress_s = ROUTES_TIMEOUT_S;
     return cli_try(q) && (json_array_size(q->json) > 0 || q->response.rights.missing[0] != '\0' ||
                           q->response.rights.filtered[0] != '\0');
+}
+
+/* Returns false if the cluster uses neither routes nor splits, which saves a second upload. */
+static bool restore_may_affect_services(struct cli_call *call)
+{
+    return restore_finds_entries(cli_get(call, "/v1/routes")) ||
+           restore_finds_entries(cli_get(call, "/v1/routes/splits"));
 }
 
 /* Prints the changes of splits before they are made. A failure is left to the restore itself, which
@@ -490,7 +496,7 @@ static bool restore_path_is_unknown(const struct cli_request *q)
 static int restore_perform(struct upload *u)
 {
     const struct restore_values *v = u->call->values;
-    if (!v->dry_run && restore_may_affect_routes(u->call)) {
+    if (!v->dry_run && restore_may_affect_services(u->call)) {
         restore_announce_splits(u);
     }
     struct cli_request *q = u->sys == 0 ? restore_send(u, v->dry_run) : NULL;

@@ -14,6 +14,8 @@ struct split_values {
     bool completes, deletes, history, undo;
     const char *format, *wait, *lookups;
     int64_t wait_ns; /* from @wait */
+    /* The split for lookups that the command has deleted or limited to gateways, or NULL. */
+    const json_t *ended;
 };
 
 static const struct flag split_flags[] = {
@@ -25,7 +27,7 @@ static const struct flag split_flags[] = {
     {"delete", FLAG_BOOL, offsetof(struct split_values, deletes), NULL,
      "Delete the split. All passing instances then receive requests, also those that had 0%."},
     {"force", FLAG_BOOL, offsetof(struct split_values, write.force), NULL,
-     "Give a share also to a tag without a passing instance."},
+     "Give a share also to a tag without a passing instance, or override a refusal of -lookups."},
     {"format", FLAG_STRING, offsetof(struct split_values, format), "{pretty|json}",
      "Output format: pretty (default) or json."},
     {"history", FLAG_BOOL, offsetof(struct split_values, history), NULL,
@@ -38,7 +40,8 @@ static const struct flag split_flags[] = {
     {"undo", FLAG_BOOL, offsetof(struct split_values, undo), NULL,
      "Return to the percentages from before the latest change. A second -undo reverses the first."},
     {"wait", FLAG_STRING, offsetof(struct split_values, wait), "duration",
-     "Wait until all gateways have reported the split, and fail after this time. With -complete, "
+     "Wait until all gateways have reported the split, and fail after this time. It does not wait "
+     "for client agents or DNS caches. With -complete, "
      "it limits the whole command, and the default is " SPLIT_COMPLETE_WAIT "."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
 };
@@ -54,15 +57,29 @@ static const char *split_key(struct cli_call *call)
 static int split_confirm(struct cli_call *call, const json_t *split)
 {
     const struct split_values *v = call->values;
+    const json_t *for_lookups = v->ended != NULL ? v->ended : split;
+    const bool has_gateways = !split_is_only_for_lookups(for_lookups);
     uint64_t index = (uint64_t)object_int(split, "ModifyIndex");
-    if (split == NULL && !split_gateways_read_index(call, &index)) {
+    if (has_gateways && ((split == NULL && !split_gateways_read_index(call, &index)) ||
+                         split_gateways_wait(call, index, v->wait_ns) != 0)) {
         return 1;
     }
-    if (split_gateways_wait(call, index, v->wait_ns) != 0 ||
-        split_read(call, split_summary(call, cli_encode(call, split, 0))) == NULL) {
+    const struct cli_request *q = split_read(call, split_summary(call, cli_encode(call, split, 0)));
+    if (q == NULL) {
         return 1;
     }
-    return cli_format_is_json(v->format) ? 0 : cli_println("All gateways have applied it.");
+    if (object_bool(q->json, "Lookups") != object_bool(split, "Lookups")) {
+        return cli_error("Error: another client has meanwhile changed -lookups.");
+    }
+    const int status = cli_format_is_json(v->format)
+                           ? 0
+                           : cli_println(has_gateways ? "All gateways have applied it."
+                                                      : "The service has no route, so no gateway "
+                                                        "needs to apply it.");
+    if (object_bool(for_lookups, "Lookups")) {
+        (void)cli_error(SPLIT_LOOKUPS_NOTE);
+    }
+    return status;
 }
 
 /* Prints the response @q of split_read(), unless it is NULL, and implements -wait. */
@@ -92,7 +109,7 @@ static int split_get(struct cli_call *call)
                          call->args[0]);
     }
     const int status = split_show(call, q);
-    if (q != NULL && status == 0 && v->wait_ns == 0) {
+    if (q != NULL && status == 0 && v->wait_ns == 0 && !split_is_only_for_lookups(q->json)) {
         split_gateways_warn(call, (uint64_t)object_int(q->json, "ModifyIndex"));
     }
     return status;
@@ -128,22 +145,62 @@ static json_t *split_groups(struct cli_call *call)
     return groups;
 }
 
+/* Warns about the instances without a share of @split, which no longer applies to lookups. */
+static void split_warn_of_returned(const json_t *split)
+{
+    const json_t *groups = json_object_get(split, "Splits");
+    long long count = 0;
+    for (size_t i = 0; i <= json_array_size(groups); i++) {
+        const json_t *group = i < json_array_size(groups) ? json_array_get(groups, i)
+                                                          : json_object_get(split, "Other");
+        if (json_number_value(json_object_get(group, "Share")) <= 0) {
+            count += object_int(group, "Instances");
+        }
+    }
+    if (count > 0) {
+        (void)cli_error("Warning: lookups now also return %lld passing %s without a share.", count,
+                        count == 1 ? "instance" : "instances");
+    }
+}
+
+/* Stores @groups as split_store() does, and prints the result. */
+static int split_change(struct cli_call *call, json_t *groups, const struct split_write *write)
+{
+    struct split_values *v = call->values;
+    if (write->lookups == SPLIT_OPTION_FALSE) {
+        const struct cli_request *current = split_read(call, NULL);
+        if (current == NULL) {
+            return 1;
+        }
+        v->ended = object_bool(current->json, "Lookups") ? current->json : NULL;
+    }
+    const struct cli_request *q = split_store(call, groups, write);
+    if (q != NULL && v->ended != NULL) {
+        split_warn_of_returned(q->json);
+    }
+    return split_show(call, q);
+}
+
 static int split_set(struct cli_call *call)
 {
     const struct split_values *v = call->values;
     json_t *groups = split_groups(call);
-    return groups == NULL ? 1 : split_show(call, split_store(call, groups, &v->write));
+    return groups == NULL ? 1 : split_change(call, groups, &v->write);
 }
 
 static int split_delete(struct cli_call *call)
 {
-    const struct split_values *v = call->values;
+    struct split_values *v = call->values;
     const struct cli_request *current = split_read(call, NULL);
     if (current != NULL && current->json == NULL) { /* a mistyped name must not be a success */
         return cli_error("Error deleting the split: %s has none", call->args[0]);
     }
     if (current == NULL || !split_remove(call, &v->write)) {
         return 1;
+    }
+    v->ended = object_bool(current->json, "Lookups") ? current->json : NULL;
+    if (v->ended != NULL) {
+        split_warn_of_returned(current->json);
     }
     return split_show(call, split_read(call, ""));
 }
@@ -212,7 +269,7 @@ static int split_undo(struct cli_call *call)
     }
     write.cas = write.cas != NULL ? write.cas : split_index(call, current->json);
     write.note = write.note != NULL ? cli_sprintf(call, "undo: %s", write.note) : "undo";
-    return split_show(call, split_store(call, groups, &write));
+    return split_change(call, groups, &write);
 }
 
 /* Names the previews that a completed release leaves. A failed request causes no warning. */
@@ -312,7 +369,7 @@ static int split_run(struct cli_call *call)
         return split_set(call);
     }
     if (v->lookups != NULL) {
-        return split_show(call, split_store(call, NULL, &v->write));
+        return split_change(call, NULL, &v->write);
     }
     return v->deletes ? split_delete(call) : split_get(call);
 }

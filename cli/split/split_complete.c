@@ -118,6 +118,10 @@ static enum completion_step completion_begin(struct completion *c, struct split_
         escape_add(text, slice_str(array_str(warnings, i)), ESCAPE_FIELD);
         (void)cli_error("Warning: %s.", cli_string(text));
     }
+    if (object_bool(current->json, "Lookups")) {
+        (void)cli_error(SPLIT_LOOKUPS_NOTE);
+    }
+    c->is_confirmed = split_is_only_for_lookups(current->json);
     return STEP_WAITING;
 }
 

@@ -20,6 +20,11 @@ const char *split_index(struct cli_call *call, const json_t *split)
     return cli_sprintf(call, "%lld", object_int(split, "ModifyIndex"));
 }
 
+bool split_is_only_for_lookups(const json_t *split)
+{
+    return object_bool(split, "Lookups") && !object_bool(split, "HasRoutes");
+}
+
 int split_report_conflict(struct cli_call *call, const json_t *found)
 {
     const char *summary = split_summary(call, cli_encode(call, found, 0));

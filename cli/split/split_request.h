@@ -5,6 +5,11 @@
 #include "cli/request.h"
 #include "registry/routes/route_split.h"
 
+/* What a command that waits cannot know about a split that applies to lookups. */
+#define SPLIT_LOOKUPS_NOTE                                                                      \
+    "New lookups follow the change, but client agents do not confirm it. Cached DNS responses " \
+    "(until their TTL expires) and open connections can still reach the previous instances."
+
 /* The options of a write. The strings can be NULL. */
 struct split_write {
     const char *cas, *note;
@@ -17,6 +22,8 @@ struct split_write {
 const char *split_summary(struct cli_call *call, const char *text);
 /* Returns the ModifyIndex of @split as the value of ?cas. It is "0" if @split is NULL. */
 const char *split_index(struct cli_call *call, const json_t *split);
+/* Returns true if @split, which can be NULL, applies to lookups and to no gateway. */
+bool split_is_only_for_lookups(const json_t *split);
 
 /* Reads the split. The result's `json` is NULL if the service has none. Returns NULL after it has
  * printed an error, which includes a summary that differs from @expected, unless that is NULL. */

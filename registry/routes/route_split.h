@@ -1,4 +1,4 @@
-/* Traffic splits: the share of a service's gateway requests that the instances of each tag receive.
+/* Traffic splits: the share of a service's requests that the instances of each tag receive.
  *
  * A split is the value of the key "routes/<service in lower case>/_split":
  *

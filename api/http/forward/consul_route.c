@@ -107,7 +107,8 @@ enum consul_route consul_route_of(struct request *r)
     const bool writes_consuls_data =
         !is_read &&
         (route_is_below(r, "/v1/snapshot") || route_is_below(r, "/v1/routes/policy") ||
-         route_is_below(r, "/v1/routes/service/") || route_is_below(r, "/v1/routes/split/"));
+         route_is_below(r, "/v1/routes/service/") || route_is_below(r, "/v1/routes/split/") ||
+         route_is_below(r, "/v1/routes/preview/"));
     return lists_consuls_data || writes_consuls_data ? CONSUL_ROUTE_UNAVAILABLE : CONSUL_ROUTE_NONE;
 }
 

@@ -62,6 +62,7 @@ def test_a_split_cannot_apply_to_lookups(node):
         response = node.request("PUT", path, body)
         assert response.status == 409 and "cannot apply to lookups" in response.text
     assert [node.request("PUT", *write).status for write in writes(split)] == [409, 200, 200]
+    assert node.request("DELETE", "/v1/routes/preview/orders/preview.example.org").status == 409
 
 
 def test_lookups_equal_those_of_consul(node, consul):

@@ -95,3 +95,14 @@ def test_the_option_waits_for_the_feature_version(server, binary, previous_binar
     finalize(node)
     assert stored(node) == ([90, 10], False)
     assert APPLIES in split(node, *arguments)
+
+
+@pytest.mark.ci
+def test_an_invalid_split_is_reported_and_keeps_its_option(server, binary, older_binary):
+    node = with_canary(server(binary=older_binary))
+    node.put(f"/v1/kv/{KEY}", document(stable=90) | {"Lookups": True})
+    switch(node, binary)
+    finalize(node)
+    assert "Lookups ignore it" in split(node, SERVICE)
+    assert len(node.get(f"/v1/health/service/{SERVICE}?passing")) == 2
+    assert APPLIES in split(node, SERVICE, "stable=100")

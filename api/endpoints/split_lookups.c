@@ -1,0 +1,112 @@
+#include "api/endpoints/split_lookups.h"
+
+#include "base/hash.h"
+#include "base/hash_map.h"
+#include "registry/feature.h"
+#include "registry/selection/candidate.h"
+
+bool split_parse_effective(const struct reg_reader *reader,
+                           struct slice value,
+                           struct route_split *out)
+{
+    const bool is_valid = route_split_parse(value, out, NULL) == 0;
+    out->for_lookups =
+        out->for_lookups && reg_reader_feature_version(reader) >= FEATURE_SPLIT_LOOKUPS;
+    return is_valid;
+}
+
+bool split_has_later_tag(const struct route_split *split, unsigned group, struct reg_list tags)
+{
+    for (unsigned i = group + 1; i < split->n_groups; i++) {
+        if (reg_list_has(tags, slice_str(split->groups[i].tag), false)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+struct split_lookups split_lookups_count(struct reg_reader *reader,
+                                         const struct route_split *split,
+                                         struct slice service)
+{
+    struct split_lookups counts = {.n_ambiguous = 0};
+    struct candidate_reader candidates = {.rd = reader};
+    struct candidate candidate;
+    struct reg_iter instances;
+    struct reg_service instance;
+    reg_instances(reader, &instances, service);
+    while (reg_instances_next(&instances, &instance)) {
+        if (candidate_read(&candidates, &instance, false, &candidate)) {
+            const unsigned group = route_split_group(split, instance.tags);
+            const bool passes = candidate.status == REG_PASSING;
+            counts.not_critical[group]++;
+            counts.passing[group] += passes;
+            counts.n_ambiguous += passes && split_has_later_tag(split, group, instance.tags);
+        }
+    }
+    reg_iter_end(&instances);
+    return counts;
+}
+
+bool split_lookups_serve(const struct route_split *split, const unsigned *counts)
+{
+    double shares[SELECTION_GROUPS];
+    route_split_shares(split, counts, shares);
+    for (unsigned i = 0; i <= split->n_groups; i++) {
+        if (shares[i] > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool split_lookups_would_stop(struct reg_reader *reader,
+                              struct slice service,
+                              const struct route_split *proposed)
+{
+    struct route_split current;
+    if (!proposed->for_lookups) {
+        return false;
+    }
+    const struct acl *caller = reg_read_as(reader, NULL);
+    (void)route_split_find_for_lookups(reader, service, &current); /* else it excludes nothing */
+    const struct split_lookups before = split_lookups_count(reader, &current, service);
+    const struct split_lookups after = split_lookups_count(reader, proposed, service);
+    (void)reg_read_as(reader, caller);
+    return (split_lookups_serve(&current, before.passing) &&
+            !split_lookups_serve(proposed, after.passing)) ||
+           (split_lookups_serve(&current, before.not_critical) &&
+            !split_lookups_serve(proposed, after.not_critical));
+}
+
+struct split_overlap split_lookups_find_overlap(struct reg_reader *reader,
+                                                const struct route_split *split,
+                                                struct slice service,
+                                                const double *shares)
+{
+    struct split_overlap overlap = {.address = {NULL, 0}};
+    struct hash_map first_groups = {.len = 0}; /* by address */
+    struct candidate_reader candidates = {.rd = reader};
+    struct candidate candidate;
+    struct reg_iter instances;
+    struct reg_service instance;
+    reg_instances(reader, &instances, service);
+    while (overlap.address.len == 0 && reg_instances_next(&instances, &instance)) {
+        if (!candidate_read(&candidates, &instance, false, &candidate)) {
+            continue;
+        }
+        const struct slice address =
+            instance.address.len > 0 ? instance.address : candidate.node->address;
+        const unsigned group = route_split_group(split, instance.tags);
+        const uint64_t hash = hash64(HASH64_INIT, address);
+        const uint64_t *first = hash_map_find(&first_groups, hash);
+        if (first == NULL) {
+            (void)hash_map_put(&first_groups, hash, group); /* a failure only loses the warning */
+        } else if (*first != group && (shares[*first] > 0 || shares[group] > 0)) {
+            overlap = (struct split_overlap){address, {(unsigned)*first, group}};
+        }
+    }
+    reg_iter_end(&instances);
+    hash_map_fini(&first_groups);
+    return overlap;
+}
