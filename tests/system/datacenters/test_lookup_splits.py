@@ -1,0 +1,49 @@
+"""A lookup in another datacenter follows the split of that datacenter."""
+
+import pytest
+
+from tests.system.client_agents.lookup_splits import (
+    ADDRESSES,
+    KEY,
+    READ_CATALOG,
+    SPLIT,
+    look_up,
+    register_all,
+    resolve,
+    set_split,
+    wait_resolved_to,
+)
+from tests.system.datacenters.federation import secondary, settings, wait_federated, wait_known
+
+pytestmark = pytest.mark.ci
+
+REMOTE = "web.service.dc2.consul"
+
+
+def test_the_named_datacenter_decides(server, client_agent):
+    dc1 = server(acl=True, config=settings("dc1"))
+    dc2 = server(**secondary("dc2", dc1))
+    wait_federated(dc1, dc2)
+    reader = dc1.create_token(READ_CATALOG)
+    wait_known(dc2, reader)
+    dc1.put("/v1/agent/token/dns", {"Token": reader})
+    tokens = {"agent": dc1.token, "dns": reader}
+    agent = client_agent(dc1, acl=True, config={"acl": {"tokens": tokens}})
+    register_all(dc1)
+    register_all(dc2)
+    set_split(dc1, 100, 0)
+    set_split(dc2, 0, 100)
+    assert dc2.request("GET", f"/v1/kv/{KEY}", token=reader).status == 403
+
+    for node in (dc1, agent):
+        assert look_up(node, "&dc=dc1", token=reader) == ({"v1"}, "v1=100 v2=0")
+        assert resolve(node, "web.service.dc1.consul") == {"v1"}
+        for mode in ("", "&stale", "&consistent", "&cached"):
+            assert look_up(node, f"&dc=dc2{mode}", token=reader) == ({"v2"}, "v1=0 v2=100")
+        assert resolve(node, REMOTE) == {"v2"}
+
+    dc2.delete(SPLIT)
+    for node in (dc1, agent):
+        assert look_up(node, "&dc=dc2", token=reader) == (set(ADDRESSES), None)
+        wait_resolved_to(node, set(ADDRESSES), REMOTE)
+        assert resolve(node) == {"v1"}
