@@ -9,6 +9,7 @@
 #include "api/endpoints/handlers.h"
 #include "api/endpoints/split_guard.h"
 #include "api/gateways/handlers.h"
+#include "api/gateways/split_agents.h"
 #include "api/gateways/split_state.h"
 #include "base/text.h"
 #include "registry/feature.h"
@@ -88,7 +89,9 @@ static bool split_merge(struct api_req *r,
 }
 
 /* Returns the reason for a refusal that ?force overrides, or NULL. */
-static const char *split_refusal(struct api_req *r, const struct split_write *write)
+static const char *split_refusal(struct api_req *r,
+                                 const struct split_write *write,
+                                 const struct split_stored *stored)
 {
     reg_read_begin(r->reader);
     const struct split_group *empty =
@@ -110,7 +113,8 @@ static const char *split_refusal(struct api_req *r, const struct split_write *wr
                               "lookups would be empty. Set new percentages too",
                               SLICE_ARGS(r->tail));
     }
-    return NULL;
+    /* An old agent must not block the rollback of a split that already applies to lookups. */
+    return write->split.for_lookups && !stored->split.for_lookups ? split_agents_refusal(r) : NULL;
 }
 
 /* Appends the value to store for @split. The KV store ignores a write of the current value, but a
@@ -162,7 +166,7 @@ static void split_store(struct api_req *r)
     if (!split_merge(r, write, &stored)) {
         return;
     }
-    const char *refusal = write->is_forced ? NULL : split_refusal(r, write);
+    const char *refusal = write->is_forced ? NULL : split_refusal(r, write, &stored);
     if (refusal != NULL) {
         api_reply_error(r, 409, "%s", refusal);
         return;

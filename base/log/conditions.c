@@ -125,6 +125,9 @@ const struct condition_row conditions[CONDITION_COUNT] = {
         "`rollcall routes split`."),
     ROW(SPLIT_UNMET, "split_unmet", WARNING, INSTANCES, 0, 30,
         "Repair the instances, or change or delete the split with `rollcall routes split`."),
+    ROW(SPLIT_IGNORED, "split_ignored", WARNING, NODE, 0, 30,
+        "Upgrade that agent to Rollcall 0.4.0 or later. Until then, stop the instances that must "
+        "receive no requests."),
     ROW(REGISTRATION_REJECTED, "registration_rejected", WARNING, ALL_SERVICES, ON_AGENTS, 60,
         "Correct the registration or its token, and register again."),
     ROW(REGISTRATION_TOKEN, "registration_token", WARNING, ALL_SERVICES, ON_AGENTS, 0,
