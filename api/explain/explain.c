@@ -197,7 +197,7 @@ static void put_stages(const struct explain *x,
         [STAGE_ACL] = {"allowed by ACLs", "denied by ACLs", !gateway || x->acl != NULL},
         [STAGE_ADDRESS] = {"valid address", "no valid address", x->interface != EXPLAIN_HTTP},
         [STAGE_ROUTE] = {"usable route", "no usable route", gateway},
-        [STAGE_SPLIT] = {"share of the split", "no share", gateway && x->split.n_groups > 0},
+        [STAGE_SPLIT] = {"share of the split", "no share", x->is_split},
         [STAGE_ZONE] = {"preferred zone", "other zone", x->zone.len > 0},
         [STAGE_GATEWAY] = {"gateways updated", "gateway out of date", gateway},
     };
@@ -257,16 +257,17 @@ static void put_instance(const struct explain *x,
     if (has_author) {
         change.by = explain_status_author(reader, &c.by, &change);
     }
+    const bool is_split_newer = result.stage == STAGE_SPLIT && x->split_index > s->modify_index;
     json_emit(j, "{ID:?,Node:?,Address:?,In:?", J(s->id), J(s->node), J(buf_slice(address)),
               J_BOOL(result.stage == STAGE_RETURNED));
     json_emit(j, "Stage:?,State:?,Pending:?,Why:?", J(position), J(reg_state_name(c.state)),
               J_BOOL(result.stage == STAGE_CHECKS && reg_check_has_not_run(&c.by)), J(result.why));
-    json_emit(j, "By:?,Fix:?,Command:?,Since:?}",
-              J(has_author ? author_name(x->r, &change.by) : none), J(result.fix),
-              J(result.command),
-              J_TIME_MS(unhealthy || result.stage == STAGE_RETURNED
-                            ? reg_condition_since(reader, &c)
-                            : reg_time_of(reader, s->modify_index)));
+    json_emit(
+        j, "By:?,Fix:?,Command:?,Since:?}", J(has_author ? author_name(x->r, &change.by) : none),
+        J(result.fix), J(result.command),
+        J_TIME_MS(unhealthy || result.stage == STAGE_RETURNED
+                      ? reg_condition_since(reader, &c)
+                      : reg_time_of(reader, is_split_newer ? x->split_index : s->modify_index)));
 }
 
 /* Returns a command that sends the query. */
@@ -334,8 +335,7 @@ void explain_render(struct api_req *r, struct buf *out)
     if (x->interface == EXPLAIN_GATEWAY) {
         explain_load_gateways(x);
     }
-    explain_load_split(x);
-    explain_load_zone(x);
+    explain_load_selection(x);
     summarize_explanation(x, &summary);
     out->failed = out->failed || !buf_ok(summary.rows);
     json_emit(&j, "{Service:?,As:?,In:?", J(x->service), J(interface_names[x->interface]),

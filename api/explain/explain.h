@@ -1,7 +1,7 @@
 /* Explains at which stage a query omits an instance, and why. For api/explain/ only.
  *
  * The stages use the code that builds real responses: reg_checks_bar(), reg_list_has(), acl_may(),
- * labels_encode(), route_decide() and route_backend_is_reachable().
+ * labels_encode(), route_decide(), route_backend_is_reachable() and registry/selection/.
  *
  * Call these functions inside a read transaction. Returned texts live as long as the request. */
 #ifndef API_EXPLAIN_EXPLAIN_H_
@@ -13,7 +13,7 @@
 #include "api/kubernetes/outdated_syncs.h"
 #include "registry/catalog/condition.h"
 #include "registry/routes/route.h"
-#include "registry/zones/zone_rule.h"
+#include "registry/selection/selection.h"
 
 enum explain_interface { EXPLAIN_HTTP, EXPLAIN_DNS, EXPLAIN_GATEWAY };
 
@@ -45,13 +45,13 @@ struct explain {
     uint64_t limit;                         /* the number of instances to describe */
     const struct reg_cluster_view *cluster; /* loaded on first use */
     struct outdated_syncs *syncs;           /* of the instances' nodes */
-    /* Set by explain_load_split(): */
+    /* Set by explain_load_selection(): */
     struct route_split split; /* without groups if the service has no valid split */
+    bool is_split;            /* the split applies to the query */
     uint64_t split_index;
-    /* Set by explain_load_zone(): */
     bool zone_aware;
-    struct slice zone; /* of the caller; empty unless the service is zone-aware */
-    struct zone_share share;
+    struct slice zone;          /* of the caller; empty unless the service is zone-aware */
+    struct selection selection; /* of a lookup; gateways have one for each route */
     /* Only for EXPLAIN_GATEWAY: */
     struct slice gateway; /* empty: all gateways */
     struct slice format;  /* of the gateway's configuration */
@@ -59,9 +59,7 @@ struct explain {
     struct explain_route {
         struct reg_route route;
         const char *objection; /* why the route passes no request, or NULL */
-        /* These have an entry for each group of the split; see explain_group(). */
-        struct split_state split;
-        bool prefers_zone[SPLIT_GROUPS_MAX + 1];
+        struct selection selection;
     } *routes;
     unsigned n_routes;
     const struct gateway_record *gateways;
@@ -94,18 +92,18 @@ void explain_describe(const struct explain *x, struct explain_result *out);
 const struct explain_route *explain_first_alike(const struct explain *x,
                                                 const struct explain_route *entry);
 
+/* ---- selection_stages.c ---- */
+
+/* Applies the traffic split and the zone rule. Call it after explain_load_gateways(). */
+void explain_load_selection(struct explain *x);
+/* Returns STAGE_SPLIT or STAGE_ZONE if @selection omits the instance, or else STAGE_RETURNED. */
+enum explain_stage explain_selection_stage(const struct selection *selection,
+                                           const struct explain_result *result);
+
 /* ---- split_stage.c ---- */
 
-/* Loads the traffic split of the service. Call it after explain_load_gateways(). */
+/* Loads the traffic split of the service, and decides whether it applies to the query. */
 void explain_load_split(struct explain *x);
-/* Returns the group of an instance with @tags on the route @entry. That is 0 without a split. */
-unsigned explain_group(const struct explain *x,
-                       const struct explain_route *entry,
-                       struct reg_list tags);
-/* Returns true if the split keeps the route @entry from sending requests to such an instance. */
-bool explain_split_omits(const struct explain *x,
-                         const struct explain_route *entry,
-                         struct reg_list tags);
 /* Adds the texts for an instance that fails STAGE_SPLIT. */
 void explain_describe_split(const struct explain *x, struct explain_result *out);
 /* Appends sentences about the shares of the split to @note. */
@@ -113,8 +111,6 @@ void explain_add_split_note(const struct explain *x, struct buf *note);
 
 /* ---- zone_stage.c ---- */
 
-/* Decides whether the query prefers the caller's zone. Call it after explain_load_split(). */
-void explain_load_zone(struct explain *x);
 /* Adds the texts for an instance that fails STAGE_ZONE. */
 void explain_describe_zone(const struct explain *x, struct explain_result *out);
 /* Returns sentences about the effect of zones on the query, or "". */

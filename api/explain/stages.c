@@ -104,13 +104,6 @@ static const char *route_obstacle(const struct explain_route *entry,
     return entry->objection;
 }
 
-static enum explain_stage zone_stage(const struct explain *x,
-                                     bool prefers_zone,
-                                     const struct explain_result *out)
-{
-    return prefers_zone && !slice_eq(out->zone, x->zone) ? STAGE_ZONE : STAGE_RETURNED;
-}
-
 /* An instance needs a route with a usable address, and no gateway may still run a configuration
  * from before the last change of the instance or its health. */
 static enum explain_stage gateway_stage(const struct explain *x, struct explain_result *out)
@@ -119,16 +112,14 @@ static enum explain_stage gateway_stage(const struct explain *x, struct explain_
     enum explain_stage stage = route_backend_is_reachable(&backend) ? STAGE_ROUTE : STAGE_ADDRESS;
     for (unsigned i = 0; i < x->n_routes && stage != STAGE_RETURNED; i++) {
         const struct explain_route *entry = &x->routes[i];
-        const struct reg_list tags = out->service->tags;
         if (route_obstacle(entry, out->service, &backend.port) != NULL) {
             continue;
         }
         if (!route_backend_is_reachable(&backend)) {
             stage = stage >= STAGE_SPLIT ? stage : STAGE_ADDRESS;
-        } else if (explain_split_omits(x, entry, tags)) {
-            stage = stage >= STAGE_SPLIT ? stage : STAGE_SPLIT;
         } else {
-            stage = zone_stage(x, entry->prefers_zone[explain_group(x, entry, tags)], out);
+            const enum explain_stage reached = explain_selection_stage(&entry->selection, out);
+            stage = reached > stage ? reached : stage;
         }
     }
     for (unsigned i = 0; i < x->n_gateways && stage == STAGE_RETURNED; i++) {
@@ -163,7 +154,7 @@ static enum explain_stage first_failed_stage(const struct explain *x, struct exp
         return STAGE_ADDRESS;
     }
     return x->interface == EXPLAIN_GATEWAY ? gateway_stage(x, out)
-                                           : zone_stage(x, x->share.preferred, out);
+                                           : explain_selection_stage(&x->selection, out);
 }
 
 struct explain_result explain_evaluate(const struct explain *x, const struct reg_service *s)

@@ -23,6 +23,7 @@ from tests.system.console.helpers import (
 )
 
 WEB = {"Name": "web", "ID": "web-1", "Port": 80}
+LOCALITY = {"region": "eu", "zone": "a"}
 
 
 @pytest.fixture
@@ -159,6 +160,48 @@ def test_instance_is_warming_up(node):
 def test_invalid_address(node):
     add_instance(node, "web-1", Address="a..b")
     assert '"a..b" is neither an IP address nor a host name' in explain_row(node, "-as=dns")
+
+
+def set_split(node, lookups=True, **percentages):
+    groups = [{"Tag": tag, "Weight": weight} for tag, weight in percentages.items()]
+    assert node.put("/v1/routes/split/web?force", {"Splits": groups, "Lookups": lookups}) is True
+
+
+@pytest.mark.parametrize(("interface", "sender"), [("http", "The C library"), ("dns", "DNS")])
+def test_split_for_lookups(node, interface, sender):
+    def explain(*flags):
+        return " ".join(node.output("explain", f"-as={interface}", *flags, "web").split())
+
+    for number in (1, 2, 3):
+        add_instance(node, f"web-{number}", Tags=[f"v{number}"])
+    set_split(node, v1=0, v2=90, v9=10)
+    output = explain()
+    assert "1 of 3 instances" in output and "no share: the split gives the tag v1 0%" in output
+    assert "no share: the instance has no tag of the split v1=0 v2=90 v9=10" in output
+    assert f"with the option -lookups. {sender} sends 0% to v1, 100% to v2, 0% to v9." in output
+    assert "No instance passes in v9 (10%)" in output
+    output = explain("-tag=v1")
+    assert "does not apply to a lookup with a tag" in output and "no share" not in output
+    set_split(node, lookups=False, v1=0, v2=100)
+    output = explain()
+    assert "3 of 3 instances" in output and "applies only to gateways" in output
+
+
+def test_zone_rule_applies_within_each_group_of_a_split(node):
+    for name, zone in (("v1-a", "a"), ("v1-b", "b"), ("v2-b", "b")):
+        add_instance(node, name, Tags=[name[:2]], Meta={"zone-aware": "true", "zone": zone})
+    set_split(node, v1=95, v2=5)
+    result = node.get("/v1/x/explain?service=web&zone=a")
+    assert {each["ID"] for each in result["Instances"] if each["In"]} == {"v1-a", "v2-b"}
+    assert "0% of the healthy weight of v2" in result["ZoneNote"]
+
+
+def test_unusable_address_gives_no_share_to_an_instance_outside_the_split(node):
+    add_instance(node, "web-1")
+    add_instance(node, "web-2", Tags=["v2"], Address="a..b")
+    set_split(node, v2=100)
+    assert not returned_ports(node, "dns", "")
+    assert "no share" in explain_row(node, "-as=dns")
 
 
 def test_udp_answer_limit(node):
@@ -413,9 +456,14 @@ def test_explain_in_a_degraded_cluster(cluster):
         assert expected in output and "Warning: the cluster has no leader" in output, output
 
 
-def random_change(node, rng):
+def random_change(node, rng, zones=()):
     number, host = rng.randrange(12), rng.randrange(1, 4)
     addresses = ("", f"10.1.0.{number}", "x.example", "a..b", "fd00::1", "under_score")
+    meta = {"route-w": "/w/*"}
+    if zones:
+        meta |= {"zone-aware": "true", "zone": rng.choice(zones)}
+        # DNS counts an invalid host name toward a preferred zone, although it has no record.
+        addresses = tuple(address for address in addresses if address != "a..b")
     add_instance(
         node,
         f"w{number}",
@@ -424,7 +472,7 @@ def random_change(node, rng):
         Port=1000 + 10 * number + host,  # identifies the instance in every kind of response
         Tags=rng.choice(([], ["a"], ["A", "b"], ["b"])),
         Address=rng.choice(addresses),
-        Meta={"route-w": "/w/*"},
+        Meta=meta,
     )
     if rng.randrange(4) == 0:
         checks = (
@@ -450,19 +498,30 @@ def returned_ports(node, interface, tag):
         return {entry["Service"]["Port"] for entry in entries}
     if interface == "gateway":
         text = node.request("GET", "/v1/routes/render/nginx?endpoints=inline&service=web").text
-        return set(map(int, re.findall(r"^\s*server \S*:(\d+)(?! down)", text, re.MULTILINE)))
+        return set(map(int, re.findall(r"(?m)^\s*server \S*:(\d+)\b(?! down|.* backup)", text)))
     answer = node.query(f"{tag}.web.service.consul".lstrip("."), "SRV", tcp=True).answer
     assert all(rrset.rdtype == dns.rdatatype.SRV for rrset in answer)
     return {record.port for rrset in answer for record in rrset}
 
 
-@pytest.mark.parametrize("only_passing", [False, True], ids=["default", "only_passing"])
-def test_explain_agrees_with_http_dns_and_gateways(server, seed, only_passing):
-    node = server(config={"dns_config": {"only_passing": only_passing}})
+def random_split(node, rng):
+    percentages = rng.choice(((100, 0), (95, 5), (50, 50)))
+    tags = rng.sample(("a", "A", "b", "unused"), 2)
+    set_split(node, rng.randrange(4) > 0, **dict(zip(tags, percentages, strict=True)))
+
+
+@pytest.mark.parametrize("variant", ["default", "only_passing", "splits", "splits_and_zones"])
+def test_explain_agrees_with_http_dns_and_gateways(server, seed, variant):
+    only_passing = variant == "only_passing"
+    zones = ("a", "a", "b", "c") if "zones" in variant else ()
+    config = {"dns_config": {"only_passing": only_passing}, "locality": LOCALITY}
+    node = server(config=config)
     rng = random.Random(seed + only_passing)
     queries = (("http", ""), ("http", "a"), ("dns", ""), ("dns", "a"), ("gateway", ""))
     for step in range(30):
-        random_change(node, rng)
+        random_change(node, rng, zones)
+        if "splits" in variant:
+            random_split(node, rng)
         for interface, tag in queries:
             result = node.get(f"/v1/x/explain?service=web&as={interface}&tag={tag}")
             context = (step, interface, tag, result)
