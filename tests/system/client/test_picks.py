@@ -1,4 +1,4 @@
-"""Picks of the shared library follow warm-up, warnings and reported failures at real servers."""
+"""Picks of the shared library follow splits, warm-up, warnings and failures at real servers."""
 
 import ctypes
 from collections import Counter
@@ -42,13 +42,13 @@ Service = struct(
 class Client:
     """A client with a discovery of the service web."""
 
-    def __init__(self, address):
+    def __init__(self, address, tag=None):
         self.library = ctypes.CDLL(str(ROOT / "build/librollcall.so.0"))
         self.handle, self.discovery = c_void_p(), c_void_p()
         self.error = ctypes.create_string_buffer(512)
         options = Options(ctypes.sizeof(Options), address.encode(), timeout_ms=WAIT_MS)
         assert self.call("new", byref(options), byref(self.handle)) == 0
-        discover = (self.handle, b"web", None, None, None, byref(self.discovery))
+        discover = (self.handle, b"web", tag, None, None, byref(self.discovery))
         assert self.call("discover", *discover) == 0
 
     def call(self, name, *args):
@@ -78,7 +78,7 @@ class Client:
 @pytest.fixture
 def connect():
     clients = []
-    yield lambda node: clients.append(Client(node.http_address)) or clients[-1]
+    yield lambda node, tag=None: clients.append(Client(node.http_address, tag)) or clients[-1]
     for client in clients:
         client.library.rollcall_free(client.handle)
 
@@ -136,6 +136,36 @@ def test_instances_with_a_warning_serve_only_if_none_passes(server, client_agent
     for name in "abc":
         register(leader, name, "critical")
     client.wait_picks({ENOTFOUND: 1})
+
+
+def set_split(node, lookups=True, **percentages):
+    groups = [{"Tag": tag, "Weight": weight} for tag, weight in percentages.items()]
+    assert node.put("/v1/routes/split/web?force", {"Splits": groups, "Lookups": lookups}) is True
+
+
+@pytest.mark.parametrize("path", ["server", "agent"])
+def test_picks_follow_a_release_and_its_rollback(server, client_agent, connect, path):
+    leader = server()
+    node = leader if path == "server" else client_agent(leader)
+    register(leader, "a", Tags=["v2"], Weights={"Passing": 4, "Warning": 1})
+    register(leader, "b", Tags=["v2"])
+    register(leader, "canary", Tags=["v3"])
+    set_split(leader, v2=95, v3=5)
+    client, tagged = connect(node), connect(node, b"v3")
+    client.wait_picks({"a": 76, "b": 19, "canary": 5})
+    set_split(leader, v2=50, v3=50)  # changes only the header
+    client.wait_picks({"a": 40, "b": 10, "canary": 50})
+    set_split(leader, v2=100, v3=0)
+    client.wait_picks({"a": 80, "b": 20})
+    assert tagged.picks(10) == {"canary": 10}
+
+    register(leader, "a", "critical", Tags=["v2"])
+    register(leader, "b", "warning", Tags=["v2"])
+    client.wait_picks({"b": 100})
+    register(leader, "b", "critical", Tags=["v2"])
+    client.wait_picks({ENOTFOUND: 1})
+    set_split(leader, lookups=False, v2=100, v3=0)
+    client.wait_picks({"canary": 10})
 
 
 def test_failing_instance_is_avoided_until_it_recovers(server, connect):
