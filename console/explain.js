@@ -98,7 +98,7 @@ export function explain() {
       <p class="lead">${x.Ask && copy(x.Ask)}</p>
       ${x.Tags?.length >= TAGS_MAX && html`<p class="lead">The menu has the first ${TAGS_MAX} tags. For another tag, set <code>tag</code> in the URL.</p>`}
       ${x.ZoneNote && html`<p class="lead">${x.ZoneNote}</p>`}
-      ${split && html`<p class="lead">The traffic split (${describeSplit(split.Splits)}) applies only to gateway routes without <code>subset=</code>.</p>`}
+      ${split && html`<p class="lead">The traffic split (${describeSplit(split.Splits)}) applies ${!split.Lookups && 'only '}to gateway routes without <code>subset=</code>${split.Lookups && ', and to DNS and health queries without a tag'}.</p>`}
       ${outdatedSyncs(x.OutdatedSyncs)}
     </div>
     <div class="split ${id ? 'open' : ''}">

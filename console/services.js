@@ -126,14 +126,14 @@ export function service() {
   const { data: s, error } = read(`x/service/${encodeURIComponent(name)}`);
   if (!s) {
     // A split remains when the last instance of its service is deregistered.
-    const split = error && html`${serviceSplit(name)}${splitButton(name, false)}`;
+    const split = error && html`${serviceSplit(name)}${splitButton(name)}`;
     return html`<div class="head"><h1>${name}</h1></div>${trouble(error)}${split}`;
   }
   return html`<div class="head with-acts">
       <div><h1>${s.State !== 'passing' && sign(s.State)} ${s.Service || name}</h1>${summary(s)}${outdatedSyncs(s.OutdatedSyncs)}</div>
       <div class="acts">
         <a class="button" href=${to(['explain', name])}>Explain <kbd>E</kbd></a>
-        ${splitButton(name, s.Routes > 0)}
+        ${splitButton(name, s)}
         ${acts({ service: name, held: s.State === 'maintenance' })}
       </div>
     </div>

@@ -12,10 +12,11 @@ const TAGS_MAX = 8;
 const SERVICES_SHOWN = 10;
 
 /** @typedef {{ Tag: string, Weight: number | string, Instances?: number, Share?: number }} Group */
-/** An invalid split has no groups. @typedef {{ Service: string, Key: string, ModifyIndex: number, Splits: Group[], Other: Group, Warnings: string[] }} Split */
+/** An invalid split has no groups. @typedef {{ Service: string, Key: string, ModifyIndex: number, Splits: Group[], Other: Group, Lookups?: boolean, Warnings: string[] }} Split */
 /**
  * The state of the dialog. base: the split that a write replaces. step: the question or error that the dialog shows.
- * @typedef {{ service: string, base?: Split, rows: Group[], note: string, step?: 'conflict' | 'force' | 'delete' | 'error', message?: string, busy?: boolean }} Form
+ * lookups: the new value of that option. Without it, the server keeps the stored value.
+ * @typedef {{ service: string, base?: Split, rows: Group[], lookups?: boolean, note: string, step?: 'conflict' | 'force' | 'delete' | 'error', message?: string, busy?: boolean }} Form
  */
 
 /** Returns undefined while loading, and for an older server, which responds with 404. @returns {Split[] | undefined} */
@@ -26,6 +27,8 @@ const splitKey = (service) => `routes/${service.replace(/[A-Z]/g, (letter) => le
 export const splitOf = (service) => allSplits()?.find((split) => split.Key === splitKey(service));
 /** Returns the requested shares: "stable 95%, canary 5%". @param {Group[]} groups */
 export const describeSplit = (groups) => groups.map((group) => `${group.Tag} ${group.Weight}%`).join(', ') || 'invalid';
+/** Returns the callers to which a split applies. @param {Split} split */
+const splitScope = (split) => (split.Lookups ? 'gateways, DNS and health queries' : 'gateways only');
 /** @param {Split} split */
 const warnings = (split) => split.Warnings.map((text) => html`<p class="cause">${sign('warning', true)} ${text}.</p>`);
 
@@ -33,13 +36,13 @@ const warnings = (split) => split.Warnings.map((text) => html`<p class="cause">$
 
 /** Writes @groups, or deletes the split if they are null. After a failure, the dialog shows the reason. @param {Form} form @param {Group[] | null} groups */
 async function write(form, groups, force = false) {
-  const { service, base, note } = form;
+  const { service, base, lookups, note } = form;
   const path = `routes/split/${encodeURIComponent(service)}`;
   const query = new URLSearchParams({ cas: String(base?.ModifyIndex ?? 0), ...(note && { note }), ...(force && { force: '' }) });
   const selected = datacenter();
   if (form.busy) return;
   form.busy = true;
-  const response = await request(groups ? 'PUT' : 'DELETE', `${path}?${query}`, groups ? { Splits: groups } : undefined);
+  const response = await request(groups ? 'PUT' : 'DELETE', `${path}?${query}`, groups ? { Splits: groups, Lookups: lookups } : undefined);
   // The response has no index, which an undo and a second attempt need.
   const reread = response.error ? response : await request('GET', path, undefined, { current: true });
   const error = response.error || (reread.status === 404 ? undefined : reread.error);
@@ -53,11 +56,13 @@ async function write(form, groups, force = false) {
   } else if (response.body === true) {
     // An undo never deletes the split, because that would raise the share of a canary. It must not revert another client's write either.
     const canUndo = base?.Splits.length && (!groups || (!error && current && describeSplit(current.Splits) === describeSplit(groups)));
-    const undo = () => save({ service, base: groups ? current : undefined, rows: base?.Splits ?? [], note: 'undo' });
+    const earlierLookups = !groups || lookups !== undefined ? base?.Lookups : undefined;
+    const undo = () => save({ service, base: groups ? current : undefined, rows: base?.Splits ?? [], lookups: earlierLookups, note: 'undo' });
     closeDialog();
     say(result, canUndo ? undo : undefined);
   } else {
     const step = response.status === 409 ? 'force' : error ? 'error' : 'conflict';
+    if (!current) form.lookups ??= base?.Lookups; // the server has no value to keep
     Object.assign(form, { base: current, step, message: error?.Message });
     ask(() => splitDialog(form));
   }
@@ -86,6 +91,7 @@ function stepNotice(form) {
 function splitDialog(form) {
   const { service, base, rows } = form;
   const tags = read(`x/explain?${new URLSearchParams({ service, limit: '1' })}`, { still: true }).data?.Tags ?? [];
+  const lookups = form.lookups ?? !!base?.Lookups;
   const total = rows.reduce((sum, row) => sum + +row.Weight, 0);
   /** A confirmation applies only to the rows for which it was requested. @param {Group[]} changed */
   const edit = (changed) => void Object.assign(form, { rows: changed, step: form.step === 'conflict' ? form.step : undefined });
@@ -103,7 +109,7 @@ function splitDialog(form) {
     </div>`;
   };
   const content = html`<form class="split-form" @submit=${submit(() => save(form))}>
-    ${datacenterLine()}<p>Gateways divide the requests among these tags. Instances with 0%, or without one of the tags, receive none.</p>
+    ${datacenterLine()}<p>${lookups ? 'Gateways and lookups' : 'Gateways'} divide the requests among these tags. Instances with 0%, or without one of the tags, receive none.</p>
     <div class="split-row dim" aria-hidden="true"><span>Tag</span><span>Percentage</span></div>
     ${rows.map(fields)}
     <datalist id="split-tags">${tags.map((/** @type {string} */ tag) => html`<option value=${tag}></option>`)}</datalist>
@@ -111,6 +117,8 @@ function splitDialog(form) {
       <span>${button('Add tag', () => edit([...form.rows, { Tag: '', Weight: 0 }]), rows.length >= TAGS_MAX && `A split has at most ${TAGS_MAX} tags`)}</span>
       <b role="status" class=${total === 100 ? '' : 'bad'}>Total: ${amount(total)}%${total !== 100 && ' (must be 100%)'}</b>
     </div>
+    <label class="check field"><input type="checkbox" name="lookups" checked=${lookups} @change=${() => { form.lookups = !lookups; edit(rows); }}>
+      Also apply to lookups: DNS, health queries and the C library</label>
     <label class="field"><span>Reason (optional)</span>
       <input name="note" placeholder="Shown in the history" value=${form.note} @input=${typed((value) => (form.note = value))}></label>
     ${stepNotice(form)}
@@ -124,12 +132,13 @@ function splitDialog(form) {
 
 // ---- parts of screens ----
 
-/** Returns the button that opens the dialog, if the service has a route or a split. @param {string} service @param {boolean} hasRoute */
-export function splitButton(service, hasRoute) {
+/** Returns the button that opens the dialog, if the service has instances or a split. @param {string} service @param {{ Routes: number }} [summary] of its instances */
+export function splitButton(service, summary) {
   const base = splitOf(service);
-  if (!base && !(hasRoute && allSplits())) return null;
+  if (!base && !(summary && allSplits())) return null;
   const rows = base?.Splits.length ? base.Splits : [100, 0].map((Weight) => ({ Tag: '', Weight }));
-  const form = { service, base, rows, note: '' };
+  // Without a route, only a split for lookups has an effect.
+  const form = { service, base, rows, lookups: base || summary?.Routes ? undefined : true, note: '' };
   const blocked = service.includes('/') ? 'A name with "/" cannot have a split' : writeBlocked('service', service) || writeBlocked('key', splitKey(service));
   return button('Split traffic…', () => ask(() => splitDialog(form)), blocked);
 }
@@ -148,6 +157,7 @@ export function serviceSplit(service) {
   ];
   return html`<section class="service-split">
     <h2>Traffic split <a class="dim" href=${to(['keys', split.Key])}>History</a></h2>
+    ${rows.length > 0 && html`<p class="dim">Applies to ${splitScope(split)}.</p>`}
     ${rows.length > 0 && fixedTable({ what: 'share', columns, key: (row) => row.Tag }, rows)}${warnings(split)}
   </section>`;
 }
@@ -159,6 +169,6 @@ export function splitList() {
   /** @param {Group} group */
   const share = ({ Tag, Weight, Share }) => `${Tag} ${Weight}%${Share === Weight ? '' : ` (effective: ${Share}%)`}`;
   /** @param {Split} split */
-  const item = (split) => html`<li><a href=${to(['service', split.Service])}>${split.Service}</a>: ${split.Splits.map(share).join(', ')}${warnings(split)}</li>`;
+  const item = (split) => html`<li><a href=${to(['service', split.Service])}>${split.Service}</a>: ${split.Splits.map(share).join(', ')}${split.Lookups && html` <span class="dim">(also for lookups)</span>`}${warnings(split)}</li>`;
   return splits.length > 0 && html`<section class="split-list"><h2>Traffic splits</h2><ul>${shown.map(item)}</ul>${note}</section>`;
 }

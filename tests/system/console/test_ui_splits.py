@@ -125,12 +125,61 @@ def test_screens_show_the_effective_shares(ui, browser):
     add_instance(ui.server, 3, "canary", "critical")
     ui.wait_text("No healthy instance has a share", ".verdict")
     ui.wait_text("canary 100% (effective: 0%)", ".split-list")
-    ui.wait_text("No instance passes in canary", ".split-list")
+    ui.wait_text("leaves the service without a usable instance", ".split-list")
     ui.navigate("#/routes?url=/preview/1", "by the route /preview/*")
     assert "split" not in browser.text(".verdict")
     ui.navigate("#/explain/Shop?as=gateway&i=host-1/Shop-1", "the split gives the tag stable 0%")
     ui.navigate("#/service/db", "3 of 3 instances")
-    assert "Split traffic" not in browser.text("main")
+    assert "Traffic split" not in browser.text("main")
+    ui.assert_no_errors()
+
+
+def test_split_for_lookups_needs_no_route_and_keeps_its_option(ui, browser):
+    for number, tag in enumerate(("stable", "canary"), 1):
+        register(ui.server, f"host-{number}", "Shop", number, "passing", Tags=[tag])
+    if not open_shop(ui):
+        return
+    for name, text in (("tag-0", "stable"), ("tag-1", "canary")):
+        ui.fill(f"[name={name}]", text)
+    ui.click("Save", "dialog")
+    ui.wait_text("Applies to gateways, DNS and health queries", ".service-split")
+    ui.wait_text("canary\t0%\t0%\t1", ".service-split")
+    ui.wait_text("2 of 2 instances")
+    assert "route" not in browser.text(".service-split")
+
+    ui.open_dialog("Split traffic", "main")
+    ui.click("Delete…", "dialog")
+    ui.click("Delete the split", "dialog")
+    ui.wait_notice("deleted")
+    ui.click("Undo", ".notes")
+    until("the undo", lambda: stored(ui.server))
+    assert ui.server.get(PATH)["Lookups"]
+    ui.navigate("#/routes", "(also for lookups)")
+    ui.navigate("#/explain/Shop?as=dns", "the split gives the tag canary 0%")
+    ui.wait_text("and to DNS and health queries without a tag")
+    ui.assert_no_errors()
+
+
+def test_dialog_changes_the_option_only_on_request(ui, browser):
+    add_shop(ui.server, stable=95, canary=5)
+    if not open_shop(ui):
+        return
+    ui.server.put(PATH, {"Lookups": True})
+    ui.click("Send all", "dialog")
+    ui.click("Save", "dialog")
+    ui.wait_text("another client", "dialog")
+    ui.click("Save", "dialog")
+    ui.wait_text("canary\t0%\t0%\t1", ".service-split")
+    assert ui.server.get(PATH)["Lookups"]
+
+    ui.load("#/service/Shop")
+    ui.open_dialog("Split traffic", "main")
+    browser.click(element("[name=lookups]"))
+    ui.click("Save", "dialog")
+    ui.wait_text("Applies to gateways only", ".service-split")
+    ui.wait_notice("set to")
+    ui.click("Undo", ".notes")
+    until("the undo", lambda: ui.server.get(PATH)["Lookups"])
     ui.assert_no_errors()
 
 
