@@ -6,6 +6,7 @@
  *
  * The family never gives a share to a group that has none in other questions. Otherwise an instance
  * outside the split would receive all AAAA lookups, if the others have only IPv4 addresses. */
+#include "base/text/labels.h"
 #include "base/vector.h"
 #include "dns/instances.h"
 
@@ -27,6 +28,11 @@ static enum answer_kind instance_answer_kind(const struct dns_ask *ask, const st
     struct dns_place places[DNS_PLACES_MAX];
     const uint16_t type = instances_address_type(ask);
     const unsigned n = dns_places_service(&in->service, &in->node, type, ask->full, places);
+    uint8_t labels[LABELS_MAX + 1];
+    if (places[0].kind == DNS_PLACE_HOST &&
+        labels_encode(places[0].host, labels, LABELS_MAX) == 0) {
+        return ANSWERS_NOT; /* the address is no valid host name */
+    }
     if (places[0].kind == DNS_PLACE_HOST && type != DNS_TYPE_SRV) {
         return ANSWERS_WITH_ALIAS;
     }

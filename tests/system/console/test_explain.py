@@ -462,8 +462,6 @@ def random_change(node, rng, zones=()):
     meta = {"route-w": "/w/*"}
     if zones:
         meta |= {"zone-aware": "true", "zone": rng.choice(zones)}
-        # DNS counts an invalid host name toward a preferred zone, although it has no record.
-        addresses = tuple(address for address in addresses if address != "a..b")
     add_instance(
         node,
         f"w{number}",
