@@ -93,7 +93,7 @@ static const struct flag instances_flags[] = {
     {"node-meta", FLAG_LIST, offsetof(struct instances_values, node_meta), "key=value",
      "Show only instances on nodes with this metadata; may be repeated."},
     {"passing", FLAG_BOOL, offsetof(struct instances_values, passing), NULL,
-     "Show only instances whose checks are all passing."},
+     "Show only instances whose checks are all passing, whatever their share of a traffic split."},
     {"tag", FLAG_LIST, offsetof(struct instances_values, tags), "tag",
      "Show only instances with this tag; may be repeated."},
     {NULL, FLAG_BOOL, 0, NULL, NULL},
@@ -205,13 +205,18 @@ static int instances_run(struct cli_call *call)
     const struct instances_values *v = call->values;
     struct cli_request *q = instance_request(call, call->args[0]);
     cli_param(q, "filter", v->filter);
-    cli_param_if(q, v->passing, "passing");
     for (size_t i = 0; i < v->tags.n; i++) {
         cli_param(q, "tag", v->tags.items[i]);
     }
     catalog_add_node_meta(q, &v->node_meta);
     if (!cli_format_check(v->format) || !cli_send(q, "Error listing instances")) {
         return 1;
+    }
+    /* ?passing would also omit the instances to which a traffic split gives no share. */
+    for (size_t i = json_array_size(q->json); v->passing && i-- > 0;) {
+        if (!instance_passes(json_array_get(q->json, i))) {
+            (void)json_array_remove(q->json, i); /* the index is valid */
+        }
     }
     const int status = json_array_size(q->json) > 0 ? 0 : instances_report_empty(q);
     if (status == 1 || cli_show_json(call, v->format, q->json, instances_pretty) != 0) {

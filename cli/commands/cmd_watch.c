@@ -38,7 +38,8 @@ static const struct flag watch_flags[] = {
     {"tag", FLAG_LIST, offsetof(struct watch_values, tag), "tag",
      "For type service: include only instances with this tag; may be repeated."},
     {"passingonly", FLAG_BOOL_TEXT, offsetof(struct watch_values, passing), NULL,
-     "For type service: include only instances whose checks are passing."},
+     "For type service: include only instances whose checks are passing. Without -tag and "
+     "-filter, a traffic split for lookups applies."},
     {"state", FLAG_STRING, offsetof(struct watch_values, state), "status",
      "For type checks: the status to watch (any, passing, warning or critical)."},
     {"name", FLAG_STRING, offsetof(struct watch_values, name), "name",

@@ -1,5 +1,6 @@
 """rollcall catalog wait."""
 
+import json
 import subprocess
 
 from tests.support.harness import TIMEOUT_S
@@ -84,6 +85,23 @@ def test_warns_about_instances_without_a_share(server):
         assert "split of orders (v2=0 v3=100) gives no gateway requests to 8001, 8002." in output
         assert "routes split -delete orders" in output
         assert "split" not in node.output("catalog", command, "-tag=v3", SERVICE)
+
+
+def test_only_a_watch_follows_a_split_for_lookups(server):
+    node = server()
+    register(node, 8001, "v2")
+    register(node, 8002, "v2", Check={"TTL": "1h", "Status": "warning"})
+    register(node, 9001, "v3")
+    node.output("routes", "split", "-lookups", SERVICE, "v2=100", "v3=0")
+
+    def ids(*command):
+        entries = json.loads(node.cli(*command).stdout)
+        return sorted(entry["Service"]["ID"] for entry in entries)
+
+    assert ids("watch", "-type=service", f"-service={SERVICE}", "-passingonly=true") == ["8001"]
+    assert ids("catalog", "instances", "-passing", "-format=json", SERVICE) == ["8001", "9001"]
+    for flag in ("-count=2", "-id=9001", "-port=9001", "-tag=v3"):
+        wait(node, flag, SERVICE)
 
 
 def test_continues_after_a_restart_of_the_server(server):

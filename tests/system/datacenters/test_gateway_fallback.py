@@ -133,12 +133,13 @@ def test_only_the_leader_changes_a_fallback_key(server):
 
 
 @pytest.mark.long
-def test_a_tag_with_no_share_never_serves_in_either_datacenter(server):
+@pytest.mark.parametrize("option", [[], ["-lookups"]], ids=["gateways", "lookups"])
+def test_a_tag_with_no_share_never_serves_in_either_datacenter(server, option):
     local = server(config=settings("dc1", **fallback_to("dc2")))
     second = server(config=settings("dc2", local))
     set_health(local, "10.1.0.1", "passing", Tags=["canary"])
     for address, tag in (("10.2.0.1", "stable"), ("10.2.0.2", "canary"), ("10.2.0.3", "old")):
         set_health(second, address, "passing", Tags=[tag])
-    second.output("routes", "split", "web", "stable=50", "canary=50", "old=0")
-    local.output("routes", "split", "-force", "web", "stable=50", "old=50", "canary=0")
+    second.output("routes", "split", *option, "web", "stable=50", "canary=50", "old=0")
+    local.output("routes", "split", *option, "-force", "web", "stable=50", "old=50", "canary=0")
     wait_listed(local, ["10.2.0.1"])
