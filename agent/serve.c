@@ -22,6 +22,7 @@
 #include "base/log/log.h"
 #include "base/mailbox.h"
 #include "base/process/cache_budget.h"
+#include "dns/standby_uv.h"
 #include "registry/client_agent.h"
 
 /* Replies are bounded by the requests that wait for them, so the queue never refuses one. */
@@ -291,8 +292,23 @@ static int serve_open_listeners(struct serve *s, struct loop *l, struct errmsg *
         }
         l->n_api++;
     }
-    for (size_t i = 0; i < o->dns->n; i++) {
-        int rc = dns_start(&l->dns[i], &l->thread.loop, l->reader, &s->dns[i], e);
+    return 0;
+}
+
+/* Opens the DNS listeners of @l. The first loop takes the sockets of the @standbys over. */
+static int serve_open_dns(struct serve *s,
+                          struct loop *l,
+                          struct dns_standby **standbys,
+                          struct errmsg *e)
+{
+    for (size_t i = 0; i < s->o.dns->n; i++) {
+        struct dns_options options = s->dns[i];
+        options.udp_fd = standbys[i] != NULL ? dns_standby_hand_over(standbys[i]) : 0;
+        standbys[i] = NULL;
+        const int rc = dns_start(&l->dns[i], &l->thread.loop, l->reader, &options, e);
+        if (options.udp_fd != 0) {
+            (void)close(options.udp_fd); /* the listener has a duplicate */
+        }
         if (rc != 0) {
             return rc;
         }
@@ -395,8 +411,14 @@ int serve_open(struct serve **out, const struct serve_options *o, struct errmsg 
     return 0;
 }
 
-int serve_start(struct serve *s, struct errmsg *e)
+int serve_start(struct serve *s, struct dns_standby *standbys[ADDRESSES_MAX], struct errmsg *e)
 {
+    for (unsigned i = 0; i < s->n_loops; i++) {
+        const int rc = serve_open_dns(s, &s->loops[i], standbys, e);
+        if (rc != 0) {
+            return rc;
+        }
+    }
     for (unsigned i = 0; i < s->n_loops; i++) {
         struct loop *l = &s->loops[i];
         char name[16];

@@ -1,8 +1,8 @@
 /* The serving loops: threads that answer HTTP and DNS.
  *
  * Owns the threads, and for each its loop, its reader of the store and its reply queue. All loops
- * listen on the same addresses (SO_REUSEPORT). Opening binds every address, so that a port in use
- * is known before anything runs; starting begins to answer. */
+ * listen on the same addresses (SO_REUSEPORT). Opening binds the HTTP addresses, whose clients then
+ * wait. Starting binds the DNS addresses, whose clients must not wait, and begins to answer. */
 #ifndef AGENT_SERVE_H_
 #define AGENT_SERVE_H_
 
@@ -11,6 +11,7 @@
 #include "base/net/unix_socket.h"
 #include "dns/dns.h"
 
+struct dns_standby;
 struct reg_tunnel;
 struct serve;
 
@@ -37,11 +38,12 @@ struct serve_options {
  * two agents share it without a word). Looks only at the addresses and ports of @o. */
 int serve_probe(const struct serve_options *o, struct errmsg *e);
 
-/* Bind everything. E_ADDRINUSE, E_DENIED, E_INVAL, E_NOMEM, E_FULL: @e names address and port;
+/* Bind for HTTP. E_ADDRINUSE, E_DENIED, E_INVAL, E_NOMEM, E_FULL: @e names address and port;
  * nothing is left open then. */
 int serve_open(struct serve **out, const struct serve_options *o, struct errmsg *e);
-/* Start the threads. E_NOMEM: call serve_stop() all the same. */
-int serve_start(struct serve *s, struct errmsg *e);
+/* Binds for DNS and starts the threads. @standbys has an element for each DNS address, which may be
+ * NULL. Those that it ends become NULL. After an error, call serve_stop() all the same. */
+int serve_start(struct serve *s, struct dns_standby *standbys[ADDRESSES_MAX], struct errmsg *e);
 /* Passes a client agent's tunnel to one of the threads of @serve, a `struct serve`. Any thread may
  * call it between serve_open() and serve_stop(), also if HTTP and DNS are off. Returns 0 if it took
  * ownership, or else E_FULL or E_CANCELED. */

@@ -528,6 +528,25 @@ size_t dns_answer_bad_version(const struct dns_zone *zone,
     return answer_bare(zone, query, DNS_RCODE_NOERROR, 0, out); /* opt_put() adds the upper bits */
 }
 
+size_t dns_answer_not_ready(const struct dns_query *query, uint8_t *out)
+{
+    enum { EDE_NOT_READY = 14 }; /* RFC 8914 4.15 */
+    struct dns_out to = {.p = out, .max = DNS_NOT_READY_MAX};
+    to.len = dns_answer_refuse(query, DNS_RCODE_REFUSED, true, out);
+    if (query->edns) {
+        dns_out_bytes(&to, "", 1);
+        dns_out_u16(&to, DNS_TYPE_OPT);
+        dns_out_u16(&to, query->edns_size);
+        dns_out_u32(&to, 0);
+        dns_out_u16(&to, 6);
+        dns_out_u16(&to, DNS_OPTION_EDE);
+        dns_out_u16(&to, 2);
+        dns_out_u16(&to, EDE_NOT_READY);
+        dns_poke_u16(out + 10, 1);
+    }
+    return to.len;
+}
+
 size_t dns_answer_by_tcp(const struct dns_zone *zone, const struct dns_query *query, uint8_t *out)
 {
     struct dns_query plain = *query;

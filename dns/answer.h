@@ -78,4 +78,9 @@ size_t dns_answer_relay(const struct dns_zone *zone,
                         size_t n,
                         uint8_t *out);
 
+/* Writes REFUSED with the extended error "Not Ready", which makes a resolver use its next server.
+ * It has no text, so that it needs no rate limit against amplification. */
+enum { DNS_NOT_READY_MAX = 512 };
+size_t dns_answer_not_ready(const struct dns_query *query, uint8_t *out);
+
 #endif

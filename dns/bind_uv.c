@@ -3,6 +3,7 @@
 #include "dns/bind_uv.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -68,6 +69,7 @@ static int socket_open(const struct sockaddr_storage *where, int type, bool wild
 static int pair_open(struct dns_sockets *sockets,
                      const char *address,
                      uint16_t port,
+                     int udp_fd,
                      struct errmsg *e)
 {
     struct sockaddr_storage where;
@@ -76,7 +78,8 @@ static int pair_open(struct dns_sockets *sockets,
     }
     sockets->family = where.ss_family;
     sockets->wildcard = ip_is_unspecified(sockaddr_ip(&where));
-    sockets->udp = socket_open(&where, SOCK_DGRAM, sockets->wildcard);
+    sockets->udp = udp_fd != 0 ? fcntl(udp_fd, F_DUPFD_CLOEXEC, 0)
+                               : socket_open(&where, SOCK_DGRAM, sockets->wildcard);
     if (sockets->udp < 0) {
         return -errno;
     }
@@ -94,6 +97,7 @@ static int pair_open(struct dns_sockets *sockets,
 int dns_sockets_open(struct dns_sockets *sockets,
                      const char *address,
                      uint16_t port,
+                     int udp_fd,
                      struct errmsg *e)
 {
     struct sockaddr_storage where;
@@ -103,7 +107,7 @@ int dns_sockets_open(struct dns_sockets *sockets,
         return rc;
     }
     for (int i = 0; i < (port == 0 ? PORT_TRIES : 1); i++) {
-        rc = pair_open(sockets, address, port, e);
+        rc = pair_open(sockets, address, port, udp_fd, e);
         if (rc != -EADDRINUSE) {
             break;
         }
@@ -114,6 +118,24 @@ int dns_sockets_open(struct dns_sockets *sockets,
                        strerror(-rc));
     }
     return 0;
+}
+
+int dns_sockets_open_udp(struct dns_sockets *sockets,
+                         const char *address,
+                         uint16_t port,
+                         struct errmsg *e)
+{
+    struct sockaddr_storage where;
+    const int rc = where_parse(&where, address, port, e);
+    if (rc != 0) {
+        return rc;
+    }
+    *sockets = (struct dns_sockets){.tcp = -1, .tls = -1, .port = port, .family = where.ss_family};
+    sockets->wildcard = ip_is_unspecified(sockaddr_ip(&where));
+    sockets->udp = socket_open(&where, SOCK_DGRAM, sockets->wildcard);
+    return sockets->udp >= 0 ? 0
+                             : err_set(e, err_from_errno(errno), "dns: cannot bind %s port %u: %s",
+                                       address, (unsigned)port, strerror(errno));
 }
 
 int dns_sockets_open_tls(struct dns_sockets *sockets,

@@ -21,11 +21,19 @@ struct dns_sockets {
 };
 
 /* Open both, non-blocking, on the same port; @port 0 lets the kernel choose. On success the caller
- * closes them. E_INVAL: @address is no IP literal; E_ADDRINUSE, E_DENIED, E_IO. */
+ * closes them. E_INVAL: @address is no IP literal; E_ADDRINUSE, E_DENIED, E_IO. If @udp_fd is not
+ * 0, it is a UDP socket with that address, and a duplicate of it is used. */
 int dns_sockets_open(struct dns_sockets *sockets,
                      const char *address,
                      uint16_t port,
+                     int udp_fd,
                      struct errmsg *e);
+
+/* Opens only the UDP socket; the same errors. */
+int dns_sockets_open_udp(struct dns_sockets *sockets,
+                         const char *address,
+                         uint16_t port,
+                         struct errmsg *e);
 
 /* ... and the one for DNS over TLS; the same errors. */
 int dns_sockets_open_tls(struct dns_sockets *sockets,

@@ -211,7 +211,7 @@ static int sockets_open(struct dns_sockets *sockets,
                         const struct dns_options *options,
                         struct errmsg *e)
 {
-    int rc = dns_sockets_open(sockets, options->address, options->port, e);
+    int rc = dns_sockets_open(sockets, options->address, options->port, options->udp_fd, e);
     if (rc != 0 || options->tls == NULL) {
         return rc;
     }

@@ -33,6 +33,7 @@ struct dns_options {
     struct dns_settings settings;
     const char *address;        /* IP literal to bind; NULL: only tunnels are served */
     uint16_t port;              /* 0 = the kernel picks (dns_port() tells) */
+    int udp_fd;                 /* a bound socket that dns_start() duplicates; 0: it opens one */
     const char *domain;         /* "consul." */
     const char *alt_domain;     /* NULL = none */
     const char *datacenter;     /* "dc1" */

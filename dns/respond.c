@@ -533,12 +533,23 @@ static enum dns_outcome respond_ask_remote(struct dns_responder *responder,
     return DNS_RELAYED;
 }
 
-/* Until this server has caught up it must not say that a name does not exist. SERVFAIL lets the
- * resolver ask another server. */
+/* Until this server has caught up it must not say that a name does not exist. */
 static bool respond_store_is_filled(const struct dns_responder *responder)
 {
     struct reg_read_barrier *read_barrier = responder->zone.options.read_barrier;
     return read_barrier == NULL || read_barrier->filled(read_barrier);
+}
+
+/* Returns true if this server has not caught up, or this client agent has not reached a server since
+ * its start. A forwarded query gets SERVFAIL instead, for which its agent uses the last response. */
+static bool respond_is_not_ready(const struct dns_responder *responder,
+                                 const struct dns_request *request)
+{
+    struct reg_client *client = responder->zone.options.client;
+    if (client != NULL) {
+        return client->status(client).age_ms == REG_AGE_UNKNOWN_MS;
+    }
+    return request->tunnel == NULL && !respond_store_is_filled(responder);
 }
 
 /* Returns true if acl.down_policy forbids a disconnected client agent to use its DNS token. */
@@ -608,7 +619,9 @@ static enum dns_outcome respond_query(struct dns_responder *responder,
         return respond_ask_remote(responder, DNS_REMOTE_DATACENTER);
     } else if (plan == NULL || !respond_store_is_filled(responder) ||
                respond_is_denied_while_down(responder)) {
-        *len = dns_answer_refuse(query, DNS_RCODE_SERVFAIL, true, out);
+        *len = respond_is_not_ready(responder, request)
+                   ? dns_answer_not_ready(query, out)
+                   : dns_answer_refuse(query, DNS_RCODE_SERVFAIL, true, out);
     } else if (responder->needs_leader && round == ROUND_FIRST) {
         responder->upstream = (struct dns_upstream){.leader = true};
         return DNS_RELAYED;
@@ -782,8 +795,10 @@ size_t dns_respond_error(struct dns_responder *responder,
     if (dns_query_parse(request->msg, request->n, &query) != DNS_VERDICT_ANSWER) {
         return 0; /* cannot be: it was parsed before */
     }
-    size_t len = rcode == DNS_RCODE_SERVFAIL ? dns_answer_failed(&responder->zone, &query, out)
-                                             : dns_answer_refuse(&query, rcode, true, out);
+    size_t len = rcode != DNS_RCODE_SERVFAIL ? dns_answer_refuse(&query, rcode, true, out)
+                 : respond_is_not_ready(responder, request)
+                     ? dns_answer_not_ready(&query, out)
+                     : dns_answer_failed(&responder->zone, &query, out);
     respond_log_answer(request, &query, out);
     return len;
 }

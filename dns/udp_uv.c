@@ -116,7 +116,7 @@ static int64_t packet_age_ns(struct msghdr *header, int64_t now_ns)
 /* Make the packet's control messages fit for the answer: keep the address that was asked, as the
  * one to send from, and let routing choose the interface. The time stamp goes: the kernel takes
  * none. */
-static void packet_control_prepare(const struct dns_udp *udp, struct msghdr *header)
+static void packet_control_prepare(bool wildcard, struct msghdr *header)
 {
     struct cmsghdr *first = CMSG_FIRSTHDR(header);
     struct cmsghdr *info = NULL;
@@ -128,7 +128,7 @@ static void packet_control_prepare(const struct dns_udp *udp, struct msghdr *hea
             info = cmsg;
         }
     }
-    if (!udp->wildcard || info == NULL) {
+    if (!wildcard || info == NULL) {
         header->msg_control = NULL;
         header->msg_controllen = 0;
         return;
@@ -238,7 +238,7 @@ static void udp_answer_packet(struct dns_udp *udp, unsigned i, int64_t now_ns)
     if (ARENA_SIZE - udp->arena_len < DNS_MESSAGE_MAX) {
         udp_send_answers(udp);
     }
-    packet_control_prepare(udp, in);
+    packet_control_prepare(udp->wildcard, in);
     uint8_t *at = udp->arena + udp->arena_len;
     size_t n = udp_respond_packet(udp, i, (uint32_t)(now_ns / 1000000000), at);
     if (n == 0) {
@@ -300,11 +300,46 @@ static void on_poll(uv_poll_t *poll, int status, int events)
     }
 }
 
+/* Writes the refusal of the query @msg to @out. Returns its length, or 0 for a malformed query. */
+static size_t udp_write_refusal(const uint8_t *msg, size_t n, uint8_t out[DNS_NOT_READY_MAX])
+{
+    struct dns_query query;
+    return dns_query_parse(msg, n, &query) == DNS_VERDICT_ANSWER ? dns_answer_not_ready(&query, out)
+                                                                 : 0;
+}
+
+void dns_udp_refuse_queued(int fd, bool wildcard)
+{
+    for (unsigned i = 0; i < WAITING_MAX; i++) {
+        uint8_t query[QUERY_MAX];
+        uint8_t response[DNS_NOT_READY_MAX];
+        _Alignas(struct cmsghdr) uint8_t control[CONTROL_SIZE];
+        struct sockaddr_storage from;
+        struct iovec iov = {query, sizeof query};
+        struct msghdr header = {.msg_name = &from,
+                                .msg_namelen = sizeof from,
+                                .msg_iov = &iov,
+                                .msg_iovlen = 1,
+                                .msg_control = control,
+                                .msg_controllen = sizeof control};
+        const ssize_t n = recvmsg(fd, &header, MSG_DONTWAIT);
+        if (n < 0) {
+            return;
+        }
+        packet_control_prepare(wildcard, &header);
+        iov = (struct iovec){response, udp_write_refusal(query, (size_t)n, response)};
+        if (iov.iov_len > 0) {
+            (void)sendmsg(fd, &header, MSG_DONTWAIT); /* else the client repeats its query */
+        }
+    }
+}
+
 static void on_closed(uv_handle_t *handle)
 {
     struct dns_udp *udp = container_of((uv_poll_t *)handle, struct dns_udp, poll);
     void (*cb)(void *) = udp->on_stopped;
     void *arg = udp->arg;
+    dns_udp_refuse_queued(udp->fd, udp->wildcard);
     (void)close(udp->fd); /* nothing is left to flush on a datagram socket */
     free(udp);
     if (cb != NULL) {
@@ -343,8 +378,10 @@ void dns_udp_stop(struct dns_udp *udp, void (*cb)(void *arg), void *arg)
     udp->arg = arg;
     while (!list_empty(&udp->waiting)) {
         struct udp_waiting *waiting = container_of(udp->waiting.next, struct udp_waiting, link);
+        uint8_t refusal[DNS_NOT_READY_MAX];
         dns_asker_cancel(&waiting->asker);
-        udp_waiting_free(waiting);
+        on_relayed(&waiting->asker, refusal,
+                   udp_write_refusal(waiting->query, waiting->asker.request.n, refusal));
     }
     uv_close((uv_handle_t *)&udp->poll, on_closed);
 }

@@ -20,7 +20,10 @@ int dns_udp_start(struct dns_udp **out,
                   const struct dns_sockets *sockets,
                   struct dns_responder *responder,
                   struct dns_relay *relay);
-/* @cb(@arg) runs in a later turn of the loop, when all is closed and freed. */
+/* Responds with dns_answer_not_ready() to the queries in the socket @fd, up to a limit. */
+void dns_udp_refuse_queued(int fd, bool wildcard);
+/* Refuses the queries that have no response yet. @cb(@arg) runs in a later turn of the loop, when
+ * all is closed and freed. */
 void dns_udp_stop(struct dns_udp *udp, void (*cb)(void *arg), void *arg);
 
 #endif

@@ -204,8 +204,11 @@ static void reads_track_filled(struct repl *repl)
         reads->fill_index = peer->status.commit_index;
     }
     bool caught_up = reads->fill_index != 0 && reads_applied_index(repl) >= reads->fill_index;
-    bool alone = leader == 0 && reads->old_ms != 0 && core_now_ms(repl) >= reads->old_ms;
-    if (core_leads(repl) || caught_up || alone) {
+    /* A new leader's store can lack entries of earlier terms, for example after a crash. */
+    const bool cannot_commit =
+        leader == 0 || (core_leads(repl) && repl->raft.commit_index < repl->guard.barrier.index);
+    bool alone = cannot_commit && reads->old_ms != 0 && core_now_ms(repl) >= reads->old_ms;
+    if (status_leads_with_store(repl) || caught_up || alone) {
         atomic_store_explicit(&reads->filled, true, memory_order_release);
     }
 }

@@ -18,6 +18,7 @@
 #include "base/files.h"
 #include "base/log/log.h"
 #include "base/rates.h"
+#include "dns/standby_uv.h"
 #include "registry/machine/machine.h"
 #include "registry/storage/mapping.h"
 #include "registry/storage/selftest.h"
@@ -71,6 +72,23 @@ static int probe_ports(struct daemon *d, struct errmsg *e)
 {
     const struct serve_options o = daemon_serve_options(d);
     return serve_probe(&o, e);
+}
+
+static int start_dns_standbys(struct daemon *d, struct errmsg *e)
+{
+    const uint16_t port = daemon_port(d->config->port_dns);
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && port != 0 && i < d->id->dns.n; i++) {
+        rc = dns_standby_start(&d->dns_standbys[i], d->id->dns.text[i], port, e);
+    }
+    return rc;
+}
+
+static void stop_dns_standbys(struct daemon *d)
+{
+    for (size_t i = 0; i < ADDRESSES_MAX; i++) {
+        dns_standby_stop(d->dns_standbys[i]);
+    }
 }
 
 static int start_acl(struct daemon *d, struct errmsg *e)
@@ -258,7 +276,7 @@ static void stop_status(struct daemon *d)
 
 static int start_serving(struct daemon *d, struct errmsg *e)
 {
-    return serve_start(d->serve, e);
+    return serve_start(d->serve, d->dns_standbys, e);
 }
 
 static void stop_serving(struct daemon *d)
@@ -324,6 +342,8 @@ static const struct part {
     /* Before the store: a port that is taken is told at once. */
     {"port check", BOTH, probe_ports, NULL},
     {"LMDB self-test", BOTH, check_lmdb, NULL}, /* forks, so before the parts that start threads */
+    /* Resolvers use their next server until the serving threads start. */
+    {"DNS standby", BOTH, start_dns_standbys, stop_dns_standbys},
     {"ACLs", BOTH, start_acl, stop_acl},
     {"audit log", BOTH, start_audit, stop_audit},
     {"keyring", BOTH, start_keyring, stop_keyring},
@@ -340,15 +360,10 @@ static const struct part {
     {"connection thread", CLIENT, daemon_start_connection, daemon_stop_connection},
     /* It reports to replication or to the connection thread. */
     {"address monitor thread", BOTH, daemon_start_address_monitor, daemon_stop_address_monitor},
-    /* Bound now, served later: clients wait instead of being refused. */
+    /* Bound now, served later: HTTP clients wait instead of being refused. */
     {"sockets", BOTH, start_sockets, NULL},
     /* Stops after the checks, which cancel the probes that it waits for. */
     {"stale entries", SERVER, daemon_start_stale_entries, daemon_stop_stale_entries},
-    /* Before the serving threads, which hand TTL updates to the probe thread. It stops before
-     * replication or the connection thread, which answer its last proposals. */
-    {"checks", BOTH, start_checks, stop_checks},
-    /* The serving threads must have answered what the watches wait for. */
-    {"watch shutdown", BOTH, NULL, stop_watches},
     /* A server that leads at once, because it is alone, is in the catalog before the first answer:
      * no client ever meets a catalog without it. */
     {"own entries", SERVER, daemon_start_own_entries, NULL},
@@ -360,6 +375,12 @@ static const struct part {
     {"scheduled snapshots", SERVER, daemon_start_backups, daemon_stop_backups},
     /* Before the serving threads, so that no response lacks a problem. */
     {"status monitor", BOTH, start_status, stop_status},
+    /* Before the serving threads, which hand TTL updates to the probe thread. It stops before
+     * replication or the connection thread, which answer its last proposals. It starts after the
+     * waits above, because a probe may resolve its target through this agent. */
+    {"checks", BOTH, start_checks, stop_checks},
+    /* The serving threads must have answered what the watches wait for. */
+    {"watch shutdown", BOTH, NULL, stop_watches},
     {"serving threads", BOTH, start_serving, stop_serving},
     /* It passes tunnels to the serving threads. */
     {"agent listener thread", SERVER, daemon_start_listener, daemon_stop_listener},

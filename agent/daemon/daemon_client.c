@@ -12,7 +12,7 @@
 #include "base/log/task_metric.h"
 #include "registry/machine/machine.h"
 
-/* For this long at most, the first requests wait in the sockets for a connection to a server. */
+/* For this long at most, the first HTTP requests wait in the sockets for a server. */
 enum { FIRST_CONNECTION_MS = 1000 };
 
 enum { POLL_NS = 20000000, POLLS_PER_SECOND = 50, WAIT_MAX_S = 3600 };

@@ -176,8 +176,9 @@ int daemon_start_own_entries(struct daemon *d, struct errmsg *e)
     return rc == 0 && info.leader ? reconciler_run(d->reconciler, e) : rc;
 }
 
-/* A server that comes back soon learns first what went on meanwhile. Until then clients wait in the
- * sockets, which are open, instead of being refused or told what was; for a second at most. */
+/* A server that comes back soon learns first what went on meanwhile. Until then HTTP clients wait
+ * in the sockets, which are open, instead of being refused or told what was; for a second at most.
+ */
 int daemon_await_catch_up(struct daemon *d, struct errmsg *e)
 {
     (void)e;

@@ -59,6 +59,7 @@ struct daemon {
     struct prober_relay prober;
     struct hc *hc;
     struct status_monitor *status;
+    struct dns_standby *dns_standbys[ADDRESSES_MAX]; /* until the serving threads start */
     struct serve *serve;
     struct watches *watches; /* NULL if HTTP and HTTPS are disabled */
 

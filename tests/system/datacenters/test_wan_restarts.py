@@ -28,6 +28,7 @@ pytestmark = pytest.mark.long
 WEB = "web.service.dc2.consul"
 FOUND = ("NOERROR", ["10.2.0.1"])
 SERVFAIL = ("SERVFAIL", [])
+NOT_READY = ("REFUSED", [])
 NXDOMAIN = ("NXDOMAIN", [])
 
 
@@ -57,7 +58,7 @@ def test_a_replaced_server_does_not_deny_another_datacenter(cluster, server):
 
     def is_found():
         results = [lookup(node, WEB), lookup(agent, WEB), lookup(node, "web.query.consul")]
-        assert all(result in (FOUND, SERVFAIL) for result in results), results
+        assert all(result in (FOUND, SERVFAIL, NOT_READY) for result in results), results
         assert node.request("GET", "/v1/status/leader?dc=dc2").text != UNKNOWN
         return results == [FOUND] * 3
 
@@ -76,7 +77,7 @@ def test_a_replaced_server_learns_of_a_datacenter_that_is_down(cluster, server):
     replace(node)
     until("dc2", lambda: node.get("/v1/catalog/datacenters") == ["dc1", "dc2"])
     wait_unreachable(node, "dc2")
-    assert lookup(node, WEB) == SERVFAIL
+    assert lookup(node, WEB) in (SERVFAIL, NOT_READY)
 
 
 def test_a_cluster_without_federation_denies_other_datacenters(cluster):

@@ -1222,7 +1222,7 @@ static void a_server_without_a_state_denies_nothing(void **state)
     o.settings.allow_stale = true;
     o.settings.max_stale_ns = INT64_MAX;
     struct world *w = world_new(&o);
-    ask_one(w, "nobody.service.consul", A, "SERVFAIL qr\n");
+    ask_one(w, "nobody.service.consul", A, "REFUSED qr\n");
     ask_one(w, "example.test", A, "REFUSED qr\n");
     world_free(w);
 }

@@ -377,7 +377,7 @@ static void recursor_open(struct world *w, unsigned i)
     struct recursor *r = &w->r[i];
     struct dns_sockets s;
     struct errmsg e;
-    assert_int_equal(dns_sockets_open(&s, "127.0.0.1", 0, &e), 0);
+    assert_int_equal(dns_sockets_open(&s, "127.0.0.1", 0, 0, &e), 0);
     r->ip = i + 1;
     assert_int_equal(uv_udp_init(&w->loop, &r->udp), 0);
     assert_int_equal(uv_tcp_init(&w->loop, &r->tcp), 0);

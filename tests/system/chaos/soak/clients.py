@@ -8,6 +8,7 @@ import threading
 import time
 import uuid
 
+import dns.edns
 import dns.exception
 import dns.rcode
 
@@ -70,6 +71,11 @@ class Writer:
         self.last_verified = max(expected.values())
 
 
+def is_not_ready(response):
+    """Return whether an agent has refused a DNS query because it is starting or stopping."""
+    return dns.edns.EDECode.NOT_READY in [getattr(each, "code", None) for each in response.options]
+
+
 def look_up(site):
     """Look up "hello" by HTTP and DNS. A result may be an error, but may not be empty."""
     node, dc = random.choice(site.nodes), random.choice(site.datacenters)
@@ -83,10 +89,10 @@ def look_up(site):
             site.report(f"{node.name} returned no instance for {path}")
         path += f"&index={response.headers['X-Consul-Index']}&wait=50ms"
     with contextlib.suppress(dns.exception.Timeout, OSError):
-        response = node.query(f"hello.service.{dc.name}.consul", "SRV", timeout_s=1.0)
+        response = node.query(f"hello.service.{dc.name}.consul", "SRV", timeout_s=1.0, use_edns=0)
         if response.answer:
             site.count("DNS lookups")
-        elif response.rcode() != dns.rcode.SERVFAIL:
+        elif response.rcode() != dns.rcode.SERVFAIL and not is_not_ready(response):
             code = dns.rcode.to_text(response.rcode())
             site.report(f"{node.name} returned {code} without records for hello in {dc.name}")
 
